@@ -21,7 +21,7 @@ type argument struct {
 
 // isKeyword reports whether word begins an argument of any kind of fault.
 func isKeyword(word string) bool {
-	return slices.Contains([]string{"for", "by", "ahead", "p", "mode", "attempts", "file"}, word)
+	return slices.Contains([]string{"for", "by", "ahead", "p", "mode", "attempts", "count", "file"}, word)
 }
 
 // durationArgument is a required, nonzero Fault.By. Errors call it noun.
@@ -87,6 +87,33 @@ func probabilityArgument(required bool) argument {
 				return nil
 			}
 			return checkRange(f.P)
+		},
+	}
+}
+
+// countArgument is the optional Fault.Count.
+func countArgument() argument {
+	return argument{
+		keyword: "count",
+		usage:   "[count N]",
+		parse: func(f *Fault, value string) (err error) {
+			f.Count, err = strconv.Atoi(value)
+			if err != nil || f.Count < 1 {
+				return fmt.Errorf("invalid count %.40q: use a whole number of requests, such as 1", value)
+			}
+			return nil
+		},
+		format: func(f Fault) string {
+			if f.Count == 0 {
+				return ""
+			}
+			return strconv.Itoa(f.Count)
+		},
+		check: func(f Fault) error {
+			if f.Count < 0 {
+				return fmt.Errorf("count %d must not be negative", f.Count)
+			}
+			return nil
 		},
 	}
 }

@@ -25,6 +25,8 @@ type ClusterOptions struct {
 	Dir     string   // parent of the cluster's temporary directory; empty selects the system's
 	Program process.Program
 	Note    func(format string, args ...any)
+
+	Identity *cluster.Identity // the accounts and credentials; may be nil
 }
 
 // StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
@@ -37,6 +39,7 @@ func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, en
 	dir := filepath.Join(tmpDir, "cluster")
 	silent := func(string, ...any) {}
 	options := cluster.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}
+	options.Identity = p.Identity
 	c, err = cluster.Prepare(dir, options, p.Program, silent)
 	if err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(tmpDir))

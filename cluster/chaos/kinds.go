@@ -112,7 +112,7 @@ func newKindSpecs() []kindSpec {
 	latency := durationArgument("by", "delay", time.Nanosecond, fault.MaxLatency)
 	probability := probabilityArgument(requiredProbability)
 	// These arguments limit a fault to a share of the requests, and say whether it affects their retries.
-	someRequests := []argument{probabilityArgument(optionalProbability), attemptsArgument()}
+	someRequests := []argument{probabilityArgument(optionalProbability), attemptsArgument(), countArgument()}
 	return []kindSpec{{
 		kind: Kill, places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true,
 		command: "kill", route: "POST /nodes/kill", step: true,

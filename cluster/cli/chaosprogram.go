@@ -28,14 +28,16 @@ import (
 // janitorFlag is the hidden flag that makes `meridian chaos` the cleanup process of another one.
 const janitorFlag = "janitor"
 
-const programHelp = `With a COMMAND, chaos tests your program instead. It points the command at the cluster, and from
-its first KMS request on injects faults that a correct AWS client survives: leader changes, lost
-nodes, partitions between Regions, latency, and throttling and errors at a request's first attempt.
---survive-outage adds outages. The faults end after --for, or when the command exits. The command
-and --check must succeed. There is no built-in load unless you set --clients.
+const programHelp = `With a COMMAND, chaos tests your program instead. It points the command at the cluster,
+throttles its first KMS request and fails the second. It then injects faults that a correct AWS client
+survives: leader changes, lost nodes, partitions between Regions, latency, and throttling and errors
+at a request's first attempt. With --survive-outage, each named Region first goes through every form
+of outage, even if that exceeds --for. The faults end early if the command exits. The command, --load
+and --check must succeed. The verdict lists the kinds of fault that were survived, and those that were
+not tested. There is no built-in load unless you set --clients.
 
 Exit codes with a COMMAND: 1 your program failed or, if the output says so, Meridian did; 3 no
-request met a fault, a fault could not be injected, or the run was interrupted.`
+request met a fault that could fail it, a fault could not be injected, or the run was interrupted.`
 
 // programFlags holds the flags of `meridian chaos -- COMMAND`, apart from those that it shares.
 type programFlags struct {
@@ -43,6 +45,7 @@ type programFlags struct {
 	shared          *chaosFlags
 	seedFile, junit string
 	faultLines      []string
+	server          programServerFlags
 	janitor         bool
 }
 
@@ -57,10 +60,18 @@ func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
 	f.StringVar(&o.Check, "check", "", "shell command that must succeed after COMMAND; it gets no faults")
 	f.StringSliceVar(&o.SurviveOutage, "survive-outage", nil, "Regions whose outage COMMAND must survive")
 	f.DurationVar(&o.Timeout, "timeout", explore.DefaultTimeout,
-		"time limit for COMMAND's first request, for its exit after the faults, and for --setup and --check")
+		"time limit for COMMAND's first request, for its exit after the faults, and for --setup, --load and --check")
 	f.BoolVar(&o.Service, "service", false,
-		"stop COMMAND with SIGTERM after the faults, and judge it by --check or --max-outage")
-	f.DurationVar(&o.MaxOutage, "max-outage", 0, "fail if COMMAND goes without a successful request for longer")
+		"stop COMMAND with SIGTERM after the faults, and judge it by --load, --check or --max-outage")
+	f.StringVar(&o.Load, "load", "", "shell command that sends requests to the --service, and must succeed")
+	f.DurationVar(&o.MaxOutage, "max-outage", 0,
+		"fail if COMMAND tries an operation for longer than this without a success")
+	f.DurationVar(&o.HangLimit, "hang-limit", 0, fmt.Sprintf(
+		"fail if COMMAND waits this long for a silent Region (default %v, which fails only with --max-outage)",
+		survival.DefaultHangLimit,
+	))
+	f.BoolVar(&o.Verbose, "verbose", false, "list every fault, and what it did to COMMAND")
+	o.server.register(cmd)
 	f.StringArrayVar(&o.faultLines, "fault", nil, "test COMMAND with this line of a schedule; may be repeated")
 	f.StringVar(&o.junit, "junit", "", "write a JUnit XML report on COMMAND to this file")
 	f.BoolVar(&o.janitor, janitorFlag, false, "clean up after the run that standard input describes")
@@ -71,6 +82,7 @@ func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
 	cmd.Long += "\n\n" + programHelp
 	cmd.Example = `  meridian chaos --for 30s --seed-file keys.yaml --survive-outage us-east-1 -- ./load-test.sh
   meridian chaos --for 1m --service --max-outage 5s --report chaos.html -- ./worker
+  meridian chaos --for 30s --survive-outage us-east-1 --service --load ./load.sh -- ./server
 ` + cmd.Example
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if cmd.ArgsLenAtDash() != 0 { // arguments are allowed only after "--"
@@ -91,8 +103,8 @@ func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
 			o.Command = args
 			return a.testProgram(cmd, o)
 		}
-		name := firstChanged(cmd,
-			"seed-file", "setup", "check", "survive-outage", "timeout", "service", "max-outage", "fault", "junit")
+		name := cmp.Or(firstChanged(cmd, "seed-file", "setup", "check", "survive-outage", "timeout", "service", "load",
+			"max-outage", "hang-limit", "fault", "junit", "verbose"), firstChanged(cmd, programServerFlagNames...))
 		if name != "" {
 			return fmt.Errorf("%w: --%s needs a command, as in `meridian chaos -- ./app`", cluster.ErrUsage, name)
 		}
@@ -116,6 +128,9 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 		return err
 	}
 	if err := o.validate(cmd); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if err := o.server.load(a); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
 	// The possible faults depend on the cluster's shape: its Regions and their number of nodes. The cluster is a
@@ -182,10 +197,18 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 		return errors.New("--max-outage must be positive")
 	case o.Clients < 0 || o.Clients > chaos.MaxClients:
 		return fmt.Errorf("--clients must be between 0 and %d", chaos.MaxClients)
-	case o.Service && o.Check == "" && o.MaxOutage == 0:
-		return errors.New("--service needs --check or --max-outage, because a service's exit code is no verdict")
-	case o.Schedule == nil && o.For < o.MinLength(): // a generated schedule fails each --survive-outage Region
-		return fmt.Errorf("--for %v is too short for every outage: the minimum is %v", o.For, o.MinLength())
+	case changed("hang-limit") && (o.HangLimit <= 0 || o.HangLimit > survival.MaxFor):
+		return fmt.Errorf("--hang-limit must be positive, and at most %v", survival.MaxFor)
+	case changed("load") && strings.TrimSpace(o.Load) == "":
+		return errors.New("--load is empty: give a shell command")
+	case o.Load != "" && !o.Service:
+		return errors.New("--load requires --service")
+	case o.Service && o.Check == "" && o.MaxOutage == 0 && o.Load == "":
+		return errors.New("--service needs --check or --max-outage, or a --load: its exit code is no verdict")
+	case shared.running && changed("identity"):
+		return errors.New("--identity cannot be used with --running: apply it with `meridian identity reload FILE`")
+	case shared.running && o.server.enforceKeys:
+		return errors.New("--enforce-keys cannot be used with --running: pass it to `meridian serve`")
 	case o.For > survival.MaxFor:
 		return fmt.Errorf("--for %v is too long: the maximum is %v", o.For, survival.MaxFor)
 	}
@@ -291,8 +314,8 @@ func (o *programFlags) checkRegions(served []string) error {
 // setReproductionFlags collects the flags that can affect a verdict.
 func (o *programFlags) setReproductionFlags(cmd *cobra.Command, shape chaos.Shape) {
 	o.Flags = append([]string{"--seed", strconv.FormatUint(o.Seed, 10)}, changedFlags(cmd,
-		"for", "running", "data", "nodes", "seed-file", "setup", "check", "service", "max-outage", "timeout",
-		"lag", "clients", "pace")...)
+		"for", "running", "data", "nodes", "seed-file", "setup", "check", "service", "load", "max-outage", "hang-limit",
+		"timeout", "lag", "clients", "pace", "forward-to", "enforce-keys", "identity")...)
 	if !o.shared.running && !slices.Equal(shape.Regions, cluster.DefaultRegions()) {
 		o.Flags = append(o.Flags, "--regions", strings.Join(shape.Regions, ","))
 	}
@@ -327,6 +350,18 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 	o.Cluster.Program, err = process.ThisProgram()
 	if err != nil {
 		return err
+	}
+	if o.Running == nil {
+		o.Cluster.Identity = o.server.identity
+		o.Cluster.Program.Env = o.server.clusterEnv()
+		o.ResetServices = o.server.resetServices(a)
+	} else if o.server.forwardTo != "" { // the user's cluster keeps its keys, so the emulator keeps its data
+		var stop func()
+		o.Endpoint, stop, err = o.server.forwardBeside(ctx, a, o.Running)
+		if err != nil {
+			return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
+		}
+		defer stop()
 	}
 	if o.Seeds != nil {
 		for _, n := range o.Seeds.Notes {

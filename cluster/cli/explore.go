@@ -5,20 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
-	"net/http"
 	"os"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/cluster/internal/explore"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
@@ -29,8 +24,7 @@ import (
 type exploreFlags struct {
 	explore.Options
 	faults, only, exclude              []string
-	forwardTo                          string
-	enforceKeys                        bool
+	server                             programServerFlags
 	seedFile, knownFile, junit, report string
 	update                             bool
 	known                              explore.Known
@@ -84,12 +78,15 @@ even without faults, a fault could not be injected, or the search was interrupte
 			if err := o.validate(cmd); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
+			if err := o.server.load(a); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
 			if err := o.readKnown(); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
 			o.Flags = changedFlags(cmd, // those that can affect a verdict
 				"seed-file", "regions", "setup", "check", "survive-outage",
-				"timeout", "hang-limit", "forward-to", "enforce-keys")
+				"timeout", "hang-limit", "forward-to", "enforce-keys", "identity")
 			return a.runExplore(cmd.Context(), &o)
 		},
 	}
@@ -100,10 +97,7 @@ even without faults, a fault could not be injected, or the search was interrupte
 	f.StringVar(&o.Setup, "setup", "", "shell command to run before each run, without faults")
 	f.StringVar(&o.Check, "check", "",
 		"shell command that must succeed after each success of the command; it gets no faults")
-	f.StringVar(&o.forwardTo, "forward-to", "",
-		"URL of a moto server for other AWS services; all its data is deleted before each run")
-	f.BoolVar(&o.enforceKeys, "enforce-keys", false,
-		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys")
+	o.server.register(cmd)
 	f.StringSliceVar(&o.only, "only", nil, "try only these kinds of fault")
 	f.StringSliceVar(&o.exclude, "exclude", nil, "do not try these kinds of fault")
 	f.DurationVar(&o.HangLimit, "hang-limit", explore.DefaultHangLimit,
@@ -138,8 +132,6 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 		return errors.New("--fault cannot be used with --only or --exclude")
 	case o.HangLimit <= 0:
 		return errors.New("--hang-limit must be positive")
-	case o.enforceKeys && o.forwardTo == "":
-		return errors.New("--enforce-keys requires --forward-to")
 	}
 	var err error
 	o.Only, err = parseKinds(o.only)
@@ -191,47 +183,6 @@ func parseKinds(names []string) (kinds []explore.Kind, err error) {
 	return kinds, nil
 }
 
-// forwardRuns returns the function that connects each run's server to the emulator at --forward-to,
-// and empties that emulator. It ignores the variables that serve reads, so that only an explicit
-// flag deletes data.
-func (a *app) forwardRuns(o *exploreFlags) func(context.Context, *embedded.Config) error {
-	quiet := &app{err: io.Discard, env: func(string) string { return "" }}
-	warn := sync.OnceFunc(func() {
-		a.note("warning: the emulator at --forward-to has no %s, so its data outlasts each run; reset it with --setup",
-			motoResetPath)
-	})
-	return func(ctx context.Context, server *embedded.Config) error {
-		f := &forwarding{url: o.forwardTo, enforce: o.enforceKeys}
-		if err := f.attach(quiet, server, false); err != nil { // starts no process, so f needs no close
-			return err
-		}
-		reset, err := resetMoto(ctx, o.forwardTo)
-		if err != nil {
-			return fmt.Errorf("cannot reset the emulator at --forward-to; check that it is running: %w", err)
-		}
-		if !reset {
-			warn()
-		}
-		return nil
-	}
-}
-
-const motoResetPath = "/moto-api/reset"
-
-// resetMoto deletes all data of the moto server at origin. It returns false for another emulator.
-func resetMoto(ctx context.Context, origin string) (reset bool, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(origin, "/")+motoResetPath, nil)
-	if err != nil {
-		return false, err
-	}
-	direct := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: upstreamWait}
-	resp, err := direct.Do(req)
-	if err != nil {
-		return false, err
-	}
-	return resp.StatusCode == http.StatusOK, resp.Body.Close()
-}
-
 func (o *exploreFlags) readKnown() error {
 	if o.knownFile == "" {
 		return nil
@@ -258,9 +209,7 @@ func (a *app) completeExploreOptions(o *exploreFlags) {
 	o.MinStale = explore.DefaultMinStale // minimum duration of an injected stale read that is repeated
 	o.Lag = explore.DefaultLag           // duration of injected replication lag
 	o.Progress = a.note
-	if o.forwardTo != "" {
-		o.Configure = a.forwardRuns(o) // connects each run's server to the emulator of other AWS services
-	}
+	o.Configure = o.server.configureServer(a)
 	o.Log = slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: slog.LevelError}))
 }
 

@@ -40,7 +40,7 @@ func TestExploreResetsTheEmulatorBeforeEachRun(t *testing.T) {
 		}))
 		var stderr strings.Builder
 		a := &app{err: &stderr, env: func(string) string { return "" }}
-		configure := a.forwardRuns(&exploreFlags{forwardTo: emulator.URL + "/"})
+		configure := (&programServerFlags{forwardTo: emulator.URL + "/"}).configureServer(a)
 		for range 2 {
 			var server embedded.Config
 			if err := configure(t.Context(), &server); err != nil || server.Door.OtherServices == nil {

@@ -32,7 +32,9 @@ func flagGroups(cmd *cobra.Command) []flagGroup {
 // clusterFlagGroups covers both serve and up, so that a flag is under the same heading in each.
 func clusterFlagGroups() []flagGroup {
 	return []flagGroup{
-		{"Starting and stopping", []string{"detach", "port", "regions", "nodes", "timeout", "exit-with"}},
+		{"Starting and stopping", []string{
+			"detach", "port", "regions", "nodes", "timeout", "election-timeout", "exit-with",
+		}},
 		{"Test data", []string{"seed-file", "fixed-clock", "fixed-ids"}},
 		{"Faults, lag and stale reads", []string{
 			"rules", "lag", "throttle", "grant-delay", "eventual-consistency", "eventual-consistency-seed",
@@ -58,7 +60,8 @@ func chaosFlagGroups() []flagGroup {
 		{"Cluster", []string{"regions", "nodes", "port", "running"}},
 		{"Results", []string{"report", "record", "shrink"}},
 		{"Testing your program (-- COMMAND)", []string{
-			"survive-outage", "max-outage", "fault", "service", "seed-file", "setup", "check", "timeout", "junit",
+			"survive-outage", "max-outage", "hang-limit", "fault", "service", "load", "seed-file", "identity",
+			"forward-to", "enforce-keys", "setup", "check", "timeout", "junit", "verbose",
 		}},
 		{"Built-in load", []string{"clients", "pace", "plant"}},
 		{"Simulation", []string{"simulate", "replay", "trace", "trace-from", "trace-to", "trace-key", "logs"}},

@@ -45,6 +45,10 @@ func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
 	ctx, cancel := gatewayProcess.WatchDir(ctx) // canceled if the data directory is removed
 	defer cancel()
 	go node.TuneGC(ctx)
+	otherServices, err := a.gatewayForwarding(ctx, c)
+	if err != nil {
+		return err
+	}
 	config := frontdoor.Config{
 		File:    c.File,
 		Dir:     c.Dir,
@@ -52,6 +56,8 @@ func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
 		Tracer:  tracer,
 		Log:     log,
 		Console: console.New(ctx, c.Dir, c.Program),
+
+		OtherServices: otherServices,
 	}
 	// The gateway also serves the control API. This process runs no nodes, so it passes nil for both the owner
 	// of their lifecycle and the function that resets them.

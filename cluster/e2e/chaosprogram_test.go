@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -49,6 +50,9 @@ func userProgram(behavior, observer string) (exitCode int) {
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGTERM)
 		defer stop()
+		port, err := net.Listen("tcp", "127.0.0.1:0") // for which a load waits
+		must(err)
+		defer port.Close()
 	case hangs:
 		signal.Ignore(syscall.SIGTERM)
 		child := exec.Command(os.Args[0], userProgramArg, idles, observer)
@@ -96,7 +100,9 @@ type programRun struct {
 type programReport struct {
 	Verdict, Summary string
 	Exit             struct{ TimedOut bool }
-	Check            *struct{ ExitCode int }
+	Check, Load      *struct{ ExitCode int }
+	Requests         int
+	Mistakes         []struct{ ID string }
 }
 
 func startProgramRun(t *testing.T, behavior string, flags ...string) *programRun {
@@ -190,6 +196,30 @@ func TestChaosProgram(t *testing.T) {
 		report, _ := startProgramRun(t, serves, flags...).report(t)
 		if report.Check == nil || report.Check.ExitCode != 0 {
 			t.Error("the service did not get SIGTERM before the check")
+		}
+	})
+
+	t.Run("the first request is throttled", func(t *testing.T) {
+		report, exitCode := startProgramRun(t, failsOnError).report(t)
+		if exitCode != 1 || report.Requests != 1 || fmt.Sprint(report.Mistakes) != "[{no-retry}]" {
+			t.Errorf("exit code %d: %+v", exitCode, report)
+		}
+	})
+
+	t.Run("silence", func(t *testing.T) {
+		flags := []string{"--for", "1s", "--survive-outage", east, "--hang-limit", "3s", "--service", "--check", "true"}
+		report, exitCode := startProgramRun(t, serves, flags...).report(t)
+		if exitCode != 1 || fmt.Sprint(report.Mistakes) != "[{no-timeout}]" {
+			t.Errorf("exit code %d: %+v", exitCode, report)
+		}
+	})
+
+	t.Run("load", func(t *testing.T) {
+		const load = `until [ -e "$MERIDIAN_CHAOS_DIR/faults-ended" ]; do sleep 0.1; done
+			[ -e "$MERIDIAN_CHAOS_DIR/stopped" ] || exit 7`
+		report, _ := startProgramRun(t, serves, append(shortLatency, "--service", "--load", load)...).report(t)
+		if report.Load == nil || report.Load.ExitCode != 7 || !strings.Contains(report.Summary, "the load exited") {
+			t.Errorf("the load did not end before the service, or does not count: %+v", report)
 		}
 	})
 

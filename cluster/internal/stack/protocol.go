@@ -42,7 +42,7 @@ func Service(r *http.Request) string {
 func Reject(w http.ResponseWriter, r *http.Request) {
 	reject(w, r, "UnsupportedService", fmt.Sprintf("Meridian provides only kms and %s, not %.64s. "+
 		"To use one endpoint for all services, run another emulator and pass --forward-to URL "+
-		"to `meridian serve` (or set %s) or `meridian explore`.",
+		"to `meridian serve` (or set %s), `meridian explore` or `meridian chaos`.",
 		sts.Service, Service(r), EnvVar))
 }
 

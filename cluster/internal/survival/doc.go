@@ -5,15 +5,26 @@
 // follows the program's requests in the gateway's request log. Package chaos injects the faults, heals
 // the cluster and checks Meridian itself.
 //
+// These files run the program:
+//
 //	run.go       options, the cluster, and the checks of Meridian itself
+//	inplace.go   the user's own faults in a running cluster
 //	drive.go     the steps from the command's start to --check
-//	generate.go  the fair schedule
+//	generate.go  the fair schedule; faults.go classifies its faults
 //	play.go      injects the faults, and keeps them fair if one overruns
+//	opening.go   the faults that are in place before the command starts
+//	silence.go   the outage that lasts until the program gives up
 //	requests.go  follows the request log; output.go keeps the program's output
-//	analyze.go   what each fault did to the program's requests
-//	mistakes.go  recognizes common mistakes
-//	verdict.go   passed, failed or inconclusive
 //	shrink.go    finds the fewest faults that fail the program
-//	janitor.go   cleans up even if this process is killed
-//	report.go    the report and its text form; junit.go and html.go have the other formats
+//	janitor.go   cleans up even if this process is killed; processes.go finds the program's processes
+//
+// These are pure functions of the requests, the faults and the exit codes:
+//
+//	analyze.go    which fault caused each failure
+//	operation.go  the outages and failovers of one operation
+//	verdict.go    passed, failed or inconclusive, and the deciding fault
+//	coverage.go   which kinds of fault the program has survived
+//	mistakes.go   recognizes wrong reactions to a fault; advice.go has the fixes for each SDK
+//	rejections.go recognizes keys, aliases and permissions that a Region lacks
+//	report.go     the report and its text form; junit.go and html.go have the other formats
 package survival

@@ -2,6 +2,7 @@ package survival
 
 import (
 	"cmp"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -32,50 +33,49 @@ const (
 // fairKinds are the kinds of fault that a correct AWS client survives, as a generator uses them.
 var fairKinds = []chaos.Kind{chaos.Kill, chaos.Isolate, chaos.Cut, chaos.Latency, chaos.Throttle, chaos.Error}
 
-// outageStretch multiplies the length of outages in each round. The first are short, so that a short run
-// sees every form. Later ones outlast an SDK's retries, and so need a failover.
-var outageStretch = []time.Duration{1, 8}
+// longOutages multiplies the length of outages after the first round. The first ones are short, so that a short
+// run sees every form. Later ones outlast an SDK's retries, and so need a failover.
+const longOutages = 8
 
 // A Plan determines a generated schedule.
 type Plan struct {
 	Seed          uint64
 	For           time.Duration
-	Kinds         []chaos.Kind // nil selects the fair ones
-	SurviveOutage []string     // Regions that go down, without duplicates
+	Kinds         []chaos.Kind  // nil selects the fair ones
+	SurviveOutage []string      // Regions that go down, without duplicates
+	HangLimit     time.Duration // how long a silence holds a request; 0 means DefaultHangLimit
 }
 
-// MinLength returns the least For in which each Region of SurviveOutage can go down.
-func (p Plan) MinLength() time.Duration {
-	n := time.Duration(len(p.SurviveOutage))
-	if n == 0 {
-		return 0
+func (p Plan) hangLimit() time.Duration { return cmp.Or(p.HangLimit, DefaultHangLimit) }
+
+func (p Plan) kinds() []chaos.Kind {
+	if p.Kinds == nil {
+		return fairKinds
 	}
-	return 2*margin + n*minOutage + (n-1)*recovery
+	return p.Kinds
 }
 
 // Generate returns a random fault schedule for testing a program on a cluster of the given shape. home is
 // the Region of the program's first request.
 //
-// So that the program can always fail over, the Regions take turns at being impaired, with a pause between
-// turns. Within a turn, faults of nodes, requests and links overlap. Every round of turns includes home and
-// the Regions whose outage the user asked to test, so that even a short run hits the program.
+// The faults that fail most programs come first: the opening faults, and then every form of outage in each
+// Region of SurviveOutage, even if that exceeds For. So that the program can always fail over, the Regions take
+// turns at being impaired, with a pause between turns. After a turn's outages, faults of nodes, requests and links
+// overlap. Every round of turns includes home, so that even a short run hits the program.
+//
+// A silence is listed with its longest duration, but counts toward For with its shortest.
 func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	g := &generator{Plan: p, shape: shape, random: rand.New(rand.NewPCG(p.Seed, 0)), end: p.For - margin}
-	if g.Kinds == nil {
-		g.Kinds = fairKinds // those that a correct AWS client survives
-	}
-	at := g.firstOutages() // if several Regions must go down, each first does so briefly
-	for round := 0; at < g.end; round++ {
+	g.faults = p.opening(home)
+	at := g.briefOutages(home)
+	for round := 0; round == 0 || at < g.end; round++ {
 		for _, region := range g.round(round, home) {
-			stretch := g.stretchOf(region, round) // a factor for the length of the turn and of its outages
-			end := min(at+stretch*turnLength, g.end)
-			g.turn(region, at, end, stretch) // adds the turn's faults to g.faults
-			at = end + recovery
+			at = g.turn(region, round, at) + recovery
 		}
 	}
 	// If the user selected kinds of fault that turns do not cover, add those from the general generator of
 	// package chaos. They can hit any Region at any time.
-	otherKinds := slices.DeleteFunc(slices.Clone(g.Kinds), generatedInTurns)
+	otherKinds := slices.DeleteFunc(slices.Clone(p.kinds()), generatedInTurns)
 	if len(otherKinds) > 0 {
 		g.faults = append(g.faults, chaos.GenerateFaults(p.Seed, shape, p.For, otherKinds)...)
 	}
@@ -83,13 +83,35 @@ func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	return g.faults
 }
 
-// stretchOf returns the factor for the length of a Region's turn, and of its outages, in the given round. Outages
-// are short in the first round. Later ones outlast an SDK's retries, and so force a failover.
-func (g *generator) stretchOf(region string, round int) time.Duration {
-	if !g.goesDown(region) {
-		return 1
+// opening returns the faults for the program's first requests: one is throttled, and the next gets an error.
+func (p Plan) opening(home string) (faults chaos.Schedule) {
+	// They may wait for a request throughout the first turn, unless another Region must go down before.
+	length := turnLength
+	if slices.ContainsFunc(p.SurviveOutage, func(region string) bool { return region != home }) {
+		length = openingWait
 	}
-	return outageStretch[min(round, len(outageStretch)-1)]
+	for _, kind := range []chaos.Kind{chaos.Throttle, chaos.Error} {
+		if slices.Contains(p.kinds(), kind) {
+			faults = append(faults, chaos.Fault{
+				Kind:     kind,
+				Places:   []string{home},
+				For:      min(length, p.For),
+				Attempts: rules.AttemptsFair,
+				Count:    1,
+			})
+		}
+	}
+	return faults
+}
+
+// required returns how many faults at the start of a generated schedule must run, even after For: those up to
+// the first silence of each Region in SurviveOutage.
+func (p Plan) required(s chaos.Schedule) (n int) {
+	for _, region := range p.SurviveOutage {
+		silence := slices.IndexFunc(s, func(f chaos.Fault) bool { return isSilence(f) && impaired(f) == region })
+		n = max(n, silence+1)
+	}
+	return n
 }
 
 // generatedInTurns reports whether the Regions' turns include faults of kind k.
@@ -105,22 +127,23 @@ type generator struct {
 	faults chaos.Schedule
 }
 
-// firstOutages takes each of several Regions down once, because a whole turn for each might not fit.
-// It returns the start of the first turn.
-func (g *generator) firstOutages() time.Duration {
+// briefOutages takes each Region of SurviveOutage but one down once, and leaves the remaining one to take the
+// first turn. A command that exits early has then met an outage of each. It returns the start of the first turn.
+func (g *generator) briefOutages(home string) time.Duration {
 	at := margin
 	if len(g.SurviveOutage) < 2 {
 		return at
 	}
-	spare := (g.For - g.MinLength()) / time.Duration(len(g.SurviveOutage))
-	length := minOutage + min(max(spare, 0), time.Second).Truncate(10*time.Millisecond)
-	for _, region := range g.SurviveOutage {
-		modes := []string{rules.ModeFail, rules.ModeRefuse, rules.ModeHang} // they end on time
-		f := outage(region, modes[g.random.IntN(len(modes))])
-		f.At, f.For = at, length
+	regions := slices.Clone(g.SurviveOutage)
+	slices.SortStableFunc(regions, func(a, b string) int { return compareBools(b == home, a == home) })
+	last := len(regions) - 1
+	for _, region := range regions[:last] {
+		f := outage(region, rules.ModeFail)
+		f.At, f.For = at, minOutage
 		g.faults = append(g.faults, f)
-		at += length + recovery
+		at += minOutage + recovery
 	}
+	g.SurviveOutage = slices.Concat(regions[last:], regions[:last])
 	return at
 }
 
@@ -137,23 +160,59 @@ func (g *generator) round(n int, home string) []string {
 	return regions
 }
 
-func (g *generator) goesDown(region string) bool {
-	return slices.Contains(g.SurviveOutage, region) || slices.Contains(g.Kinds, chaos.Outage)
+// turn adds the faults of one Region, and returns the time at which they have ended.
+func (g *generator) turn(region string, round int, at time.Duration) time.Duration {
+	mustSurvive := slices.Contains(g.SurviveOutage, region)
+	goesDown := mustSurvive || slices.Contains(g.Kinds, chaos.Outage)
+	stretch := time.Duration(1)
+	if goesDown && round > 0 {
+		stretch = longOutages
+	}
+	end := min(at+stretch*turnLength, g.end)
+	if goesDown {
+		limit := end
+		if mustSurvive && round == 0 {
+			limit = math.MaxInt64
+		}
+		var uncounted time.Duration
+		at, uncounted = g.outages(region, at, limit, stretch)
+		end += uncounted
+		g.end += uncounted
+	}
+	g.repeat(g.nodeFaults, region, at, end)
+	g.repeat(g.requestFaults, region, at, end)
+	g.repeat(g.linkFaults, region, at+g.between(0, 2*time.Second), end)
+	return max(at, end)
 }
 
-// turn adds the faults of one Region between two times.
-func (g *generator) turn(region string, from, to, stretch time.Duration) {
-	at := from
-	if g.goesDown(region) {
-		var outages []chaos.Fault
-		for _, form := range []string{rules.ModeFail, rules.ModeRefuse, rules.ModeHang, killedNodes} {
-			outages = append(outages, outage(region, form))
-		}
-		at = g.sequence(outages, at, to, stretch)
+// outages adds each form of outage that fits before end. Silence comes last, because it may block the program
+// for long. It returns the time for the next fault, and the part of the silence that does not count toward For.
+func (g *generator) outages(region string, at, end, stretch time.Duration) (next, uncounted time.Duration) {
+	var audible []chaos.Fault
+	for _, form := range []string{rules.ModeFail, rules.ModeRefuse, killedNodes} {
+		audible = append(audible, outage(region, form))
 	}
-	g.repeat(g.nodeFaults, region, at, to)
-	g.repeat(g.requestFaults, region, from, to)
-	g.repeat(g.linkFaults, region, from+g.between(0, 2*time.Second), to)
+	at = g.sequence(audible, at, end, stretch)
+	if end-at < minOutage {
+		return at, 0
+	}
+	silence := outage(region, rules.ModeHang)
+	silence.At, silence.For = at, g.hangLimit()
+	g.faults = append(g.faults, silence)
+	return plannedEnd(silence) + g.pause(), max(silence.For-minOutage, 0)
+}
+
+// plannedEnd returns the time by which a fault should be undone.
+func plannedEnd(f chaos.Fault) time.Duration {
+	if f.Kind == chaos.Kill {
+		return f.At + f.For + restartTime
+	}
+	return f.At + f.For
+}
+
+// pause returns the time between two faults of a sequence.
+func (g *generator) pause() time.Duration {
+	return g.between(300*time.Millisecond, 800*time.Millisecond)
 }
 
 func outage(region, form string) chaos.Fault {
@@ -167,7 +226,7 @@ func outage(region, form string) chaos.Fault {
 func (g *generator) repeat(faults func(region string) []chaos.Fault, region string, at, end time.Duration) {
 	for {
 		selected := slices.DeleteFunc(faults(region), func(f chaos.Fault) bool {
-			return !slices.Contains(g.Kinds, f.Kind)
+			return !slices.Contains(g.kinds(), f.Kind)
 		})
 		next := g.sequence(selected, at, end, 1)
 		if next == at {
@@ -182,17 +241,14 @@ func (g *generator) repeat(faults func(region string) []chaos.Fault, region stri
 func (g *generator) sequence(faults []chaos.Fault, at, end, stretch time.Duration) time.Duration {
 	for _, i := range g.random.Perm(len(faults)) {
 		f := faults[i]
-		var undo time.Duration
-		if f.Kind == chaos.Kill {
-			undo = restartTime
-		}
 		f.At = at
-		f.For = min(stretch*g.between(1500*time.Millisecond, 2500*time.Millisecond), end-at-undo)
+		room := end - plannedEnd(f)
+		f.For = min(stretch*g.between(1500*time.Millisecond, 2500*time.Millisecond), room)
 		if f.For < minOutage {
 			continue
 		}
 		g.faults = append(g.faults, f)
-		at += f.For + undo + g.between(300*time.Millisecond, 800*time.Millisecond)
+		at = plannedEnd(f) + g.pause()
 	}
 	return at
 }
@@ -210,14 +266,13 @@ func (g *generator) nodeFaults(region string) []chaos.Fault {
 }
 
 func (g *generator) requestFaults(region string) []chaos.Fault {
-	// Only a share of the requests fails, since SDKs limit their retries with a token bucket.
 	share := func() float64 { return float64(2+g.random.IntN(4)) / 10 }
 	places := []string{region}
 	return []chaos.Fault{
 		{Kind: chaos.Latency, Places: places, By: g.between(50*time.Millisecond, 300*time.Millisecond)},
-		{Kind: chaos.Throttle, Places: places, P: share(), Attempts: rules.AttemptsFirst},
-		{Kind: chaos.Error, Places: places, P: share(), Attempts: rules.AttemptsFirst},
-		{Kind: chaos.LostResponse, Places: places, P: share(), Attempts: rules.AttemptsFirst},
+		{Kind: chaos.Throttle, Places: places, P: share(), Attempts: rules.AttemptsFair},
+		{Kind: chaos.Error, Places: places, P: share(), Attempts: rules.AttemptsFair},
+		{Kind: chaos.LostResponse, Places: places, P: share(), Attempts: rules.AttemptsFair},
 	}
 }
 

@@ -32,6 +32,13 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	case Inconclusive:
 		p.Status = report.Warn
 	}
+	overview := r.coverageFacts()
+	if fact, ok := r.keyFault(); ok {
+		overview = append(overview, fact)
+	}
+	if len(overview) > 0 {
+		p.Add("What was tested", linePerFact(overview))
+	}
 	for _, m := range r.Mistakes {
 		p.Add("Mistake: "+m.Title, report.Facts{{Name: "Evidence", Value: m.Evidence}, {Name: "Fix", Value: m.Fix}})
 	}
@@ -42,7 +49,13 @@ func (r *Report) WriteHTML(w io.Writer) error {
 			r.timeline())
 		p.Add("Faults", r.faultTable())
 	}
+	if r.failure.text != "" && r.Excerpt != "" {
+		p.Add("Last messages", report.Code(r.Excerpt))
+	}
 	p.Add("Output", report.Code(r.outputText()))
+	if r.Load != nil {
+		p.Add("Load", report.Text("The load "+r.Load.String()+"."), report.Code(r.Load.Output))
+	}
 	if r.Check != nil {
 		p.Add("Check", report.Text("The check "+r.Check.String()+"."), report.Code(r.Check.Output))
 	}
@@ -55,6 +68,17 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	p.Add("Rerun", append(rerun, report.Code(r.Reproduce), details)...)
 	p.Sections = append(p.Sections, r.checkerSections()...)
 	return p.Write(w)
+}
+
+// linePerFact gives each line of a fact a row of its own.
+func linePerFact(facts report.Facts) (rows report.Facts) {
+	for _, fact := range facts {
+		for text := range strings.SplitSeq(fact.Value, "\n") {
+			rows = append(rows, report.Fact{Name: fact.Name, Value: text})
+			fact.Name = ""
+		}
+	}
+	return rows
 }
 
 // checkerSections returns the results of Meridian's own consistency checkers: a section for each violation or
@@ -72,18 +96,9 @@ func (r *Report) checkerSections() []report.Section {
 // timeline draws the faults, the requests of each Region and the output on one time axis.
 func (r *Report) timeline() report.Stack {
 	end := max(r.end, time.Millisecond)
-	var faults []checkreport.Fault
-	for _, i := range r.Faults {
-		faults = append(faults, checkreport.Fault{Text: i.Fault, Begin: int64(i.Begin * 1e9), End: int64(i.End * 1e9)})
-	}
 	window := checkreport.Window{End: int64(end)}
 	width := end/timelineSlots + 1
-	lanes := window.FaultLanes(faults)
-	for i := range lanes { // faults overlap, so shading them all would darken the whole plot
-		lanes[i].Shade = slices.ContainsFunc(r.Faults, func(f Impact) bool {
-			return (lanes[i].Name == f.Fault || lanes[i].Name == "outage") && isOutage(f.fault)
-		})
-	}
+	lanes := r.faultLanes()
 	lanes = append(lanes, r.requestLanes(width)...)
 	lanes = append(lanes, r.outputLane(width))
 	return report.Stack{
@@ -92,6 +107,29 @@ func (r *Report) timeline() report.Stack {
 		Lanes: lanes,
 		Plots: []report.Plot{r.latencyPlot()},
 	}
+}
+
+// faultLanes returns a row of the timeline for each kind of fault in each Region. The deciding fault is red.
+func (r *Report) faultLanes() (lanes []report.Lane) {
+	for _, i := range r.Faults {
+		f := i.fault.Fault
+		name := kindName(f)
+		if region := impaired(f); region != "" && !isOutage(f) {
+			name += " in " + region
+		}
+		n := slices.IndexFunc(lanes, func(lane report.Lane) bool { return lane.Name == name })
+		if n < 0 {
+			n = len(lanes)
+			lanes = append(lanes, report.Lane{Name: name, Shade: isOutage(f)}) // shading all would darken the plot
+		}
+		bar := report.Interval{From: i.Begin, To: i.End}
+		bar.Tooltip = fmt.Sprintf("%s: %.2f s to %.2f s", i.Fault, i.Begin, i.End)
+		if i.Deciding {
+			bar.Status = report.Fail
+		}
+		lanes[n].Intervals = append(lanes[n].Intervals, bar)
+	}
+	return lanes
 }
 
 // requestLanes returns a row of the report's timeline for each Region. Time is divided into slots of the
@@ -148,7 +186,7 @@ func slotInterval(n int, width time.Duration) report.Interval {
 func (r *Report) outputLane(width time.Duration) report.Lane {
 	const shown = 3
 	var slots [timelineSlots][]string
-	for _, l := range r.output {
+	for _, l := range r.output.lines() {
 		n := min(max(l.at.Sub(r.zero)/width, 0), timelineSlots-1)
 		slots[n] = append(slots[n], l.text)
 	}
@@ -181,7 +219,7 @@ func (r *Report) latencyPlot() report.Plot {
 func (r *Report) faultTable() report.Table {
 	t := report.Table{
 		Caption: "The program's requests during each fault",
-		Columns: []string{"Fault", "Start", "Requests", "Failed, in any Region", "Failover", "Without a success"},
+		Columns: []string{"Fault", "Start", "Requests", "Failed", "Failover", "Without a success"},
 	}
 	for _, i := range r.Faults {
 		var failures []string
@@ -192,8 +230,12 @@ func (r *Report) faultTable() report.Table {
 		if i.Masked {
 			none = "none, except in an outage"
 		}
+		fault := report.Cell{Text: i.Fault, Note: i.Error}
+		if i.Deciding {
+			fault.Status, fault.Note = report.Fail, cmp.Or(i.Error, "This fault failed the program.")
+		}
 		t.Add(
-			report.Cell{Text: i.Fault, Note: i.Error},
+			fault,
 			report.Number("%.2f s", i.Begin),
 			i.Requests,
 			cmp.Or(strings.Join(failures, "; "), none),
@@ -208,10 +250,12 @@ func (r *Report) faultTable() report.Table {
 func (r *Report) outputText() string {
 	var b strings.Builder
 	faults := r.Faults
-	for n, l := range r.output {
-		if n == keptLines && r.omitted > 0 {
-			fmt.Fprintf(&b, "(%d lines omitted)\n", r.omitted)
+	previous := 0
+	for _, l := range r.output.lines() {
+		if omitted := l.number - previous - 1; omitted > 0 {
+			fmt.Fprintf(&b, "(%d lines omitted)\n", omitted)
 		}
+		previous = l.number
 		if r.Requests == 0 {
 			b.WriteString(l.text + "\n")
 			continue

@@ -45,7 +45,7 @@ func (p InPlace) Excuse(verdicts []clients.Verdict) {
 			continue
 		}
 		verdicts[i].Violation = ""
-		verdicts[i].Undecided = fmt.Sprintf("%s, but these faults were in place before the run: %s", v.Violation, suspects)
+		verdicts[i].Undecided = v.Violation + ", but these faults were in place before the run: " + suspects.String()
 	}
 }
 

@@ -1,7 +1,6 @@
 package survival
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -28,11 +27,12 @@ const cleanupTimeout = 2 * time.Minute
 
 // leftovers lists what a run must clean up.
 type leftovers struct {
-	Dir     string             // the run's temporary directory, which contains its temporary cluster
-	Group   int                // the running command's process group, or 0
-	Running string             // data directory of the user's cluster, if the run uses it
-	Lag     lagprofile.Profile // of that cluster before the run
-	Healed  bool               // that cluster has no faults of the run
+	Dir       string             // the run's temporary directory, which contains its temporary cluster
+	Groups    []int              // the process groups of the running commands
+	Running   string             // data directory of the user's cluster, if the run uses it
+	Lag       lagprofile.Profile // of that cluster before the run
+	KeptRules []string           // the IDs of its fault rules before the run
+	Healed    bool               // that cluster has no faults of the run
 }
 
 // A janitor cleans up after a run. It keeps a second process informed of the leftovers through a pipe.
@@ -98,10 +98,14 @@ func Janitor(ctx context.Context, updates io.Reader) error {
 func (l *leftovers) remove(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if l.Group > 1 {
-		_ = syscall.Kill(-l.Group, syscall.SIGKILL) // fails if the group is already empty
+	for _, group := range l.Groups {
+		if group > 1 {
+			_ = syscall.Kill(-group, syscall.SIGKILL) // fails if the group is already empty
+		}
 	}
-	killByVariable(dirVariable(l.Dir))
+	for _, pid := range processesWith(dirVariable(l.Dir)) {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
+	}
 	var restoreErr error
 	if l.Running != "" {
 		restoreErr = l.restore(ctx)
@@ -118,8 +122,8 @@ func (l *leftovers) remove(ctx context.Context) error {
 }
 
 // restore undoes what a chaos run did to the user's own cluster, whose data directory is l.Running. It
-// stops the run's recording. Unless the run has already healed the cluster, it also removes all faults,
-// starts all nodes and restores the earlier replication lag.
+// stops the run's recording. Unless the run has already healed the cluster, it also removes the run's rules,
+// heals the network, starts all nodes and restores the earlier replication lag.
 func (l *leftovers) restore(ctx context.Context) error {
 	program, err := process.ThisProgram()
 	if err != nil {
@@ -142,25 +146,18 @@ func (l *leftovers) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	errs = append(errs, api.Heal(ctx))
+	active, err := api.Rules(ctx)
+	errs = append(errs, err)
+	for _, rule := range active {
+		if !slices.Contains(l.KeptRules, rule.ID) {
+			_, err := api.RemoveRule(ctx, rule.ID)
+			errs = append(errs, err)
+		}
+	}
+	const anywhere = ""
+	errs = append(errs, c.Heal(ctx, anywhere, anywhere))
 	_, err = api.OnNodes(ctx, "start", c.File.Names()...) // also resumes paused nodes
 	errs = append(errs, err)
 	errs = append(errs, c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = l.Lag }))
 	return errors.Join(errs...)
-}
-
-// killByVariable kills the processes whose environment has the entry. It finds those of the program's
-// processes that have left its process group, but only on Linux.
-func killByVariable(entry string) {
-	processes, _ := os.ReadDir("/proc")
-	for _, p := range processes {
-		pid, err := strconv.Atoi(p.Name())
-		if err != nil {
-			continue
-		}
-		environ, _ := os.ReadFile(filepath.Join("/proc", p.Name(), "environ")) // may be another user's
-		if bytes.Contains(environ, []byte(entry+"\x00")) {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
-		}
-	}
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/junit"
 )
 
-// WriteJUnit writes the report as JUnit XML, with a test case for the program, for each fault and for
-// each of Meridian's checkers. A fault's case only informs, because the verdict is about the whole run.
+// WriteJUnit writes the report as JUnit XML, with a test case for the program, for each kind of fault, for
+// each fault and for each of Meridian's checkers. The cases of faults never fail, because the verdict is about
+// the whole run.
 func (r *Report) WriteJUnit(w io.Writer) error {
 	program := junit.Case{Class: "chaos", Name: "program", Seconds: r.Exit.Seconds}
 	message := &junit.Message{Type: string(r.Verdict), Message: escape.Line(r.Summary), Text: r.String()}
@@ -22,9 +23,16 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 	case MeridianFailed:
 		program.Skipped = message
 	default:
-		program.Output = r.mistakesText() + r.factsText()
+		program.Output = r.String()
 	}
 	cases := []junit.Case{program}
+	for _, kind := range r.Coverage {
+		c := junit.Case{Class: "chaos.coverage", Name: kind.Name, Output: kind.text()}
+		if kind.Result == NotTested {
+			c.Skipped = &junit.Message{Message: kind.text()}
+		}
+		cases = append(cases, c)
+	}
 	for n, impact := range r.Faults {
 		c := junit.Case{
 			Class:   "chaos." + string(impact.Kind),
@@ -32,7 +40,7 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 			Seconds: float64(int((impact.End-impact.Begin)*1000)) / 1000, // whole milliseconds
 			Output:  escape.Text(strings.Join(impact.explain(), "\n")),
 		}
-		if impact.Error != "" || impact.Requests == 0 { // the fault failed, or met no request
+		if impact.Error != "" || !impact.Met { // the fault failed, or met no request
 			c.Skipped = &junit.Message{Message: escape.Line(impact.explain()[0])}
 		}
 		cases = append(cases, c)

@@ -4,10 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // A Mistake is a likely bug that the program's requests reveal.
@@ -18,184 +17,247 @@ type Mistake struct {
 	Fix      string `json:"fix"`
 }
 
-// rejectedRequests diagnoses the errors that no fault injected, such as the use of an alias that exists
-// only in another Region. It returns each kind of mistake once, with its first request as evidence.
-func (t *trace) rejectedRequests() (found []Mistake) {
-	// Keys are compared by resource, their ID or alias name, because an ARN differs between Regions.
-	type keyInRegion struct{ resource, region string }
-	succeeded := map[keyInRegion]bool{}
-	worksIn := map[string]string{} // by resource, one Region in which a request for it succeeded
-	for _, r := range t.requests {
-		if r.err == "" {
-			worksIn[resource(r.key)] = r.region
-			succeeded[keyInRegion{resource(r.key), r.region}] = true
-		}
-	}
-	seen := map[*outcome]bool{} // requests that differ only in their times share one *outcome
-	for _, r := range t.requests {
-		if r.err == "" || r.injected || seen[r.outcome] {
-			continue
-		}
-		seen[r.outcome] = true
-		elsewhere := worksIn[resource(r.key)] // stays set only if the key never works in r's Region
-		if succeeded[keyInRegion{resource(r.key), r.region}] {
-			elsewhere = ""
-		}
-		m := explainRejection(r.outcome, elsewhere)
-		if m.ID != "" && !slices.ContainsFunc(found, func(old Mistake) bool { return old.ID == m.ID }) {
-			m.Evidence = fmt.Sprintf("At %.2f s, %s for %s went to %s: %s.",
-				r.start.Seconds(), r.operation, r.key, r.region, r.err)
-			found = append(found, m)
-		}
-	}
-	return found
-}
-
-// resource returns the key ID or alias name in a request's reference to a key.
-func resource(key string) string {
-	if parts := strings.SplitN(key, ":", 6); len(parts) == 6 {
-		return strings.TrimPrefix(parts[5], "key/")
-	}
-	return key
-}
-
-// explainRejection returns the programming mistake that explains why request o failed, or the zero value if it
-// knows none. worksIn is another Region in which requests for the same key succeed. It is empty if there is
-// none, or if the key also works in the request's own Region.
-func explainRejection(o *outcome, worksIn string) Mistake {
-	name := resource(o.key) // the key ID or alias name
-	isAlias := strings.HasPrefix(name, "alias/")
-	isMultiRegion := strings.HasPrefix(name, "mrk-")
-	isSingleRegion := !isAlias && !isMultiRegion
-	notFound := o.err == kmsapi.NotFoundException
-
-	// An ARN of another Region causes one of three errors.
-	keyRegion, isARN := regionOfARN(o.key)
-	fitsForeignARN := notFound || o.err == kmsapi.IncorrectKeyException || o.err == kmsapi.AccessDeniedException
-	foreignARN := isARN && keyRegion != o.region && fitsForeignARN
-	existsOnlyElsewhere := notFound && worksIn != ""
+// findMistakes names the likely reasons for the program's failure. Without a failure, it names only what is
+// always wrong, and an outage that the program has merely waited out.
+func (r *Report) findMistakes(o *Options) {
+	deciding := r.failure.deciding
+	r.Mistakes = nil
 	switch {
-	case foreignARN && !isSingleRegion:
-		return Mistake{
-			ID:    "arn-of-another-region",
-			Title: fmt.Sprintf("An ARN of %s was sent to %s", keyRegion, o.region),
-			Fix: "An ARN is valid only in its own Region, so the primary's ARN does not name the replica. " +
-				"Use the key ID (mrk-...), an alias name, or the ARN of the Region that you call.",
+	case deciding != nil:
+		r.Mistakes = r.trace.rejectedRequests(deciding.fault)
+		if len(r.Mistakes) == 0 {
+			r.Mistakes = r.wrongReactions(deciding, o)
 		}
-	case isSingleRegion && (foreignARN || existsOnlyElsewhere):
-		return Mistake{
-			ID:    "single-region-key",
-			Title: "A single-Region key was used in " + o.region + ", which is not its Region",
-			Fix:   "Only a multi-Region key can have replicas. Create one, replicate it, and encrypt with it.",
-		}
-	case worksIn == "": // the remaining mistakes show only by comparison with another Region
-		return Mistake{}
-	case notFound && isAlias:
-		return Mistake{
-			ID:    "alias-not-replicated",
-			Title: fmt.Sprintf("%s exists in %s, but not in %s", name, worksIn, o.region),
-			Fix:   "AWS does not replicate aliases. Create the alias in every Region, or use the key ID.",
-		}
-	case notFound:
-		return Mistake{
-			ID:    "no-replica",
-			Title: fmt.Sprintf("The key works in %s, but has no replica in %s", worksIn, o.region),
-			Fix:   "Replicate the key to every Region that you fail over to, before the outage.",
-		}
-	case o.err == kmsapi.AccessDeniedException:
-		return Mistake{
-			ID:    "permissions-not-replicated",
-			Title: fmt.Sprintf("The key is allowed in %s, but denied in %s", worksIn, o.region),
-			Fix:   "AWS does not replicate key policies or grants. Give each replica its own.",
+	case r.failure.text == "":
+		r.Mistakes = r.warnings(o)
+	}
+	// A program may get requests rejected on purpose, so these count only if nothing else explains a failure.
+	unexplained := r.failure.text != "" && len(r.Mistakes) == 0
+	for _, m := range r.trace.rejectedRequests(nil) {
+		if (unexplained || m.ID == "arn-of-another-region") && !hasMistake(r.Mistakes, m.ID) {
+			r.Mistakes = append(r.Mistakes, m)
 		}
 	}
-	return Mistake{}
+	r.Mistakes = append([]Mistake{}, r.Mistakes...) // an empty array in JSON, not null
 }
 
-// regionOfARN returns the Region in key, if that has the form arn:partition:kms:REGION:account:resource.
-func regionOfARN(key string) (region string, isARN bool) {
-	parts := strings.SplitN(key, ":", 6)
-	if len(parts) != 6 {
-		return "", false
-	}
-	return parts[3], true
+func hasMistake(mistakes []Mistake, id string) bool {
+	return slices.ContainsFunc(mistakes, func(m Mistake) bool { return m.ID == id })
 }
 
-// missingReactions returns up to two mistakes of a failed program: that it did not fail over to another
-// Region during an outage, and that it did not retry a transient error.
-func (t *trace) missingReactions(impacts []Impact) (found []Mistake) {
-	var ignored []Impact // outages in which the program did not try another Region
-	everFailedOver := false
-	for _, impact := range impacts {
-		if !isOutage(impact.fault) || impact.failed() == 0 {
-			continue
+// warnings returns the mistakes of a program that has not failed, but would in a longer outage.
+func (r *Report) warnings(o *Options) (found []Mistake) {
+	stayed := r.worst(func(i *Impact) bool { return isOutage(i.fault.Fault) && i.firstFailure != nil }, compareGaps)
+	if stayed != nil && !r.failsOver(func(*Impact) bool { return true }) {
+		if r.needsEveryRegion(stayed) {
+			found = append(found, everyRegionMistake(stayed))
+		} else if !isSilence(stayed.fault.Fault) || stayed.Waited < seconds(o.hangLimit()) {
+			found = append(found, r.noFailoverMistake(stayed))
 		}
-		if impact.Failover == nil {
-			ignored = append(ignored, impact)
-		}
-		everFailedOver = everFailedOver || impact.Failover != nil
 	}
-	if len(ignored) > 0 {
-		found = append(found, explainNoFailover(ignored, everFailedOver))
-	}
-	if r, ok := t.unretried(impacts); ok {
-		found = append(found, Mistake{
-			ID:    "no-retry",
-			Title: "A transient error was not retried by the SDK, or in another Region",
-			Evidence: fmt.Sprintf("At %.2f s, %s in %s got %s at its first attempt.",
-				r.start.Seconds(), r.operation, r.region, r.err),
-			Fix: "Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.",
-		})
+	if silence := r.stillWaiting(o); silence != nil {
+		found = append(found, noTimeoutMistake(silence))
 	}
 	return found
 }
 
-// explainNoFailover names the form of outage that the program does not handle. tried is set if it
-// failed over in another outage.
-func explainNoFailover(ignored []Impact, tried bool) Mistake {
-	silent := func(i Impact) bool { return i.fault.Mode == rules.ModeHang || i.Kind != chaos.Outage }
-	i := ignored[max(0, slices.IndexFunc(ignored, func(i Impact) bool { return !silent(i) }))]
+// failsOver reports whether the program has tried another Region during one of the selected faults.
+func (r *Report) failsOver(selects func(*Impact) bool) bool {
+	return slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Failover != nil && selects(&i) })
+}
+
+// wrongReactions returns what the program did wrong during the fault that has failed it.
+func (r *Report) wrongReactions(i *Impact, o *Options) (found []Mistake) {
+	if i.firstFailure == nil {
+		return nil
+	}
+	if !isOutage(i.fault.Fault) {
+		return r.retryMistakes(i)
+	}
+	if r.needsEveryRegion(i) {
+		i.Failover = nil // the writes to other Regions were not one
+		found = append(found, everyRegionMistake(i))
+	}
+	if lacksTimeout(i, o) {
+		found = append(found, noTimeoutMistake(i))
+	}
+	// A read that is stuck in this outage keeps the program from showing that its writes would fail too.
+	if write := r.stoppedWrite(); write != nil && len(found) > 0 && !hasMistake(found, everyRegionID) {
+		found = append(found, everyRegionMistake(write))
+	}
+	switch {
+	case len(found) > 0:
+		return found
+	case i.Failover == nil:
+		return []Mistake{r.noFailoverMistake(i)}
+	case i.movedOn() && r.failure.reason == longOutage:
+		return []Mistake{slowFailoverMistake(i)}
+	}
+	return nil
+}
+
+// lacksTimeout reports whether a silence has held a request for too long, or for as long as it could.
+func lacksTimeout(i *Impact, o *Options) bool {
+	if i.longestHeld == nil {
+		return false
+	}
+	const pollSlack = 500 * time.Millisecond
+	waited := i.longestHeld.end - i.longestHeld.start
+	heldToEnd := i.longestHeld.end >= i.fault.undoing-pollSlack && waited >= i.fault.For/2
+	tooLong := i.Waited >= seconds(o.hangLimit()) || (o.MaxOutage > 0 && waited > o.MaxOutage)
+	return tooLong || (heldToEnd && i.Failover == nil)
+}
+
+// withAdvice appends an SDK's advice, which may be empty, to a fix.
+func withAdvice(fix, advice string) string { return strings.TrimSpace(fix + " " + advice) }
+
+func noTimeoutMistake(i *Impact) Mistake {
+	held := i.longestHeld
+	waited := (held.end - held.start).Truncate(time.Second)
+	const fix = "Set a timeout of a few seconds, and then fall back to another Region."
+	return Mistake{
+		ID:    "no-timeout",
+		Title: fmt.Sprintf("A request to a silent Region has no timeout within %v", waited),
+		Evidence: fmt.Sprintf("At %.2f s, %s went to %s, and waited %.2f s for a response.",
+			held.start.Seconds(), held.operation, held.region, i.Waited),
+		Fix: withAdvice(fix, adviceFor(held.sdk).timeout),
+	}
+}
+
+// noFailoverMistake names the form of outage that the program does not handle, if it handles others.
+func (r *Report) noFailoverMistake(i *Impact) Mistake {
+	region, form := impaired(i.fault.Fault), formOf(i.fault.Fault)
 	m := Mistake{
-		ID:       "no-failover",
-		Title:    "No other Region was tried while " + impaired(i.fault) + " was down",
-		Evidence: fmt.Sprintf("At %.2f s, during `%s`, requests failed and none went elsewhere.", i.Begin, i.Fault),
-		Fix:      "Fall back to a replica in another Region after an error, a closed connection or a timeout.",
+		ID:    "no-failover",
+		Title: fmt.Sprintf("No other Region was tried for %s while %s was down", i.Operation, region),
+		Evidence: fmt.Sprintf("At %.2f s, during `%s`, %s failed and was sent nowhere else.",
+			i.Begin, i.Fault, i.Operation),
+		Fix: "Fall back to a replica in another Region after an error, a closed connection or a timeout.",
+	}
+	sameOperation := func(other *Impact) bool { return other.Operation == i.Operation }
+	sameForm := func(other *Impact) bool {
+		return sameOperation(other) && isOutage(other.fault.Fault) && formOf(other.fault.Fault) == form
 	}
 	switch {
-	case silent(i):
-		m.ID, m.Title = "no-timeout", "The program did not leave "+impaired(i.fault)+" when it stopped responding"
-		m.Fix = "Set a short request timeout, limit retries, and fall back to another Region after a timeout."
-	case i.fault.Mode == rules.ModeRefuse && tried:
+	case r.failsOver(sameForm): // so this outage was only too short for it
+		return slowFailoverMistake(i)
+	case !r.failsOver(sameOperation):
+		return m
+	case i.fault.Mode == rules.ModeRefuse:
 		m.ID, m.Title = "no-failover-on-closed-connection", "A closed connection does not lead to a failover"
-		m.Fix = "Fall back after connection errors too. In boto3, catch botocore's HTTPClientError and ConnectionError."
+		m.Fix = withAdvice("Fall back after connection errors too.", adviceFor(i.firstFailure.sdk).closedConnection)
+	case i.firstFailure.err == noResponse:
+		m.ID, m.Title = "no-failover-on-timeout", "A timeout does not lead to a failover"
+		m.Fix = "Limit the retries, and fall back after a timeout too."
 	}
 	return m
 }
 
-// unretried returns a request that a transient fault hit, if the program never retried or failed over
-// after such a request.
-func (t *trace) unretried(impacts []Impact) (first request, ok bool) {
-	transient := map[string]bool{}
-	for _, i := range impacts {
-		if i.Failover != nil {
-			return request{}, false
-		}
-		if i.fault.Attempts == rules.AttemptsFirst {
-			transient[impaired(i.fault)] = true
-		}
+func slowFailoverMistake(i *Impact) Mistake {
+	return Mistake{
+		ID:    "slow-failover",
+		Title: "The failover from " + impaired(i.fault.Fault) + " is too slow",
+		Evidence: fmt.Sprintf("At %.2f s, during `%s`, %s went %.2f s without a success.",
+			i.Begin, i.Fault, i.Operation, i.Gap),
+		Fix: withAdvice("Use fewer retries and a shorter timeout before you fall back.",
+			adviceFor(i.firstFailure.sdk).timeout),
 	}
-	hit := map[uint64]bool{}
+}
+
+// isWrite reports whether an operation encrypts new data or a new data key.
+func isWrite(operation string) bool {
+	return operation == "Encrypt" || operation == "ReEncrypt" || strings.HasPrefix(operation, "GenerateDataKey")
+}
+
+// needsEveryRegion reports whether an outage has stopped a write that the program sends to several Regions.
+func (r *Report) needsEveryRegion(i *Impact) bool {
+	if i.firstFailure == nil || !isWrite(i.Operation) || !r.trace.writesBeside(impaired(i.fault.Fault)) {
+		return false
+	}
+	if i.Failover == nil {
+		return true
+	}
+	// The same operation in each Region looks like a failover. It was none if the program has still failed, and has
+	// survived no other outage in that way.
+	otherOutage := func(other *Impact) bool {
+		return other.fault != i.fault && isOutage(other.fault.Fault) && other.Operation == i.Operation
+	}
+	return i.movedOn() && r.failure.reason == exitCode && !r.failsOver(otherOutage)
+}
+
+// writesBeside reports whether the program writes to other Regions about as often as to the given one, while
+// that one works.
+func (t *trace) writesBeside(region string) bool {
+	here, elsewhere := 0, 0
+	working := true
 	for _, r := range t.requests {
-		if r.invocation != 0 && hit[r.invocation] {
-			return request{}, false
-		}
-		if !r.injected || !transient[r.region] {
-			continue
-		}
-		hit[r.invocation] = true
-		if !ok {
-			first, ok = r, true
+		switch {
+		case !isWrite(r.operation):
+		case r.region == region:
+			working = r.err == ""
+			if working {
+				here++
+			}
+		case working && r.err == "":
+			elsewhere++
 		}
 	}
-	return first, ok
+	return elsewhere > 0 && 2*elsewhere >= here
+}
+
+// stoppedWrite returns an outage that has stopped a write to several Regions, or nil.
+func (r *Report) stoppedWrite() *Impact {
+	i := r.worst(func(i *Impact) bool {
+		return isOutage(i.fault.Fault) && isWrite(i.Operation) && i.abandoned > 0 && i.Failover == nil
+	}, compareGaps)
+	if i == nil || !r.needsEveryRegion(i) {
+		return nil
+	}
+	return i
+}
+
+const everyRegionID = "write-needs-every-region"
+
+func everyRegionMistake(i *Impact) Mistake {
+	return Mistake{
+		ID:    everyRegionID,
+		Title: "A write needs every Region",
+		Evidence: fmt.Sprintf("The program encrypts in several Regions while all work. At %.2f s, %s failed in %s.",
+			i.firstFailure.start.Seconds(), i.Operation, impaired(i.fault.Fault)),
+		Fix: "Encrypt in one Region with a multi-Region key, whose replicas can all decrypt, " +
+			"and fall back to a replica when that Region is down.",
+	}
+}
+
+// retryQuota is the number of retries that a standard SDK client can have pending, at the highest cost per retry.
+const retryQuota = 35
+
+// retryMistakes diagnoses a transient fault after which the program has abandoned requests.
+func (r *Report) retryMistakes(i *Impact) []Mistake {
+	if !isTransient(i.fault.Fault) || i.abandoned == 0 || i.Failover != nil {
+		return nil
+	}
+	failure := i.lastAbandoned
+	evidence := fmt.Sprintf("At %.2f s, %s in %s got %s, and was not sent again.",
+		failure.start.Seconds(), failure.operation, failure.region, failure.err)
+	rule := rules.Rule{Attempts: i.fault.Attempts}
+	switch {
+	case i.retried == 0:
+		return []Mistake{{
+			ID:       "no-retry",
+			Title:    "A transient error was not retried by the SDK, or in another Region",
+			Evidence: evidence,
+			Fix: withAdvice("Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.",
+				adviceFor(failure.sdk).retry),
+		}}
+	case rule.SparesRetries() && i.retried >= retryQuota:
+		return []Mistake{{
+			ID:       "retry-quota",
+			Title:    "The SDK stopped retrying, probably because its retry quota was empty",
+			Evidence: evidence,
+			Fix: "Limit the concurrent requests of a client, or retry in the application. " +
+				"`attempts fair` spares the quota.",
+		}}
+	}
+	return nil
 }

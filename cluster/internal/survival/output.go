@@ -2,8 +2,11 @@ package survival
 
 import (
 	"bytes"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 const (
@@ -11,19 +14,27 @@ const (
 	keptLines = 500
 	// maxLineBytes is the length at which a line is cut.
 	maxLineBytes = 500
+	// An excerpt has this many of the last error messages, and of the last lines.
+	shownErrors, shownLines = 3, 4
 )
 
-// A line is one line of the program's output.
+// A line is one line of the program's output that is not blank.
 type line struct {
-	at   time.Time
-	text string
+	number int
+	at     time.Time
+	text   string
 }
 
-// A transcript is a writer that keeps the first and last lines of the output, with their times.
+// A transcript is a writer that keeps the first and last lines of the output, with their times, and the lines
+// that explain a failure.
 type transcript struct {
 	head, tail []line
-	omitted    int    // lines between head and tail
+	count      int
 	partial    []byte // the line in progress
+
+	last []line // without stack frames
+	// These hold the latest distinct lines that look like error messages. An indented one is usually a detail.
+	errors, indentedErrors []line
 }
 
 func (t *transcript) Write(p []byte) (int, error) {
@@ -38,22 +49,79 @@ func (t *transcript) Write(p []byte) (int, error) {
 }
 
 func (t *transcript) endLine() {
-	l := line{time.Now(), strings.ToValidUTF8(strings.TrimRight(string(t.partial), " \t\r"), "\uFFFD")}
+	text := strings.ToValidUTF8(strings.TrimRight(string(t.partial), " \t\r"), "\uFFFD")
 	t.partial = t.partial[:0]
-	switch {
-	case l.text == "":
-	case len(t.head) < keptLines:
-		t.head = append(t.head, l)
-	case len(t.tail) < keptLines:
-		t.tail = append(t.tail, l)
-	default:
-		t.tail = append(t.tail[1:], l)
-		t.omitted++
+	if text == "" {
+		return
 	}
+	t.count++
+	l := line{t.count, time.Now(), text}
+	if len(t.head) < keptLines {
+		t.head = append(t.head, l)
+	} else {
+		t.tail = appendLast(t.tail, l, keptLines)
+	}
+	if stackFrame.MatchString(text) {
+		return
+	}
+	t.last = appendLast(t.last, l, shownLines)
+	if !looksLikeError(text) {
+		return
+	}
+	errors := &t.errors
+	if text[0] == ' ' || text[0] == '\t' {
+		errors = &t.indentedErrors
+	}
+	repeats := func(earlier line) bool { return withoutDigits(earlier.text) == withoutDigits(text) }
+	*errors = appendLast(slices.DeleteFunc(*errors, repeats), l, shownErrors)
+}
+
+// appendLast appends l, and keeps the last n lines.
+func appendLast(lines []line, l line, n int) []line {
+	return append(lines[max(0, len(lines)+1-n):], l)
+}
+
+// stackFrame matches the lines of stack traces in Node.js, Java, .NET, Python, Ruby and Go.
+var stackFrame = regexp.MustCompile(
+	`^(\s+(at |from |File "|\.\.\. \d+ more|/\S+\.(go|s):\d+)|goroutine \d+ |created by |[\w./-]+\.\S+\(.*\)$)`,
+)
+
+func looksLikeError(text string) bool {
+	text = strings.ToLower(text)
+	words := []string{"error", "exception", "panic", "fatal", "fail", "cannot", "unable", "denied", "timed out"}
+	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(text, word) })
+}
+
+// withoutDigits removes times and counters, by which repetitions of a message differ.
+func withoutDigits(text string) string {
+	return strings.Join(strings.FieldsFunc(text, unicode.IsDigit), "")
 }
 
 // lines returns the kept lines once the output has ended.
 func (t *transcript) lines() []line {
 	t.endLine()
-	return append(t.head, t.tail...)
+	return slices.Concat(t.head, t.tail)
+}
+
+// excerpt returns the last lines once the output has ended. After a failure, it adds the last error messages,
+// wherever they are. "..." stands for the lines that it leaves out before each.
+func (t *transcript) excerpt(failed bool) string {
+	t.endLine()
+	shown := slices.Clone(t.last)
+	if failed && len(t.errors) > 0 {
+		shown = append(shown, t.errors...)
+	} else if failed {
+		shown = append(shown, t.indentedErrors...)
+	}
+	slices.SortFunc(shown, func(a, b line) int { return a.number - b.number })
+	var texts []string
+	previous := 0
+	for _, l := range slices.Compact(shown) {
+		if l.number > previous+1 {
+			texts = append(texts, "...")
+		}
+		texts = append(texts, l.text)
+		previous = l.number
+	}
+	return strings.Join(texts, "\n")
 }

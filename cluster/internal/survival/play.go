@@ -1,104 +1,106 @@
 package survival
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 )
 
-// An injection is a fault and the period from its injection until it was undone, relative to the
-// program's first request.
-type injection struct {
-	chaos.Fault
-	begin, end time.Duration
-	err        string // why it could not be injected or undone
+// A player injects the faults of a schedule, and collects their results.
+type player struct {
+	zero time.Time // of the program's first request
+	// inject blocks until its fault is undone. The result is zero if ctx ends before the fault begins.
+	inject func(context.Context, chaos.Fault) injection
+
+	all       sync.WaitGroup
+	impairing sync.WaitGroup // the faults for which the next Region's turn waits
+
+	mu           sync.Mutex
+	done         []injection
+	healthySince time.Time // when the latest of those faults ended
 }
 
-// regionsOf returns the Regions that a fault names. There are none if it applies to the whole cluster.
-func regionsOf(f chaos.Fault) (regions []string) {
-	for _, place := range f.Places {
-		region, _, _ := strings.Cut(place, "/")
-		if !slices.Contains(regions, region) {
-			regions = append(regions, region)
+func (p *player) now() time.Duration { return time.Since(p.zero) }
+
+// launch runs inject in the background, and returns a channel that is closed when it has returned. If inTurn is
+// set, the next Region's turn waits for it.
+func (p *player) launch(inTurn bool, inject func() injection) <-chan struct{} {
+	ended := make(chan struct{})
+	if inTurn {
+		p.impairing.Add(1)
+	}
+	p.all.Go(func() {
+		defer close(ended)
+		result := inject()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if result.Kind != "" {
+			p.done = append(p.done, result)
 		}
-	}
-	return regions
+		if !inTurn {
+			return
+		}
+		if !result.absorbed {
+			p.healthySince = time.Now()
+		}
+		p.impairing.Done()
+	})
+	return ended
 }
 
-// impaired returns the Region whose clients a fault affects, or "" if it affects only replication.
-func impaired(f chaos.Fault) string {
-	regions := regionsOf(f)
-	isolatesRegion := f.Kind == chaos.Isolate && f.Places[0] == regions[0]
-	if len(regions) != 1 || isolatesRegion || f.Kind == chaos.MovePrimary {
-		return ""
-	}
-	return regions[0]
-}
-
-// takesDown reports whether a fault is an outage of the Region.
-func takesDown(f chaos.Fault, region string) bool {
-	stopsNodes := f.Kind == chaos.Kill || f.Kind == chaos.Pause
-	return (stopsNodes || f.Kind == chaos.Outage) && (f.Places[0] == region || f.Places[0] == region+"/majority")
-}
-
-// isOutage reports whether a fault takes any Region down.
-func isOutage(f chaos.Fault) bool {
-	region := impaired(f)
-	return region != "" && takesDown(f, region)
-}
-
-// play injects each fault at start plus its offset. inject blocks until its fault is undone, and play
-// returns the results of all, in order of their beginning. Canceling ctx ends the active faults and skips
-// the rest.
-//
-// If fair is set, only one Region is impaired at a time. A fault can overrun its schedule, as when a busy
-// machine is slow to restart a node, so a fault in another Region waits until the previous Region has
-// really been healthy for the recovery time.
-func play(
-	ctx context.Context, s chaos.Schedule, start time.Time, fair bool,
-	inject func(context.Context, chaos.Fault) injection,
-) []injection {
-	var (
-		all, impairing sync.WaitGroup
-		current        string // the Region whose turn it is
-		mu             sync.Mutex
-		done           []injection
-		healthySince   time.Time // when the latest fault that impaired a Region ended
-	)
+// playOnTime injects each fault at its time plus shift. Canceling ctx ends the active faults and skips the rest.
+func (p *player) playOnTime(ctx context.Context, s chaos.Schedule, shift time.Duration) {
 	for _, f := range s {
-		region := impaired(f) // "" if the fault impairs no Region
-		if fair && region != "" && region != current {
-			impairing.Wait()
-			sleepUntil(ctx, healthySince.Add(recovery))
-			current = region
-		}
-		sleepUntil(ctx, start.Add(f.At))
+		sleepUntil(ctx, p.zero.Add(f.At+shift))
 		if ctx.Err() != nil {
-			break
+			return
 		}
-		if region != "" {
-			impairing.Add(1)
-		}
-		all.Go(func() {
-			result := inject(ctx, f)
-			mu.Lock()
-			defer mu.Unlock()
-			if result.Kind != "" { // otherwise ctx ended before the fault began
-				done = append(done, result)
-			}
-			if region != "" {
-				healthySince = time.Now()
-				impairing.Done()
-			}
-		})
+		const inTurn = false
+		p.launch(inTurn, func() injection { return p.inject(ctx, f) })
 	}
-	all.Wait()
-	slices.SortStableFunc(done, func(a, b injection) int { return int(a.begin - b.begin) })
-	return done
+}
+
+// playTurns injects the faults of the Regions' turns, starting now. current is the Region that was impaired last.
+// The first required faults always run, and the others only if they begin within length.
+//
+// A fault can deviate from its schedule: a busy machine is slow to restart a node, and a silence depends on the
+// program. Later faults move accordingly, so that outages never overlap, and so that a Region has really been
+// healthy for the recovery time before another one is impaired.
+func (p *player) playTurns(ctx context.Context, s chaos.Schedule, current string, required int, length time.Duration) {
+	shift := p.now()
+	deadline := shift + length
+	for i, f := range s {
+		if i >= required && f.At+shift >= deadline {
+			return
+		}
+		region := impaired(f)
+		if region != "" && region != current {
+			p.impairing.Wait()
+			sleepUntil(ctx, p.healthySince.Add(recovery))
+			current = region
+			shift = max(shift, p.now()-f.At)
+		}
+		sleepUntil(ctx, p.zero.Add(f.At+shift))
+		if ctx.Err() != nil {
+			return
+		}
+		ended := p.launch(region != "", func() injection { return p.inject(ctx, f) })
+		if isOutage(f) {
+			<-ended
+			shift = p.now() - plannedEnd(f)
+		}
+	}
+}
+
+// wait returns the results of all faults once they are undone, in order of their beginning.
+func (p *player) wait() []injection {
+	p.all.Wait()
+	slices.SortStableFunc(p.done, func(a, b injection) int { return cmp.Compare(a.begin, b.begin) })
+	return p.done
 }
 
 func sleepUntil(ctx context.Context, t time.Time) {

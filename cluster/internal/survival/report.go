@@ -1,11 +1,12 @@
 package survival
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/command"
 	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/report"
@@ -16,8 +17,6 @@ import (
 const (
 	// interrupted is the Problem of a run whose context was canceled.
 	interrupted = "the run was interrupted"
-	// shownLines is the number of lines of output in the text form.
-	shownLines = 10
 	// shownFailures is the number of kinds of failed requests that are named for each fault.
 	shownFailures = 4
 )
@@ -37,25 +36,32 @@ type Report struct {
 	Reproduce string    `json:"reproduce"`
 
 	Exit  command.Exit  `json:"exit"`
+	Load  *command.Exit `json:"load,omitempty"`
 	Check *command.Exit `json:"check,omitempty"`
+	// Excerpt has the command's last lines of output and, after a failure, its last error messages.
+	Excerpt string `json:"excerpt"`
 
-	Requests   int       `json:"requests"` // attempts
-	Failed     int       `json:"failedRequests"`
-	Missed     uint64    `json:"missedRequests,omitempty"` // came too fast, or were too many, to be observed
-	LongestGap float64   `json:"longestOutageSeconds"`     // the greatest Gap of the faults
-	Faults     []Impact  `json:"faults"`
-	Mistakes   []Mistake `json:"mistakes"`
-	Shrunk     *Shrunk   `json:"shrunk,omitempty"`
+	Requests   int        `json:"requests"` // attempts
+	Failed     int        `json:"failedRequests"`
+	Missed     uint64     `json:"missedRequests,omitempty"` // came too fast, or were too many, to be observed
+	LongestGap float64    `json:"longestOutageSeconds"`     // the greatest Gap of the faults
+	Faults     []Impact   `json:"faults"`
+	Coverage   []Coverage `json:"coverage"`
+	InPlace    string     `json:"faultsInPlace,omitempty"` // the user's own faults in a running cluster
+	Mistakes   []Mistake  `json:"mistakes"`
+	Shrunk     *Shrunk    `json:"shrunk,omitempty"`
 
 	Checkers []clients.Verdict `json:"checkers"` // of Meridian itself
 
-	failure string // the condition that the program has not met, even if the run is inconclusive
-	stopped bool   // the service was still running when it was told to stop
+	failure failure // even if the run is inconclusive
+	stopped bool    // the service was still running when it was told to stop
+	verbose bool    // the text lists every fault
+	planned chaos.Schedule
 	trace   *trace
 	zero    time.Time     // of the first request
 	end     time.Duration // of the program
-	output  []line
-	omitted int // lines missing from the middle of output
+
+	output, loadOutput, checkOutput transcript
 }
 
 func newReport(o *Options) *Report {
@@ -67,14 +73,14 @@ func newReport(o *Options) *Report {
 		For:      o.For.String(),
 		Faults:   []Impact{},
 		Mistakes: []Mistake{},
-		trace:    newTrace(nil, 0),
+		trace:    newTrace(nil),
+		verbose:  o.Verbose,
 	}
 }
 
 // observe analyzes a program that was expected to work until ended.
-func (r *Report) observe(t *tracker, faults []injection, output *transcript, ended time.Time) {
-	requests := t.sorted()
-	r.output, r.omitted = output.lines(), output.omitted
+func (r *Report) observe(t *tracker, faults []injection, ended time.Time) {
+	requests := t.finish()
 	if len(requests) > 0 {
 		r.zero, r.Missed = t.zero, t.missed
 		r.analyze(requests, faults, ended.Sub(t.zero))
@@ -89,81 +95,79 @@ func (r *Report) analyze(requests []request, faults []injection, end time.Durati
 			r.Failed++
 		}
 	}
-	r.trace = newTrace(requests, r.end)
+	r.trace = newTrace(requests)
 	r.Faults = r.trace.impacts(faults, r.end)
 	for _, i := range r.Faults {
 		r.LongestGap = max(r.LongestGap, i.Gap)
 	}
 }
 
-// findMistakes names likely bugs. A program that has passed may reject requests on purpose, so it is
-// told only of those that are always wrong, and of an outage that it has merely waited out.
-func (r *Report) findMistakes() {
-	found := slices.Concat(r.trace.rejectedRequests(), r.trace.missingReactions(r.Faults))
-	movedOnce := slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Failover != nil })
-	for _, m := range found {
-		certain := m.ID == "arn-of-another-region" || (m.ID == "no-failover" && !movedOnce)
-		if certain || r.failure != "" {
-			r.Mistakes = append(r.Mistakes, m)
-		}
-	}
-}
-
-// String returns the report as text.
+// String returns the report as text. The verdict is in the last line, where a terminal shows it.
 func (r *Report) String() string {
 	var b strings.Builder
-	if len(r.Faults) > 0 {
-		b.WriteString("\n")
+	if r.verbose {
+		b.WriteString(r.faultsText())
 	}
+	b.WriteString("\n" + r.factsText())
+	b.WriteString(r.mistakesText())
+	escape.Fprintf(&b, "\n%s.\n", r.Summary)
+	return b.String()
+}
+
+func (r *Report) faultsText() string {
+	var b strings.Builder
 	for _, i := range r.Faults {
 		escape.Fprintf(&b, "%6.2f s  %s\n", i.Begin, i.Fault)
 		for _, sentence := range i.explain() {
 			escape.Fprintf(&b, "          %s\n", sentence)
 		}
 	}
-	b.WriteString(r.mistakesText())
-	b.WriteString("\n" + r.factsText())
-	escape.Fprintf(&b, "%s.\n", r.Summary)
 	return b.String()
 }
 
 func (r *Report) mistakesText() string {
 	var b strings.Builder
 	for _, m := range r.Mistakes {
-		escape.Fprintf(&b, "\nmistake: %s\n  Evidence   %s\n  Fix        %s\n", m.Title, m.Evidence, m.Fix)
+		escape.Fprintf(&b, "\nmistake: %s\n  Evidence  %s\n  Fix       %s\n", m.Title, m.Evidence, m.Fix)
 	}
 	return b.String()
 }
 
 func (r *Report) factsText() string {
 	var b strings.Builder
-	for _, fact := range r.facts() {
-		for text := range strings.SplitSeq(fact.Value, "\n") {
-			escape.Fprintf(&b, "%-9s  %s\n", fact.Name, text)
-			fact.Name = ""
-		}
+	for _, fact := range linePerFact(r.facts()) {
+		escape.Fprintf(&b, "%-10s  %s\n", fact.Name, fact.Value)
 	}
 	return b.String()
 }
 
-// facts returns the results apart from faults and mistakes. A value may have several lines.
+// facts returns the results apart from the mistakes. A value may have several lines.
 func (r *Report) facts() (facts report.Facts) {
 	add := func(name, value string) {
 		if value != "" {
 			facts = append(facts, report.Fact{Name: name, Value: value})
 		}
 	}
-	add("Output", strings.Join(command.LastLines(r.Exit.Output, shownLines), "\n"))
-	if r.stopped {
-		add("Service", r.Exit.String()+" after SIGTERM")
-	} else {
+	add("Output", r.Excerpt)
+	switch {
+	case !r.stopped:
 		add("Command", r.Exit.String())
+	case r.Exit.Code < 0: // the signal has ended it
+		add("Service", "ran until SIGTERM")
+	default:
+		add("Service", r.Exit.String()+" after SIGTERM")
 	}
-	if r.Check != nil {
-		lines := append([]string{r.Check.String()}, command.LastLines(r.Check.Output, shownLines)...)
-		add("Check", strings.Join(lines, "\n"))
-	}
+	add("Load", scriptText(r.Load, &r.loadOutput))
+	add("Check", scriptText(r.Check, &r.checkOutput))
 	add("Requests", r.requestsText())
+	if len(r.planned) > 0 {
+		add("Faults", fmt.Sprintf("%d of %d ran", len(r.Faults), len(r.planned)))
+	}
+	add("In place", r.InPlace)
+	facts = append(facts, r.coverageFacts()...)
+	if fact, ok := r.keyFault(); ok {
+		facts = append(facts, fact)
+	}
 	add("Meridian", r.checkersText())
 	if r.Shrunk != nil && len(r.Shrunk.Faults) > 0 {
 		add("Shrunk", r.Shrunk.text())
@@ -174,11 +178,38 @@ func (r *Report) facts() (facts report.Facts) {
 	return facts
 }
 
+// scriptText returns the exit and the output of the load or the check, or "" if it has not run.
+func scriptText(exit *command.Exit, output *transcript) string {
+	if exit == nil {
+		return ""
+	}
+	return strings.TrimSpace(exit.String() + "\n" + output.excerpt(!exit.OK()))
+}
+
+// keyFault describes the fault that has failed the program or, without one, the fault that affected it most.
+func (r *Report) keyFault() (_ report.Fact, ok bool) {
+	name, i := "Cause", r.failure.deciding
+	if i == nil && r.Verdict == ProgramFailed {
+		const unknown = "no fault stands out; --shrink shows which faults the failure needs, if any"
+		return report.Fact{Name: name, Value: unknown}, true
+	}
+	if i == nil {
+		name = "Worst"
+		i = r.worst(func(i *Impact) bool { return i.Operation != "" }, func(a, b *Impact) int {
+			return cmp.Or(compareBools(a.firstFailure != nil, b.firstFailure != nil), compareGaps(a, b))
+		})
+	}
+	if i == nil {
+		return report.Fact{}, false
+	}
+	lines := append([]string{fmt.Sprintf("%s, at %.2f s", i.Fault, i.Begin)}, i.explain()...)
+	return report.Fact{Name: name, Value: strings.Join(lines, "\n")}, true
+}
+
 func (r *Report) requestsText() string {
 	text := fmt.Sprintf("%d, of which %d failed", r.Requests, r.Failed)
 	if len(r.Faults) > 0 {
-		faults := view.Count(len(r.Faults), "fault")
-		text += fmt.Sprintf("; at most %.2f s without a success in %s", r.LongestGap, faults)
+		text += fmt.Sprintf("; no operation went more than %.2f s without a success", r.LongestGap)
 	}
 	if r.Missed > 0 {
 		text += fmt.Sprintf("; %d more were not observed", r.Missed)
@@ -204,13 +235,11 @@ func (i *Impact) explain() (lines []string) {
 	if i.Error != "" {
 		lines = append(lines, "the fault failed: "+i.Error)
 	}
-	switch {
-	case i.Requests == 0 && len(i.Failures) == 0:
+	if !i.Met {
 		return append(lines, "no request met this fault")
-	case len(i.Failures) == 0 && i.Masked:
-		return append(lines, view.Count(i.Requests, "request")+", none failed except in an outage")
-	case len(i.Failures) == 0:
-		return append(lines, view.Count(i.Requests, "request")+", none failed; "+i.gapText())
+	}
+	if len(i.Failures) == 0 {
+		return append(lines, view.Count(i.Requests, "request")+", none failed because of it; "+i.gapText())
 	}
 	for _, f := range i.Failures[:min(len(i.Failures), shownFailures)] {
 		lines = append(lines, fmt.Sprintf("failed: %d %s in %s (%s)", f.Count, f.Operation, f.Region, f.Error))
@@ -218,22 +247,27 @@ func (i *Impact) explain() (lines []string) {
 	if more := len(i.Failures) - shownFailures; more > 0 {
 		lines = append(lines, fmt.Sprintf("failed: %s", view.Count(more, "other kind")))
 	}
+	if i.Waited > 0 {
+		lines = append(lines, fmt.Sprintf("waited up to %.2f s for one response", i.Waited))
+	}
 	if moved := i.failoverText(); moved != "" {
-		return append(lines, moved+"; "+i.gapText())
+		return append(lines, i.Operation+" "+moved+"; "+i.gapText())
 	}
 	return append(lines, i.gapText())
 }
 
-func (i *Impact) gapText() string { return fmt.Sprintf("at most %.2f s without a success", i.Gap) }
+func (i *Impact) gapText() string {
+	return fmt.Sprintf("at most %.2f s without a success", i.gap.Seconds())
+}
 
 func (i *Impact) failoverText() string {
-	region := impaired(i.fault)
+	region := impaired(i.fault.Fault)
 	switch f := i.Failover; {
-	case f != nil && f.Succeeded:
+	case i.movedOn():
 		return fmt.Sprintf("moved to %s in %.2f s", f.Region, f.Seconds)
 	case f != nil:
 		return fmt.Sprintf("tried %s after %.2f s, in vain", f.Region, f.Seconds)
-	case slices.ContainsFunc(i.Failures, func(f Failure) bool { return f.Region == region }):
+	case region != "" && i.firstFailure != nil:
 		return "stayed in " + region
 	}
 	return ""

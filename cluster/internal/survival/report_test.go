@@ -3,189 +3,159 @@ package survival
 import (
 	"encoding/xml"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/command"
 	"github.com/meridian-kms/meridian/cluster/internal/report"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
 )
 
-const eastARN = "arn:aws:kms:us-east-1:000000000000:key/mrk-1"
-
-// sent returns a request that starts at ms and takes 10 ms.
-func sent(ms int, region, key, err string) request {
-	start := time.Duration(ms) * time.Millisecond
-	injected := err == noResponse || err == "ThrottlingException"
-	o := &outcome{region: region, operation: "Decrypt", key: key, err: err, injected: injected}
-	return request{start: start, end: start + 10*time.Millisecond, outcome: o}
-}
-
-// analyzed returns the report on a program that ran for ten seconds.
-func analyzed(t *testing.T, schedule string, requests ...request) *Report {
-	var faults []injection
-	for line := range strings.SplitSeq(schedule, ";") {
-		f := fault(t, line)
-		faults = append(faults, injection{Fault: f, begin: f.At, end: f.At + f.For})
-	}
-	r := newReport(&Options{})
-	r.analyze(requests, faults, 10*time.Second)
-	return r
-}
-
-const eastDown = "1s outage us-east-1 mode refuse for 2s"
-
-func TestImpact(t *testing.T) {
-	ok, lost := sent(0, east, "k", ""), sent(1500, east, "k", noResponse)
-	for want, requests := range map[string][]request{
-		"no request met this fault":                    {ok, sent(5000, east, "k", "")},
-		"1 request, none failed; at most 0.01 s":       {ok, sent(2000, east, "k", ""), sent(9000, east, "k", "")},
-		"failed: 1 Decrypt in us-east-1 (no response)": {ok, lost},
-		"stayed in us-east-1; at most 8.50 s":          {ok, lost},
-		"stayed in us-east-1; at most 2.51 s": {
-			ok, lost, sent(2000, east, "k", noResponse), sent(4000, east, "k", ""),
+// failedRun has survived some faults, and then failed in a silence.
+func failedRun() testRun {
+	return testRun{
+		faults: firstFails + ";0s error us-east-1 attempts fair count 1 for 1s;1s outage us-east-1 for 2s;" +
+			"5s outage us-east-1 mode hang for 16s",
+		skipped: "22s latency us-east-1 by 1s for 1s;23s kill us-east-1/1 for 1s",
+		requests: "0 east throttled #a; 0.1 east ok #a; 0.2 east error #b; 0.3 east ok #b; 2 east down; 2.1 west ok; " +
+			"6-21 east held @aws-sdk-go-v2; 21.1 west ok",
+		generated: true,
+		options:   Options{MaxOutage: 10 * time.Second, Plan: Plan{SurviveOutage: []string{east}, For: 15 * time.Second}},
+		change: func(r *Report) {
+			r.Reproduce = "meridian chaos -- app"
+			fmt.Fprintln(&r.output, "done")
 		},
-		"moved to eu-west-1 in 0.51 s; at most 0.51 s": {
-			ok, lost, sent(1600, west, "k", "X"), sent(2000, west, "k", ""),
-		},
-		"tried eu-west-1 after 0.11 s, in vain; at most": {ok, lost, sent(1600, west, "k", "X")},
-	} {
-		if got := analyzed(t, eastDown, requests...).String(); !strings.Contains(got, want) {
-			t.Errorf("want %q in:\n%s", want, got)
-		}
-	}
-	r := analyzed(t, eastDown+";1s cut us-east-1 eu-west-1 for 2s", ok, lost)
-	if cut := r.Faults[1]; cut.Requests != 1 || cut.failed() != 0 || cut.Gap != 0 {
-		t.Errorf("the partition is blamed for the outage: %+v", cut)
 	}
 }
 
-func TestMistakes(t *testing.T) {
-	lost := sent(1500, east, "k", noResponse)
-	failOver := func(key, err string) []request {
-		return []request{sent(0, east, key, ""), lost, sent(1600, west, key, err)}
+func TestText(t *testing.T) {
+	const want = `
+Output      done
+Command     exited with code 0
+Requests    8, of which 4 failed; no operation went more than 15.11 s without a success
+Faults      4 of 6 ran
+Survived    throttle, error
+            outage of us-east-1 (errors): Decrypt moved to eu-west-1 in 0.11 s
+Failed      outage of us-east-1 (silence)
+Not tested  latency, kill: the run ended first
+            isolate, cut: did not fit --for or the cluster
+Cause       outage us-east-1 mode hang for 16s, at 5.00 s
+            failed: 1 Decrypt in us-east-1 (no response)
+            waited up to 15.00 s for one response
+            Decrypt stayed in us-east-1; at most 15.11 s without a success
+Meridian    its own checkers found no violation
+Reproduce   meridian chaos -- app
+
+mistake: A request to a silent Region has no timeout within 15s
+  Evidence  At 6.00 s, Decrypt went to us-east-1, and waited 15.00 s for a response.
+  Fix       Set a timeout of a few seconds, and then fall back to another Region. In the SDK for Go, give each call a context with a deadline.
+
+Your program failed: Decrypt went 15.11 s without a success, and --max-outage allows 10s. A request to a silent Region has no timeout within 15s.
+`
+	run := failedRun()
+	if got := run.report(t).String(); got != want {
+		t.Errorf("got:%s\nwant:%s", got, want)
 	}
-	for _, c := range []struct {
-		want, schedule string
-		requests       []request
-	}{
-		{"", eastDown, failOver("mrk-1", "")},
-		{"arn-of-another-region", eastDown, failOver(eastARN, "NotFoundException")},
-		{"alias-not-replicated", eastDown, failOver("alias/a", "NotFoundException")},
-		{"no-replica", eastDown, failOver("mrk-1", "NotFoundException")},
-		{"single-region-key", eastDown, failOver("1234", "NotFoundException")},
-		{"permissions-not-replicated", eastDown, failOver("mrk-1", "AccessDeniedException")},
-		{"no-failover", eastDown, []request{lost}},
-		{"no-timeout", "1s outage us-east-1 mode hang for 2s", []request{lost}},
-		{
-			"no-failover-on-closed-connection", eastDown + ";5s outage us-east-1 for 1s",
-			[]request{lost, sent(5100, east, "k", noResponse), sent(5200, west, "k", "")},
-		},
-		{
-			"no-retry", "1s throttle us-east-1 attempts first for 2s",
-			[]request{sent(1500, east, "k", "ThrottlingException")},
-		},
-	} {
-		r := analyzed(t, c.schedule, c.requests...)
-		r.failure = "the command failed"
-		r.findMistakes()
-		var ids []string
-		for _, m := range r.Mistakes {
-			ids = append(ids, m.ID)
-		}
-		if got := strings.Join(ids, " "); got != c.want {
-			t.Errorf("got %q, want %q", got, c.want)
-		}
+	run.options.Verbose = true
+	if got := run.report(t).String(); !strings.HasSuffix(got, want) || !strings.Contains(got, "  1.00 s  outage us-east-1") {
+		t.Errorf("with every fault:\n%s", got)
+	}
+	run.options = Options{}
+	if got := run.report(t).String(); !strings.Contains(got, "Worst       outage us-east-1 mode hang") {
+		t.Errorf("after a pass:%s", got)
 	}
 }
 
-func TestVerdict(t *testing.T) {
-	failed := command.Exit{Code: 1}
-	for _, c := range []struct {
-		want    Verdict
-		summary string
-		change  func(*Report, *Options)
-	}{
-		{Passed, "passed", func(*Report, *Options) {}},
-		{ProgramFailed, "command exited with code 1", func(r *Report, _ *Options) { r.Exit = failed }},
-		{ProgramFailed, "check exited with code 1", func(r *Report, _ *Options) { r.Check = &failed }},
-		{ProgramFailed, "went 0.51 s", func(_ *Report, o *Options) { o.MaxOutage = time.Second / 2 }},
-		{Passed, "passed", func(_ *Report, o *Options) { o.MaxOutage = time.Second }},
-		{ProgramFailed, "before it was told", func(_ *Report, o *Options) { o.Service = true }},
-		{Passed, "passed", func(r *Report, o *Options) { o.Service, r.stopped, r.Exit = true, true, failed }},
-		{Inconclusive, "no KMS request", func(r *Report, _ *Options) { r.Requests = 0 }},
-		{Inconclusive, "no request overlapped", func(r *Report, _ *Options) { r.Faults[0].Requests = 0 }},
-		{Inconclusive, "none of its requests", func(r *Report, _ *Options) { r.Faults, r.Exit = nil, failed }},
-		{Inconclusive, "eu-west-1 never", func(_ *Report, o *Options) { o.SurviveOutage = []string{east, west} }},
-		{Inconclusive, "failed: full", func(r *Report, _ *Options) { r.Faults[0].Error = "full" }},
-		{MeridianFailed, "not your program", func(r *Report, _ *Options) {
-			r.Exit, r.Checkers = failed, []clients.Verdict{{Judge: "logs", Violation: "a write is lost"}}
-		}},
-	} {
-		r := analyzed(t, eastDown, sent(1500, east, "k", noResponse), sent(2000, west, "k", ""))
-		o := &Options{Plan: Plan{SurviveOutage: []string{east}}}
-		c.change(r, o)
-		r.judge(o)
-		if r.Verdict != c.want || !strings.Contains(r.Summary, c.summary) {
-			t.Errorf("got %s: %s; want %s: %s", r.Verdict, r.Summary, c.want, c.summary)
-		}
+func TestExcerpt(t *testing.T) {
+	frames := func(frame string) string { return strings.Repeat(frame+"\n", 12) }
+	var progress, noise strings.Builder
+	for n := range 2 * keptLines {
+		fmt.Fprintf(&progress, "order %d\n", n)
+		fmt.Fprintf(&noise, "worker %d failed\n", n)
 	}
-}
-
-func TestEachOutageMustMeetARequest(t *testing.T) {
-	for last, want := range map[request]Verdict{
-		sent(2000, west, "k", ""): Inconclusive,
-		sent(9500, east, "k", ""): Passed,
+	for name, c := range map[string]struct{ output, want string }{
+		"Node.js": {"bad keyring\n" + frames("    at f (a.js:1:1)"), "bad keyring"},
+		"Go": {
+			"panic: bad key\n\ngoroutine 1 [running]:\n" + frames("main.handleError(0x1)\n\t/src/main.go:9 +0x1"),
+			"panic: bad key",
+		},
+		"Python": {"Traceback:\n" + frames(`  File "a.py", line 1`) + "KeyError: 1", "Traceback:\n...\nKeyError: 1"},
+		"in the middle": {
+			progress.String() + "Error: bad key\n  errorCode: 7\n" + progress.String(),
+			"...\nError: bad key\n...\norder 996\norder 997\norder 998\norder 999",
+		},
+		"indented": {"  - Error: bad key\na\nb\nc\nd\ne\n", "  - Error: bad key\n...\nb\nc\nd\ne"},
+		"before repeated ones": {
+			"Error: bad key\n" + noise.String(),
+			"Error: bad key\n...\nworker 996 failed\nworker 997 failed\nworker 998 failed\nworker 999 failed",
+		},
 	} {
-		r := analyzed(t, eastDown+";9s outage eu-west-1 for 2s", sent(1500, east, "k", noResponse), last)
-		r.judge(&Options{Plan: Plan{SurviveOutage: []string{east, west}}})
-		if r.Verdict != want {
-			t.Errorf("got %s: %s; want %s", r.Verdict, r.Summary, want)
+		var output transcript
+		fmt.Fprint(&output, c.output)
+		if got := output.excerpt(true); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+		if got := output.excerpt(false); strings.Contains(got, "Error: bad key") {
+			t.Errorf("%s: after a success, got %q", name, got)
+		}
+		if len(output.lines()) > 2*keptLines {
+			t.Errorf("%s: %d lines were kept", name, len(output.lines()))
 		}
 	}
 }
 
 func TestShrink(t *testing.T) {
-	const schedule = "0s latency us-east-1 by 1s for 1s;" + eastDown + ";5s kill us-east-1/1 for 1s;7s roll eu-west-1"
+	const faults = "0s latency us-east-1 by 1s for 1s;" + eastCloses + ";15s kill us-east-1/1 for 1s;17s roll eu-west-1"
 	for want, needed := range map[string][]chaos.Kind{
-		"--fault '" + eastDown + "' -- app":                                              {chaos.Outage},
-		"--fault '0s latency us-east-1 by 1s for 1s' --fault '7s roll eu-west-1' -- app": {chaos.Latency, chaos.Roll},
-		"also fails without faults":                                                      nil,
+		"--fault '" + eastCloses + "' -- app":                                             {chaos.Outage},
+		"--fault '0s latency us-east-1 by 1s for 1s' --fault '17s roll eu-west-1' -- app": {chaos.Latency, chaos.Roll},
+		"also fails without faults":                                                       nil,
 	} {
-		r := analyzed(t, schedule, sent(1500, east, "k", noResponse))
+		r := testRun{faults: faults, requests: "2 east closed", exit: 1}.report(t)
 		r.shrink(&Options{Command: []string{"app"}, Note: t.Logf}, func(s chaos.Schedule) (*Report, error) {
 			for _, kind := range needed {
 				if !slices.ContainsFunc(s, func(f chaos.Fault) bool { return f.Kind == kind }) {
 					return &Report{}, nil
 				}
 			}
-			return &Report{failure: "failed"}, nil
+			return &Report{failure: failure{text: "failed"}}, nil
 		})
 		if got := r.String(); !strings.Contains(got, "chaos "+want) && !strings.HasSuffix(r.Summary, want) {
 			t.Errorf("want %q in:\n%s", want, got)
 		}
+		if len(needed) == 1 && r.Shrunk.Runs != 2 {
+			t.Errorf("%d runs, although the deciding fault suffices", r.Shrunk.Runs)
+		}
 	}
 }
 
-func TestRequestLanes(t *testing.T) {
-	r := analyzed(t, eastDown,
-		sent(0, east, "k", ""),
-		sent(1100, east, "k", ""), sent(1500, east, "k", noResponse),
-		sent(2500, east, "k", noResponse), sent(2600, west, "k", ""))
+func TestRerunsCanFailAsTheGeneratedFaultsDid(t *testing.T) {
+	run := failedRun()
+	run.options.MaxOutage = time.Minute
+	o := run.report(t).forReruns(run.options)
+	const want = "--for 22s --hang-limit 15s"
+	if got := strings.Join(o.Flags, " "); got != want || o.For != 22*time.Second || o.minLength != runDuration {
+		t.Errorf("got %q and %v, want %q", got, o.For, want)
+	}
+}
+
+func TestLanes(t *testing.T) {
+	r := testRun{
+		faults:   firstFails + ";" + eastCloses,
+		requests: "0 east ok; 1.1 east ok; 1.5 east closed; 1.6 west ok; 2.5 east closed #a",
+		exit:     1,
+	}.report(t)
 	var got []string
-	for _, lane := range r.requestLanes(time.Second) {
+	for _, lane := range append(r.faultLanes(), r.requestLanes(time.Second)...) {
 		got = append(got, lane.Name)
 		for _, bar := range lane.Intervals {
 			got = append(got, fmt.Sprint(bar.From, " ", bar.Status))
 		}
 	}
 	want := []string{
-		"requests to eu-west-1 (green: succeeded, amber: some failed, red: all failed)", fmt.Sprint("2 ", report.Pass),
+		"throttle in us-east-1", "0 ", "outage of us-east-1 (closed connections)", fmt.Sprint("1 ", report.Fail),
+		"requests to eu-west-1 (green: succeeded, amber: some failed, red: all failed)", fmt.Sprint("1 ", report.Pass),
 		"requests to us-east-1", fmt.Sprint("0 ", report.Pass), fmt.Sprint("1 ", report.Warn), fmt.Sprint("2 ", report.Fail),
 	}
 	if !slices.Equal(got, want) {
@@ -193,13 +163,38 @@ func TestRequestLanes(t *testing.T) {
 	}
 }
 
+func TestJUnitListsWhatWasNotTested(t *testing.T) {
+	var text strings.Builder
+	if err := failedRun().report(t).WriteJUnit(&text); err != nil {
+		t.Fatal(err)
+	}
+	var suites struct {
+		Cases []struct {
+			Name    string    `xml:"name,attr"`
+			Skipped *struct{} `xml:"skipped"`
+			Failure *struct{} `xml:"failure"`
+		} `xml:"testsuite>testcase"`
+	}
+	if err := xml.Unmarshal([]byte(text.String()), &suites); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, c := range suites.Cases {
+		if c.Skipped != nil || c.Failure != nil {
+			got = append(got, c.Name)
+		}
+	}
+	if want := []string{"program", "latency", "kill", "isolate", "cut"}; !slices.Equal(got, want) {
+		t.Errorf("failed or skipped: %q, want %q", got, want)
+	}
+}
+
 func TestFormatsKeepUserTextAsText(t *testing.T) {
 	const hostile = "Z9<img>\x1b[2J"
-	r := analyzed(t, eastDown, sent(1500, east, "k", noResponse),
-		sent(1600, west, eastARN+hostile, "NotFoundException"))
-	r.Exit, r.output = command.Exit{Code: 1, Output: hostile}, []line{{r.zero.Add(2 * time.Second), hostile}}
-	r.judge(&Options{})
-	r.findMistakes()
+	r := testRun{
+		faults: eastCloses, requests: "2 east closed; 2.1 west not-found =" + eastARN + hostile, exit: 1,
+		change: func(r *Report) { fmt.Fprintln(&r.output, hostile) },
+	}.report(t)
 	var page, suites strings.Builder
 	if err := r.WriteHTML(&page); err != nil {
 		t.Fatal(err)
@@ -207,37 +202,12 @@ func TestFormatsKeepUserTextAsText(t *testing.T) {
 	if err := r.WriteJUnit(&suites); err != nil || xml.Unmarshal([]byte(suites.String()), new(struct{})) != nil {
 		t.Fatalf("%v: %s", err, &suites)
 	}
-	for want, text := range map[string]string{"requests to ": page.String(), `failures="1"`: suites.String()} {
+	for want, text := range map[string]string{"failed the program": page.String(), `failures="1"`: suites.String()} {
 		if !strings.Contains(text, want) || !strings.Contains(text, "Z9") || strings.Contains(text, "<img") {
 			t.Errorf("want %q and escaped output in:\n%s", want, text)
 		}
 	}
 	if strings.Contains(r.String()+page.String(), "\x1b") {
 		t.Error("a report has a control character")
-	}
-}
-
-// TestJanitorRemovesWhatARunLeft ends the janitor's input, as the death of the run's process does.
-func TestJanitorRemovesWhatARunLeft(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "meridian-chaos-1")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	p, err := command.Start([]string{"sleep", "3600"}, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	updates := fmt.Sprintf(`{"Dir": %q} {"Dir": %[1]q, "Group": %d} {"Di`, dir, p.Group())
-	if err := Janitor(t.Context(), strings.NewReader(updates)); err != nil {
-		t.Error(err)
-	}
-	if exit := p.Wait(t.Context(), time.Minute); exit.TimedOut {
-		t.Error("the command survived")
-	}
-	if _, err := os.Stat(dir); err == nil {
-		t.Error("the directory remains")
-	}
-	if Janitor(t.Context(), strings.NewReader(fmt.Sprintf(`{"Dir": %q}`, filepath.Dir(dir)))) == nil {
-		t.Error("the janitor accepted another directory")
 	}
 }

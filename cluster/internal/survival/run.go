@@ -34,18 +34,23 @@ type Options struct {
 	Env       []string      // the environment that the command inherits, before AWS settings are replaced
 	Setup     string        // shell command that runs first, without faults
 	Check     string        // shell command that must succeed after the command has
+	Load      string        // shell command that runs beside a service, and must succeed
 	Service   bool          // the command runs until it gets SIGTERM
 	Timeout   time.Duration // limit of each wait: for the first request, the command's exit, Setup and Check
-	MaxOutage time.Duration // longest allowed time without a successful request; 0 allows any
+	MaxOutage time.Duration // longest allowed outage of an operation; 0 allows any
 	Shrink    bool
+	Verbose   bool // report every fault
 
 	Running *cluster.Cluster     // the cluster to use; nil starts a temporary one for each run
 	Cluster chaos.ClusterOptions // of a temporary cluster
-	Seeds   *seed.File           // may be nil
-	Lag     *lagprofile.Profile  // may be nil
-	Clients int                  // of the built-in load
-	Pace    time.Duration        // of the built-in load
-	Record  string               // file for the recording that the checkers examine; may be empty
+	// ResetServices, if not nil, empties the emulator of other AWS services before each run.
+	ResetServices func(context.Context) error
+	Endpoint      string              // for the program, if that is not the gateway
+	Seeds         *seed.File          // may be nil
+	Lag           *lagprofile.Profile // may be nil
+	Clients       int                 // of the built-in load
+	Pace          time.Duration       // of the built-in load
+	Record        string              // file for the recording that the checkers examine; may be empty
 
 	// Janitor is the command line of a process that calls [Janitor]. If it is nil, none is started.
 	Janitor []string
@@ -53,6 +58,8 @@ type Options struct {
 	Flags, ScheduleFlags []string
 	Version              string
 	Note                 func(format string, args ...any)
+
+	minLength time.Duration // of a service's run, from its first request
 }
 
 // A run is one execution of the command under faults.
@@ -60,6 +67,7 @@ type run struct {
 	*Options
 	cluster *cluster.Cluster
 	api     *controlapi.Client
+	inPlace InPlace
 	dir     string // holds all temporary files
 	janitor *janitor
 	report  *Report
@@ -74,6 +82,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	r.Reproduce = o.commandLine(o.ScheduleFlags)
 	if o.Shrink && r.Verdict == ProgramFailed {
+		o = r.forReruns(o)
 		r.shrink(&o, func(s chaos.Schedule) (*Report, error) {
 			again := o
 			again.Schedule, again.Record = s, ""
@@ -113,8 +122,8 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 	if ctx.Err() != nil {
 		r.report.Problem = interrupted
 	}
-	r.report.judge(&o)
-	r.report.findMistakes()
+	r.inPlace.Excuse(r.report.Checkers)
+	r.report.conclude(&o)
 	return r.report, nil
 }
 
@@ -122,6 +131,11 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 func (r *run) prepare(ctx context.Context) (err error) {
 	if err := os.Mkdir(programDir(r.dir), 0o700); err != nil {
 		return err
+	}
+	if r.ResetServices != nil {
+		if err := r.ResetServices(ctx); err != nil {
+			return err
+		}
 	}
 	if r.cluster == nil {
 		place := r.Cluster
@@ -135,13 +149,25 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if r.Clients > 0 {
+		if err := r.cluster.Client().NeedDevelopmentKeys("--clients"); err != nil {
+			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		}
+	}
+	if r.Running != nil {
+		r.inPlace, err = FaultsInPlace(ctx, r.Running)
+		if err != nil {
+			return err
+		}
+		r.report.InPlace = r.inPlace.String()
+	}
 	if r.Seeds != nil {
 		if _, err := r.Seeds.Apply(ctx, r.cluster.Client()); err != nil {
 			return fmt.Errorf("seed: %w", err)
 		}
 	}
 	if r.Setup != "" {
-		exit, err := r.shell(ctx, r.Setup)
+		exit, err := r.shell(ctx, r.Setup, nil)
 		if err != nil {
 			return err
 		}
@@ -161,7 +187,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 // load's own history is checked instead.
 func (r *run) test(ctx context.Context) (err error) {
 	// If the cluster is the user's own, the janitor undoes the faults in it, even if this process is killed.
-	if err := r.registerWithJanitor(); err != nil {
+	if err := r.registerWithJanitor(ctx); err != nil {
 		return err
 	}
 	history := filepath.Join(r.dir, "load.jsonl")
@@ -199,14 +225,26 @@ func (r *run) test(ctx context.Context) (err error) {
 	return copyFile(r.Record, history)
 }
 
-// registerWithJanitor registers the user's cluster and its lag profile with the janitor.
-func (r *run) registerWithJanitor() error {
+// registerWithJanitor registers the user's cluster, its lag profile and its rules with the janitor.
+func (r *run) registerWithJanitor(ctx context.Context) error {
 	if r.Running == nil {
 		return nil
 	}
 	settings, err := r.cluster.Client().ReplicationSettings()
-	r.janitor.update(func(l *leftovers) { l.Running, l.Lag = string(r.cluster.Dir), settings.Lag })
-	return err
+	if err != nil {
+		return err
+	}
+	kept, err := r.api.Rules(ctx)
+	if err != nil {
+		return err
+	}
+	r.janitor.update(func(l *leftovers) {
+		l.Running, l.Lag = string(r.cluster.Dir), settings.Lag
+		for _, rule := range kept {
+			l.KeptRules = append(l.KeptRules, rule.ID)
+		}
+	})
+	return nil
 }
 
 func (r *run) startRecording(ctx context.Context) bool {
@@ -268,22 +306,22 @@ func programDir(runDir string) string { return filepath.Join(runDir, "program") 
 func dirVariable(runDir string) string { return "MERIDIAN_CHAOS_DIR=" + programDir(runDir) }
 
 func (r *run) start(argv []string, output io.Writer) (*command.Process, error) {
-	env := command.Environment(r.Env, r.api.URL, r.cluster.File.Names()[0])
+	env := command.Environment(r.Env, cmp.Or(r.Endpoint, r.api.URL), r.cluster.File.Names()[0])
 	p, err := command.Start(argv, append(env, dirVariable(r.dir)), output)
 	if err == nil {
-		r.janitor.update(func(l *leftovers) { l.Group = p.Group() })
+		r.janitor.update(func(l *leftovers) { l.Groups = append(l.Groups, p.Group()) })
 	}
 	return p, err
 }
 
-// forgetGroup keeps the janitor from signaling a process group that has ended, whose ID may be reused.
-func (r *run) forgetGroup() { r.janitor.update(func(l *leftovers) { l.Group = 0 }) }
+// forgetGroups keeps the janitor from signaling process groups that have ended, whose IDs may be reused.
+func (r *run) forgetGroups() { r.janitor.update(func(l *leftovers) { l.Groups = nil }) }
 
-func (r *run) shell(ctx context.Context, script string) (command.Exit, error) {
-	p, err := r.start(command.Shell(script), nil)
+func (r *run) shell(ctx context.Context, script string, output io.Writer) (command.Exit, error) {
+	p, err := r.start(command.Shell(script), output)
 	if err != nil {
 		return command.Exit{}, err
 	}
-	defer r.forgetGroup()
+	defer r.forgetGroups()
 	return p.Wait(ctx, r.Timeout), nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/shrink"
@@ -30,8 +31,8 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 	o.Note("shrinking %s; each try reruns the command", view.Count(len(r.Faults), "fault"))
 	var noFaults []chaos.Fault
 	if tries.fails(noFaults) {
-		r.Verdict, r.Problem = Inconclusive, "the program also fails without faults"
-		r.Summary = "Inconclusive: " + r.Problem
+		r.Problem = "the program also fails without faults"
+		r.conclude(o)
 		return
 	}
 	fewest := r.fewestFaults(tries.fails)
@@ -46,6 +47,29 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 		flags = append(flags, "--fault", line)
 	}
 	r.Reproduce = o.commandLine(flags)
+}
+
+// forReruns returns the options under which the faults of r, given as a schedule, can fail the program as they
+// did in r.
+func (r *Report) forReruns(o Options) Options {
+	o.minLength = r.end // a service must get as far, even without faults
+	if o.Schedule != nil {
+		return o
+	}
+	// Generated faults can exceed For, and only they need no --hang-limit to fail a client that waits.
+	var length time.Duration
+	for _, i := range r.Faults {
+		length = max(length, i.fault.At+i.fault.For)
+	}
+	if length >= o.For {
+		o.For = length.Truncate(time.Second) + time.Second
+		o.Flags = slices.Concat(o.Flags, []string{"--for", o.For.String()})
+	}
+	if r.failure.reason == stillWaiting && o.HangLimit == 0 {
+		o.HangLimit = DefaultHangLimit
+		o.Flags = slices.Concat(o.Flags, []string{"--hang-limit", o.HangLimit.String()})
+	}
+	return o
 }
 
 // shrinkRuns reruns a failed program with subsets of its faults.
@@ -74,41 +98,31 @@ func (t *shrinkRuns) fails(faults []chaos.Fault) bool {
 	case again.Problem == interrupted:
 		t.result.Problem = "the search was interrupted"
 	default:
-		t.failed[schedule.String()] = again.failure != ""
-		t.options.Note("rerun with %s: %s", view.Count(len(schedule), "fault"), cmp.Or(again.failure, "no failure"))
+		t.failed[schedule.String()] = again.failure.text != ""
+		result := cmp.Or(again.failure.text, "no failure")
+		t.options.Note("rerun with %s: %s", view.Count(len(schedule), "fault"), result)
 	}
 	return t.failed[schedule.String()]
 }
 
-// fewestFaults first tries the faults during which the most requests failed, because one of them
+// fewestFaults first tries the deciding fault and those with the longest outages, because one of them
 // usually suffices.
 func (r *Report) fewestFaults(fails func([]chaos.Fault) bool) chaos.Schedule {
 	suspects := slices.Clone(r.Faults)
 	slices.SortStableFunc(suspects, func(a, b Impact) int {
-		return cmp.Or(compareOutage(b, a), b.failed()-a.failed())
+		return cmp.Or(compareBools(b.Deciding, a.Deciding), compareGaps(&b, &a), b.failed()-a.failed())
 	})
 	for _, i := range suspects[:min(len(suspects), maxSuspects)] {
-		if alone := (chaos.Schedule{i.fault}); fails(alone) {
+		if alone := (chaos.Schedule{i.fault.Fault}); fails(alone) {
 			return alone
 		}
 	}
 	var all chaos.Schedule
 	for _, i := range r.Faults {
-		all = append(all, i.fault)
+		all = append(all, i.fault.Fault)
 	}
 	slices.SortStableFunc(all, func(a, b chaos.Fault) int { return cmp.Compare(a.At, b.At) })
 	return shrink.List(all, fails)
-}
-
-// compareOutage orders an outage with failed requests after other faults, which may merely overlap it.
-func compareOutage(a, b Impact) int {
-	rank := func(i Impact) int {
-		if isOutage(i.fault) && i.failed() > 0 {
-			return 1
-		}
-		return 0
-	}
-	return rank(a) - rank(b)
 }
 
 func (s *Shrunk) text() string {

@@ -1,0 +1,218 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/embedded"
+	"github.com/meridian-kms/meridian/cluster/internal/stack"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// gatewayForwardVar passes --forward-to from chaos to the gateway process of its temporary cluster.
+const gatewayForwardVar = "MERIDIAN_GATEWAY_FORWARD_TO"
+
+// programServerFlags holds the flags by which explore and chaos set up the server that a program is tested
+// against.
+type programServerFlags struct {
+	forwardTo    string
+	enforceKeys  bool
+	identityFile string
+	identity     *cluster.Identity // of identityFile; may be nil
+}
+
+// programServerFlagNames lists the flags of programServerFlags.
+var programServerFlagNames = []string{"forward-to", "enforce-keys", "identity"}
+
+func (o *programServerFlags) register(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.forwardTo, "forward-to", "",
+		"URL of a moto server for other AWS services; all its data is deleted before each run on a new server")
+	f.BoolVar(&o.enforceKeys, "enforce-keys", false,
+		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys")
+	f.StringVar(&o.identityFile, "identity", "", "YAML file of the accounts, users, roles and policies of each run")
+}
+
+// load checks the flags, and reads the identity file.
+func (o *programServerFlags) load(a *app) error {
+	if o.enforceKeys && o.forwardTo == "" {
+		return errors.New("--enforce-keys requires --forward-to")
+	}
+	if o.forwardTo != "" {
+		if _, err := stack.NewProxy(o.forwardTo, nil, slog.New(slog.DiscardHandler)); err != nil {
+			return fmt.Errorf("invalid --forward-to: %w", err)
+		}
+	}
+	if o.identityFile == "" {
+		return nil
+	}
+	directory, text, err := clusterflags.ParseIdentity(o.identityFile)
+	if err != nil {
+		return fmt.Errorf("--identity: %w", err)
+	}
+	o.identity = &cluster.Identity{Path: o.identityFile, Text: text}
+	const firstRelease = false // of the cluster, which would keep its development keys
+	if directory.Development(firstRelease) {
+		return nil
+	}
+	disabled := fmt.Sprintf("%s disables the access key %s", o.identityFile, view.DevAccessKey)
+	if o.forwardTo != "" {
+		return fmt.Errorf("%s, which --forward-to requires: add `developmentKeys: true` to the file", disabled)
+	}
+	a.note("%s, so the command must set credentials of its own; `developmentKeys: true` allows both", disabled)
+	return nil
+}
+
+// resetServices returns the function that empties the emulator at --forward-to, or nil without that flag.
+func (o *programServerFlags) resetServices(a *app) func(context.Context) error {
+	if o.forwardTo == "" {
+		return nil
+	}
+	warn := sync.OnceFunc(func() {
+		a.note("warning: the emulator at --forward-to has no %s, so its data outlasts each run; reset it with --setup",
+			motoResetPath)
+	})
+	return func(ctx context.Context) error {
+		reset, err := resetMoto(ctx, o.forwardTo)
+		if err != nil {
+			return fmt.Errorf("cannot reset the emulator at --forward-to; check that it is running: %w", err)
+		}
+		if !reset {
+			warn()
+		}
+		return nil
+	}
+}
+
+const motoResetPath = "/moto-api/reset"
+
+// resetMoto deletes all data of the moto server at origin. It returns false for another emulator.
+func resetMoto(ctx context.Context, origin string) (reset bool, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(origin, "/")+motoResetPath, nil)
+	if err != nil {
+		return false, err
+	}
+	resp, err := directClient().Do(req)
+	if err != nil {
+		return false, err
+	}
+	return resp.StatusCode == http.StatusOK, resp.Body.Close()
+}
+
+// directClient returns an HTTP client that ignores the user's proxy settings.
+func directClient() *http.Client {
+	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: upstreamWait}
+}
+
+// configureServer returns the function that applies the flags to each run's single-process server. It ignores
+// the variables that serve reads, so that only an explicit flag deletes data.
+func (o *programServerFlags) configureServer(a *app) func(context.Context, *embedded.Config) error {
+	quiet := &app{err: io.Discard, env: func(string) string { return "" }}
+	reset := o.resetServices(a)
+	return func(ctx context.Context, server *embedded.Config) error {
+		if o.forwardTo != "" {
+			f := &forwarding{url: o.forwardTo, enforce: o.enforceKeys}
+			if err := f.attach(quiet, server, false); err != nil { // starts no process, so f needs no close
+				return err
+			}
+			if err := reset(ctx); err != nil {
+				return err
+			}
+		}
+		if o.identity == nil {
+			return nil
+		}
+		mirrorIAM := server.Prepared // adds to the identity file, so it comes second
+		server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
+			_, err := c.ReloadIdentity(ctx, o.identity)
+			if err != nil || mirrorIAM == nil {
+				return err
+			}
+			return mirrorIAM(ctx, c)
+		}
+		return nil
+	}
+}
+
+// clusterEnv returns the environment for the processes of a temporary cluster.
+func (o *programServerFlags) clusterEnv() []string {
+	return append(os.Environ(),
+		gatewayForwardVar+"="+o.forwardTo, stack.EnforceEnvVar+"="+strconv.FormatBool(o.enforceKeys))
+}
+
+// gatewayForwarding returns the handler for other AWS services in the gateway process of c. It is nil unless
+// clusterEnv asks for one.
+func (a *app) gatewayForwarding(ctx context.Context, c *cluster.Cluster) (http.Handler, error) {
+	f := &forwarding{url: a.env(gatewayForwardVar)}
+	if f.url == "" {
+		return nil, nil
+	}
+	var server embedded.Config
+	if err := f.attach(a, &server, false); err != nil { // starts no process, so f needs no close
+		return nil, err
+	}
+	return server.Door.OtherServices, server.Prepared(ctx, c)
+}
+
+// forwardBeside provides other AWS services beside a running cluster, whose gateway cannot be changed. It returns
+// the endpoint of a local proxy that sends KMS and STS requests to the gateway, and others to the emulator at
+// --forward-to. The endpoint is empty if the gateway forwards them already. The caller must call stop.
+func (o *programServerFlags) forwardBeside(
+	ctx context.Context, a *app, c *cluster.Cluster,
+) (endpoint string, stop func(), err error) {
+	gateway := &url.URL{Scheme: "http", Host: c.File.Addr(c.File.Port)}
+	forwards, err := servesS3(ctx, gateway.String())
+	if err != nil {
+		return "", nil, err
+	}
+	if forwards {
+		a.note("the cluster already forwards other AWS services, so --forward-to has no effect")
+		return "", func() {}, nil
+	}
+	if _, err := servesS3(ctx, o.forwardTo); err != nil {
+		return "", nil, fmt.Errorf("cannot reach the emulator at --forward-to; check that it is running: %w", err)
+	}
+	backend, err := url.Parse(o.forwardTo)
+	if err != nil {
+		return "", nil, err
+	}
+	listener, err := net.Listen("tcp", net.JoinHostPort(cluster.DefaultHost, "0"))
+	if err != nil {
+		return "", nil, err
+	}
+	server := &http.Server{Handler: stack.NewRouter(gateway, backend), ReadHeaderTimeout: time.Minute}
+	go func() { _ = server.Serve(listener) }() // ends with Close
+	return "http://" + listener.Addr().String(), func() { server.Close() }, nil
+}
+
+// servesS3 reports whether the server at origin does anything but reject a request for S3 as Meridian does.
+func servesS3(ctx context.Context, origin string) (bool, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, origin, nil)
+	if err != nil {
+		return false, err
+	}
+	req.Header.Set("Authorization", "AWS "+view.DevAccessKey+":unsigned") // ListBuckets, with Signature Version 2
+	resp, err := directClient().Do(req)
+	if err != nil {
+		return false, err
+	}
+	defer resp.Body.Close()
+	const maxError = 4096
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxError))
+	return !strings.Contains(string(body), "<Code>UnsupportedService</Code>"), err
+}

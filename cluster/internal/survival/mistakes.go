@@ -238,26 +238,27 @@ func (r *Report) retryMistakes(i *Impact) []Mistake {
 		return nil
 	}
 	failure := i.lastAbandoned
-	evidence := fmt.Sprintf("At %.2f s, %s in %s got %s, and was not sent again.",
-		failure.start.Seconds(), failure.operation, failure.region, failure.err)
+	m := Mistake{Evidence: fmt.Sprintf("At %.2f s, %s in %s got %s, and was not sent again.",
+		failure.start.Seconds(), failure.operation, failure.region, failure.err)}
+	retriedInRun := 0
+	for _, other := range r.Faults {
+		retriedInRun += other.retried
+	}
 	rule := rules.Rule{Attempts: i.fault.Attempts}
 	switch {
+	case rule.SparesRetries() && failure.invocation != 0 && retriedInRun >= retryQuota:
+		m.ID, m.Title = "retry-quota", "The SDK stopped retrying, probably because its retry quota was empty"
+		m.Fix = "Limit the concurrent requests of a client, or retry in the application. " +
+			"`attempts fair` spares the quota."
 	case i.retried == 0:
-		return []Mistake{{
-			ID:       "no-retry",
-			Title:    "A transient error was not retried by the SDK, or in another Region",
-			Evidence: evidence,
-			Fix: withAdvice("Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.",
-				adviceFor(failure.sdk).retry),
-		}}
-	case rule.SparesRetries() && i.retried >= retryQuota:
-		return []Mistake{{
-			ID:       "retry-quota",
-			Title:    "The SDK stopped retrying, probably because its retry quota was empty",
-			Evidence: evidence,
-			Fix: "Limit the concurrent requests of a client, or retry in the application. " +
-				"`attempts fair` spares the quota.",
-		}}
+		m.ID, m.Title = "no-retry", "A transient error was not retried by the SDK, or in another Region"
+		m.Fix = withAdvice("Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.",
+			adviceFor(failure.sdk).retry)
+	case !rule.SparesRetries():
+		m.ID, m.Title = "retries-exhausted", "The errors outlasted the retries, and no other Region was tried"
+		m.Fix = "Retry for longer, with backoff, or fall back to a replica in another Region."
+	default:
+		return nil
 	}
-	return nil
+	return []Mistake{m}
 }

@@ -20,7 +20,7 @@ type reaction struct {
 
 	firstFailure, lastFailure *request
 	longestHeld               *request
-	retried                   int      // the failures that the SDK has retried
+	retried                   int      // the failures that were retried
 	abandoned                 int      // the failures that neither a retry nor a failover has followed
 	lastAbandoned             *request // of those
 }
@@ -43,9 +43,10 @@ func (op operation) reactions() map[*injection]*reaction {
 		}
 		if r.failed && r.cause != nil {
 			_, retried := retriedAt[r]
-			// Without invocation IDs, any request may be a retry.
-			followed := follows(nextElsewhere, r) || (r.invocation == 0 && follows(next, r))
-			reactions[r.cause].addFailure(r, retried, followed)
+			if r.invocation == 0 { // then any request may be a retry
+				retried = follows(next, r)
+			}
+			reactions[r.cause].addFailure(r, retried, follows(nextElsewhere, r))
 		}
 		next = r
 	}
@@ -60,7 +61,7 @@ func (op operation) reactions() map[*injection]*reaction {
 func follows(later, failed *request) bool { return later != nil && later.start <= failed.end+busyPause }
 
 // addFailure counts a failed request. It is called in reverse order of arrival.
-func (r *reaction) addFailure(failure *request, retried, followed bool) {
+func (r *reaction) addFailure(failure *request, retried, failedOver bool) {
 	r.firstFailure = failure
 	r.lastFailure = latest(r.lastFailure, failure)
 	if failure.held && (r.longestHeld == nil || failure.end-failure.start >= r.longestHeld.end-r.longestHeld.start) {
@@ -68,7 +69,7 @@ func (r *reaction) addFailure(failure *request, retried, followed bool) {
 	}
 	if retried {
 		r.retried++
-	} else if !followed {
+	} else if !failedOver {
 		r.abandoned++
 		r.lastAbandoned = latest(r.lastAbandoned, failure)
 	}

@@ -346,8 +346,16 @@ func TestDiagnosis(t *testing.T) {
 			testRun{faults: firstFails, requests: "0 east throttled #a; 0.1 west no-node #b", exit: 1}, 0, "",
 		},
 		"retries were used up": {
-			testRun{faults: "1s error us-east-1 for 5s", requests: "2 east error #a; 3 east error #a", exit: 1}, 1, "",
+			testRun{faults: "1s error us-east-1 for 5s", requests: "2 east error #a; 3 east error #a", exit: 1},
+			1, "retries-exhausted",
 		},
+		"unmarked retries were used up": {
+			testRun{faults: "1s error us-east-1 for 5s", requests: "2 east error; 2.5 east error", exit: 1},
+			1, "retries-exhausted",
+		},
+		"one of two clients retries": {testRun{
+			faults: "1s error us-east-1 attempts first for 5s", requests: "2 east error #a; 2.1 east ok #a; 3 east error #b", exit: 1,
+		}, 1, ""},
 		"retry quota": {
 			testRun{faults: "1s error us-east-1 attempts first for 5s", requests: manyRetries + "3 east error #x", exit: 1},
 			1, "retry-quota",

@@ -141,21 +141,31 @@ func (c *client) step(ctx context.Context, s Step) {
 // requests use.
 func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string) error {
 	sdk := c.in(s.Region, at) // the SDK client for that Region and the key's account
+	if s.Guest {
+		return c.callAsGuest(ctx, s, at, key)
+	}
 	switch s.Operation {
 	case "DescribeKey":
 		return c.describe(ctx, s, at, key)
-	case "Encrypt", "Decrypt", "GenerateDataKey":
+	case "Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
+		"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext":
 		return cryptoOp(ctx, sdk, s, at, key)
 	case "CreateAlias", "UpdateAlias", "DeleteAlias", "ListAliases":
 		return alias(ctx, sdk, s, key)
-	case "CreateGrant", "RevokeGrant", "ListGrants":
-		return grants(ctx, sdk, s, at, key)
+	case "CreateGrant", "RevokeGrant", "RetireGrant", "ListGrants", "ListRetirableGrants":
+		return c.grants(ctx, s, at, key)
 	case "UpdatePrimaryRegion", "ReplicateKey":
 		return changeTopology(ctx, c.in(primary, at), s, key, primary)
 	case "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation":
 		return changeRotation(ctx, c.in(primary, at), s, key)
 	case "Sign", "Verify":
 		return sign(ctx, sdk, s, at, key)
+	case "GenerateMac", "VerifyMac":
+		return authenticate(ctx, sdk, s, at, key)
+	case "Encapsulate", "Decapsulate":
+		return encapsulate(ctx, sdk, s, at, key)
+	case "GetPublicKey", "DeriveSharedSecret":
+		return agree(ctx, sdk, s, at, key)
 	case "ImportKeyMaterial":
 		return importMaterial(ctx, sdk, s.Region, at, key)
 	case "ScheduleKeyDeletion":
@@ -181,35 +191,6 @@ func (c *client) describe(ctx context.Context, s Step, at *slot, key string) err
 	return err
 }
 
-// cryptoOp sends an Encrypt, GenerateDataKey or Decrypt request and saves any new ciphertext in the
-// key's slot, for later Decrypt requests.
-func cryptoOp(ctx context.Context, k *kms.Client, s Step, at *slot, key string) error {
-	var blob []byte
-	switch s.Operation {
-	case "Encrypt":
-		out, err := k.Encrypt(ctx, &kms.EncryptInput{KeyId: new(cmp.Or(s.Alias, key)), Plaintext: []byte(s.Text)})
-		if err != nil || s.Alias != "" { // the alias may name another key than the slot's
-			return err
-		}
-		blob = out.CiphertextBlob
-	case "GenerateDataKey":
-		out, err := k.GenerateDataKey(ctx, &kms.GenerateDataKeyInput{KeyId: &key, KeySpec: types.DataKeySpecAes256})
-		if err != nil {
-			return err
-		}
-		blob = out.CiphertextBlob
-	default: // Decrypt one of the saved ciphertexts, if there are any
-		in := &kms.DecryptInput{CiphertextBlob: at.blob(s.Pick)}
-		if in.CiphertextBlob == nil {
-			return nil
-		}
-		_, err := k.Decrypt(ctx, in)
-		return err
-	}
-	at.addCiphertext(key, blob)
-	return nil
-}
-
 func alias(ctx context.Context, k *kms.Client, s Step, key string) (err error) {
 	switch s.Operation {
 	case "CreateAlias":
@@ -219,31 +200,28 @@ func alias(ctx context.Context, k *kms.Client, s Step, key string) (err error) {
 	case "DeleteAlias":
 		_, err = k.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: &s.Alias})
 	default:
-		_, err = k.ListAliases(ctx, &kms.ListAliasesInput{Limit: aws.Int32(100)})
+		err = readPages(s, func(limit *int32, marker *string) (*string, error) {
+			out, err := k.ListAliases(ctx, &kms.ListAliasesInput{Limit: limit, Marker: marker})
+			return orZero(out).NextMarker, err
+		})
 	}
 	return err
 }
 
-func grants(ctx context.Context, k *kms.Client, s Step, at *slot, key string) error {
-	switch s.Operation {
-	case "CreateGrant":
-		out, err := k.CreateGrant(ctx, &kms.CreateGrantInput{
-			KeyId: &key, GranteePrincipal: aws.String("arn:aws:iam::000000000000:role/chaos"),
-			Operations: []types.GrantOperation{types.GrantOperationDecrypt},
-		})
-		if err == nil {
-			at.addGrant(grant{key, *out.GrantId})
+// maxPages limits the requests for one list, which is long in a cluster that has other keys.
+const maxPages = 5
+
+// readPages reads a list with large pages or, for every other step, with pages of a few items. page returns the
+// marker of the next page, if there is one.
+func readPages(s Step, page func(limit *int32, marker *string) (next *string, err error)) (err error) {
+	limit := []int32{100, 2, 100, 5}[s.Pick%4]
+	var marker *string
+	for range maxPages {
+		marker, err = page(&limit, marker)
+		if err != nil || marker == nil {
+			break
 		}
-		return err
-	case "RevokeGrant":
-		g, ok := at.grant(s.Pick)
-		if !ok {
-			return nil
-		}
-		_, err := k.RevokeGrant(ctx, &kms.RevokeGrantInput{KeyId: &g.key, GrantId: &g.id})
-		return err
 	}
-	_, err := k.ListGrants(ctx, &kms.ListGrantsInput{KeyId: &key, Limit: aws.Int32(100)})
 	return err
 }
 
@@ -275,6 +253,15 @@ func (c *client) createKey(ctx context.Context, at *slot, region, description st
 	case Signing:
 		in.KeySpec = types.KeySpecEccNistP256
 		in.KeyUsage = types.KeyUsageTypeSignVerify
+	case macKeys:
+		in.KeySpec = types.KeySpecHmac256
+		in.KeyUsage = types.KeyUsageTypeGenerateVerifyMac
+	case agreementKeys:
+		in.KeySpec = types.KeySpecEccNistP256
+		in.KeyUsage = types.KeyUsageTypeKeyAgreement
+	case kemKeys:
+		in.KeySpec = types.KeySpecMlKem768
+		in.KeyUsage = types.KeyUsageTypeEncapsulateDecapsulate
 	case Imported:
 		in.Origin = types.OriginTypeExternal
 	}

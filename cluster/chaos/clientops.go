@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/rsa"
@@ -13,12 +12,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// This file sends the workload's requests for a key's settings, signatures and imported material.
+// This file sends the workload's requests for a key's settings and imported material.
 
 // tagNames is the number of tag keys in use.
 const tagNames = 3
@@ -46,52 +43,37 @@ func manage(ctx context.Context, k *kms.Client, s Step, at *slot, key string) (e
 	case "ListResourceTags":
 		_, err = k.ListResourceTags(ctx, &kms.ListResourceTagsInput{KeyId: &key})
 	case "PutKeyPolicy":
-		_, err = k.PutKeyPolicy(ctx, &kms.PutKeyPolicyInput{KeyId: &key, Policy: new(uniquePolicy(s, at.account))})
+		_, err = k.PutKeyPolicy(ctx, &kms.PutKeyPolicyInput{KeyId: &key, Policy: new(uniquePolicy(s, at))})
 	case "GetKeyPolicy":
 		_, err = k.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: &key})
 	case "GetKeyRotationStatus":
 		_, err = k.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: &key})
+	case "ListKeyPolicies":
+		_, err = k.ListKeyPolicies(ctx, &kms.ListKeyPoliciesInput{KeyId: &key})
+	case "GetKeyLastUsage":
+		_, err = k.GetKeyLastUsage(ctx, &kms.GetKeyLastUsageInput{KeyId: &key})
+	case "GenerateRandom":
+		_, err = k.GenerateRandom(ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(16))})
+	case "ListKeys":
+		err = readPages(s, func(limit *int32, marker *string) (*string, error) {
+			out, err := k.ListKeys(ctx, &kms.ListKeysInput{Limit: limit, Marker: marker})
+			return orZero(out).NextMarker, err
+		})
 	case "ListKeyRotations":
 		_, err = k.ListKeyRotations(ctx, &kms.ListKeyRotationsInput{KeyId: &key})
 	}
 	return err
 }
 
-// uniquePolicy returns a policy that allows the account everything, and that no other step writes.
-func uniquePolicy(s Step, account string) string {
-	const format = `{"Version":"2012-10-17","Statement":[{"Sid":%q,"Effect":"Allow",` +
-		`"Principal":{"AWS":"arn:%s:iam::%s:root"},"Action":"kms:*","Resource":"*"}]}`
-	sid := strings.ReplaceAll(s.Text, " ", "")
-	return fmt.Sprintf(format, sid, arn.PartitionOf(s.Region), cmp.Or(account, history.DefaultAccount))
-}
-
 func changeRotation(ctx context.Context, primary *kms.Client, s Step, key string) (err error) {
 	switch s.Operation {
 	case "EnableKeyRotation":
-		days := int32(90 + s.Pick%1000)
+		days := int32(90 + s.Pick%300) // within the reach of a simulation's clock advances
 		_, err = primary.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key, RotationPeriodInDays: &days})
 	case "DisableKeyRotation":
 		_, err = primary.DisableKeyRotation(ctx, &kms.DisableKeyRotationInput{KeyId: &key})
 	default:
 		_, err = primary.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
-	}
-	return err
-}
-
-const signedMessage = "chaos"
-
-// sign saves a new signature in the key's slot, or verifies one that any Region has made.
-func sign(ctx context.Context, k *kms.Client, s Step, at *slot, key string) error {
-	const algorithm = types.SigningAlgorithmSpecEcdsaSha256
-	message := []byte(signedMessage)
-	if signature := at.blob(s.Pick); s.Operation == "Verify" && signature != nil {
-		in := &kms.VerifyInput{KeyId: &key, Message: message, Signature: signature, SigningAlgorithm: algorithm}
-		_, err := k.Verify(ctx, in)
-		return err
-	}
-	out, err := k.Sign(ctx, &kms.SignInput{KeyId: &key, Message: message, SigningAlgorithm: algorithm})
-	if err == nil {
-		at.addCiphertext(key, out.Signature)
 	}
 	return err
 }

@@ -10,7 +10,7 @@ import (
 // Upper bounds on a fault's start time or duration, and on a clock jump.
 const (
 	maxAt   = 7 * 24 * time.Hour
-	maxJump = 366 * 24 * time.Hour
+	maxJump = 400 * 24 * time.Hour
 )
 
 // A Fault is one scheduled failure to inject, such as killing a node or partitioning two Regions.

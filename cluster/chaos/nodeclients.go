@@ -13,7 +13,8 @@ const (
 	nodeWriterPace = 700 * time.Millisecond
 )
 
-// The operations of those clients. Disabling a key shows whether a node encrypts from a stale cache.
+// The operations of those clients. Disabling a key or changing its policy shows whether a node encrypts from a
+// stale cache.
 var (
 	nodeReads = []weighted{
 		{3, Local, "DescribeKey", false},
@@ -22,6 +23,7 @@ var (
 	}
 	nodeWrites = []weighted{
 		{5, Local, "UpdateKeyDescription", false},
+		{1, Local, "PutKeyPolicy", false},
 		{1, Local, "DisableKey", false},
 		{2, Local, "EnableKey", false},
 		{2, Mobile, "UpdateKeyDescription", false},

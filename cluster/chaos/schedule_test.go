@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 var update = flag.Bool("update", false, "update the golden files")
@@ -109,6 +111,16 @@ func TestScriptsCoverAllOperations(t *testing.T) {
 	}
 }
 
+func TestWorkloadHasEveryOperation(t *testing.T) {
+	implied := []string{"CreateKey", "GetParametersForImport"} // sent to renew a key, and before an import
+	for op := range kmsapi.Operations() {
+		sent := slices.Contains(Operations(), op.Name) || slices.Contains(implied, op.Name)
+		if !sent && !strings.Contains(op.Name, "CustomKeyStore") {
+			t.Errorf("the workload never sends %s", op.Name)
+		}
+	}
+}
+
 func TestParseScheduleErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"1s":                                      "expected a start time",
@@ -128,7 +140,7 @@ func TestParseScheduleErrors(t *testing.T) {
 		"1s drop a b p 2 for 3s":                  "probability 2",
 		"1s drop a b p NaN for 3s":                "probability NaN",
 		"1s drop a b by 2s for 3s":                `does not accept "by"`,
-		"1s clock ahead 9000h":                    "clock jump",
+		"1s clock ahead 9700h":                    "clock jump",
 		"1s outage a mode slow for 1s":            "mode must be",
 		"1s outage a/1 for 1s":                    "cannot target",
 		"1s error a p 0 for 1s":                   "probability 0",

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -26,7 +27,7 @@ type slot struct {
 	uses      int
 	renewing  bool     // a client is creating the replacement key
 	permanent bool     // the key is never replaced
-	blobs     [][]byte // ciphertexts, or signatures of signedMessage
+	blobs     [][]byte // ciphertexts, signatures or MACs of signedMessage, or public keys
 	grants    []grant
 	wrapping  map[string]*kms.GetParametersForImportOutput // by Region
 }
@@ -122,6 +123,12 @@ func (s *slot) grant(pick int) (grant, bool) {
 		return grant{}, false
 	}
 	return s.grants[pick%len(s.grants)], true
+}
+
+func (s *slot) forgetGrant(g grant) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.grants = slices.DeleteFunc(s.grants, func(saved grant) bool { return saved == g })
 }
 
 // importParameters returns the saved parameters for importing material into the key in a Region, or nil.

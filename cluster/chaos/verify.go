@@ -107,10 +107,13 @@ func (c *client) readEverything(ctx context.Context, region string, at *slot) {
 	for _, operation := range operations {
 		_ = send(operation)
 	}
-	use := "Decrypt"
-	if at.class == Signing {
-		use = "Verify"
+	uses := map[Class]string{
+		Signing:       "Verify",
+		macKeys:       "VerifyMac",
+		agreementKeys: "DeriveSharedSecret",
+		kemKeys:       "Decapsulate",
 	}
+	use := cmp.Or(uses[at.class], "Decrypt")
 	for s.Pick = 0; at.class.multiRegion() && s.Pick < len(at.blobs); s.Pick++ {
 		_ = send(use)
 	}

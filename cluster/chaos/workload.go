@@ -19,10 +19,15 @@ const (
 
 	Signing  Class = "signing"  // asymmetric keys, replicated to every Region
 	Imported Class = "imported" // keys replicated to every Region, whose material is imported and deleted
+
+	// One key for each of the other key usages, replicated to every Region.
+	macKeys       Class = "mac"
+	agreementKeys Class = "agreement"
+	kemKeys       Class = "kem"
 )
 
 // classes lists the key classes in the order in which their keys are created.
-var classes = []Class{Local, Doomed, Mobile, Churn, Signing, Imported}
+var classes = []Class{Local, Doomed, Mobile, Churn, Signing, Imported, macKeys, agreementKeys, kemKeys}
 
 func (c Class) multiRegion() bool { return c != Local && c != Doomed }
 
@@ -60,6 +65,7 @@ type Step struct {
 	Text      string        `json:"text"` // unique value for descriptions and plaintexts
 	Pick      int           `json:"pick"` // selects a saved ciphertext or grant
 	Pause     time.Duration `json:"pauseNanos"`
+	Guest     bool          `json:"guest,omitempty"` // the caller is the account that does not own the key
 }
 
 // weighted is an operation on a key class with its relative frequency in the workload.
@@ -115,7 +121,7 @@ func mix() []weighted {
 		{2, Local, "TagResource", false},
 		{1, Local, "UntagResource", false},
 		{3, Local, "ListResourceTags", false},
-		{1, Local, "PutKeyPolicy", false},
+		{3, Local, "PutKeyPolicy", false},
 		{2, Local, "GetKeyPolicy", false},
 		{1, Local, "EnableKeyRotation", false},
 		{1, Local, "DisableKeyRotation", false},
@@ -143,6 +149,23 @@ func mix() []weighted {
 		{2, Imported, "Encrypt", false},
 		{2, Imported, "Decrypt", false},
 		{1, Imported, "DescribeKey", false},
+
+		{1, Local, "RetireGrant", false},
+		{1, Local, "ListRetirableGrants", false},
+		{1, Local, "ListKeys", false},
+		{1, Local, "ListKeyPolicies", false},
+		{1, Local, "GetKeyLastUsage", false},
+		{1, Local, "GenerateRandom", false},
+		{1, Local, "GenerateDataKeyPair", false},
+		{1, Local, "GenerateDataKeyPairWithoutPlaintext", false},
+		{1, Mobile, "GenerateDataKeyWithoutPlaintext", false},
+		{2, Mobile, "ReEncrypt", false},
+		{1, macKeys, "GenerateMac", false},
+		{1, macKeys, "VerifyMac", false},
+		{1, agreementKeys, "GetPublicKey", false},
+		{1, agreementKeys, "DeriveSharedSecret", false},
+		{1, kemKeys, "Encapsulate", false},
+		{1, kemKeys, "Decapsulate", false},
 	}
 }
 
@@ -191,6 +214,8 @@ func (c *Script) Next() Step {
 		Text:  fmt.Sprintf("client %d step %d", c.client+1, c.n),
 		Pause: time.Duration(c.r.Float64() * 2 * float64(c.pace)),
 	}
+	guestMayCall := w.class == Local && !w.alias && (w.op == "DescribeKey" || w.op == "Encrypt")
+	s.Guest = guestMayCall && s.Pick%4 == 0
 	if c.firstKeys {
 		s.Slot = 0
 	}
@@ -231,6 +256,8 @@ func slotsOf(c Class) int {
 		return signingKeys
 	case Imported:
 		return importedKeys
+	case macKeys, agreementKeys, kemKeys:
+		return 1
 	}
 	return churnKeys
 }

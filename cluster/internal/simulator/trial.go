@@ -133,11 +133,12 @@ func lines(schedule chaos.Schedule) []string {
 }
 
 // randomTrial returns a random cluster and workload, without faults. pick chooses uniformly, so repeating
-// a value gives it more weight. A zero in Tuning keeps the node's default.
+// a value gives it more weight. One Region runs the same Raft, lease and cache code as three, at a third of
+// the cost. A zero in Tuning keeps the node's default.
 func randomTrial(r *rand.Rand) Trial {
 	t := Trial{
 		Format:     format,
-		Regions:    cluster.DefaultRegions()[:pick(r, 1, 2, 2, 3)],
+		Regions:    cluster.DefaultRegions()[:pick(r, 1, 1, 1, 2, 2, 3)],
 		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 5),
 		For:        Duration(time.Duration(15+r.IntN(46)) * time.Second), // the run lasts 15 to 60 s
 		Clients:    2 + r.IntN(7),
@@ -174,9 +175,32 @@ func (t *Trial) generateFaults(r *rand.Rand, kinds []chaos.Kind) chaos.Schedule 
 	shape := chaos.Shape{Regions: t.Regions, Nodes: t.Nodes, Shared: true}
 	schedule := chaos.GenerateFaults(t.Seed, shape, time.Duration(t.For), kinds)
 	if r.IntN(2) == 0 {
+		schedule = t.addNodeFaults(schedule, kinds)
+	}
+	for i, f := range schedule {
+		if f.Kind == chaos.Clock && r.IntN(2) == 0 { // far enough for deletions and automatic rotations
+			schedule[i].By = time.Duration(7+r.IntN(394)) * 24 * time.Hour
+		}
+	}
+	if r.IntN(2) == 0 {
 		return schedule
 	}
 	return t.aim(r, schedule, allowed)
+}
+
+// addNodeFaults gives each Region but the first its own sequence of node faults. A generated schedule has them in
+// only one Region at a time, which leaves most nodes idle.
+func (t *Trial) addNodeFaults(schedule chaos.Schedule, kinds []chaos.Kind) chaos.Schedule {
+	for i := 1; i < len(t.Regions); i++ {
+		alone := chaos.Shape{Regions: t.Regions[i : i+1], Nodes: t.Nodes, Shared: true}
+		for _, f := range chaos.GenerateFaults(t.Seed+uint64(i)<<40, alone, time.Duration(t.For), kinds) {
+			if slices.ContainsFunc(f.Places, func(place string) bool { return strings.Contains(place, "/") }) {
+				schedule = append(schedule, f)
+			}
+		}
+	}
+	slices.SortStableFunc(schedule, func(a, b chaos.Fault) int { return cmp.Compare(a.At, b.At) })
+	return schedule
 }
 
 func milliseconds(n int) Duration { return Duration(time.Duration(n) * time.Millisecond) }

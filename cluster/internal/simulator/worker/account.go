@@ -193,13 +193,16 @@ func (w *world) markText(text string) string {
 	return text
 }
 
+// longID matches the ID of key material or of a grant. Events show the first eight digits too.
+var longID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{56}\b`)
+
 // values formats the recorded fields of a request or response.
 func values(fields any) string {
 	text, _ := json.Marshal(fields) // these types always encode
 	if string(text) == "{}" {
 		return ""
 	}
-	return " " + string(text)
+	return " " + longID.ReplaceAllString(string(text), "$1")
 }
 
 // A requestID identifies a request among those of the recording.

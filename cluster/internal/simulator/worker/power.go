@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -147,5 +148,6 @@ func (w *world) cutDiskPower(c nodetest.Crash) (dropped []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	dropped = slices.DeleteFunc(dropped, func(change string) bool { return strings.HasSuffix(change, " of pid") })
 	return dropped, os.WriteFile(c.To.PID(), pid, 0o600)
 }

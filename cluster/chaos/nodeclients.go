@@ -14,7 +14,7 @@ const (
 )
 
 // The operations of those clients. Disabling a key or changing its policy shows whether a node encrypts from a
-// stale cache.
+// stale cache, and deleting imported material makes the Region shred it during the fault.
 var (
 	nodeReads = []weighted{
 		{3, Local, "DescribeKey", false},
@@ -27,6 +27,8 @@ var (
 		{1, Local, "DisableKey", false},
 		{2, Local, "EnableKey", false},
 		{2, Mobile, "UpdateKeyDescription", false},
+		{1, Imported, "ImportKeyMaterial", false},
+		{1, Imported, "DeleteImportedKeyMaterial", false},
 	}
 )
 

@@ -329,6 +329,10 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 chaos-mutants: ## check that the simulator finds five injected bugs, and that each failure replays and shrinks
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./cluster/internal/simulator ./eventlog/raftlog
 
+.PHONY: detection
+detection: ## measure how many injected bugs the default simulated search finds (up to 200 CPU-seconds for each)
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/simulator | grep -v '^ *=== '
+
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)
 	MERIDIAN_TEST_SIZE=500 $(GOTEST) -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog

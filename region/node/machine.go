@@ -31,6 +31,8 @@ type Machine struct {
 	// state store, and before a key ring file is renamed into place. Tests block in it to simulate
 	// a slow disk or to crash the node in the middle of a write.
 	OnWrite func(doing string)
+	// OnApply, if set, is called with the sequence number of the latest log record whenever the state changes.
+	OnApply func(seq uint64)
 	// InterceptLog, if set, wraps the disk operations of the Raft log; see raftlog.Config.Intercept.
 	InterceptLog func(op string, do func() error) error
 }

@@ -217,6 +217,9 @@ func (n *Node) openStore() (err error) {
 // onApply passes a change of the state store to the components that keep derived state. It can run
 // before the Region is open, in which case openRegion catches up.
 func (n *Node) onApply(change keystore.Change) {
+	if observe := n.config.Machine.OnApply; observe != nil {
+		observe(change.Seq)
+	}
 	n.journalChange(change)
 	if change.All { // a snapshot replaced the state, so any of its records may be auditable
 		n.lastAuditable.Store(change.Seq)

@@ -1,10 +1,18 @@
 package simulator
 
 import (
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 )
 
@@ -39,5 +47,59 @@ func TestNodesExitOnBadDisks(t *testing.T) {
 		if !regexp.MustCompile(want).Match(result.Files[LogFile]) {
 			t.Errorf("the logs lack %q", want)
 		}
+	}
+}
+
+// TestPowerLossDropsUnsyncedWrites also fails if the server omits a sync that it needs in order to restart.
+func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("syncs are observed only on Linux")
+	}
+	var schedule chaos.Schedule
+	for i := range 8 {
+		at := time.Duration(1+5*i) * time.Second
+		schedule = append(schedule, chaos.Fault{At: at, Kind: "power-loss", Places: []string{"us-east-1"}, For: time.Second})
+	}
+	trial := Settings{Regions: []string{"us-east-1"}, Nodes: 1, Clients: 2, Schedule: schedule}.Trial(1)
+	trial.Tuning.SnapshotEvery = 8
+	result, err := builtWorker(t).Run(t.Context(), Job{Trial: trial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if result.Word() != "ok" {
+		t.Error(result.Report)
+	}
+	for _, want := range []string{"during a sync of raft/raft.db", "the disk loses .* of audit/00000001.jsonl"} {
+		if !regexp.MustCompile(want).Match(result.Files[LogFile]) {
+			t.Errorf("the logs lack %q", want)
+		}
+	}
+}
+
+func TestImpossibleInputIsRejected(t *testing.T) {
+	corrupt := chaos.Schedule{{Kind: "corrupt", Places: []string{"us-east-1/1"}}}
+	for want, settings := range map[string]Settings{
+		"use --nodes 3":  {Regions: []string{"us-east-1"}, Nodes: 1, Schedule: corrupt},
+		"AWS partitions": {Regions: []string{"us-east-1", "cn-north-1"}, Nodes: 1},
+	} {
+		_, err := builtWorker(t).Run(t.Context(), Job{Trial: settings.Trial(1)})
+		if !errors.Is(err, cluster.ErrUsage) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want a usage error with %q", err, want)
+		}
+	}
+}
+
+func TestWorkerEndsWithItsParent(t *testing.T) {
+	path, dir := builtWorker(t).Worker, t.TempDir()
+	job, err := json.Marshal(Job{Trial: Settings{For: time.Hour}.Trial(1), Attached: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, JobFile), job, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, _ := exec.CommandContext(t.Context(), path, dir).CombinedOutput() // its standard input is empty
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the worker left its directory (%v): %s", err, out)
 	}
 }

@@ -23,7 +23,7 @@ type accountLine struct {
 	at                time.Duration // since the recording began
 	kind, place, text string
 	key               string // empty for a line that no key filter omits
-	rank              int    // orders the lines of one millisecond, which is the precision of events
+	rank              int    // orders the lines of one millisecond, which is the precision of the trace
 }
 
 // The ranks of lines, in the order of cause and effect.
@@ -111,7 +111,7 @@ func (w *world) messageLines() (lines []accountLine) {
 
 func (w *world) eventLines() (lines []accountLine) {
 	for _, e := range w.events {
-		line := accountLine{at: w.timeOf(e).Sub(w.began), kind: "event", place: e.Region, rank: rankEvent}
+		line := accountLine{at: e.at.Sub(w.began), kind: "event", place: e.Region, rank: rankEvent}
 		line.key = cmp.Or(e.Key, noKey)
 		line.text = strings.TrimSpace(fmt.Sprint(e.Seq, " ", e.Key)) + ": " + e.Text
 		if e.From != nil {
@@ -120,24 +120,6 @@ func (w *world) eventLines() (lines []accountLine) {
 		lines = append(lines, line)
 	}
 	return lines
-}
-
-// An applyTime is a millisecond in which a node of a Region applied log records.
-type applyTime struct {
-	region string
-	millis int64
-}
-
-// timeOf returns the time of an event. Region time is rounded, so it can be a millisecond behind, which would
-// put an event before its cause.
-func (w *world) timeOf(e event) time.Time {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	millis := e.at.UnixMilli()
-	if !w.applied[applyTime{e.Region, millis}] && w.applied[applyTime{e.Region, millis + 1}] {
-		return e.at.Add(time.Millisecond)
-	}
-	return e.at
 }
 
 // recordedLines returns the faults, requests and responses of the recording, and the attempts of the requests.

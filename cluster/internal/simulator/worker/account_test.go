@@ -11,8 +11,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/simulator"
-	"github.com/meridian-kms/meridian/cluster/view/timeline"
-	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -45,6 +43,7 @@ func TestAccount(t *testing.T) {
 			}
 			return text.String()
 		}
+		checkDetails(t, account(simulator.Filter{}))
 		handoff := regexp.MustCompile(`(mrk-\w+): HandoffBegun .*eu-west-1`)
 		key := handoff.FindStringSubmatch(account(simulator.Filter{}))[1]
 		arn := "arn:aws:kms:us-east-1:000000000000:key/" + key
@@ -52,13 +51,17 @@ func TestAccount(t *testing.T) {
 	})
 }
 
-func TestEventTimeIsCorrected(t *testing.T) {
-	w := &world{applied: map[applyTime]bool{{"a", 5}: true, {"a", 6}: true, {"b", 4}: true}}
-	e := event{Entry: &timeline.Entry{Event: control.Event{Region: "a"}}}
-	for recorded, want := range map[int64]int64{3: 3, 4: 5, 5: 5, 6: 6} {
-		e.at = time.UnixMilli(recorded)
-		if got := w.timeOf(e).UnixMilli(); got != want {
-			t.Errorf("an event of millisecond %d is shown at %d, want %d", recorded, got, want)
+// checkDetails checks for what a reader needs in order to find the cause of a violation.
+func checkDetails(t *testing.T, account string) {
+	for _, want := range []string{
+		`fault +us-east-1/. +the process dies`,
+		`request +us-east-1 +writer us-east-1/1 UpdateKeyDescription \S+ {"description":"client `,
+		`response +us-east-1/1 +reader us-east-1/1 DescribeKey \S+: ok {"state":`,
+		`attempt +us-east-1 +reader us-east-1/. \w+, attempt 1 of [23], sent at \d`,
+		`election +us-east-1/. .* last-leader-id=us-east-1/`,
+	} {
+		if !regexp.MustCompile(want).MatchString(account) {
+			t.Errorf("the account lacks %s", want)
 		}
 	}
 }

@@ -54,9 +54,9 @@ type world struct {
 	damaged    map[string]bool        // the IDs of the nodes with a damaged file
 	names      map[string]string      // of the nodes, by ID and by address
 	exits      clients.Verdict
-	exitedAt   time.Duration // the time of that verdict's violation, since the recording began
-	restores   []logLine     // the times and nodes of snapshot installs
-	applied    map[applyTime]bool
+	exitedAt   time.Duration             // the time of that verdict's violation, since the recording began
+	restores   []logLine                 // the times and nodes of snapshot installs
+	applied    map[logPosition]time.Time // when the first node applied each log record
 	situations map[string]int
 }
 
@@ -80,7 +80,7 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 		random:     rand.New(rand.NewPCG(job.Trial.Seed, 2<<32)),
 		broken:     map[string]chaos.Fault{},
 		exits:      clients.Verdict{Judge: "exits", Unit: "starts"},
-		applied:    map[applyTime]bool{},
+		applied:    map[logPosition]time.Time{},
 		situations: map[string]int{},
 	}
 }
@@ -124,7 +124,7 @@ func (w *world) play() *simulator.Result {
 	report.Verdicts[logs] = w.verifyStates()
 	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
 	// cluster may be unable to serve them, which is then no further error.
-	if err := w.readEvents(report); err != nil && !report.Violated() {
+	if err := w.readEvents(); err != nil && !report.Violated() {
 		w.t.Error(err)
 	}
 	w.mu.Lock()
@@ -178,9 +178,12 @@ func (w *world) configure(c *node.Config) {
 	c.Timeouts.Election = time.Duration(tuning.Election)
 	c.Timeouts.Commit = time.Duration(tuning.Commit)
 	c.Wall = w.clockOf(name)
+	c.Machine.OnApply = func(seq uint64) { w.recordApply(logPosition{c.Region.Name, seq}) }
 	nextHook := c.Machine.OnWrite
 	c.Machine.OnWrite = func(op string) {
-		w.recordWrite(name, op)
+		if op == "restored" {
+			w.recordRestore(name)
+		}
 		if tuning.Disk > 0 && strings.HasPrefix(op, "write ") {
 			// The hook runs both before and after a write, so each call sleeps for half of a latency.
 			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2)
@@ -195,16 +198,24 @@ func (w *world) configure(c *node.Config) {
 	w.exits.Checked++ // the verdict on unexpected exits reports how many node starts it covers
 }
 
-// recordWrite notes the time at which a node installs a snapshot or applies log records. The former is
-// used to count rare situations, and the latter to order the run's events.
-func (w *world) recordWrite(name, op string) {
+// recordRestore notes that a node installs a snapshot, which is part of a rare situation.
+func (w *world) recordRestore(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	switch op {
-	case "restored":
-		w.restores = append(w.restores, logLine{at: time.Now(), node: name})
-	case "apply":
-		w.applied[applyTime{layout.RegionOf(name), time.Now().UnixMilli()}] = true
+	w.restores = append(w.restores, logLine{at: time.Now(), node: name})
+}
+
+// A logPosition identifies a log record.
+type logPosition struct {
+	region string
+	seq    uint64
+}
+
+func (w *world) recordApply(p logPosition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, seen := w.applied[p]; !seen {
+		w.applied[p] = time.Now()
 	}
 }
 
@@ -238,26 +249,22 @@ func (w *world) verifyStates() clients.Verdict {
 	return v
 }
 
-// An event is an entry of a Region's event log, and the simulated time at which it was decided.
+// An event is an entry of a Region's event log, and the simulated time at which it was first applied. The event's
+// own time is no substitute, because Region time jumps, and can lag after an election.
 type event struct {
 	*timeline.Entry
 	at time.Time
 }
 
 // readEvents reads the event logs of all Regions.
-func (w *world) readEvents(report *chaos.Report) error {
+func (w *world) readEvents() error {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	return w.c.Client().Events(ctx, w.job.Trial.Regions, control.EventQuery{}, func(e *timeline.Entry) error {
-		at, err := time.Parse(time.RFC3339Nano, e.Time)
-		for _, a := range report.Faults { // Region time is ahead by the jumps that came before
-			jumped := w.began.Add(time.Duration(a.Begin) + a.Fault.By).Truncate(time.Millisecond)
-			if a.Fault.Kind == chaos.Clock && !at.Before(jumped) {
-				at = at.Add(-a.Fault.By)
-			}
-		}
-		w.events = append(w.events, event{new(*e), at})
-		return err
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.events = append(w.events, event{new(*e), w.applied[logPosition{e.Region, e.Seq}]})
+		return nil
 	})
 }
 

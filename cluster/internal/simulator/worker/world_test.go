@@ -41,7 +41,7 @@ func TestHardwareFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 		for text, want := range map[string]bool{
-			"begun: power-loss": false, "begun: skew": true, "entering leader state": true, " response ": true,
+			"armed: power-loss": false, "begun: skew": true, "entering leader state": true, " response ": true,
 		} {
 			if strings.Contains(account.String(), text) != want {
 				t.Errorf("the account contains %q: %v", text, !want)

@@ -13,7 +13,6 @@ import (
 type Attempt struct {
 	Client     string
 	Operation  string
-	Retry      bool  // the SDK repeats the client's previous attempt
 	Start, End int64 // nanoseconds since recording began
 
 	Error     string // why no response arrived; the fields below are then empty
@@ -53,7 +52,6 @@ type loggingClient struct {
 func (c loggingClient) Do(r *http.Request) (*http.Response, error) {
 	_, operation, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
 	a := Attempt{Client: c.name, Operation: operation, Start: c.rec.Now()}
-	a.Retry = !strings.Contains(r.Header.Get("Amz-Sdk-Request"), "attempt=1;")
 	response, err := c.next.Do(r)
 	a.End = c.rec.Now()
 	if err != nil {

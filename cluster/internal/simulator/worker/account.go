@@ -137,7 +137,10 @@ func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, er
 		text := w.markText(m.Text)
 		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: text, rank: rankFault})
 	}
-	troubled := troubledRequests(attempts)
+	byClient := map[string][]chaos.Attempt{}
+	for _, a := range attempts {
+		byClient[a.Client] = append(byClient[a.Client], a)
+	}
 	for _, e := range slices.Concat(h.Entries, h.Injected) {
 		named := cmp.Or(e.Ask.Alias, e.Ask.Key, e.Answer.Key)
 		request := accountLine{at: time.Duration(e.Start), kind: "request", place: e.Region, rank: rankRequest}
@@ -156,7 +159,7 @@ func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, er
 		e.Ask.Key, e.Ask.Alias = "", "" // the line names them already
 		request.text += values(e.Ask)
 		lines = append(lines, request)
-		lines = append(lines, w.attemptLines(e, request.key, troubled[requestID{e.Client, e.Operation, e.Start}])...)
+		lines = append(lines, w.attemptLines(e, request.key, attemptsOf(e, byClient[e.Client]))...)
 		lines = append(lines, response)
 	}
 	return lines, nil
@@ -187,35 +190,20 @@ func values(fields any) string {
 	return " " + longID.ReplaceAllString(string(text), "$1")
 }
 
-// A requestID identifies a request among those of the recording.
-type requestID struct {
-	client, operation string
-	start             int64
+// attemptsOf returns the attempts of the request e, given those of its client. A client's requests do not overlap.
+func attemptsOf(e history.Entry, all []chaos.Attempt) []chaos.Attempt {
+	byStart := func(a chaos.Attempt, at int64) int { return cmp.Compare(a.Start, at) }
+	first, _ := slices.BinarySearchFunc(all, e.Start, byStart)
+	end, _ := slices.BinarySearchFunc(all, e.End, byStart)
+	return all[first:end]
 }
 
-// troubledRequests returns the attempts of the requests that were retried or got no response.
-func troubledRequests(attempts []chaos.Attempt) map[requestID][]chaos.Attempt {
-	troubled := map[requestID][]chaos.Attempt{}
-	current := map[string][]chaos.Attempt{} // the attempts of each client's latest request
-	for _, a := range attempts {
-		if !a.Retry {
-			current[a.Client] = nil
-		}
-		own := append(current[a.Client], a)
-		current[a.Client] = own
-		if a.Retry || a.Error != "" {
-			troubled[requestID{a.Client, a.Operation, own[0].Start}] = own
-		}
-	}
-	return troubled
-}
-
-// attemptLines returns a line for the end of each attempt of the request e.
+// attemptLines returns a line for the end of each attempt of the request e, if it was retried or got no response.
 func (w *world) attemptLines(e history.Entry, key string, attempts []chaos.Attempt) (lines []accountLine) {
+	if len(attempts) == 1 && attempts[0].Error == "" {
+		return nil
+	}
 	for i, a := range attempts {
-		if a.End > e.End { // e took no time, and the attempts are those of the client's next request
-			return nil
-		}
 		line := accountLine{at: time.Duration(a.End), kind: "attempt", key: key, rank: rankResponse}
 		line.place = cmp.Or(a.Node, e.Region)
 		sent := time.Duration(a.Start).Truncate(time.Millisecond)

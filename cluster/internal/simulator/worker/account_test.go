@@ -58,7 +58,7 @@ func checkDetails(t *testing.T, account string) {
 		`request +us-east-1 +writer us-east-1/1 UpdateKeyDescription \S+ {"description":"client `,
 		`response +us-east-1/1 +reader us-east-1/1 DescribeKey \S+: ok {"state":`,
 		`attempt +us-east-1 +reader us-east-1/. \w+, attempt 1 of [23], sent at \d`,
-		`election +us-east-1/. .* last-leader-id=us-east-1/`,
+		`election +us-east-1/. .*"Node at us-east-1/. `,
 	} {
 		if !regexp.MustCompile(want).MatchString(account) {
 			t.Errorf("the account lacks %s", want)

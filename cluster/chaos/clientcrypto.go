@@ -80,7 +80,8 @@ func authenticate(ctx context.Context, k *kms.Client, s Step, at *slot, key stri
 	const algorithm = types.MacAlgorithmSpecHmacSha256
 	message := []byte(signedMessage)
 	if mac := at.blob(s.Pick); s.Operation == "VerifyMac" && mac != nil {
-		_, err := k.VerifyMac(ctx, &kms.VerifyMacInput{KeyId: &key, Message: message, Mac: mac, MacAlgorithm: algorithm})
+		in := &kms.VerifyMacInput{KeyId: &key, Message: message, Mac: mac, MacAlgorithm: algorithm}
+		_, err := k.VerifyMac(ctx, in)
 		return err
 	}
 	out, err := k.GenerateMac(ctx, &kms.GenerateMacInput{KeyId: &key, Message: message, MacAlgorithm: algorithm})

@@ -155,7 +155,10 @@ func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 }
 
 func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Decision {
-	if a.Explain {
+	switch {
+	case a.Evaluate != nil:
+		return a.Evaluate(q, p)
+	case a.Explain:
 		return policy.Explain(q, p)
 	}
 	return policy.Evaluate(q, p)

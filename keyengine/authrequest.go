@@ -49,6 +49,9 @@ type AuthRequest struct {
 	// Explain adds the statements and grants that almost matched to the decisions passed to
 	// Decided.
 	Explain bool
+	// Evaluate, if not nil, is called in place of [policy.Evaluate]. It lets a simulated request
+	// evaluate the policies under several assumptions.
+	Evaluate func(*policy.Request, *policy.Policies) policy.Decision
 	// Decided, if not nil, is called with each authorization decision. It must not block.
 	Decided func(AuthDecision)
 }

@@ -40,8 +40,8 @@ var hintTimeout = 250 * time.Millisecond
 func worksOverHTTP(command string) bool {
 	return slices.Contains([]string{
 		"audit", "calls", "clock", "console", "delay", "describe", "diff", "doctor", "drop", "duplicate", "env",
-		"events", "eventual-consistency", "explain", "faults", "heal", "keys", "kill", "lag", "partition", "pause",
-		"reset", "restart", "resume", "rule", "start", "status", "stop", "sync", "throttle",
+		"events", "eventual-consistency", "explain", "faults", "heal", "keys", "kill", "lag", "loss", "partition",
+		"pause", "reset", "restart", "resume", "rule", "start", "status", "stop", "sync", "throttle",
 	}, command)
 }
 

@@ -91,6 +91,8 @@ func (l *Loss) text(limit int) string {
 				w.Key, w.Region, w.Role, w.State, w.Encrypt, w.Decrypt, w.Sign, w.Replicate, w.Rotate, w.Promote, w.Why)
 		}
 	}) + more)
+	fmt.Fprintf(&b, "This table covers only key material and state. To check aliases, grants and policies too, run:\n"+
+		"  meridian loss %s --ready-in %s\n", l.Region, l.Without[0].Region)
 	return b.String()
 }
 

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base32"
 	"slices"
@@ -21,6 +22,7 @@ type Directory struct {
 	services     []*service
 	scps         map[string]*policy.Attached // service control policies by name
 	rootSCPs     []string
+	tests        []policy.Condition
 	shares       []Share
 	shared       map[string]*sharedKey // shared keys by key ARN
 	sharedWith   map[string][]string   // maps an account ID to the sorted ARNs of keys shared with that account
@@ -103,6 +105,9 @@ func (d *Directory) Digest() string {
 	}
 	return d.digest
 }
+
+// Tests returns the conditions of all policies in the file. See [policy.Document.Tests].
+func (d *Directory) Tests() []policy.Condition { return cmp.Or(d, new(Directory)).tests }
 
 // Development reports whether the identity file permits the built-in development access keys. An
 // explicit developmentKeys setting wins. Otherwise they are disabled once the file defines an

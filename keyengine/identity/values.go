@@ -48,6 +48,7 @@ func (r *reader) document(into *policy.Attached, kind policyKind) func(*yaml.Nod
 			doc = new(policy.Document) // avoid a second error about a missing document
 		}
 		into.Document = doc
+		r.d.tests = append(r.d.tests, doc.Tests()...)
 		r.lastPolicyLength = policyLength(text)
 	}
 }

@@ -13,6 +13,7 @@ type compiledCondition struct {
 	set      setOperator
 	ifExists bool
 	key      string // lowercase condition key
+	name     string // the key as written
 	operands []operand
 }
 
@@ -29,7 +30,7 @@ const (
 // compileCondition validates and compiles a condition. If variables is set, its values may contain
 // policy variables.
 func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
-	t := compiledCondition{key: strings.ToLower(c.Key)}
+	t := compiledCondition{key: strings.ToLower(c.Key), name: c.Key}
 	name := c.Operator
 	if rest, ok := strings.CutPrefix(name, "ForAllValues:"); ok {
 		t.set, name = forAll, rest

@@ -56,15 +56,23 @@ func (s *Statement) unsupportedKeys() []string {
 		keys = append(keys, c.Key)
 		values = append(values, c.Values...)
 	}
+	return slices.DeleteFunc(append(keys, variablesIn(values)...), SupportsKey)
+}
+
+// SupportsKey reports whether Meridian sets a condition key in the requests to which it applies.
+func SupportsKey(key string) bool {
+	key = strings.ToLower(key)
+	return slices.Contains(supportedKeys, key) || supportedFamilies.MatchString(key)
+}
+
+// variablesIn returns the condition keys of the policy variables in values.
+func variablesIn(values []string) (keys []string) {
 	for _, value := range values {
 		for _, match := range variableKey.FindAllStringSubmatch(value, -1) {
 			keys = append(keys, strings.TrimSpace(match[1]))
 		}
 	}
-	return slices.DeleteFunc(keys, func(key string) bool {
-		key = strings.ToLower(key)
-		return slices.Contains(supportedKeys, key) || supportedFamilies.MatchString(key)
-	})
+	return keys
 }
 
 // appendKey appends a condition key to a list, unless the list has it or is full.

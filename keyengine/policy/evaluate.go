@@ -17,8 +17,9 @@ type evaluation struct {
 	lowerAction      [maxActionLen]byte // lowercase action, if it fits; avoids an allocation
 	arn              *[arnParts]string  // parts of the resource ARN; nil until first use
 	isARN            bool
-	inResourcePolicy bool // a resource-based policy is being evaluated
-	steps            int  // work done so far, limited by maxSteps
+	inResourcePolicy bool   // a resource-based policy is being evaluated
+	steps            int    // work done so far, limited by maxSteps
+	guess            *guess // nil unless some condition keys are unknown
 }
 
 // maxActionLen is at least the length of every KMS action name.
@@ -231,7 +232,7 @@ func (r *rule) matchPrincipal(p *Principal) principalMatch {
 
 // covers reports whether the rule matches the request's action and resource.
 func (r *rule) covers(e *evaluation) bool {
-	return r.coversAction(e) && r.coversResource(e)
+	return r.coversAction(e) && e.guess.override(r.coversResource(e), r.deny, "")
 }
 
 func (r *rule) coversAction(e *evaluation) bool {
@@ -258,7 +259,9 @@ func (r *rule) coversResource(e *evaluation) bool {
 
 func (r *rule) conditionsHold(e *evaluation) bool {
 	for i := range r.conditions {
-		if !r.conditions[i].holds(e, r.deny) {
+		c := &r.conditions[i]
+		holds := e.guess.override(c.holds(e, r.deny), r.deny, c.name)
+		if !holds {
 			return false
 		}
 	}

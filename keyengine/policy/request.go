@@ -106,6 +106,9 @@ func (e *evaluation) lookup(key string, buf *[1]string) []string {
 	if strings.HasPrefix(key, "aws:requesttag/") { // Context searches all tags of the request
 		e.lookup("aws:tagkeys", buf)
 	}
+	if e.guess != nil && e.guess.unknown(key) {
+		e.guess.read = key
+	}
 	values := e.valuesOf(key, buf)
 	e.spend(stepsPerItem * len(values))
 	return values

@@ -19,28 +19,16 @@ import (
 // unread line. A line longer than maxLine bytes is an error.
 func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		in := bufio.NewReader(r)
-		head, err := in.Peek(2)
-		if err != nil && !errors.Is(err, io.EOF) {
-			yield("", err)
-			return
-		}
-		s := bufio.NewScanner(in)
-		if order := utf16Order(head); order != nil {
-			s = bufio.NewScanner(&utf16Reader{in: in, order: order})
-		}
+		s := bufio.NewScanner(NewReader(r))
 		s.Buffer(nil, maxLine+len("\r\n"))
 		s.Split(splitLines)
 		tooLong := fmt.Errorf("the line is %w of %s: check that it is the right file, or remove the line",
 			ErrTooLarge, formatSize(int64(maxLine)))
 		var fences fenceRemover
 		// After a read error the scanner returns the partial last line, which would hide the cause.
-		for first := true; s.Scan() && s.Err() == nil; first = false {
+		for s.Scan() && s.Err() == nil {
 			line := s.Text()
-			if first {
-				line = strings.TrimPrefix(line, "\ufeff")
-			}
-			err = checkLine(line)
+			err := checkLine(line)
 			if len(line) > maxLine {
 				err = tooLong
 			}
@@ -52,7 +40,7 @@ func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
 				return
 			}
 		}
-		err = s.Err()
+		err := s.Err()
 		if errors.Is(err, bufio.ErrTooLong) {
 			err = tooLong
 		}
@@ -60,6 +48,19 @@ func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
 			yield("", err)
 		}
 	}
+}
+
+// NewReader returns the UTF-8 or UTF-16 text of r as UTF-8, without a byte order mark.
+func NewReader(r io.Reader) *bufio.Reader {
+	in := bufio.NewReader(r)
+	head, _ := in.Peek(2) // the next read meets an error again
+	if order := utf16Order(head); order != nil {
+		in = bufio.NewReader(&utf16Reader{in: in, order: order})
+	}
+	if head, _ := in.Peek(3); string(head) == "\ufeff" {
+		_, _ = in.Discard(len(head))
+	}
+	return in
 }
 
 // A fenceRemover blanks out the Markdown code fence around a file that was pasted from a web page.

@@ -131,6 +131,7 @@ type entry struct {
 	kind           string
 	serviceDetails []byte
 	injected       string // effect of the fault rule that applied to the request
+	caller         *identity.Caller
 }
 
 // entryOf collects the fields of the CloudTrail record for the completed request c, which used the
@@ -150,6 +151,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		affected:  keys,
 		kind:      apiCall,
 		injected:  c.Call.Injected,
+		caller:    identity.Of(c.Call),
 	}
 	if c.Call.ViaService != "" { // an AWS service made the request for the caller
 		e.source = c.Call.ViaService + ".amazonaws.com"
@@ -297,6 +299,13 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o.text("node", config.Node)
 	// injected is the kind of fault that was injected into the request, if any.
 	o.text("injected", e.injected)
+	// Policies can test these parts of a session, so a reader must know that the record lacks them.
+	if e.caller != nil && len(e.caller.Policies.Session) > 0 {
+		o.boolean("sessionPolicy", true)
+	}
+	if e.caller != nil && e.caller.Temporary && len(e.caller.RemoteCaller().Tags) > 0 {
+		o.boolean("sessionTags", true)
+	}
 	if e.omitted != nil { // parameters that CloudTrail leaves out of its own field
 		o.raw("requestParameters", e.omitted)
 	}

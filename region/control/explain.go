@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region"
 )
 
@@ -21,6 +22,9 @@ type Question struct {
 	// Consistency is "strong" (the default) for a linearizable read, or "eventual" to use the
 	// node's local state.
 	Consistency string `json:"consistency,omitempty"`
+	// Recorded asks for Predictions instead of one decision, and Inventory for Keys and Conditions.
+	Recorded  []region.RecordedRequest `json:"recorded,omitempty"`
+	Inventory bool                     `json:"inventory,omitempty"`
 }
 
 // ExplainResponse is an authorization decision with its reasons.
@@ -29,6 +33,9 @@ type ExplainResponse struct {
 	Seq    uint64 `json:"seq"` // last event log record reflected in the decision
 	Time   string `json:"time"`
 	region.Explanation
+	Predictions []region.Prediction `json:"predictions,omitempty"`
+	Keys        []*KeyState         `json:"keys,omitempty"`       // with all grants
+	Conditions  []policy.Condition  `json:"conditions,omitempty"` // of all IAM policies
 }
 
 // Explain evaluates an authorization request and returns the decision with its reasons.

@@ -73,8 +73,23 @@ func (n *Node) reasons(r *http.Request, q control.Question) (control.ExplainResp
 		state = &past.rows
 	}
 	out.Time = timeOf(now)
+	keys := keyengine.NewView(state, n.place())
+	for i := range q.Recorded {
+		out.Predictions = append(out.Predictions, n.region.Predict(keys, now, &q.Recorded[i]))
+	}
 	var err error
-	out.Explanation, err = n.region.ExplainAccess(keyengine.NewView(state, n.place()), now, region.AccessQuery{
+	if q.Inventory {
+		out.Conditions = n.identities.Directory().Tests()
+		for ref := range keys.Families() {
+			s, at := &control.KeyState{KeyID: ref.KeyID}, control.Point{Account: ref.Account, Grants: true}
+			err = errors.Join(err, fillKeyState(s, state, n.place(), at, keyengine.MaxGrantsPerKey))
+			out.Keys = append(out.Keys, s)
+		}
+	}
+	if q.Inventory || len(q.Recorded) > 0 {
+		return out, err
+	}
+	out.Explanation, err = n.region.ExplainAccess(keys, now, region.AccessQuery{
 		Principal: q.Principal, Action: q.Action, Key: q.Key, Context: q.Context, Tokens: q.Tokens, Policy: q.Policy,
 	})
 	return out, err

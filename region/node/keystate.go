@@ -60,7 +60,7 @@ func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.K
 				s.Time = timeOf(record.At)
 			}
 		}
-		err := fillKeyState(&s, view, n.place(), at)
+		err := fillKeyState(&s, view, n.place(), at, shownGrants)
 		return s, err
 	}
 	past, err := n.replayUntil(r.Context(), id, at)
@@ -68,14 +68,16 @@ func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.K
 		return s, err
 	}
 	s.Seq, s.Time = past.seq, timeOf(past.at)
-	err = fillKeyState(&s, &past.rows, n.place(), at)
+	err = fillKeyState(&s, &past.rows, n.place(), at, shownGrants)
 	return s, err
 }
 
+const shownGrants = 100 // per key, in the response of getKey
+
 // fillKeyState fills s from the stored rows of key s.KeyID. It leaves s unchanged if the key is
 // absent. at.Account, if set, selects among accounts that have a key with this ID. at.Grants adds the
-// key's tags and its first 100 grants.
-func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, at control.Point) error {
+// key's tags and its first limit grants.
+func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, at control.Point, limit int32) error {
 	view := keyengine.NewView(from, place)
 	var found []keyengine.Ref
 	for _, ref := range view.WithID(s.KeyID) {
@@ -102,7 +104,7 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	// These Facts, the engine's inputs, carry no authorization request, so the engine skips authorization.
 	// The admin API reads stored state regardless of the key policy.
 	grants, err := view.ListGrants(keyengine.Facts{Caller: kmsapi.Principal{Account: info.Ref.Account}},
-		&kmsapi.ListGrantsRequest{KeyId: &s.KeyID, Limit: new(int32(100))})
+		&kmsapi.ListGrantsRequest{KeyId: &s.KeyID, Limit: &limit})
 	if err != nil {
 		return fmt.Errorf("list the key's grants: %w", err)
 	}

@@ -1,0 +1,172 @@
+package readiness
+
+import (
+	"bufio"
+	"cmp"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+)
+
+// maxRecordBytes limits the text that is held in memory at once.
+const maxRecordBytes = 16 << 20
+
+// record holds the fields of a CloudTrail record that matter here.
+type record struct {
+	EventVersion, EventSource, EventName, EventTime, AWSRegion string
+	ErrorCode, SourceIPAddress, UserAgent, VPCEndpointID       string
+
+	UserIdentity struct {
+		Type, PrincipalID, ARN, AccountID, InvokedBy string
+		SessionContext                               struct {
+			SessionIssuer  struct{ ARN string }
+			Attributes     struct{ CreationDate, MFAAuthenticated string }
+			SourceIdentity string
+		}
+	}
+	RequestParameters   map[string]any
+	Resources           []struct{ ARN string }
+	AdditionalEventData map[string]any
+	Meridian            struct{ SessionPolicy, SessionTags bool }
+
+	CloudTrailEvent string // set in an item of lookup-events, which holds the record as text
+	DigestStartTime string // set in a digest file, which holds no records
+}
+
+var errNotCloudTrail = errors.New("expected CloudTrail records in JSON: a log file, the output of " +
+	"`aws cloudtrail lookup-events --output json`, or one record per line")
+
+// readPath passes the records of a file, or of all files below a directory, to add.
+func readPath(path string, add func(*record) error, skipped func(name string)) error {
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return (&reader{add: add}).readFile(path)
+	}
+	// The slash makes WalkDir follow path if it is a symbolic link.
+	return filepath.WalkDir(path+"/", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		r := &reader{add: add}
+		err = r.readFile(name)
+		// Other services deliver files to the same bucket, but a file with the name of a log file must be one.
+		if errors.Is(err, errNotCloudTrail) && r.records == 0 && !strings.Contains(entry.Name(), "_CloudTrail_") {
+			skipped(name)
+			return nil
+		}
+		return err
+	})
+}
+
+// reader decodes one file, one record at a time.
+type reader struct {
+	add     func(*record) error
+	records int
+	text    io.LimitedReader // the limit is renewed after each record
+	decoder *json.Decoder
+}
+
+func (r *reader) readFile(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	switch err = r.read(f); {
+	case err == nil:
+		return nil
+	case r.text.R != nil && r.text.N == 0:
+		err = fmt.Errorf("larger than the limit of %d MiB", maxRecordBytes>>20)
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		err = errors.New("the file is truncated: download it again, or remove it")
+	}
+	return fmt.Errorf("%q, record %d: %w", name, r.records+1, err)
+}
+
+// read reads a sequence of JSON values, which may be gzipped.
+func (r *reader) read(file io.Reader) (err error) {
+	in := bufio.NewReader(file)
+	if magic, _ := in.Peek(2); string(magic) == "\x1f\x8b" {
+		unzipped, err := gzip.NewReader(in)
+		if err != nil {
+			return err
+		}
+		in = bufio.NewReader(unzipped)
+	}
+	r.text = io.LimitedReader{R: textfile.NewReader(in), N: maxRecordBytes}
+	r.decoder = json.NewDecoder(&r.text)
+	for err == nil && r.decoder.More() {
+		err = r.readValue(false)
+	}
+	if err == nil { // More hides read errors, and stops at a stray closing bracket
+		if _, err = r.decoder.Token(); errors.Is(err, io.EOF) && r.text.N > 0 {
+			return nil
+		}
+	}
+	return err
+}
+
+// readValue reads an array of records, an object that holds such an array, or a single record.
+func (r *reader) readValue(mustBeArray bool) error {
+	open, err := r.decoder.Token()
+	if open != json.Delim('[') && (mustBeArray || open != json.Delim('{')) {
+		return errNotCloudTrail
+	}
+	var fields []byte // the object's fields, each after a comma
+	isRecord := open == json.Delim('{')
+	for err == nil && r.decoder.More() {
+		if open == json.Delim('[') {
+			var item record
+			err = r.unwrap(&item, r.decoder.Decode(&item))
+			continue
+		}
+		name, nameErr := r.decoder.Token()
+		if name == "Records" || name == "Events" {
+			isRecord = false
+			err = r.readValue(true)
+			continue
+		}
+		var value json.RawMessage
+		err = cmp.Or(nameErr, r.decoder.Decode(&value))
+		fields = fmt.Appendf(fields, ",%s:%s", jsonText(name), value)
+	}
+	if err == nil {
+		_, err = r.decoder.Token() // the closing bracket
+	}
+	if err != nil || !isRecord {
+		return err
+	}
+	return r.readRecord("{" + strings.TrimPrefix(string(fields), ",") + "}")
+}
+
+func (r *reader) readRecord(text string) error {
+	var item record
+	return r.unwrap(&item, json.Unmarshal([]byte(text), &item))
+}
+
+// unwrap passes on the record in a JSON object. err is the result of decoding that object.
+func (r *reader) unwrap(item *record, err error) error {
+	otherTypes := errors.As(err, new(*json.UnmarshalTypeError)) // other services may reuse a field's name
+	if err == nil || otherTypes {
+		r.text.N = maxRecordBytes
+	}
+	switch {
+	case item.CloudTrailEvent != "":
+		return r.readRecord(item.CloudTrailEvent)
+	case err != nil && (!otherTypes || item.EventSource == kmsSource):
+		return err
+	case item.DigestStartTime != "":
+		return nil
+	case item.EventVersion == "" && item.EventSource == "":
+		return errNotCloudTrail
+	}
+	r.records++
+	return r.add(item)
+}

@@ -1,0 +1,219 @@
+package readiness
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region"
+)
+
+// A diagnosis finds the obstacles to one use of a key in the target Region.
+type diagnosis struct {
+	*check
+	*Use
+	group         *Group
+	before, after region.Prediction // in the source and the target Region
+	own, replica  *regionalKey      // likewise; nil if the Region lacks the key
+}
+
+// found records an obstacle. fix is an AWS CLI command or an instruction. Groups share equal findings.
+func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
+	f, g := &Finding{Result: result, Cause: cause, Key: d.ARN, Message: fmt.Sprintf(format, args...), Fix: fix}, d.group
+	id := f.Key + f.Message + f.Fix
+	f = cmp.Or(d.findings[id], f)
+	d.findings[id] = f
+	if n := len(f.Groups); n == 0 || f.Groups[n-1] != g { // ReEncrypt can meet an obstacle twice
+		f.Groups = append(f.Groups, g)
+		f.Requests += g.Requests
+	}
+	if g.Result != Fails {
+		g.Result = result
+	}
+}
+
+// command returns an AWS CLI command for the target Region, quoted for a shell.
+func (d *diagnosis) command(name string, args ...string) string {
+	text := "aws kms " + name + " --region " + d.ReadyIn
+	for _, arg := range args {
+		text += " " + view.Quoted(arg)
+	}
+	return text
+}
+
+func (d *diagnosis) run() {
+	d.before, d.after = d.predictions[0], d.predictions[1]
+	d.own, d.replica = d.source.find(d.key), d.target.find(d.key)
+	switch id := d.key.ID; {
+	case d.group.Operation == "GenerateRandom":
+		d.checkAccess()
+	case d.own == nil:
+		if !d.accounts[d.key.Account] && d.ARN != "" {
+			d.Notes = append(d.Notes, "account "+d.key.Account+" in the records matches no key: seed without --account")
+		}
+		d.found(unknown, "missing-key", "if the key still exists, see what `meridian seed from` left out",
+			"the cluster has no key %s", cmp.Or(d.ARN, d.Name, "for records that name none"))
+		return
+	case !arn.IsMultiRegion(id):
+		const fix = "move the clients and their data to a new key from `aws kms create-key --multi-region`"
+		d.found(Fails, "single-region", fix, "%s is a single-Region key", id)
+		return
+	case d.replica == nil:
+		fix := "aws kms replicate-key --region " + d.own.primary + " --key-id " + id + " --replica-region " + d.ReadyIn
+		d.found(Fails, "no-replica", fix, "%s has no replica in %s", id, d.ReadyIn)
+		d.checkAlias()
+	default:
+		d.checkAlias()
+		d.checkState()
+		d.checkAccess()
+	}
+	there := d.requestIn(d.ReadyIn, d.Use)
+	if allowedByKey := d.after.Allowed && !d.after.NeedsIAM; d.before.AssumedIAM && d.before.NeedsIAM && !allowedByKey {
+		addToSet(d.IAM, d.group.Caller, "kms:"+there.Permission+" on "+cmp.Or(there.Key, "*"))
+	}
+	if name, _ := arn.Parse(d.Name); name.Form.IsARN() {
+		addToSet(d.ARNs, d.Name, cmp.Or(there.Alias, there.Key))
+	}
+}
+
+func (d *diagnosis) checkAlias() {
+	was, _ := arn.ParseKey(d.before.AliasTarget)
+	is, _ := arn.ParseKey(d.after.AliasTarget)
+	switch args := []string{"--alias-name", d.alias, "--target-key-id", d.key.ID}; {
+	case d.alias == "" || is.ID == d.key.ID:
+	case was.ID != "" && was.ID != d.key.ID:
+		d.found(Fails, "fails-in-both", "name the old key by its ARN to decrypt or verify old data",
+			"%s no longer names %s, in %s either", d.alias, d.key.ID, d.Region)
+	case is.ID == "":
+		d.found(Fails, "alias", d.command("create-alias", args...), "%s does not exist in %s", d.alias, d.ReadyIn)
+	default:
+		d.found(Fails, "alias", d.command("update-alias", args...), "%s names the unrelated key %s", d.alias, is)
+	}
+}
+
+func (d *diagnosis) checkState() {
+	state, fix := "is "+d.replica.State, d.command("enable-key", "--key-id", d.key.ID)
+	switch {
+	case !d.after.Unusable && !d.lacksMaterial:
+		return
+	case d.replica.State == "Creating":
+		fix = "wait until the replica is Enabled"
+	case strings.HasSuffix(d.replica.State, "Deletion"):
+		fix = d.command("cancel-key-deletion", "--key-id", d.key.ID) + " && " + fix
+	case !strings.HasSuffix(d.replica.State, "Disabled"):
+		state = "lacks key material"
+		fix = "import the same key material into the replica with `" + d.command("import-key-material") +
+			"`, or if KMS generated it, wait for replication"
+	}
+	d.found(Fails, "replica-state", fix, "%s %s in %s", d.key.ID, state, d.ReadyIn)
+}
+
+// checkAccess compares the authorization decisions of the two Regions.
+func (d *diagnosis) checkAccess() {
+	b, a, lacking := d.before, d.after, d.lackingFacts()
+	deniedByKey := a.Reason == "no-key-policy" || (a.Reason == "explicit-deny" && a.Statement > 0)
+	switch {
+	case lacking != "":
+		d.found(unknown, "missing-fact", "send such a request to "+d.ReadyIn+" to find out",
+			"the answer depends on %s, which the records lack", lacking)
+	case a.Allowed && a.AssumedIAM && a.NeedsIAM && !b.NeedsIAM:
+		// The logged success did not depend on IAM, so it does not show what the caller's policies allow.
+		d.foundKeySide(unknown, "; "+d.ReadyIn+" leaves it to IAM policies, which the records do not show")
+	case a.Allowed:
+	case !b.Allowed:
+		d.found(Fails, "fails-in-both", "if the caller still needs access, allow it in both Regions",
+			"%s is denied in %s (%s), and now in %s too", d.group.Caller, d.ReadyIn, a.Reason, d.Region)
+	case a.NeedsTags || a.NeedsAliases:
+		d.foundLabels()
+	case deniedByKey, a.Reason == "no-identity" && !b.NeedsIAM:
+		d.foundKeySide(Fails, "")
+	default:
+		fix := "allow kms:" + d.request.Permission + " on " + cmp.Or(d.requestIn(d.ReadyIn, d.Use).Key, "*")
+		if a.Reason != "no-identity" {
+			fix += ", which is denied (" + strings.TrimSpace(a.Reason+" "+a.By) + ")"
+		}
+		d.found(Fails, "iam-policy", fix, "IAM policies allow %s only in %s", d.group.Caller, d.Region)
+	}
+}
+
+// lackingFacts names what the record would need to have for a definite decision, or returns "".
+func (d *diagnosis) lackingFacts() string {
+	caller, err := arn.ParsePrincipal(d.request.Principal)
+	mayBeNamed := func() bool { // the replica's policy or a grant names a user or role of the caller's account
+		return regexp.MustCompile(":" + caller.Account + ":[a-z-]+/").MatchString(jsonText(d.replica))
+	}
+	switch {
+	case err != nil, d.group.ownersCopy && (!d.before.Allowed || mayBeNamed()):
+		return "the caller's ARN"
+	case d.incomplete:
+		return "the request's parameters"
+	case d.group.sessionPolicy && d.after.Allowed:
+		return "the caller's session policy"
+	}
+	return strings.Join(d.after.Missing, ", ")
+}
+
+// foundKeySide reports the grant or key policy that allows the caller only in the source Region.
+func (d *diagnosis) foundKeySide(result, suffix string) {
+	fix := "allow the caller in the replica's policy, or share the replica with it through AWS RAM"
+	grants := d.own.GrantList
+	grant := slices.IndexFunc(grants, func(g kmsapi.GrantListEntry) bool { return *g.GrantId == d.before.Grant })
+	switch {
+	case d.after.Reason == "explicit-deny":
+		fix = "change this statement of the replica's policy: " + statement(d.replica.Policy, d.after.Statement)
+	case grant >= 0:
+		fix = d.command("create-grant", append([]string{"--key-id", d.key.ID}, grantArgs(grants[grant])...)...)
+		d.found(result, "grant", fix, "a grant allows %s only in %s%s", grantee(grants[grant]), d.Region, suffix)
+		return
+	case d.before.Statement > 0:
+		text := moveRegion(statement(d.own.Policy, d.before.Statement), d.Region, d.ReadyIn)
+		fix = "add to the replica's policy: " + strings.ReplaceAll(text, `"PRIMARY"`, `"REPLICA"`)
+	}
+	d.found(result, "key-policy", fix, "the policy of %s allows this only in %s%s", d.key.ID, d.Region, suffix)
+}
+
+// foundLabels reports the tags and aliases that IAM policies test and that differ between the Regions.
+func (d *diagnosis) foundLabels() {
+	id := d.key.ID
+	for _, tag := range slices.Concat(d.own.TagList, d.replica.TagList) {
+		name := *tag.TagKey
+		value, inSource := d.own.tags[name]
+		other, inTarget := d.replica.tags[name]
+		_, tested := d.classes.Class("aws:resourcetag/"+name, "")
+		if !d.after.NeedsTags || !tested || (value == other && inSource == inTarget) {
+			continue
+		}
+		fix := d.command("untag-resource", "--key-id", id, "--tag-keys", jsonText([]string{name}))
+		if inSource {
+			tag.TagValue = &value
+			fix = d.command("tag-resource", "--key-id", id, "--tags", jsonText([]kmsapi.Tag{tag}))
+		}
+		d.found(Fails, "tag", fix, "IAM policies test the tag %q of %s, which differs in %s", name, id, d.ReadyIn)
+	}
+	if d.after.NeedsAliases {
+		fix := "give the replica the same aliases: " + strings.Join(d.own.Aliases, ", ")
+		d.found(Fails, "alias", fix, "IAM policies test the aliases of %s, which differ in %s", id, d.ReadyIn)
+	}
+}
+
+// statement returns a policy's statement number n, counted from 1, on one line.
+func statement(document string, n int) string {
+	var doc struct{ Statement json.RawMessage }
+	_ = json.Unmarshal([]byte(document), &doc) // the Region has parsed the policy
+	var list []json.RawMessage
+	if json.Unmarshal(doc.Statement, &list) == nil && n <= len(list) {
+		return jsonText(list[n-1])
+	}
+	return jsonText(doc.Statement) // a single statement
+}
+
+func jsonText(v any) string {
+	text, _ := json.Marshal(v) // cannot fail for the types used here
+	return string(text)
+}

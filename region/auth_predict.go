@@ -1,0 +1,142 @@
+package region
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/policy"
+)
+
+// RecordedRequest is one use of a key, as far as a CloudTrail record describes it.
+type RecordedRequest struct {
+	Principal  string            `json:"principal"`        // ARN
+	Issuer     string            `json:"issuer,omitempty"` // ARN of a session's role or user
+	ViaService string            `json:"viaService,omitempty"`
+	Permission string            `json:"permission"`      // such as ReEncryptFrom
+	Key        string            `json:"key,omitempty"`   // key ARN
+	Alias      string            `json:"alias,omitempty"` // alias ARN, if the request named one
+	Context    map[string]string `json:"context,omitempty"`
+	Facts      map[string]string `json:"facts,omitempty"`    // by lowercase condition key; "" marks an unknown prefix
+	External   bool              `json:"external,omitempty"` // AWS served it, and sets more condition keys
+	Tags       map[string]string `json:"tags,omitempty"`     // tried in place of the key's own after a denial
+	Aliases    []string          `json:"aliases,omitempty"`  // likewise
+}
+
+// Prediction is what would happen to a [RecordedRequest].
+type Prediction struct {
+	Explanation
+	AliasTarget  string   `json:"aliasTarget,omitempty"`  // ARN of the key that the alias names
+	Unusable     bool     `json:"unusable,omitempty"`     // the key's state rejects even an authorized caller
+	Missing      []string `json:"missing,omitempty"`      // unknown condition keys on which Allowed depends
+	Statement    int      `json:"statement,omitempty"`    // the key policy's deciding or delegating statement, from 1
+	Grant        string   `json:"grant,omitempty"`        // ID of the deciding grant
+	NeedsIAM     bool     `json:"needsIam,omitempty"`     // allowed only together with an identity policy
+	AssumedIAM   bool     `json:"assumedIam,omitempty"`   // that policy is unknown, and assumed to allow everything
+	NeedsTags    bool     `json:"needsTags,omitempty"`    // denied, but allowed with the request's Tags
+	NeedsAliases bool     `json:"needsAliases,omitempty"` // likewise
+}
+
+var allowAll, _ = policy.ParseIdentity(`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}`)
+
+// Predict evaluates a request against the state v at Region time now, without running it. Unlike a real
+// request, it does not stop at the first obstacle: it checks the alias, the authorization and the key's state.
+func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Prediction) {
+	known, status, _ := r.directory().LookupPrincipal(r.Place.Partition, q.Principal)
+	caller := *cmp.Or(known, new(identity.Caller)) // the alias and the key's state do not depend on the caller
+	listed := known != nil && status == identity.Listed
+	p.AssumedIAM = !listed || (q.External && len(caller.Policies.Identity) == 0)
+	q.complete(&caller.Who, listed)
+	auth := r.authRequestFor(&caller)
+	auth.ViaService, auth.EncryptionContext = q.ViaService, q.Context
+	auth.Given = policy.Values{"aws:securetransport": {"true"}}
+	for key, value := range q.Facts {
+		auth.Given[key] = nonEmpty(value)
+	}
+	facts := keyengine.Facts{Now: now, Asker: auth, Caller: caller.Principal()}
+	// The callback sees the key that the engine has found, and lets it go on to check the key's state.
+	var request *policy.Request
+	var policies policy.Policies
+	auth.Evaluate = func(found *policy.Request, all *policy.Policies) policy.Decision {
+		request, policies = found, *all
+		return policy.Decision{Allowed: true}
+	}
+	if q.Alias != "" && v.CheckPermission(facts, q.Permission, q.Alias) == nil {
+		p.AliasTarget = request.Resource.ARN
+	}
+	if v.CheckPermission(facts, q.Permission, q.Key) != nil { // there is no such key
+		return p
+	}
+	p.authorize(q, *request, policies)
+	if q.Key != "" && q.Permission != "DescribeKey" {
+		_, err := v.Use(facts, q.Permission, q.Key)
+		p.Unusable = err != nil
+	}
+	p.Allowed = p.Allowed || (auth.Soft && !q.External)
+	if !listed && !q.External && caller.Who.Kind != policy.FederatedUser {
+		p.Explanation = Explanation{Reason: "no-principal"} // it has been removed from the identity file
+	}
+	return p
+}
+
+// complete adds the record's facts to the caller. listed reports whether the identity file defines the caller.
+func (q *RecordedRequest) complete(who *policy.Principal, listed bool) {
+	if id := q.Facts["aws:userid"]; listed && q.External && id != "" && id != who.UserID {
+		q.Facts["aws:userid"] = "" // the identity file has made up another ID
+	} else if !listed {
+		who.UserID = id
+		who.Role = cmp.Or(q.Issuer, who.Role) // unlike the session's ARN, the issuer's has the role's path
+		who.User = cmp.Or(q.Issuer, who.User)
+	}
+	if mfa := q.Facts["aws:multifactorauthpresent"]; mfa != "" {
+		who.MFA = new(mfa == "true")
+	}
+	if issued, err := time.Parse(time.RFC3339, q.Facts["aws:tokenissuetime"]); err == nil {
+		who.TokenIssued = issued.UnixMilli()
+	}
+}
+
+// lacks reports whether the record leaves a condition key unknown.
+func (q *RecordedRequest) lacks(key string) bool {
+	for prefix, value := range q.Facts {
+		if value == "" && strings.HasPrefix(key, prefix) {
+			return true
+		}
+	}
+	return q.External && !policy.SupportsKey(key)
+}
+
+// authorize evaluates the policies, and records the decision and what it rests on.
+func (p *Prediction) authorize(q *RecordedRequest, r policy.Request, all policy.Policies) {
+	keyOnly := all
+	keyOnly.Identity = nil
+	if p.AssumedIAM {
+		all.Identity = []policy.Attached{{Document: allowAll}}
+	}
+	d, missing := policy.EvaluatePartial(&r, &all, q.lacks)
+	byKey, byKeyMissing := policy.EvaluatePartial(&r, &keyOnly, q.lacks)
+	switch {
+	case !d.Allowed:
+		own, aliases := r.Resource.Tags, append([]string{}, q.Aliases...) // nil selects the key's own aliases
+		allowedWith := func(tags map[string]string, aliases []string) bool {
+			r.Resource.Tags, r.Resource.Aliases = tags, aliases
+			d, _ := policy.EvaluatePartial(&r, &all, q.lacks)
+			return d.Allowed
+		}
+		p.NeedsAliases = allowedWith(q.Tags, aliases) && !allowedWith(q.Tags, nil)
+		p.NeedsTags = allowedWith(q.Tags, nil) || (p.NeedsAliases && !allowedWith(own, aliases))
+	case !byKey.Allowed:
+		p.NeedsIAM = true
+	case p.AssumedIAM || byKeyMissing == nil:
+		d, missing = byKey, byKeyMissing
+	}
+	p.Explanation = NewExplanation(keyengine.AuthDecision{Decision: d})
+	p.Missing, p.Grant = missing, d.By.Grant
+	for _, where := range []policy.Where{d.Via, d.By} {
+		if where.Layer == policy.LayerResource && where.Policy != policy.SharedName {
+			p.Statement = where.Statement
+		}
+	}
+}

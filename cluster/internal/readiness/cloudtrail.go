@@ -113,37 +113,46 @@ func (r *reader) read(file io.Reader) (err error) {
 	return err
 }
 
-// readValue reads an array of records, an object that holds such an array, or a single record.
+// readValue reads an array of records, an object that holds such an array, or the rest of a file of JSON lines.
 func (r *reader) readValue(mustBeArray bool) error {
 	open, err := r.decoder.Token()
-	if open != json.Delim('[') && (mustBeArray || open != json.Delim('{')) {
+	isList := open == json.Delim('[')
+	if isList {
+		err = r.readItems()
+	} else if mustBeArray || open != json.Delim('{') {
 		return errNotCloudTrail
 	}
-	var fields []byte // the object's fields, each after a comma
-	isRecord := open == json.Delim('{')
+	var fields []string
 	for err == nil && r.decoder.More() {
-		if open == json.Delim('[') {
-			var item record
-			err = r.unwrap(&item, r.decoder.Decode(&item))
-			continue
-		}
 		name, nameErr := r.decoder.Token()
 		if name == "Records" || name == "Events" {
-			isRecord = false
+			isList = true
 			err = r.readValue(true)
 			continue
 		}
 		var value json.RawMessage
 		err = cmp.Or(nameErr, r.decoder.Decode(&value))
-		fields = fmt.Appendf(fields, ",%s:%s", jsonText(name), value)
+		fields = append(fields, jsonText(name)+":"+string(value))
 	}
 	if err == nil {
 		_, err = r.decoder.Token() // the closing bracket
 	}
-	if err != nil || !isRecord {
+	if err != nil || isList {
 		return err
 	}
-	return r.readRecord("{" + strings.TrimPrefix(string(fields), ",") + "}")
+	before := r.records
+	if err := r.readRecord("{" + strings.Join(fields, ",") + "}"); err != nil || r.records == before {
+		return err // or it was a digest
+	}
+	return r.readItems() // more than twice as fast as field by field
+}
+
+func (r *reader) readItems() (err error) {
+	for err == nil && r.decoder.More() {
+		var item record
+		err = r.unwrap(&item, r.decoder.Decode(&item))
+	}
+	return err
 }
 
 func (r *reader) readRecord(text string) error {

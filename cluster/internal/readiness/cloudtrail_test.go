@@ -89,7 +89,7 @@ func TestDamagedInputIsRejected(t *testing.T) {
 		{zipped[:len(zipped)-4], "truncated"},
 		{zipped[:len(zipped)-8] + "12345678", "checksum"},
 		{oneRecord + "]" + oneRecord, "invalid character"},
-		{oneRecord + "\nEVENTS\t1\n", "record 2: expected CloudTrail records"},
+		{oneRecord + "\nEVENTS\t1\n", "record 2: invalid character"},
 		{`{"Records":[1]}`, "expected CloudTrail records"},
 		{`{"keys":[]}`, "expected CloudTrail records"},
 		{jsonText(trailRecord("Encrypt", someKey, "resources", "x")), "Resources"},

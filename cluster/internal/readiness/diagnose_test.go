@@ -173,7 +173,7 @@ func TestIAMCauses(t *testing.T) {
 		f.expect(as("arn"), "fails iam-policy", "fix: allow kms:Encrypt on "+keyARN(west, id))
 		f.expect(as("tag"), "fails tag", `--tags '[{"TagKey":"env","TagValue":"prod"}]'`)
 		f.expect(as("alias"), "fails alias", "alias/app")
-		f.expect(as("not-in-the-file"), "works", "IAM policies must allow")
+		f.expect(as("not-in-the-file"), "works", "IAM policies allow")
 	})
 }
 

@@ -57,17 +57,16 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 	q.ViaService, _, _ = strings.Cut(who.InvokedBy, ".")
 	g.callerID, _, _ = strings.Cut(who.PrincipalID, ":")
 	switch named, _ := c.classes.Class(principalKey, who.ARN); {
-	case who.Type == "AssumedRole" && named == "": // no policy or grant names this session of the role
+	case strings.Contains(who.ARN, ":assumed-role/") && named == "": // no policy or grant names the session
 		g.Caller = cmp.Or(q.Issuer, who.ARN)
 	case who.Type == "AWSAccount":
 		g.Caller, g.ownersCopy = g.callerID+" of account "+who.AccountID, true
 		q.Principal = "arn:" + arn.PartitionOf(c.Region) + ":iam::" + who.AccountID + ":user/unnamed"
 	}
 	g.sessionPolicy = r.Meridian.SessionPolicy || (who.Type == "FederatedUser" && !c.External)
-	if g.Operation == "ReEncrypt" {
+	g.Keys = []*Use{c.newUse(r, q, g.Operation, "")}
+	if g.Operation == "ReEncrypt" { // needs two permissions instead
 		g.Keys = []*Use{c.newUse(r, q, "ReEncryptFrom", "source"), c.newUse(r, q, "ReEncryptTo", "destination")}
-	} else {
-		g.Keys = []*Use{c.newUse(r, q, g.Operation, "")}
 	}
 	g.Result, g.Reason = c.exclude(r, g)
 	parts := []string{g.Caller, g.Via, g.Operation, g.Reason, strconv.FormatBool(g.sessionPolicy)}

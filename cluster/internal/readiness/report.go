@@ -165,7 +165,7 @@ func (r *Report) Text(limit int) string {
 		}
 	}
 	section("clients must replace these ARNs", r.ARNs)
-	section("not checked: IAM policies must allow", r.IAM)
+	section("check that each caller's IAM policies allow", r.IAM)
 	section("warning: multi-Region keys without requests differ", r.Warnings)
 	for _, note := range r.Notes[:shown(len(r.Notes))] {
 		line("note: %s", note)

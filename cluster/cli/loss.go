@@ -40,11 +40,10 @@ policies, grants, aliases and tags are lost with their Region.
 
 Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region did not respond.
 
-With --ready-in, it instead evaluates the requests that succeeded in REGION as if they were sent
-to another Region now, and shows what would fail there and how to fix it. It changes nothing. The
-requests come from the audit log or from --cloudtrail: a file or directory of CloudTrail logs,
-the output of "aws cloudtrail lookup-events", or JSON lines. The exit code is then 0 if all would
-work, 1 if some would fail, and otherwise 3 if there are none or an answer is unknown.`,
+--ready-in instead evaluates the requests that succeeded in REGION as if they were sent to another
+Region now, and shows what would fail there and how to fix it. It changes nothing. It reads the
+audit log, or with --cloudtrail CloudTrail's log files, lookup-events output or JSON lines.
+Exit codes: 0 all would work; 1 some would fail; 3 there are none, or an answer is unknown.`,
 		Example: `  meridian loss
   meridian loss us-east-1 --key alias/orders
   meridian loss us-east-1 --ready-in eu-west-1 --cloudtrail AWSLogs
@@ -108,11 +107,10 @@ func (a *app) checkReadiness(ctx context.Context, o readiness.Options, cloudTrai
 	if err != nil {
 		return err
 	}
-	err = a.show(report, report.Text(limit))
-	switch {
-	case err != nil || report.Result == readiness.Works:
+	if err := a.show(report, report.Text(limit)); err != nil || report.Result == readiness.Works {
 		return err
-	case report.Result == readiness.Fails:
+	}
+	if report.Result == readiness.Fails {
 		return errReported
 	}
 	return errInconclusive

@@ -5,21 +5,11 @@ import (
 	"strings"
 )
 
-// Tests returns the conditions of the policy, for a [Classifier]. A policy variable can compare any
-// two values, so its key, and the key that it is compared with, appear as conditions without an operator.
+// Tests returns the policy's conditions for a [Classifier], and its resources as conditions without a key.
 func (d *Document) Tests() (tests []Condition) {
 	for _, s := range d.Statements {
-		variables := variablesIn(slices.Concat(s.Resources, s.NotResources))
-		for _, c := range s.Conditions {
-			if inValues := variablesIn(c.Values); len(inValues) > 0 {
-				variables = append(variables, inValues...)
-				c = Condition{Key: c.Key}
-			}
-			tests = append(tests, c)
-		}
-		for _, key := range variables {
-			tests = append(tests, Condition{Key: key})
-		}
+		tests = append(tests, s.Conditions...)
+		tests = append(tests, Condition{Values: slices.Concat(s.Resources, s.NotResources)})
 	}
 	return tests
 }
@@ -35,15 +25,19 @@ type valueTests struct {
 	others     map[string]func(string) bool // by operator and operand
 }
 
-// Add adds conditions. One without a valid operator distinguishes all values of its key.
+// Add adds conditions. A policy variable can compare any two values, so it distinguishes all values of both keys.
 func (c Classifier) Add(conditions ...Condition) {
 	for _, condition := range conditions {
 		key := foldCase(condition.Key)
 		if c[key] == nil {
 			c[key] = &valueTests{literals: map[string]bool{}, others: map[string]func(string) bool{}}
 		}
+		variables := variablesIn(condition.Values)
+		for _, variable := range variables {
+			c.Add(Condition{Key: variable}) // does not compile
+		}
 		compiled, err := compileCondition(&condition, true)
-		c[key].everyValue = c[key].everyValue || err != nil
+		c[key].everyValue = c[key].everyValue || err != nil || variables != nil
 		for i, o := range compiled.operands {
 			if compiled.compare == sameText {
 				c[key].literals[o.pattern.text] = true

@@ -300,11 +300,9 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	// injected is the kind of fault that was injected into the request, if any.
 	o.text("injected", e.injected)
 	// Policies can test these parts of a session, so a reader must know that the record lacks them.
-	if e.caller != nil && len(e.caller.Policies.Session) > 0 {
-		o.boolean("sessionPolicy", true)
-	}
-	if e.caller != nil && e.caller.Temporary && len(e.caller.RemoteCaller().Tags) > 0 {
-		o.boolean("sessionTags", true)
+	if c := e.caller; c != nil && c.Temporary && len(c.Policies.Session)+len(c.RemoteCaller().Tags) > 0 {
+		o.boolean("sessionPolicy", len(c.Policies.Session) > 0)
+		o.boolean("sessionTags", len(c.RemoteCaller().Tags) > 0)
 	}
 	if e.omitted != nil { // parameters that CloudTrail leaves out of its own field
 		o.raw("requestParameters", e.omitted)

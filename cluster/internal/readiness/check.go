@@ -166,10 +166,6 @@ type regionalKey struct {
 
 func (in inventory) find(key arn.Key) *regionalKey { return in[key.Account+"/"+key.ID] }
 
-func (in inventory) holds(key arn.Key, material string) bool {
-	return in.find(key) != nil && slices.Contains(in.find(key).Held, material)
-}
-
 // Keys of the classifier. principalKey is no condition key: its values are the ARNs that policies and grants name.
 const (
 	contextKey      = "kms:encryptioncontext:"

@@ -163,9 +163,6 @@ func (r *reader) readRecord(text string) error {
 // unwrap passes on the record in a JSON object. err is the result of decoding that object.
 func (r *reader) unwrap(item *record, err error) error {
 	otherTypes := errors.As(err, new(*json.UnmarshalTypeError)) // other services may reuse a field's name
-	if err == nil || otherTypes {
-		r.text.N = maxRecordBytes
-	}
 	switch {
 	case item.CloudTrailEvent != "":
 		return r.readRecord(item.CloudTrailEvent)
@@ -176,6 +173,7 @@ func (r *reader) unwrap(item *record, err error) error {
 	case item.EventVersion == "" && item.EventSource == "":
 		return errNotCloudTrail
 	}
+	r.text.N = maxRecordBytes
 	r.records++
 	return r.add(item)
 }

@@ -51,7 +51,7 @@ func (d *diagnosis) run() {
 	d.before, d.after = d.predictions[0], d.predictions[1]
 	d.own, d.replica = d.source.find(d.key), d.target.find(d.key)
 	switch id := d.key.ID; {
-	case d.group.Operation == "GenerateRandom":
+	case d.group.Operation == "GenerateRandom": // has no key
 		d.checkAccess()
 	case d.own == nil:
 		if !d.accounts[d.key.Account] && d.ARN != "" {
@@ -122,7 +122,7 @@ func (d *diagnosis) checkAccess() {
 	case lacking != "":
 		d.found(unknown, "missing-fact", "send such a request to "+d.ReadyIn+" to find out",
 			"the answer depends on %s, which the records lack", lacking)
-	case a.Allowed && a.AssumedIAM && a.NeedsIAM && !b.NeedsIAM:
+	case a.Allowed && a.AssumedIAM && a.NeedsIAM && !b.NeedsIAM && d.own != nil:
 		// The logged success did not depend on IAM, so it does not show what the caller's policies allow.
 		d.foundKeySide(unknown, "; "+d.ReadyIn+" leaves it to IAM policies, which the records do not show")
 	case a.Allowed:
@@ -207,7 +207,7 @@ func statement(document string, n int) string {
 	var doc struct{ Statement json.RawMessage }
 	_ = json.Unmarshal([]byte(document), &doc) // the Region has parsed the policy
 	var list []json.RawMessage
-	if json.Unmarshal(doc.Statement, &list) == nil && n <= len(list) {
+	if json.Unmarshal(doc.Statement, &list) == nil && 0 < n && n <= len(list) {
 		return jsonText(list[n-1])
 	}
 	return jsonText(doc.Statement) // a single statement

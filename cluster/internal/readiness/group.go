@@ -134,7 +134,8 @@ func (c *check) newUse(r *record, q region.RecordedRequest, permission, prefix s
 		u.ARN = u.key.String()
 	}
 	material, _ := field(r.AdditionalEventData, "KeyMaterialId").(string)
-	u.lacksMaterial = needsOldKey && c.source.holds(u.key, material) && !c.target.holds(u.key, material)
+	holds := func(k *regionalKey) bool { return k != nil && slices.Contains(k.Held, material) }
+	u.lacksMaterial = needsOldKey && holds(c.source.find(u.key)) && !holds(c.target.find(u.key))
 	return u
 }
 

@@ -171,7 +171,7 @@ func TestRequestsBeyondTheLimitAreUnknown(t *testing.T) {
 	}
 	groups := len(c.Groups)
 	c.Groups = nil // they have no predictions
-	if c.summarize(); groups != maxGroups || c.Requests[unknown] != 2 || !strings.Contains(c.Text(0), "only 50,000") {
+	if c.summarize(); groups != maxGroups || c.Requests[unknown] != 2 || !strings.Contains(c.Text(0), "only 20,000") {
 		t.Errorf("%d groups, counts %v, notes %q", groups, c.Requests, c.Notes)
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 const (
 	kmsSource = "kms.amazonaws.com"
-	maxGroups = 50_000
+	maxGroups = 20_000 // keeps the command below 200 MB
 )
 
 // add counts a record, and adds it to its group if it is a client's successful use of a key in the source Region.

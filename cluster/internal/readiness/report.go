@@ -81,7 +81,7 @@ type Use struct {
 func (c *check) summarize() {
 	slices.SortStableFunc(c.Groups, func(a, b *Group) int { return b.Requests - a.Requests })
 	if c.Requests[unknown] > 0 { // so far, only those beyond maxGroups
-		c.Notes = append(c.Notes, "only 50,000 distinct requests were evaluated, and the rest are unknown")
+		c.Notes = append(c.Notes, "only 20,000 distinct requests were evaluated, and the rest are unknown")
 	}
 	used := map[*regionalKey]bool{}
 	for _, g := range c.Groups {

@@ -22,7 +22,7 @@ func (a *app) check() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check HISTORY",
 		Short: "Check recorded requests for consistency violations",
-		Long: `Reads a recording from ` + "`meridian record`" + ` or ` + "`meridian chaos --record`" + ` and checks that:
+		Long: "Reads a recording from `meridian record` or `meridian chaos --record` and checks that:" + `
 
   - writes and strongly consistent reads are linearizable
   - deletions, expiries and rotations are neither early nor, after a clock advance, late

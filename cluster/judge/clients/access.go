@@ -37,15 +37,11 @@ func (a *analysis) checkAccess(r *request) {
 		return
 	}
 	q := query{analysis: a, req: r, key: r.key, action: r.Operation}
-	switch r.Code {
-	case kmsapi.AccessDeniedException:
+	if r.Code == kmsapi.AccessDeniedException {
 		q.checkDenied()
+	}
+	if !r.wasAuthorized() {
 		return
-	case kmsapi.DisabledException, kmsapi.DryRunOperationException: // KMS authorizes before these checks
-	default:
-		if !r.ok() {
-			return
-		}
 	}
 	if r.Operation == "ReEncrypt" {
 		q.action = "ReEncryptTo"
@@ -54,6 +50,19 @@ func (a *analysis) checkAccess(r *request) {
 		}
 	}
 	q.checkAllowed()
+}
+
+// wasAuthorized reports whether the response shows that r found its key, and was allowed to use it. KMS examines a
+// key's state and kind only after that.
+func (r *request) wasAuthorized() bool {
+	switch r.Code {
+	case kmsapi.DisabledException, kmsapi.KMSInvalidStateException, kmsapi.InvalidKeyUsageException,
+		kmsapi.DryRunOperationException:
+		return r.Outcome == history.Fault
+	case kmsapi.UnsupportedOperationException:
+		return r.op.rejectsKinds()
+	}
+	return r.ok()
 }
 
 // checkDeniedByAlias checks the denial of a request that names its key by an alias, if the alias's target is known.
@@ -93,6 +102,9 @@ func (q query) windowOn(o *object) window[string] {
 
 // findPolicy returns a policy that may have decided the request, and whose ruling satisfies fits.
 func (q query) findPolicy(fits func(ruling) bool) (change[string], bool) {
+	if q.key.neverExists {
+		return change[string]{}, false
+	}
 	o := q.key.policy
 	t := o.valueTimeline()
 	w := q.windowOn(o)
@@ -223,7 +235,7 @@ func (q query) checkDenied() {
 	mayDeny := func(p ruling) bool { return !p.known || p.deny != no || p.allow != yes }
 	switch {
 	case q.isCrossAccount() && !r.op.crossAccount, q.hasPolicy(denies):
-	case hidesKey && mayBeMissing && q.key.family.creation != nil:
+	case hidesKey && mayBeMissing && (q.key.family.creation != nil || q.key.neverExists):
 	case hidesKey && mayBeMissing, q.hasPolicy(mayDeny), r.End >= q.key.family.guaranteedUntil:
 		r.skip("a condition, a new grant's delay or an unknown policy may explain AccessDeniedException")
 		return
@@ -247,7 +259,7 @@ func (q query) hasFurtherChecks() bool {
 	r, f := q.req, q.key.family
 	keyMayExist := q.hasPolicy(anyRuling)
 	switch {
-	case f.creation == nil && !f.multi: // an AWS managed key denies most operations
+	case f.creation == nil && !f.multi && keyMayExist: // an AWS managed key denies most operations
 		return true
 	case r.op.keyPolicy == sufficient:
 		return false

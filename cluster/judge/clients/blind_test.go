@@ -95,12 +95,24 @@ func randomEdit(d dice, h *history.History, kind string) (edit, *history.History
 
 // legalEdits holds the classes of edit whose result a correct server can produce.
 var legalEdits = map[string]func(edit) bool{
-	"the key is older than the recording": func(e edit) bool {
-		return e.after == nil && e.before.Operation == "CreateKey"
-	},
+	"the key or alias is older than the recording":        mayBeOlder,
 	"no response depends on the write":                    isUnobserved,
 	"a parameter that recordings omit decides the result": dependsOnParameter,
 	"another Region has not caught up":                    mayBeReplicating,
+}
+
+// mayBeOlder reports whether an edit removes the creation of a key, or changes the first request for an alias.
+func mayBeOlder(e edit) bool {
+	mentionsAlias := func(x history.Entry) bool {
+		inScope := x.Region == e.before.Region && x.Account == e.before.Account
+		isComplete := x.Operation == "ListAliases" && x.Outcome == history.OK && x.Ask.Key == ""
+		return inScope && (isComplete || (x.Ask.Alias == e.before.Ask.Alias && x.Outcome == history.OK))
+	}
+	deletesAlias := e.after != nil && e.after.Operation == "DeleteAlias" && e.after.Outcome == history.OK
+	if e.before.Ask.Alias != "" && (e.after == nil || deletesAlias) {
+		return !slices.ContainsFunc(e.h.Entries[:e.index], mentionsAlias)
+	}
+	return e.after == nil && e.before.Operation == "CreateKey"
 }
 
 // dependsOnParameter reports whether an edit gives the response to a request that differs only in a parameter which
@@ -138,14 +150,20 @@ func mayBeReplicating(e edit) bool {
 	if e.after == nil || e.after.Outcome != history.OK || slices.ContainsFunc(e.h.Marks, isQuiet) {
 		return false
 	}
+	was, is := e.before.Answer, e.after.Answer
+	isTransient := is.State == "Creating" || is.State == "Updating"
+	if e.before.Outcome == history.OK && (was.Description != is.Description || (was.State != is.State && !isTransient)) {
+		return false // the Region's own properties differ
+	}
 	replicates := []string{
+		"ScheduleKeyDeletion",
 		"ReplicateKey", "UpdatePrimaryRegion", "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation",
 	}
 	key := cmp.Or(e.before.Answer.Key, e.before.Ask.Key)
 	for _, x := range slices.Backward(e.h.Entries[:e.index]) {
 		switch {
 		case x.Outcome != history.OK || x.Ask.Key != key:
-		case x.Region == e.before.Region && x.Operation == e.before.Operation:
+		case x.Region == e.before.Region && x.Operation == e.before.Operation && !reflect.DeepEqual(x.Answer, is):
 			return false
 		case x.Region != e.before.Region && slices.Contains(replicates, x.Operation):
 			return true
@@ -200,7 +218,7 @@ func onlyIf(condition bool, text string) string {
 }
 
 // isUnobserved reports whether a dropped write left its property as it was, or no response depends on the property
-// before the next write. A CreateAlias that nothing precedes may also be older than the recording.
+// before the next write.
 func isUnobserved(e edit) bool {
 	dropped, ok := writeOf(e.before)
 	switch {
@@ -225,14 +243,14 @@ func isUnobserved(e edit) bool {
 		w, ok := writeOf(x)
 		return w, ok && x.Outcome == history.OK && concerns(x) && w.property == dropped.property
 	}
-	previous, isFirst := "", true
+	previous := ""
 	for i := range e.h.Entries[:e.index] {
 		if w, ok := sameProperty(&e.h.Entries[i]); ok {
-			previous, isFirst = w.value, false
+			previous = w.value
 		}
 	}
 	keepsPeriod := dropped.property == "rotation" && dropped.value == "0" && previous != ""
-	if previous == dropped.value || keepsPeriod || (isAlias && isFirst) {
+	if (previous == dropped.value && e.before.Operation != "DeleteAlias") || keepsPeriod {
 		return true
 	}
 	for _, x := range e.h.Entries[e.index+1:] {

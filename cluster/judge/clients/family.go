@@ -69,6 +69,7 @@ type member struct {
 	refusable int64 // from when its Region may have declined to create it
 	// incompleteFrom is from when its deletion may have been canceled before it received its key material.
 	incompleteFrom int64
+	neverExists    bool // its ID was generated for a key in another account or Region, or before a reset
 	createdOnce    bool // it is a replica that only one request of the history can have created
 }
 
@@ -77,7 +78,8 @@ func (m *member) String() string { return "key " + m.family.id + " in " + m.regi
 // unseenHandoffs reports whether the key can become Updating by time t without a request of the history. The state
 // PendingImport hides a handoff, so a replica that lacks the material of a rotation can show the same handoff twice.
 func (f *family) unseenHandoffs(t int64) bool {
-	return f.multi && (t >= f.knownUntil || f.mayNeedSeveral(t))
+	mayResume := f.firstHandoff <= t && f.mayBeSuspended(t) // a Region that returns may still be in a handoff
+	return f.multi && (t >= f.knownUntil || f.mayNeedSeveral(t) || mayResume)
 }
 
 // mayBeSuspended reports whether, at time t, a Region may have stopped changing the key to recover from a restore

@@ -52,13 +52,13 @@ func check(h *history.History, o Options, linearize bool) *findings {
 	parts, requests := analyze(h, f)
 	generated := map[string]*request{} // the CreateKey requests so far, by key ID
 	for _, a := range parts {
+		a.checkUniqueKeys(generated)
 		for _, r := range a.requests {
 			a.checkResponse(r)
 			a.checkScope(r)
 			a.checkBinding(r)
 			a.checkAccess(r)
 		}
-		a.checkUniqueKeys(generated)
 		for _, object := range a.objects {
 			a.checkObject(object, o, linearize)
 		}
@@ -128,6 +128,7 @@ func (f *findings) report(checker, text string, requests ...*request) {
 	slices.SortStableFunc(distinct, byStart)
 	v := Verdict{Violation: text + showLines(distinct...)}
 	for _, r := range distinct {
+		r.violates = true
 		v.Example = append(v.Example, *r.Entry)
 	}
 	f.violations[checker] = v
@@ -181,7 +182,7 @@ func byStart(a, b *request) int { return cmp.Compare(a.Start, b.Start) }
 func (f *findings) verdict(checker string) Verdict {
 	v := f.violations[checker]
 	v.Judge = checker
-	v.Checked = f.counts[checker]
+	v.Checked = max(f.counts[checker], len(v.Example))
 	ofChecker := func(objects []*object) []*object {
 		return slices.DeleteFunc(slices.Clone(objects), func(o *object) bool { return o.checker() != checker })
 	}
@@ -226,6 +227,8 @@ func (f *findings) coverageOf(h *history.History, requests []*request) Coverage 
 	for _, r := range requests {
 		switch {
 		case r.Outcome == history.Unknown: // there is no response to count
+		case r.violates:
+			c.Judged++
 		case r.excused != "":
 			reasons[r.excused]++
 		case r.judged:

@@ -25,7 +25,7 @@ func (a *analysis) checkScope(r *request) {
 		problem = a.wrongForOtherRegion(r, named.Region)
 	case isARN && named.Account != r.account() && r.Code == kmsapi.NotFoundException:
 		problem = a.revealsAbsence(r, named.Account)
-	case r.ok() && (r.key != nil || r.op.shows(keyList|aliases|grants)):
+	case r.wasAuthorized() && (r.key != nil || r.op.shows(keyList|aliases|grants)):
 		problem = a.wrongOwner(r)
 	default:
 		return
@@ -47,7 +47,7 @@ func (a *analysis) wrongForOtherRegion(r *request, region string) string {
 	case r.ok():
 		return fmt.Sprintf("in %s succeeded, although it named a resource of %s", r.Region, region)
 	case hasOtherKey:
-	case isStateError(r), r.Code == kmsapi.AccessDeniedException && isNeverDenied:
+	case r.wasAuthorized(), r.Code == kmsapi.AccessDeniedException && isNeverDenied:
 		return fmt.Sprintf("in %s failed with %s, although it named a resource of %s", r.Region, r.Code, region)
 	}
 	return ""
@@ -64,7 +64,7 @@ func (a *analysis) revealsAbsence(r *request, account string) string {
 	return fmt.Sprintf("told account %s that a key or alias of account %s does not exist", r.account(), account)
 }
 
-// wrongOwner checks that a successful request shows only what belongs to the account and the Region that it named.
+// wrongOwner checks that an authorized request shows only what belongs to the account and the Region that it named.
 func (a *analysis) wrongOwner(r *request) string {
 	for _, id := range r.Answer.Grants {
 		if m := a.grantKeys[id]; m != nil && m.region != r.Region {
@@ -131,6 +131,7 @@ func (a *analysis) checkUniqueKeys(generated map[string]*request) {
 		if mayHaveChosen[f.owner] || (!current[f.id] && mayHaveCreated[f.owner]) {
 			continue
 		}
+		m.neverExists = true
 		a.checkNeverSeen(m, creation, current[f.id])
 	}
 }

@@ -69,8 +69,11 @@ func (a *analysis) addKeySteps(r *request) {
 		// The old and the new primary may each pass through Updating once. The step is optional (it happens
 		// at any later time, or never) for both, because no response has to observe that state.
 		begins := step{req: r, interval: s.interval, effect: handOff, optional: true}
-		m.object.add(begins)
 		m.family.members[r.Ask.ToRegion].object.add(begins)
+		if r.ok() { // the old primary does so during the request
+			begins.expires = r.End
+		}
+		m.object.add(begins)
 	}
 	s.need = successStates(r)
 	s.effect = r.op.effect
@@ -196,8 +199,8 @@ func (m *member) errorStep(r *request) step {
 		s.need = r.op.accepted()
 	case kmsapi.InvalidKeyUsageException: // see [analysis.wrongKindError]
 		s.need = live
-	case kmsapi.UnsupportedOperationException: // KMS may reject a Recipient before it looks for the key
-		s.need = onlyIf(r.op.supports != nil && r.op.usage == "", live)
+	case kmsapi.UnsupportedOperationException:
+		s.need = onlyIf(r.op.rejectsKinds(), live)
 	case kmsapi.ConflictException:
 		s = s.excusing(r.op.accepted(), unknownCause(r.Code))
 	case kmsapi.LimitExceededException, kmsapi.IncorrectKeyMaterialException:

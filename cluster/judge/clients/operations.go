@@ -252,6 +252,10 @@ func (o *operation) shows(p property) bool   { return o.reads&p != 0 }
 func (o *operation) changes(p property) bool { return o.writes&p != 0 }
 func (o *operation) touches(p property) bool { return o.shows(p) || o.changes(p) }
 
+// rejectsKinds reports whether an UnsupportedOperationException of the operation is about its key. A cryptographic
+// operation can reject a Recipient before it looks for the key.
+func (o *operation) rejectsKinds() bool { return o.supports != nil && o.usage == "" }
+
 // commonErrors lists the errors that AWS documents for all operations. It is read-only.
 var commonErrors = []string{
 	kmsapi.AccessDeniedException, kmsapi.ExpiredTokenException, kmsapi.IncompleteSignatureException,

@@ -28,10 +28,11 @@ type request struct {
 
 	// Each checker that uses the response sets judged. Otherwise reason says why none could. excused is the
 	// exception that let the response pass, if it needed one. It then counts as unjudged.
-	judged  bool
-	reason  string
-	excused string
-	counted uint16 // a bit for each checker that has counted the request
+	judged   bool
+	reason   string
+	excused  string
+	violates bool   // it is part of a counterexample, and so judged in any case
+	counted  uint16 // a bit for each checker that has counted the request
 
 	synthetic bool     // a copy that is not in the history
 	expires   int64    // if it is not 0, the copy cannot take effect later

@@ -176,16 +176,19 @@ func (a *analysis) wrongMaterial(r *request) string {
 
 // wrongError checks that an operation can return an error at all.
 func (a *analysis) wrongError(r *request) string {
-	mayBeSuspended := r.key == nil || r.key.family.mayBeSuspended(r.End)
+	mayBeSuspended := len(a.restores)+len(a.takeovers) > 0
+	if r.key != nil {
+		mayBeSuspended = r.key.family.mayBeSuspended(r.End)
+	}
 	isStateError := r.Code == kmsapi.KMSInvalidStateException
 	switch {
 	case a.unmarked: // the errors of the earliest releases differ
-	case isStateError && mayBeSuspended && len(a.restores)+len(a.takeovers) > 0:
+	case isStateError && mayBeSuspended:
 	case !r.mayFailWith():
 		return fmt.Sprintf("failed with %s, which AWS declares neither for it nor for all operations", r.Code)
 	case r.Code == kmsapi.DryRunOperationException && !r.Ask.DryRun && a.detailed:
 		return "failed with DryRunOperationException, although DryRun was not set"
-	case isStateError && r.op.accepted() == live && !mayBeSuspended:
+	case isStateError && r.op.accepted() == live:
 		return "failed with KMSInvalidStateException, although every key state allows it"
 	case r.Code == kmsapi.DisabledException && r.op.accepted()&disabled != 0:
 		return "failed with DisabledException, although it accepts a disabled key"

@@ -111,7 +111,7 @@ func (r *Report) contributes(i *Impact, o *Options) bool {
 	return i.Deciding || tooLong || (r.failure.reason == exitCode && i.abandoned > 0)
 }
 
-// coverageFacts returns a fact for each result. Kinds with the same detail share a line, but outages get their own.
+// coverageFacts returns a fact for each result.
 func (r *Report) coverageFacts() (facts report.Facts) {
 	for _, heading := range []struct {
 		name   string
@@ -128,14 +128,7 @@ func (r *Report) coverageFacts() (facts report.Facts) {
 			if c.Result != heading.result {
 				continue
 			}
-			n := slices.IndexFunc(lines, func(line Coverage) bool {
-				return line.Detail == c.Detail && !line.namesRegion() && !c.namesRegion()
-			})
-			if n < 0 {
-				lines = append(lines, c)
-			} else {
-				lines[n].Name += ", " + c.Name
-			}
+			lines = addToLines(lines, c)
 		}
 		var texts []string
 		for _, line := range lines {
@@ -148,7 +141,23 @@ func (r *Report) coverageFacts() (facts report.Facts) {
 	return facts
 }
 
-func (c Coverage) namesRegion() bool { return strings.HasPrefix(c.Name, "outage of ") }
+// addToLines adds c to the line that has the same detail and, for an outage, the same Region. Each failover
+// keeps a line of its own.
+func addToLines(lines []Coverage, c Coverage) []Coverage {
+	outage, form, isOutage := strings.Cut(c.Name, "(")
+	for i, line := range lines {
+		switch {
+		case line.Detail != c.Detail:
+		case isOutage && c.Result != Survived && strings.HasPrefix(line.Name, outage):
+			lines[i].Name = strings.TrimSuffix(line.Name, ")") + ", " + form
+			return lines
+		case !isOutage && !strings.Contains(line.Name, "("):
+			lines[i].Name += ", " + c.Name
+			return lines
+		}
+	}
+	return append(lines, c)
+}
 
 // text describes the result in a few words.
 func (c Coverage) text() string {

@@ -15,7 +15,11 @@ func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 	type keyInRegion struct{ resource, region string }
 	succeeded := map[keyInRegion]bool{}
 	worksIn := map[string]string{} // by resource, one Region in which a request for it succeeded
+	triedIn := map[string]string{} // likewise, one that was unavailable for it
 	for _, r := range t.requests {
+		if r.unavailable {
+			triedIn[resource(r.key)] = r.region
+		}
 		if r.err == "" {
 			worksIn[resource(r.key)] = r.region
 			succeeded[keyInRegion{resource(r.key), r.region}] = true
@@ -28,6 +32,10 @@ func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 		}
 		seen[r.outcome] = true
 		elsewhere := worksIn[resource(r.key)] // stays set only if the key never works in r's Region
+		// If the very first request has failed over, the key has had no chance to work in the program's own Region.
+		if tried := triedIn[resource(r.key)]; elsewhere == "" && r.failed && tried != r.region {
+			elsewhere = tried
+		}
 		if succeeded[keyInRegion{resource(r.key), r.region}] {
 			elsewhere = ""
 		}

@@ -134,8 +134,8 @@ func TestRerunsCanFailAsTheGeneratedFaultsDid(t *testing.T) {
 	run := failedRun()
 	run.options.MaxOutage = time.Minute
 	o := run.report(t).forReruns(run.options)
-	const want = "--for 22s --hang-limit 15s"
-	if got := strings.Join(o.Flags, " "); got != want || o.For != 22*time.Second || o.minLength != runDuration {
+	const want = "--for 23s --hang-limit 15s"
+	if got := strings.Join(o.Flags, " "); got != want || o.For != 23*time.Second || o.minLength != runDuration {
 		t.Errorf("got %q and %v, want %q", got, o.For, want)
 	}
 }

@@ -50,11 +50,14 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 }
 
 // forReruns returns the options under which the faults of r, given as a schedule, can fail the program as they
-// did in r.
+// did in r. It may lengthen the deciding fault.
 func (r *Report) forReruns(o Options) Options {
 	o.minLength = r.end // a service must get as far, even without faults
 	if o.Schedule != nil {
 		return o
+	}
+	if r.failure.reason == stillWaiting { // a rerun's request may arrive later in the silence
+		r.failure.deciding.fault.For += busyPause
 	}
 	// Generated faults can exceed For, and only they need no --hang-limit to fail a client that waits.
 	var length time.Duration

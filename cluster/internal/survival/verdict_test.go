@@ -328,6 +328,13 @@ func TestDiagnosis(t *testing.T) {
 		"replica":           {failover("mrk-1", "not-found"), 1, "no-replica"},
 		"single-Region key": {failover("1234", "not-found"), 1, "single-region-key"},
 		"permissions":       {failover("mrk-1", "denied"), 1, "permissions-not-replicated"},
+		"alias, at the first request": {
+			testRun{faults: firstFails, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/a", exit: 1},
+			1, "alias-not-replicated",
+		},
+		"another alias, at the first request": {
+			testRun{faults: firstFails, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/b", exit: 1}, 1, "",
+		},
 		"an unrelated rejection": {
 			testRun{faults: eastFails, requests: "0 east ok; 0.1 west denied; 2 east down", exit: 1}, 1, "no-failover",
 		},
@@ -481,6 +488,10 @@ func TestCoverage(t *testing.T) {
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("got %v, want %s", got, want)
+		}
+		const shared = "outage of us-east-1 (closed connections, silence)\n"
+		if strings.Contains(want, "waited-out waited-out") && !strings.Contains(r.String(), shared) {
+			t.Errorf("want %q in:%s", shared, r)
 		}
 		if kill := r.Coverage[5]; kill.Planned != 2 || kill.Ran != 1 || kill.Met != 1 {
 			t.Errorf("got %+v", kill)

@@ -229,6 +229,9 @@ func TestUnusedKeysAreCompared(t *testing.T) {
 				"the key policies differ",
 			},
 		}
+		eastOnly := allow(appRole, nil)
+		eastOnly["Resource"] = keyARN(east, "*")
+		want[keyARN(east, f.keyWith([]object{eastOnly}, []object{eastOnly}))] = []string{"the key policies differ"}
 		id := f.keyWith(nil, nil)
 		f.admin(east, "CreateAlias", object{"AliasName": "alias/a", "TargetKeyId": id})
 		f.admin(east, "CreateGrant", object{"KeyId": id, "GranteePrincipal": appRole, "Operations": []string{"Decrypt"}})

@@ -79,7 +79,9 @@ type searchCluster struct {
 	// It may expire the backups of the clusters in heirOf, and shred the key rings of those in adoptedFrom.
 	heirOf, adoptedFrom map[*searchCluster]bool
 	sawOriginal         bool // its original has written something in its sight since the copy
-	pendingAtCopy       []regionKey
+	// deletedOnPurpose has the keys of its history whose deletion no twin can have cancelled.
+	deletedOnPurpose []regionKey
+	pendingAtCopy    []regionKey
 	// unsure has the generations from before a recovery of a cluster with a twin. The cluster spares
 	// them if the backup may be the twin's.
 	unsure map[string]bool
@@ -101,23 +103,23 @@ type shredding struct {
 
 // knownBackup is the model of one backup file.
 type knownBackup struct {
-	file       string
-	rings      string // the directory that its key ring was saved to
-	region     string
-	clusterID  string
-	generation string // of the key ring
-	from       *searchCluster
-	epoch      int
-	made       time.Time
-	materials  []wrappedMaterial
-	live       []regionKey
-	pending    []regionKey
-	lost       map[regionKey]bool // keys that the backup need not recover any more
-	manual     bool               // not made by the schedule, so it never expires
-	unrecorded bool               // written just before a crash, so no record shows whose it is
-	unseen     bool               // no other cluster can know of it
-	reported   bool               // false if the command crashed before it reported success
-	gone       bool               // damaged, removed or expired
+	file        string
+	rings       string // the directory that its key ring was saved to
+	region      string
+	clusterID   string
+	generation  string // of the key ring
+	from        *searchCluster
+	epoch       int
+	made        time.Time
+	materials   []wrappedMaterial
+	live        []regionKey
+	pending     []regionKey
+	lost        map[regionKey]bool // keys that the backup need not recover any more
+	manual      bool               // not made by the schedule, so it never expires
+	unrecorded  bool               // written just before a crash, so no record shows whose it is
+	withoutRing bool               // it depends on a key ring that was saved before it
+	reported    bool               // false if the command crashed before it reported success
+	gone        bool               // damaged, removed or expired
 }
 
 func (b *knownBackup) guaranteed() bool { return b.reported && !b.gone }

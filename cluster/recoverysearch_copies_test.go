@@ -104,6 +104,7 @@ func (s *backupSearch) forkModel() *searchCluster {
 	twin.shared, twin.imported = s.shared, s.imported
 	twin.live, twin.pending = slices.Clone(s.live), slices.Clone(s.pending)
 	twin.pendingAtCopy = slices.Concat(s.pendingAtCopy, s.pending)
+	twin.deletedOnPurpose = slices.Clone(s.deletedOnPurpose)
 	twin.spared, twin.unsure = maps.Clone(s.spared), maps.Clone(s.unsure)
 	twin.manualRings, twin.avoidsScheduledRings = s.manualRings, s.avoidsScheduledRings
 	s.hasTwin, twin.hasTwin = true, true

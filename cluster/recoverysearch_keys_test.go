@@ -110,12 +110,13 @@ func (s *backupSearch) awaitDestroyed(key regionKey, times int) {
 // destroyed updates the model after the running cluster has destroyed a key's material. mustShred
 // selects those of the cluster's key ring generations that must lose it.
 func (s *backupSearch) destroyed(key regionKey, mustShred func(generation string) bool) {
+	if !slices.Contains(s.pendingAtCopy, key) {
+		s.deletedOnPurpose = append(s.deletedOnPurpose, key)
+		s.loseInAdopted()
+	}
 	var materials []wrappedMaterial
 	for _, b := range s.backups {
 		if b.from == s.searchCluster && !s.spared[b.generation] {
-			b.lost[key] = true
-		}
-		if s.adoptedFrom[b.from] && !slices.Contains(s.pendingAtCopy, key) {
 			b.lost[key] = true
 		}
 		for _, m := range b.materials {

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -351,7 +352,13 @@ func (s *backupSearch) pruned(f cluster.PrunedFile) {
 			for _, id := range f.Keys {
 				b.lost[regionKey{f.Region, id}] = true
 			}
-			if b.unseen && f.Incomplete { // the prune has warned of this
+			for _, m := range b.materials { // the prune may not know the key of archived material
+				if slices.Contains(f.Keys, fmt.Sprintf("material:%x", m.binding.ID[:])) {
+					b.lost[m.key] = true
+				}
+			}
+			unseen := b.withoutRing && filepath.Dir(b.file) != s.c.File.Backups.To
+			if unseen && f.Incomplete { // the prune has warned of this
 				b.gone = true
 			}
 		}

@@ -123,7 +123,7 @@ func (s *backupSearch) backupWithoutRing(region string, visible bool) {
 	must(s.t, err)
 	b := s.addBackup(info.File)
 	b.manual, b.reported = true, true
-	b.unseen = !visible
+	b.withoutRing = true
 }
 
 // retire destroys a cluster's data directory. Its backups stay guaranteed.
@@ -165,7 +165,17 @@ func (s *backupSearch) adoptIfAdvised() {
 			s.adoptedFrom[b.from] = !s.sawOriginal
 		}
 	}
+	s.loseInAdopted()
 	s.foreign = s.foreignFiles()
+}
+
+// loseInAdopted releases the backups with adopted key rings from recovering the keys that the cluster has deleted.
+func (s *backupSearch) loseInAdopted() {
+	for _, b := range s.backups {
+		for _, key := range s.deletedOnPurpose {
+			b.lost[key] = b.lost[key] || s.adoptedFrom[b.from]
+		}
+	}
 }
 
 // excuseInherited accepts that the cluster has given up its earlier key rings if `meridian status` reports

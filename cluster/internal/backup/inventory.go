@@ -31,6 +31,8 @@ const destroyedNow = math.MaxInt64
 
 // inventory lists the key material in a state snapshot.
 type inventory struct {
+	clusterID string
+	region    string
 	life      uint64
 	nextLeaf  uint64
 	leaves    map[materialID]uint64 // of the stored materials
@@ -119,6 +121,7 @@ func readInventory(snapshot io.Reader) (*inventory, error) {
 			rowErr = v.add(key, value)
 		}
 	})
+	v.clusterID, v.region = m.ClusterID, m.Region
 	v.life, v.seq = m.Life, m.Seq
 	v.archived = m.Archived
 	v.born = cmp.Or(m.Archived.Born, v.born)

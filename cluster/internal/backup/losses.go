@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // This file determines the keys that a prune loses, and the backups that survive it.
@@ -127,37 +128,70 @@ func (p *PrunePlan) stateOf(ctx context.Context, file string) (*inventory, error
 	if state != nil {
 		maps.Copy(p.keys, state.keys)
 		// A prune reads many backups, so keep only what it needs.
-		state = &inventory{life: state.life, leaves: state.leaves}
+		state = &inventory{clusterID: state.clusterID, region: state.region, life: state.life, leaves: state.leaves}
 	}
 	p.states[file] = state
 	return state, nil
 }
 
-// wrappedBy returns the key material that a key ring copy is known to decrypt. Its index is not
-// enough: copies from earlier releases have none, and a ring also decrypts the keys that were created
-// after it was saved. The Region's log lists those of the shared history, and the backups that stay
-// at the schedule's place list others.
-func (p *PrunePlan) wrappedBy(ctx context.Context, r retainedRing) ([]indexEntry, error) {
-	entries := slices.Clone(r.index)
-	end := p.live.divergence(r)
-	for _, e := range p.live.state.wrapped {
-		if e.Leaf < end {
-			entries = append(entries, e)
-		}
+// readRemainingBackups sets p.live.backups, once. They are the files that stay at the schedule's place, whatever
+// their names, and those at its former places.
+func (p *PrunePlan) readRemainingBackups(ctx context.Context) error {
+	if p.backupsRead {
+		return nil
 	}
+	p.backupsRead = true
 	for _, b := range p.backups {
-		if b.ClusterID != r.ClusterID {
+		if !p.owner.related(b.origin) {
 			continue
 		}
 		state, err := p.stateOf(ctx, b.path)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if state == nil || max(state.life, 1) != max(r.Life, 1) {
-			continue
+		if state != nil {
+			p.live.backups = append(p.live.backups, state)
 		}
-		for id, leaf := range state.leaves {
-			entries = append(entries, indexEntry{ID: id, Leaf: leaf})
+	}
+	for _, place := range p.places() {
+		entries, _ := list(ctx, place) // a former place may be gone
+		for _, e := range entries {
+			surveyed := e.region == p.m.Name && p.m.Schedule != nil && place == strings.TrimRight(p.m.Schedule.To, "/")
+			if surveyed || (e.region != "" && e.region != p.m.Name) {
+				continue
+			}
+			if state, _ := p.stateOf(ctx, e.path); state != nil { // the file may be anything
+				p.live.backups = append(p.live.backups, state)
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// places returns the current and former places of the schedule.
+func (p *PrunePlan) places() (places []string) {
+	if p.m.Schedule != nil {
+		places = append(places, strings.TrimRight(p.m.Schedule.To, "/"))
+	}
+	for _, former := range p.owner.Predecessors {
+		if former.To != "" && !slices.Contains(places, former.To) {
+			places = append(places, former.To)
+		}
+	}
+	return places
+}
+
+// wrappedBy returns the key material that a key ring copy is known to decrypt: what its index and the
+// remaining backups list, and what the Region's log lists of their shared history.
+func (p *PrunePlan) wrappedBy(ctx context.Context, r retainedRing) ([]indexEntry, error) {
+	if err := p.readRemainingBackups(ctx); err != nil {
+		return nil, err
+	}
+	entries := p.live.knownContents(r)
+	end := p.live.divergence(r)
+	for _, e := range p.live.state.wrapped {
+		if e.Leaf < end {
+			entries = append(entries, e)
 		}
 	}
 	return slices.DeleteFunc(entries, func(e indexEntry) bool { return !r.ring.HasLeaf(e.Leaf) }), nil

@@ -47,6 +47,8 @@ type PrunePlan struct {
 	backups []storedBackup        // that remain
 	doomed  [][]materialID        // parallel to Losses: the material that each file stops recovering
 	steps   []pruneStep
+
+	backupsRead bool // see readRemainingBackups
 }
 
 // pruneStep makes one of the planned changes.
@@ -299,9 +301,20 @@ func (p *PrunePlan) planShred(ctx context.Context, r retainedRing, step pruneSte
 	}
 	loss := p.add(actionShredRing, r.path, r.origin(), lost, step)
 	// A copy of the data directory gives the same leaves to keys of its own.
-	mayHaveTwin := r.Owner != p.owner.ID || p.owner.whyInherited(r.origin()) != ""
-	loss.Incomplete = r.ClusterID == p.owner.clusterID && mayHaveTwin
+	loss.Incomplete = p.mayBeOfTwin(r)
 	return nil
+}
+
+// mayBeOfTwin reports whether r may be from another history than the one that the Region continues.
+func (p *PrunePlan) mayBeOfTwin(r retainedRing) bool {
+	if r.ClusterID == p.owner.clusterID {
+		return r.Owner != p.owner.ID || p.owner.whyInherited(r.origin()) != ""
+	}
+	// An ancestor has had a twin if several owners have saved its key ring.
+	return r.Owner != "" || slices.ContainsFunc(p.m.knownRingDirs(p.catalog), func(dir string) bool {
+		copies, _, _ := readCopies(dir)
+		return slices.ContainsFunc(copies, func(c ringCopy) bool { return c.ClusterID == r.ClusterID && c.Owner != "" })
+	})
 }
 
 // knownRingDirs returns the existing ring directories that the Region has written or was restored

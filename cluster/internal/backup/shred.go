@@ -342,6 +342,20 @@ func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) erro
 	return unlessNotOwner(m.destroy(ctx, shred))
 }
 
+// knownContents returns the key material in r's index, and in the backups from r's life. A ring also decrypts
+// the keys that were created after it was saved, and copies from earlier releases have no index.
+func (live snapshot) knownContents(r retainedRing) []indexEntry {
+	entries := slices.Clone(r.index)
+	for _, b := range live.backups {
+		if b.clusterID == r.ClusterID && b.region == r.Region && max(b.life, 1) == max(r.Life, 1) {
+			for id, leaf := range b.leaves {
+				entries = append(entries, indexEntry{ID: id, Leaf: leaf})
+			}
+		}
+	}
+	return entries
+}
+
 // divergence returns the first leaf at which r may differ from the live key ring.
 func (live snapshot) divergence(r retainedRing) uint64 {
 	end := divergence(ancestors(r.ring, parseCluster(r.files)), ancestors(live.ring, parseCluster(live.settings)))
@@ -355,7 +369,7 @@ func (live snapshot) divergence(r retainedRing) uint64 {
 	for id, leaf := range live.state.leaves { // the records that assigned these may be archived
 		assigned[leaf] = id
 	}
-	for _, e := range r.index {
+	for _, e := range live.knownContents(r) {
 		id, known := assigned[e.Leaf]
 		if e.Leaf >= keyring.FirstLeaf && (known || e.Leaf >= first) && id != e.ID {
 			end = min(end, e.Leaf)

@@ -19,6 +19,7 @@ type snapshot struct {
 	lock     *keyring.Lock
 	state    *inventory
 	settings layout.Files
+	backups  []*inventory // in a prune, the backups that it can see and leaves in place
 }
 
 // manifest describes a copy of the live key ring.

@@ -518,3 +518,17 @@ func TestResetIsNoTwin(t *testing.T) {
 		})
 	}
 }
+
+// A prune must not shred by leaf what a backup in its sight shows to be a twin's key.
+func TestPruneSparesKeysInTwinsBackup(t *testing.T) {
+	original := scheduledCluster(t, "shared")
+	original.backUp()
+	c := original.clone()
+	original.create("theirs")
+	file := writeFile(t, filepath.Join(c.Schedule.To, "manual"), original.fake.state)
+	c.create("ours")
+	c.deleteKey("ours")
+	c.deleteKey("shared")
+	prune(t, c, false, "shred key ring of cluster shared")
+	wantLost(t, file, c.Schedule.Keyring, "shared")
+}

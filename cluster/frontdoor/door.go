@@ -379,6 +379,9 @@ type Overview struct {
 	Recording Recording        `json:"recording,omitzero"`
 	// Holding means that client requests wait for a reset or a seed file, and that none of those is at a node.
 	Holding bool `json:"holding,omitempty"`
+	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys. The
+	// gateway of an older release can only hold all requests.
+	ScopedHolds bool `json:"scopedHolds,omitempty"`
 }
 
 // RegionOverview lists a Region's endpoint and nodes.
@@ -395,6 +398,8 @@ func (d *Door) overview() Overview {
 		Folder:    string(d.dir),
 		Endpoint:  "http://" + d.file.Addr(d.file.Port),
 		Recording: d.recorder.state(),
+
+		ScopedHolds: true,
 	}
 	d.followLock() // the holder of the lock polls the overview
 	o.Holding = d.gate.Holding()

@@ -38,9 +38,7 @@ func (w *replicaWaits) await(ctx context.Context, s seeder, k *Key, region strin
 	for {
 		if mustExempt && time.Since(exemptSince) >= exemptionRenewal {
 			exemptSince = time.Now()
-			if err := w.lag.renew(ctx, k); err != nil {
-				return err
-			}
+			w.lag.renew(ctx, k)
 		}
 		var d kmsapi.DescribeKeyResponse
 		err := s.call(ctx, region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, &d)

@@ -2,6 +2,7 @@ package seed
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -34,7 +35,6 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 	}
 	leaders := &leaders{client: c} // a cache of each Region's Raft leader
 	replicas := &replicaWaits{lag: newLagExemptions(leaders)}
-	defer replicas.lag.close(ctx)
 	results := make([]struct {
 		done, created bool
 		notes         []string
@@ -64,7 +64,7 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 			s.Left++ // already seeded, so left as it was
 		}
 	}
-	return s, err
+	return s, errors.Join(err, replicas.lag.close(ctx))
 }
 
 // dependencies returns, for each key, the indexes of earlier keys that must be seeded first because

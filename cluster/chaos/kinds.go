@@ -234,7 +234,7 @@ func newKindSpecs() []kindSpec {
 		generate: func(l *lane) Fault { return Fault{Kind: MovePrimary, Places: oneRegion(l)} },
 	}, {
 		kind: "power-loss", places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true, simulated: true,
-		effect: "Cuts the power. Unsynced writes of the Raft log and the state store are torn and reordered",
+		effect: "Cuts the power, if possible during a sync. Any part of what was not synced is lost",
 		inject: (*injector).hardware, generate: lasting("power-loss", 500, 5000, nodeOrRegion),
 	}, {
 		kind: "slow-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,

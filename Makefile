@@ -218,7 +218,8 @@ softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
 .PHONY: stack
 stack: ## test serve --forward-to against moto (needs micromamba)
 	prefix=$$($(INSTALL) conda moto || true); \
-	MERIDIAN_MOTO=$${prefix:+$$prefix/bin/moto_server} $(GOTEST) -count=1 -v -run '^TestStack' $(E2E)
+	PATH=$$PATH$${prefix:+:$$prefix/bin} MERIDIAN_MOTO=$${prefix:+$$prefix/bin/moto_server} \
+		$(GOTEST) -count=1 -v -run '^TestStack|^TestExamples$$//moto' $(E2E) $(E2E)/manual
 
 .PHONY: terraform
 terraform: ## run the key lifecycle under Terraform (needs micromamba, or terraform and PLUGINS)

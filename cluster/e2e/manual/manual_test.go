@@ -27,9 +27,9 @@
 //	<!-- run: COMMAND -->      runs a command that the page has given outside a console block
 //	<!-- numbers vary -->      lets each number in the next block match any number
 //
-// An example is skipped if a tool that it uses is not installed. `make replay` runs those that use
-// --simulate, `make terraform` those that use Terraform, and `make drills` installs pytest for the slow
-// ones. To run one page's examples:
+// An example is skipped if a tool that it uses is not installed. `make replay`, `make stack` and
+// `make terraform` run those that use --simulate, moto and Terraform, and `make drills` installs pytest
+// for the slow ones. To run one page's examples:
 //
 //	go test ./cluster/e2e/manual -run TestExamples/tutorial
 //
@@ -116,6 +116,8 @@ func subtestName(n int, e example) string {
 		return fmt.Sprint(n, "-simulated")
 	case e.uses("terraform"):
 		return fmt.Sprint(n, "-terraform")
+	case e.uses("moto_server"):
+		return fmt.Sprint(n, "-moto")
 	case e.slow:
 		return fmt.Sprint(n, "-slow")
 	}

@@ -15,6 +15,7 @@ type page struct {
 	path     string
 	lines    []string
 	examples []example
+	untested []int // the lines of the console blocks outside examples
 }
 
 func (p *page) name() string { return strings.TrimSuffix(filepath.Base(p.path), ".md") }
@@ -74,10 +75,13 @@ func parsePage(path, text string) (*page, error) {
 				return nil, fmt.Errorf("%s:%d: the code block has no end", path, i+1)
 			}
 			block := p.lines[i+1 : i+1+length]
-			if current != nil && next.file != "" {
+			switch isConsole := line == "```console"; {
+			case current == nil && isConsole:
+				p.untested = append(p.untested, i+1)
+			case current != nil && next.file != "":
 				next.text = strings.Join(block, "\n") + "\n"
 				current.steps = append(current.steps, next)
-			} else if current != nil && line == "```console" {
+			case isConsole:
 				if length == 0 || !strings.HasPrefix(block[0], "$ ") {
 					return nil, fmt.Errorf("%s:%d: a console block must start with a command", path, i+1)
 				}
@@ -178,6 +182,9 @@ $ after the example
 	}}}
 	if !reflect.DeepEqual(p.examples, want) {
 		t.Fatalf("got %+v, want %+v", p.examples, want)
+	}
+	if want := []int{1, 26}; !slices.Equal(p.untested, want) {
+		t.Errorf("untested blocks at lines %v, want %v", p.untested, want)
 	}
 	got := p.corrected([]correction{{want[0].steps[1], "two\nlines \n"}, {want[0].steps[3], "\nyes\n"}})
 	if want := strings.NewReplacer("\none\n", "\ntwo\nlines\n", "meridian: no", "yes").Replace(text); got != want {

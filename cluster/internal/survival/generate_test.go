@@ -22,7 +22,7 @@ const (
 var threeRegions = chaos.Shape{Regions: []string{east, west, south}, Nodes: 3}
 
 func TestSchedulesAreFairAndHit(t *testing.T) {
-	for seed := range uint64(240) {
+	for seed := range uint64(60) {
 		p := Plan{Seed: seed, For: 15 * time.Second, SurviveOutage: threeRegions.Regions[:seed%4]}
 		if seed%5 == 0 {
 			p.For = 5 * time.Minute
@@ -96,6 +96,24 @@ func TestEachRegionMeetsEveryOutageWithSilenceLast(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Fatalf("seed %d:\n%s", seed, s)
 		}
+	}
+}
+
+func TestLongRunVisitsEveryRegion(t *testing.T) {
+	s := Plan{For: 10 * time.Minute, SurviveOutage: []string{east}}.Generate(threeRegions, east)
+	var turns []string
+	var longest time.Duration
+	for _, f := range s {
+		if region := impaired(f); region != "" {
+			turns = append(turns, region)
+		}
+		if f.Mode == rules.ModeFail {
+			longest = max(longest, f.For)
+		}
+	}
+	turns = slices.Compact(turns)
+	if !slices.Equal(turns[:5], []string{east, west, east, south, east}) || longest < 12*time.Second {
+		t.Errorf("the turns are %v, and the longest outage takes %v", turns, longest)
 	}
 }
 

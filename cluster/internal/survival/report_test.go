@@ -3,13 +3,16 @@ package survival
 import (
 	"encoding/xml"
 	"fmt"
+	"html"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/command"
 	"github.com/meridian-kms/meridian/cluster/internal/report"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
 )
 
 // failedRun has survived some faults, and then failed in a silence.
@@ -160,6 +163,34 @@ func TestLanes(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("lanes %q, want %q", got, want)
+	}
+}
+
+func TestHTML(t *testing.T) {
+	run := failedRun()
+	run.change = func(r *Report) {
+		r.zero = time.Now().Add(-2 * time.Second)
+		r.Reproduce, r.Schedule = "the command", "the schedule"
+		r.Load, r.Check = &command.Exit{Output: "the load's output"}, &command.Exit{Output: "the check's output"}
+		r.Shrunk = &Shrunk{Faults: []string{"one line"}, Runs: 2, Problem: "time ran out"}
+		r.Checkers = []clients.Verdict{{Judge: "settled", Checked: 1}}
+		fmt.Fprint(&r.output, strings.Repeat("working\n", 2*keptLines+3))
+	}
+	var text strings.Builder
+	if err := run.report(t).WriteHTML(&text); err != nil {
+		t.Fatal(err)
+	}
+	page := html.UnescapeString(text.String())
+	for _, want := range []string{
+		"What was tested", "the run ended first", "Mistake: A request to a silent Region", "Timeline", "Last messages",
+		"0 succeeded, 1 failed, such as Decrypt (no response)", "working | working", "Latency of each request",
+		"This fault failed the program.", "[fault: outage us-east-1 for 2s]", "(3 lines omitted)", " s  working",
+		"the load's output", "the check's output", "1 fault after 2 reruns, but time ran out", "the command",
+		"the schedule", "Meridian: checkers",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %q", want)
+		}
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -301,7 +302,10 @@ func (e *evacuation) stayed() int {
 // TestEvacuationOverSlowLink moves more primaries than the link carries within the time limit of one handoff.
 func TestEvacuationOverSlowLink(t *testing.T) {
 	withEvacuation(t, 100, func(e *evacuation) {
-		e.inject(fault.Rule{Kind: fault.Delay, Latency: 4 * time.Second})
+		must(e.t, e.c.Restart(e.t.Context(), east+"/1")) // a new leader starts with a small send window
+		e.converge()
+		e.inject(fault.Rule{Kind: fault.Delay, Latency: 5 * time.Second})
+		time.Sleep(30 * time.Second) // lets the probes measure the round-trip time
 		start := time.Now()
 		e.move(e.keys)
 		notes := e.converge()
@@ -376,5 +380,26 @@ func TestReplicasSendEachOtherNothing(t *testing.T) {
 		wantOneLink("after the primary has moved")
 		c.KMS(west).Promote(key, c.KMS(east)) // needs the retired links again
 		c.Verify()
+	})
+}
+
+// TestAdminResponseOutlastsWriteTimeout reads a response from a node for longer than a KMS response may take.
+func TestAdminResponseOutlastsWriteTimeout(t *testing.T) {
+	withOptions(t, cluster.Options{Regions: []string{east}, Nodes: 1}, func(t *testing.T, c *bubbletest.Cluster) {
+		leader, err := c.Client().Leader(t.Context(), &c.Client().File.Regions[0])
+		must(t, err)
+		var late sync.WaitGroup
+		defer late.Wait()
+		late.Go(func() {
+			time.Sleep(2 * time.Minute)
+			c.KMS(east).Make(false)
+		})
+		for e, err := range leader.Events(t.Context(), control.EventQuery{Follow: true}) {
+			must(t, err)
+			if e.Type == "KeyCreated" {
+				return
+			}
+		}
+		t.Error("the response ended early")
 	})
 }

@@ -47,3 +47,25 @@ func (b streamedBody) Read(p []byte) (int, error) {
 	}
 	return n, err
 }
+
+// WriteAtOwnPace returns a writer for a response that may take any time to produce. The time limit applies to
+// each write instead of the whole response, so it ends only a response that the client has stopped reading.
+func WriteAtOwnPace(w http.ResponseWriter) http.ResponseWriter {
+	paced := pacedWriter{w, http.NewResponseController(w)}
+	_ = paced.control.SetWriteDeadline(time.Time{}) // fails only if w has no deadlines
+	return paced
+}
+
+type pacedWriter struct {
+	http.ResponseWriter
+	control *http.ResponseController
+}
+
+// Write implements http.ResponseWriter.
+func (w pacedWriter) Write(p []byte) (int, error) {
+	_ = w.control.SetWriteDeadline(time.Now().Add(writeTimeout))
+	return w.ResponseWriter.Write(p)
+}
+
+// Unwrap lets http.ResponseController flush the response.
+func (w pacedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/scratch"
 	"github.com/meridian-kms/meridian/replication/relay"
@@ -83,7 +84,7 @@ func (n *Node) adminHandler() http.Handler {
 			limit = control.MaxShared
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
-		mux.ServeHTTP(w, r)
+		mux.ServeHTTP(httpserver.WriteAtOwnPace(w), r) // a backup or a replay takes longer the larger the Region is
 	})
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -200,8 +201,7 @@ func (s *Server) handler(allow accessRule) http.Handler {
 // s.note if it is set, and otherwise into the response's header.
 func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		// Ignore the error, which only means that the connection has no write deadline to extend.
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(MaxWait + time.Minute))
+		paced := httpserver.WriteAtOwnPace(w) // a clock advance can take any time
 		var notes noteList
 		note := notes.add
 		if s.note != nil {
@@ -210,14 +210,14 @@ func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
 		result, err := s.serve(rt, r, allow, note)
 		notes.addTo(w.Header())
 		if err != nil {
-			writeError(w, err)
+			writeError(paced, err)
 			return
 		}
 		if lines, ok := result.(stream); ok {
 			lines.writeTo(w)
 			return
 		}
-		writeJSON(w, rt.status, result)
+		writeJSON(paced, rt.status, result)
 	}
 }
 

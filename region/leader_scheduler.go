@@ -16,6 +16,7 @@ import (
 // Polling interval and batch size for scheduled work, such as key rotation and deletion.
 const (
 	schedulerInterval = 500 * time.Millisecond
+	maxSchedulerPause = 10 * time.Second
 	maxDuePerRound    = 256 // keys processed per round
 )
 
@@ -26,12 +27,18 @@ var systemPrincipal = kmsapi.Principal{ARN: "meridian"}
 // rotations and timeouts of primary Region handoffs.
 func (r *Region) runScheduler(ctx context.Context) {
 	for {
-		r.dueRound(ctx)
+		scanTime := r.dueRound(ctx)
+		// Each scan passes over all the handoffs that a backlog holds up. On a busy machine, thousands of
+		// them would take the CPU time that the backlog needs, so slow scans are spaced out.
+		next := wake.Tick(schedulerInterval)
+		if pause := min(20*scanTime, maxSchedulerPause); pause > schedulerInterval {
+			next = time.After(pause)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.dueNow:
-		case <-wake.Tick(schedulerInterval):
+		case <-next:
 		}
 	}
 }
@@ -75,13 +82,18 @@ func (r *Region) dueKeys(view *keyengine.View, now int64) (due []keyengine.Ref) 
 }
 
 // dueRound runs the work that is due for up to maxDuePerRound keys, in as few log records as possible. If
-// more may be due, it schedules the next round at once.
-func (r *Region) dueRound(ctx context.Context) {
-	now := r.Now()
+// more may be due, it schedules the next round at once. It returns how long it took to find the keys.
+func (r *Region) dueRound(ctx context.Context) (scanTime time.Duration) {
+	now, start := r.Now(), time.Now()
 	due := r.dueKeys(r.view(), now)
-	if len(due) == 0 {
-		return
+	scanTime = time.Since(start)
+	if len(due) > 0 {
+		r.runAllDue(ctx, due, now)
 	}
+	return scanTime
+}
+
+func (r *Region) runAllDue(ctx context.Context, due []keyengine.Ref, now int64) {
 	p, err := r.activeProposer()
 	if err != nil {
 		return

@@ -83,7 +83,7 @@ func WaitWhileProgressing(ctx context.Context, stallTimeout time.Duration, poll 
 // short, so the pause grows with the time waited without progress. A long wait also backs off after a
 // slow round, because a leader cannot replicate while it lists its backlog.
 func pause(ctx context.Context, waited, roundTime time.Duration) {
-	longest := min(max(100*time.Millisecond, 10*roundTime), time.Second)
+	longest := min(max(100*time.Millisecond, 10*roundTime), 5*time.Second)
 	select {
 	case <-ctx.Done():
 	case <-time.After(min(waited/8+100*time.Microsecond, longest)):

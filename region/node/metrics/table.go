@@ -51,7 +51,7 @@ func nodeMetrics() []metric[sample] {
 			"Write commands queued for group commit on this node.",
 			func(r *sample) float64 { return float64(r.region.Queued) }),
 		counter("meridian_proposer_refused_commands_total",
-			"Write commands throttled because the group commit queue was full.",
+			"Write commands throttled because the group commit queue was too long.",
 			func(r *sample) float64 { return float64(r.region.TurnedOff) }),
 	}
 	all = append(all, raftMetrics()...)

@@ -19,7 +19,7 @@ func (c *Client) Explain(ctx context.Context, region string, q control.Question)
 	if err != nil {
 		return control.ExplainResponse{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
+	ctx, cancel := node.WhileReady(ctx, replayTimeout)
 	defer cancel()
 	reasons, err := node.Explain(ctx, q)
 	rejection, ok := errors.AsType[*control.ResponseError](err)

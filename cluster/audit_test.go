@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
@@ -62,21 +63,76 @@ func TestVerifyDetectsTruncatedLogOfReplacedNode(t *testing.T) {
 		}
 		time.Sleep(time.Minute) // until the other Region has stored the log's head
 		must(t, second(c.Replace(ctx, east+"/2", true)))
-		if v, err := c.Client().Verify(ctx); err != nil || !v.OK {
+		if v, err := c.Client().Verify(ctx); err != nil || !v.OK || len(v.Unchecked) > 0 {
 			t.Fatalf("before the truncation, Verify = %+v, %v", v, err)
 		}
 
-		files, _ := filepath.Glob(filepath.Join(c.Dir.KeptAudit(east), "*", "*.jsonl"))
-		if len(files) != 1 {
-			t.Fatalf("archived audit files: %q", files)
-		}
-		text, err := os.ReadFile(files[0])
-		must(t, err)
-		must(t, os.Truncate(files[0], int64(bytes.IndexByte(text, '\n')+1)))
+		dir := truncateFormerLog(t, c)
 		v, err := c.Client().Verify(ctx)
 		if err != nil || v.OK || !strings.Contains(fmt.Sprint(v), "the log was truncated") {
 			t.Errorf("Verify = %+v, %v", v, err)
 		}
+
+		must(t, os.Remove(filepath.Join(dir, audit.OwnerFile)))
+		wantVerification(t, c, true, "NOT CHECKED: audit log in "+dir+": its node is unknown")
+		must(t, os.RemoveAll(dir))
+		wantVerification(t, c, true, "NOT CHECKED: audit log of former node ")
+	})
+}
+
+// truncateFormerLog cuts the only retained audit log of us-east-1 to its first record, and returns its directory.
+func truncateFormerLog(t *testing.T, c *bubbletest.Cluster) string {
+	t.Helper()
+	files, _ := filepath.Glob(filepath.Join(c.Dir.KeptAudit(east), "*", "*.jsonl"))
+	if len(files) != 1 {
+		t.Fatalf("archived audit files: %q", files)
+	}
+	text, err := os.ReadFile(files[0])
+	must(t, err)
+	must(t, os.Truncate(files[0], int64(bytes.IndexByte(text, '\n')+1)))
+	return filepath.Dir(files[0])
+}
+
+// wantVerification checks the verdict of Verify, and a part of its output.
+func wantVerification(t *testing.T, c *bubbletest.Cluster, ok bool, want string) {
+	t.Helper()
+	v, err := c.Client().Verify(t.Context())
+	if err != nil || v.OK != ok || !strings.Contains(v.Text(), want) {
+		t.Errorf("Verify: ok %t, %v; want %t and %q in\n%s", v.OK, err, ok, want, v.Text())
+	}
+}
+
+// The coordinator host has only the part of a remote node's log that it downloaded.
+func TestVerifyChecksDownloadedLogOfFormerRemoteNode(t *testing.T) {
+	const node = east + "/2"
+	withMachines(t, []string{east, west}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+		reload(t, c)
+		ctx := t.Context()
+		serveRequests := func() {
+			for range 6 {
+				c.KMS(east).With(func(o *kms.Options) { // the header makes the gateway rotate through the nodes
+					o.APIOptions = append(o.APIOptions, smithyhttp.SetHeaderValue("X-Meridian-Consistency", "default"))
+				}).Keys()
+			}
+			time.Sleep(time.Minute) // until the other Region has stored the log's head
+		}
+		serveRequests()
+		wantVerification(t, c, true, node) // downloads the log
+		serveRequests()
+		must(t, second(c.Remove(ctx, node, true)))
+		wantVerification(t, c, true, "records 4 to 6 were never downloaded")
+
+		truncateFormerLog(t, c)
+		wantVerification(t, c, false, "record 3 is missing although other nodes stored its hash")
+		wantVerification(t, c, false, "it ends at record 1, but was downloaded up to record 3")
+	})
+}
+
+func TestVerifyReportsFormerLogWithoutHead(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+		c.At(east + "/2").Keys()
+		must(t, second(c.Remove(t.Context(), east+"/2", true)))
+		wantVerification(t, c, true, "no other Region holds a hash of it")
 	})
 }
 

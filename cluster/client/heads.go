@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/audit"
@@ -78,29 +76,6 @@ func (h *signedHeads) of(region string) (heads []keystore.ChainWitness) {
 		}
 	}
 	return heads
-}
-
-// checkFormerAuditLogs verifies the audit logs retained from removed, replaced or lost nodes, and
-// returns the problems found.
-func (c *Client) checkFormerAuditLogs(signed signedHeads) (found []string) {
-	for _, r := range c.File.Regions {
-		dirs, err := c.auditDirs(&r)
-		if err != nil {
-			found = append(found, err.Error())
-			continue
-		}
-		for _, dir := range dirs[len(r.Nodes):] { // skip the current nodes, which verifyNode checks
-			owner, _ := os.ReadFile(filepath.Join(dir, audit.OwnerFile)) // without it, only the chain is checked
-			checked, err := audit.Check(dir, signed.audits[strings.TrimSpace(string(owner))])
-			if err != nil {
-				checked.Problems = append(checked.Problems, err.Error())
-			}
-			for _, p := range checked.Problems {
-				found = append(found, fmt.Sprintf("audit log in %s: %s", dir, p))
-			}
-		}
-	}
-	return found
 }
 
 // contradictions detects forked and truncated event logs. It reports a Region that signed two

@@ -71,7 +71,7 @@ func TestAttackTwoHistories(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(left, "00000001.jsonl"), []byte(`{"meridian":{"number":1}}`+"\n"+`{"meridian":{"number":2,"previous":"00"}}`+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if found := c.checkFormerAuditLogs(c.loadSignedHeads()); len(found) != 1 || !strings.Contains(found[0], "hash chain is broken at record 2") {
+	if found := c.checkFormerAuditLogs(c.loadSignedHeads()).problems; len(found) != 1 || !strings.Contains(found[0], "hash chain is broken at record 2") {
 		t.Errorf("problems in a former node's audit log: %q", found)
 	}
 	sendHead("ap-southeast-2", "us-east-1", 12, 1)

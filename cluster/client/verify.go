@@ -68,8 +68,10 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		nodes = append(nodes, n)
 	}
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
-	regionProblems := append(signed.contradictions(nodes), c.checkFormerAuditLogs(signed)...)
+	former := c.checkFormerAuditLogs(signed)
+	regionProblems := append(signed.contradictions(nodes), former.problems...)
 	v := view.VerificationOf(nodes, regionProblems) // also compares the nodes of each Region
+	v.Unchecked = former.unchecked
 	if len(unread) > 0 {
 		v.OK = false
 		return v, fmt.Errorf("%w: %s", ErrUnknown, strings.Join(unread, "; "))

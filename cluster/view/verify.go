@@ -15,6 +15,9 @@ type Verification struct {
 	// Histories lists the forks and truncations detected from the Regions' signed log heads (see
 	// replication.Head), and the problems in the audit logs of former nodes.
 	Histories []string `json:"histories"`
+	// Unchecked lists the audit logs of former nodes, or parts of them, that could not be compared with a
+	// signed log head. OK does not cover them.
+	Unchecked []string `json:"unchecked,omitempty"`
 }
 
 // NodeVerification is the result of verifying one node.
@@ -38,12 +41,16 @@ type NodeVerification struct {
 }
 
 // Text renders the output of `meridian verify`: any problems that concern a whole Region, such as a forked
-// log, then a row per node. STATE tells whether replaying the event log reproduces the stored state, and
-// CHAIN whether the log's hash chain is intact. CALLS counts the audit log's records.
+// log, then what was not checked, then a row per node. STATE tells whether replaying the event log reproduces
+// the stored state, and CHAIN whether the log's hash chain is intact.
+// CALLS counts the audit log's records.
 func (v *Verification) Text() string {
 	var b strings.Builder
 	for _, h := range v.Histories {
 		b.WriteString("HISTORY: " + h + "\n")
+	}
+	for _, u := range v.Unchecked {
+		b.WriteString("NOT CHECKED: " + u + "\n")
 	}
 	return b.String() + Table(func(row func(string, ...any)) {
 		row("NODE\tSEQ\tSTATE\tCHAIN\tCALLS\tDIGEST")

@@ -48,7 +48,8 @@ type Head struct {
 }
 
 // OwnerFile names the file in a former node's audit log that holds the ID of that node, under which other
-// nodes stored the log's heads. It is absent unless the directory held the node's complete log.
+// nodes stored the log's heads. If the log is a download from another machine, which may lack the newest
+// records, a space and the number of its last record follow. The file is absent if the node was unknown.
 const OwnerFile = "node-id"
 
 // CheckResult is the result of verifying an audit log with [Check].

@@ -105,14 +105,13 @@ func ArchiveAuditLog(nodeDir string, at time.Time) error {
 	return nil
 }
 
-// labelAuditLog records which node wrote an audit log. It skips a node on another machine, whose log here
-// is a download that may lack the newest records, and a node whose node.json is lost.
+// labelAuditLog records which node wrote an audit log, if that is known. See [audit.OwnerFile].
 func labelAuditLog(d layout.NodeDir) error {
-	node, err := layout.ReadNode(d)
-	if err != nil || node.TakenBy != "" {
-		return nil
+	label := auditLabel(d)
+	if label == "" {
+		return nil // `meridian verify` reports the log as unchecked
 	}
-	err = os.WriteFile(filepath.Join(d.Audit(), audit.OwnerFile), []byte(node.ID+"\n"), 0o600)
+	err := os.WriteFile(filepath.Join(d.Audit(), audit.OwnerFile), []byte(label+"\n"), 0o600)
 	if layout.IsDiskFull(err) { // must not prevent replacing the node
 		return nil
 	}
@@ -136,4 +135,36 @@ func OpenRing(d layout.NodeDir) (*keyring.Ring, error) {
 		return nil, err
 	}
 	return safe.Open()
+}
+
+// auditLabel returns the text of [audit.OwnerFile] for the audit log in d, or "" if its node is unknown.
+func auditLabel(d layout.NodeDir) string {
+	if id := remoteNodeID(d); id != "" {
+		downloaded, err := audit.Check(d.Audit(), nil)
+		if err != nil {
+			return ""
+		}
+		return fmt.Sprintf("%s %d", id, downloaded.Last)
+	}
+	node, err := layout.ReadNode(d)
+	if err != nil || node.TakenBy != "" {
+		return ""
+	}
+	return node.ID
+}
+
+// remoteNodeID returns the ID of the node on another machine whose downloads d holds, or "" if there is none.
+// It reads cluster.json, because such a node's node.json is deleted here once the node runs.
+func remoteNodeID(d layout.NodeDir) string {
+	regionDir, number := filepath.Split(string(d))
+	regionDir = filepath.Clean(regionDir)
+	file, err := layout.ReadCluster(layout.Dir(filepath.Dir(regionDir)))
+	if err != nil {
+		return ""
+	}
+	node, ok := file.Node(filepath.Base(regionDir) + "/" + number)
+	if !ok || !node.Remote {
+		return ""
+	}
+	return node.ID
 }

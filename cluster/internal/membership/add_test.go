@@ -195,23 +195,6 @@ func TestAddReportsNodeThatExits(t *testing.T) {
 	})
 }
 
-func TestAddReportsProgressWhileNodeCatchesUp(t *testing.T) {
-	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
-		c.interruptAdd("raft: promote us-east-1/2")
-		c.on("raft: promote us-east-1/2", reject(http.StatusServiceUnavailable))
-		ctx, cancel := context.WithTimeout(t.Context(), progressInterval*3/2+pollInterval/2)
-		defer cancel()
-		_, err := c.manager().Add(ctx, east, false)
-		wantError(t, err, client.ErrUnknown, "*node us-east-1/2 is not a voter yet (Service Unavailable); run *")
-		c.wantSteps(`
-			log: * resuming
-			start us-east-1/2
-			raft: promote us-east-1/2
-			log: waiting: node us-east-1/2 is not a voter yet (Service Unavailable)
-			raft: promote us-east-1/2`)
-	})
-}
-
 func TestCommandsWaitForEachOther(t *testing.T) {
 	const waiting = "log: waiting: another command is changing this Region's membership"
 	inCluster(t, "1 2", func(t *testing.T, c *fakeCluster) {

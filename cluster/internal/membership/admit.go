@@ -72,11 +72,15 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 	lastStage := stageUnreachable // the latest stage that was observed
 	lastSeen := time.Now()
 	lastLog := time.Now()
-	stuck := func(err error) error {
-		return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, lastStage, cmp.Or(err, ctx.Err()))
+	var reason error // why the latest attempt failed
+	stuck := func() error {
+		return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, lastStage, cmp.Or(reason, ctx.Err()))
 	}
 	for {
 		current, err := m.advance(ctx, n)
+		if ctx.Err() == nil { // the error of an attempt that the timeout ended would hide the leader's reason
+			reason = err
+		}
 		if current > stageUnreachable {
 			lastStage = current
 			lastSeen = time.Now()
@@ -90,10 +94,10 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 		case !n.Remote && !m.node(n.Name).Alive():
 			return fmt.Errorf("node %s exited while joining:\n%s", n.Name, m.node(n.Name).LogTail())
 		case time.Since(lastSeen) > unresponsiveTimeout:
-			return stuck(err)
+			return stuck()
 		}
 		if waitErr := client.Wait(ctx, pollInterval); waitErr != nil {
-			return stuck(err)
+			return stuck()
 		}
 		if err != nil && time.Since(lastLog) > progressInterval {
 			lastLog = time.Now()

@@ -36,6 +36,9 @@ func nodeName(number int) string { return layout.NodeName(east, number) }
 
 // fakeCluster is a one-Region cluster with a real data directory, whose nodes serve only the admin
 // API, over an in-memory network. It implements Cluster and records every effect as a step.
+//
+// Real nodes cannot show the order of the steps, or stop a command between two of them. The rejections that
+// a real leader sends are tested in leader_test.go.
 type fakeCluster struct {
 	t       *testing.T
 	dir     layout.Dir
@@ -171,7 +174,8 @@ func (c *fakeCluster) on(step string, hook func() error) {
 	c.hooks[step] = hook
 }
 
-// reject returns a hook that makes the leader respond with an HTTP status.
+// reject returns a hook that makes the leader respond with an HTTP status. Status 400 ends a command at an exact
+// step, as a kill would. A real leader sends it only for an invalid member, which a Manager does not propose.
 func reject(status int) func() error {
 	return func() error { return &control.ResponseError{Status: status, Reason: http.StatusText(status)} }
 }

@@ -209,14 +209,6 @@ func TestHandleJoin(t *testing.T) {
 			want: "node us-east-1/2 is still running at 127.0.0.2, so another machine cannot replace it",
 		},
 		{
-			name: "the old node cannot be evicted", nodes: remote, req: JoinRequest{Host: machineA},
-			prepare: func(c *fakeCluster) {
-				c.stop(2)
-				c.on("raft: remove id-2", reject(http.StatusConflict))
-			},
-			want: "node us-east-1/2 needs a new ID, because it may already have run and voted at 127.0.0.2: *",
-		},
-		{
 			name: "no leader", nodes: remote, req: JoinRequest{Host: machineA},
 			prepare: func(c *fakeCluster) { c.stop(1, 2) },
 			want:    "us-east-1 has no leader and cannot accept nodes: *",

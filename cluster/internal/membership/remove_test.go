@@ -34,10 +34,6 @@ func TestRemove(t *testing.T) {
 			want: evicted + "log: delete the directory of us-east-1/2 on its machine: *\n" + unregistered,
 		},
 		{
-			name: "during an election", nodes: "1 2", deleteDir: true, want: evicted + unregistered,
-			prepare: func(c *fakeCluster) { c.on("raft: remove id-2", once(reject(http.StatusServiceUnavailable))) },
-		},
-		{
 			name: "after an interruption", nodes: "1 2", deleteDir: true, want: "stop us-east-1/2\n" + unregistered,
 			prepare: func(c *fakeCluster) { c.dropMember("id-2") },
 		},
@@ -120,25 +116,17 @@ func TestRemoveCancelsReservation(t *testing.T) {
 func TestRejectedRemoveKeepsNode(t *testing.T) {
 	for _, tc := range []struct {
 		nodes, name string
-		status      int // the leader's response
 		kind        error
 		want        string
 	}{
-		{"1", nodeName(5), 0, client.ErrUsage, `*there is no node "us-east-1/5"*`},
-		{"1", east, 0, client.ErrUsage, "*us-east-1 is not a node: remove one at a time, such as us-east-1/1"},
-		{"1 2r", nodeName(1), 0, nil, "cannot remove node us-east-1/1: it is the only voter *"},
-		{"1 2", nodeName(2), http.StatusConflict, nil, "node us-east-1/2 was not removed, because * safely continue *"},
-		{"1 2", nodeName(2), http.StatusServiceUnavailable, client.ErrUnknown, "*"},
+		{"1", nodeName(5), client.ErrUsage, `*there is no node "us-east-1/5"*`},
+		{"1", east, client.ErrUsage, "*us-east-1 is not a node: remove one at a time, such as us-east-1/1"},
+		{"1 2r", nodeName(1), nil, "cannot remove node us-east-1/1: it is the only voter *"},
 	} {
 		inCluster(t, tc.nodes, func(t *testing.T, c *fakeCluster) {
-			c.on("raft: remove id-2", reject(tc.status))
 			_, err := c.manager().Remove(t.Context(), tc.name, true)
 			wantError(t, err, tc.kind, tc.want)
-			if tc.status == 0 {
-				c.wantSteps("")
-			} else {
-				c.wantSteps("raft: remove id-2")
-			}
+			c.wantSteps("")
 			c.wantUnlocked()
 		})
 	}
@@ -223,10 +211,8 @@ func TestRejectedReplaceKeepsNode(t *testing.T) {
 		{"1 2", false, "node us-east-1/1 is running (process *): stop it first if its disk is faulty, or use --force"},
 		{"1", true, "node us-east-1/1 is the only node of us-east-1: *"},
 		{"1@" + machineA + " 2", true, "*node us-east-1/1 runs on another machine*"},
-		{"1 2", true, "node us-east-1/1 was not removed, because *"},
 	} {
 		inCluster(t, tc.nodes, func(t *testing.T, c *fakeCluster) {
-			c.on("raft: remove id-1", reject(http.StatusConflict))
 			_, err := c.manager().Replace(t.Context(), nodeName(1), tc.force)
 			wantError(t, err, nil, tc.want)
 			if n := c.node(1); n.ID != "id-1" {

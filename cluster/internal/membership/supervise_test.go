@@ -46,18 +46,6 @@ func TestSupervisorAdmitsRunningNodes(t *testing.T) {
 	})
 }
 
-func TestSupervisorLogsRejectionsSparingly(t *testing.T) {
-	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
-		c.interruptAdd("raft: add us-east-1/2")
-		c.on("raft: add us-east-1/2", reject(http.StatusConflict))
-		c.supervise(progressInterval * 3 / 2)
-		c.wantSteps(`
-			raft: add us-east-1/2
-			log: node us-east-1/2 is not a voter yet (Conflict)
-			raft: add us-east-1/2`)
-	})
-}
-
 // A removal that is interrupted after its first step leaves a running node that is not a member.
 func TestSupervisorDoesNotUndoRemoval(t *testing.T) {
 	inCluster(t, "1 2", func(t *testing.T, c *fakeCluster) {
@@ -118,6 +106,8 @@ func standIn(r *layout.Region) { r.StandIn = nodeName(1) }
 func TestSupervisorRemovesStandIn(t *testing.T) {
 	inCluster(t, "1 2@"+machineA+" 3r", func(t *testing.T, c *fakeCluster) {
 		c.edit(standIn)
+		// A real leader rejects this only if it cannot reach nodes that are ready. It then steps down within a
+		// second, so it cannot keep rejecting for as long as the log's rate limit lasts.
 		c.on("raft: remove id-1", reject(http.StatusConflict))
 		c.supervise(progressInterval * 3 / 2)
 		c.wantSteps(`

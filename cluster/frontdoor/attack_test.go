@@ -46,6 +46,9 @@ func TestAttackLastByteLate(t *testing.T) {
 
 // TestRetryKeepsRequestID checks that a retry on another node keeps the request ID, so that the
 // Region does not reject the signature as a replay. A request ID sent by the client is ignored.
+//
+// The nodes are fakes because real ones do not reveal the headers that they received.
+// TestOnlyIdempotentRequestsAreRetried checks the effect on real nodes.
 func TestRetryKeepsRequestID(t *testing.T) {
 	d := newTestDoor(t, "")
 	ids := make(chan string, 2)

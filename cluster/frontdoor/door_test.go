@@ -11,7 +11,6 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,10 +19,10 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// backendFake is a fake node with a request counter, a readiness switch and a replaceable handler.
+// backendFake is a fake node with a request counter and a replaceable handler. By default it echoes what it
+// received, which no real node does. Nodes that fail are real; see failover_test.go.
 type backendFake struct {
 	*httptest.Server
-	ready atomic.Bool
 	calls atomic.Int32
 	do    http.HandlerFunc
 }
@@ -41,12 +40,8 @@ func newBackend(t testing.TB, name string) *backendFake {
 		w.WriteHeader(http.StatusTeapot)
 		w.Write([]byte(name + ":" + string(body)))
 	}
-	b.ready.Store(true)
 	b.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/_meridian/ready" {
-			if !b.ready.Load() {
-				w.WriteHeader(http.StatusServiceUnavailable)
-			}
 			return
 		}
 		b.calls.Add(1)
@@ -67,38 +62,14 @@ type testDoor struct {
 	*httptest.Server
 	front *Door
 	nodes map[string]*backendFake
-	log   *logBuffer
 }
 
-// logBuffer captures the gateway's log. It is safe for concurrent use.
-type logBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *logBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-// count returns the number of occurrences of text in the log.
-func (l *logBuffer) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), text)
-}
-
-const (
-	// hangTimeout is long enough that only a hung test exceeds it, even on a loaded machine.
-	hangTimeout = time.Minute
-	// shortReadyWait is the readyWait of a request that is meant to time out.
-	shortReadyWait = 300 * time.Millisecond
-)
+// hangTimeout is long enough that only a hung test exceeds it, even on a loaded machine.
+const hangTimeout = time.Minute
 
 func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 	t.Helper()
-	d := &testDoor{nodes: map[string]*backendFake{}, log: new(logBuffer)}
+	d := &testDoor{nodes: map[string]*backendFake{}}
 	file := &layout.Cluster{Format: layout.Format, ID: "c", Host: "127.0.0.1", Port: 4566}
 	for i, r := range []struct {
 		name  string
@@ -115,7 +86,7 @@ func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 		}
 		file.Regions = append(file.Regions, region)
 	}
-	d.front = New(Config{File: file, Dir: layout.Dir(t.TempDir()), Log: slog.New(slog.NewTextHandler(d.log, nil))})
+	d.front = New(Config{File: file, Dir: layout.Dir(t.TempDir()), Log: slog.New(slog.DiscardHandler)})
 	d.front.timing = timing{
 		probeInterval: 5 * time.Millisecond, idleAfter: time.Hour, reloadInterval: 5 * time.Millisecond,
 		probeTimeout: hangTimeout, attemptTimeout: hangTimeout, readyWait: hangTimeout,
@@ -228,29 +199,7 @@ func TestFrontDoorRoutes(t *testing.T) {
 	wantAPIError(t, resp, body, 400, "InvalidSignatureException", "us-east-1, eu-west-1")
 }
 
-// The gateway forwards malformed signatures, so that clients get the same error as from a node's
-// own port.
-func TestMalformedSignatureIsForwarded(t *testing.T) {
-	for _, tc := range []struct{ name, header, query, host string }{
-		{"another scheme", "Bearer x", "", ""},
-		{"no parameters", "AWS4-HMAC-SHA256", "", ""},
-		{"no credential", "AWS4-HMAC-SHA256 SignedHeaders=host, Signature=00", "", ""},
-		{"a short credential", "AWS4-HMAC-SHA256 Credential=test/20260101, SignedHeaders=host, Signature=00", "", ""},
-		{"a presigned URL without credential", "", "X-Amz-Signature=00", ""},
-		{"host of an unknown Region", "Bearer x", "", "kms.mars-1.localhost"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			d := newTestDoor(t, "")
-			d.nodes["us-east-1/1"].ready.Store(false)
-			d.await(t, "us-east-1", 2)
-			r := d.signed(t, "", "ListKeys")
-			r.Header.Set("Authorization", tc.header)
-			r.URL.RawQuery, r.Host = tc.query, tc.host
-			if resp, body := send(t, r); resp.StatusCode != http.StatusTeapot || !strings.HasPrefix(body, "us-east-1/2:") {
-				t.Errorf("%d %q, want the response of the first Region's ready node", resp.StatusCode, body)
-			}
-		})
-	}
+func TestUnsignedRequestIsRejected(t *testing.T) {
 	d := newTestDoor(t, "")
 	for _, host := range []string{"", "kms.mars-1.localhost"} {
 		r := d.signed(t, "", "ListKeys")
@@ -300,25 +249,6 @@ func TestSignedPartsAreForwardedUnchanged(t *testing.T) {
 	}
 }
 
-func TestRoundRobinOverReadyNodes(t *testing.T) {
-	d := newTestDoor(t, "")
-	for range 10 {
-		send(t, d.signed(t, "us-east-1", "ListKeys"))
-	}
-	a, b := d.nodes["us-east-1/1"], d.nodes["us-east-1/2"]
-	if a.calls.Load() != 5 || b.calls.Load() != 5 {
-		t.Errorf("%d and %d calls, want 5 and 5", a.calls.Load(), b.calls.Load())
-	}
-	b.ready.Store(false)
-	d.await(t, "us-east-1", 1)
-	for range 10 {
-		send(t, d.signed(t, "us-east-1", "ListKeys"))
-	}
-	if a.calls.Load() != 15 || b.calls.Load() != 5 {
-		t.Errorf("%d and %d calls: a node that is not ready was called", a.calls.Load(), b.calls.Load())
-	}
-}
-
 // TestPickIsStickyPerHost checks that pick rotates across hosts but sticks to one node within a
 // host, and never returns a node that was already tried.
 func TestPickIsStickyPerHost(t *testing.T) {
@@ -354,91 +284,6 @@ func TestPickIsStickyPerHost(t *testing.T) {
 		if p.pick(nodes, c.long) != nil {
 			t.Errorf("%s: a node was picked after all were tried", name)
 		}
-	}
-}
-
-// A node that drops the connection after receiving a request may have executed it, so only
-// idempotent requests may be retried.
-func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
-	for _, tc := range []struct {
-		name, operation string
-		invocation      bool
-		repeated        bool
-	}{
-		{"a read-only operation", "Decrypt", false, true},
-		{"a change", "CreateKey", false, false},
-		{"a write with an invocation ID", "CreateKey", true, true},
-		{"an unknown operation", "Frobnicate", false, false},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			d := newTestDoor(t, "")
-			broken := d.nodes["us-east-1/1"]
-			broken.do = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
-			answered, faults := 0, 0
-			for range 4 { // half of the requests reach the broken node first
-				r := d.signed(t, "us-east-1", tc.operation)
-				if tc.invocation {
-					r.Header.Set("amz-sdk-invocation-id", "i-1")
-				}
-				resp, body := send(t, r)
-				if resp.StatusCode == http.StatusTeapot {
-					answered++
-					continue
-				}
-				faults++
-				wantAPIError(t, resp, body, 500, "KMSInternalException", "unknown")
-			}
-			if tc.repeated && faults > 0 || !tc.repeated && faults != 2 {
-				t.Errorf("%d answered, %d failed", answered, faults)
-			}
-			if other := d.nodes["us-east-1/2"].calls.Load(); int(other) != answered {
-				t.Errorf("the other node got %d calls, %d were answered", other, answered)
-			}
-		})
-	}
-}
-
-// TestFailureLogIsRateLimited checks that a failing node does not cause one log line per request.
-func TestFailureLogIsRateLimited(t *testing.T) {
-	const calls = 100
-	d := newTestDoor(t, "")
-	d.nodes["eu-west-1/1"].do = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
-	for range calls {
-		send(t, d.signed(t, "eu-west-1", "CreateKey"))
-	}
-	if n := d.log.count("request to node failed"); n == 0 || n > calls/2 {
-		t.Errorf("%d lines about %d calls", n, calls)
-	}
-}
-
-func TestRefusedConnectionIsRetried(t *testing.T) {
-	d := newTestDoor(t, "")
-	d.nodes["us-east-1/1"].Close() // the readiness probe may not have noticed yet
-	for range 4 {
-		if resp, body := send(t, d.signed(t, "us-east-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
-			t.Errorf("%d %s", resp.StatusCode, body)
-		}
-	}
-}
-
-func TestNoNode(t *testing.T) {
-	d := newTestDoor(t, "")
-	west := d.nodes["eu-west-1/1"]
-	west.ready.Store(false)
-	d.await(t, "eu-west-1")
-	d.front.timing.readyWait = shortReadyWait
-	resp, body := send(t, d.signed(t, "eu-west-1", "ListKeys"))
-	wantAPIError(t, resp, body, 500, "KMSInternalException", "eu-west-1")
-	if resp, _ := send(t, d.get(t, "/_meridian/ready")); resp.StatusCode != 503 {
-		t.Errorf("/_meridian/ready returned %d, want 503", resp.StatusCode)
-	}
-	// A request waits for a node that becomes ready before the timeout.
-	d.front.timing.readyWait = hangTimeout
-	done := make(chan int)
-	go func() { resp, _ := send(t, d.signed(t, "eu-west-1", "ListKeys")); done <- resp.StatusCode }()
-	west.ready.Store(true)
-	if code := <-done; code != http.StatusTeapot {
-		t.Errorf("got status %d although a node became ready", code)
 	}
 }
 

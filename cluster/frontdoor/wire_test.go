@@ -8,6 +8,8 @@ import (
 
 // A node closes its idle connections when it stops. The gateway must not send a write over a
 // closed connection, because the outcome would be unknown.
+//
+// The node is a fake because this check uses a TCP socket, and real nodes in virtual time have none.
 func TestClosedConnectionIsNotReused(t *testing.T) {
 	d := newTestDoor(t, "eu-west-1")
 	node := d.nodes["eu-west-1/1"]
@@ -20,6 +22,7 @@ func TestClosedConnectionIsNotReused(t *testing.T) {
 }
 
 // An unsolicited response from a node must not be returned as the response to the next request.
+// The node is a fake because a real one never sends two responses.
 func TestUnsolicitedResponseIsDropped(t *testing.T) {
 	d := newTestDoor(t, "eu-west-1")
 	d.nodes["eu-west-1/1"].do = func(w http.ResponseWriter, r *http.Request) {

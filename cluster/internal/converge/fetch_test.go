@@ -15,7 +15,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// oldLeader serves the admin routes of a release that has no /v1/backlog.
+// oldLeader serves the admin routes of a release that has no /v1/backlog. It is a fake because every node
+// of this release has that route.
 type oldLeader struct {
 	status        control.Status
 	clock         control.Clock

@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 const proxyAliases = `{"Aliases":[{"AliasName":"alias/meridian/original","TargetKeyId":"proxy"}]}`
@@ -31,10 +29,8 @@ func TestProxyKeyCreation(t *testing.T) {
 		},
 		{"later use", west + "k", map[string]string{"DescribeKey": metadata}, []string{"DescribeKey"}, "proxy-arn"},
 		{"backend without KMS", west + "k", nil, []string{"DescribeKey", "CreateKey"}, west + "k"},
-		{"key that Meridian lacks", "unknown", nil, nil, "unknown"},
 	} {
 		s := newScripted(t, tt.replies)
-		s.kms.fail = map[string]*kmsapi.Error{"unknown": kmsapi.Errorf(kmsapi.NotFoundException, "missing")}
 		sendQuery(s.proxy, "rds", "test", "Action=CopyDBSnapshot&KmsKeyId="+tt.key)
 		got := strings.NewReplacer("%3A", ":", "%2F", "/").Replace(s.body)
 		if !slices.Equal(s.seen, append(tt.lookups, "POST /")) || got != "Action=CopyDBSnapshot&KmsKeyId="+tt.want {
@@ -46,6 +42,17 @@ func TestProxyKeyCreation(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestUnknownKeyGetsNoProxyKey(t *testing.T) {
+	const form = "Action=CopyDBSnapshot&KmsKeyId=unknown"
+	s := newScripted(t, nil)
+	s.withRealKMS(func(t *testing.T) {
+		sendQuery(s.proxy, "rds", "test", form)
+		if !slices.Equal(s.seen, []string{"POST /"}) || s.body != form {
+			t.Errorf("the backend got %q, ending with %s", s.seen, s.body)
+		}
+	})
 }
 
 func TestTranslatedResponses(t *testing.T) {

@@ -23,12 +23,9 @@ const (
 	secretARN = "arn:aws:secretsmanager:us-east-1:000000000000:secret:db-AbCdEf"
 )
 
-// fakeKMS records requests. It resolves any name but a key ARN to keyPrefix and the name's last path element.
-// Package frontdoor tests with a real node how callers are identified, and which errors KMS returns.
-type fakeKMS struct {
-	requests []string
-	fail     map[string]*kmsapi.Error // by KeyId
-}
+// fakeKMS accepts every request, for tests of which requests are made. It resolves any name but a key ARN to
+// keyPrefix and the name's last path element. It never fails: tests of KMS errors use withRealKMS.
+type fakeKMS struct{}
 
 func (k *fakeKMS) Account(_ *http.Request, caller Credentials) (string, *kmsapi.Error) {
 	if len(caller.AccessKey) == 12 {
@@ -38,6 +35,21 @@ func (k *fakeKMS) Account(_ *http.Request, caller Credentials) (string, *kmsapi.
 }
 
 func (k *fakeKMS) Call(_ *http.Request, r KMSRequest) ([]byte, *kmsapi.Error) {
+	key := decodeObject(r.Body).text("KeyId")
+	resolved := keyPrefix + key[strings.LastIndex(key, "/")+1:]
+	if strings.HasPrefix(key, "arn:") && strings.Contains(key, ":key/") {
+		resolved = key
+	}
+	return object{"KeyId": resolved, "KeyMetadata": object{"Arn": resolved}}.encode(), nil
+}
+
+// recordedKMS records the requests that it passes on.
+type recordedKMS struct {
+	KMS
+	requests []string
+}
+
+func (k *recordedKMS) Call(client *http.Request, r KMSRequest) ([]byte, *kmsapi.Error) {
 	in := decodeObject(r.Body)
 	key := in.text("KeyId")
 	words := []string{r.Region, r.Operation, key}
@@ -50,21 +62,14 @@ func (k *fakeKMS) Call(_ *http.Request, r KMSRequest) ([]byte, *kmsapi.Error) {
 		words = append(words, "as", r.Service)
 	}
 	k.requests = append(k.requests, strings.Join(words, " "))
-	if err := k.fail[key]; err != nil {
-		return nil, err
-	}
-	resolved := keyPrefix + key[strings.LastIndex(key, "/")+1:]
-	if strings.HasPrefix(key, "arn:") && strings.Contains(key, ":key/") {
-		resolved = key
-	}
-	return object{"KeyId": resolved, "KeyMetadata": object{"Arn": resolved}}.encode(), nil
+	return k.KMS.Call(client, r)
 }
 
 // scripted is a proxy whose backend returns canned responses.
 type scripted struct {
 	t       *testing.T
 	proxy   *Proxy
-	kms     fakeKMS
+	kms     recordedKMS
 	log     strings.Builder
 	replies map[string]string // by operation, or by method and target; headers, or status=CODE, precede a "|"
 	seen    []string          // the keys of the backend's requests
@@ -74,8 +79,9 @@ type scripted struct {
 }
 
 func newScripted(t *testing.T, replies map[string]string) *scripted {
-	s := &scripted{t: t, replies: replies}
+	s := &scripted{t: t, replies: replies, kms: recordedKMS{KMS: new(fakeKMS)}}
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Connection", "close") // an idle socket would stop virtual time
 		body, _ := io.ReadAll(r.Body)
 		name := r.Method + " " + r.RequestURI
 		if _, operation, ok := strings.Cut(r.Header.Get("X-Amz-Target"), "."); ok {
@@ -246,26 +252,29 @@ func TestSecretKeyRequests(t *testing.T) {
 		"DescribeSecret":      `{"ARN":"` + secretARN + `","KmsKeyId":"alias/k"}`,
 		"BatchGetSecretValue": `{"SecretValues":[` + value + `]}`,
 	})
-	const created = " arn:aws:secretsmanager:us-east-1:000000000000:secret:db-XXXXXX "
-	s.expect(`secretsmanager GetSecretValue {"SecretId":"db"}`, 1, "us-east-1 Decrypt alias/k "+secretARN+" v1")
-	s.expect(`secretsmanager CreateSecret {"Name":"db"}`, 0)
-	s.expect(`secretsmanager CreateSecret {"Name":"db","SecretBinary":"eA==","ClientRequestToken":"v1"}`, 0,
-		"us-east-1 GenerateDataKey alias/aws/secretsmanager"+created+"v1")
-	s.expect(`secretsmanager CreateSecret {"Name":"db","KmsKeyId":"alias/k","SecretString":"x","ClientRequestToken":"v1"}`, 0,
-		"us-east-1 GenerateDataKey alias/k"+created+validationVersion,
-		"us-east-1 Decrypt alias/k"+created+validationVersion,
-		"us-east-1 GenerateDataKey alias/k"+created+"v1")
-	// The version keeps the key that the alias had.
-	s.expect(`secretsmanager GetSecretValue {"SecretId":"db"}`, 1, "us-east-1 Decrypt "+keyPrefix+"k "+secretARN+" v1")
-	s.expect(`secretsmanager PutSecretValue {"SecretId":"db","SecretString":"y","ClientRequestToken":"v2"}`, 1,
-		"us-east-1 GenerateDataKey alias/k "+secretARN+" v2")
-	s.expect(`secretsmanager UpdateSecret {"SecretId":"db","Description":"d"}`, 1)
+	s.withRealKMS(func(t *testing.T) {
+		key := s.createKey("us-east-1", "alias/k")
+		const created = " arn:aws:secretsmanager:us-east-1:000000000000:secret:db-XXXXXX "
+		s.expect(`secretsmanager GetSecretValue {"SecretId":"db"}`, 1, "us-east-1 Decrypt alias/k "+secretARN+" v1")
+		s.expect(`secretsmanager CreateSecret {"Name":"db"}`, 0)
+		s.expect(`secretsmanager CreateSecret {"Name":"db","SecretBinary":"eA==","ClientRequestToken":"v1"}`, 0,
+			"us-east-1 GenerateDataKey alias/aws/secretsmanager"+created+"v1")
+		s.expect(`secretsmanager CreateSecret {"Name":"db","KmsKeyId":"alias/k","SecretString":"x","ClientRequestToken":"v1"}`, 0,
+			"us-east-1 GenerateDataKey alias/k"+created+validationVersion,
+			"us-east-1 Decrypt alias/k"+created+validationVersion,
+			"us-east-1 GenerateDataKey alias/k"+created+"v1")
+		// The version keeps the key that the alias had.
+		s.expect(`secretsmanager GetSecretValue {"SecretId":"db"}`, 1, "us-east-1 Decrypt "+key+" "+secretARN+" v1")
+		s.expect(`secretsmanager PutSecretValue {"SecretId":"db","SecretString":"y","ClientRequestToken":"v2"}`, 1,
+			"us-east-1 GenerateDataKey alias/k "+secretARN+" v2")
+		s.expect(`secretsmanager UpdateSecret {"SecretId":"db","Description":"d"}`, 1)
 
-	s.kms.fail = map[string]*kmsapi.Error{keyPrefix + "k": kmsapi.Errorf(kmsapi.DisabledException, "disabled")}
-	batch := s.expect(`secretsmanager BatchGetSecretValue {}`, 1, "us-east-1 Decrypt "+keyPrefix+"k "+secretARN+" v1")
-	if !strings.Contains(batch, `"SecretValues":[]`) || !strings.Contains(batch, `"ErrorCode":"DecryptionFailure"`) {
-		t.Errorf("a batch with an unreadable secret: %s", batch)
-	}
+		s.change("DisableKey", key)
+		batch := s.expect(`secretsmanager BatchGetSecretValue {}`, 1, "us-east-1 Decrypt "+key+" "+secretARN+" v1")
+		if !strings.Contains(batch, `"SecretValues":[]`) || !strings.Contains(batch, `"ErrorCode":"DecryptionFailure"`) {
+			t.Errorf("a batch with an unreadable secret: %s", batch)
+		}
+	})
 }
 
 func TestSecretOfAnotherAccount(t *testing.T) {
@@ -289,36 +298,40 @@ func TestSecretOfAnotherAccount(t *testing.T) {
 
 func TestReplicaSecret(t *testing.T) {
 	replica := strings.Replace(secretARN, "us-east-1", "eu-west-1", 1)
-	described := `{"ARN":"` + secretARN + `","KmsKeyId":"p","ReplicationStatus":[{"Region":"eu-west-1","Status":"InSync"}]}`
+	described := `{"ARN":"` + secretARN + `","KmsKeyId":"alias/p","ReplicationStatus":[{"Region":"eu-west-1","Status":"InSync"}]}`
 	s := newScripted(t, map[string]string{
 		"DescribeSecret": described,
 		"GetSecretValue": `{"ARN":"` + replica + `","VersionId":"v1"}`,
 		// moto returns the request's SecretId in place of the ARN.
 		"ReplicateSecretToRegions": strings.Replace(described, secretARN, "db", 1),
 	})
-	replicate := func() string {
-		s.replies["DescribeSecret"] = described
-		out := s.expect(`secretsmanager ReplicateSecretToRegions {"SecretId":"db","AddReplicaRegions":[{"Region":"eu-west-1","KmsKeyId":"r"}]}`, 1,
-			"us-east-1 Decrypt p "+secretARN+" "+validationVersion, "eu-west-1 GenerateDataKey r "+replica+" "+validationVersion)
-		s.replies["DescribeSecret"] = `{"ARN":"` + replica + `","KmsKeyId":"p","PrimaryRegion":"us-east-1"}`
-		return out
-	}
-	const read = `secretsmanager GetSecretValue {"SecretId":"db"}`
-	s.kms.fail = map[string]*kmsapi.Error{"r": kmsapi.Errorf(kmsapi.DisabledException, "disabled")}
-	if out := replicate(); !strings.Contains(out, `"Status":"Failed","StatusMessage":"Replication failed`) {
-		t.Errorf("with a disabled replica key: %s", out)
-	}
-	if w := s.send(read); !strings.Contains(w.Body.String(), "ResourceNotFoundException") {
-		t.Errorf("reading a failed replica: %d %s", w.Code, w.Body)
-	}
-	s.kms.fail = nil
-	if out := replicate(); !strings.Contains(out, `"KmsKeyId":"r","Region":"eu-west-1","Status":"InSync"`) {
-		t.Errorf("with a usable replica key: %s", out)
-	}
-	s.expect(read, 1, "eu-west-1 Decrypt r "+replica+" v1")
-	if out := s.expect(`secretsmanager DescribeSecret {"SecretId":"db"}`, 0); !strings.Contains(out, `"KmsKeyId":"r"`) {
-		t.Errorf("the replica is described as %s", out)
-	}
+	s.withRealKMS(func(t *testing.T) {
+		s.createKey("us-east-1", "alias/p")
+		replicaKey := s.createKey("eu-west-1", "alias/r")
+		replicate := func() string {
+			s.replies["DescribeSecret"] = described
+			out := s.expect(`secretsmanager ReplicateSecretToRegions {"SecretId":"db","AddReplicaRegions":[{"Region":"eu-west-1","KmsKeyId":"alias/r"}]}`, 1,
+				"us-east-1 Decrypt alias/p "+secretARN+" "+validationVersion, "eu-west-1 GenerateDataKey alias/r "+replica+" "+validationVersion)
+			s.replies["DescribeSecret"] = `{"ARN":"` + replica + `","KmsKeyId":"alias/p","PrimaryRegion":"us-east-1"}`
+			return out
+		}
+		const read = `secretsmanager GetSecretValue {"SecretId":"db"}`
+		s.change("DisableKey", replicaKey)
+		if out := replicate(); !strings.Contains(out, `"Status":"Failed","StatusMessage":"Replication failed`) {
+			t.Errorf("with a disabled replica key: %s", out)
+		}
+		if w := s.send(read); !strings.Contains(w.Body.String(), "ResourceNotFoundException") {
+			t.Errorf("reading a failed replica: %d %s", w.Code, w.Body)
+		}
+		s.change("EnableKey", replicaKey)
+		if out := replicate(); !strings.Contains(out, `"KmsKeyId":"alias/r","Region":"eu-west-1","Status":"InSync"`) {
+			t.Errorf("with a usable replica key: %s", out)
+		}
+		s.expect(read, 1, "eu-west-1 Decrypt alias/r "+replica+" v1")
+		if out := s.expect(`secretsmanager DescribeSecret {"SecretId":"db"}`, 0); !strings.Contains(out, `"KmsKeyId":"alias/r"`) {
+			t.Errorf("the replica is described as %s", out)
+		}
+	})
 }
 
 func TestParameterAndLogKeyRequests(t *testing.T) {
@@ -357,27 +370,30 @@ func TestParameterAndLogKeyRequests(t *testing.T) {
 }
 
 func TestBackendKeyPassesWithOneWarning(t *testing.T) {
-	s := newScripted(t, map[string]string{"GET /b/o": "sse=aws:kms sse-aws-kms-key-id=k|data", "ListResourceTags": "{}"})
-	s.kms.fail = map[string]*kmsapi.Error{"k": kmsapi.Errorf(kmsapi.NotFoundException, "missing")}
-	for range 2 {
-		s.expect("s3 GET /b/o", 1, "us-east-1 Decrypt k arn:aws:s3:::b/o")
-	}
-	if n := strings.Count(s.log.String(), "not enforced"); n != 1 {
-		t.Errorf("%d warnings:\n%s", n, &s.log)
-	}
+	s := newScripted(t, map[string]string{"GET /b/o": "sse=aws:kms sse-aws-kms-key-id=" + missingKey + "|data", "ListResourceTags": "{}"})
+	s.withRealKMS(func(t *testing.T) {
+		for range 2 {
+			s.expect("s3 GET /b/o", 1, "us-east-1 Decrypt "+missingKey+" arn:aws:s3:::b/o")
+		}
+		if n := strings.Count(s.log.String(), "not enforced"); n != 1 {
+			t.Errorf("%d warnings:\n%s", n, &s.log)
+		}
+	})
 }
 
 func TestBackendAliasPasses(t *testing.T) {
+	const aliasARN = "arn:aws:kms:us-east-1:000000000000:alias/stack"
 	s := newScripted(t, map[string]string{
 		"PutParameter": "{}",
-		"ListAliases":  `{"Aliases":[{"AliasName":"alias/stack","AliasArn":"arn:alias/stack"}]}`,
+		"ListAliases":  `{"Aliases":[{"AliasName":"alias/stack","AliasArn":"` + aliasARN + `"}]}`,
 	})
-	for key, want := range map[string]int{"alias/stack": 200, "arn:alias/stack": 200, "alias/other": 400} {
-		s.kms.fail = map[string]*kmsapi.Error{key: kmsapi.Errorf(kmsapi.NotFoundException, "missing")}
-		if w := s.send(`ssm PutParameter {"Name":"p","Type":"SecureString","KeyId":"` + key + `"}`); w.Code != want {
-			t.Errorf("%s: got %d %s, want %d", key, w.Code, w.Body, want)
+	s.withRealKMS(func(t *testing.T) {
+		for key, want := range map[string]int{"alias/stack": 200, aliasARN: 200, "alias/other": 400} {
+			if w := s.send(`ssm PutParameter {"Name":"p","Type":"SecureString","KeyId":"` + key + `"}`); w.Code != want {
+				t.Errorf("%s: got %d %s, want %d", key, w.Code, w.Body, want)
+			}
 		}
-	}
+	})
 }
 
 func TestKeysOfTheBackendAreTranslated(t *testing.T) {

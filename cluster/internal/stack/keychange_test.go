@@ -3,26 +3,22 @@ package stack
 import (
 	"net/http"
 	"testing"
-
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 func TestChangingTheKeyOfASecret(t *testing.T) {
-	const before, after = keyPrefix + "old", keyPrefix + "new"
-	gone := kmsapi.Errorf(kmsapi.KMSInvalidStateException, "pending deletion")
-	denied := kmsapi.Errorf(kmsapi.AccessDeniedException, "denied")
+	const usable, gone, denied = "usable", "pending deletion", "denied"
 	for name, c := range map[string]struct {
-		during   *kmsapi.Error // the old key's error during UpdateSecret
-		unusable string        // key that fails afterwards
+		during   string // the old key's state during UpdateSecret
+		deleted  string // the key that is pending deletion afterwards; the other one is usable
 		version  string
 		readable bool
 	}{
-		"re-encrypted":                {nil, before, "current", true},
-		"still under the old key":     {nil, after, "current", true},
-		"custom label":                {nil, before, "custom", false},
-		"old key is gone":             {gone, before, "current", false},
-		"no permission":               {denied, before, "current", false},
-		"no permission, then granted": {denied, after, "current", true},
+		"re-encrypted":                {usable, "old", "current", true},
+		"still under the old key":     {usable, "new", "current", true},
+		"custom label":                {usable, "old", "custom", false},
+		"old key is gone":             {gone, "old", "current", false},
+		"no permission":               {denied, "old", "current", false},
+		"no permission, then granted": {denied, "new", "current", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			describe := func(key string) string {
@@ -30,23 +26,37 @@ func TestChangingTheKeyOfASecret(t *testing.T) {
 					`"VersionIdsToStages":{"` + c.version + `":["AWSCURRENT"]}}`
 			}
 			s := newScripted(t, map[string]string{
-				"DescribeSecret": describe(before), "UpdateSecret": "{}", "ReplicateSecretToRegions": "{}",
+				"UpdateSecret": "{}", "ReplicateSecretToRegions": "{}",
 				"GetSecretValue": `{"ARN":"` + secretARN + `","VersionId":"` + c.version + `"}`,
 				"ListSecretVersionIds": `{"Versions":[{"VersionId":"current","VersionStages":["AWSCURRENT"]},` +
 					`{"VersionId":"custom","VersionStages":["mine"]}]}`,
 			})
-			s.kms.fail = map[string]*kmsapi.Error{before: c.during}
-			if w := s.send(`secretsmanager UpdateSecret {"SecretId":"db","KmsKeyId":"` + after + `"}`); w.Code != 200 {
-				t.Fatalf("UpdateSecret: %d %s", w.Code, w.Body)
-			}
-			s.replies["DescribeSecret"] = describe(after)
-			s.kms.fail = map[string]*kmsapi.Error{c.unusable: gone}
-			for _, operation := range []string{"GetSecretValue", "ReplicateSecretToRegions"} {
-				w := s.send("secretsmanager " + operation + ` {"SecretId":"db"}`)
-				if (w.Code == http.StatusOK) != c.readable {
-					t.Errorf("%s: %d %s", operation, w.Code, w.Body)
+			s.withRealKMS(func(t *testing.T) {
+				before, after := s.createKey("us-east-1", "alias/old"), s.createKey("us-east-1", "alias/new")
+				switch c.during {
+				case gone:
+					s.change("ScheduleKeyDeletion", before)
+				case denied:
+					s.allowOnly(before, "kms:PutKeyPolicy")
 				}
-			}
+				s.replies["DescribeSecret"] = describe(before)
+				if w := s.send(`secretsmanager UpdateSecret {"SecretId":"db","KmsKeyId":"` + after + `"}`); w.Code != 200 {
+					t.Fatalf("UpdateSecret: %d %s", w.Code, w.Body)
+				}
+				s.replies["DescribeSecret"] = describe(after)
+				if c.during == denied {
+					s.allowOnly(before, "kms:*")
+				}
+				if c.during != gone {
+					s.change("ScheduleKeyDeletion", map[string]string{"old": before, "new": after}[c.deleted])
+				}
+				for _, operation := range []string{"GetSecretValue", "ReplicateSecretToRegions"} {
+					w := s.send("secretsmanager " + operation + ` {"SecretId":"db"}`)
+					if (w.Code == http.StatusOK) != c.readable {
+						t.Errorf("%s: %d %s", operation, w.Code, w.Body)
+					}
+				}
+			})
 		})
 	}
 }

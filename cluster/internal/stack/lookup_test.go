@@ -4,8 +4,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // TestBackendErrorsPassWithoutKeyChecks checks that a missing resource or a malformed request gets the
@@ -85,12 +83,17 @@ func TestS3EncryptionSettings(t *testing.T) {
 		t.Errorf("a range: status %d, with the KMS requests %q", w.Code, s.kms.requests)
 	}
 
-	s.kms.fail = map[string]*kmsapi.Error{"k": kmsapi.Errorf(kmsapi.DisabledException, "disabled")}
-	for _, request := range []string{"s3 POST /b/o?uploads", "s3 PUT /b/o", "s3 GET /b/range"} {
-		if w := s.send(request); !strings.Contains(w.Body.String(), "KMS.DisabledException") {
-			t.Errorf("%s with a disabled key: %d %s", request, w.Code, w.Body)
+	s.withRealKMS(func(t *testing.T) {
+		key := s.createKey("us-east-1", "alias/k")
+		s.change("DisableKey", key)
+		s.replies["GET /b?encryption="] = bucketEncryption(key, true)
+		s.replies["GET /b/range"] = "status=206 sse=aws:kms sse-aws-kms-key-id=" + key + "|data"
+		for _, request := range []string{"s3 POST /b/o?uploads", "s3 PUT /b/o", "s3 GET /b/range"} {
+			if w := s.send(request); !strings.Contains(w.Body.String(), "KMS.DisabledException") {
+				t.Errorf("%s with a disabled key: %d %s", request, w.Code, w.Body)
+			}
 		}
-	}
+	})
 }
 
 // TestKeyOfReplicaSecret reads secrets in us-east-1 whose keys moto reports wrongly or not at all.

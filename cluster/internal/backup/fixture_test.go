@@ -57,7 +57,8 @@ func (m *messages) want(t *testing.T, texts ...string) {
 	*m = nil
 }
 
-// fakeRegion is a Region with a fixed state, at first without keys.
+// fakeRegion is a Region with a fixed state, at first without keys. Tests set its state, key ring and leadership
+// directly, to reach histories that differ in exactly one record. Nodes that fail are real; see failover_test.go.
 type fakeRegion struct {
 	clusterID  string
 	state      []byte

@@ -1,10 +1,7 @@
 package backup
 
 import (
-	"bytes"
-	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,62 +12,6 @@ import (
 
 	"github.com/meridian-kms/meridian/region/layout"
 )
-
-// flakyNodes is a Region whose nodes are named by what their snapshots do.
-type flakyNodes struct {
-	*fakeRegion
-	nodes  []string
-	cancel func()
-}
-
-func (r flakyNodes) Nodes(context.Context) []string { return r.nodes }
-
-func (r flakyNodes) Snapshot(ctx context.Context, node string) (io.ReadCloser, error) {
-	switch node {
-	case "down":
-		return nil, errors.New("connection refused")
-	case "truncated":
-		return io.NopCloser(bytes.NewReader(r.state[:len(r.state)-1])), nil
-	case "interrupted":
-		r.cancel()
-		return nil, ctx.Err()
-	}
-	return r.fakeRegion.Snapshot(ctx, node)
-}
-
-func TestBackupTriesEachNode(t *testing.T) {
-	for name, tc := range map[string]struct {
-		nodes, logged []string
-		err           string
-	}{
-		"last works":  {[]string{"down", "truncated", "healthy", "down"}, []string{"node down", "node truncated"}, ""},
-		"all fail":    {[]string{"truncated", "down"}, []string{"node truncated", "node down"}, "node down: connection refused"},
-		"no node":     {nil, nil, "no node of us-east-1 answers"},
-		"interrupted": {[]string{"interrupted", "healthy"}, nil, "was interrupted"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			m, r := newManager(t)
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			var log messages
-			m.Region, m.Logf, m.Schedule = flakyNodes{r, tc.nodes, cancel}, log.logf, nil
-			file := filepath.Join(t.TempDir(), "backup")
-			info, err := m.Backup(ctx, file)
-			log.want(t, tc.logged...)
-			if tc.err != "" {
-				wantError(t, err, tc.err)
-				if left := storedIn(t, filepath.Dir(file)); len(left) > 0 {
-					t.Errorf("a failed backup left %d files", len(left))
-				}
-				return
-			}
-			must(t, err)
-			if info.Node != "healthy" || !bytes.Equal(readFile(t, file), r.state) {
-				t.Errorf("%+v is not the state of the healthy node", info)
-			}
-		})
-	}
-}
 
 func TestBadDestinationIsAUsageError(t *testing.T) {
 	m, _ := newManager(t)

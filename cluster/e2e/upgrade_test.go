@@ -45,6 +45,7 @@ func TestUpgrade(t *testing.T) {
 	next := *c
 	next.binary = program
 	u := &upgrade{c, &next}
+	u.checkSeeding(t)
 	load, all := u.load(), testkit.Write(c.defaultClient(east).As(namedKey, namedSecret), 1)
 	for _, region := range []string{east, west} {
 		u.next.do(t, "restart", region, "--rolling")
@@ -141,4 +142,27 @@ func (c *cluster) usage(t *testing.T) (cpu, messages float64) {
 		}
 	}
 	return cpu, messages
+}
+
+// checkSeeding applies a seed file with the current binary while the earlier release serves under a lag profile.
+func (u *upgrade) checkSeeding(t *testing.T) {
+	const key = "mrk-00000000000000000000000000000001"
+	file := filepath.Join(t.TempDir(), "seed.yaml")
+	text := fmt.Sprintf("keys: [{region: %s, keyId: %s, replicas: [{region: %s}]}]", east, key, west)
+	ok(t, os.WriteFile(file, []byte(text), 0o600))
+	u.next.do(t, "lag", "set", "--link", east+","+west, "--latency", "1h")
+	u.next.do(t, "up", "--detach", "--seed-file", file)
+	inEast := u.defaultClient(east).As(namedKey, namedSecret)
+	inWest := u.defaultClient(west).As(namedKey, namedSecret)
+	if replica, err := inWest.Describe(key); err != nil || !replica.Enabled {
+		t.Errorf("the seeded replica is %+v: %v", replica, err)
+	}
+	later := inEast.Make(true)
+	_, err := inEast.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: &later, ReplicaRegion: new(west)})
+	ok(t, err)
+	time.Sleep(time.Second) // an undelayed replica arrives sooner
+	if _, err := inWest.Describe(later); err == nil {
+		t.Error("seeding did not restore the lag profile")
+	}
+	u.next.do(t, "lag", "set", "instant")
 }

@@ -223,3 +223,31 @@ func schedule(t *testing.T, text string) chaos.Schedule {
 	}
 	return s
 }
+
+// A report's command to reproduce it relies on the seed.
+func TestSeedFixesTheSchedule(t *testing.T) {
+	const want = `
+0s       throttle us-east-1 attempts fair count 1 for 15s
+0s       error us-east-1 attempts fair count 1 for 15s
+500ms    outage us-east-1 mode refuse for 1.61s
+2.49s    kill us-east-1 for 2.37s
+6.56s    outage us-east-1 mode fail for 2.5s
+9.63s    outage us-east-1 mode hang for 15s
+25.24s   kill us-east-1/leader for 1.6s
+25.24s   latency us-east-1 by 80ms for 1.74s
+27.24s   cut us-east-1 ap-southeast-2 for 1.96s
+27.55s   error us-east-1 p 0.5 attempts fair for 1.75s
+34.3s    kill eu-west-1/leader for 2s
+34.3s    latency eu-west-1 by 140ms for 1.87s
+34.59s   cut eu-west-1 us-east-1 for 2.48s
+`
+	p := Plan{Seed: 7, For: 24 * time.Second, SurviveOutage: []string{east}}
+	if got := "\n" + p.Generate(threeRegions, east).String(); got != want {
+		t.Errorf("got:%s", got)
+	}
+	for _, f := range p.Generate(chaos.Shape{Regions: []string{east}, Nodes: 2}, east) {
+		if f.Kind == chaos.Cut || strings.Contains(f.Places[0], "/") {
+			t.Errorf("one Region of two nodes cannot survive %s", f)
+		}
+	}
+}

@@ -20,17 +20,11 @@ const timelineSlots = 200
 func (r *Report) WriteHTML(w io.Writer) error {
 	p := &report.Page{
 		Title:   fmt.Sprintf("Chaos test of a program, seed %d", r.Seed),
-		Status:  report.Fail,
+		Status:  r.status(),
 		Verdict: r.Summary,
 		Summary: "Requests: " + r.requestsText() + ". Meridian: " + r.checkersText() + ".",
 		Version: r.Version,
 		Date:    r.Date,
-	}
-	switch r.Verdict {
-	case Passed:
-		p.Status = report.Pass
-	case Inconclusive:
-		p.Status = report.Warn
 	}
 	overview := r.coverageFacts()
 	if fact, ok := r.keyFault(); ok {
@@ -68,6 +62,16 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	p.Add("Rerun", append(rerun, report.Code(r.Reproduce), details)...)
 	p.Sections = append(p.Sections, r.checkerSections()...)
 	return p.Write(w)
+}
+
+func (r *Report) status() report.Status {
+	switch r.Verdict {
+	case Passed:
+		return report.Pass
+	case Inconclusive:
+		return report.Warn
+	}
+	return report.Fail
 }
 
 // linePerFact gives each line of a fact a row of its own.

@@ -1,9 +1,12 @@
 package survival
 
 import (
+	"cmp"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"html"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -240,5 +243,115 @@ func TestFormatsKeepUserTextAsText(t *testing.T) {
 	}
 	if strings.Contains(r.String()+page.String(), "\x1b") {
 		t.Error("a report has a control character")
+	}
+}
+
+func TestTextOfEachOutcome(t *testing.T) {
+	const manyKinds = "2 east down A; 3 east down B; 3.1 east down B; 4 east down C; 5 east down D; 6 east down E"
+	for want, run := range map[string]testRun{
+		"Cause       no fault stands out":                   {exit: 1},
+		"Met         outage of us-east-1 (errors)\n":        {exit: 1},
+		"Service     exited with code 0 after SIGTERM":      {change: func(r *Report) { r.stopped = true }},
+		"; 7 more were not observed\n":                      {change: func(r *Report) { r.Missed = 7 }},
+		"the fault failed: full\n":                          {change: func(r *Report) { r.Faults[0].Error = "full" }},
+		"Decrypt moved to eu-west-1 in 0.51 s; at most":     {},
+		"at 1.00 s\n            failed: 2 B in us-east-1":   {requests: manyKinds},
+		"failed: 1 D in us-east-1 (KMSInternalException)\n": {requests: manyKinds},
+		"failed: 1 other kind\n":                            {requests: manyKinds},
+		"no request met this fault\n":                       {requests: "0 east ok", options: Options{Verbose: true}},
+		"1 request, none failed because of it; at most 2.00 s": {
+			faults: "1s latency us-east-1 by 2s for 3s", requests: "2-4 east delayed",
+		},
+		"Worst       error": { // a failure matters more than a delay
+			faults: "1s latency us-east-1 by 2s for 3s;6s error us-east-1 for 1s", requests: "2-4 east delayed; 6.5 east error",
+		},
+		"Requests    0, of which 0 failed\nMeridian": {faults: " ", requests: " "},
+		"ran out of time": {change: func(r *Report) {
+			r.Checkers = []clients.Verdict{{Judge: "logs", Undecided: "ran out of time"}}
+		}},
+		"Shrunk      1 fault after 2 reruns\n            one line\n": {change: func(r *Report) {
+			r.Shrunk = &Shrunk{Faults: []string{"one line"}, Runs: 2}
+		}},
+		"Fix       Fall back after connection errors too. In boto3, catch": {
+			faults:   "1s outage us-east-1 for 2s;5s outage us-east-1 mode refuse for 2s",
+			requests: "2 east down; 2.1 west ok; 6 east closed @Botocore", exit: 1,
+		},
+		"Fix       Limit the retries, and fall back after a timeout too.": {
+			faults:   "1s outage us-east-1 for 2s;5s outage us-east-1 mode hang for 9s",
+			requests: "2 east down; 2.1 west ok; 6-7 east held", exit: 1,
+		},
+		"Fix       Retry for longer": {faults: "1s error us-east-1 for 5s", requests: "2 east error; 2.5 east error", exit: 1},
+	} {
+		run.faults = cmp.Or(run.faults, eastFails)
+		run.requests = cmp.Or(run.requests, "2 east down; 2.5 west ok")
+		r := run.report(t)
+		r.Reproduce = "again"
+		if got := r.String(); !strings.Contains(got, want) || strings.Contains(got, "again\n") == (r.Verdict == Passed) {
+			t.Errorf("want %q, and a command to reproduce all but a pass, in:%s", want, got)
+		}
+		if r.Mistakes == nil || r.Coverage == nil {
+			t.Errorf("%s: a list would be null in JSON", want)
+		}
+	}
+}
+
+func TestFormatsShowTheVerdict(t *testing.T) {
+	for want, change := range map[string]func(*Report){
+		"pass|":                func(*Report) {},
+		"fail|failure program": func(r *Report) { r.Exit.Code = 1 },
+		"warn|error program":   func(r *Report) { r.Problem = interrupted },
+		"warn|error program skipped 1. " + eastFails[3:]: func(r *Report) { r.Faults[0].Error = "full" },
+		"pass|skipped idle skipped slow": func(r *Report) {
+			r.Checkers = []clients.Verdict{{Judge: "idle"}, {Judge: "slow", Checked: 1, Undecided: "x"}, {Judge: "ok", Checked: 1}}
+		},
+		"fail|skipped program failure logs": func(r *Report) {
+			r.Checkers = []clients.Verdict{{Judge: "logs", Checked: 1, Violation: "x"}}
+		},
+	} {
+		r := testRun{faults: eastFails, requests: "2 east down; 2.5 west ok", change: change}.report(t)
+		var text strings.Builder
+		if err := r.WriteJUnit(&text); err != nil {
+			t.Fatal(err)
+		}
+		var cases []string
+		unusual := regexp.MustCompile(`<testcase [^>]* name="([^"]*)"[^>]*>\s*<(failure|error|skipped)`)
+		for _, match := range unusual.FindAllStringSubmatch(text.String(), -1) {
+			cases = append(cases, match[2]+" "+match[1])
+		}
+		status := map[report.Status]string{report.Pass: "pass", report.Warn: "warn", report.Fail: "fail"}[r.status()]
+		if got := status + "|" + strings.Join(cases, " "); got != want || !strings.Contains(text.String(), "Requests  ") {
+			t.Errorf("got %q, want %q, in:\n%s", got, want, &text)
+		}
+	}
+}
+
+func TestTranscriptLines(t *testing.T) {
+	var output transcript
+	for _, piece := range []string{"one\r\n\n  \nt", "wo \xff\n", strings.Repeat("x", 2*maxLineBytes)} {
+		fmt.Fprint(&output, piece)
+	}
+	var got []string
+	for _, l := range output.lines() {
+		got = append(got, l.text)
+	}
+	if want := []string{"one", "two \uFFFD", strings.Repeat("x", maxLineBytes)}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestShrinkSaysWhyItStopped(t *testing.T) {
+	for want, rerun := range map[string]func(chaos.Schedule) (*Report, error){
+		"2 faults after 4 reruns, but the failure did not recur":  func(chaos.Schedule) (*Report, error) { return &Report{}, nil },
+		"after 1 rerun, but a rerun could not be completed: full": func(chaos.Schedule) (*Report, error) { return nil, errors.New("full") },
+		"after 1 rerun, but the search was interrupted": func(chaos.Schedule) (*Report, error) {
+			return &Report{Problem: interrupted}, nil
+		},
+	} {
+		r := testRun{faults: firstFails + ";" + eastFails, requests: "2 east down", exit: 1}.report(t)
+		slices.Reverse(r.Faults) // as if the first had begun late
+		r.shrink(&Options{Note: func(string, ...any) {}}, rerun)
+		if got := r.Shrunk.text(); !strings.Contains(got, want) || !strings.HasSuffix(got, firstFails+"\n"+eastFails) {
+			t.Errorf("want %q and the faults in order, got:\n%s", want, got)
+		}
 	}
 }

@@ -148,3 +148,51 @@ func TestPastOpening(t *testing.T) {
 		}
 	}
 }
+
+func TestTrackerConvertsTheLog(t *testing.T) {
+	now := time.Now()
+	tr := trackerOf(func(_ context.Context, f rules.Filter) (controlapi.Calls, error) {
+		if f.After > 0 {
+			return controlapi.Calls{}, nil
+		}
+		return controlapi.Calls{Dropped: 3, Calls: []rules.Call{
+			{Seq: 1, Time: now, Status: 200, InvocationID: "a"},
+			{Seq: 2, Time: now.Add(2 * time.Second), Status: 502, InvocationID: "a"},
+			{Seq: 3, Time: now.Add(time.Second), LatencyMs: 4000, ImpliedKey: "k"},
+		}}, nil
+	}, 0)
+	for range 2 {
+		if err := tr.poll(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := newReport(&Options{})
+	r.observe(tr, nil, now.Add(3*time.Second))
+	if r.Requests != 3 || r.Failed != 2 || r.Missed != 3 || r.end != 5*time.Second || !r.zero.Equal(now) {
+		t.Fatalf("got %+v", r)
+	}
+	first, slow, retry := r.trace.requests[0], r.trace.requests[1], r.trace.requests[2]
+	if slow.key != "k" || slow.err != noResponse || slow.invocation != 0 {
+		t.Errorf("got %+v", slow.outcome)
+	}
+	if retry.err != "Bad Gateway" || retry.invocation == 0 || retry.invocation != first.invocation {
+		t.Errorf("got %+v", retry.outcome)
+	}
+}
+
+func TestOnlyAFairOpeningEndsEarly(t *testing.T) {
+	for attempts, want := range map[string]time.Duration{"fair": time.Second, "all": 9 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			var log rules.Log
+			tr := follow(t, &log)
+			log.Append(decryptIn(east), rules.Response{Status: 500, Injected: rules.Error}, time.Now())
+			time.AfterFunc(time.Second, func() { log.Append(decryptIn(east), succeeded, time.Now()) })
+			<-tr.began
+			result := awaitOpening(t.Context(), schedule(t, "0s error us-east-1 count 1 for 9s attempts "+attempts)[0], tr)
+			if (result.end-want).Abs() > 3*pollInterval || result.undoing != result.end || result.absorbed != (attempts == "fair") {
+				t.Errorf("attempts %s: got %+v, want an end at %v", attempts, result, want)
+			}
+			time.Sleep(time.Second)
+		})
+	}
+}

@@ -148,6 +148,14 @@ func TestRunMeetsEveryOutage(t *testing.T) {
 	f.Setup, f.Check = `echo prepared >"$MERIDIAN_CHAOS_DIR/file"`, `cat "$MERIDIAN_CHAOS_DIR/file"`
 	r := f.run(t.Context(), t, Passed,
 		"injecting 6 faults", " s  outage us-east-1 mode hang for 15s", "6 of 6 ran", "(silence): ListKeys moved", "prepared")
+	for _, i := range r.Faults {
+		if !isSilence(i.fault.Fault) && !strings.Contains(r.Schedule, i.Fault) {
+			t.Errorf("%s is not in the schedule:\n%s", i.Fault, r.Schedule)
+		}
+		if isSilence(i.fault.Fault) && i.fault.For == DefaultHangLimit {
+			t.Error("the silence did not depend on the program")
+		}
+	}
 	recording, err := readHistory(f.Record)
 	if err != nil || len(recording.Entries) == 0 {
 		t.Errorf("no requests were recorded: %v", err)
@@ -203,6 +211,15 @@ func TestRunWithoutAResult(t *testing.T) {
 		}
 		f.run(ctx, t, Inconclusive, "for the command to exit", interrupted)
 	})
+	t.Run("paused replication", func(t *testing.T) {
+		f := newFixture(t, "true")
+		if err := f.Running.PauseSync(t.Context(), west, true); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Run(t.Context(), f.Options); err == nil || !strings.Contains(err.Error(), "sync resume") {
+			t.Errorf("got %v", err)
+		}
+	})
 	t.Run("a bad setup", func(t *testing.T) {
 		f := newFixture(t, "true")
 		f.Setup = "echo no bucket; false"
@@ -235,10 +252,16 @@ func TestJanitorKeepsTheUsersRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	add()
+	if err := f.api.Partition(t.Context(), controlapi.Partition{Regions: []string{east, west}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.api.OnNodes(t.Context(), "stop", west); err != nil {
+		t.Fatal(err)
+	}
 	if err := r.janitor.finish(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if left, err := f.api.Rules(t.Context()); err != nil || len(left) != 1 || left[0].ID != own {
-		t.Errorf("the rules after the clean-up are %v: %v", left, err)
+	if left, err := f.api.Faults(t.Context()); err != nil || len(left) != 1 || left[0].ID != own {
+		t.Errorf("the faults after the clean-up are %v: %v", left, err)
 	}
 }

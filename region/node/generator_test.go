@@ -4,19 +4,28 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"io"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa"
 )
 
 // Requests for RSA keys beyond the queue limit are throttled immediately, and other key specs do
 // not wait for the queue.
 func TestRSAQueueIsBounded(t *testing.T) {
 	g := newGenerator(builtin.Set(), rand.Reader)
-	defer g.Close()
 	ctx, cancel := context.WithCancel(t.Context())
+	g.pool.Close()
+	g.pool = rsa.NewPool(rsa.Config{
+		Providers: []primitive.Provider{stalledProvider{until: ctx.Done()}},
+		Waiting:   rsaMaxWaiters,
+	})
+	defer g.Close()
+	defer cancel()
 	const calls = rsaMaxWaiters + 8
 	results := make(chan error, calls)
 	for range calls {
@@ -45,4 +54,17 @@ func TestRSAQueueIsBounded(t *testing.T) {
 	for range rsaMaxWaiters + 1 {
 		<-results
 	}
+}
+
+// stalledProvider stands in for RSA key generation, which takes seconds of CPU time.
+type stalledProvider struct {
+	primitive.Provider
+	until <-chan struct{}
+}
+
+func (stalledProvider) Spec() string { return "RSA_4096" }
+
+func (p stalledProvider) Generate(io.Reader) (primitive.Material, error) {
+	<-p.until
+	return primitive.Material{}, context.Canceled
 }

@@ -75,6 +75,6 @@ func (a *abortedHandoffs) list() []control.AbortedHandoff {
 	return list
 }
 
-func (n *Node) getAbortedHandoffs(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, n.aborted.list())
+func (a *adminAPI) getAbortedHandoffs(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, a.aborted.list())
 }

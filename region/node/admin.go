@@ -1,9 +1,7 @@
 package node
 
 import (
-	"context"
 	"crypto/subtle"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,13 +15,16 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/internal/journal"
+	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/scratch"
+	"github.com/meridian-kms/meridian/region/sessions"
+	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -33,48 +34,65 @@ const maxAdminBody = 1 << 20
 // checkpointPrefix is the name prefix of state store checkpoints in the node directory.
 const checkpointPrefix = "checkpoint-"
 
+// adminAPI serves the requests of operators. It is created last, when the node's other components are open.
+type adminAPI struct {
+	config     *Config
+	status     func() control.Status
+	store      *keystore.Store
+	history    *logHistory
+	journal    *journal.Journal
+	log        *raftlog.Log
+	members    *members
+	region     *region.Region
+	relay      *replication.Relay
+	identities *sessions.Store
+	reloader   *reloader
+	aborted    *abortedHandoffs
+	hold       clientHold
+}
+
 // adminHandler returns the handler for the admin API, whose client is in package control. It also limits
 // the size of request bodies.
-func (n *Node) adminHandler() http.Handler {
+func (a *adminAPI) adminHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.Status()) })
-	mux.HandleFunc("GET /v1/serves", n.serves)
-	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.lag()) })
-	mux.HandleFunc("GET /v1/backlog", n.getBacklog)
-	mux.HandleFunc("GET /v1/aborted-handoffs", n.getAbortedHandoffs)
-	mux.HandleFunc("GET /v1/attempts", n.getAttempts)
-	mux.HandleFunc("GET /v1/clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.clock()) })
-	mux.HandleFunc("POST /v1/clock", n.advanceClock)
-	mux.HandleFunc("POST /v1/seed", n.seedKey)
-	mux.HandleFunc("PUT /v1/hold", n.hold.put)
-	mux.HandleFunc("PUT /v1/lag/exempt", n.putLagExemption)
-	mux.HandleFunc("POST /v1/call", n.callAsRoot)
-	mux.HandleFunc("POST /v1/fence", n.fenceLost)
-	mux.HandleFunc("POST /v1/promote", n.forcePromote)
-	mux.HandleFunc("PUT /v1/faults", n.putFaults)
-	mux.HandleFunc("POST /v1/throttle", n.reloadThrottle)
-	mux.HandleFunc("POST /v1/layout", n.postLayout)
-	mux.HandleFunc("PUT /v1/shared", n.putShared)
-	mux.HandleFunc("POST /v1/ring", n.copyRing)
-	mux.HandleFunc("GET /v1/ring/check", n.checkRing)
-	mux.HandleFunc("POST /v1/identity", n.reloadIdentity)
-	mux.HandleFunc("GET /v1/dials", n.getSettings)
-	mux.HandleFunc("PUT /v1/dials", n.putSettings)
-	mux.HandleFunc("GET /v1/events", n.getEvents)
-	mux.HandleFunc("GET /v1/records", n.getRecords)
-	mux.HandleFunc("GET /v1/keys", n.getHoldings)
-	mux.HandleFunc("GET /v1/keys/{id}", n.getKey)
-	mux.HandleFunc("POST /v1/explain", n.explain)
-	mux.HandleFunc("POST /v1/checkpoint", n.checkpoint)
-	mux.HandleFunc("DELETE /v1/checkpoint/{name}", n.deleteCheckpoint)
-	mux.HandleFunc("GET /v1/files/{path...}", n.getFiles)
-	mux.HandleFunc("GET /v1/backup", n.getBackup)
-	mux.HandleFunc("GET /v1/members", n.getMembers)
-	mux.HandleFunc("POST /v1/members", n.postMember)
-	mux.HandleFunc("DELETE /v1/members/{id}", n.deleteMember)
-	mux.HandleFunc("POST /v1/shutdown", n.shutdown)
-	mux.HandleFunc("POST /v1/kill", n.kill)
-	mux.HandleFunc("POST /v1/pause", n.pause)
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, a.status()) })
+	mux.HandleFunc("GET /v1/serves", a.serves)
+	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, a.lag()) })
+	mux.HandleFunc("GET /v1/backlog", a.getBacklog)
+	mux.HandleFunc("GET /v1/aborted-handoffs", a.getAbortedHandoffs)
+	mux.HandleFunc("GET /v1/attempts", a.getAttempts)
+	mux.HandleFunc("GET /v1/clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, a.clock()) })
+	mux.HandleFunc("POST /v1/clock", a.advanceClock)
+	mux.HandleFunc("POST /v1/seed", a.seedKey)
+	mux.HandleFunc("PUT /v1/hold", a.hold.put)
+	mux.HandleFunc("PUT /v1/lag/exempt", a.putLagExemption)
+	mux.HandleFunc("POST /v1/call", a.callAsRoot)
+	mux.HandleFunc("POST /v1/fence", a.fenceLost)
+	mux.HandleFunc("POST /v1/promote", a.forcePromote)
+	mux.HandleFunc("PUT /v1/faults", a.putFaults)
+	mux.HandleFunc("POST /v1/throttle", a.reloadThrottle)
+	mux.HandleFunc("POST /v1/layout", a.postLayout)
+	mux.HandleFunc("PUT /v1/shared", a.putShared)
+	mux.HandleFunc("POST /v1/ring", a.copyRing)
+	mux.HandleFunc("GET /v1/ring/check", a.checkRing)
+	mux.HandleFunc("POST /v1/identity", a.reloadIdentity)
+	mux.HandleFunc("GET /v1/dials", a.getSettings)
+	mux.HandleFunc("PUT /v1/dials", a.putSettings)
+	mux.HandleFunc("GET /v1/events", a.getEvents)
+	mux.HandleFunc("GET /v1/records", a.getRecords)
+	mux.HandleFunc("GET /v1/keys", a.getHoldings)
+	mux.HandleFunc("GET /v1/keys/{id}", a.getKey)
+	mux.HandleFunc("POST /v1/explain", a.explain)
+	mux.HandleFunc("POST /v1/checkpoint", a.checkpoint)
+	mux.HandleFunc("DELETE /v1/checkpoint/{name}", a.deleteCheckpoint)
+	mux.HandleFunc("GET /v1/files/{path...}", a.getFiles)
+	mux.HandleFunc("GET /v1/backup", a.getBackup)
+	mux.HandleFunc("GET /v1/members", a.getMembers)
+	mux.HandleFunc("POST /v1/members", a.postMember)
+	mux.HandleFunc("DELETE /v1/members/{id}", a.deleteMember)
+	mux.HandleFunc("POST /v1/shutdown", a.shutdown)
+	mux.HandleFunc("POST /v1/kill", a.kill)
+	mux.HandleFunc("POST /v1/pause", a.pause)
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
@@ -89,8 +107,8 @@ func (n *Node) adminHandler() http.Handler {
 }
 
 // requireToken wraps h to reject requests that lack the admin bearer token.
-func (n *Node) requireToken(h http.Handler) http.Handler {
-	want := []byte("Bearer " + n.config.Token)
+func (a *adminAPI) requireToken(h http.Handler) http.Handler {
+	want := []byte("Bearer " + a.config.Token)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), want) != 1 {
 			err := errors.New("missing or invalid admin token; use the token in admin.json")
@@ -101,76 +119,26 @@ func (n *Node) requireToken(h http.Handler) http.Handler {
 	})
 }
 
-// Status returns the node's identity, Raft role, readiness and applied log position.
-func (n *Node) Status() control.Status {
-	c := &n.config
-	meta := n.store.Meta()
-	lead := n.log.Leadership()
-	s := control.Status{
-		ClusterID:    c.Cluster.ID,
-		Region:       c.Region.Name,
-		Name:         c.Node.Name,
-		ID:           c.Node.ID,
-		PID:          os.Getpid(),
-		Version:      c.Version,
-		Role:         control.Follower,
-		Term:         n.log.Term(),
-		Ready:        n.ready(),
-		Seq:          meta.Seq,
-		Digest:       hex.EncodeToString(meta.Digest[:]), // hash of the state
-		Chain:        hex.EncodeToString(meta.Chain[:]),  // head of the event log's hash chain
-		Life:         n.region.Life(),                    // recovery epoch: rises when the Region loses part of its log
-		Archived:     meta.Archived.Seq,                  // the last log record that has moved to the archive
-		FeatureLevel: n.region.Level(),                   // version of the stored and wire formats in use
-		KnownLevel:   keyengine.FeatureLevel,             // the highest one that this binary supports
-		Endpoint:     "http://" + c.Node.KMS,
-		FaultVersion: c.Faults.Version(), // of the injected network faults
-		Identity:     control.Identity(n.identities.State()),
-		StartedAt:    n.started.UnixMilli(),
-	}
-	raft := n.log.Stats()
-	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
-	s.RecentElections = raft.RecentTerms
-	if own, member := n.membership(context.Background()); member && !own.Voter {
-		s.Role = control.Nonvoter
-	}
-	if lead.Leader {
-		s.Role = control.Leader
-	}
-	// The leader also reports the nodes that may still be able to decrypt deleted key material.
-	if backlog := n.region.ShredBacklog(); backlog != nil && len(backlog.Nodes) > 0 {
-		s.Undestroyed = &control.Undestroyed{Materials: backlog.Materials, Nodes: backlog.Nodes}
-	}
-	// Match the leader by address, because a replaced node has a new ID that this node may not have
-	// loaded yet.
-	for _, other := range n.currentRegion().Nodes {
-		if other.Internal == lead.Addr {
-			s.Leader = other.Name
-		}
-	}
-	return s
-}
+func (a *adminAPI) lag() []relay.Lag { return append([]relay.Lag{}, a.region.Lag()...) }
 
-func (n *Node) lag() []relay.Lag { return append([]relay.Lag{}, n.region.Lag()...) }
-
-func (n *Node) putFaults(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) putFaults(w http.ResponseWriter, r *http.Request) {
 	var t fault.Table
 	if err := json.NewDecoder(r.Body).Decode(&t); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode fault table: %w", err))
 		return
 	}
-	if err := n.config.Faults.Set(t); err != nil {
+	if err := a.config.Faults.Set(t); err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	writeJSON(w, control.Faults{Version: n.config.Faults.Version()})
+	writeJSON(w, control.Faults{Version: a.config.Faults.Version()})
 }
 
-func (n *Node) reloadIdentity(w http.ResponseWriter, _ *http.Request) {
-	if err := n.identities.Reload(); err != nil {
-		n.config.Logger.Warn("failed to reload the identity file; keeping the previous one", "err", err)
+func (a *adminAPI) reloadIdentity(w http.ResponseWriter, _ *http.Request) {
+	if err := a.identities.Reload(); err != nil {
+		a.config.Logger.Warn("failed to reload the identity file; keeping the previous one", "err", err)
 	}
-	writeJSON(w, control.Identity(n.identities.State()))
+	writeJSON(w, control.Identity(a.identities.State()))
 }
 
 // sweepCheckpoints removes checkpoints left behind by a killed node or command. A failure is only
@@ -184,13 +152,13 @@ func (n *Node) sweepCheckpoints() error {
 
 // newCheckpointPath returns an unused path for a checkpoint. After a crash, sweepCheckpoints
 // removes anything left at that path.
-func (n *Node) newCheckpointPath() string {
-	return filepath.Join(string(n.config.Dir), checkpointPrefix+strconv.FormatInt(time.Now().UnixNano(), 36))
+func (a *adminAPI) newCheckpointPath() string {
+	return filepath.Join(string(a.config.Dir), checkpointPrefix+strconv.FormatInt(time.Now().UnixNano(), 36))
 }
 
-func (n *Node) checkpoint(w http.ResponseWriter, _ *http.Request) {
-	path := n.newCheckpointPath()
-	if err := n.store.Checkpoint(path); err != nil {
+func (a *adminAPI) checkpoint(w http.ResponseWriter, _ *http.Request) {
+	path := a.newCheckpointPath()
+	if err := a.store.Checkpoint(path); err != nil {
 		writeError(w, http.StatusInternalServerError, errors.Join(err, os.RemoveAll(path)))
 		return
 	}
@@ -199,14 +167,14 @@ func (n *Node) checkpoint(w http.ResponseWriter, _ *http.Request) {
 
 // checkRing checks that the key ring can unwrap the stored key material. `meridian verify` uses
 // this endpoint when it cannot open the key ring itself.
-func (n *Node) checkRing(w http.ResponseWriter, _ *http.Request) {
-	state := n.store.View()
+func (a *adminAPI) checkRing(w http.ResponseWriter, _ *http.Request) {
+	state := a.store.View()
 	defer state.Close()
-	writeJSON(w, control.RingCheck(region.CheckRing(state, n.config.Ring)))
+	writeJSON(w, control.RingCheck(region.CheckRing(state, a.config.Ring)))
 }
 
-func (n *Node) getMembers(w http.ResponseWriter, r *http.Request) {
-	list, err := n.log.Members(r.Context())
+func (a *adminAPI) getMembers(w http.ResponseWriter, r *http.Request) {
+	list, err := a.log.Members(r.Context())
 	if err != nil {
 		writeError(w, statusOf(err), err)
 		return
@@ -218,38 +186,38 @@ func (n *Node) getMembers(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, out)
 }
 
-func (n *Node) postMember(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) postMember(w http.ResponseWriter, r *http.Request) {
 	var m control.Member
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode Raft member: %w", err))
 		return
 	}
-	n.writeMembershipResult(w, n.members.add(r.Context(), raftlog.Member(m)), "added", m.ID)
+	a.writeMembershipResult(w, a.members.add(r.Context(), raftlog.Member(m)), "added", m.ID)
 }
 
-func (n *Node) deleteMember(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) deleteMember(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
-	n.writeMembershipResult(w, n.members.remove(r.Context(), id), "removed", id)
+	a.writeMembershipResult(w, a.members.remove(r.Context(), id), "removed", id)
 }
 
 // writeMembershipResult writes the HTTP response to a Raft membership change and logs a success.
-func (n *Node) writeMembershipResult(w http.ResponseWriter, err error, action, id string) {
+func (a *adminAPI) writeMembershipResult(w http.ResponseWriter, err error, action, id string) {
 	if err != nil {
 		writeError(w, statusOf(err), err)
 		return
 	}
-	n.config.Logger.Info("membership changed", action, id)
+	a.config.Logger.Info("membership changed", action, id)
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func (n *Node) shutdown(w http.ResponseWriter, _ *http.Request) {
-	if n.config.Stop == nil {
+func (a *adminAPI) shutdown(w http.ResponseWriter, _ *http.Request) {
+	if a.config.Stop == nil {
 		err := errors.New("this node cannot be shut down through the admin API; stop the process that hosts it")
 		writeError(w, http.StatusNotImplemented, err)
 		return
 	}
 	w.WriteHeader(http.StatusAccepted)
-	n.config.Stop()
+	a.config.Stop()
 }
 
 // errSharedProcess rejects a request that would affect the other nodes in this node's process too.
@@ -258,12 +226,12 @@ var errSharedProcess = errors.New(
 )
 
 // kill terminates the process with SIGKILL to simulate a crash. The client gets no response.
-func (n *Node) kill(w http.ResponseWriter, _ *http.Request) {
-	if n.config.Stop == nil {
+func (a *adminAPI) kill(w http.ResponseWriter, _ *http.Request) {
+	if a.config.Stop == nil {
 		writeError(w, http.StatusNotImplemented, errSharedProcess)
 		return
 	}
-	n.config.Logger.Warn("killing this node at an operator's request")
+	a.config.Logger.Warn("killing this node at an operator's request")
 	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 	os.Exit(128 + int(syscall.SIGKILL)) // PID 1 in a container cannot send itself SIGKILL
 }
@@ -271,7 +239,7 @@ func (n *Node) kill(w http.ResponseWriter, _ *http.Request) {
 // getEvents streams the event log as JSON lines, starting at the record in the parameter "from". "key"
 // selects the events of one key, "raft" adds Raft terms and indexes, and "follow" keeps streaming new
 // events. An HTTP trailer reports records that could not be read.
-func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) getEvents(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	from, err := parseSeq(q.Get("from"))
 	if err != nil {
@@ -286,8 +254,8 @@ func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 	out := json.NewEncoder(w)
 	controller := http.NewResponseController(w)
 	for {
-		for stored := range n.history(r.Context(), from, missingTrailer(w)) {
-			for _, e := range n.describe(stored) {
+		for stored := range a.history.records(r.Context(), from, missingTrailer(w)) {
+			for _, e := range a.describe(stored) {
 				if key != "" && e.Key != key {
 					continue
 				}
@@ -306,14 +274,14 @@ func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 		if err := controller.Flush(); err != nil {
 			return
 		}
-		if err := n.store.WaitApplied(r.Context(), from); err != nil {
+		if err := a.store.WaitApplied(r.Context(), from); err != nil {
 			return
 		}
 	}
 }
 
 // getRecords streams the encoded log records, up to the last one applied.
-func (n *Node) getRecords(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) getRecords(w http.ResponseWriter, r *http.Request) {
 	from, err := parseSeq(r.URL.Query().Get("from"))
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err)
@@ -321,7 +289,7 @@ func (n *Node) getRecords(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
-	for stored := range n.history(r.Context(), from, missingTrailer(w)) {
+	for stored := range a.history.records(r.Context(), from, missingTrailer(w)) {
 		if err := out.Encode(control.Record{Seq: stored.Seq, Record: stored.Record}); err != nil {
 			return
 		}

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"iter"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
@@ -92,31 +91,4 @@ func (a *archiver) due(view *keystore.View, at int64) bool {
 		return true
 	}
 	return a.retention.Bytes > 0 && view.HistoryBytes() > a.retention.Bytes
-}
-
-// history yields the Region's log records starting at from, including archived ones. If the archive
-// cannot be read, it calls onMissing with the error and continues with the records still in the
-// log.
-func (n *Node) history(ctx context.Context, from uint64, onMissing func(error)) iter.Seq[keystore.Stored] {
-	return func(yield func(keystore.Stored) bool) {
-		for e, err := range n.fullHistory(ctx, from) {
-			if err != nil {
-				onMissing(err)
-				n.store.Events(0)(yield)
-				return
-			}
-			if !yield(e) {
-				return
-			}
-		}
-	}
-}
-
-// fullHistory is like history, but yields an error and stops if archived records are unavailable.
-func (n *Node) fullHistory(ctx context.Context, from uint64) iter.Seq2[keystore.Stored, error] {
-	var archived keystore.ArchiveReader
-	if n.config.Archive != nil {
-		archived = n.config.Archive.Past(ctx)
-	}
-	return n.store.History(archived, from)
 }

@@ -8,9 +8,9 @@ import (
 )
 
 // getAttempts lists the latest replication messages that this node sent as leader.
-func (n *Node) getAttempts(w http.ResponseWriter, _ *http.Request) {
-	from, list := n.config.Region.Name, []control.Attempt{}
-	for _, a := range n.relay.Attempts() {
+func (a *adminAPI) getAttempts(w http.ResponseWriter, _ *http.Request) {
+	from, list := a.config.Region.Name, []control.Attempt{}
+	for _, a := range a.relay.Attempts() {
 		list = append(list, control.Attempt{Attempt: a, From: from, Subject: natsbus.Subject(a.To, a.Kind, from)})
 	}
 	writeJSON(w, list)

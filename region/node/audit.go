@@ -3,25 +3,43 @@ package node
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
+// auditor writes the node's audit log: the requests that package region does not log itself, and the events
+// that no request to this Region caused. Its fields are set as the node's components open.
+type auditor struct {
+	config  *Config
+	history *logHistory
+	log     *audit.Log
+	region  *region.Region
+
+	// lastAuditable is an upper bound on the sequence number of the newest applied log record that
+	// contains an auditable event.
+	lastAuditable atomic.Uint64
+	// deletedFrom maps the keyengine.Ref of a deleted key to its *kmsapi.UsedStore, until the deletion
+	// is audited.
+	deletedFrom sync.Map
+}
+
 // openAudit opens this node's audit log. It must run before the node serves requests.
 func (n *Node) openAudit() (err error) {
 	c := &n.config
-	n.audit, err = audit.Open(audit.Config{
+	n.auditor.log, err = audit.Open(audit.Config{
 		Dir: c.Dir.Audit(), Region: c.Region.Name, Node: c.Node.Name, NewID: uuid.NewString,
-		Resolve: n.resolveKeyARN, Now: func() int64 { return n.region.Now() }, Logger: c.Logger,
+		Resolve: n.auditor.resolveKeyARN, Now: func() int64 { return n.region.Now() }, Logger: c.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	n.addCleanup(n.audit.Close)
+	n.addCleanup(n.auditor.log.Close)
 	return nil
 }
 
@@ -30,7 +48,7 @@ func (n *Node) openAudit() (err error) {
 func (n *Node) startAuditLoops() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { n.auditEvents(ctx) })
+	wg.Go(func() { n.auditor.auditEvents(ctx) })
 	wg.Go(func() { n.heads.poll(ctx) })
 	n.addCleanup(func() { cancel(); wg.Wait() })
 	return nil
@@ -38,8 +56,8 @@ func (n *Node) startAuditLoops() error {
 
 // resolveKeyARN resolves a key ID, ARN or alias for a caller in account. It returns the key's ARN,
 // or "" if no key matches.
-func (n *Node) resolveKeyARN(account, id string) string {
-	if key, ok := n.region.ResolveKey(account, id); ok {
+func (a *auditor) resolveKeyARN(account, id string) string {
+	if key, ok := a.region.ResolveKey(account, id); ok {
 		return key.String()
 	}
 	return ""
@@ -47,24 +65,24 @@ func (n *Node) resolveKeyARN(account, id string) string {
 
 // auditSTSRequest writes an authenticated STS request to the audit log. STS requests are never
 // forwarded, so each is logged once.
-func (n *Node) auditSTSRequest(o sts.Outcome) {
+func (a *auditor) auditSTSRequest(o sts.Outcome) {
 	if o.Operation == "" || o.Caller == nil {
 		return
 	}
 	c := audit.TokenCall{
 		Name: o.Operation, RequestID: o.RequestID, Caller: o.Caller, SourceIP: o.SourceIP, UserAgent: o.UserAgent,
-		Role: o.Role, Seconds: o.Seconds, Fault: o.Fault, At: n.region.Now(),
+		Role: o.Role, Seconds: o.Seconds, Fault: o.Fault, At: a.region.Now(),
 	}
 	if o.Issued != nil {
 		c.AccessKeyID, c.Expires, c.Became = o.Issued.AccessKeyID, o.Issued.Expires, o.Issued.Caller
 	}
-	n.audit.NoteToken(c)
+	a.log.NoteToken(c)
 }
 
 // auditRejectedRequest writes a KMS request to the audit log if it failed before reaching package
 // region, which logs all other requests.
-func (n *Node) auditRejectedRequest(o awsjson.Outcome) {
-	if c, ok := o.AuditRejection(n.region.Now); ok {
-		n.audit.Note(c)
+func (a *auditor) auditRejectedRequest(o awsjson.Outcome) {
+	if c, ok := o.AuditRejection(a.region.Now); ok {
+		a.log.Note(c)
 	}
 }

@@ -19,7 +19,7 @@ func TestAuditCursorWaitsForItsEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer log.Close()
-		n := &Node{audit: log}
+		n := &auditor{log: log}
 		log.NoteEvent(audit.Event{Name: "RotateKey"})
 		cursor := &auditCursor{path: filepath.Join(dir, "position"), next: 8, unflushed: true}
 		n.saveAuditCursor(cursor)

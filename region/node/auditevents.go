@@ -34,16 +34,16 @@ const (
 // to the audit log. Every node does so with the same event IDs, so the audit trail is complete as
 // long as one node keeps its files. After a crash, a node logs the last second's events again under
 // the same IDs.
-func (n *Node) auditEvents(ctx context.Context) {
-	path := filepath.Join(n.config.Dir.Audit(), "position")
+func (a *auditor) auditEvents(ctx context.Context) {
+	path := filepath.Join(a.config.Dir.Audit(), "position")
 	first := readCursor(path) + 1 // the file has the last record that was audited
 	cursor := &auditCursor{path: path, next: first, saved: first}
-	defer n.saveAuditCursor(cursor)
+	defer a.saveAuditCursor(cursor)
 	for {
-		n.skipUnauditable(cursor)
-		for stored := range n.history(ctx, cursor.next, n.warnNotAudited) { // the log records from next on
-			for _, e := range n.eventsOf(stored) {
-				n.audit.NoteEvent(e)
+		a.skipUnauditable(cursor)
+		for stored := range a.history.records(ctx, cursor.next, a.warnNotAudited) { // the log records from next on
+			for _, e := range a.eventsOf(stored) {
+				a.log.NoteEvent(e)
 				cursor.unflushed = true
 			}
 			cursor.next = stored.Seq + 1
@@ -52,9 +52,9 @@ func (n *Node) auditEvents(ctx context.Context) {
 			}
 		}
 		if time.Since(cursor.savedAt) >= auditCursorInterval {
-			n.saveAuditCursor(cursor)
+			a.saveAuditCursor(cursor)
 		}
-		if err := n.store.WaitApplied(ctx, cursor.next); err != nil {
+		if err := a.history.store.WaitApplied(ctx, cursor.next); err != nil {
 			return
 		}
 		// Let more records accumulate, because each scan of the log has a fixed cost.
@@ -78,36 +78,36 @@ type auditCursor struct {
 
 // saveAuditCursor writes the cursor's file, if the cursor has moved. The events that it has passed must be durable
 // first, because a node that loses them in a crash never reads their log records again.
-func (n *Node) saveAuditCursor(c *auditCursor) {
+func (a *auditor) saveAuditCursor(c *auditCursor) {
 	if c.saved == c.next {
 		return
 	}
 	var err error
 	if c.unflushed {
-		err = n.audit.Flush()
+		err = a.log.Flush()
 		c.unflushed = err != nil
 	}
 	if err == nil {
 		err = writeCursor(c.path, c.next-1)
 	}
 	if err != nil {
-		n.config.Logger.Warn("failed to save the audit cursor; some events may be audited twice", "err", err)
+		a.config.Logger.Warn("failed to save the audit cursor; some events may be audited twice", "err", err)
 	}
 	c.saved, c.savedAt = c.next, time.Now()
 }
 
 // skipUnauditable moves the cursor past all applied log records if none of the unread ones has an event to
-// audit, which saves reading them. n.lastAuditable is the newest record that may have one.
-func (n *Node) skipUnauditable(c *auditCursor) {
+// audit, which saves reading them. lastAuditable is the newest record that may have one.
+func (a *auditor) skipUnauditable(c *auditCursor) {
 	// Read applied first: a record sets lastAuditable before it counts as applied, so none is missed.
-	applied := n.store.Applied().Seq
-	if n.lastAuditable.Load() < c.next {
+	applied := a.history.store.Applied().Seq
+	if a.lastAuditable.Load() < c.next {
 		c.next = max(c.next, applied+1)
 	}
 }
 
-func (n *Node) warnNotAudited(err error) {
-	n.config.Logger.Warn("cannot read archived log records; "+
+func (a *auditor) warnNotAudited(err error) {
+	a.config.Logger.Warn("cannot read archived log records; "+
 		"their service-initiated events are missing from this node's audit log", "err", err)
 }
 
@@ -115,7 +115,7 @@ func (n *Node) warnNotAudited(err error) {
 // is applied.
 type auditTracker struct {
 	region.Domain
-	node *Node
+	auditor *auditor
 }
 
 // Evolve applies the events of a log record to the state. It implements keystore.Domain.
@@ -124,7 +124,7 @@ func (t auditTracker) Evolve(w rows.Writer, seq uint64, record *eventlog.Record)
 		if !audited(e) {
 			continue
 		}
-		t.node.lastAuditable.Store(seq)
+		t.auditor.lastAuditable.Store(seq)
 		if codec.Name(e) == "KeyDeleted" {
 			t.noteStore(keyengine.NewView(w, t.Place), e)
 		}
@@ -141,22 +141,22 @@ func (t auditTracker) noteStore(v *keyengine.View, e eventlog.Event) {
 		return
 	}
 	if key := v.BackingKeyOf(deletion.Ref); key != nil {
-		t.node.deletedFrom.Store(deletion.Ref, v.UsedStore(*key))
+		t.auditor.deletedFrom.Store(deletion.Ref, v.UsedStore(*key))
 	}
 }
 
 // eventsOf returns the audit events for one log record. It skips an unreadable record, even on a
 // panic, because the node would otherwise fail on the same record after every restart.
-func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
+func (a *auditor) eventsOf(stored keystore.Stored) (found []audit.Event) {
 	defer func() {
 		if p := recover(); p != nil {
-			n.config.Logger.Error("panic while auditing a log record; its events are missing from the audit log",
+			a.config.Logger.Error("panic while auditing a log record; its events are missing from the audit log",
 				"seq", stored.Seq, panics.Details(p))
 		}
 	}()
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
-		n.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
+		a.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
 		return nil
 	}
 	// A record batches several commands. Their events form one list, in which each command owns the next
@@ -174,7 +174,7 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 			}
 			decoded, err := codec.Decode(record.Events[i])
 			if err != nil {
-				n.config.Logger.Error("failed to decode an event; it is missing from the audit log",
+				a.config.Logger.Error("failed to decode an event; it is missing from the audit log",
 					"seq", stored.Seq, "err", err)
 				continue
 			}
@@ -185,8 +185,8 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 			if received, ok := keyEvent.Event.(family.RecordAccepted); ok {
 				accepted = &received.Record
 			}
-			if e, ok := n.auditEvent(&command, keyEvent, accepted); ok {
-				e.ID, e.At = n.eventID(record, stored.Seq, i), record.At
+			if e, ok := a.auditEvent(&command, keyEvent, accepted); ok {
+				e.ID, e.At = a.eventID(record, stored.Seq, i), record.At
 				found = append(found, perMaterial(e, keyEvent.Event)...) // an erasure yields one per key material
 			}
 		}
@@ -221,8 +221,8 @@ func audited(e eventlog.Event) bool {
 }
 
 // eventID returns a deterministic UUID for event i of a log record. All nodes compute the same ID.
-func (n *Node) eventID(record *eventlog.Record, seq uint64, i int) string {
-	name := []byte(n.config.Cluster.ID + "/" + n.config.Region.Name)
+func (a *auditor) eventID(record *eventlog.Record, seq uint64, i int) string {
+	name := []byte(a.config.Cluster.ID + "/" + a.config.Region.Name)
 	for _, v := range []uint64{record.Term, uint64(record.At), seq, uint64(i)} {
 		name = binary.BigEndian.AppendUint64(name, v)
 	}
@@ -233,20 +233,20 @@ func (n *Node) eventID(record *eventlog.Record, seq uint64, i int) string {
 // not audited, including those caused by an API request to this Region, since the request has its
 // own audit record. accepted is the multi-Region key state that the same command received from
 // another Region, or nil.
-func (n *Node) auditEvent(
+func (a *auditor) auditEvent(
 	command *eventlog.Command, fe keyengine.FamilyEvent, accepted *family.Record,
 ) (audit.Event, bool) {
-	e := audit.Event{Key: n.arnOf(fe.Ref, n.config.Region.Name)}
+	e := audit.Event{Key: a.arnOf(fe.Ref, a.config.Region.Name)}
 	switch event := fe.Event.(type) {
 	case family.ReplicaCreated:
-		n.fillCreateKey(&e, &event.Record)
+		a.fillCreateKey(&e, &event.Record)
 	case family.ReplicaRefused: // logged as a failed CreateKey
-		n.fillCreateKey(&e, &event.Record)
+		a.fillCreateKey(&e, &event.Record)
 		e.Output, e.Fault = nil, rejectionError(event.Reason)
 	case family.Frozen: // this replica agreed to become the primary
-		n.fillUpdatePrimaryRegion(&e, accepted)
+		a.fillUpdatePrimaryRegion(&e, accepted)
 	case family.HandoffRefused: // this replica declined to become the primary
-		n.fillUpdatePrimaryRegion(&e, accepted)
+		a.fillUpdatePrimaryRegion(&e, accepted)
 		e.Fault = rejectionError(event.Reason)
 	case family.StatusReceived:
 		// A replica has reported its state. AWS logs this in the primary's Region, without naming the replica.
@@ -263,7 +263,7 @@ func (n *Node) auditEvent(
 	case family.KeyDeleted:
 		e.Name = "DeleteKey"
 		// The key's state is gone, so its custom key store, if any, was noted when the deletion was applied.
-		store, _ := n.deletedFrom.LoadAndDelete(fe.Ref)
+		store, _ := a.deletedFrom.LoadAndDelete(fe.Ref)
 		e.Store, _ = store.(*kmsapi.UsedStore)
 	case family.MaterialErased:
 		e.Name = "DeleteExpiredKeyMaterial"
@@ -279,23 +279,23 @@ func (n *Node) auditEvent(
 
 // fillCreateKey fills e with the CreateKey event that the replica's Region logs for a ReplicateKey
 // request made in the primary's Region.
-func (n *Node) fillCreateKey(e *audit.Event, r *family.Record) {
+func (a *auditor) fillCreateKey(e *audit.Event, r *family.Record) {
 	e.Name, e.API = "CreateKey", true
 	init := family.Init{}
 	for _, m := range r.Members {
-		if m.Region == n.config.Region.Name && m.Init != nil {
+		if m.Region == a.config.Region.Name && m.Init != nil {
 			init = *m.Init
 		}
 	}
-	in, out := keyengine.ReplicaAuditEntry(n.place(), r, init)
+	in, out := keyengine.ReplicaAuditEntry(a.config.place(), r, init)
 	e.Input, e.Output, e.Caller = in, out, decodeCaller(init.Caller)
 }
 
 // fillUpdatePrimaryRegion fills e with the event that the new primary's Region logs for an
 // UpdatePrimaryRegion request made in another Region.
-func (n *Node) fillUpdatePrimaryRegion(e *audit.Event, accepted *family.Record) {
+func (a *auditor) fillUpdatePrimaryRegion(e *audit.Event, accepted *family.Record) {
 	e.Name, e.API = "UpdatePrimaryRegion", true
-	e.Input = &kmsapi.UpdatePrimaryRegionRequest{KeyId: new(e.Key.String()), PrimaryRegion: new(n.config.Region.Name)}
+	e.Input = &kmsapi.UpdatePrimaryRegionRequest{KeyId: new(e.Key.String()), PrimaryRegion: new(a.config.Region.Name)}
 	if accepted != nil && accepted.Handoff != nil {
 		e.Caller = decodeCaller(accepted.Handoff.Caller)
 	}
@@ -320,8 +320,8 @@ func rejectionError(reason string) *kmsapi.Error {
 	return &kmsapi.Error{Code: kmsapi.KMSInvalidStateException, Message: "The key is " + reason + "."}
 }
 
-func (n *Node) arnOf(ref keyengine.Ref, region string) arn.Key {
-	return arn.Key{Partition: n.place().Partition, Region: region, Account: ref.Account, ID: ref.KeyID}
+func (a *auditor) arnOf(ref keyengine.Ref, region string) arn.Key {
+	return arn.Key{Partition: a.config.place().Partition, Region: region, Account: ref.Account, ID: ref.KeyID}
 }
 
 // fillRotateKey fills e with the rotation that made r's current key material current. The previous

@@ -51,7 +51,7 @@ func TestEventsOf(t *testing.T) {
 			want = append(want, row.want)
 		}
 	}
-	n := &Node{config: Config{Cluster: layout.Cluster{ID: "c"}, Region: layout.Region{Name: "eu-west-1"}}}
+	n := &auditor{config: &Config{Cluster: layout.Cluster{ID: "c"}, Region: layout.Region{Name: "eu-west-1"}}}
 	stored := keystore.Stored{Seq: 7, Record: canonical.Marshal(record)}
 	events := n.eventsOf(stored)
 	if len(events) != len(want) {
@@ -73,7 +73,7 @@ func TestEventsOf(t *testing.T) {
 	if len(ids) != len(events) {
 		t.Errorf("%d ids for %d events", len(ids), len(events))
 	}
-	for i, e := range (&Node{config: n.config}).eventsOf(stored) {
+	for i, e := range (&auditor{config: n.config}).eventsOf(stored) {
 		if e.ID != events[i].ID {
 			t.Errorf("another node gives %s the id %s, not %s", e.Name, e.ID, events[i].ID)
 		}

@@ -5,18 +5,11 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
 )
-
-// knownRegion reports whether a Region is in the cluster or could be started on demand.
-func (n *Node) knownRegion(name string) bool {
-	_, ok := n.currentLayout().Region(name)
-	return ok || (n.config.Machine.Colocated && awsregion.Exists(name))
-}
 
 // withAuthenticateOnly lets the gateway have a request authenticated without executing it. For a
 // request with [inject.Directive.Authenticate], it verifies the signature like own, the node's
@@ -28,7 +21,7 @@ func (n *Node) withAuthenticateOnly(
 	verifierFor := func(service string) *sigv4.Verifier {
 		return &sigv4.Verifier{
 			Credentials: own.Credentials, Now: own.Now, UnsignedRegion: own.UnsignedRegion,
-			Regions: n.knownRegion, Service: service,
+			Regions: n.reloader.knownRegion, Service: service,
 		}
 	}
 	kmsVerifier, stsVerifier := verifierFor(own.Service), verifierFor(sts.Service)

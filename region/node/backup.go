@@ -10,18 +10,18 @@ import (
 
 // getBackup streams a consistent snapshot of the state store without blocking writes. The snapshot
 // contains wrapped key material but no key that could unwrap it.
-func (n *Node) getBackup(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) getBackup(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get("log") == "all" {
-		n.getFullLogBackup(w)
+		a.getFullLogBackup(w)
 		return
 	}
-	s, err := n.store.Snapshot()
+	s, err := a.store.Snapshot()
 	if err != nil {
 		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	defer s.Release()
-	n.streamBackup(w, func() error {
+	a.streamBackup(w, func() error {
 		_, err := s.WriteTo(w)
 		return err
 	})
@@ -30,9 +30,9 @@ func (n *Node) getBackup(w http.ResponseWriter, r *http.Request) {
 // getFullLogBackup streams the state that results from applying the node's entire Raft log,
 // including entries not known to be committed. Recovery needs this because a node without a leader
 // does not know the commit index, and after a restart may have applied no entries.
-func (n *Node) getFullLogBackup(w http.ResponseWriter) {
-	disk, _ := n.config.Machine.state(n.config.Dir)
-	dir := n.newCheckpointPath()
+func (a *adminAPI) getFullLogBackup(w http.ResponseWriter) {
+	disk, _ := a.config.Machine.state(a.config.Dir)
+	dir := a.newCheckpointPath()
 	file, err := os.OpenFile(dir+".state", os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		writeError(w, http.StatusInternalServerError, err)
@@ -40,7 +40,7 @@ func (n *Node) getFullLogBackup(w http.ResponseWriter) {
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
-	_, err = rebirth.ExtractLive(disk, n.store, n.log, n.config.Cluster.ID, n.config.Region.Name, dir, file)
+	_, err = rebirth.ExtractLive(disk, a.store, a.log, a.config.Cluster.ID, a.config.Region.Name, dir, file)
 	if err != nil {
 		writeError(w, http.StatusInternalServerError, err)
 		return
@@ -49,17 +49,17 @@ func (n *Node) getFullLogBackup(w http.ResponseWriter) {
 		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
-	n.streamBackup(w, func() error {
+	a.streamBackup(w, func() error {
 		_, err := io.Copy(w, file)
 		return err
 	})
 }
 
 // streamBackup sends the output of write as the response body.
-func (n *Node) streamBackup(w http.ResponseWriter, write func() error) {
+func (a *adminAPI) streamBackup(w http.ResponseWriter, write func() error) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if err := write(); err != nil {
-		n.config.Logger.Warn("backup stream failed", "err", err)
+		a.config.Logger.Warn("backup stream failed", "err", err)
 		panic(http.ErrAbortHandler) // abort, so that a truncated backup does not look complete
 	}
 }

@@ -28,8 +28,8 @@ func (n *Node) openBus() error {
 		Addr:   layout.Bind(c.Node.NATS),
 		Users:  natsUsers(&c.Cluster),
 		Logger: c.Logger,
-		TLS:    n.gate(trust.Node).Config(), // admits only the cluster's current nodes
-		Silent: n.allRegionsUseTLSFirst(),   // no plaintext greeting before the TLS handshake
+		TLS:    n.reloader.gate(trust.Node).Config(), // admits only the cluster's current nodes
+		Silent: n.allRegionsUseTLSFirst(),            // no plaintext greeting before the TLS handshake
 	}
 	if _, ok := c.Machine.Network.(*network.TCP); !ok { // NATS can open only real TCP ports itself
 		listener, err := c.Machine.Network.Listen(settings.Addr)
@@ -50,9 +50,9 @@ func (n *Node) openBus() error {
 		Sign:   c.Ring.SignNonce, // answers the login challenge
 		Server: server,
 		Peers:  peers,
-		Dial:   c.Faults.Dialer(n.dialBus), // subject to injected partitions and latency
-		TLS:    c.Trust.Client(n.idAt),     // expects the node that cluster.json lists at the address
-		Fate:   c.Faults.Fate,              // injects lost and duplicated messages
+		Dial:   c.Faults.Dialer(n.dialBus),      // subject to injected partitions and latency
+		TLS:    c.Trust.Client(n.reloader.idAt), // expects the node that cluster.json lists at the address
+		Fate:   c.Faults.Fate,                   // injects lost and duplicated messages
 		Logger: c.Logger,
 	})
 	n.addCleanup(n.bus.Close)
@@ -73,14 +73,14 @@ func (n *Node) dialBus(ctx context.Context, network, addr string) (net.Conn, err
 // allRegionsUseTLSFirst reports whether every Region's feature level supports TLS-first NATS
 // connections, so that no peer waits for a plaintext INFO greeting.
 func (n *Node) allRegionsUseTLSFirst() bool {
-	return keyengine.NewView(n.store, n.place()).SharedLevel(n.config.Cluster.Names()) >= keyengine.Level14
+	return keyengine.NewView(n.store, n.config.place()).SharedLevel(n.config.Cluster.Names()) >= keyengine.Level14
 }
 
 // enableTLSFirst stops the NATS server from sending its INFO greeting before the TLS handshake, and
 // reports whether that succeeded.
 func (n *Node) enableTLSFirst() bool {
-	n.reloadLock <- struct{}{}
-	defer func() { <-n.reloadLock }()
+	n.reloader.lock()
+	defer n.reloader.unlock()
 	err := n.natsServer.RequireTLSFirst()
 	if err != nil {
 		n.config.Logger.Warn("failed to enable TLS-first on the NATS port; it still sends a plaintext greeting",

@@ -13,9 +13,9 @@ import (
 
 // clock returns this node's reading of the Region's adjustable clock, and the next scheduled
 // action, such as a key rotation.
-func (n *Node) clock() control.Clock {
-	r := n.region.ReadClock()
-	c := control.Clock{Region: n.config.Region.Name, TimeMillis: r.Now, OffsetMillis: r.Offset, Overdue: r.Overdue}
+func (a *adminAPI) clock() control.Clock {
+	r := a.region.ReadClock()
+	c := control.Clock{Region: a.config.Region.Name, TimeMillis: r.Now, OffsetMillis: r.Offset, Overdue: r.Overdue}
 	c.FirstOverdue = r.FirstOverdue.KeyID
 	if r.Next != nil {
 		c.Next = &control.Due{AtMillis: r.Next.At, Key: r.Next.Ref.KeyID, What: r.Next.What}
@@ -24,19 +24,19 @@ func (n *Node) clock() control.Clock {
 }
 
 // advanceClock moves Region time forward by raising its offset from the wall clock.
-func (n *Node) advanceClock(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) advanceClock(w http.ResponseWriter, r *http.Request) {
 	var req control.ClockOffset
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode clock offset: %w", err))
 		return
 	}
-	err := n.region.AdvanceClock(r.Context(), req.OffsetMillis)
+	err := a.region.AdvanceClock(r.Context(), req.OffsetMillis)
 	var apiErr *kmsapi.Error
 	switch {
 	case err == nil:
-		writeJSON(w, n.clock())
+		writeJSON(w, a.clock())
 	case errors.Is(err, eventlog.ErrNotLeader):
-		writeError(w, http.StatusConflict, fmt.Errorf("node %s is not the leader of its Region", n.config.Node.Name))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s is not the leader of its Region", a.config.Node.Name))
 	case errors.As(err, &apiErr) && apiErr.Code == kmsapi.ValidationException:
 		writeError(w, http.StatusBadRequest, errors.New(apiErr.Message))
 	default:

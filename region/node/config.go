@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
@@ -284,4 +286,9 @@ func loadFaults(dir layout.Dir, c *Config) (*fault.Layer, error) {
 		return nil, fmt.Errorf("%s: %w", dir.FaultsFile(), err)
 	}
 	return layer, nil
+}
+
+func (c *Config) place() keyengine.Place {
+	name := c.Region.Name
+	return keyengine.Place{Partition: arn.PartitionOf(name), Region: name}
 }

@@ -1,6 +1,9 @@
 // Package node assembles one node of a Region from its state store, Raft log, cross-Region message
 // bus and network listeners. The request handling itself is in package region.
 //
+// [Node] opens, connects and closes the components. Three unexported types do the rest: adminAPI serves
+// operators, auditor writes the audit log, and reloader follows cluster.json and the request quotas.
+//
 // A node process builds its [Config] from the cluster directory with [Load]. A test can substitute
 // the network, disk, clock and key ring; the node is otherwise the same.
 //

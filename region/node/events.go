@@ -8,11 +8,11 @@ import (
 
 // describe decodes a log record into events for the admin API. A decoding error is only logged,
 // because applying such a record would already have stopped the node.
-func (n *Node) describe(stored keystore.Stored) []control.Event {
+func (a *adminAPI) describe(stored keystore.Stored) []control.Event {
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
-		n.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
+		a.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
 		return nil
 	}
-	return control.EventsOf(n.config.Region.Name, stored.Seq, record)
+	return control.EventsOf(a.config.Region.Name, stored.Seq, record)
 }

@@ -22,13 +22,13 @@ var errBehind = errors.New(
 // explain reports whether a principal is authorized for an action, and why, against the current
 // state or a past one. Principals and identity policies are always the current ones, because they
 // come from the identity file and not from the log.
-func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) explain(w http.ResponseWriter, r *http.Request) {
 	var q control.Question
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the query of a `meridian explain` request: %w", err))
 		return
 	}
-	reasons, err := n.reasons(r, q)
+	reasons, err := a.reasons(r, q)
 	var apiErr *kmsapi.Error
 	switch {
 	case errors.Is(err, errBehind):
@@ -45,27 +45,27 @@ func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 // reasons explains why the request described by q would be allowed or denied. It uses the current
 // state, after a read barrier unless q asks for eventual consistency. If q names a past log record or
 // time, it rebuilds the key's state at that point from the event log.
-func (n *Node) reasons(r *http.Request, q control.Question) (control.ExplainResponse, error) {
+func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.ExplainResponse, error) {
 	switch q.Consistency {
 	case "", "default", "strong":
-		if err := n.region.CatchUp(r.Context()); err != nil {
+		if err := a.region.CatchUp(r.Context()); err != nil {
 			return control.ExplainResponse{}, fmt.Errorf("%w: %w", errBehind, err)
 		}
 	case "eventual":
 	default:
 		return control.ExplainResponse{}, fmt.Errorf("consistency %.32q is neither strong nor eventual", q.Consistency)
 	}
-	view := n.store.View()
+	view := a.store.View()
 	defer view.Close()
-	out := control.ExplainResponse{Region: n.config.Region.Name, Seq: view.Meta().Seq}
-	now := n.region.Now()
+	out := control.ExplainResponse{Region: a.config.Region.Name, Seq: view.Meta().Seq}
+	now := a.region.Now()
 	var state rows.Reader = view
 	if q.Seq > 0 || q.AtMillis > 0 {
 		name, err := arn.Parse(q.Key)
 		if err != nil || name.Form.IsAlias() {
 			return out, errors.New("explaining a past state requires a key ID or key ARN")
 		}
-		past, err := n.replayUntil(r.Context(), name.ID, control.Point{Seq: q.Seq, AtMillis: q.AtMillis})
+		past, err := a.history.replayUntil(r.Context(), name.ID, control.Point{Seq: q.Seq, AtMillis: q.AtMillis})
 		if err != nil {
 			return out, err
 		}
@@ -73,23 +73,23 @@ func (n *Node) reasons(r *http.Request, q control.Question) (control.ExplainResp
 		state = &past.rows
 	}
 	out.Time = timeOf(now)
-	keys := keyengine.NewView(state, n.place())
+	keys := keyengine.NewView(state, a.config.place())
 	for i := range q.Recorded {
-		out.Predictions = append(out.Predictions, n.region.Predict(keys, now, &q.Recorded[i]))
+		out.Predictions = append(out.Predictions, a.region.Predict(keys, now, &q.Recorded[i]))
 	}
 	var err error
 	if q.Inventory {
-		out.Conditions = n.identities.Directory().Tests()
+		out.Conditions = a.identities.Directory().Tests()
 		for ref := range keys.Families() {
 			s, at := &control.KeyState{KeyID: ref.KeyID}, control.Point{Account: ref.Account, Grants: true}
-			err = errors.Join(err, fillKeyState(s, state, n.place(), at, keyengine.MaxGrantsPerKey))
+			err = errors.Join(err, fillKeyState(s, state, a.config.place(), at, keyengine.MaxGrantsPerKey))
 			out.Keys = append(out.Keys, s)
 		}
 	}
 	if q.Inventory || len(q.Recorded) > 0 {
 		return out, err
 	}
-	out.Explanation, err = n.region.ExplainAccess(keys, now, region.AccessQuery{
+	out.Explanation, err = a.region.ExplainAccess(keys, now, region.AccessQuery{
 		Principal: q.Principal, Action: q.Action, Key: q.Key, Context: q.Context, Tokens: q.Tokens, Policy: q.Policy,
 	})
 	return out, err

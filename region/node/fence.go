@@ -11,17 +11,17 @@ import (
 
 // fenceLost declares another Region permanently lost, so that multi-Region keys stop waiting for
 // their replicas in that Region.
-func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) fenceLost(w http.ResponseWriter, r *http.Request) {
 	var req control.Fence
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to declare a Region lost (fence): %w", err))
 		return
 	}
-	result, err := n.region.FenceLost(r.Context(), req.Lost)
+	result, err := a.region.FenceLost(r.Context(), req.Lost)
 	resp := control.Fenced{Fencing: result}
 	resp.Fault, err = splitAPIError(err)
 	if err != nil {
-		n.writeOperatorError(w, err)
+		a.writeOperatorError(w, err)
 		return
 	}
 	writeJSON(w, resp)
@@ -29,17 +29,17 @@ func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 
 // forcePromote makes this Region's replica of a key the primary, without the old primary's
 // agreement.
-func (n *Node) forcePromote(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) forcePromote(w http.ResponseWriter, r *http.Request) {
 	var req control.Promote
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to promote a replica key: %w", err))
 		return
 	}
-	result, err := n.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})
+	result, err := a.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})
 	resp := control.Promoted{Declared: result}
 	resp.Fault, err = splitAPIError(err)
 	if err != nil {
-		n.writeOperatorError(w, err)
+		a.writeOperatorError(w, err)
 		return
 	}
 	writeJSON(w, resp)

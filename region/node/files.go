@@ -18,11 +18,11 @@ import (
 // log, the signed log positions and hashes received from other Regions, and checkpoints.
 
 // readable reports whether the files API may serve path, which is relative to the node directory.
-func (n *Node) readable(path string) bool {
+func (a *adminAPI) readable(path string) bool {
 	if !fs.ValidPath(path) { // an element ".." could leave a readable directory
 		return false
 	}
-	d := n.config.Dir
+	d := a.config.Dir
 	heads := filepath.Base(d.Heads())
 	if path == filepath.Base(d.Log()) || path == heads || path == heads+".old" {
 		return true
@@ -33,8 +33,8 @@ func (n *Node) readable(path string) bool {
 
 // getFiles lists the readable files if the path is empty. Otherwise it sends one file, starting at
 // the byte offset in the "from" parameter.
-func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
-	root, err := os.OpenRoot(string(n.config.Dir)) // prevents escapes through symlinks
+func (a *adminAPI) getFiles(w http.ResponseWriter, r *http.Request) {
+	root, err := os.OpenRoot(string(a.config.Dir)) // prevents escapes through symlinks
 	if err != nil {
 		writeError(w, http.StatusInternalServerError, err)
 		return
@@ -42,7 +42,7 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 	defer root.Close()
 	path := r.PathValue("path")
 	if path == "" {
-		list, err := n.readableFiles(root.FS())
+		list, err := a.readableFiles(root.FS())
 		if err != nil {
 			writeError(w, http.StatusInternalServerError, err)
 			return
@@ -50,7 +50,7 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, list)
 		return
 	}
-	if !n.readable(path) {
+	if !a.readable(path) {
 		writeError(w, http.StatusForbidden, fmt.Errorf("file %.100q cannot be read through the admin API", path))
 		return
 	}
@@ -74,14 +74,14 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 }
 
 // readableFiles lists the files in the node directory dir that the files API may serve.
-func (n *Node) readableFiles(dir fs.FS) ([]control.File, error) {
+func (a *adminAPI) readableFiles(dir fs.FS) ([]control.File, error) {
 	list := []control.File{}
 	err := fs.WalkDir(dir, ".", func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case path == ".":
-		case !n.readable(path) && e.IsDir():
+		case !a.readable(path) && e.IsDir():
 			return fs.SkipDir
-		case err == nil && n.readable(path) && e.Type().IsRegular():
+		case err == nil && a.readable(path) && e.Type().IsRegular():
 			if info, statErr := e.Info(); statErr == nil {
 				list = append(list, control.File{Path: path, Size: info.Size()})
 			}
@@ -92,13 +92,13 @@ func (n *Node) readableFiles(dir fs.FS) ([]control.File, error) {
 }
 
 // deleteCheckpoint removes the named checkpoint from the node directory.
-func (n *Node) deleteCheckpoint(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) deleteCheckpoint(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	if !strings.HasPrefix(name, checkpointPrefix) || name != filepath.Base(name) {
 		writeError(w, http.StatusBadRequest, errors.New("invalid checkpoint name"))
 		return
 	}
-	if err := os.RemoveAll(filepath.Join(string(n.config.Dir), name)); err != nil {
+	if err := os.RemoveAll(filepath.Join(string(a.config.Dir), name)); err != nil {
 		writeError(w, http.StatusInternalServerError, err)
 		return
 	}

@@ -3,8 +3,7 @@ package node
 import "testing"
 
 func TestFilesAPIServesOnlyListedPaths(t *testing.T) {
-	n := new(Node)
-	n.config.Dir = "node"
+	admin := &adminAPI{config: &Config{Dir: "node"}}
 	for path, want := range map[string]bool{
 		"log":                             true,
 		"heads.jsonl.old":                 true,
@@ -15,7 +14,7 @@ func TestFilesAPIServesOnlyListedPaths(t *testing.T) {
 		"audit/../root.key":               false,
 		checkpointPrefix + "1/../raft/db": false,
 	} {
-		if got := n.readable(path); got != want {
+		if got := admin.readable(path); got != want {
 			t.Errorf("readable(%q) = %t", path, got)
 		}
 	}

@@ -24,7 +24,7 @@ func (n *Node) openMembers() error {
 		log:          n.log,
 		localStatus:  peer{node: n}.Standing,
 		remoteStatus: n.peers.MemberStatus,
-		find:         n.findNode,
+		find:         n.reloader.findNode,
 	}
 	n.joining.Store(c.Joining)
 	if c.Joining {
@@ -61,20 +61,6 @@ func (n *Node) join(ctx context.Context) {
 	c.Logger.Info("joined the Region", "id", c.Node.ID)
 }
 
-// findNode returns the node of this Region with the given internal address. It reloads cluster.json
-// first, because the node may have just been added.
-func (n *Node) findNode(addr string) (found layout.Node, ok bool) {
-	if err := n.reloadLayout(); err != nil {
-		n.config.Logger.Warn("failed to reload cluster.json", "err", err)
-	}
-	nodes := n.currentRegion().Nodes
-	i := slices.IndexFunc(nodes, func(node layout.Node) bool { return node.Internal == addr })
-	if i < 0 {
-		return found, false
-	}
-	return nodes[i], true
-}
-
 // membership returns this node's entry in its latest Raft configuration, if any.
 func (n *Node) membership(ctx context.Context) (m raftlog.Member, ok bool) {
 	list, err := n.log.Members(ctx)
@@ -107,7 +93,7 @@ func (p peer) Standing() forward.MemberStatus {
 		Last:    n.log.Status().Last,
 		Joining: n.joining.Load(),
 		Level:   keyengine.FeatureLevel,
-		Audit:   n.audit.Head(),
+		Audit:   n.auditor.log.Head(),
 	}
 	if r := n.regionRef.Load(); r != nil {
 		s.Destroyed = r.ShreddedSeq()

@@ -16,14 +16,14 @@ import (
 )
 
 // getKey returns a key's state in this Region, either now or at a past sequence number or time.
-func (n *Node) getKey(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) getKey(w http.ResponseWriter, r *http.Request) {
 	at, err := parsePoint(r.URL.Query())
 	if err != nil {
 		const want = "`seq` must be a log sequence number, and `at` a Unix time in milliseconds"
 		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid query parameter: %s: %w", want, err))
 		return
 	}
-	state, err := n.keyState(r, r.PathValue("id"), at)
+	state, err := a.keyState(r, r.PathValue("id"), at)
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
@@ -46,11 +46,11 @@ func parsePoint(q url.Values) (at control.Point, err error) {
 	return at, err
 }
 
-func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.KeyState, error) {
-	view := n.store.View()
+func (a *adminAPI) keyState(r *http.Request, id string, at control.Point) (control.KeyState, error) {
+	view := a.store.View()
 	defer view.Close()
 	head := view.Meta().Seq
-	s := control.KeyState{Region: n.config.Region.Name, Seq: head, Head: head, KeyID: id}
+	s := control.KeyState{Region: a.config.Region.Name, Seq: head, Head: head, KeyID: id}
 	if at.Seq > head {
 		return s, fmt.Errorf("the event log of %s ends with record %d, before record %d", s.Region, head, at.Seq)
 	}
@@ -60,15 +60,15 @@ func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.K
 				s.Time = timeOf(record.At)
 			}
 		}
-		err := fillKeyState(&s, view, n.place(), at, shownGrants)
+		err := fillKeyState(&s, view, a.config.place(), at, shownGrants)
 		return s, err
 	}
-	past, err := n.replayUntil(r.Context(), id, at)
+	past, err := a.history.replayUntil(r.Context(), id, at)
 	if err != nil {
 		return s, err
 	}
 	s.Seq, s.Time = past.seq, timeOf(past.at)
-	err = fillKeyState(&s, &past.rows, n.place(), at, shownGrants)
+	err = fillKeyState(&s, &past.rows, a.config.place(), at, shownGrants)
 	return s, err
 }
 
@@ -115,17 +115,17 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 // getHoldings streams the state of each multi-Region key in this Region as JSON lines, followed by a summary
 // that counts the single-Region keys. With all=1 it lists those too, and each key's aliases. With at=MILLIS it
 // reports the state at that time, rebuilt from the event log.
-func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) getHoldings(w http.ResponseWriter, r *http.Request) {
 	all := r.URL.Query().Get("all") == "1"
-	view := n.store.View()
+	view := a.store.View()
 	defer view.Close()
-	regionName := n.config.Region.Name
+	regionName := a.config.Region.Name
 	lastSeq := view.Meta().Seq // of the last log record that the listing reflects
-	summary := control.HoldingsSummary{Region: regionName, TimeMillis: n.region.Now()}
+	summary := control.HoldingsSummary{Region: regionName, TimeMillis: a.region.Now()}
 	var state rows.Reader = view
 	if at, _ := strconv.ParseInt(r.URL.Query().Get("at"), 10, 64); at > 0 {
 		const allKeys = ""
-		past, err := n.replayUntil(r.Context(), allKeys, control.Point{AtMillis: at})
+		past, err := a.history.replayUntil(r.Context(), allKeys, control.Point{AtMillis: at})
 		if err != nil {
 			writeError(w, http.StatusInternalServerError, err)
 			return
@@ -136,7 +136,7 @@ func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
-	keys := keyengine.NewView(state, n.place())
+	keys := keyengine.NewView(state, a.config.place())
 	for ref, local := range keys.Families() { // every key, with this Region's state of it
 		multiRegion := local.Shared.Multi
 		if !multiRegion && local.Live() { // Live is false for a deleted key
@@ -160,10 +160,10 @@ func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 
 // serves responds with success if the node could serve a client's Encrypt request now, or else with
 // 503.
-func (n *Node) serves(w http.ResponseWriter, r *http.Request) {
-	call, err := n.operatorCall(r, "000000000000")
+func (a *adminAPI) serves(w http.ResponseWriter, r *http.Request) {
+	call, err := a.operatorCall(r, "000000000000")
 	if err == nil {
-		err = n.region.CheckServing(r.Context(), call)
+		err = a.region.CheckServing(r.Context(), call)
 	}
 	if err != nil {
 		writeError(w, http.StatusServiceUnavailable, err)

@@ -7,13 +7,17 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/throttle"
+	"github.com/meridian-kms/meridian/region/trust"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
@@ -21,20 +25,45 @@ import (
 // layoutPollInterval is how often a node checks cluster.json for changes.
 const layoutPollInterval = 500 * time.Millisecond
 
+// reloader holds the configuration that can change while the node runs: cluster.json and the request quotas.
+type reloader struct {
+	config *Config
+	apply  func(*layout.Cluster) // passes a new cluster.json to the node's components
+
+	// busy serializes reloads. It is a channel because a mutex held while the bus blocks would stall
+	// virtual time under testing/synctest.
+	busy    chan struct{}
+	layout  atomic.Pointer[layout.Cluster]   // the most recently loaded cluster.json
+	gates   []*trust.Gate                    // TLS gates to recheck when cluster.json changes
+	limiter atomic.Pointer[throttle.Limiter] // enforces request quotas; nil if throttling is disabled
+}
+
+func newReloader(c *Config, apply func(*layout.Cluster)) *reloader {
+	rl := &reloader{config: c, apply: apply, busy: make(chan struct{}, 1)}
+	rl.layout.Store(&c.Cluster)
+	if c.Throttle != nil {
+		rl.limiter.Store(throttle.New(c.Throttle, len(c.Region.Nodes), time.Now))
+	}
+	return rl
+}
+
+func (rl *reloader) lock()   { rl.busy <- struct{}{} }
+func (rl *reloader) unlock() { <-rl.busy }
+
 // currentLayout returns the most recently loaded cluster.json. A running node applies changes to
 // the node lists, but not to cluster settings.
-func (n *Node) currentLayout() *layout.Cluster { return n.layout.Load() }
+func (rl *reloader) currentLayout() *layout.Cluster { return rl.layout.Load() }
 
 // currentRegion returns this node's Region from the most recently loaded cluster.json.
-func (n *Node) currentRegion() *layout.Region {
-	r, _ := n.currentLayout().Region(n.config.Region.Name) // reloadLayout rejects a file without this Region
+func (rl *reloader) currentRegion() *layout.Region {
+	r, _ := rl.currentLayout().Region(rl.config.Region.Name) // reloadLayout rejects a file without this Region
 	return r
 }
 
 // signingKeys returns a Region's public signing keys from cluster.json, or nil for an unknown
 // Region.
-func (n *Node) signingKeys(region string) [][]byte {
-	r, ok := n.currentLayout().Region(region)
+func (rl *reloader) signingKeys(region string) [][]byte {
+	r, ok := rl.currentLayout().Region(region)
 	if !ok {
 		return nil
 	}
@@ -43,10 +72,10 @@ func (n *Node) signingKeys(region string) [][]byte {
 
 // regionRuns reports whether a Region has a running node. Only a node of a single-process cluster can
 // tell; others assume so.
-func (n *Node) regionRuns(name string) bool {
-	near := n.config.Machine.Near
-	r, ok := n.currentLayout().Region(name)
-	if near == nil || !n.config.Machine.Colocated || !ok {
+func (rl *reloader) regionRuns(name string) bool {
+	near := rl.config.Machine.Near
+	r, ok := rl.currentLayout().Region(name)
+	if near == nil || !rl.config.Machine.Colocated || !ok {
 		return true
 	}
 	return slices.ContainsFunc(r.Nodes, func(other layout.Node) bool { return near.Lookup(other.Name) != nil })
@@ -54,52 +83,57 @@ func (n *Node) regionRuns(name string) bool {
 
 // openLayout applies the initial cluster.json and starts watching the file for changes.
 func (n *Node) openLayout() error {
-	n.applyLayout(&n.config.Cluster)
+	n.reloader.install(&n.config.Cluster)
 	if n.config.Layout == "" {
 		return nil
 	}
 	if near := n.config.Machine.Near; near != nil {
-		n.subscribeToLayout(near)
+		n.addCleanup(n.reloader.subscribeToLayout(near))
 	}
-	n.runUntilClose(n.watchLayout)
+	tlsFirst := false
+	n.runUntilClose(func(ctx context.Context) {
+		n.reloader.watchLayout(ctx, func() {
+			// Switch the NATS server to TLS-first handshakes once all Regions support them.
+			if !tlsFirst && n.allRegionsUseTLSFirst() {
+				tlsFirst = n.enableTLSFirst()
+			}
+		})
+	})
 	return nil
 }
 
-// subscribeToLayout applies the versions of cluster.json that this process announces, until the node
-// closes.
-func (n *Node) subscribeToLayout(near *forward.LocalNodes) {
-	closed := false // guarded by reloadLock
+// subscribeToLayout applies the versions of cluster.json that this process announces, until stop
+// is called.
+func (rl *reloader) subscribeToLayout(near *forward.LocalNodes) (stop func()) {
+	closed := false // guarded by the lock
 	unsubscribe := near.Subscribe(func(next *layout.Cluster) {
-		n.reloadLock <- struct{}{}
-		defer func() { <-n.reloadLock }()
-		if !closed && checkLayout(next, &n.config) == nil { // watchLayout logs the error
-			n.applyLayout(next)
+		rl.lock()
+		defer rl.unlock()
+		if !closed && checkLayout(next, rl.config) == nil { // watchLayout logs the error
+			rl.install(next)
 		}
 	})
-	n.addCleanup(func() {
+	return func() {
 		unsubscribe()
-		n.reloadLock <- struct{}{}
-		defer func() { <-n.reloadLock }()
+		rl.lock()
+		defer rl.unlock()
 		closed = true
-	})
+	}
 }
 
-// watchLayout reloads cluster.json whenever the file is replaced or modified. It also switches the
-// NATS server to TLS-first handshakes once all Regions support them.
-func (n *Node) watchLayout(ctx context.Context) {
+// watchLayout reloads cluster.json whenever the file is replaced or modified. It calls afterPoll
+// after each check of the file.
+func (rl *reloader) watchLayout(ctx context.Context, afterPoll func()) {
 	var seen os.FileInfo
-	var tlsFirst bool
 	for {
-		now, err := os.Stat(n.config.Layout.ClusterFile())
+		now, err := os.Stat(rl.config.Layout.ClusterFile())
 		if err == nil && (seen == nil || !os.SameFile(seen, now) || !seen.ModTime().Equal(now.ModTime())) {
 			seen = now
-			if err := n.reloadLayout(); err != nil {
-				n.config.Logger.Warn("failed to reload cluster.json; keeping the previous node list", "err", err)
+			if err := rl.reloadLayout(); err != nil {
+				rl.config.Logger.Warn("failed to reload cluster.json; keeping the previous node list", "err", err)
 			}
 		}
-		if !tlsFirst && n.allRegionsUseTLSFirst() {
-			tlsFirst = n.enableTLSFirst()
-		}
+		afterPoll()
 		select {
 		case <-wake.Tick(layoutPollInterval):
 		case <-ctx.Done():
@@ -110,20 +144,20 @@ func (n *Node) watchLayout(ctx context.Context) {
 
 // reloadLayout reads cluster.json and applies its node lists. A node that the file no longer lists
 // keeps its previous copy until the command that removed the node stops it.
-func (n *Node) reloadLayout() error {
-	if n.config.Layout == "" {
+func (rl *reloader) reloadLayout() error {
+	if rl.config.Layout == "" {
 		return nil
 	}
-	n.reloadLock <- struct{}{}
-	defer func() { <-n.reloadLock }()
-	next, err := layout.ReadCluster(n.config.Layout)
+	rl.lock()
+	defer rl.unlock()
+	next, err := layout.ReadCluster(rl.config.Layout)
 	if err != nil {
 		return err
 	}
-	if err := checkLayout(next, &n.config); err != nil {
-		return fmt.Errorf("%s %w", n.config.Layout.ClusterFile(), err)
+	if err := checkLayout(next, rl.config); err != nil {
+		return fmt.Errorf("%s %w", rl.config.Layout.ClusterFile(), err)
 	}
-	n.applyLayout(next)
+	rl.install(next)
 	return nil
 }
 
@@ -144,13 +178,20 @@ func checkLayout(next *layout.Cluster, c *Config) error {
 	return nil
 }
 
-// applyLayout passes the new node lists to every component and closes connections from removed
-// nodes.
-func (n *Node) applyLayout(next *layout.Cluster) {
-	n.layout.Store(next)
-	for _, g := range n.gates {
+// install makes next the current cluster.json, and closes connections from removed nodes.
+func (rl *reloader) install(next *layout.Cluster) {
+	rl.layout.Store(next)
+	for _, g := range rl.gates {
 		g.Review()
 	}
+	if limiter := rl.limiter.Load(); limiter != nil {
+		limiter.SetNodes(len(rl.currentRegion().Nodes))
+	}
+	rl.apply(next)
+}
+
+// applyLayout passes the new node lists to every component.
+func (n *Node) applyLayout(next *layout.Cluster) {
 	n.config.Faults.SetNames(fault.Names(next))
 	if err := n.natsServer.SetUsers(natsUsers(next)); err != nil {
 		n.config.Logger.Error("failed to update NATS logins; "+
@@ -159,9 +200,6 @@ func (n *Node) applyLayout(next *layout.Cluster) {
 	for _, r := range next.Regions {
 		if r.Name == n.config.Region.Name {
 			n.region.SetNeighbours(neighbours(&r, n.config.Node.Name))
-			if limiter := n.limiter.Load(); limiter != nil {
-				limiter.SetNodes(len(r.Nodes))
-			}
 			continue
 		}
 		n.bus.SetNodes(r.Name, natsNodes(&r))
@@ -194,10 +232,42 @@ func natsNodes(r *layout.Region) (nodes []natsbus.Node) {
 }
 
 // postLayout reloads cluster.json immediately instead of at the next poll.
-func (n *Node) postLayout(w http.ResponseWriter, _ *http.Request) {
-	if err := n.reloadLayout(); err != nil {
+func (a *adminAPI) postLayout(w http.ResponseWriter, _ *http.Request) {
+	if err := a.reloader.reloadLayout(); err != nil {
 		writeError(w, http.StatusConflict, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
+}
+
+// knownRegion reports whether a Region is in the cluster or could be started on demand.
+func (rl *reloader) knownRegion(name string) bool {
+	_, ok := rl.currentLayout().Region(name)
+	return ok || (rl.config.Machine.Colocated && awsregion.Exists(name))
+}
+
+// addrOf returns the current internal address of the node with the given ID, or "" if unknown.
+// Raft's stored addresses can be stale, because `up --port` changes them.
+func (rl *reloader) addrOf(id string) string {
+	region, _ := rl.layout.Load().Region(rl.config.Region.Name)
+	for _, other := range region.Nodes {
+		if other.ID == id {
+			return other.Internal
+		}
+	}
+	return ""
+}
+
+// findNode returns the node of this Region with the given internal address. It reloads cluster.json
+// first, because the node may have just been added.
+func (rl *reloader) findNode(addr string) (found layout.Node, ok bool) {
+	if err := rl.reloadLayout(); err != nil {
+		rl.config.Logger.Warn("failed to reload cluster.json", "err", err)
+	}
+	nodes := rl.currentRegion().Nodes
+	i := slices.IndexFunc(nodes, func(node layout.Node) bool { return node.Internal == addr })
+	if i < 0 {
+		return found, false
+	}
+	return nodes[i], true
 }

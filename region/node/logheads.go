@@ -45,7 +45,7 @@ func (h *logHeads) poll(ctx context.Context) {
 			return
 		case <-wake.Tick(headPollInterval):
 		}
-		if err := h.node.audit.Sync(); err != nil {
+		if err := h.node.auditor.log.Sync(); err != nil {
 			h.node.config.Logger.Warn("failed to sync the audit log", "err", err)
 		}
 		if h.node.log.Leadership().Leader {
@@ -57,7 +57,7 @@ func (h *logHeads) poll(ctx context.Context) {
 // fetchAuditHeads asks the Region's other nodes for the heads of their audit logs. A node that does
 // not respond keeps its previous head.
 func (h *logHeads) fetchAuditHeads(ctx context.Context) {
-	for _, other := range h.node.currentRegion().Nodes {
+	for _, other := range h.node.reloader.currentRegion().Nodes {
 		if other.ID == h.node.config.Node.ID {
 			continue
 		}
@@ -80,10 +80,10 @@ func (h *logHeads) local() replication.Head {
 			head.Audits = append(head.Audits, replication.AuditHead{Node: id, Number: a.Number, Hash: hash})
 		}
 	}
-	add(h.node.config.Node.ID, h.node.audit.Head())
+	add(h.node.config.Node.ID, h.node.auditor.log.Head())
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, other := range h.node.currentRegion().Nodes { // omit removed nodes
+	for _, other := range h.node.reloader.currentRegion().Nodes { // omit removed nodes
 		if a, ok := h.auditHeads[other.ID]; ok {
 			add(other.ID, a)
 		}

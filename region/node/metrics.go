@@ -9,7 +9,7 @@ import (
 // registerMetrics registers the node's components as metric sources.
 func (n *Node) registerMetrics() {
 	n.metrics.Watch(metrics.Parts{
-		Log: n.log.Stats, Region: n.region.Stats, Store: n.store.Stats, Audit: n.audit.Stats,
+		Log: n.log.Stats, Region: n.region.Stats, Store: n.store.Stats, Audit: n.auditor.log.Stats,
 		Relay: n.relay.Stats, Lag: n.relay.Lag, Ready: n.ready,
 	})
 }
@@ -17,7 +17,7 @@ func (n *Node) registerMetrics() {
 // observeRequest updates the metrics and the audit log for a completed KMS request.
 func (n *Node) observeRequest(o awsjson.Outcome) {
 	n.metrics.ObserveRequest(o.Operation, o.Code, o.Took, o.Call.Forwarded)
-	n.auditRejectedRequest(o)
+	n.auditor.auditRejectedRequest(o)
 }
 
 // observeSTSRequest updates the metrics and the audit log for a completed STS request.
@@ -27,7 +27,7 @@ func (n *Node) observeSTSRequest(o sts.Outcome) {
 		code = o.Fault.Code
 	}
 	n.metrics.ObserveSTSRequest(o.Operation, code)
-	n.auditSTSRequest(o)
+	n.auditor.auditSTSRequest(o)
 }
 
 // Metrics returns the node's Prometheus metrics.

@@ -8,15 +8,12 @@ import (
 	"net"
 	"net/http"
 	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/audit"
@@ -24,10 +21,8 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/internal/journal"
 	"github.com/meridian-kms/meridian/region/keystore"
-	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/metrics"
 	"github.com/meridian-kms/meridian/region/sessions"
-	"github.com/meridian-kms/meridian/region/throttle"
 	"github.com/meridian-kms/meridian/region/trust"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/natsbus"
@@ -37,12 +32,13 @@ import (
 // requests.
 const closeTimeout = 2 * time.Second
 
-// Node is a running node.
+// Node is a running node. It opens the components, connects them, and closes them in reverse order.
 type Node struct {
 	config  Config
 	started time.Time
 
 	store      *keystore.Store
+	history    *logHistory
 	journal    *journal.Journal // nil unless stale reads are allowed
 	port       *forward.Port
 	peers      *forward.Client
@@ -50,34 +46,21 @@ type Node struct {
 	bus        *natsbus.Bus // cross-Region message bus
 	region     *region.Region
 	identities *sessions.Store
-	audit      *audit.Log
+	auditor    *auditor
 	usage      *usageRecovery
-	// lastAuditable is an upper bound on the sequence number of the newest applied log record that
-	// contains an auditable event.
-	lastAuditable atomic.Uint64
-	// deletedFrom maps the keyengine.Ref of a deleted key to its *kmsapi.UsedStore, until the deletion
-	// is audited.
-	deletedFrom sync.Map
-	relay       *replication.Relay
+	reloader   *reloader
+	relay      *replication.Relay
 	// natsServer is the embedded NATS server that other Regions connect to.
 	natsServer *natsbus.Server
 	metrics    *metrics.Node
-	// limiter enforces request quotas. It holds nil if throttling is disabled.
-	limiter   atomic.Pointer[throttle.Limiter]
-	fairQueue *httpserver.FairQueue         // shared by all of the node's HTTP servers
-	regionRef atomic.Pointer[region.Region] // region, for the store's OnApply callback, which starts earlier
-	aborted   abortedHandoffs
+	fairQueue  *httpserver.FairQueue         // shared by all of the node's HTTP servers
+	regionRef  atomic.Pointer[region.Region] // region, for the store's OnApply callback, which starts earlier
+	aborted    abortedHandoffs
 
-	layout atomic.Pointer[layout.Cluster] // the most recently loaded cluster.json
-	// reloadLock serializes reloads. It is a channel because a mutex held while the bus blocks
-	// would stall virtual time under testing/synctest.
-	reloadLock chan struct{}
-	members    *members
-	heads      *logHeads
-	joining    atomic.Bool   // node.json does not yet record Raft membership
-	gates      []*trust.Gate // TLS gates to recheck when cluster.json changes
+	members *members
+	heads   *logHeads
+	joining atomic.Bool // node.json does not yet record Raft membership
 
-	hold     clientHold
 	servers  []*httpserver.Server
 	cleanups []func() // run by Close in reverse order
 }
@@ -86,16 +69,13 @@ type Node struct {
 // that it started and closes the listeners.
 func Start(c Config) (*Node, error) {
 	n := &Node{
-		config:     c,
-		reloadLock: make(chan struct{}, 1),
-		started:    c.Wall(),
-		fairQueue:  httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0))),
+		config:    c,
+		started:   c.Wall(),
+		fairQueue: httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0))),
 	}
-	n.layout.Store(&n.config.Cluster)
+	n.auditor = &auditor{config: &n.config}
+	n.reloader = newReloader(&n.config, n.applyLayout)
 	n.metrics = metrics.New(metrics.Identity{Region: c.Region.Name, Node: c.Node.Name, Version: c.Version})
-	if c.Throttle != nil {
-		n.limiter.Store(throttle.New(c.Throttle, len(c.Region.Nodes), time.Now))
-	}
 	for _, l := range []net.Listener{c.KMS, c.Internal, c.Admin} {
 		if l != nil {
 			n.addCleanup(func() { l.Close() })
@@ -173,11 +153,6 @@ func (n *Node) Close() {
 	n.runCleanups()
 }
 
-func (n *Node) place() keyengine.Place {
-	name := n.config.Region.Name
-	return keyengine.Place{Partition: arn.PartitionOf(name), Region: name}
-}
-
 // openStore opens the state store, which is Raft's state machine.
 func (n *Node) openStore() (err error) {
 	c := &n.config
@@ -188,9 +163,9 @@ func (n *Node) openStore() (err error) {
 	if c.Cluster.AllowsStaleReads() {
 		n.journal = new(journal.Journal) // keeps old row values, from which stale reads are served
 	}
-	// The domain applies log records to the state. auditTracker wraps it to keep n.lastAuditable, the newest
+	// The domain applies log records to the state. auditTracker wraps it to keep lastAuditable, the newest
 	// record that may have an event for the audit log, up to date.
-	domain := auditTracker{Domain: region.Domain{Place: n.place()}, node: n}
+	domain := auditTracker{Domain: region.Domain{Place: c.place()}, auditor: n.auditor}
 	n.store, err = keystore.Open(keystore.Config{
 		FS:           disk,
 		Dir:          dir,
@@ -205,7 +180,10 @@ func (n *Node) openStore() (err error) {
 	if err != nil {
 		return c.startupError(fmt.Errorf("%s: %w", c.Dir.State(), err))
 	}
-	n.lastAuditable.Store(n.store.Applied().Seq) // any record from before this start may have such an event
+	n.history = &logHistory{config: c, store: n.store}
+	n.auditor.history = n.history
+	// Any record from before this start may have such an event.
+	n.auditor.lastAuditable.Store(n.store.Applied().Seq)
 	n.addCleanup(func() {
 		if err := n.store.Close(); err != nil {
 			c.Logger.Warn("failed to close the state store cleanly", "err", err)
@@ -222,7 +200,7 @@ func (n *Node) onApply(change keystore.Change) {
 	}
 	n.journalChange(change)
 	if change.All { // a snapshot replaced the state, so any of its records may be auditable
-		n.lastAuditable.Store(change.Seq)
+		n.auditor.lastAuditable.Store(change.Seq)
 	}
 	if change.Record != nil {
 		n.aborted.observe(change.Record)
@@ -242,8 +220,8 @@ func notifyRegion(r *region.Region, change keystore.Change) {
 func (n *Node) openPort() error {
 	c := &n.config
 	self := forward.Hello{Cluster: c.Cluster.ID, Region: c.Region.Name, Node: c.Node.Name}
-	gate := n.gate(trust.Node, trust.Front, trust.Operator)
-	dial := n.dialer(c.Faults.CallDialer(c.Machine.Network.DialContext))
+	gate := n.reloader.gate(trust.Node, trust.Front, trust.Operator)
+	dial := n.reloader.dialer(c.Faults.CallDialer(c.Machine.Network.DialContext))
 	n.port = forward.Listen(c.Internal, self, gate, dial, c.Logger)
 	n.peers = forward.NewClient(n.port)
 	n.addCleanup(func() { n.peers.Close(); n.port.Close() })
@@ -277,23 +255,11 @@ func (s raftStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Co
 	return s.port.DialRaft(ctx, string(addr))
 }
 
-// addrOf returns the current internal address of the node with the given ID, or "" if unknown.
-// Raft's stored addresses can be stale, because `up --port` changes them.
-func (n *Node) addrOf(id string) string {
-	region, _ := n.layout.Load().Region(n.config.Region.Name)
-	for _, other := range region.Nodes {
-		if other.ID == id {
-			return other.Internal
-		}
-	}
-	return ""
-}
-
 // openLog opens the Raft log and starts Raft, bootstrapping the group if the Region is new.
 func (n *Node) openLog() (err error) {
 	c := &n.config
 	stream := raftStream{Listener: n.port.Raft(), port: n.port, addr: internalAddr(c.Node.Internal)}
-	transport := c.Timeouts.NewTransport(stream, n.addrOf, c.Logger)
+	transport := c.Timeouts.NewTransport(stream, n.reloader.addrOf, c.Logger)
 	var bootstrap []raftlog.Member
 	if !c.Region.Bootstrapped {
 		for _, other := range c.Region.Nodes {
@@ -306,7 +272,7 @@ func (n *Node) openLog() (err error) {
 		Addr:          c.Node.Internal,
 		Transport:     transport,
 		StateMachine:  n.store,
-		Where:         n.addrOf,
+		Where:         n.reloader.addrOf,
 		Bootstrap:     bootstrap,
 		Join:          c.Joining,
 		Logger:        c.Logger,
@@ -356,7 +322,7 @@ func (n *Node) openRegion() error {
 	// Replication uses n.heads for that, so it must exist before the Region does.
 	n.heads = &logHeads{node: n, auditHeads: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
 	n.region = region.New(region.Config{
-		Place:      n.place(),
+		Place:      c.place(),
 		Regions:    c.Cluster.Names(),
 		SameBinary: c.Machine.Colocated,
 		Node:       c.Node.Name,
@@ -401,10 +367,11 @@ func (n *Node) openRegion() error {
 		NewRelay:    n.newRelay,
 
 		// Observability.
-		Record:  func(call audit.Call) { n.audit.Note(call) },
+		Record:  func(call audit.Call) { n.auditor.log.Note(call) },
 		Observe: n.metrics.ObserveRound,
 		Logger:  c.Logger,
 	})
+	n.auditor.region = n.region
 	n.members.leases = n.region // membership changes must wait for read leases
 	n.regionRef.Store(n.region)
 	// Raft is already running, and its changes reach the Region only now that regionRef is set. Report the
@@ -423,10 +390,10 @@ func (n *Node) newRelay(of replication.Region) region.Relay {
 		peers = append(peers, replication.Peer{Region: r.Name, SigningKey: r.SigningKey})
 	}
 	n.relay = replication.New(replication.Config{
-		Place:      n.place(),
+		Place:      c.place(),
 		ClusterID:  c.Cluster.ID,
 		Peers:      peers,
-		Keys:       n.signingKeys,
+		Keys:       n.reloader.signingKeys,
 		Region:     of,
 		Ring:       c.Ring,
 		Bus:        n.bus,
@@ -437,7 +404,7 @@ func (n *Node) newRelay(of replication.Region) region.Relay {
 		Logger:     c.Logger,
 		SameBinary: c.Machine.Colocated,
 		Lazy:       c.Machine.Colocated && c.Cluster.Ephemeral,
-		Running:    n.regionRuns,
+		Running:    n.reloader.regionRuns,
 	})
 	return n.relay
 }
@@ -446,7 +413,7 @@ func (n *Node) newRelay(of replication.Region) region.Relay {
 func (n *Node) openIdentity() (err error) {
 	c := &n.config
 	n.identities, err = sessions.Open(sessions.Config{
-		File: c.Identity, Partition: n.place().Partition, Seal: c.Sessions, Random: c.Random,
+		File: c.Identity, Partition: c.place().Partition, Seal: c.Sessions, Random: c.Random,
 		Cluster: &c.Cluster, Logger: c.Logger,
 		NoKeyWarning: c.Machine.Colocated, // the server warns once for all its nodes
 	})
@@ -455,26 +422,6 @@ func (n *Node) openIdentity() (err error) {
 	}
 	n.runUntilClose(n.identities.Watch)
 	return nil
-}
-
-// ready reports whether this node can serve requests: it has caught up at least once, knows the
-// leader, and has had recent contact with the leader.
-func (n *Node) ready() bool { return n.notReadyReason() == "" }
-
-// notReadyReason returns why this node is not ready, or "" if it is ready.
-func (n *Node) notReadyReason() string {
-	l := n.log.Leadership()
-	switch {
-	case n.joining.Load():
-		return "has not finished joining its Region"
-	case !n.region.Ready():
-		return "has not caught up with its Region's leader yet"
-	case !n.region.Fresh():
-		return "has had no recent contact with its Region's leader: it is partitioned, or the Region has no quorum"
-	case !l.Leader && l.Addr == "":
-		return "does not know its Region's leader"
-	}
-	return ""
 }
 
 // logServerExit logs an HTTP server's exit unless it was a requested shutdown.

@@ -30,9 +30,9 @@ const (
 
 // pause starts a helper process that suspends this node with SIGSTOP. The node may be suspended
 // before it sends the response.
-func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
-	port, isTCP := n.config.Internal.(*net.TCPListener)
-	if n.config.Hold == nil || !isTCP {
+func (a *adminAPI) pause(w http.ResponseWriter, _ *http.Request) {
+	port, isTCP := a.config.Internal.(*net.TCPListener)
+	if a.config.Hold == nil || !isTCP {
 		writeError(w, http.StatusNotImplemented, errSharedProcess)
 		return
 	}
@@ -42,23 +42,23 @@ func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 		writeError(w, http.StatusConflict, err)
 		return
 	}
-	if err := n.startPauseHelper(port); err != nil {
+	if err := a.startPauseHelper(port); err != nil {
 		err = fmt.Errorf("start the helper process that pauses and later resumes this node: %w", err)
 		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
-	n.config.Logger.Warn("pausing this node at an operator's request")
+	a.config.Logger.Warn("pausing this node at an operator's request")
 	w.Header().Set("Connection", "close") // the next request must reach the helper
 	w.WriteHeader(http.StatusAccepted)
 }
 
 // startPauseHelper starts the helper process and passes it a copy of the listener.
-func (n *Node) startPauseHelper(port *net.TCPListener) error {
+func (a *adminAPI) startPauseHelper(port *net.TCPListener) error {
 	file, err := port.File()
 	if err != nil {
 		return err
 	}
-	startErr := n.config.Hold(file)
+	startErr := a.config.Hold(file)
 	// Passing the file to a process may leave the socket, which the node shares, in blocking mode.
 	modeErr := syscall.SetNonblock(int(file.Fd()), true)
 	return errors.Join(startErr, modeErr, file.Close())

@@ -13,44 +13,44 @@ import (
 // valid.
 
 // gate returns a TLS gate that accepts peers with one of the given roles. When a node is removed
-// from cluster.json, applyLayout closes its connections.
-func (n *Node) gate(roles ...trust.Role) *trust.Gate {
-	g := n.config.Trust.Gate(func(peer trust.Name) error {
+// from cluster.json, install closes its connections.
+func (rl *reloader) gate(roles ...trust.Role) *trust.Gate {
+	g := rl.config.Trust.Gate(func(peer trust.Name) error {
 		if !slices.Contains(roles, peer.Role) {
 			return fmt.Errorf("%v is not allowed to connect to this port", peer)
 		}
-		if peer.Role == trust.Node && !n.isMember(peer) {
+		if peer.Role == trust.Node && !rl.isMember(peer) {
 			return fmt.Errorf("%v is no longer a member of the cluster", peer)
 		}
 		return nil
 	})
 	if slices.Contains(roles, trust.Node) {
-		n.gates = append(n.gates, g)
+		rl.gates = append(rl.gates, g)
 	}
 	return g
 }
 
 // isMember reports whether cluster.json lists the peer's name and ID. On a miss it rereads the
 // file, because the cached copy may be stale.
-func (n *Node) isMember(peer trust.Name) bool {
+func (rl *reloader) isMember(peer trust.Name) bool {
 	known := func(c *layout.Cluster) bool {
 		node, ok := c.Node(peer.Node)
 		return ok && node.ID == peer.ID
 	}
-	if known(n.currentLayout()) {
+	if known(rl.currentLayout()) {
 		return true
 	}
-	if n.config.Layout == "" {
+	if rl.config.Layout == "" {
 		return false
 	}
-	newest, err := layout.ReadCluster(n.config.Layout)
-	return err == nil && newest.ID == n.config.Cluster.ID && known(newest)
+	newest, err := layout.ReadCluster(rl.config.Layout)
+	return err == nil && newest.ID == rl.config.Cluster.ID && known(newest)
 }
 
 // dialer wraps dial with TLS that verifies the peer is the node that cluster.json lists for the
 // address.
-func (n *Node) dialer(dial trust.Dial) trust.Dial {
-	return n.config.Trust.Dialer(dial, n.idAt)
+func (rl *reloader) dialer(dial trust.Dial) trust.Dial {
+	return rl.config.Trust.Dialer(dial, rl.idAt)
 }
 
-func (n *Node) idAt(addr string) string { return n.currentLayout().IDAt(addr) }
+func (rl *reloader) idAt(addr string) string { return rl.currentLayout().IDAt(addr) }

@@ -14,8 +14,8 @@ import (
 // cluster.json. The supervisor pushes the files whenever they change.
 
 // putShared stores the shared cluster files pushed by the supervisor and reloads cluster.json.
-func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
-	if !n.config.Node.Remote || n.config.Layout == "" {
+func (a *adminAPI) putShared(w http.ResponseWriter, r *http.Request) {
+	if !a.config.Node.Remote || a.config.Layout == "" {
 		err := errors.New("this node reads the cluster directory directly; only remote nodes accept shared files")
 		writeError(w, http.StatusConflict, err)
 		return
@@ -23,13 +23,13 @@ func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 	var f layout.Files
 	err := json.NewDecoder(r.Body).Decode(&f)
 	if err == nil {
-		err = n.config.Layout.CheckShared(f)
+		err = a.config.Layout.CheckShared(f)
 	}
 	if err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid shared cluster files: %w", err))
 		return
 	}
-	if err := errors.Join(n.config.Layout.Install(f), n.reloadLayout()); err != nil {
+	if err := errors.Join(a.config.Layout.Install(f), a.reloader.reloadLayout()); err != nil {
 		writeError(w, http.StatusConflict, err)
 		return
 	}
@@ -39,13 +39,13 @@ func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 // copyRing returns a copy of the key ring for another node of the Region, encrypted under a new
 // root key that is protected the same way as this node's. The copy never touches the local disk,
 // because a file left by a crash could decrypt keys that are deleted later.
-func (n *Node) copyRing(w http.ResponseWriter, _ *http.Request) {
-	safe := n.config.Safe
-	root, keystore, err := n.config.Ring.Files(safe.Lock, n.config.Random)
+func (a *adminAPI) copyRing(w http.ResponseWriter, _ *http.Request) {
+	safe := a.config.Safe
+	root, keystore, err := a.config.Ring.Files(safe.Lock, a.config.Random)
 	if err != nil {
 		writeError(w, http.StatusInternalServerError, fmt.Errorf("copy the key ring: %w", err))
 		return
 	}
-	n.config.Logger.Info("exported the key ring to an operator for another node of the Region")
+	a.config.Logger.Info("exported the key ring to an operator for another node of the Region")
 	writeJSON(w, layout.Files{filepath.Base(safe.Root): root, filepath.Base(safe.Keystore): keystore})
 }

@@ -24,9 +24,9 @@ type replayState struct {
 }
 
 // replayUntil rebuilds the state at a past point, for the key keyID or, if that is empty, for all keys.
-func (n *Node) replayUntil(ctx context.Context, keyID string, until control.Point) (*replayState, error) {
-	p := &replayState{keyID: keyID, place: n.place()}
-	if err := p.replay(ctx, n.fullHistory(ctx, 1), until); err != nil {
+func (h *logHistory) replayUntil(ctx context.Context, keyID string, until control.Point) (*replayState, error) {
+	p := &replayState{keyID: keyID, place: h.config.place()}
+	if err := p.replay(ctx, h.allRecords(ctx, 1), until); err != nil {
 		return nil, err
 	}
 	return p, nil

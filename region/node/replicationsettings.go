@@ -14,44 +14,44 @@ import (
 
 // replicationSettings returns the live settings for cross-Region replication: the configured delays
 // and pauses.
-func (n *Node) replicationSettings() *replication.LiveSettings {
-	if n.config.Replication == nil { // not configured: use the defaults
+func (a *adminAPI) replicationSettings() *replication.LiveSettings {
+	if a.config.Replication == nil { // not configured: use the defaults
 		return new(replication.LiveSettings)
 	}
-	return n.config.Replication
+	return a.config.Replication
 }
 
-func (n *Node) getSettings(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, n.replicationSettings().Current())
+func (a *adminAPI) getSettings(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, a.replicationSettings().Current())
 }
 
 // putSettings replaces the replication settings. It responds once they are active on this node.
-func (n *Node) putSettings(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) putSettings(w http.ResponseWriter, r *http.Request) {
 	var d replication.Settings
 	if err := json.NewDecoder(r.Body).Decode(&d); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode replication settings: %w", err))
 		return
 	}
-	if err := n.replicationSettings().Set(d); err != nil {
+	if err := a.replicationSettings().Set(d); err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	writeJSON(w, n.replicationSettings().Current())
+	writeJSON(w, a.replicationSettings().Current())
 }
 
 // putLagExemption exempts a key from the lag profile while it is seeded, or ends all exemptions.
-func (n *Node) putLagExemption(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) putLagExemption(w http.ResponseWriter, r *http.Request) {
 	var e control.LagExemption
 	if err := json.NewDecoder(r.Body).Decode(&e); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode lag exemption: %w", err))
 		return
 	}
 	if e.KeyID == "" {
-		n.replicationSettings().EndExemptions()
+		a.replicationSettings().EndExemptions()
 		return
 	}
 	key := keyengine.Ref{Account: e.Account, KeyID: e.KeyID}
-	n.replicationSettings().Exempt(key, time.Duration(e.Millis)*time.Millisecond)
+	a.replicationSettings().Exempt(key, time.Duration(e.Millis)*time.Millisecond)
 }
 
 // loadSettings reads the replication settings from dials.json, so that they apply from the node's

@@ -17,7 +17,7 @@ import (
 )
 
 // seedKey creates a key with a caller-chosen ID and, optionally, caller-chosen key material.
-func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) seedKey(w http.ResponseWriter, r *http.Request) {
 	var req control.SeedKey
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to create a key from a seed file: %w", err))
@@ -26,18 +26,18 @@ func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 	defer clear(req.Material)
 	var seeded control.Seeded
 	var err error
-	seeded.Made, err = n.seed(r, req)
+	seeded.Made, err = a.seed(r, req)
 	seeded.Fault, err = splitAPIError(err)
 	if err != nil {
-		n.writeOperatorError(w, err)
+		a.writeOperatorError(w, err)
 		return
 	}
 	writeJSON(w, seeded)
 }
 
 // seed executes a request to seedKey, and reports whether it created the key.
-func (n *Node) seed(r *http.Request, req control.SeedKey) (created bool, err error) {
-	call, err := n.operatorCall(r, req.Account)
+func (a *adminAPI) seed(r *http.Request, req control.SeedKey) (created bool, err error) {
+	call, err := a.operatorCall(r, req.Account)
 	if err != nil {
 		return false, err
 	}
@@ -46,33 +46,33 @@ func (n *Node) seed(r *http.Request, req control.SeedKey) (created bool, err err
 		return false, err
 	}
 	call.Seeding = true
-	defer n.journal.Clear() // stale reads must not hide seeded data
+	defer a.journal.Clear() // stale reads must not hide seeded data
 	key := region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material, Rotation: req.Rotation}
-	return n.region.Seed(r.Context(), call, key)
+	return a.region.Seed(r.Context(), call, key)
 }
 
 // callAsRoot executes a KMS operation as the root user of an account.
-func (n *Node) callAsRoot(w http.ResponseWriter, r *http.Request) {
+func (a *adminAPI) callAsRoot(w http.ResponseWriter, r *http.Request) {
 	var req control.Call
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the KMS call in an admin API request: %w", err))
 		return
 	}
-	out, err := n.dispatch(r, req)
+	out, err := a.dispatch(r, req)
 	var resp control.CallResponse
 	resp.Fault, err = splitAPIError(err)
 	if err == nil && resp.Fault == nil && out != nil {
 		resp.Output, err = json.Marshal(out)
 	}
 	if err != nil {
-		n.writeOperatorError(w, err)
+		a.writeOperatorError(w, err)
 		return
 	}
 	writeJSON(w, resp)
 }
 
-func (n *Node) dispatch(r *http.Request, req control.Call) (any, error) {
-	call, err := n.operatorCall(r, req.Account)
+func (a *adminAPI) dispatch(r *http.Request, req control.Call) (any, error) {
+	call, err := a.operatorCall(r, req.Account)
 	if err != nil {
 		return nil, err
 	}
@@ -85,25 +85,25 @@ func (n *Node) dispatch(r *http.Request, req control.Call) (any, error) {
 	if err := readInput(in, req.Input); err != nil {
 		return nil, err
 	}
-	if op.Mutating() && !n.log.Leadership().Leader { // an unsigned request cannot be forwarded to the leader
+	if op.Mutating() && !a.log.Leadership().Leader { // an unsigned request cannot be forwarded to the leader
 		return nil, eventlog.ErrNotLeader
 	}
 	if op.Mutating() || op.Name == "DescribeKey" { // with which a seed file waits for a replica
-		defer n.journal.Clear() // stale reads must not hide seeded data
+		defer a.journal.Clear() // stale reads must not hide seeded data
 	}
-	return n.region.Dispatch(r.Context(), op, call, in)
+	return a.region.Dispatch(r.Context(), op, call, in)
 }
 
 // operatorCall returns the request metadata for an operator acting as the root user of account.
-func (n *Node) operatorCall(r *http.Request, account string) (*kmsapi.Call, error) {
+func (a *adminAPI) operatorCall(r *http.Request, account string) (*kmsapi.Call, error) {
 	if len(account) != 12 || strings.Trim(account, "0123456789") != "" {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.20q is not a valid 12-digit account ID.", account)
 	}
-	id, err := uuid.NewRandomFromReader(n.config.Random)
+	id, err := uuid.NewRandomFromReader(a.config.Random)
 	if err != nil {
 		return nil, err
 	}
-	place := n.place()
+	place := a.config.place()
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	return &kmsapi.Call{
 		SourceIP: host, UserAgent: control.OperatorAgent, // for the audit log
@@ -134,9 +134,9 @@ func splitAPIError(err error) (*control.Fault, error) {
 	return nil, err
 }
 
-func (n *Node) writeOperatorError(w http.ResponseWriter, err error) {
+func (a *adminAPI) writeOperatorError(w http.ResponseWriter, err error) {
 	if errors.Is(err, eventlog.ErrNotLeader) {
-		writeError(w, http.StatusConflict, fmt.Errorf("node %s is not the leader of its Region", n.config.Node.Name))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s is not the leader of its Region", a.config.Node.Name))
 		return
 	}
 	writeError(w, http.StatusServiceUnavailable, err)

@@ -42,9 +42,23 @@ func (n *Node) serve() error {
 
 	// Start the admin API first, so that it is reachable by the time the public port reports
 	// readiness.
-	n.startServer("commands", n.port.Admin(), n.adminHandler())
+	admin := &adminAPI{
+		config:     c,
+		status:     n.Status,
+		store:      n.store,
+		history:    n.history,
+		journal:    n.journal,
+		log:        n.log,
+		members:    n.members,
+		region:     n.region,
+		relay:      n.relay,
+		identities: n.identities,
+		reloader:   n.reloader,
+		aborted:    &n.aborted,
+	}
+	n.startServer("commands", n.port.Admin(), admin.adminHandler())
 	if c.Trust == nil { // without certificates, operators authenticate with a token on a separate port
-		n.startServer("admin listener", c.Admin, n.requireToken(n.adminHandler()))
+		n.startServer("admin listener", c.Admin, admin.requireToken(admin.adminHandler()))
 		if err := c.writeAdminFile(); err != nil {
 			return err
 		}
@@ -63,8 +77,8 @@ func (n *Node) serve() error {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, gatewayServer))
 	}
 
-	// n.hold makes direct clients wait while the keys of a seed file are being created.
-	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, kmsAPI, c.Region.Name))
+	// The hold makes direct clients wait while the keys of a seed file are being created.
+	n.startServer("AWS API listener", c.KMS, admin.hold.wrap(public, kmsAPI, c.Region.Name))
 	return nil
 }
 
@@ -91,9 +105,9 @@ func (n *Node) stsHandler(lookup credentialLookup, unsignedRegion string) http.H
 	return sts.New(sts.Config{
 		Verifier: &sigv4.Verifier{
 			Credentials: lookup, Now: time.Now, Service: sts.Service, UnsignedRegion: unsignedRegion,
-			Regions: func(region string) bool { return n.knownRegion(region) || region == sts.GlobalRegion },
+			Regions: func(region string) bool { return n.reloader.knownRegion(region) || region == sts.GlobalRegion },
 		},
-		Sessions: n.identities, Partition: n.place().Partition, Region: c.Region.Name,
+		Sessions: n.identities, Partition: c.place().Partition, Region: c.Region.Name,
 		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.observeSTSRequest,
 	})
 }

@@ -31,20 +31,27 @@ func loadThrottle(dir layout.Dir, region string) (throttle.Profile, error) {
 	return p, nil
 }
 
-// reloadThrottle replaces the node's request quotas with those in the cluster directory.
-func (n *Node) reloadThrottle(w http.ResponseWriter, _ *http.Request) {
-	n.reloadLock <- struct{}{}
-	defer func() { <-n.reloadLock }()
-	p, err := loadThrottle(n.config.Layout, n.config.Region.Name)
+// reloadQuotas replaces the node's request quotas with those in the cluster directory.
+func (rl *reloader) reloadQuotas() error {
+	rl.lock()
+	defer rl.unlock()
+	p, err := loadThrottle(rl.config.Layout, rl.config.Region.Name)
 	if err != nil {
-		writeError(w, http.StatusBadRequest, err)
-		return
+		return err
 	}
 	var limiter *throttle.Limiter
 	if p != nil {
-		limiter = throttle.New(p, len(n.currentRegion().Nodes), time.Now)
+		limiter = throttle.New(p, len(rl.currentRegion().Nodes), time.Now)
 	}
-	n.limiter.Store(limiter)
+	rl.limiter.Store(limiter)
+	return nil
+}
+
+func (a *adminAPI) reloadThrottle(w http.ResponseWriter, _ *http.Request) {
+	if err := a.reloader.reloadQuotas(); err != nil {
+		writeError(w, http.StatusBadRequest, err)
+		return
+	}
 	writeJSON(w, struct{}{})
 }
 
@@ -53,7 +60,7 @@ func (n *Node) reloadThrottle(w http.ResponseWriter, _ *http.Request) {
 // applies request quotas.
 func (n *Node) beforeDispatch(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Error {
 	if deletion, ok := in.(*kmsapi.DeleteAliasRequest); ok && !call.Forwarded {
-		call.Meant = n.resolveKeyARN(call.Caller.Account, *deletion.AliasName)
+		call.Meant = n.auditor.resolveKeyARN(call.Caller.Account, *deletion.AliasName)
 	}
 	n.fairQueue.SetAccount(call.Caller.AccessKeyID, call.Caller.Account)
 	return n.admit(op, call, in)
@@ -63,7 +70,7 @@ func (n *Node) beforeDispatch(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi
 // and any other request on the node that received it. A write may be charged twice if the leader
 // changes.
 func (n *Node) admit(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Error {
-	limiter := n.limiter.Load()
+	limiter := n.reloader.limiter.Load()
 	switch {
 	case limiter == nil:
 		return nil

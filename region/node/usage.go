@@ -60,7 +60,7 @@ func (n *Node) openUsage() error {
 }
 
 func (n *Node) recoverUsage() error {
-	n.runUntilClose(func(ctx context.Context) { n.usage.run(ctx, n.region, n.audit.Interrupted()) })
+	n.runUntilClose(func(ctx context.Context) { n.usage.run(ctx, n.region, n.auditor.log.Interrupted()) })
 	return nil
 }
 

@@ -131,9 +131,9 @@ func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings
 
 func readTrial(path string) (simulator.Trial, error) {
 	text, err := textfile.ReadFile(os.Open, path, 16<<20)
-	if _, notSeed := strconv.ParseUint(path, 10, 64); err != nil && notSeed == nil {
+	if seed, notSeed := strconv.ParseUint(path, 10, 64); err != nil && notSeed == nil {
 		return simulator.Trial{}, fmt.Errorf("--replay takes a file that --shrink saved: "+
-			"to replay a seed, run `meridian chaos --simulate --seed %s` with the flags of its first run", path)
+			"to replay a seed, run `meridian chaos --simulate --seed %d` with the flags of its first run", seed)
 	}
 	if err != nil {
 		return simulator.Trial{}, err

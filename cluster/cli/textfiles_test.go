@@ -62,6 +62,7 @@ func textInputs(t *testing.T) []textInput {
 var notTextInputs = []string{
 	"backup", "keyring", "keys", "root-key", "replay", // files that Meridian wrote
 	"junit", "record", "report", "html", "export", "logs", "trace", // outputs
+	"cloudtrail", // logs, which package readiness streams and tests
 }
 
 // mismatchedPair returns a CA certificate and an unrelated private key, in PEM.

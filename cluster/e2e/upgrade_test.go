@@ -160,7 +160,7 @@ func (u *upgrade) checkSeeding(t *testing.T) {
 	later := inEast.Make(true)
 	_, err := inEast.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: &later, ReplicaRegion: new(west)})
 	ok(t, err)
-	time.Sleep(time.Second) // an undelayed replica arrives sooner
+	_, _ = u.next.run("lag", "--wait-converged", "--timeout", "1s") // times out, unless the replica is undelayed
 	if _, err := inWest.Describe(later); err == nil {
 		t.Error("seeding did not restore the lag profile")
 	}

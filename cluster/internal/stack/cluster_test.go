@@ -9,11 +9,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/stack"
 )
 
-func init() {
+func TestMain(m *testing.M) {
 	stack.StartCluster = func(t *testing.T, p *stack.Proxy) {
 		bubbletest.New(t, bubbletest.Options{
 			Options: cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1},
 			Door:    frontdoor.Config{OtherServices: p},
 		})
 	}
+	m.Run()
 }

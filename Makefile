@@ -156,7 +156,7 @@ mutants: ## check that the tests detect every injected defect of the protocol an
 
 .PHONY: modelcheck
 modelcheck: ## model check the replication protocol in three Regions and with restores
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/modelcheck
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/tools/modelcheck
 
 .PHONY: levels
 levels: ## run the feature level tests with a build that supports one more level
@@ -169,8 +169,8 @@ drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed no
 		MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestExamples$$//slow' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
-RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/controlapi ./cluster/inprocess \
-	./cluster/kmstest ./cluster/internal/rules ./region/httpserver ./region/audit ./region/fault ./region/forward \
+RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/server/controlapi ./cluster/inprocess \
+	./cluster/kmstest ./cluster/internal/base/rules ./region/httpserver ./region/audit ./region/fault ./region/forward \
 	./region/mux ./region/network/memnet ./replication/membus ./eventlog/memlog ./eventlog/seldom
 
 # With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
@@ -293,8 +293,8 @@ in_virtual_time = MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo te
 
 .PHONY: replay
 replay: build simulator ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
-	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/seeded
-	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/simulator ./scripts/simgo
+	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/base/seeded
+	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/tools/simulator ./scripts/simgo
 	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_TEST_SIZE=long \
 		$(GOTEST) -count=1 -run '^TestExamples$$//simulated' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
@@ -328,11 +328,11 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 
 .PHONY: chaos-mutants
 chaos-mutants: ## check that the simulator finds five injected bugs, and that each failure replays and shrinks
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./cluster/internal/simulator ./eventlog/raftlog
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./cluster/internal/tools/simulator ./eventlog/raftlog
 
 .PHONY: detection
 detection: ## measure how many injected bugs the default simulated search finds (up to 200 CPU-seconds for each)
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/simulator | grep -v '^ *=== '
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/tools/simulator | grep -v '^ *=== '
 
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)
@@ -437,7 +437,7 @@ site: ## build the static site bin/site, which runs the engine as WebAssembly (n
 
 .PHONY: simulator
 simulator: ## build bin/meridian-simulator for `chaos --simulate`; its runtime is patched, so never distribute it
-	$(GO) run ./scripts/simgo build -o bin/meridian-simulator ./cluster/internal/simulator/worker
+	$(GO) run ./scripts/simgo build -o bin/meridian-simulator ./cluster/internal/tools/simulator/worker
 
 .PHONY: screenshot
 screenshot: build ## regenerate docs/console.png (needs Chromium and curl)

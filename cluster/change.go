@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/datadir"
-	"github.com/meridian-kms/meridian/cluster/internal/membership"
-	"github.com/meridian-kms/meridian/cluster/internal/settings"
+	"github.com/meridian-kms/meridian/cluster/internal/base/settings"
+	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"

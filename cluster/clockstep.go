@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/converge"
-	"github.com/meridian-kms/meridian/cluster/internal/errkind"
-	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
+	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"

@@ -3,8 +3,8 @@ package cluster
 import (
 	"os"
 
-	"github.com/meridian-kms/meridian/cluster/internal/datadir"
-	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

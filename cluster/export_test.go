@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 )
 
 // AdmissionLoop and RemoteSyncLoop return the supervisor's loops for node admission and remote

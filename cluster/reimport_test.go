@@ -15,7 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/internal/testkit"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 )
 
 // createImportedKey creates a key of origin EXTERNAL and imports its material.

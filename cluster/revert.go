@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"reflect"
 
-	"github.com/meridian-kms/meridian/cluster/internal/membership"
-	"github.com/meridian-kms/meridian/cluster/internal/settings"
+	"github.com/meridian-kms/meridian/cluster/internal/base/settings"
+	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 )

@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/membership"
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/region/layout"
 )

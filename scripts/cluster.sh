@@ -23,7 +23,7 @@ simulates=' --(simulate|replay)[ =]'
 if [[ " $* " =~ $simulates ]] && stale "$simulator"; then
     echo "building bin/meridian-simulator, which takes a few minutes the first time" >&2
     (cd "$here" && CGO_ENABLED=0 GOFLAGS=$(scripts/goflags.sh) \
-        go run ./scripts/simgo build -o "$simulator" ./cluster/internal/simulator/worker) || exit 1
+        go run ./scripts/simgo build -o "$simulator" ./cluster/internal/tools/simulator/worker) || exit 1
     touch "$simulator"
 fi
 exec "$program" "$@"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/procstat"
+	"github.com/meridian-kms/meridian/cluster/internal/base/procstat"
 )
 
 // ProcessesAt returns the PIDs of local processes listening on a TCP port, limited to those that

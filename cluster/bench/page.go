@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/report"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 )
 
 // WritePage writes the results as a self-contained HTML page with no scripts or external resources. Each

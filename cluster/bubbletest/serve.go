@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/embedded"
+	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"

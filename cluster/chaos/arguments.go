@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
 // An argument is a keyword and a value in a line of a schedule, such as "by 2s".

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
 // Shape describes the cluster topology for which a fault schedule is generated.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 )
 
@@ -27,7 +27,7 @@ func contentOf(t *testing.T, path string) string {
 func TestOtherInterfacesMatch(t *testing.T) {
 	reference := contentOf(t, "../../docs/cli.md")
 	var api struct{ Paths map[string]map[string]any }
-	if err := json.Unmarshal([]byte(contentOf(t, "../internal/controlapi/openapi.json")), &api); err != nil {
+	if err := json.Unmarshal([]byte(contentOf(t, "../internal/server/controlapi/openapi.json")), &api); err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range kindSpecs() {

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
 )
 
@@ -23,20 +23,20 @@ var productMutants = []struct {
 	// Scheduling decides which of the reset, the start and the server fails first, and with what error.
 	// A node that still runs when the reset removes its files can also panic.
 	"a reset races with a start", 1, "", [][3]string{
-		{"../internal/controlapi/routes.go", "exclusively(s, s.startRegion)", "s.startRegion"},
-		{"../internal/controlapi/routes.go", "exclusively(s, s.heal)", "s.heal"},
+		{"../internal/server/controlapi/routes.go", "exclusively(s, s.startRegion)", "s.startRegion"},
+		{"../internal/server/controlapi/routes.go", "exclusively(s, s.heal)", "s.heal"},
 		{
 			"../inprocess/inprocess.go", "c.owner.Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
 			"lifecycle.New().Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
 		},
-		{"../internal/controlapi/nodes.go", "r, err := s.withRegions(r, r.PathValue(\"region\"))", "var err error"},
+		{"../internal/server/controlapi/nodes.go", "r, err := s.withRegions(r, r.PathValue(\"region\"))", "var err error"},
 	},
 }, {
 	"a Region stays down after start", 1, "but the faults are .*is stopped", [][3]string{
-		{"../internal/controlapi/outage.go", "o.ended.Store(true)", ""},
-		{"../internal/controlapi/nodes.go", "	for _, name := range names {\n		s.setOutage(layout.RegionOf(name), nil)\n	}\n", ""},
-		{"../internal/controlapi/nodes.go", "return none{}, s.startNodes(r, region.Names())", "defer s.setOutage(region.Name, nil)\nreturn none{}, s.startNodes(r, region.Names())"},
-		{"../internal/controlapi/faults.go", "	return s.startNodes(r, nodes) // also resumes", "for region := range outages {\ndefer s.setOutage(region, nil)\n}\nreturn s.startNodes(r, nodes)"},
+		{"../internal/server/controlapi/outage.go", "o.ended.Store(true)", ""},
+		{"../internal/server/controlapi/nodes.go", "	for _, name := range names {\n		s.setOutage(layout.RegionOf(name), nil)\n	}\n", ""},
+		{"../internal/server/controlapi/nodes.go", "return none{}, s.startNodes(r, region.Names())", "defer s.setOutage(region.Name, nil)\nreturn none{}, s.startNodes(r, region.Names())"},
+		{"../internal/server/controlapi/faults.go", "	return s.startNodes(r, nodes) // also resumes", "for region := range outages {\ndefer s.setOutage(region, nil)\n}\nreturn s.startNodes(r, nodes)"},
 	},
 }, {
 	"the link to a killed Region is up", 1, "shown as up", [][3]string{
@@ -58,7 +58,7 @@ var productMutants = []struct {
 }, {
 	"a Region that has not reported counts as converged", 10, "a wait for convergence returned", [][3]string{
 		{"../client/lag.go", "round[c.File.Regions[i].Name] = report", "if report != nil {\nround[c.File.Regions[i].Name] = report\n}"},
-		{"../internal/converge/wait.go", " || (len(report.Links) == 0 && len(round) > 1)", ""},
+		{"../internal/base/converge/wait.go", " || (len(report.Links) == 0 && len(round) > 1)", ""},
 	},
 }}
 

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
@@ -46,7 +46,7 @@ type schema struct {
 
 // loadRoutes returns every route of the control API, sorted by ID.
 func loadRoutes(t *testing.T) (routes []route) {
-	text, err := os.ReadFile("../internal/controlapi/openapi.json")
+	text, err := os.ReadFile("../internal/server/controlapi/openapi.json")
 	kmstest.OK(t, err)
 	var document struct {
 		Paths      map[string]map[string]route

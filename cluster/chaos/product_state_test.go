@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
-	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/faultmarks"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultmarks"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"

@@ -15,8 +15,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/internal/survival"
+	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/survival"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/replication/lagprofile"

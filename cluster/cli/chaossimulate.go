@@ -17,7 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/compare"
-	"github.com/meridian-kms/meridian/cluster/internal/report"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 

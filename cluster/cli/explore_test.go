@@ -14,7 +14,7 @@ import (
 	awscredentials "github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/internal/embedded"
+	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 )
 
 // listKeysOnce is the program that testdata/explore.txtar explores. Its bug is that it never retries.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/readiness"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/readiness"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 

@@ -18,9 +18,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/internal/embedded"
-	"github.com/meridian-kms/meridian/cluster/internal/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/dropin"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/internal/embedded"
+	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 )
 
 // serveFlags holds the flags of `serve`. Those of the embedded configuration describe the server, and

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/region/control"
 )
 

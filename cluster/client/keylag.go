@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/converge"
-	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
+	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"

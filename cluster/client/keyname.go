@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/errkind"
-	"github.com/meridian-kms/meridian/cluster/internal/request"
+	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/base/request"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )

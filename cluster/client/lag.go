@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/meridian-kms/meridian/cluster/internal/converge"
+	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/control"

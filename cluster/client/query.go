@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/meridian-kms/meridian/cluster/internal/errkind"
-	"github.com/meridian-kms/meridian/cluster/internal/request"
+	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/base/request"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"

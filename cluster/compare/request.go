@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/internal/request"
+	"github.com/meridian-kms/meridian/cluster/internal/base/request"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/internal/request"
+	"github.com/meridian-kms/meridian/cluster/internal/base/request"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
+	"github.com/meridian-kms/meridian/cluster/internal/access/accesscode"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

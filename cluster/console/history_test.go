@@ -6,7 +6,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
-	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 )
 
 func TestHistoryRestartsAfterReset(t *testing.T) {

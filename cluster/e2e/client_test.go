@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/testkit"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 

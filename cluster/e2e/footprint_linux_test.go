@@ -21,7 +21,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/bench"
 	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/internal/procstat"
+	"github.com/meridian-kms/meridian/cluster/internal/base/procstat"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/cluster/bench"
-	"github.com/meridian-kms/meridian/cluster/internal/procstat"
+	"github.com/meridian-kms/meridian/cluster/internal/base/procstat"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 

@@ -29,7 +29,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/internal/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
 )
 
 // startComposeStack runs the services of cluster/examples/compose.yaml as plain processes, and

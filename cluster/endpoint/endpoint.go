@@ -24,8 +24,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/meridian-kms/meridian/cluster/internal/jsonpath"
-	"github.com/meridian-kms/meridian/cluster/internal/request"
+	"github.com/meridian-kms/meridian/cluster/internal/base/jsonpath"
+	"github.com/meridian-kms/meridian/cluster/internal/base/request"
 	"github.com/meridian-kms/meridian/region/awsjson"
 )
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/request"
+	"github.com/meridian-kms/meridian/cluster/internal/base/request"
 )
 
 // The delay before a retry doubles from minBackoff up to maxBackoff.

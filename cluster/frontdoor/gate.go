@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/gate"
+	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/control"

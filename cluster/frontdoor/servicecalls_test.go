@@ -21,8 +21,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
-	"github.com/meridian-kms/meridian/cluster/internal/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/meridian-kms/meridian/cluster/internal/eventual"
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/stale"
 )

@@ -3,7 +3,7 @@ package kmstest
 import (
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/testkit"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 )
 
 // Writers is a background workload that creates and uses keys.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 )
 
 // fault is a change to the server that ends with the test that made it.

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
-	"github.com/meridian-kms/meridian/cluster/internal/embedded"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 )
 
 // server is a cluster that runs in this process.

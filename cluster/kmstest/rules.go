@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
 // Effect is what a [Rule] does to a request.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/meridian-kms/meridian/cluster/internal/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/modelcheck"
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/modelcheck"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )

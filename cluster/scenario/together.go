@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/modelcheck"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/modelcheck"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/arn"

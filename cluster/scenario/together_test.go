@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/internal/modelcheck"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/modelcheck"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 )
 

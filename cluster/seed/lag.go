@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/converge"
+	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/replication/lagprofile"

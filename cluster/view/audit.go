@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/region/audit"
 )
 

@@ -91,7 +91,7 @@
 //
 // # Testing
 //
-// Package cluster/sim checks the invariants on long random histories, cluster/internal/modelcheck
+// Package cluster/sim checks the invariants on long random histories, cluster/internal/tools/modelcheck
 // checks them on all short ones, and testdata holds scripted scenarios with their transcripts.
 // "make mutants" breaks one rule at a time and requires a test to fail.
 // Mutants match source text, so editing a rule may require an update to mutant_test.go.

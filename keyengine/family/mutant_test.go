@@ -13,7 +13,7 @@ import (
 // scenarios in this package.
 const simulation = "TestSeeds"
 
-// mutants lists deliberate protocol bugs, each with the search of cluster/internal/modelcheck and
+// mutants lists deliberate protocol bugs, each with the search of cluster/internal/tools/modelcheck and
 // the other test that must detect it. No search detects NoSalvage, because the invariant checker
 // stops tracking key material once no Region holds it.
 var mutants = []struct {
@@ -106,7 +106,7 @@ var mutants = []struct {
 
 // TestMutants checks that each deliberate bug is detected by both of its tests, and prints how.
 func TestMutants(t *testing.T) {
-	const modelcheck, sim = "../../cluster/internal/modelcheck", "../../cluster/sim"
+	const modelcheck, sim = "../../cluster/internal/tools/modelcheck", "../../cluster/sim"
 	edits := map[string][][3]string{}
 	for _, m := range mutants {
 		edits[m.name] = m.edits

@@ -13,7 +13,7 @@ type recorder struct {
 	ending string
 }
 
-func (r *recorder) Skip(args ...any) { r.end("skip: " + fmt.Sprint(args...)) }
+func (r *recorder) Skip(args ...any)                 { r.end("skip: " + fmt.Sprint(args...)) }
 func (r *recorder) Skipf(format string, args ...any) { r.end("skip: " + fmt.Sprintf(format, args...)) }
 
 func (r *recorder) Fatalf(format string, args ...any) { r.end("fail: " + fmt.Sprintf(format, args...)) }

@@ -1,6 +1,6 @@
 // Package httpserver is an HTTP/1.1 server with a fast path for typical KMS requests. Without
 // it, `meridian serve` takes about 1.4 times the CPU time per Encrypt and serves 22 to 32% fewer, with 1
-// or 64 clients (BenchmarkHTTPParser in cluster/internal/embedded, on two busy AMD EPYC cores).
+// or 64 clients (BenchmarkHTTPParser in cluster/internal/server/embedded, on two busy AMD EPYC cores).
 //
 //	s := httpserver.New(httpserver.Config{Handler: h, Log: logger})
 //	err := s.Serve(listener) // until Shutdown or Close

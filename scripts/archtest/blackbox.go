@@ -10,8 +10,8 @@ import (
 var nodeImporters = []string{
 	"cluster/bubbletest",
 	"cluster/cli",
-	"cluster/internal/embedded",
-	"cluster/internal/simulator/worker",
+	"cluster/internal/server/embedded",
+	"cluster/internal/tools/simulator/worker",
 	"region/node/nodetest",
 }
 

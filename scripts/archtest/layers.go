@@ -2,6 +2,7 @@ package archtest
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -90,9 +91,12 @@ func reaches(uses map[string]map[string]string, from, to string, seen map[string
 	return false
 }
 
+var tierDirectory = regexp.MustCompile(`^cluster/internal/[^/]+/`)
+
 // dirPrefix returns the first levels elements of a directory path: 1 gives the layer and 2 the
-// component. LAYER/internal/NAME is the component LAYER/NAME.
+// component. LAYER/internal/NAME and cluster/internal/TIER/NAME are the component LAYER/NAME.
 func dirPrefix(dir string, levels int) string {
+	dir = tierDirectory.ReplaceAllString(dir, "cluster/")
 	dir = strings.Replace(dir, "/internal/", "/", 1)
 	parts := strings.SplitN(dir, "/", levels+1)
 	return strings.Join(parts[:min(levels, len(parts))], "/")

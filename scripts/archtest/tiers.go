@@ -72,7 +72,9 @@ func clusterImportsGoDown(t *Tree) []string {
 		}
 		from, ok := table.of(p.Folder)
 		if !ok {
-			violations = append(violations, fmt.Sprintf("%s: no tier: add it to the table in %s", p.Folder, tierPage))
+			violations = append(violations, fmt.Sprintf(
+				"%s: no tier: move it to cluster/internal/TIER; see the table in %s", p.Folder, tierPage,
+			))
 			continue
 		}
 		for importPath, at := range p.Imports() {

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/jsonpath"
+	"github.com/meridian-kms/meridian/cluster/internal/base/jsonpath"
 )
 
 // Text is the prefix of a literal that is base64-encoded for a blob field, as in

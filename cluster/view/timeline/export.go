@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 )
 
 // Formats lists the export formats, for use in help and error messages.

@@ -1,0 +1,90 @@
+package controlapi
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// outage is a Region that stopRegion stopped, with the fault rule that decides what its clients see.
+type outage struct {
+	dir    layout.Dir
+	nodes  []string // on this machine
+	ruleID string
+	begun  atomic.Bool // the nodes were killed
+	ended  atomic.Bool
+}
+
+// lasts reports whether the Region is still stopped. Other processes can start its nodes without
+// telling the gateway, so the rule checks this each time that it would fail a request.
+func (o *outage) lasts() bool {
+	isAlive := func(node string) bool { return process.Node(o.dir, node).Alive() }
+	if o.begun.Load() && slices.ContainsFunc(o.nodes, isAlive) {
+		o.ended.Store(true)
+	}
+	return !o.ended.Load()
+}
+
+// setOutage replaces a Region's outage, and removes the rule of the previous one. next may be nil.
+func (s *Server) setOutage(region string, next *outage) {
+	if previous := s.outages.swap(region, next); previous != nil {
+		s.door.Rules().Remove(previous.ruleID)
+	}
+}
+
+// outageRule returns the rule of a Region's outage, or nil if there is none.
+func (s *Server) outageRule(region string) *rules.Rule {
+	id := s.outages.all()[region]
+	if id == "" {
+		return nil
+	}
+	rule, ok := s.door.Rules().Get(id)
+	if !ok {
+		return nil
+	}
+	return &rule
+}
+
+// outageTable holds the outages by Region. It has its own lock, so that listing the faults does not
+// wait for a node to start.
+type outageTable struct {
+	mu       sync.Mutex
+	byRegion map[string]*outage
+}
+
+// all returns the rule ID of each outage that lasts, by Region.
+func (t *outageTable) all() map[string]string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	ids := map[string]string{}
+	for region, o := range t.byRegion {
+		if o.lasts() {
+			ids[region] = o.ruleID
+		}
+	}
+	return ids
+}
+
+func (t *outageTable) swap(region string, next *outage) (previous *outage) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	previous = t.byRegion[region]
+	delete(t.byRegion, region)
+	if next != nil {
+		if t.byRegion == nil {
+			t.byRegion = map[string]*outage{}
+		}
+		t.byRegion[region] = next
+	}
+	return previous
+}
+
+func (t *outageTable) clear() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.byRegion)
+}

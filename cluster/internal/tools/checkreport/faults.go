@@ -1,0 +1,170 @@
+package checkreport
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// maxLanes is the number of different faults above which a timeline groups them by kind.
+const maxLanes = 16
+
+// Prefixes of the marks that begin and end a fault.
+const (
+	begun = "begun: "
+	ended = "ended: "
+)
+
+// A Fault is an injected fault or an operator action, and the period in which it was active.
+type Fault struct {
+	Text       string // such as "kill us-east-1/leader for 2s"
+	Begin, End int64
+	Kind       fault.Kind // as in the server's history of faults; if empty, the first word of Text
+	Region     string     // empty if it affects several or all
+}
+
+func (f Fault) kind() fault.Kind {
+	word, _, _ := strings.Cut(f.Text, " ")
+	return cmp.Or(f.Kind, fault.Kind(word))
+}
+
+// inServerHistory lists the faults of a chaos schedule whose effects the server records. Others, such
+// as the faults of simulated hardware, are known only from the marks of the chaos run.
+var inServerHistory = []fault.Kind{
+	"kill", "pause", "roll", "replace", "add", "remove", "clock", "lag",
+	"cut", "one-way", "flap", "isolate", "swizzle", "delay", "drop", "duplicate", "wipe-broker",
+	"outage", "latency", "throttle", "error", "lost-response",
+}
+
+// faultsOf returns the faults of a recording that ends at end, in order of start time.
+func faultsOf(h *history.History, end int64) []Fault {
+	faults := scheduledFaults(h.Marks, end)
+	if h.Header.Detail > 0 { // earlier releases did not record the server's history
+		faults = slices.DeleteFunc(faults, func(f Fault) bool { return slices.Contains(inServerHistory, f.kind()) })
+	}
+	for _, m := range withoutImplied(h.Spans()) {
+		if m.ID == 0 { // a gap in the recording
+			continue
+		}
+		f := Fault{
+			Text:   abbreviate(strings.TrimPrefix(m.Text, begun)),
+			Begin:  m.At,
+			End:    max(m.At, min(m.Until, end)),
+			Kind:   fault.Kind(m.Kind),
+			Region: m.Place,
+		}
+		if m.Kind == history.KindBypass { // a rule whose responses a client cannot tell from real ones
+			f.Kind = faultlog.Request
+		}
+		faults = append(faults, f)
+	}
+	slices.SortStableFunc(faults, func(a, b Fault) int { return cmp.Compare(a.Begin, b.Begin) })
+	return faults
+}
+
+// withoutImplied removes the marks of nodes that were down exactly while their whole Region was.
+func withoutImplied(spans []history.Mark) []history.Mark {
+	type outage struct {
+		kind, region string
+		at           int64
+	}
+	names := func(m history.Mark, suffix string) bool { return strings.HasPrefix(m.Text, begun+m.Place+suffix) }
+	ends := map[outage]int64{}
+	for _, m := range spans {
+		if names(m, " is ") {
+			ends[outage{m.Kind, m.Place, m.At}] = m.Until
+		}
+	}
+	return slices.DeleteFunc(spans, func(m history.Mark) bool {
+		until, ok := ends[outage{m.Kind, m.Place, m.At}]
+		return ok && names(m, "/") && m.Until <= until
+	})
+}
+
+// scheduledFaults pairs the marks that `meridian chaos` records around each fault of its schedule. A
+// fault without a second mark lasts until end.
+func scheduledFaults(marks []history.Mark, end int64) []Fault {
+	var faults []Fault
+	active := map[string][]int{} // indexes into faults, by the text of the second mark
+	for _, m := range marks {
+		if m.Kind != "" || m.Ends != 0 {
+			continue
+		}
+		if text, ok := strings.CutPrefix(m.Text, begun); ok {
+			// Only the first mark names the nodes that the fault's targets resolved to.
+			scheduled, _, _ := strings.Cut(text, " (")
+			active[ended+scheduled] = append(active[ended+scheduled], len(faults))
+			faults = append(faults, Fault{Text: text, Begin: m.At, End: end, Region: targetRegion(text)})
+		} else if waiting := active[m.Text]; len(waiting) > 0 {
+			faults[waiting[0]].End = m.At
+			active[m.Text] = waiting[1:]
+		}
+	}
+	return faults
+}
+
+var target = regexp.MustCompile(`^\S+ ([a-z][\w-]*-\d\S*)`)
+
+// targetRegion returns the Region of a scheduled fault's first target, if it has one.
+func targetRegion(text string) string {
+	if match := target.FindStringSubmatch(text); match != nil {
+		return layout.RegionOf(match[1])
+	}
+	return ""
+}
+
+var manyOperations = regexp.MustCompile(`\w+(,\w+){3,}`)
+
+// abbreviate replaces a fault rule's long list of operations with their number.
+func abbreviate(text string) string {
+	return manyOperations.ReplaceAllStringFunc(text, func(list string) string {
+		return fmt.Sprintf("%d operations", strings.Count(list, ",")+1)
+	})
+}
+
+// FaultLanes returns a named lane for each fault, or for each kind if there are many. A fault that
+// recurs keeps its lane.
+func (w Window) FaultLanes(faults []Fault) []report.Lane {
+	if lanes := w.lanesBy(faults, faultText); len(lanes) <= maxLanes {
+		return lanes
+	}
+	return w.lanesBy(faults, kindText)
+}
+
+func faultText(f Fault) string { return f.Text }
+
+func kindText(f Fault) string {
+	switch kind := f.kind(); kind {
+	case faultlog.Request:
+		return "fault rule"
+	case faultlog.Stopped, faultlog.Paused:
+		return string(kind) + " node"
+	default:
+		return string(kind)
+	}
+}
+
+func (w Window) lanesBy(faults []Fault, nameOf func(Fault) string) []report.Lane {
+	var lanes []report.Lane
+	index := map[string]int{}
+	for _, f := range faults {
+		name := nameOf(f)
+		if _, ok := index[name]; !ok {
+			index[name] = len(lanes)
+			lanes = append(lanes, report.Lane{Name: name, Shade: true})
+		}
+		bar := report.Interval{From: w.Seconds(f.Begin), To: w.Seconds(f.End)}
+		bar.Tooltip = fmt.Sprintf("%s: %.2f s to %.2f s", f.Text, bar.From, bar.To)
+		lane := &lanes[index[name]]
+		lane.Intervals = append(lane.Intervals, bar)
+	}
+	return lanes
+}

@@ -1,0 +1,151 @@
+// Package checkreport presents a recorded history and the verdicts of its checkers in an HTML
+// report. It builds the report of `meridian check` and the parts that `meridian chaos` shares.
+package checkreport
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// properties describes what each checker verifies.
+var properties = map[string]string{
+	"linearizable": "Writes and strong reads of each key, alias and grant are linearizable.",
+	"sessions":     "Each client gets read-your-writes and monotonic reads.",
+	"fresh":        "Every read is within the staleness bound of its consistency level.",
+	"decrypts":     "Every ciphertext decrypts correctly in every Region.",
+	"converged":    "The Regions agree on each key after writes and faults have stopped.",
+	"replicated":   "A request or a schedule explains each primary, replica and rotation that a Region shows.",
+	"responses":    "Each response fits its request: the key, the state that it leaves, and the error.",
+	"isolation":    "No account, Region or reset sees another's keys, and a ciphertext needs its encryption context.",
+	"access":       "The current key policy and grants decide each request.",
+	"decrypt loop": "Decrypt always succeeds in a Region that has a quorum.",
+	"settled":      "The Regions converge within two minutes of the last fault.",
+	"logs":         "Replaying each node's event log reproduces its state, and a Region's nodes agree.",
+	"invariants":   "The event logs satisfy the replication protocol's invariants.",
+	"secrets":      "No file or unauthenticated endpoint exposes key material or plaintext.",
+	"audit":        "Every request that a node responded to has an audit record, unless the log reports a gap.",
+	"shredding":    "After KeyMaterialDestroyed, no stored key ring of the Region can unwrap the material.",
+}
+
+// NewPage returns a page with the overall verdict, and a section for each checker that found a
+// violation or was inconclusive.
+func NewPage(title string, verdicts []clients.Verdict) *report.Page {
+	p := &report.Page{Title: title}
+	names := map[string][]string{} // of checkers, by result
+	for _, v := range verdicts {
+		result := resultOf(v).Text
+		names[result] = append(names[result], v.Judge)
+	}
+	switch {
+	case len(names["violated"]) > 0:
+		p.Status, p.Verdict = report.Fail, "Violation found: "+strings.Join(names["violated"], ", ")
+	case len(names["inconclusive"]) > 0:
+		p.Status, p.Verdict = report.Warn, "Inconclusive: "+strings.Join(names["inconclusive"], ", ")
+	case len(names["passed"]) == 0:
+		p.Status, p.Verdict = report.Warn, "Nothing to check"
+	default:
+		p.Status, p.Verdict = report.Pass, "No violations"
+	}
+	p.Summary = fmt.Sprintf("%d of %s passed.", len(names["passed"]), view.Count(len(verdicts), "checker"))
+	if skipped := names["skipped"]; len(skipped) > 0 {
+		p.Summary += " Skipped: " + strings.Join(skipped, ", ") + "."
+	}
+	if c := coverage(verdicts); c.Answered > 0 {
+		p.Summary += fmt.Sprintf(" They judged %d of the %s with a known outcome.",
+			c.Judged, view.Count(c.Answered, "request"))
+	}
+
+	for _, v := range verdicts {
+		if v.Violation != "" {
+			p.Add("Violation: "+v.Judge, violation(v)...)
+		}
+	}
+	for _, v := range verdicts {
+		if v.Violation == "" && v.Undecided != "" {
+			p.Add("Inconclusive: "+v.Judge, report.Facts{{Name: "Reason", Value: v.Undecided}})
+		}
+	}
+	return p
+}
+
+// violation presents what a checker found, with its counterexample if it has one.
+func violation(v clients.Verdict) []report.Block {
+	facts := report.Facts{{Name: "Expected", Value: properties[v.Judge]}, {Name: "Found", Value: v.Violation}}
+	if len(v.Example) == 0 {
+		return []report.Block{facts}
+	}
+	requests := make([]request, len(v.Example))
+	first := v.Example[0].Start
+	for i := range v.Example {
+		e := &v.Example[i]
+		requests[i] = request{Entry: e, number: cmp.Or(e.Line, i+1), result: rejected}
+		if e.Outcome == history.OK {
+			requests[i].result = succeeded
+		}
+		first = min(first, e.Start)
+	}
+	timeline := report.Plot{
+		Title: truncated("Each request from start to response", maxTimeline, len(requests)),
+		X:     report.Axis{Title: "Time since the first request (ms)"},
+		Lanes: requestLanes(requests[:min(len(requests), maxTimeline)], first, time.Millisecond),
+	}
+	table := requestTable("Conflicting requests", requests)
+	if v.Example[0].Line > 0 {
+		table.Columns[0] = "Line"
+	}
+	return []report.Block{facts, timeline, table}
+}
+
+// Checkers returns a collapsed section with the result of each checker, and the reasons why some
+// requests were not judged.
+func Checkers(verdicts []clients.Verdict) report.Section {
+	table := report.Table{Caption: "Result of each checker", Columns: []string{"Checker", "Result", "Details"}}
+	for _, v := range verdicts {
+		details := append([]string{v.Violation, v.Undecided}, v.Notes...)
+		details = slices.DeleteFunc(details, func(s string) bool { return s == "" })
+		table.Add(v.Judge, resultOf(v), report.Cell{Text: properties[v.Judge], Note: strings.Join(details, "; ")})
+	}
+	section := report.Section{Title: "Checkers", Blocks: []report.Block{table}, Collapsed: true}
+
+	unjudged := report.Table{Caption: "Requests that were not judged", Columns: []string{"Reason", "Requests"}}
+	for _, u := range coverage(verdicts).Unjudged {
+		unjudged.Add(u.Reason, u.Requests)
+	}
+	if len(unjudged.Rows) > 0 {
+		section.Blocks = append(section.Blocks, unjudged)
+	}
+	return section
+}
+
+func coverage(verdicts []clients.Verdict) clients.Coverage {
+	for _, v := range verdicts {
+		if v.Coverage != nil {
+			return *v.Coverage
+		}
+	}
+	return clients.Coverage{}
+}
+
+func resultOf(v clients.Verdict) report.Cell {
+	checked := fmt.Sprintf("%d %s", v.Checked, v.Unit)
+	if v.Unit == "" {
+		checked = view.Count(v.Checked, "request")
+	}
+	switch {
+	case v.Violation != "":
+		return report.Cell{Text: "violated", Status: report.Fail, Note: checked}
+	case v.Undecided != "":
+		return report.Cell{Text: "inconclusive", Status: report.Warn, Note: checked}
+	case v.Checked == 0:
+		return report.Cell{Text: "skipped"}
+	}
+	return report.Cell{Text: "passed", Status: report.Pass, Note: checked}
+}

@@ -1,0 +1,282 @@
+package explore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// Defaults of [Options].
+const (
+	DefaultTimeout   = 10 * time.Minute
+	DefaultMinStale  = 2 * time.Second
+	DefaultHangLimit = 15 * time.Second
+	DefaultLag       = 12 * time.Second
+)
+
+// Limits on the runs of a fault that no request matches. A command whose calls vary, such as one that
+// picks a Region at random, gets more.
+const (
+	maxTriesSteady  = 3
+	maxTriesVarying = 10
+)
+
+// retryLoopGrace is a common deadline of retry loops, such as those of Terraform's AWS provider.
+const retryLoopGrace = 2 * time.Minute
+
+// Options configures a search. Seeds, Log, Progress and the durations must be set.
+type Options struct {
+	Command       []string
+	Env           []string // the environment that the command inherits, before AWS settings are replaced
+	Setup         string   // shell command that runs before each run, without faults
+	Check         string   // shell command that must succeed after each success of the command, without faults
+	Regions       []string // the first is the command's default; if empty, any Region starts on demand
+	Seeds         *seed.File
+	SurviveOutage []string      // Regions whose outage must not make the command fail
+	Faults        []Fault       // the faults to try instead of derived ones
+	Only, Exclude []Kind        // the kinds of faults to derive; an empty Only means all
+	All           bool          // do not prune equivalent faults
+	Timeout       time.Duration // limit of one execution
+	MinStale      time.Duration // minimum duration of a repeated stale read
+	HangLimit     time.Duration // total time that the command may wait for a silent Region
+	Lag           time.Duration // duration of replication lag
+
+	// Configure, if not nil, may change the configuration of each run's server before it starts.
+	Configure func(context.Context, *embedded.Config) error
+
+	Flags    []string // the flags that a reproduction command needs, other than --fault
+	Version  string
+	Log      *slog.Logger // receives the server's log
+	Progress func(format string, args ...any)
+}
+
+// mustSurvive reports whether the command is expected to succeed in spite of f.
+func (o *Options) mustSurvive(f Fault) bool {
+	return !f.Kind.lasting() || (f.Kind.regional() && slices.Contains(o.SurviveOutage, f.Region))
+}
+
+// A search is the state of one call of Explore.
+type search struct {
+	*Options
+	report  *Report
+	want    *expectation
+	usual   time.Duration // of one execution without faults
+	timeout time.Duration // limit of one execution in a run with a fault
+	varies  bool          // the command's calls differ between runs without faults
+}
+
+// Explore runs the search. If the command fails or makes no KMS call without faults, or if ctx is
+// canceled, the report's Problem says so. An error means that a server or command could not start.
+func Explore(ctx context.Context, o Options) (*Report, error) {
+	s := &search{Options: &o, timeout: o.Timeout, report: &Report{
+		Command: report.CommandLine(o.Command...), Version: o.Version, Date: time.Now().UTC().Truncate(time.Second),
+		Machine: fmt.Sprintf("%s/%s, %s", runtime.GOOS, runtime.GOARCH, view.Count(runtime.NumCPU(), "CPU")),
+		Calls:   []Call{}, Runs: []*Run{},
+	}}
+	s.report.leftOut = slices.DeleteFunc(kinds(), o.selects)
+	err := s.recordBaseline(ctx)
+	if err == nil {
+		err = s.tryFaults(ctx)
+	}
+	if problem, ok := errors.AsType[*inconclusive](err); ok {
+		s.report.Problem, s.report.Output, err = problem.reason, problem.output, nil
+	}
+	if ctx.Err() != nil {
+		s.report.Problem, s.report.Output, err = "the search was interrupted", "", nil
+	}
+	s.report.Accept(nil)
+	return s.report, err
+}
+
+// inconclusive is an error that ends the search and is part of its report.
+type inconclusive struct{ reason, output string }
+
+func (e *inconclusive) Error() string { return e.reason }
+
+// recordBaseline runs the user's command twice without faults, to learn which parts of the final state are
+// stable, and once more on that state, to learn whether the command is idempotent.
+//
+// It also records the command's calls, and derives the timeout of later runs from its running time. The
+// error is an *inconclusive if the command or the user's check fails, or if KMS was never called.
+func (s *search) recordBaseline(ctx context.Context) error {
+	var runs [2]*observation
+	for i := range runs {
+		s.Progress("running the command without faults (%d of %d)", i+1, len(runs))
+		o, err := s.run(ctx, Fault{}, func(t *trial) error {
+			if !t.exit.OK() || len(t.calls) == 0 { // reported below
+				return nil
+			}
+			if err := t.inspect(ctx); err != nil { // reads the final state, and runs the user's check script
+				return err
+			}
+			if i == 0 { // there is no other state to compare with yet
+				return nil
+			}
+			return s.learnExpectation(ctx, t, runs[0].state) // includes the third run
+		})
+		switch {
+		case err != nil:
+			return err
+		case !o.exit.OK() && i > 0:
+			reason := fmt.Sprintf("the command passed once, but then %s without faults; "+
+				"if it keeps state in files, remove them with --setup", o.exit)
+			return &inconclusive{reason, o.exit.Output}
+		case !o.exit.OK():
+			return &inconclusive{fmt.Sprintf("the command %s without faults", o.exit), o.exit.Output}
+		case len(o.calls) == 0:
+			reason := "the command made no KMS call outside set-up code; " +
+				"it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT"
+			return &inconclusive{reason, o.exit.Output}
+		case o.check != nil && !o.check.OK():
+			return &inconclusive{fmt.Sprintf("the check %s without faults", o.check), o.check.Output}
+		}
+		runs[i] = o
+	}
+	// Keep the second run's calls: like all later runs, it started with the files that an earlier one left.
+	s.report.Calls = runs[1].calls
+	s.varies = !sameRequests(runs[0].calls, runs[1].calls) // if so, a fault may need several tries to hit a call
+	s.usual = time.Duration(max(runs[0].exit.Seconds, runs[1].exit.Seconds) * float64(time.Second))
+	withRetries := 3*s.usual + time.Minute  // a generous allowance for the retries that a fault causes
+	s.timeout = min(s.Timeout, withRetries) // s.Timeout is the user's limit
+	return nil
+}
+
+// learnExpectation evaluates the second run of the baseline. first is the final state of the other.
+func (s *search) learnExpectation(ctx context.Context, t *trial, first state) error {
+	existing := t.server.existingKeys()
+	s.want = newExpectation(t.state, first)
+	s.want.initial = existing.state
+	s.report.stateNotes = finalStateNotes(existing.keys, t.keys)
+	if err := t.runAgain(ctx); err != nil || !t.rerun.OK() {
+		return err
+	}
+	again, err := t.server.readSnapshot(ctx)
+	s.report.Idempotent = s.want.compare(again.state).empty()
+	return err
+}
+
+func sameRequests(a, b []Call) bool {
+	return slices.EqualFunc(a, b, func(x, y Call) bool { return x.Operation == y.Operation && x.Region == y.Region })
+}
+
+// limit returns the time limit of the execution with the fault f.
+func (s *search) limit(f Fault) time.Duration {
+	limit := s.timeout
+	switch {
+	case f.Kind == Outage && f.Skip > 0 && !s.mustSurvive(f):
+		// This tests a retry loop of the command, which gets time to reach its own deadline.
+		limit += retryLoopGrace
+	case f.Kind == SilentRegion:
+		limit += s.HangLimit
+	case f.Kind == Lag: // several operations may lag, and backoff overshoots
+		limit += retryLoopGrace
+	case f.Kind == TwoInstances:
+		limit *= 2
+	}
+	return min(s.Timeout, limit)
+}
+
+// wanted reports whether faults of a kind are to be derived.
+func (s *search) wanted(k Kind) bool {
+	if k == TwoInstances && !s.report.Idempotent { // it is not meant to run twice, let alone at once
+		return false
+	}
+	return s.selects(k)
+}
+
+// selects reports whether Only and Exclude allow faults of a kind.
+func (o *Options) selects(k Kind) bool {
+	return (len(o.Only) == 0 || slices.Contains(o.Only, k)) && !slices.Contains(o.Exclude, k)
+}
+
+// plan returns the faults to try first, out of all that are possible.
+func (s *search) plan(all []candidate) (queue []candidate) {
+	for _, f := range s.Faults {
+		queue = append(queue, candidate{Fault: f, call: -1})
+		if i := slices.IndexFunc(all, func(c candidate) bool { c.Repeat = f.Repeat; return c.Fault == f }); i >= 0 {
+			queue[len(queue)-1] = candidate{f, all[i].call, all[i].site}
+		}
+	}
+	switch {
+	case queue != nil:
+		return queue
+	case s.All:
+		return slices.Clone(all)
+	}
+	return prune(all, s.SurviveOutage)
+}
+
+// tryFaults runs the command once with each planned fault. A run may add follow-up faults to the queue,
+// unless the user listed the faults to try.
+func (s *search) tryFaults(ctx context.Context) error {
+	all := filter(derive(s.report.Calls, s.SurviveOutage), func(c candidate) bool { return s.wanted(c.Kind) })
+	queue := s.plan(all)
+	s.report.PossibleFaults = len(all)
+	s.Progress("%s, %s, %d to try",
+		view.Count(len(s.report.Calls), "call"), view.Count(len(all), "possible fault"), len(queue))
+	if len(queue) == 0 {
+		return &inconclusive{reason: "no fault of the selected kinds is possible at the command's calls"}
+	}
+	for i := 0; i < len(queue); i++ {
+		c := queue[i]
+		o, err := s.tryFault(ctx, c.Fault)
+		if err != nil {
+			return err
+		}
+		r := s.newRun(c, o)
+		s.report.Runs = append(s.report.Runs, r)
+		for _, next := range followUps(c, r, o.calls, s.report.Calls, all) {
+			if s.Faults == nil && !slices.Contains(queue, next) {
+				queue = append(queue, next)
+			}
+		}
+		s.Progress("%3d left  %-11s  %s", len(queue)-i-1, r.Verdict, c.Fault)
+	}
+	return nil
+}
+
+// tryFault runs the command with a fault, and repeats that a few times while no request matches it.
+func (s *search) tryFault(ctx context.Context, f Fault) (*observation, error) {
+	for tries := 1; ; tries++ {
+		o, err := s.run(ctx, f, func(t *trial) error {
+			failed := t.hits > 0 && !t.exit.OK() && !t.exit.TimedOut
+			if failed && s.report.Idempotent && !f.Kind.byOperator() {
+				if err := t.runAgain(ctx); err != nil {
+					return err
+				}
+			}
+			return t.inspect(ctx)
+		})
+		if err != nil || o.hits > 0 || o.ruledOut != "" || o.obstacle != nil {
+			return o, err
+		}
+		s.varies = s.varies || !sameRequests(o.calls, s.report.Calls)
+		if tries >= maxTriesVarying || (tries >= maxTriesSteady && !s.varies) || o.exit.TimedOut {
+			return o, nil
+		}
+	}
+}
+
+func (s *search) newRun(c candidate, o *observation) *Run {
+	r := &Run{Fault: c.Fault, Kind: c.Kind, Call: c.call, Exit: o.exit, Rerun: o.rerun, Check: o.check}
+	r.Verdict, r.Detail = classify(o, s.want, s.mustSurvive(c.Fault))
+	r.abandonedKey = r.Verdict == Note && o.leftKeyBehind()
+	if c.Kind == LastingError && !(Call{Operation: c.Operation}).mutating() {
+		r.readAfter = c.site.lastWrite
+	}
+	argv := slices.Concat([]string{"meridian", "explore"}, s.Flags, []string{"--fault", c.String(), "--"}, s.Command)
+	r.Reproduce = report.CommandLine(argv...)
+	if r.Verdict.rank() <= Note.rank() {
+		r.Calls, r.StaleSeconds, r.AlreadySeen = o.calls, o.lag.Round(time.Millisecond).Seconds(), o.seen
+	}
+	return r
+}

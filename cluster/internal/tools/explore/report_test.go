@@ -1,0 +1,157 @@
+package explore
+
+import (
+	"encoding/xml"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/junit"
+)
+
+const hostile = "Z9\x1b[2J\u202e</code><img src=x>"
+
+func sampleReport() *Report {
+	calls := []Call{{Operation: "CreateAlias", Key: hostile, Status: 400, Error: "NotFoundException", Message: hostile, Faulted: true}}
+	r := &Report{Command: hostile, Calls: calls}
+	for i, v := range []Verdict{Leak, Failure, RerunFails, Passed} {
+		f := Fault{Kind: LostResponse, Operation: []string{"CreateGrant", "CreateAlias", "CreateAlias", "EnableKey"}[i], Skip: i}
+		r.Runs = append(r.Runs, &Run{
+			Fault: f, Kind: f.Kind, Verdict: v, Calls: calls,
+			Detail: hostile, Reproduce: hostile, Exit: Exit{Code: 1, Output: hostile},
+		})
+	}
+	r.Accept(nil)
+	return r
+}
+
+func TestFindingsAreGroupedWorstFirst(t *testing.T) {
+	r := sampleReport()
+	if f := r.Findings; len(f) != 2 || f[0].Verdict != RerunFails || len(f[0].Runs) != 2 || f[1].Verdict != Leak {
+		t.Errorf("got %s", r)
+	}
+}
+
+func TestFailedReadsAfterOneWriteAreOneFinding(t *testing.T) {
+	s := &search{Options: new(Options)}
+	r := new(Report)
+	var calls []Call
+	for operation := range strings.FieldsSeq("ListKeys ReplicateKey DescribeKey GetKeyPolicy CreateAlias") {
+		calls = append(calls, Call{Operation: operation})
+	}
+	for _, c := range derive(calls, nil) {
+		if c.Kind == LastingError {
+			r.Runs = append(r.Runs, s.newRun(c, &observation{recording: &recording{hits: 1}, exit: Exit{Code: 1}, rerun: &Exit{Code: 1}}))
+		}
+	}
+	if r.Accept(nil); len(r.Findings) != 4 || len(r.Findings[2].Runs) != 2 {
+		t.Errorf("want only DescribeKey and GetKeyPolicy grouped: %s", r)
+	}
+}
+
+func TestKnownFindings(t *testing.T) {
+	known, err := ParseKnown(`# comment
+lost-response:CreateGrant failure  a reason
+lost-response:CreateAlias,skip=2 failure
+lost-response:EnableKey,skip=3 leak`)
+	must(t, err)
+	r := sampleReport()
+	r.Accept(known)
+	if !r.Runs[0].Accepted || r.Runs[1].Accepted || r.Runs[2].Accepted || len(r.Findings) != 1 || len(r.Obsolete) != 1 {
+		t.Errorf("want only the milder verdict accepted, and one obsolete line: %s", r)
+	}
+	text := known.Updated(r)
+	known, err = ParseKnown(text)
+	must(t, err)
+	if r.Accept(known); len(r.Findings)+len(r.Obsolete) > 0 || !strings.Contains(text, "CreateGrant leak a reason\n") {
+		t.Errorf("after the update to\n%s: %s", text, r)
+	}
+	for _, bad := range []string{
+		"lost-response:CreateKey", "lost-response:CreateKey passed", "lose:CreateKey leak", "stale-read:Nothing hang",
+		"lost-response:CreateKey lek",
+	} {
+		if _, err := ParseKnown("\n" + bad); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
+			t.Errorf("%s: got %v", bad, err)
+		}
+	}
+}
+
+func TestFormatsEscapeUserText(t *testing.T) {
+	r := sampleReport()
+	var page, suites strings.Builder
+	must(t, r.WriteHTML(&page))
+	must(t, r.WriteJUnit(&suites))
+	for format, text := range map[string]string{"text": r.String(), "HTML": page.String(), "JUnit": suites.String()} {
+		if !strings.Contains(text, "Z9") || strings.ContainsAny(text, "\x1b\u202e") || format != "text" && strings.Contains(text, "<img") {
+			t.Errorf("%s: %q", format, text)
+		}
+	}
+	var parsed struct {
+		Suite junit.Suite `xml:"testsuite"`
+	}
+	must(t, xml.Unmarshal([]byte(suites.String()), &parsed))
+	if s := parsed.Suite; s.Tests != 4 || s.Failures != 3 || s.Cases[0].Failure.Type != string(Leak) || s.Cases[3].Failure != nil {
+		t.Errorf("got %s", &suites)
+	}
+}
+
+func FuzzParseKnown(f *testing.F) {
+	f.Add("stale-read:DescribeKey,region=eu-west-1,after=ReplicateKey,error=NotFoundException,skip=2,repeat failure why")
+	f.Add("outage:us-east-1,skip=1 hang")
+	f.Add("lag failure\nhang:us-east-1 hang\nalias-moved:Decrypt,region=us-east-1,skip=1 failure\nshort-page:ListKeys not-reached")
+	f.Fuzz(func(t *testing.T, text string) {
+		known, _ := ParseKnown(text)
+		for fault := range known {
+			if again, err := ParseFault(fault.String()); err != nil || again != fault {
+				t.Errorf("%+v became %+v, %v", fault, again, err)
+			}
+		}
+	})
+}
+
+func TestUnreachedFaultIsInconclusive(t *testing.T) {
+	f := Fault{Kind: Outage, Region: "eu-west-1"}
+	r := &Report{Runs: []*Run{{Fault: f, Verdict: NotReached, Detail: "Why."}, {Verdict: Passed}}}
+	r.Accept(Known{f: {Verdict: Failure}})
+	if !strings.Contains(r.String(), "not-reached: outage:eu-west-1: Why.\nInconclusive: 1 fault could not") || r.Obsolete != nil {
+		t.Errorf("got %s", r)
+	}
+	known, err := ParseKnown("outage:eu-west-1 not-reached rarely used")
+	must(t, err)
+	if r.Accept(known); r.Problem != "" || !strings.HasSuffix(known.Updated(r), "\noutage:eu-west-1 not-reached rarely used\n") {
+		t.Errorf("got %s and %s", r, known.Updated(r))
+	}
+	if known.accepts(&Run{Fault: f, Verdict: Leak}) {
+		t.Error("accepting not-reached also accepts a finding")
+	}
+}
+
+func TestGaveUpDoesNotLookLikePassed(t *testing.T) {
+	r := &Report{Runs: []*Run{{Verdict: GaveUp}}}
+	var suites strings.Builder
+	must(t, r.WriteJUnit(&suites))
+	if r.Runs[0].status() == (&Run{Verdict: Passed}).status() || !strings.Contains(suites.String(), "gave-up") {
+		t.Errorf("got the status %q and %s", r.Runs[0].status(), &suites)
+	}
+}
+
+func TestErrorLineShowsTheFaultsError(t *testing.T) {
+	calls := []Call{{Error: "Earlier"}, {Faulted: true}, {Error: "Retry", Message: "why"}, {Error: "Expected"}}
+	if got := firstError(calls); len(got) != 1 || got[0] != "Retry: why" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestKnownOutageCoversClosedConnections(t *testing.T) {
+	r := &Report{Runs: []*Run{
+		{Fault: fault("outage:us-east-1"), Verdict: Passed},
+		{Fault: fault("outage:us-east-1,mode=refuse"), Verdict: Failure},
+	}}
+	known := Known{fault("outage:us-east-1"): {Failure, "no failover yet"}}
+	r.Accept(known)
+	if len(r.Findings) > 0 || r.Obsolete != nil {
+		t.Errorf("got %s", r)
+	}
+	if text := known.Updated(r); !strings.HasSuffix(text, ".\noutage:us-east-1,mode=refuse failure no failover yet\n") {
+		t.Errorf("got %q", text)
+	}
+}

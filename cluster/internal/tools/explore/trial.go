@@ -1,0 +1,134 @@
+package explore
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
+)
+
+// minTurnTimeout is the least time for which one of two instances waits for the other's request.
+const minTurnTimeout = 20 * time.Second
+
+// An Exit describes how one execution of a command ended.
+type Exit = command.Exit
+
+// A trial is a run in progress: a new server and scratch directory, and what has happened there.
+type trial struct {
+	observation
+	search *search
+	server *server
+	dir    string
+}
+
+// run executes the setup and the command against a new server, with the fault f unless that is zero.
+// It then calls after, while the server is still running.
+func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ *observation, err error) {
+	t := &trial{search: s}
+	t.dir, err = os.MkdirTemp("", "meridian-explore-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(t.dir)
+	t.server, err = startServer(ctx, s.Options)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, t.server.cluster.Close()) }()
+	if s.Setup != "" {
+		exit, err := t.shell(ctx, s.Setup)
+		if err != nil {
+			return nil, err
+		}
+		if !exit.OK() {
+			return nil, &inconclusive{"the setup command " + exit.String(), exit.Output}
+		}
+	}
+	if err := t.record(ctx, f); err != nil {
+		return nil, err
+	}
+	err = after(t)
+	return &t.observation, err
+}
+
+// record executes the user's command with the fault f. It stores in t the command's KMS calls, its exit, and
+// how often the fault affected it (t.hits). A command that fails or hangs is a result, not an error.
+func (t *trial) record(ctx context.Context, f Fault) error {
+	s := t.search
+	commandCtx, stopCommand := context.WithCancel(ctx)
+	defer stopCommand()
+	baseline := s.report.Calls // of the run without faults
+	t.recording = newRecording(f, baseline)
+	// Stop the command once it has waited for an unresponsive Region for HangLimit in total.
+	t.waiting = stopwatch{left: s.HangLimit, expire: stopCommand}
+	if err := t.server.begin(ctx, t.recording); err != nil {
+		return err
+	}
+	run := func(endpoint string) (Exit, error) {
+		env := t.environment(endpoint)
+		if f.Kind == LastingError || f.Kind == Outage { // the SDK's backoff would only cost time
+			env = append(env, "AWS_MAX_ATTEMPTS=1")
+		}
+		return command.Run(commandCtx, s.Command, env, s.limit(f))
+	}
+	var raced bool // both instances called KMS
+	var runErr error
+	if f.Kind == TwoInstances { // two copies of the command take turns to send requests
+		turnTimeout := max(minTurnTimeout, 2*s.usual) // s.usual is the running time without faults
+		t.exit, raced, runErr = executeTwice(t.server.url(), turnTimeout, run)
+	} else {
+		t.exit, runErr = run(t.server.url())
+	}
+	if err := t.server.end(ctx); err != nil {
+		return err
+	}
+	// An outage can also pause the Region's replication (t.cut). For a Region that the command never calls,
+	// that is the only way in which the outage can affect it, so it counts as a hit.
+	calledRegion := slices.ContainsFunc(baseline, func(c Call) bool { return c.Region == f.Region })
+	cutOffUncalledRegion := t.cut && !calledRegion
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(runErr, context.Canceled): // t.waiting has stopped the command
+		t.waited = s.HangLimit
+	case runErr != nil:
+		return &inconclusive{reason: "the command cannot start: " + runErr.Error()}
+	case raced || cutOffUncalledRegion: // the server counts only the hits on single requests
+		t.hits++
+	case f.Kind == TwoInstances:
+		t.ruledOut = "Only one of the instances called KMS."
+	}
+	return nil
+}
+
+func (t *trial) environment(endpoint string) []string {
+	env := command.Environment(t.search.Env, endpoint, t.server.regions()[0])
+	return append(env, "MERIDIAN_EXPLORE_DIR="+t.dir, "MERIDIAN_EXPLORE_URL="+endpoint+explorePath)
+}
+
+// shell executes a shell command without faults.
+func (t *trial) shell(ctx context.Context, script string) (Exit, error) {
+	return command.Run(ctx, command.Shell(script), t.environment(t.server.url()), t.search.Timeout)
+}
+
+// runAgain executes the command again without faults.
+func (t *trial) runAgain(ctx context.Context) error {
+	exit, err := command.Run(ctx, t.search.Command, t.environment(t.server.url()), t.search.timeout)
+	t.rerun = &exit
+	return err
+}
+
+// inspect reads the final state, and runs the check if the last execution succeeded.
+func (t *trial) inspect(ctx context.Context) (err error) {
+	t.snapshot, err = t.server.readSnapshot(ctx)
+	succeeded := t.exit.OK() || (t.rerun != nil && t.rerun.OK())
+	if err != nil || t.search.Check == "" || !succeeded {
+		return err
+	}
+	exit, err := t.shell(ctx, t.search.Check)
+	t.check = &exit
+	return err
+}

@@ -1,0 +1,148 @@
+package simulator
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
+	seen := map[chaos.Kind]bool{}
+	for seed := range uint64(200) {
+		trial := Settings{}.Trial(seed)
+		text, _ := json.Marshal(trial)
+		again, err := ParseTrial(text)
+		if err != nil || !reflect.DeepEqual(again, trial) {
+			t.Fatalf("seed %d does not round-trip: %v\n%s", seed, err, text)
+		}
+		schedule, _ := trial.Schedule()
+		for _, f := range schedule {
+			seen[f.Kind] = true
+		}
+	}
+	if len(seen) != len(chaos.Kinds(true)) {
+		t.Errorf("the seeds use only %v", seen)
+	}
+}
+
+func FuzzParseTrial(f *testing.F) {
+	text, _ := json.Marshal(Settings{}.Trial(7))
+	f.Add(text)
+	f.Add([]byte(`{"simulation": 2}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if trial, err := ParseTrial(text); err == nil && (trial.Format != format || trial.Clients < 1) {
+			t.Errorf("accepted %+v", trial)
+		}
+	})
+}
+
+func TestShrinkKeepsTheSameViolation(t *testing.T) {
+	const fault = " kill eu-west-1/2 for 3s"
+	trial := Settings{For: time.Minute, Clients: 8, Nodes: 5, Regions: cluster.DefaultRegions()}.Trial(1)
+	trial.Faults = append(trial.Faults, "30s"+fault)
+	trial.Lag, trial.Tuning.Rough = new(lagprofile.Profile), true
+	operation := trial.Operations[1]
+	play := func(t Trial) (*Result, error) {
+		judge := "another"
+		killed := slices.ContainsFunc(t.Faults, func(line string) bool { return strings.HasSuffix(line, fault) })
+		hasNode := slices.Contains(t.Regions, "eu-west-1") && t.Nodes >= 2
+		if killed && hasNode && slices.Contains(t.Operations, operation) && t.Clients > 1 {
+			judge = "linearizable"
+		}
+		verdicts := []clients.Verdict{{Judge: judge, Violation: "x"}}
+		return &Result{Trial: t, Report: &chaos.Report{Verdicts: verdicts}}, nil
+	}
+	s := shrinker{play: play, progress: func(ShrinkStep) {}}
+	s.best, _ = play(trial)
+	s.run()
+	want := Trial{
+		Format:     format,
+		Seed:       1,
+		Regions:    []string{"eu-west-1"},
+		Nodes:      3,
+		For:        Duration(6 * time.Second),
+		Clients:    2,
+		Pace:       trial.Pace,
+		Operations: []string{operation},
+		Faults:     []string{"1s" + fault},
+	}
+	if got := s.best.Trial; !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %#v\nwant %#v", got, want)
+	}
+}
+
+func TestMissingWorker(t *testing.T) {
+	if _, err := FindWorker(""); !errors.Is(err, cluster.ErrUsage) || !strings.Contains(err.Error(), "make simulator") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// builtWorker returns the runner of the worker that `make replay` has built.
+func builtWorker(t testing.TB) Runner {
+	path := os.Getenv(WorkerVariable)
+	if path == "" {
+		t.Skip("needs the second binary: `make replay` runs it")
+	}
+	return Runner{Worker: path}
+}
+
+// TestOnlyTheWorkerIsPatched also checks the guard of scripts/dist.sh, which builds the binary of every
+// release, package and image.
+func TestOnlyTheWorkerIsPatched(t *testing.T) {
+	worker := builtWorker(t).Worker
+	for path, want := range map[string]bool{worker: true, filepath.Join(filepath.Dir(worker), "meridian"): false} {
+		binary, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if patched := bytes.Contains(binary, []byte("runtime.simSchedule")); patched != want {
+			t.Errorf("%s is patched: %v", path, patched)
+		}
+		if err := exec.Command("../../../../scripts/unpatched.sh", path).Run(); (err != nil) != want {
+			t.Errorf("unpatched.sh %s: %v", path, err)
+		}
+	}
+}
+
+func TestSeedsReplay(t *testing.T) {
+	fingerprint, fingerprints := regexp.MustCompile(`fingerprint \w+`), map[string]bool{}
+	search := Search{
+		Runner: builtWorker(t), Settings: Settings{For: 15 * time.Second}, First: 7, Seeds: 3, Recheck: 1, Workers: 2,
+		Progress: func(line string) { fingerprints[fingerprint.FindString(line)] = true },
+	}
+	summary, err := search.Run(t.Context())
+	if err != nil || summary.Failure != nil || summary.Rechecked != 3 || len(fingerprints) != 3 {
+		t.Errorf("%v\n%s%v", err, summary, summary.Failure)
+	}
+}
+
+// BenchmarkNineNodes simulates a minute of light load and random faults. MERIDIAN_SIMULATOR_PROFILE names a file
+// for the worker's CPU profile.
+func BenchmarkNineNodes(b *testing.B) {
+	runner := builtWorker(b)
+	settings := Settings{Regions: cluster.DefaultRegions(), Nodes: 3, For: time.Minute, Clients: 6, Pace: time.Second}
+	sum := newSummary()
+	for b.Loop() {
+		job := Job{Trial: settings.Trial(uint64(sum.Seeds)), Profile: os.Getenv("MERIDIAN_SIMULATOR_PROFILE")}
+		result, err := runner.Run(b.Context(), job)
+		if err != nil {
+			b.Fatal(err)
+		}
+		sum.add(result, false)
+	}
+	b.ReportMetric(sum.Simulated.Seconds()/sum.CPU.Seconds(), "simulated-s/CPU-s")
+}

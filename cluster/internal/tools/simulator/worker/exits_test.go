@@ -1,0 +1,39 @@
+package main
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+)
+
+func TestFailedStartNeedsItsCause(t *testing.T) {
+	const name = "us-east-1/1"
+	lost := errors.New("the log is lost")
+	for _, test := range []struct {
+		fault   chaos.Kind
+		err     error
+		excused bool
+	}{
+		{"", lost, false},
+		{powerLoss, lost, false},
+		{fullDisk, lost, false},
+		{fullDisk, syscall.ENOSPC, true},
+		{failingDisk, syscall.ENOSPC, false},
+		{failingDisk, syscall.EIO, true},
+		{corrupt, lost, true},
+	} {
+		w := newWorld(t, t.TempDir(), simulator.Job{})
+		w.broken[name] = chaos.Fault{Kind: test.fault}
+		w.startFailed(name, test.err)
+		w.log.close()
+		reported := strings.Contains(w.exits.Violation, name+" could not start")
+		loadEnded := w.load.Err() != nil
+		if reported == test.excused || loadEnded == test.excused {
+			t.Errorf("%+v: got %q, and the load ended: %v", test, w.exits.Violation, loadEnded)
+		}
+	}
+}

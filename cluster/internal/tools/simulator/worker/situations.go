@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// countCrash counts a crash in the middle of the write that is named op.
+func (w *world) countCrash(op string, powerLost bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case strings.HasPrefix(op, "save ") && powerLost:
+		w.situations[simulator.PowerLossInRing]++
+	case strings.Contains(op, "snapshot") || strings.HasPrefix(op, "restore"):
+		w.situations[simulator.CrashInSnapshot]++
+	case op == "write entries":
+		w.situations[simulator.CrashInAppend]++
+	}
+}
+
+// powerLossTimeout limits the wait for the write that a power loss is meant to interrupt.
+const powerLossTimeout = 2 * time.Second
+
+// breakAimed is breakHardware, but a power loss first waits for the write that the trial's tuning names.
+func (w *world) breakAimed(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+	if op := w.job.Trial.Tuning.PowerLossAt; op != "" && f.Kind == powerLoss {
+		select {
+		case <-w.c.Machines.Trap(nodes[0], op):
+			w.countCrash(op, true)
+		case <-time.After(powerLossTimeout):
+			w.c.Machines.Disarm(nodes[0])
+		}
+	}
+	return w.breakHardware(ctx, f, nodes)
+}
+
+// leaderChanges returns the log lines in which a node took over as its Region's leader from another.
+func (w *world) leaderChanges() (changes []logLine) {
+	leaders := map[string]string{} // by Region
+	for _, l := range w.log.lines {
+		if !strings.Contains(l.text, "msg=leading ") {
+			continue
+		}
+		region := layout.RegionOf(l.node)
+		if previous, ok := leaders[region]; ok && previous != l.node {
+			changes = append(changes, l)
+		}
+		leaders[region] = l.node
+	}
+	return changes
+}
+
+// countOverlaps counts the elections and snapshot installs that happened during a change of a key.
+func (w *world) countOverlaps() {
+	elections := w.leaderChanges()
+	handoffs := w.periods("HandoffBegun", "PrimaryTaken", "HandoffAborted")
+	rotations := w.periods("RotationStarted", "RotationActivated", "RotationAbandoned")
+	w.situations[simulator.ElectionInHandoff] = countWithin(elections, handoffs)
+	w.situations[simulator.ElectionInRotation] = countWithin(elections, rotations)
+	w.situations[simulator.SnapshotInRotation] = countWithin(w.restores, rotations)
+}
+
+type period struct{ begin, end time.Time }
+
+// periods returns the times from each event of the type begin to the key's next event of a type in ends.
+func (w *world) periods(begin string, ends ...string) (list []period) {
+	open := map[string]time.Time{}
+	for _, e := range w.events {
+		since, isOpen := open[e.Key]
+		switch {
+		case e.Type == begin && !isOpen:
+			open[e.Key] = e.at
+		case slices.Contains(ends, e.Type) && isOpen:
+			list = append(list, period{since, e.at})
+			delete(open, e.Key)
+		}
+	}
+	return list
+}
+
+func countWithin(moments []logLine, periods []period) (n int) {
+	for _, m := range moments {
+		if slices.ContainsFunc(periods, func(p period) bool { return m.at.After(p.begin) && m.at.Before(p.end) }) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,277 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator/disk"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/node"
+)
+
+// A world is the simulated cluster of one trial, and what has been observed in it.
+type world struct {
+	t      *testing.T
+	dir    string
+	job    simulator.Job
+	log    *nodeLog
+	c      *bubbletest.Cluster
+	began  time.Time // of the recording
+	events []event
+
+	load     context.Context // canceled when a violation makes the rest of the load pointless
+	stopLoad func()
+
+	disks     *disk.Tracker        // nil if syncs cannot be observed
+	syncTraps map[string]*syncTrap // by node
+
+	mu         sync.Mutex
+	random     *rand.Rand
+	broken     map[string]chaos.Fault // the active hardware fault, by node
+	damaged    map[string]bool        // the IDs of the nodes with a damaged file
+	names      map[string]string      // of the nodes, by ID and by address
+	exits      clients.Verdict
+	exitedAt   time.Duration             // the time of that verdict's violation, since the recording began
+	restores   []logLine                 // the times and nodes of snapshot installs
+	applied    map[logPosition]time.Time // when the first node applied each log record
+	situations map[string]int
+}
+
+func newWorld(t *testing.T, dir string, job simulator.Job) *world {
+	log, err := newNodeLog(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	load, stopLoad := context.WithCancel(t.Context())
+	return &world{
+		load:       load,
+		stopLoad:   stopLoad,
+		began:      time.Now(), // until the cluster has started
+		syncTraps:  map[string]*syncTrap{},
+		damaged:    map[string]bool{},
+		names:      map[string]string{},
+		t:          t,
+		dir:        dir,
+		job:        job,
+		log:        log,
+		random:     rand.New(rand.NewPCG(job.Trial.Seed, 2<<32)),
+		broken:     map[string]chaos.Fault{},
+		exits:      clients.Verdict{Judge: "exits", Unit: "starts"},
+		applied:    map[logPosition]time.Time{},
+		situations: map[string]int{},
+	}
+}
+
+// play starts the simulated cluster, and runs the trial's workload and faults. The result has the
+// checkers' verdicts and counts the rare situations that occurred. For an invalid trial, it has only
+// Rejected.
+func (w *world) play() *simulator.Result {
+	trial := w.job.Trial
+	schedule, err := trial.Schedule()
+	if err != nil {
+		return &simulator.Result{Rejected: err.Error()}
+	}
+	if err := w.start(); err != nil {
+		return &simulator.Result{Rejected: err.Error()}
+	}
+	w.began = time.Now()
+	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{
+		Seed:        trial.Seed,
+		For:         time.Duration(trial.For),
+		Clients:     trial.Clients,
+		Pace:        time.Duration(trial.Pace),
+		NodeClients: trial.NodeClients,
+		Operations:  trial.Operations,
+		Schedule:    schedule,
+		Lag:         trial.Lag,
+		Plant:       trial.Plant, // injects a fake lost write, to test the checkers
+		History:     filepath.Join(w.dir, simulator.RecordingFile),
+		Version:     w.job.Version,
+		Hardware:    w.breakAimed, // injects power, disk and clock faults
+	})
+	if errors.Is(err, cluster.ErrUsage) {
+		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": ")}
+	}
+	if err != nil {
+		w.t.Fatal(cmp.Or(w.exits.Violation, err.Error()))
+	}
+	// The checker "logs" compares each node's event log with its state. Package chaos reads both from real
+	// files, which simulated nodes lack, so replace its verdict.
+	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
+	report.Verdicts[logs] = w.verifyStates()
+	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
+	// cluster may be unable to serve them, which is then no further error.
+	if err := w.readEvents(); err != nil && !report.Violated() {
+		w.t.Error(err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.countOverlaps()                                  // adds to w.situations
+	report.Verdicts = append(report.Verdicts, w.exits) // whether a node exited without a cause
+	return &simulator.Result{Report: report, Situations: w.situations, ExitedAt: w.exitedAt}
+}
+
+func (w *world) clusterDir() layout.Dir { return layout.Dir(filepath.Join(w.dir, "cluster")) }
+
+func (w *world) start() error {
+	w.observeSyncs()
+	trial := w.job.Trial
+	options := bubbletest.Options{
+		Options:     cluster.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: cluster.DefaultPort},
+		Folder:      string(w.clusterDir()),
+		Crashable:   true,
+		Halt:        true,
+		Change:      w.configure,
+		Failed:      w.nodeFailed,
+		StartFailed: w.startFailed,
+		OnCrash:     w.crashed,
+		Log:         w.log.logger(),
+	}
+	if trial.Tuning.Rough {
+		options.Rough = bubbletest.NewRough(trial.Seed)
+		options.Rough.OnCrash(w.countCrash)
+	}
+	// Invalid options are the user's mistake, but New would report them as a failure.
+	program := process.Program{Network: memnet.New().Host()}
+	_, err := cluster.Prepare(filepath.Join(w.dir, "options"), options.Options, program, func(string, ...any) {})
+	if err != nil {
+		return err
+	}
+	w.c = bubbletest.New(w.t, options)
+	return nil
+}
+
+// configure prepares a simulated node that is about to start. It applies the test's Raft and storage
+// tuning, gives the node a clock that faults can skew, and hooks its writes to record them and to add
+// disk latency.
+func (w *world) configure(c *node.Config) {
+	tuning, name := w.job.Trial.Tuning, c.Node.Name
+	if n := tuning.SnapshotEvery; n > 0 {
+		c.Snapshots = raftlog.Snapshots{Threshold: n, Trailing: max(n/2, 1), Interval: time.Second}
+	}
+	c.HashEvery = tuning.HashEvery // log records between comparisons of state digests
+	c.RaftBatch = tuning.Batch
+	c.Timeouts.Heartbeat = time.Duration(tuning.Election)
+	c.Timeouts.Election = time.Duration(tuning.Election)
+	c.Timeouts.Commit = time.Duration(tuning.Commit)
+	c.Wall = w.clockOf(name)
+	c.Machine.OnApply = func(seq uint64) { w.recordApply(logPosition{c.Region.Name, seq}) }
+	nextHook := c.Machine.OnWrite
+	c.Machine.OnWrite = func(op string) {
+		if op == "restored" {
+			w.recordRestore(name)
+		}
+		if tuning.Disk > 0 && strings.HasPrefix(op, "write ") {
+			// The hook runs both before and after a write, so each call sleeps for half of a latency.
+			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2)
+		}
+		nextHook(op)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.names[c.Node.ID] = name
+	w.names[c.Node.Internal] = name
+	w.names[c.Node.KMS] = name
+	w.exits.Checked++ // the verdict on unexpected exits reports how many node starts it covers
+}
+
+// recordRestore notes that a node installs a snapshot, which is part of a rare situation.
+func (w *world) recordRestore(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.restores = append(w.restores, logLine{at: time.Now(), node: name})
+}
+
+// A logPosition identifies a log record.
+type logPosition struct {
+	region string
+	seq    uint64
+}
+
+func (w *world) recordApply(p logPosition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, seen := w.applied[p]; !seen {
+		w.applied[p] = time.Now()
+	}
+}
+
+// verifyStates replays each node's event log, and compares the result with its state and with the other
+// nodes at the same position.
+func (w *world) verifyStates() clients.Verdict {
+	v := clients.Verdict{Judge: "logs", Unit: "records"}
+	file, err := layout.ReadCluster(w.c.Dir)
+	if err != nil {
+		v.Undecided = err.Error()
+		return v
+	}
+	digests := map[string]string{} // by Region and position
+	for _, name := range file.Nodes() {
+		disk, dir := w.c.Machines.State(name)
+		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
+		found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
+		if err != nil || !found.OK() {
+			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q",
+				name, err, found.Problems)
+			v.Violation = cmp.Or(v.Violation, text)
+			continue
+		}
+		v.Checked += int(found.Meta.Seq)
+		position := fmt.Sprint(place.Region, " at record ", found.Meta.Seq)
+		if other, ok := digests[position]; ok && other != found.Digest.String() {
+			v.Violation = cmp.Or(v.Violation, "the nodes of "+position+" have different states")
+		}
+		digests[position] = found.Digest.String()
+	}
+	return v
+}
+
+// An event is an entry of a Region's event log, and the simulated time at which it was first applied. The event's
+// own time is no substitute, because Region time jumps, and can lag after an election.
+type event struct {
+	*timeline.Entry
+	at time.Time
+}
+
+// readEvents reads the event logs of all Regions.
+func (w *world) readEvents() error {
+	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+	defer cancel()
+	return w.c.Client().Events(ctx, w.job.Trial.Regions, control.EventQuery{}, func(e *timeline.Entry) error {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.events = append(w.events, event{new(*e), w.applied[logPosition{e.Region, e.Seq}]})
+		return nil
+	})
+}
+
+// ignoreLeaks must be deferred around the bubble. It recovers from synctest's panic about blocked
+// goroutines if a node has exited, because its goroutines then stay blocked by design.
+func ignoreLeaks(w **world) {
+	if *w != nil && (*w).c != nil && (*w).c.Halted() {
+		_ = recover()
+	}
+}

@@ -1,0 +1,104 @@
+package survival
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+)
+
+// An injection is a fault that has run. Its times are relative to the program's first request.
+type injection struct {
+	chaos.Fault
+	begin   time.Duration // before the fault was injected
+	undoing time.Duration // before anything was done to end it
+	end     time.Duration // after it was undone
+	err     string        // why it could not be injected or undone
+	// absorbed is set if the program has retried an opening fault in the same Region, and so has no reason to
+	// avoid that Region.
+	absorbed bool
+}
+
+// regionsOf returns the Regions that a fault names. There are none if it applies to the whole cluster.
+func regionsOf(f chaos.Fault) (regions []string) {
+	for _, place := range f.Places {
+		region, _, _ := strings.Cut(place, "/")
+		if !slices.Contains(regions, region) {
+			regions = append(regions, region)
+		}
+	}
+	return regions
+}
+
+// reaches returns a function that reports whether a fault can affect the requests to a Region.
+func reaches(f chaos.Fault) func(region string) bool {
+	regions := regionsOf(f)
+	everywhere := regions == nil || f.Kind == chaos.MovePrimary
+	return func(region string) bool { return everywhere || slices.Contains(regions, region) }
+}
+
+// impaired returns the Region whose clients a fault affects, or "" if it affects only replication.
+func impaired(f chaos.Fault) string {
+	regions := regionsOf(f)
+	isolatesRegion := f.Kind == chaos.Isolate && f.Places[0] == regions[0]
+	if len(regions) != 1 || isolatesRegion || f.Kind == chaos.MovePrimary {
+		return ""
+	}
+	return regions[0]
+}
+
+// takesDown reports whether a fault is an outage of the Region.
+func takesDown(f chaos.Fault, region string) bool {
+	stopsNodes := f.Kind == chaos.Kill || f.Kind == chaos.Pause
+	return (stopsNodes || f.Kind == chaos.Outage) && (f.Places[0] == region || f.Places[0] == region+"/majority")
+}
+
+// isOutage reports whether a fault takes any Region down.
+func isOutage(f chaos.Fault) bool {
+	region := impaired(f)
+	return region != "" && takesDown(f, region)
+}
+
+// isSilence reports whether a fault makes a Region hold requests without a response.
+func isSilence(f chaos.Fault) bool { return f.Kind == chaos.Outage && f.Mode == rules.ModeHang }
+
+// isTransient reports whether a fault fails single requests, which a client should retry.
+func isTransient(f chaos.Fault) bool {
+	return f.Kind == chaos.Throttle || f.Kind == chaos.Error || f.Kind == chaos.LostResponse
+}
+
+// isRule reports whether a fault rule injects the fault. The request log then shows which requests it has hit.
+func isRule(f chaos.Fault) bool {
+	return isTransient(f) || f.Kind == chaos.Outage || f.Kind == chaos.Latency
+}
+
+// changesKeys reports whether a fault can make a Region reject a request that it has served before.
+func changesKeys(f chaos.Fault) bool {
+	return slices.Contains([]chaos.Kind{chaos.Rotate, chaos.MovePrimary, chaos.Clock}, f.Kind)
+}
+
+// formOf describes what a client sees during an outage.
+func formOf(outage chaos.Fault) string {
+	switch {
+	case outage.Kind == chaos.Kill:
+		return "killed nodes"
+	case outage.Kind == chaos.Pause:
+		return "paused nodes"
+	case outage.Mode == rules.ModeRefuse:
+		return "closed connections"
+	case outage.Mode == rules.ModeHang:
+		return "silence"
+	}
+	return "errors"
+}
+
+// kindName returns the name by which the report groups faults. Each form of a Region's outage has its own.
+func kindName(f chaos.Fault) string {
+	if isOutage(f) {
+		return fmt.Sprintf("outage of %s (%s)", impaired(f), formOf(f))
+	}
+	return string(f.Kind)
+}

@@ -1,0 +1,163 @@
+package survival
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+const cleanupTimeout = 2 * time.Minute
+
+// leftovers lists what a run must clean up.
+type leftovers struct {
+	Dir       string             // the run's temporary directory, which contains its temporary cluster
+	Groups    []int              // the process groups of the running commands
+	Running   string             // data directory of the user's cluster, if the run uses it
+	Lag       lagprofile.Profile // of that cluster before the run
+	KeptRules []string           // the IDs of its fault rules before the run
+	Healed    bool               // that cluster has no faults of the run
+}
+
+// A janitor cleans up after a run. It keeps a second process informed of the leftovers through a pipe.
+// If this process is killed, the pipe closes, and the other one cleans up instead.
+type janitor struct {
+	leftovers
+	process *exec.Cmd // nil if there is no second process
+	pipe    io.WriteCloser
+}
+
+func startJanitor(argv []string, l leftovers) (j *janitor, err error) {
+	j = &janitor{leftovers: l}
+	if argv == nil {
+		return j, nil
+	}
+	j.process = exec.Command(argv[0], argv[1:]...)
+	j.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of Ctrl-C's reach
+	j.pipe, err = j.process.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := j.process.Start(); err != nil {
+		return nil, fmt.Errorf("start the cleanup process: %w", err)
+	}
+	j.update(func(*leftovers) {})
+	return j, nil
+}
+
+func (j *janitor) update(change func(*leftovers)) {
+	change(&j.leftovers)
+	if j.process != nil {
+		_ = json.NewEncoder(j.pipe).Encode(j.leftovers) // if that process is gone, finish still cleans up
+	}
+}
+
+// finish cleans up, and ends the second process.
+func (j *janitor) finish(ctx context.Context) error {
+	err := j.remove(ctx)
+	if j.process != nil {
+		_ = j.process.Process.Kill()
+		_ = j.process.Wait() // reports the signal
+	}
+	return err
+}
+
+// Janitor reads descriptions of a run's leftovers until the run's process ends, and removes the latest.
+func Janitor(ctx context.Context, updates io.Reader) error {
+	var latest leftovers
+	decoder := json.NewDecoder(updates)
+	for {
+		var next leftovers
+		if decoder.Decode(&next) != nil {
+			break
+		}
+		latest = next
+	}
+	if !strings.HasPrefix(filepath.Base(latest.Dir), "meridian-chaos-") {
+		return errors.New("the input describes no chaos run")
+	}
+	return latest.remove(ctx)
+}
+
+func (l *leftovers) remove(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	for _, group := range l.Groups {
+		if group > 1 {
+			_ = syscall.Kill(-group, syscall.SIGKILL) // fails if the group is already empty
+		}
+	}
+	for _, pid := range processesWith(dirVariable(l.Dir)) {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
+	}
+	var restoreErr error
+	if l.Running != "" {
+		restoreErr = l.restore(ctx)
+	}
+	clusters, _ := fs.Glob(os.DirFS(l.Dir), "meridian-chaos-*/cluster") // the pattern is valid
+	for _, dir := range clusters {
+		dir = filepath.Join(l.Dir, dir)
+		if _, err := cluster.Down(ctx, dir, func(string, ...any) {}); err != nil {
+			// Its processes also exit when their directory disappears.
+			restoreErr = errors.Join(restoreErr, fmt.Errorf("stop the cluster in %s: %w", dir, err))
+		}
+	}
+	return errors.Join(restoreErr, os.RemoveAll(l.Dir))
+}
+
+// restore undoes what a chaos run did to the user's own cluster, whose data directory is l.Running. It
+// stops the run's recording. Unless the run has already healed the cluster, it also removes the run's rules,
+// heals the network, starts all nodes and restores the earlier replication lag.
+func (l *leftovers) restore(ctx context.Context) error {
+	program, err := process.ThisProgram()
+	if err != nil {
+		return err
+	}
+	c, err := cluster.Open(l.Running, program, func(string, ...any) {})
+	if err != nil {
+		return err
+	}
+	var errs []error
+	recording, _ := frontdoor.CurrentRecording(ctx, c.Client()) // fails if there is none
+	if strings.HasPrefix(recording.File, l.Dir) {               // otherwise it is not this run's
+		_, err := frontdoor.StopRecording(ctx, c.Client())
+		errs = append(errs, err)
+	}
+	if l.Healed {
+		return errors.Join(errs...)
+	}
+	api, err := controlapi.ForCluster(c.Client())
+	if err != nil {
+		return err
+	}
+	active, err := api.Rules(ctx)
+	errs = append(errs, err)
+	for _, rule := range active {
+		if !slices.Contains(l.KeptRules, rule.ID) {
+			_, err := api.RemoveRule(ctx, rule.ID)
+			errs = append(errs, err)
+		}
+	}
+	const anywhere = ""
+	errs = append(errs, c.Heal(ctx, anywhere, anywhere))
+	_, err = api.OnNodes(ctx, "start", c.File.Names()...) // also resumes paused nodes
+	errs = append(errs, err)
+	errs = append(errs, c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = l.Lag }))
+	return errors.Join(errs...)
+}

@@ -1,0 +1,327 @@
+package survival
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// checkerTimeout limits the search of the linearizability checker.
+const checkerTimeout = 30 * time.Second
+
+// Options configures a run. For, Timeout and Note must be set.
+type Options struct {
+	Plan
+	Schedule chaos.Schedule // the faults to inject instead of generated ones; may be nil
+
+	Command   []string
+	Env       []string      // the environment that the command inherits, before AWS settings are replaced
+	Setup     string        // shell command that runs first, without faults
+	Check     string        // shell command that must succeed after the command has
+	Load      string        // shell command that runs beside a service, and must succeed
+	Service   bool          // the command runs until it gets SIGTERM
+	Timeout   time.Duration // limit of each wait: for the first request, the command's exit, Setup and Check
+	MaxOutage time.Duration // longest allowed outage of an operation; 0 allows any
+	Shrink    bool
+	Verbose   bool // report every fault
+
+	Running *cluster.Cluster     // the cluster to use; nil starts a temporary one for each run
+	Cluster chaos.ClusterOptions // of a temporary cluster
+	// ResetServices, if not nil, empties the emulator of other AWS services before each run.
+	ResetServices func(context.Context) error
+	Endpoint      string              // for the program, if that is not the gateway
+	Seeds         *seed.File          // may be nil
+	Lag           *lagprofile.Profile // may be nil
+	Clients       int                 // of the built-in load
+	Pace          time.Duration       // of the built-in load
+	Record        string              // file for the recording that the checkers examine; may be empty
+
+	// Janitor is the command line of a process that calls [Janitor]. If it is nil, none is started.
+	Janitor []string
+	// Flags are the flags that a reproduction needs, and ScheduleFlags those that determine the faults.
+	Flags, ScheduleFlags []string
+	Version              string
+	Note                 func(format string, args ...any)
+
+	minLength time.Duration // of a service's run, from its first request
+}
+
+// A run is one execution of the command under faults.
+type run struct {
+	*Options
+	cluster *cluster.Cluster
+	api     *controlapi.Client
+	inPlace InPlace
+	dir     string // holds all temporary files
+	janitor *janitor
+	report  *Report
+}
+
+// Run tests the command. The report has the verdict, even if ctx is canceled. An error means that the
+// test could not be set up.
+func Run(ctx context.Context, o Options) (*Report, error) {
+	r, err := runOnce(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	r.Reproduce = o.commandLine(o.ScheduleFlags)
+	if o.Shrink && r.Verdict == ProgramFailed {
+		o = r.forReruns(o)
+		r.shrink(&o, func(s chaos.Schedule) (*Report, error) {
+			again := o
+			again.Schedule, again.Record = s, ""
+			again.Note = func(string, ...any) {}
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
+			return runOnce(ctx, again)
+		})
+	}
+	return r, nil
+}
+
+func (o *Options) commandLine(scheduleFlags []string) string {
+	words := append([]string{"meridian", "chaos"}, o.Flags...)
+	words = append(append(words, scheduleFlags...), "--")
+	return report.CommandLine(append(words, o.Command...)...)
+}
+
+func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
+	r := &run{Options: &o, cluster: o.Running, report: newReport(&o)}
+	r.dir, err = os.MkdirTemp("", "meridian-chaos-")
+	if err != nil {
+		return nil, err
+	}
+	r.janitor, err = startJanitor(o.Janitor, leftovers{Dir: r.dir})
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(r.dir))
+	}
+	defer func() { err = errors.Join(err, r.janitor.finish(ctx)) }()
+	if err := r.prepare(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.test(ctx); err != nil {
+		return nil, err
+	}
+	if ctx.Err() != nil {
+		r.report.Problem = interrupted
+	}
+	r.inPlace.Excuse(r.report.Checkers)
+	r.report.conclude(&o)
+	return r.report, nil
+}
+
+// prepare starts the cluster, creates the seeded keys and runs the setup command.
+func (r *run) prepare(ctx context.Context) (err error) {
+	if err := os.Mkdir(programDir(r.dir), 0o700); err != nil {
+		return err
+	}
+	if r.ResetServices != nil {
+		if err := r.ResetServices(ctx); err != nil {
+			return err
+		}
+	}
+	if r.cluster == nil {
+		place := r.Cluster
+		place.Dir, place.Note = r.dir, r.Note
+		r.cluster, _, err = chaos.StartCluster(ctx, place) // the janitor stops it, even if this process is killed
+		if err != nil {
+			return err
+		}
+	}
+	r.api, err = controlapi.ForCluster(r.cluster.Client())
+	if err != nil {
+		return err
+	}
+	if r.Clients > 0 {
+		if err := r.cluster.Client().NeedDevelopmentKeys("--clients"); err != nil {
+			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		}
+	}
+	if r.Running != nil {
+		r.inPlace, err = FaultsInPlace(ctx, r.Running)
+		if err != nil {
+			return err
+		}
+		r.report.InPlace = r.inPlace.String()
+	}
+	if r.Seeds != nil {
+		if _, err := r.Seeds.Apply(ctx, r.cluster.Client()); err != nil {
+			return fmt.Errorf("seed: %w", err)
+		}
+	}
+	if r.Setup != "" {
+		exit, err := r.shell(ctx, r.Setup, nil)
+		if err != nil {
+			return err
+		}
+		if !exit.OK() {
+			return fmt.Errorf("the setup command %s:\n%s", exit, exit.Output)
+		}
+	}
+	r.awaitReplication(ctx)
+	return nil
+}
+
+// test runs the user's command under faults, and then Meridian's consistency checkers on a history of
+// requests. It copies that history to r.Record, if that is set.
+//
+// The history is normally the gateway's recording of the command's requests. The built-in load generator
+// (r.Clients > 0) also writes to nodes directly, which would leave that recording incomplete, so the
+// load's own history is checked instead.
+func (r *run) test(ctx context.Context) (err error) {
+	// If the cluster is the user's own, the janitor undoes the faults in it, even if this process is killed.
+	if err := r.registerWithJanitor(ctx); err != nil {
+		return err
+	}
+	history := filepath.Join(r.dir, "load.jsonl")
+	recorded := false
+	if r.Clients == 0 {
+		recorded = r.startRecording(ctx)
+	}
+	// chaos.Run calls Drive, which runs the command and decides when to inject each fault.
+	var driveErr error
+	checked, err := chaos.Run(ctx, r.cluster, chaos.Options{
+		Seed:     r.Seed,
+		For:      r.For,
+		Clients:  r.Clients,
+		Pace:     r.Pace,
+		Schedule: append(chaos.Schedule{}, r.Schedule...), // only to be validated; nil would generate one
+		Lag:      r.Lag,
+		History:  history,
+		Version:  r.Version,
+		Note:     r.Note,
+		Drive: func(ctx context.Context, inject func(context.Context, chaos.Fault) chaos.Applied) {
+			driveErr = r.drive(ctx, inject)
+		},
+	})
+	r.janitor.update(func(l *leftovers) { l.Healed = true }) // chaos.Run has undone the faults itself
+	if err := cmp.Or(err, driveErr); err != nil {
+		return err
+	}
+	r.report.Checkers = checked.Verdicts
+	if recorded {
+		history = r.checkRecording(context.WithoutCancel(ctx)) // the recording's path, or "" if it is unreadable
+	}
+	if r.Record == "" || history == "" {
+		return nil
+	}
+	return copyFile(r.Record, history)
+}
+
+// registerWithJanitor registers the user's cluster, its lag profile and its rules with the janitor.
+func (r *run) registerWithJanitor(ctx context.Context) error {
+	if r.Running == nil {
+		return nil
+	}
+	settings, err := r.cluster.Client().ReplicationSettings()
+	if err != nil {
+		return err
+	}
+	kept, err := r.api.Rules(ctx)
+	if err != nil {
+		return err
+	}
+	r.janitor.update(func(l *leftovers) {
+		l.Running, l.Lag = string(r.cluster.Dir), settings.Lag
+		for _, rule := range kept {
+			l.KeptRules = append(l.KeptRules, rule.ID)
+		}
+	})
+	return nil
+}
+
+func (r *run) startRecording(ctx context.Context) bool {
+	file := filepath.Join(r.dir, "program.jsonl")
+	_, err := frontdoor.StartRecording(ctx, r.cluster.Client(), file, frontdoor.DefaultRecordBytes)
+	if err != nil {
+		r.Note("the responses to your program will not be checked for consistency: %v", err)
+	}
+	return err == nil
+}
+
+// checkRecording stops the recording and adds the verdicts on it. It returns the file's name, or "".
+func (r *run) checkRecording(ctx context.Context) string {
+	limit, cancel := context.WithTimeout(ctx, convergeTimeout)
+	defer cancel()
+	if err := frontdoor.ConvergeRecording(limit, r.cluster.Client()); err != nil {
+		r.Note("the final state of your program's keys will not be checked: %v", err)
+	}
+	recording, err := frontdoor.StopRecording(ctx, r.cluster.Client())
+	var h *history.History
+	if err == nil {
+		h, err = readHistory(recording.File)
+	}
+	if err != nil {
+		r.report.Checkers = append(r.report.Checkers, clients.Verdict{Judge: "recording", Undecided: err.Error()})
+		return ""
+	}
+	r.report.Checkers = append(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
+	return recording.File
+}
+
+func readHistory(name string) (*history.History, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return history.Read(f)
+}
+
+func copyFile(to, from string) error {
+	src, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	dst, err := os.Create(to)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, src)
+	return errors.Join(err, dst.Close())
+}
+
+// programDir returns the directory for the program's own files.
+func programDir(runDir string) string { return filepath.Join(runDir, "program") }
+
+// dirVariable returns the environment entry that all of the program's processes inherit.
+func dirVariable(runDir string) string { return "MERIDIAN_CHAOS_DIR=" + programDir(runDir) }
+
+func (r *run) start(argv []string, output io.Writer) (*command.Process, error) {
+	env := command.Environment(r.Env, cmp.Or(r.Endpoint, r.api.URL), r.cluster.File.Names()[0])
+	p, err := command.Start(argv, append(env, dirVariable(r.dir)), output)
+	if err == nil {
+		r.janitor.update(func(l *leftovers) { l.Groups = append(l.Groups, p.Group()) })
+	}
+	return p, err
+}
+
+// forgetGroups keeps the janitor from signaling process groups that have ended, whose IDs may be reused.
+func (r *run) forgetGroups() { r.janitor.update(func(l *leftovers) { l.Groups = nil }) }
+
+func (r *run) shell(ctx context.Context, script string, output io.Writer) (command.Exit, error) {
+	p, err := r.start(command.Shell(script), output)
+	if err != nil {
+		return command.Exit{}, err
+	}
+	defer r.forgetGroups()
+	return p.Wait(ctx, r.Timeout), nil
+}

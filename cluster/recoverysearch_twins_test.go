@@ -121,6 +121,8 @@ func (s *backupSearch) backupWithoutRing(region string, visible bool) {
 	defer s.c.SetBeforeStep(nil)
 	info, err := s.c.Backup(s.t.Context(), region, filepath.Join(dir, fmt.Sprint(len(s.backups), ".backup")))
 	must(s.t, err)
+	// A restore orders such a file by its modification time, which must be virtual like the names of the others.
+	must(s.t, os.Chtimes(info.File, time.Now(), time.Now()))
 	b := s.addBackup(info.File)
 	b.manual, b.reported = true, true
 	b.withoutRing = true

@@ -194,7 +194,11 @@ var volatile = regexp.MustCompile(
 
 var materialID = regexp.MustCompile(`[0-9a-f]{64}`)
 
+// recentElections depends on the age of a server, and is omitted once its first election is a minute old.
+var recentElections = regexp.MustCompile(`"recentElections":\d+,`)
+
 func withoutVolatile(text []byte) string {
+	text = recentElections.ReplaceAll(text, nil)
 	return string(materialID.ReplaceAll(volatile.ReplaceAll(text, []byte(`"$1":_`)), []byte("_")))
 }
 

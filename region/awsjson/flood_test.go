@@ -60,7 +60,7 @@ func TestSDKRetriesWhenOverloaded(t *testing.T) {
 			Dispatch: new(fake).dispatch, RequestID: uuid.NewString,
 			Verifier: &sigv4.Verifier{Credentials: sigv4.Development("aws"), Now: time.Now, Regions: func(string) bool { return true }},
 			Admit: func(*kmsapi.Operation, *kmsapi.Call, kmsapi.Input) *kmsapi.Error {
-				time.Sleep(400 * time.Millisecond)
+				time.Sleep(4 * time.Second)
 				return nil
 			},
 			Observe: func(o Outcome) {

@@ -36,7 +36,7 @@ func (d *Door) awaitGate(ctx context.Context, x *exchange) *kmsapi.Error {
 		return nil
 	}
 	httpserver.ReleaseSlot(ctx)
-	if err := d.gate.AwaitOpen(ctx, gateTimeout, covers); err != nil {
+	if err := d.gate.AwaitOpenFor(ctx, gateTimeout, covers); err != nil {
 		return kmsapi.Errorf(kmsapi.KMSInternalException, "Nothing was done: %v. Try again.", err)
 	}
 	return nil
@@ -48,7 +48,7 @@ func (d *Door) enterGate(x *exchange) (scope *control.HoldScope, ok bool) {
 	if scope != nil && d.covers(scope, x) {
 		return nil, false
 	}
-	return scope, d.gate.TryEnter(scope)
+	return scope, d.gate.TryEnterOutside(scope)
 }
 
 // covers reports whether a request could see the keys that are being seeded. It asks a node for the caller's

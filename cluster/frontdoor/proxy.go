@@ -95,7 +95,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		tried = append(tried, b)
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
 		outcome, err := func() (string, error) {
-			defer d.gate.Leave(scope)
+			defer d.gate.LeaveOutside(scope)
 			return d.attempt(x, b, extraHeader, &resp)
 		}()
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()

@@ -29,6 +29,9 @@ var ErrClosed = errors.New("the server is being reset or is applying its seed fi
 
 // A Gate is open while nobody holds it. The zero value is open.
 type Gate struct {
+	// Deprecated: A killed seeder leaves nothing to repair, so the gate does not call Repair.
+	Repair func()
+
 	mu      sync.Mutex
 	holds   int
 	locked  bool // another process holds the gate
@@ -94,9 +97,15 @@ func (g *Gate) State() (closed, empty bool) {
 	return g.closed(), g.inside == 0
 }
 
-// TryEnter lets in a request that scope does not cover, if the gate is open and scope is still the result of
-// [Gate.Scope]. The caller must then call [Gate.Leave] with the same scope.
-func (g *Gate) TryEnter(scope *control.HoldScope) bool {
+// TryEnter lets a request in if the gate is open and has no scope. The caller must then call [Gate.Leave].
+func (g *Gate) TryEnter() bool { return g.TryEnterOutside(nil) }
+
+// Leave ends what [Gate.TryEnter] began.
+func (g *Gate) Leave() { g.LeaveOutside(nil) }
+
+// TryEnterOutside lets in a request that scope does not cover, if the gate is open and scope is still the result
+// of [Gate.Scope]. The caller must then call [Gate.LeaveOutside] with the same scope.
+func (g *Gate) TryEnterOutside(scope *control.HoldScope) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed() || scope != g.Scope() {
@@ -109,8 +118,8 @@ func (g *Gate) TryEnter(scope *control.HoldScope) bool {
 	return true
 }
 
-// Leave ends what [Gate.TryEnter] began.
-func (g *Gate) Leave(scope *control.HoldScope) {
+// LeaveOutside ends what [Gate.TryEnterOutside] began.
+func (g *Gate) LeaveOutside(scope *control.HoldScope) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.inside--
@@ -122,9 +131,14 @@ func (g *Gate) Leave(scope *control.HoldScope) {
 	}
 }
 
-// AwaitOpen waits until the gate is open for a request. covers, unless it is nil, reports whether a scope
-// covers that request. AwaitOpen returns [ErrClosed] after timeout.
-func (g *Gate) AwaitOpen(ctx context.Context, timeout time.Duration, covers func(*control.HoldScope) bool) error {
+// AwaitOpen waits until the gate is open, whatever its scope. It returns [ErrClosed] after timeout.
+func (g *Gate) AwaitOpen(ctx context.Context, timeout time.Duration) error {
+	return g.AwaitOpenFor(ctx, timeout, nil)
+}
+
+// AwaitOpenFor waits until the gate is open for a request. covers, unless it is nil, reports whether a scope
+// covers that request. AwaitOpenFor returns [ErrClosed] after timeout.
+func (g *Gate) AwaitOpenFor(ctx context.Context, timeout time.Duration, covers func(*control.HoldScope) bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, ErrClosed)
 	defer cancel()
 	var held *control.HoldScope // the last scope that covered the request

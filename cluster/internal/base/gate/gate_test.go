@@ -15,7 +15,7 @@ func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g Gate
 		dir := layout.Dir(t.TempDir())
-		g.TryEnter(nil)
+		g.TryEnter()
 		lock, err := LockScope(t.Context(), dir)
 		if err != nil {
 			t.Fatal(err)
@@ -25,21 +25,21 @@ func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
 		}
 		g.Follow(dir)
 		scope := g.Scope()
-		if g.TryEnter(nil) || !g.TryEnter(scope) || !g.TryEnter(scope) {
+		if g.TryEnter() || !g.TryEnterOutside(scope) || !g.TryEnterOutside(scope) {
 			t.Fatal("exactly the requests that were checked against the scope must enter")
 		}
-		g.Leave(scope)
+		g.LeaveOutside(scope)
 		if g.Holding() {
 			t.Error("holding, although an unchecked request is inside")
 		}
-		g.Leave(nil)
+		g.Leave()
 		g.Follow(dir)
 		if !g.Holding() {
 			t.Error("not holding, although only a checked request is inside")
 		}
 
 		for _, covered := range []bool{false, true} {
-			err := g.AwaitOpen(t.Context(), time.Second, func(*control.HoldScope) bool { return covered })
+			err := g.AwaitOpenFor(t.Context(), time.Second, func(*control.HoldScope) bool { return covered })
 			if (err != nil) != covered {
 				t.Errorf("AwaitOpen for a request that the scope covers (%t): %v", covered, err)
 			}

@@ -263,7 +263,7 @@ func (s *Server) awaitSeeding(ctx context.Context, rt route, c *cluster.Cluster)
 		return c, nil
 	}
 	showsKeys := strings.HasPrefix(rt.path, "/keys") || rt.path == "/explain"
-	if err := gate.AwaitOpen(ctx, MaxWait, func(*control.HoldScope) bool { return showsKeys }); err != nil {
+	if err := gate.AwaitOpenFor(ctx, MaxWait, func(*control.HoldScope) bool { return showsKeys }); err != nil {
 		return nil, errorf(http.StatusGatewayTimeout, "%v: try again", err)
 	}
 	return s.open(c.Note)

@@ -86,14 +86,14 @@ func mismatch(shown []string, actual string, numbersVary bool) string {
 	for _, line := range normalize(actual) {
 		got.WriteString(line + "\n")
 	}
-	pattern := "^"
+	patterns := []string{"^"}
 	for _, line := range want {
-		pattern += linePattern(line, numbersVary)
-		if !regexp.MustCompile(pattern).MatchString(got.String()) {
+		patterns = append(patterns, linePattern(line, numbersVary))
+		if !regexp.MustCompile(strings.Join(patterns, "")).MatchString(got.String()) {
 			return "the output lacks this line, or has another before it: " + line
 		}
 	}
-	if !regexp.MustCompile(pattern + "$").MatchString(got.String()) {
+	if !regexp.MustCompile(strings.Join(patterns, "") + "$").MatchString(got.String()) {
 		return "the output continues after this line: " + want[len(want)-1]
 	}
 	return ""

@@ -110,13 +110,13 @@ func TestAttemptsOfEachSDK(t *testing.T) {
 func TestUnmarkedRetryMustFollowSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSet(t, Rule{Effect: Error, Attempts: AttemptsAll, Count: 1})
-		var got string
+		var got strings.Builder
 		for _, pause := range []time.Duration{0, 4 * time.Second, 4 * time.Second, 6 * time.Second} {
 			time.Sleep(pause)
-			got += hits(s, attempt("{}", "user-agent", "aws-sdk-go/1.55.0"))
+			got.WriteString(hits(s, attempt("{}", "user-agent", "aws-sdk-go/1.55.0")))
 		}
-		if got != "xxx." {
-			t.Errorf("got %s", got)
+		if got.String() != "xxx." {
+			t.Errorf("got %s", got.String())
 		}
 	})
 }

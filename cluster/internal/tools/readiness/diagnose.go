@@ -40,11 +40,11 @@ func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 
 // command returns an AWS CLI command for the target Region, quoted for a shell.
 func (d *diagnosis) command(name string, args ...string) string {
-	text := "aws kms " + name + " --region " + d.ReadyIn
+	words := []string{"aws kms", name, "--region", d.ReadyIn}
 	for _, arg := range args {
-		text += " " + view.Quoted(arg)
+		words = append(words, view.Quoted(arg))
 	}
-	return text
+	return strings.Join(words, " ")
 }
 
 func (d *diagnosis) run() {

@@ -43,7 +43,7 @@ func TestPredictionsMatchRealRequests(t *testing.T) {
 			})
 		})
 	}
-	for _, cause := range strings.Fields("single-region no-replica replica-state alias key-policy grant tag iam-policy") {
+	for cause := range strings.FieldsSeq("single-region no-replica replica-state alias key-policy grant tag iam-policy") {
 		if !seen[cause] && first == 1 && sizetest.Budget(t, 3) >= 3 {
 			t.Errorf("no seed reached the cause %s", cause)
 		}

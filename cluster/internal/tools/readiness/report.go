@@ -175,17 +175,17 @@ func (r *Report) Text(limit int) string {
 
 // details returns the caller, and what else distinguishes the group.
 func (g *Group) details() string {
-	text := g.Caller
+	parts := []string{g.Caller}
 	if g.Via != "" && g.Via != g.Caller {
-		text += " via " + g.Via
+		parts[0] += " via " + g.Via
 	}
 	for i, u := range g.Keys {
 		if i > 0 {
-			text += "  to " + u.Name
+			parts = append(parts, "to "+u.Name)
 		}
 		if len(u.Context) > 0 {
-			text += "  " + jsonText(u.Context)
+			parts = append(parts, jsonText(u.Context))
 		}
 	}
-	return strings.TrimSpace(text + "  " + g.Reason)
+	return strings.TrimSpace(strings.Join(append(parts, g.Reason), "  "))
 }

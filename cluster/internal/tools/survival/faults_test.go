@@ -2,6 +2,7 @@ package survival
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -26,12 +27,13 @@ func TestClassifyFaults(t *testing.T) {
 		"0s latency us-east-1 by 1s for 1s":         "latency|us-east-1|.x...",
 	} {
 		f := schedule(t, line)[0]
-		got := fmt.Sprintf("%s|%s|", kindName(f), impaired(f))
+		var got strings.Builder
+		fmt.Fprintf(&got, "%s|%s|", kindName(f), impaired(f))
 		for _, is := range []bool{reaches(f)(west), isRule(f), isTransient(f), changesKeys(f), isOpening(f)} {
-			got += map[bool]string{true: "x", false: "."}[is]
+			got.WriteString(map[bool]string{true: "x", false: "."}[is])
 		}
-		if got != want {
-			t.Errorf("%s: got %s, want %s", line, got, want)
+		if got.String() != want {
+			t.Errorf("%s: got %s, want %s", line, got.String(), want)
 		}
 	}
 }

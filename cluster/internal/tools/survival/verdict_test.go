@@ -313,9 +313,9 @@ func TestDiagnosis(t *testing.T) {
 		return testRun{faults: eastFails, requests: text, exit: 1}
 	}
 	limited := Options{MaxOutage: 5 * time.Second}
-	var manyRetries string
+	var manyRetries strings.Builder
 	for n := range retryQuota {
-		manyRetries += fmt.Sprintf("2 east error #%d; 2.1 east ok #%[1]d;", n)
+		fmt.Fprintf(&manyRetries, "2 east error #%d; 2.1 east ok #%[1]d;", n)
 	}
 	for name, c := range map[string]struct {
 		run      testRun
@@ -364,7 +364,7 @@ func TestDiagnosis(t *testing.T) {
 			faults: "1s error us-east-1 attempts first for 5s", requests: "2 east error #a; 2.1 east ok #a; 3 east error #b", exit: 1,
 		}, 1, ""},
 		"retry quota": {
-			testRun{faults: "1s error us-east-1 attempts first for 5s", requests: manyRetries + "3 east error #x", exit: 1},
+			testRun{faults: "1s error us-east-1 attempts first for 5s", requests: manyRetries.String() + "3 east error #x", exit: 1},
 			1, "retry-quota",
 		},
 		"a crash at the later fault": {testRun{

@@ -76,7 +76,7 @@ func TestSDKRetriesWhenOverloaded(t *testing.T) {
 		go func() { _ = s.Serve(l) }()
 		transport := &http.Transport{DialContext: l.dial}
 		var all sync.WaitGroup
-		for range 12 {
+		for range 24 {
 			c := kms.New(kms.Options{
 				Region: "eu-west-1", BaseEndpoint: aws.String("http://127.0.0.1"), HTTPClient: &http.Client{Transport: transport},
 				Credentials: credentials.NewStaticCredentialsProvider("111122223333", "test", ""), RetryMaxAttempts: 10,

@@ -171,7 +171,8 @@ func TestWritersWaitForBusyRegion(t *testing.T) {
 		withOptions(t, cluster.Options{Regions: []string{east}, Nodes: nodes}, func(t *testing.T, c *bubbletest.Cluster) {
 			us := c.KMS(east).Trying(1)
 			key := us.Make(false)
-			slowDown(c, "apply", 6*time.Second, c.Client().File.Regions[0].Names()...) // delays each record by 3 s
+			names := c.Client().File.Regions[0].Names()
+			slowDown(c, "apply", 6*time.Second, names...) // delays each record by 3 s
 			start := time.Now()
 			const writers = 300
 			concurrently(writers, func(i int) {
@@ -186,6 +187,10 @@ func TestWritersWaitForBusyRegion(t *testing.T) {
 			if records := metric(t, c, c.Leader(east), "meridian_store_seq"); records > 12 {
 				t.Errorf("%d nodes: %d log records", nodes, records)
 			}
+			// Let the followers catch up. At shutdown, Raft never resolves the barrier of a new leader that is
+			// still applying records, and its goroutine would outlive the test.
+			slowDown(c, "", 0, names...)
+			time.Sleep(6 * time.Second)
 		})
 	}
 }

@@ -43,6 +43,6 @@ func (a *app) setRootHelp(root *cobra.Command) {
 	})
 }
 
-const rootHelpFooter = "Commands find a local server by themselves; use --endpoint URL for any other.\n" +
+const rootHelpFooter = "Commands find a cluster in .meridian or on port 4566; use --data or --endpoint for any other.\n" +
 	"Exit codes: 0 success, 1 failure, 2 usage error, 3 timeout or unknown outcome.\n" +
 	"Run `meridian commands` to list all commands, or `meridian COMMAND --help` for details.\n"

@@ -58,6 +58,8 @@ type fixtureConfig struct {
 	ring func(i int) *keyring.Ring
 	save func(i int) error
 	able func(context.Context) (uint32, error)
+	// opening, if set, stands in for the leader's poll of the nodes' crypto-shredding.
+	opening func(ctx context.Context, seq uint64) ([]string, error)
 	// wrap, if set, decorates each node's log.
 	wrap  func(eventlog.Log) eventlog.Log
 	relay func(replication.Region) region.Relay // nil disables cross-Region replication
@@ -137,7 +139,7 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: fx,
 			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
 			Logger: in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
-			Choosable: in.choosable,
+			Choosable: in.choosable, Opening: in.opening,
 		})
 		behind[i].Store(r)
 		r.OnApply(nil, nil, 0, true)

@@ -104,6 +104,7 @@ type proposer struct {
 
 	ring    *keyring.Ring
 	binding func(ref keyengine.Ref, id family.MaterialID, spec string) keyring.Binding
+	poll    atomic.Pointer[shredPoll] // nil unless confirmDestroyed is running
 
 	clients int // size of the last batch plus the commands queued behind it
 	// roundTime estimates how long a batch takes. It is the lesser of the last two times, so that one pause
@@ -354,7 +355,7 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 	if b.view.Level() >= keyengine.Level12 {
 		pr.facts.Leaf = b.p.firstLeaf()
 	}
-	d, err := keyengine.Decide(b.view, pr.facts, pr.command)
+	d, err := keyengine.Decide(b.view, pr.facts, b.withoutReimported(pr.command))
 	if err != nil {
 		return outcome{err: err}
 	}
@@ -516,6 +517,7 @@ func (b *batch) finish(seq uint64, err error) error {
 	if err == nil {
 		b.p.last = b.record.At
 	}
+	b.p.poll.Load().add(b.secrets)
 	b.report(err)
 	for i, pr := range b.taken {
 		o := b.results[i]

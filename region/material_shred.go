@@ -3,10 +3,13 @@ package region
 import (
 	"context"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
@@ -110,6 +113,8 @@ func (r *Region) maintainRing(ctx context.Context) {
 // syncRing runs any requested reconciliation of the key ring, then saves the ring if it has
 // changed.
 func (r *Region) syncRing(ctx context.Context) error {
+	// Leaves erased up to seq are already destroyed in memory, or a reconciliation is already requested.
+	seq := r.Store.Applied().Seq
 	requested := r.rings.requested.Load()
 	if requested != r.rings.reconciled.Load() {
 		leaves, next := r.leavesInUse(ctx)
@@ -122,7 +127,6 @@ func (r *Region) syncRing(ctx context.Context) error {
 			}
 		}
 	}
-	seq := r.Store.Applied().Seq // leaves erased up to seq are already destroyed in memory
 	if changes := r.Ring.Changes(); changes != r.rings.saved.Load() {
 		if err := r.SaveRing(); err != nil {
 			return err
@@ -202,6 +206,12 @@ func (r *Region) ShredBacklog() *ShredBacklog {
 // materials. It also publishes the backlog for status reports. pending is true if it found any erased
 // materials, so that the caller checks again.
 func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
+	p, err := r.activeProposer()
+	if err != nil {
+		return true
+	}
+	p.poll.Store(&shredPoll{stored: map[family.MaterialID]bool{}})
+	defer p.poll.Store(nil)
 	var erased []keyengine.Erased
 	for m := range r.view().Erased() {
 		erased = append(erased, m)
@@ -214,18 +224,52 @@ func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 		return false
 	}
 	// Opening lists the nodes that may still be able to open (unwrap) material erased up to this log record.
-	unfinished, err := r.Opening(ctx, r.Store.Applied().Seq)
+	// Unlike Applied, Seq includes a record whose rows have only just become visible.
+	unfinished, err := r.Opening(ctx, r.Store.Seq())
 	r.rings.backlog.Store(&ShredBacklog{Materials: len(erased), Nodes: unfinished})
 	if err != nil || len(unfinished) > 0 {
 		return true
 	}
-	p, err := r.activeProposer()
-	if err == nil {
-		err = r.proposeInternal(ctx, p, keyengine.ConfirmDestroyed{Materials: erased}, nil)
-	}
+	err = r.proposeInternal(ctx, p, keyengine.ConfirmDestroyed{Materials: erased}, nil)
 	if err != nil && ctx.Err() == nil {
 		r.Logger.Warn("failed to commit the confirmation that key material was destroyed; will retry",
 			"materials", len(erased), "err", err)
 	}
 	return true
+}
+
+// A shredPoll collects the key material that is stored while the leader polls the nodes about erased material.
+//
+// Material that is imported again gets a new wrapping key. If it is then deleted again, the state looks as it did
+// before the poll, but no node has been asked about the new key. Such material must wait for the next poll.
+type shredPoll struct {
+	stored map[family.MaterialID]bool // used only by the proposer's goroutine
+}
+
+// add notes the key material of a log record. It does nothing if s is nil.
+func (s *shredPoll) add(secrets []eventlog.Secret) {
+	if s == nil {
+		return
+	}
+	for _, secret := range secrets {
+		s.stored[secret.ID] = true
+	}
+}
+
+// withoutReimported removes from a ConfirmDestroyed command the material that was stored again since its poll
+// began, including earlier in this batch. It returns any other command unchanged.
+func (b *batch) withoutReimported(command keyengine.Command) keyengine.Command {
+	c, ok := command.(keyengine.ConfirmDestroyed)
+	if !ok {
+		return command
+	}
+	poll := b.p.poll.Load()
+	if poll == nil { // the leader has stopped waiting for the command
+		return keyengine.ConfirmDestroyed{}
+	}
+	poll.add(b.secrets)
+	c.Materials = slices.DeleteFunc(slices.Clone(c.Materials), func(m keyengine.Erased) bool {
+		return poll.stored[m.ID]
+	})
+	return c
 }

@@ -1,9 +1,11 @@
 package region_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,5 +87,66 @@ func TestDeletedKeysAreShredded(t *testing.T) {
 		if r := d.load(2); r.HasLeaf(gone) || !r.HasLeaf(lives) {
 			t.Errorf("after a restart the disk of node 3 has the deleted key: %t, the other: %t", r.HasLeaf(gone), r.HasLeaf(lives))
 		}
+	})
+}
+
+// A poll of the nodes covers the deletions before it. If the material is imported and deleted again
+// during the poll, its new wrapping key needs another poll. Other materials must not wait for that.
+func TestShreddingPollDoesNotCoverLaterDeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		polls, finish := make(chan uint64), make(chan struct{})
+		fx := newFixtureWith(t, fixtureConfig{
+			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
+			able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+			opening: func(ctx context.Context, seq uint64) ([]string, error) {
+				select {
+				case polls <- seq:
+					select {
+					case <-finish:
+					case <-ctx.Done():
+					}
+				case <-ctx.Done():
+				}
+				return nil, ctx.Err()
+			},
+		})
+		fx.lead(0)
+		until(soon(t), func() bool { return fx.nodes[0].Level() >= keyengine.Level12 })
+		importAndDelete := func(k imported) {
+			material := bytes.Repeat([]byte{1}, 32)
+			fx.do(0, "ImportKeyMaterial", k.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", material), nil)
+			fx.do(0, "DeleteImportedKeyMaterial", input("KeyId", k.id), nil)
+		}
+		finishPoll := func(wantUnconfirmed ...string) {
+			t.Helper()
+			finish <- struct{}{}
+			time.Sleep(time.Second)
+			var got []string
+			for m := range keyengine.NewView(fx.nodes[0].Store, place).Erased() {
+				got = append(got, m.Ref.KeyID)
+			}
+			if !slices.Equal(got, wantUnconfirmed) {
+				t.Fatalf("shredding is unconfirmed for the keys %q, want %q", got, wantUnconfirmed)
+			}
+		}
+		first := fx.external("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+		once := fx.external("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+		twice := fx.external("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+
+		importAndDelete(first) // its poll holds the leader, so that the next one covers both other keys
+		<-polls
+		importAndDelete(once)
+		importAndDelete(twice)
+		finishPoll(slices.Sorted(slices.Values([]string{once.id, twice.id}))...)
+
+		<-polls
+		importAndDelete(twice)
+		deleted := fx.nodes[0].Store.Seq()
+		finishPoll(twice.id)
+
+		if seq := <-polls; seq < deleted {
+			t.Errorf("the leader polls for log record %d, before the deletion in %d", seq, deleted)
+		}
+		finishPoll()
 	})
 }

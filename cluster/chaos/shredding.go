@@ -1,12 +1,9 @@
 package chaos
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -183,7 +180,7 @@ func (s *shreddingChecker) openRings(r *regionShredding, materials []destroyedMa
 
 // verdict reads the rest of the logs, checks all destroyed material once more, and returns the result. It must
 // be called after follow has returned.
-func (s *shreddingChecker) verdict(ctx context.Context, faults []Applied) clients.Verdict {
+func (s *shreddingChecker) verdict(ctx context.Context, _ []Applied) clients.Verdict {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	v := clients.Verdict{Judge: "shredding", Unit: "materials"}
@@ -208,7 +205,9 @@ func (s *shreddingChecker) verdict(ctx context.Context, faults []Applied) client
 		for _, name := range unopened {
 			v.Notes = append(v.Notes, "unjudged: the key ring of "+name+" is locked, damaged or on another machine")
 		}
-		r.judgeSightings(&v, faults)
+		if v.Violation == "" && len(r.sightings) > 0 {
+			v.Violation = r.sightings[0].String()
+		}
 	}
 	if v.Checked == 0 && v.Notes == nil {
 		v.Notes = []string{"no key material was destroyed"}
@@ -216,41 +215,11 @@ func (s *shreddingChecker) verdict(ctx context.Context, faults []Applied) client
 	return v
 }
 
-// judgeSightings adds the Region's first sighting to v as a violation, unless its node was joining or leaving.
-func (r *regionShredding) judgeSightings(v *clients.Verdict, faults []Applied) {
-	excused := map[string]bool{}
-	for _, seen := range r.sightings {
-		if slices.ContainsFunc(faults, seen.duringMembershipChange) {
-			excused[seen.node] = true
-			continue
-		}
-		v.Violation = cmp.Or(v.Violation, fmt.Sprintf(
-			"at %.3f s, the stored key ring of %s could unwrap material %.8s of key %s, "+
-				"although log record %d has its KeyMaterialDestroyed event",
-			time.Duration(seen.at).Seconds(), seen.node, seen.id, seen.key, seen.seq,
-		))
-	}
-	for _, name := range slices.Sorted(maps.Keys(excused)) {
-		v.Notes = append(v.Notes, "unjudged: the key ring of "+name+" while that node joined or left its Region")
-	}
-}
-
-// duringMembershipChange reports whether a made the node join or leave its Region at the time of the sighting.
-// KeyMaterialDestroyed speaks only for the members of the Raft group. A new node gets its copy of the key ring
-// before it becomes one, and the ring of a removed node is erased after it has ceased to be one.
-func (s sighting) duringMembershipChange(a Applied) bool {
-	end := a.End + int64(recoveryGrace)
-	if a.Error != "" { // the change may be half done
-		end = math.MaxInt64
-	}
-	if s.at < a.Begin || s.at > end {
-		return false
-	}
-	switch a.Fault.Kind {
-	case Add:
-		return slices.Contains(a.Nodes, layout.RegionOf(s.node))
-	case Replace, Remove, "corrupt":
-		return slices.Contains(a.Nodes, s.node)
-	}
-	return false
+// String describes the sighting as a violation.
+func (s sighting) String() string {
+	return fmt.Sprintf(
+		"at %.3f s, the stored key ring of %s could unwrap material %.8s of key %s, "+
+			"although log record %d has its KeyMaterialDestroyed event",
+		time.Duration(s.at).Seconds(), s.node, s.id, s.key, s.seq,
+	)
 }

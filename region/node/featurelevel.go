@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
@@ -33,6 +34,11 @@ func (m *members) minFeatureLevel(ctx context.Context) (uint32, error) {
 
 // pendingShredders returns the names of the nodes that have not confirmed crypto-shredding up to
 // log record seq. Such a node might still decrypt deleted key material from old files.
+//
+// That includes each node that cluster.json lists but that is not a Raft member. A joining node has a
+// copy of the key ring before it becomes a member, and a leaving node keeps its ring until just before
+// it is unlisted. The file is read after the poll, because a node that is listed later still copies a
+// ring that has been shredded.
 func (m *members) pendingShredders(ctx context.Context, seq uint64) (names []string, err error) {
 	list, err := m.log.Members(ctx)
 	if err != nil {
@@ -45,6 +51,12 @@ func (m *members) pendingShredders(ctx context.Context, seq uint64) (names []str
 				name = node.Name
 			}
 			names = append(names, name)
+		}
+	}
+	for _, node := range m.listed() {
+		member := slices.ContainsFunc(list, func(member raftlog.Member) bool { return member.ID == node.ID })
+		if !member && !slices.Contains(names, node.Name) {
+			names = append(names, node.Name)
 		}
 	}
 	return names, nil

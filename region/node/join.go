@@ -25,6 +25,7 @@ func (n *Node) openMembers() error {
 		localStatus:  peer{node: n}.Standing,
 		remoteStatus: n.peers.MemberStatus,
 		find:         n.reloader.findNode,
+		listed:       n.reloader.latestNodes,
 	}
 	n.joining.Store(c.Joining)
 	if c.Joining {

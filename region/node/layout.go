@@ -258,13 +258,18 @@ func (rl *reloader) addrOf(id string) string {
 	return ""
 }
 
-// findNode returns the node of this Region with the given internal address. It reloads cluster.json
-// first, because the node may have just been added.
-func (rl *reloader) findNode(addr string) (found layout.Node, ok bool) {
+// latestNodes returns this Region's nodes. It reloads cluster.json first, because a node may have just
+// been added.
+func (rl *reloader) latestNodes() []layout.Node {
 	if err := rl.reloadLayout(); err != nil {
 		rl.config.Logger.Warn("failed to reload cluster.json", "err", err)
 	}
-	nodes := rl.currentRegion().Nodes
+	return rl.currentRegion().Nodes
+}
+
+// findNode returns the node of this Region with the given internal address.
+func (rl *reloader) findNode(addr string) (found layout.Node, ok bool) {
+	nodes := rl.latestNodes()
 	i := slices.IndexFunc(nodes, func(node layout.Node) bool { return node.Internal == addr })
 	if i < 0 {
 		return found, false

@@ -47,7 +47,9 @@ type members struct {
 	localStatus  func() forward.MemberStatus
 	// find looks up an internal address in cluster.json. Only nodes listed in that file may join.
 	find func(addr string) (layout.Node, bool)
-	mu   sync.Mutex // held during a membership change
+	// listed returns the Region's nodes in cluster.json.
+	listed func() []layout.Node
+	mu     sync.Mutex // held during a membership change
 	// leases delays a membership change until outstanding read leases make it safe.
 	leases interface {
 		Steady(ctx context.Context) error

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -30,9 +31,15 @@ func (m *Manager) Add(ctx context.Context, place string, readReplica bool) (resu
 	}
 	defer unlock()
 	n, resuming := m.findJoining(ctx, place, readReplica)
-	if resuming {
+	switch {
+	case !resuming:
+		n, err = m.provisionNew(ctx, place, readReplica, "")
+	case !datadir.Exists(m.Dir.Node(n.Name).Keystore()): // interrupted before it copied the key ring
+		n, _, err = m.provision(ctx, n)
+	default:
 		m.Logf("node %s is already joining its Region; resuming", n.Name)
-	} else if n, err = m.provisionNew(ctx, place, readReplica, ""); err != nil {
+	}
+	if err != nil {
 		return result, err
 	}
 	result = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}

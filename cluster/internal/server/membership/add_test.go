@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"net/http"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -155,6 +157,39 @@ func TestAddResumes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Until cluster.json lists the new node, the Region can confirm crypto-shredding without it.
+func TestAddCopiesRingAfterListingNode(t *testing.T) {
+	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
+		const leaf = keyring.FirstLeaf
+		c.on("cluster.json: 1 2", func() error {
+			if err := c.ring.DestroyExcept(nil, leaf+1); err != nil {
+				return err
+			}
+			return c.dir.Node(nodeName(1)).Ring().Save(c.ring, rand.Reader)
+		})
+		_, err := c.manager().Add(t.Context(), east, false)
+		must(t, err)
+		ring, err := datadir.OpenRing(c.dir.Node(nodeName(2)))
+		must(t, err)
+		if ring.HasLeaf(leaf) {
+			t.Error("the new node has a wrapping key that the Region destroyed before it knew the node")
+		}
+	})
+}
+
+func TestAddResumesWithoutRing(t *testing.T) {
+	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
+		c.interruptAdd("start us-east-1/2")
+		must(t, c.dir.Node(nodeName(2)).Ring().Erase()) // as if the command was killed before it copied the ring
+		got, err := c.manager().Add(t.Context(), east, false)
+		must(t, err)
+		if want := (Addition{Name: nodeName(2), ID: c.node(2).ID}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		c.wantRegionRing(c.dir.Node(nodeName(2)))
+	})
 }
 
 func TestAddResumesOnlyLocalNodesThatAreJoining(t *testing.T) {

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -52,11 +54,23 @@ func (m *Manager) provisionNew(
 // previous node with the same name or address is evicted and its directory moved aside. Steps that
 // can fail harmlessly run first.
 //
+// The node gets its key ring last. Until cluster.json lists the node, the Region confirms crypto-shredding
+// without it, so an earlier copy could keep a wrapping key that the log reports as destroyed.
+//
 // It returns the node with its new ID, and the path to which the previous directory was moved, if any.
 func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.Node, aside string, err error) {
 	old := n
 	n.ID = uuid.NewString()
 	if err := m.checkBootstrapped(ctx, n); err != nil {
+		return n, "", err
+	}
+	region, _ := m.File.Region(layout.RegionOf(n.Name))
+	source, _, err := m.findRing(region, n.Name)
+	if err != nil {
+		return n, "", err
+	}
+	lock, err := datadir.RootLock(m.File)
+	if err != nil {
 		return n, "", err
 	}
 	temp, err := m.stageNodeDir(n)
@@ -79,6 +93,10 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 	err = m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) { register(region, n) })
 	if err != nil {
 		return n, aside, err
+	}
+	if err := m.copyRing(source, n, lock); err != nil {
+		return n, aside, fmt.Errorf("node %s has no key ring, so run `meridian remove %[1]s` and add it again: %w",
+			n.Name, err)
 	}
 	m.Logf("node %s has ID %s", n.Name, n.ID)
 	m.Cluster.PushLayout(ctx)
@@ -116,31 +134,32 @@ func (m *Manager) checkBootstrapped(ctx context.Context, except layout.Node) err
 	return nil
 }
 
-// stageNodeDir builds a new node's directory in the staging area. It copies the Region's key ring
-// from a running node and wraps it under a new root key.
+// stageNodeDir builds a new node's directory, without a key ring, in the staging area.
 func (m *Manager) stageNodeDir(n layout.Node) (temp string, err error) {
-	region, _ := m.File.Region(layout.RegionOf(n.Name))
-	ring, err := m.RegionRing(region, n.Name)
-	if err != nil {
-		return "", err
-	}
-	lock, err := datadir.RootLock(m.File)
-	if err != nil {
-		return "", err
-	}
-	temp = datadir.NodeStaging(m.Dir, region.Name)
+	temp = datadir.NodeStaging(m.Dir, layout.RegionOf(n.Name))
 	if err := os.Mkdir(temp, 0o700); err != nil {
 		return "", err
 	}
 	f := layout.NodeFile{
 		Format:    layout.Format,
 		ClusterID: m.File.ID,
-		Region:    region.Name,
+		Region:    layout.RegionOf(n.Name),
 		Name:      n.Name,
 		ID:        n.ID,
 		Joining:   true,
 	}
-	return temp, datadir.WriteNode(layout.NodeDir(temp), ring, lock, f)
+	return temp, layout.WriteNode(layout.NodeDir(temp), f)
+}
+
+// copyRing gives a new node the current key ring of source, under a new root key that lock protects.
+func (m *Manager) copyRing(source, n layout.Node, lock *keyring.Lock) error {
+	ring, err := m.NodeRing(source)
+	if err != nil {
+		return fmt.Errorf("key ring of node %s: %w", source.Name, err)
+	}
+	store := m.Dir.Node(n.Name).Ring()
+	store.Lock = lock
+	return store.Create(ring, rand.Reader)
 }
 
 // retireNodeDir erases a node's key ring and moves its directory aside. A stale ring would keep

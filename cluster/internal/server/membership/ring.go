@@ -15,6 +15,12 @@ import (
 // RegionRing opens a Region's key ring from any running node other than except, and verifies it
 // against the public keys in cluster.json.
 func (m *Manager) RegionRing(region *layout.Region, except string) (*keyring.Ring, error) {
+	_, ring, err := m.findRing(region, except)
+	return ring, err
+}
+
+// findRing is like RegionRing, but also returns the node whose ring it opened.
+func (m *Manager) findRing(region *layout.Region, except string) (layout.Node, *keyring.Ring, error) {
 	reasons := fmt.Errorf("cannot copy the key ring: no other node of %s is running", region.Name)
 	for _, n := range region.Nodes {
 		if n.Name == except || (!n.Remote && !m.node(n.Name).Alive()) {
@@ -33,9 +39,9 @@ func (m *Manager) RegionRing(region *layout.Region, except string) (*keyring.Rin
 				n.Name, region.Name)
 			continue
 		}
-		return ring, nil
+		return n, ring, nil
 	}
-	return nil, reasons
+	return layout.Node{}, nil, reasons
 }
 
 // NodeRing opens the key ring of one node. A remote node's ring is fetched into memory and never

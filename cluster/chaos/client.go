@@ -3,8 +3,11 @@ package chaos
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -12,12 +15,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
-	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 )
@@ -85,26 +89,52 @@ func labelInvocations(stack *middleware.Stack) error {
 
 // client sends the requests that a Script generates.
 type client struct {
-	sdk     map[caller]*kms.Client
-	regions []string // sorted
-	keys    *keyPool
+	generator requestgen.Generator
+	sdk       map[caller]*kms.Client
+	regions   []string // sorted
+	keys      *keyPool
 }
 
 type caller struct{ account, region string }
 
 func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *client {
 	c := &client{sdk: map[caller]*kms.Client{}, regions: slices.Sorted(slices.Values(f.file.Names())), keys: r}
+	c.generator = requestgen.Generator{Send: c.send, Accounts: [2]string{history.DefaultAccount, secondAccount}}
 	for _, region := range c.regions {
-		for _, account := range []string{"", secondAccount} {
-			as := history.Client{Name: name, Region: region, Level: level, Account: account}
-			c.sdk[caller{account, region}] = f.client(as, number)
-		}
+		as := history.Client{Name: name, Region: region, Level: level}
+		c.sdk[caller{history.DefaultAccount, region}] = f.client(as, number)
+		as.Account = secondAccount
+		c.sdk[caller{secondAccount, region}] = f.client(as, number)
 	}
 	return c
 }
 
-// in returns the SDK client with which the owner of a slot's key calls a Region.
-func (c *client) in(region string, at *slot) *kms.Client { return c.sdk[caller{at.account, region}] }
+// send sends a request with the SDK, so that it is retried and recorded as an application's would be. The SDK has a
+// method for each operation, and its inputs and outputs have the fields of the JSON protocol. Only timestamps differ,
+// and the generator sends none without its option Unusual.
+func (c *client) send(ctx context.Context, r requestgen.Request) requestgen.Response {
+	method := reflect.ValueOf(c.sdk[caller{r.Account, r.Region}]).MethodByName(r.Operation)
+	input := reflect.New(method.Type().In(1).Elem())
+	convert(r.Input, input.Interface())
+	results := method.Call([]reflect.Value{reflect.ValueOf(ctx), input})
+	if err, failed := results[1].Interface().(error); failed {
+		return requestgen.Response{Code: errorCode(err)}
+	}
+	response := requestgen.Response{OK: true}
+	convert(results[0].Interface(), &response.Output)
+	return response
+}
+
+// convert copies a value to one of another type that has the same JSON encoding.
+func convert(from, to any) {
+	text, err := json.Marshal(from)
+	if err == nil {
+		err = json.Unmarshal(text, to)
+	}
+	if err != nil {
+		panic(fmt.Sprintf("chaos: cannot convert %T to %T: %v", from, to, err))
+	}
+}
 
 // work executes script steps until ctx is done. It lets the request in flight complete.
 func (c *client) work(ctx context.Context, script *Script) {
@@ -119,169 +149,92 @@ func (c *client) work(ctx context.Context, script *Script) {
 // history recorder captures the response.
 func (c *client) step(ctx context.Context, s Step) {
 	at := c.keys.at(s)
-	key, primary, renew := at.use()
+	key, renew := at.use()
 	if renew {
 		at.setKey(c.createKey(ctx, at, s.Region, s.Text))
 		return
 	}
-	if key == "" {
+	if key == nil {
+		return
+	}
+	request, ok := s.route(key.Primary())
+	if !ok {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := c.call(ctx, s, at, key, primary)
-	if errorCode(err) == "NotFoundException" && s.Class == Doomed {
+	response := c.generator.Do(ctx, key, request)
+	if response.Code == kmsapi.NotFoundException && s.Class == Doomed {
 		at.markDeleted(key)
 	}
 }
 
-// call sends the KMS request that a step describes, for the key with the given ID. Changes to a key's
-// replicas, primary or rotation go to primary, its last known primary Region, and other requests to
-// s.Region. at is the key's slot in the workload, which holds its account and the results that later
-// requests use.
-func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string) error {
-	sdk := c.in(s.Region, at) // the SDK client for that Region and the key's account
-	if s.Guest {
-		return c.callAsGuest(ctx, s, at, key)
+// route returns the generator's step for a key whose last known primary Region is primary. Changes to a key's
+// replicas, primary or rotation go there, and other requests to s.Region. It returns false if the step must be skipped.
+func (s Step) route(primary string) (requestgen.Step, bool) {
+	routed := requestgen.Step{
+		Operation: s.Operation,
+		Region:    s.Region,
+		Other:     s.Other,
+		Alias:     s.Alias,
+		ByAlias:   s.Alias != "",
+		Guest:     s.Guest,
+		Text:      s.Text,
+		Plaintext: []byte(s.Text),
+		Pick:      s.Pick,
+		Seed:      uint64(s.Pick),
 	}
 	switch s.Operation {
-	case "DescribeKey":
-		return c.describe(ctx, s, at, key)
-	case "Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
-		"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext":
-		return cryptoOp(ctx, sdk, s, at, key)
-	case "CreateAlias", "UpdateAlias", "DeleteAlias", "ListAliases":
-		return alias(ctx, sdk, s, key)
-	case "CreateGrant", "RevokeGrant", "RetireGrant", "ListGrants", "ListRetirableGrants":
-		return c.grants(ctx, s, at, key)
 	case "UpdatePrimaryRegion", "ReplicateKey":
-		return changeTopology(ctx, c.in(primary, at), s, key, primary)
+		routed.Region = primary
+		if s.Other == primary {
+			routed.Other = s.Region
+		}
+		return routed, routed.Other != "" && routed.Other != primary
 	case "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation":
-		return changeRotation(ctx, c.in(primary, at), s, key)
-	case "Sign", "Verify":
-		return sign(ctx, sdk, s, at, key)
-	case "GenerateMac", "VerifyMac":
-		return authenticate(ctx, sdk, s, at, key)
-	case "Encapsulate", "Decapsulate":
-		return encapsulate(ctx, sdk, s, at, key)
-	case "GetPublicKey", "DeriveSharedSecret":
-		return agree(ctx, sdk, s, at, key)
-	case "ImportKeyMaterial":
-		return importMaterial(ctx, sdk, s.Region, at, key)
-	case "ScheduleKeyDeletion":
-		if s.Class == Churn && s.Region == primary {
-			return nil // a Churn key tests creating and deleting replicas, so its primary must stay
-		}
-		in := &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)} // the minimum
-		_, err := sdk.ScheduleKeyDeletion(ctx, in)
-		return err
+		routed.Region = primary
+	case "ScheduleKeyDeletion": // a Churn key tests creating and deleting replicas, so its primary must stay
+		return routed, s.Class != Churn || s.Region != primary
 	}
-	return manage(ctx, sdk, s, at, key)
+	return routed, true
 }
 
-func (c *client) describe(ctx context.Context, s Step, at *slot, key string) error {
-	name := key
-	if s.Alias != "" {
-		name = s.Alias
-	}
-	out, err := c.in(s.Region, at).DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &name})
-	if err == nil {
-		at.observePrimary(out.KeyMetadata)
-	}
-	return err
-}
-
-func alias(ctx context.Context, k *kms.Client, s Step, key string) (err error) {
-	switch s.Operation {
-	case "CreateAlias":
-		_, err = k.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: &s.Alias, TargetKeyId: &key})
-	case "UpdateAlias":
-		_, err = k.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: &s.Alias, TargetKeyId: &key})
-	case "DeleteAlias":
-		_, err = k.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: &s.Alias})
-	default:
-		err = readPages(s, func(limit *int32, marker *string) (*string, error) {
-			out, err := k.ListAliases(ctx, &kms.ListAliasesInput{Limit: limit, Marker: marker})
-			return orZero(out).NextMarker, err
-		})
-	}
-	return err
-}
-
-// maxPages limits the requests for one list, which is long in a cluster that has other keys.
-const maxPages = 5
-
-// readPages reads a list with large pages or, for every other step, with pages of a few items. page returns the
-// marker of the next page, if there is one.
-func readPages(s Step, page func(limit *int32, marker *string) (next *string, err error)) (err error) {
-	limit := []int32{100, 2, 100, 5}[s.Pick%4]
-	var marker *string
-	for range maxPages {
-		marker, err = page(&limit, marker)
-		if err != nil || marker == nil {
-			break
-		}
-	}
-	return err
-}
-
-// changeTopology sends ReplicateKey or UpdatePrimaryRegion to the key's last known primary Region.
-func changeTopology(ctx context.Context, k *kms.Client, s Step, key, primary string) (err error) {
-	to := s.Other
-	if to == primary {
-		to = s.Region
-	}
-	if to == "" || to == primary {
-		return nil
-	}
-	if s.Operation == "ReplicateKey" {
-		_, err = k.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
-		return err
-	}
-	_, err = k.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &to})
-	return err
-}
-
-// createKey creates a key in region for a slot of the workload's key pool, and returns its ID and
-// primary Region. Both are empty if CreateKey failed or its outcome is unknown. Importing its material
-// and replicating it are best effort, because faults may be active.
-func (c *client) createKey(ctx context.Context, at *slot, region, description string) (key, primary string) {
+// createKey creates a key in region for a slot of the workload's key pool. It returns nil if CreateKey failed or its
+// outcome is unknown.
+func (c *client) createKey(ctx context.Context, at *slot, region, description string) *requestgen.Key {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	in := &kms.CreateKeyInput{Description: &description, MultiRegion: aws.Bool(at.class.multiRegion())}
-	switch at.class {
-	case Signing:
-		in.KeySpec = types.KeySpecEccNistP256
-		in.KeyUsage = types.KeyUsageTypeSignVerify
-	case macKeys:
-		in.KeySpec = types.KeySpecHmac256
-		in.KeyUsage = types.KeyUsageTypeGenerateVerifyMac
-	case agreementKeys:
-		in.KeySpec = types.KeySpecEccNistP256
-		in.KeyUsage = types.KeyUsageTypeKeyAgreement
-	case kemKeys:
-		in.KeySpec = types.KeySpecMlKem768
-		in.KeyUsage = types.KeyUsageTypeEncapsulateDecapsulate
-	case Imported:
-		in.Origin = types.OriginTypeExternal
+	replicas := c.regions
+	if at.class == Churn { // the workload itself creates and deletes their replicas
+		replicas = nil
 	}
-	sdk := c.in(region, at)
-	out, err := sdk.CreateKey(ctx, in)
-	if err != nil {
-		return "", ""
+	spec := requestgen.Spec{Account: at.account, Kind: at.class.kind(), MultiRegion: at.class.multiRegion()}
+	return c.generator.Create(ctx, spec, requestgen.Step{Region: region, Text: description}, replicas...)
+}
+
+// readEverything reads all properties of a slot's key in one Region, and decrypts or verifies what any Region has
+// made with it. The recorder captures the responses.
+func (c *client) readEverything(ctx context.Context, region string, at *slot) {
+	generator := c.generator
+	generator.Unpaged = true
+	send := func(operation string, pick int) requestgen.Response {
+		return generator.Do(ctx, at.key, requestgen.Step{Operation: operation, Region: region, Pick: pick})
 	}
-	key = *out.KeyMetadata.KeyId
-	if at.class == Imported { // only a usable key can be replicated
-		_ = importMaterial(ctx, sdk, region, at, key)
+	if !send("DescribeKey", 0).OK {
+		return
 	}
-	// The workload itself creates and deletes the replicas of Churn keys.
-	replicateEverywhere := at.class.multiRegion() && at.class != Churn
-	for _, to := range c.regions {
-		if replicateEverywhere && to != region {
-			_, _ = sdk.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
+	operations := []string{"ListResourceTags"}
+	if at.class == Local || at.class == Mobile {
+		operations = append(operations, "GetKeyPolicy", "GetKeyRotationStatus", "GenerateDataKey")
+	}
+	for _, operation := range operations {
+		send(operation, 0)
+	}
+	if at.class.multiRegion() {
+		for pick := range at.key.Ciphertexts() {
+			send("Decrypt", pick)
 		}
 	}
-	return key, region
 }
 
 // errorCode returns the code of an AWS API error, or "" for any other error.

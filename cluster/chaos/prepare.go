@@ -25,7 +25,7 @@ func (r *run) prepare(ctx context.Context) error {
 		created++
 		description := "made first " + strconv.Itoa(created)
 		s.setKey(c.createKey(ctx, s, region, description))
-		if s.key == "" {
+		if s.key == nil {
 			return fmt.Errorf("could not create a %s key in %s", class, region)
 		}
 		return nil
@@ -64,14 +64,14 @@ func (r *run) prepare(ctx context.Context) error {
 func (r *run) encryptEverywhere(ctx context.Context, c *client, s *slot) error {
 	for _, region := range r.c.File.Names() {
 		for {
-			in := &kms.EncryptInput{KeyId: &s.key, Plaintext: []byte("from " + region)}
-			out, err := c.in(region, s).Encrypt(ctx, in)
+			in := &kms.EncryptInput{KeyId: &s.key.ID, Plaintext: []byte("from " + region)}
+			out, err := c.sdk[caller{s.account, region}].Encrypt(ctx, in)
 			if err == nil {
 				r.blobs = append(r.blobs, out.CiphertextBlob)
 				break
 			}
 			if ctx.Err() != nil {
-				return fmt.Errorf("key %s did not become usable in %s: %w", s.key, region, err)
+				return fmt.Errorf("key %s did not become usable in %s: %w", s.key.ID, region, err)
 			}
 			sleep(ctx, 50*time.Millisecond)
 		}

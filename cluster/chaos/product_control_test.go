@@ -262,7 +262,7 @@ func (w *world) resolve(text string) string {
 		kind, n := name[:len(name)-1], int(name[len(name)-1]-'0')
 		if kind == "$key" {
 			if k := w.keys[n]; k != nil {
-				return k.id
+				return k.ID
 			}
 			return "mrk-00000000000000000000000000000000"
 		}

@@ -297,14 +297,14 @@ func (w *world) decryptAfterRotation(region string) {
 	}
 	time.Sleep(2 * time.Second)
 	strong := []string{"X-Meridian-Consistency", "strong"}
-	w.call(k.account, region, "RotateKeyOnDemand", map[string]any{"KeyId": k.id}, strong...)
+	w.call(k.Account, region, "RotateKeyOnDemand", map[string]any{"KeyId": k.ID}, strong...)
 	time.Sleep(10 * time.Millisecond) // a rotation may end after its response
-	x := w.call(k.account, region, "GenerateDataKey", map[string]any{"KeyId": k.id, "KeySpec": "AES_256"}, strong...)
+	x := w.call(k.Account, region, "GenerateDataKey", map[string]any{"KeyId": k.ID, "KeySpec": "AES_256"}, strong...)
 	if !x.ok() {
 		return
 	}
 	for range 4 {
-		w.call(k.account, region, "Decrypt", map[string]any{"CiphertextBlob": x.text("CiphertextBlob")})
+		w.call(k.Account, region, "Decrypt", map[string]any{"CiphertextBlob": x.text("CiphertextBlob")})
 	}
 }
 
@@ -349,7 +349,7 @@ func (w *world) checkReplicationBlocked(running []string) {
 		}
 		w.kms(&kmsRequest{operation: "ReplicateKey", region: from, other: to})
 		time.Sleep(time.Second)
-		if x := w.call(k.account, to, "DescribeKey", map[string]any{"KeyId": k.id}); x.ok() {
+		if x := w.call(k.Account, to, "DescribeKey", map[string]any{"KeyId": k.ID}); x.ok() {
 			w.violate(reported, "a replica arrived despite the fault %q: %v", f.Text, x)
 		}
 		return

@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -58,6 +59,7 @@ type kmsRequest struct {
 	atPrimary bool   // send the request to the key's last known primary instead of region
 	other     string // the Region of a new replica
 	pick      int    // selects the replica to promote
+	seed      uint64 // decides the other parameters
 }
 
 func (k *kmsRequest) String() string {
@@ -81,17 +83,15 @@ func (g generator) kmsSteps() (steps []step) {
 	return steps
 }
 
-// key is what the clients know about a key. world.mu guards the fields after account.
+// key is what the clients know about a key. world.mu guards the fields after Key.
 type key struct {
-	id, account string
+	*requestgen.Key
 
-	primary   string   // as last seen
-	members   []string // the Regions in which CreateKey or ReplicateKey succeeded
-	doomed    bool     // its deletion may have been scheduled in some Region
-	blob      string   // the latest ciphertext
-	plaintext string   // of blob
-	writing   int      // writes in flight
-	changed   int64    // world.ticks at the start or end of the latest write
+	members    []string          // the Regions in which CreateKey or ReplicateKey succeeded
+	doomed     bool              // its deletion may have been scheduled in some Region
+	plaintexts map[string]string // by ciphertext
+	writing    int               // writes in flight
+	changed    int64             // world.ticks at the start or end of the latest write
 	// uncertainUntil is when a write without a definite response can no longer take effect.
 	uncertainUntil time.Time
 }
@@ -196,9 +196,22 @@ func (w *world) findCall(account, id string) *rules.Call {
 	return nil
 }
 
-// kms takes a step on the KMS API. It returns nil if the step needs a key or a ciphertext that does
+// requests returns a generator of requests, which calls observe for each one that has ended.
+func (w *world) requests(observe func(requestgen.Request, *exchange)) *requestgen.Generator {
+	send := func(_ context.Context, r requestgen.Request) requestgen.Response {
+		x := w.call(r.Account, r.Region, r.Operation, r.Input)
+		observe(r, x)
+		if !x.ok() {
+			return requestgen.Response{Code: x.code}
+		}
+		return requestgen.Response{OK: true, Output: x.output}
+	}
+	return &requestgen.Generator{Send: send, Accounts: [2]string(accounts), Unpaged: w.unpaged}
+}
+
+// kms takes a step on the KMS API, and returns its last request. It returns nil if the step needs a key that does
 // not exist.
-func (w *world) kms(req *kmsRequest) *exchange {
+func (w *world) kms(req *kmsRequest) (last *exchange) {
 	if req.operation == "CreateKey" {
 		_, x := w.createKey(req)
 		return x
@@ -207,20 +220,15 @@ func (w *world) kms(req *kmsRequest) *exchange {
 	if k == nil {
 		return nil
 	}
-	region, input, plaintext := w.prepare(req, k)
-	if input == nil {
-		return nil
-	}
 	if op, _ := kmsapi.Lookup(req.operation); op.Mutating() {
 		w.noteWrite(k, +1)
 		defer w.noteWrite(k, -1)
 	}
-	x := w.call(k.account, region, req.operation, input)
-	if req.operation == "Decrypt" && x.ok() && x.text("Plaintext") != plaintext {
-		w.violate(documented, "wrong plaintext: %v", x)
-	}
-	w.learn(k, input, x)
-	return x
+	w.requests(func(r requestgen.Request, x *exchange) {
+		last = x
+		w.learn(k, r.Input, x)
+	}).Do(w.ctx, k.Key, w.prepare(req, k))
+	return last
 }
 
 // keyFor returns the key in the request's slot, and tries to fill the slot if it is empty.
@@ -238,13 +246,14 @@ func (w *world) keyFor(req *kmsRequest) *key {
 	return k
 }
 
-func (w *world) createKey(req *kmsRequest) (*key, *exchange) {
-	account := accounts[req.slot%len(accounts)]
-	x := w.call(account, req.region, "CreateKey", map[string]any{"MultiRegion": req.slot < keySlots-1})
-	if !x.ok() {
+func (w *world) createKey(req *kmsRequest) (k *key, x *exchange) {
+	spec := requestgen.Spec{Account: accounts[req.slot%len(accounts)], MultiRegion: req.slot < keySlots-1}
+	generator := w.requests(func(_ requestgen.Request, sent *exchange) { x = sent })
+	created := generator.Create(w.ctx, spec, requestgen.Step{Region: req.region})
+	if created == nil {
 		return nil, x
 	}
-	k := &key{id: x.text("KeyMetadata.KeyId"), account: account, primary: req.region, members: []string{req.region}}
+	k = &key{Key: created, members: []string{req.region}, plaintexts: map[string]string{}}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.keys[req.slot] = k
@@ -252,49 +261,29 @@ func (w *world) createKey(req *kmsRequest) (*key, *exchange) {
 	return k, x
 }
 
-// prepare returns the Region and the input of a request, and the plaintext that Decrypt must return.
-func (w *world) prepare(req *kmsRequest, k *key) (region string, input map[string]any, plaintext string) {
+// prepare returns the generator's step for a request.
+func (w *world) prepare(req *kmsRequest, k *key) requestgen.Step {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	region = req.region
+	s := requestgen.Step{
+		Operation: req.operation,
+		Region:    req.region,
+		Other:     req.other,
+		Alias:     fmt.Sprintf("alias/key%d-%d", req.slot, w.resets),
+		Text:      fmt.Sprint("text ", req.seed),
+		Plaintext: w.canary.Secret(),
+		Seed:      req.seed,
+	}
 	if req.atPrimary {
-		region = k.primary
+		s.Region = k.Primary()
 	}
-	w.unique++
-	input = map[string]any{"KeyId": k.id}
-	alias := fmt.Sprintf("alias/key%d-%d", req.slot, w.resets)
 	switch req.operation {
-	case "ReplicateKey":
-		input["ReplicaRegion"] = req.other
 	case "UpdatePrimaryRegion":
-		input["PrimaryRegion"] = k.members[req.pick%len(k.members)]
-	case "Encrypt":
-		input["Plaintext"] = base64.StdEncoding.EncodeToString(w.canary.Secret())
-	case "GenerateDataKey":
-		input["KeySpec"] = "AES_256"
-	case "Decrypt":
-		if k.blob == "" {
-			return "", nil, ""
-		}
-		input = map[string]any{"CiphertextBlob": k.blob}
-	case "UpdateKeyDescription":
-		input["Description"] = fmt.Sprint("description ", w.unique)
+		s.Other = k.members[req.pick%len(k.members)]
 	case "ScheduleKeyDeletion":
-		input["PendingWindowInDays"] = 7
 		k.doomed = true
-	case "CreateAlias":
-		input = map[string]any{"AliasName": alias, "TargetKeyId": k.id}
-	case "DeleteAlias":
-		input = map[string]any{"AliasName": alias}
-	case "CreateGrant":
-		input["GranteePrincipal"] = "arn:aws:iam::" + k.account + ":role/app"
-		input["Operations"] = []string{"Decrypt"}
-	case "TagResource":
-		input["Tags"] = []map[string]string{{"TagKey": "n", "TagValue": fmt.Sprint(w.unique)}}
-	case "ListKeys":
-		input = map[string]any{}
 	}
-	return region, input, k.plaintext
+	return s
 }
 
 func (w *world) noteWrite(k *key, inFlight int) {
@@ -304,7 +293,7 @@ func (w *world) noteWrite(k *key, inFlight int) {
 	k.changed = w.ticks.Add(1)
 }
 
-// learn updates what the clients know about k.
+// learn updates what the clients know about k, and checks the plaintext that Decrypt returns.
 func (w *world) learn(k *key, input map[string]any, x *exchange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -319,13 +308,13 @@ func (w *world) learn(k *key, input map[string]any, x *exchange) {
 		if region := input["ReplicaRegion"].(string); !slices.Contains(k.members, region) {
 			k.members = append(k.members, region)
 		}
-	case "UpdatePrimaryRegion":
-		k.primary = input["PrimaryRegion"].(string)
 	case "Encrypt":
-		k.blob = x.text("CiphertextBlob")
-		k.plaintext = input["Plaintext"].(string)
+		k.plaintexts[x.text("CiphertextBlob")] = base64.StdEncoding.EncodeToString(input["Plaintext"].([]byte))
 	case "GenerateDataKey":
-		k.blob = x.text("CiphertextBlob")
-		k.plaintext = x.text("Plaintext")
+		k.plaintexts[x.text("CiphertextBlob")] = x.text("Plaintext")
+	case "Decrypt":
+		if x.text("Plaintext") != k.plaintexts[input["CiphertextBlob"].(string)] {
+			w.violate(documented, "wrong plaintext: %v", x)
+		}
 	}
 }

@@ -194,6 +194,9 @@ func newPlan(seed uint64, routes []route) plan {
 	}
 	for i := range p.steps {
 		p.steps[i].number = i + 1
+		if k := p.steps[i].kms; k != nil {
+			k.seed = seed<<16 + uint64(i)
+		}
 	}
 	if p.compareModes {
 		p.mode.eventual = false

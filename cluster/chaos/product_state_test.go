@@ -50,7 +50,7 @@ func (w *world) checkVisible(wait waitStart, only string, headers ...string) {
 	w.mu.Unlock()
 	var checks []func()
 	for _, k := range keys {
-		if only == "" || only == k.id {
+		if only == "" || only == k.ID {
 			checks = append(checks, func() { w.checkKeyVisible(k, wait, headers) })
 		}
 	}
@@ -82,7 +82,7 @@ func (w *world) checkKeyVisible(k *key, wait waitStart, headers []string) {
 	var reads []func()
 	for i, region := range known.members {
 		reads = append(reads, func() {
-			responses[i] = w.call(k.account, region, "DescribeKey", map[string]any{"KeyId": k.id}, headers...)
+			responses[i] = w.call(k.Account, region, "DescribeKey", map[string]any{"KeyId": k.ID}, headers...)
 		})
 	}
 	concurrently(reads)
@@ -243,6 +243,7 @@ func (w *world) checkReset() {
 func (w *world) transcript(p plan) (responses []string) {
 	// Steps begin at fixed times, so that what depends on Region time is the same in every mode.
 	const interval = time.Second
+	w.unpaged = true // random IDs decide what a page holds
 	begin := time.Now()
 	for i, s := range p.steps {
 		time.Sleep(time.Until(begin.Add(time.Duration(i) * interval)))
@@ -253,11 +254,11 @@ func (w *world) transcript(p plan) (responses []string) {
 			text = fmt.Sprint(x.status, " ", withoutVolatile(x.body))
 		}
 		for n, k := range w.created {
-			text = strings.ReplaceAll(text, k.id, fmt.Sprint("KEY", n))
+			text = strings.ReplaceAll(text, k.ID, fmt.Sprint("KEY", n))
 		}
-		if s.kms.operation == "ListKeys" { // in the order of the random IDs
-			entries := regexp.MustCompile(`KEY\d+`).FindAllString(text, -1)
-			text = fmt.Sprint(slices.Sorted(slices.Values(entries)))
+		if s.kms.operation == "ListKeys" || s.kms.operation == "ListGrants" { // in the order of the random IDs
+			words := regexp.MustCompile(`[\w:/-]+`).FindAllString(text, -1)
+			text = fmt.Sprint(slices.Sorted(slices.Values(words)))
 		}
 		responses = append(responses, text)
 		w.must(converges, "POST", "/converge", "", nil)

@@ -188,13 +188,13 @@ type world struct {
 	lastCall  uint64               // the end of the request log before this round
 	recovered map[string]time.Time // when each Region must have a leader again
 	resets    int
+	unpaged   bool // lists are read without a page size
 	history   *bytes.Buffer
 	recorder  *history.Recorder // writes to history
 
 	mu        sync.Mutex
 	keys      [keySlots]*key
 	created   []*key // since the last reset
-	unique    int    // makes descriptions and tags distinct
 	added     faultList
 	exchanges []*exchange // of this round
 

@@ -89,36 +89,6 @@ func (r *run) finalReads(ctx context.Context) {
 	}
 }
 
-// readEverything reads all properties of a slot's key in one Region. The recorder captures the
-// responses.
-func (c *client) readEverything(ctx context.Context, region string, at *slot) {
-	s := Step{Class: at.class, Region: region}
-	send := func(operation string) error {
-		s.Operation = operation
-		return c.call(ctx, s, at, at.key, at.primary)
-	}
-	if send("DescribeKey") != nil {
-		return
-	}
-	operations := []string{"ListResourceTags"}
-	if at.class == Local || at.class == Mobile {
-		operations = append(operations, "GetKeyPolicy", "GetKeyRotationStatus", "GenerateDataKey")
-	}
-	for _, operation := range operations {
-		_ = send(operation)
-	}
-	uses := map[Class]string{
-		Signing:       "Verify",
-		macKeys:       "VerifyMac",
-		agreementKeys: "DeriveSharedSecret",
-		kemKeys:       "Decapsulate",
-	}
-	use := cmp.Or(uses[at.class], "Decrypt")
-	for s.Pick = 0; at.class.multiRegion() && s.Pick < len(at.blobs); s.Pick++ {
-		_ = send(use)
-	}
-}
-
 // injectLostWrite adds an acknowledged write that never happened to the history, to test the
 // checkers.
 func (r *run) injectLostWrite() {
@@ -132,7 +102,7 @@ func (r *run) injectLostWrite() {
 		Start:     now,
 		End:       now,
 		Outcome:   history.OK,
-		Ask:       history.Request{Key: r.keys.regions[region][Local][0].key, Description: "a write that is lost"},
+		Ask:       history.Request{Key: r.keys.regions[region][Local][0].key.ID, Description: "a write that is lost"},
 	})
 }
 

@@ -5,6 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
 // Class groups the workload's keys by the operations performed on them.
@@ -31,15 +34,31 @@ var classes = []Class{Local, Doomed, Mobile, Churn, Signing, Imported, macKeys, 
 
 func (c Class) multiRegion() bool { return c != Local && c != Doomed }
 
+func (c Class) kind() requestgen.Kind {
+	switch c {
+	case Signing:
+		return requestgen.Signing
+	case Imported:
+		return requestgen.Imported
+	case macKeys:
+		return requestgen.MAC
+	case agreementKeys:
+		return requestgen.Agreement
+	case kemKeys:
+		return requestgen.KEM
+	}
+	return requestgen.Symmetric
+}
+
 // secondAccount owns the later keys of each class. The default account owns the others.
 const secondAccount = "111122223333"
 
-// accountOf returns the account that owns a key and sends its requests; "" is the default account.
+// accountOf returns the account that owns a key and sends its requests.
 func accountOf(c Class, slot int) string {
 	if 2*slot >= slotsOf(c) {
 		return secondAccount
 	}
-	return ""
+	return history.DefaultAccount
 }
 
 // Number of keys in each class: per Region for Local and Doomed, and cluster-wide for the others.
@@ -63,7 +82,7 @@ type Step struct {
 	Other     string        `json:"other,omitempty"` // destination Region for a replica or primary
 	Alias     string        `json:"alias,omitempty"`
 	Text      string        `json:"text"` // unique value for descriptions and plaintexts
-	Pick      int           `json:"pick"` // selects a saved ciphertext or grant
+	Pick      int           `json:"pick"` // selects a saved ciphertext or grant, and other parameters
 	Pause     time.Duration `json:"pauseNanos"`
 	Guest     bool          `json:"guest,omitempty"` // the caller is the account that does not own the key
 }

@@ -124,11 +124,15 @@ func TestWaitsDoNotPause(t *testing.T) {
 
 		kmstest.OK(t, s.Kill(ctx, east+"/1"))
 		time.Sleep(333 * time.Millisecond)
+		// The first write may wait 10 ms for the new leader's next attempt to get its own read lease.
 		s.within(4*limit, "ending an outage", func() {
 			kmstest.OK(t, s.Start(ctx, east+"/1"))
 			s.KMS(east).Make(false)
 		})
-		s.within(4*limit, "a reset", func() {
+		// The node takes up to three batch delays (15 ms) to flush the last write's audit records. If the gateway
+		// sees it stop, the next probes come after 5, 15 and 35 ms, and Reset's polling notices about 2 ms later.
+		// The limit is above that, but below the 50 ms of a node's retry when it has no leader.
+		s.within(45*time.Millisecond, "a reset", func() {
 			kmstest.OK(t, s.Reset(ctx, layout.Fixed{}))
 			s.KMS(east).Make(false)
 		})

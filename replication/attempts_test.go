@@ -35,6 +35,7 @@ func TestAttemptsRecordLossAndAcknowledgment(t *testing.T) {
 func TestWaitingForSealingKeyIsNotAnAttempt(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		fx.network.SetLoss(1)
+		fx.network.Wipe() // an announcement that is already in flight would reach the new leader
 		sender := fx.regions[east]
 		sender.relay.Stop()
 		fx.lead(sender)

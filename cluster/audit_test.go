@@ -80,6 +80,33 @@ func TestVerifyDetectsTruncatedLogOfReplacedNode(t *testing.T) {
 	})
 }
 
+func TestVerifyTellsPowerLossFromTampering(t *testing.T) {
+	const node = east + "/2"
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+		ctx := t.Context()
+		zeroRecord := func(number int) {
+			path := filepath.Join(c.Dir.Node(node).Audit(), "00000001.jsonl")
+			text, err := os.ReadFile(path)
+			must(t, err)
+			clear(bytes.Split(text, []byte("\n"))[number-1])
+			must(t, os.WriteFile(path, text, 0o600))
+		}
+		for range 5 {
+			must(t, second(c.At(node).ListKeys(ctx, &kms.ListKeysInput{})))
+		}
+		must(t, c.Restart(ctx, node)) // flushes the state, which Verify needs of a killed node
+		must(t, c.Kill(ctx, node))
+		zeroRecord(4)
+		const lost = "NOT CHECKED: audit log of " + node + ": a power loss destroyed the records after 3 and before 5"
+		wantVerification(t, c, true, lost)
+		must(t, c.Start(ctx, node))
+		wantVerification(t, c, true, lost)
+
+		zeroRecord(2)
+		wantVerification(t, c, false, "audit log: record 3 follows record 1")
+	})
+}
+
 // truncateFormerLog cuts the only retained audit log of us-east-1 to its first record, and returns its directory.
 func truncateFormerLog(t *testing.T, c *bubbletest.Cluster) string {
 	t.Helper()

@@ -55,9 +55,12 @@ func (f *formerLogs) check(dir string, owner logOwner, heads []audit.Head) {
 	if owner.downloaded { // a later head does not show a truncation
 		heads = slices.DeleteFunc(slices.Clone(heads), func(h audit.Head) bool { return h.Number > owner.last })
 	}
-	checked, err := audit.Check(dir, heads)
+	checked, err := audit.CheckStopped(dir, heads)
 	for _, p := range checked.Problems {
 		report(&f.problems, "%s", p)
+	}
+	for _, hole := range checked.Lost {
+		report(&f.unchecked, "%s", hole)
 	}
 	if err != nil {
 		report(&f.problems, "%v", err)

@@ -46,7 +46,7 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	}
 	signed := c.loadSignedHeads() // load the heads first, so that none is newer than the state verified below
 	nodes := []view.NodeVerification{}
-	var unread []string
+	var unread, unchecked []string
 	for _, name := range c.File.Nodes() { // sequentially, because each replay may hold a node's whole state in memory
 		if ctx.Err() != nil {
 			unread = append(unread, fmt.Sprintf("%s and the remaining nodes were not verified: %v", name, ctx.Err()))
@@ -54,6 +54,10 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		}
 		start := time.Now()
 		n, err := c.verifyNode(ctx, name, signed)
+		var lost []string
+		if err == nil {
+			lost, err = c.verifyAuditLog(&n, signed)
+		}
 		if errors.Is(err, keystore.ErrDamaged) {
 			err = fmt.Errorf("%w. %s", err, c.repairAdvice(name))
 			nodes = append(nodes, view.NodeVerification{Name: name, Damaged: true, Problems: []string{err.Error()}})
@@ -66,12 +70,13 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 			c.Note("%s: %d records replayed in %s", name, n.Seq, took.Round(100*time.Millisecond))
 		}
 		nodes = append(nodes, n)
+		unchecked = append(unchecked, lost...)
 	}
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
 	former := c.checkFormerAuditLogs(signed)
 	regionProblems := append(signed.contradictions(nodes), former.problems...)
 	v := view.VerificationOf(nodes, regionProblems) // also compares the nodes of each Region
-	v.Unchecked = former.unchecked
+	v.Unchecked = append(unchecked, former.unchecked...)
 	if len(unread) > 0 {
 		v.OK = false
 		return v, fmt.Errorf("%w: %s", ErrUnknown, strings.Join(unread, "; "))
@@ -80,7 +85,7 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 }
 
 // verifyNode verifies one node. It replays the event log, including archived records, and compares the
-// result with the stored state; checks the event and audit logs against the signed log heads (positions
+// result with the stored state; checks the event log against the signed log heads (positions
 // and chain hashes) that other Regions received; and unwraps the key material with the node's key ring.
 //
 // Mismatches are listed in the result's Problems. An error means that a check could not be completed.
@@ -114,18 +119,12 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 			"the node was killed before it flushed its state to disk: run `meridian start %s` first", name,
 		)
 	}
-	auditLog, err := audit.Check(c.Dir.Node(name).Audit(), signed.audits[node.ID])
-	if err != nil {
-		return view.NodeVerification{}, err
-	}
 	n := view.NodeVerification{
 		Name:     name,
 		Seq:      replay.Meta.Seq,
 		Digest:   replay.Digest.String(), // of the replayed state
 		Stored:   replay.Stored.String(), // the digest of the stored state
 		ChainOK:  replay.ChainOK,
-		Calls:    auditLog.Last, // the number of audit records
-		CallsOK:  len(auditLog.Problems) == 0,
 		Life:     replay.Life, // the Region's recovery epoch
 		Problems: append([]string{}, replay.Problems...),
 		Chain:    hex.EncodeToString(replay.Meta.Chain[:]),
@@ -133,14 +132,34 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 	if replay.Unread != nil { // part of the log could not be read
 		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.Unread)
 	}
-	for _, p := range auditLog.Problems {
-		n.Problems = append(n.Problems, "audit log: "+p)
-	}
 	if replay.Meta.ClusterID != c.File.ID {
 		n.Problems = append(n.Problems,
 			fmt.Sprintf("the node's state belongs to a different cluster (%q)", replay.Meta.ClusterID))
 	}
 	return n, c.verifyRing(ctx, &n, path)
+}
+
+// verifyAuditLog checks the audit log of node n against the signed log heads, and adds the result to n. It
+// returns a line for each part of the log that a power loss destroyed.
+func (c *Client) verifyAuditLog(n *view.NodeVerification, signed signedHeads) (lost []string, err error) {
+	node, _ := c.File.Node(n.Name)
+	check := audit.Check
+	if !node.Remote && !process.Node(c.Dir, n.Name).Alive() {
+		check = audit.CheckStopped
+	}
+	result, err := check(c.Dir.Node(n.Name).Audit(), signed.audits[node.ID])
+	if err != nil {
+		return nil, err
+	}
+	n.Calls = result.Last
+	n.CallsOK = len(result.Problems) == 0
+	for _, p := range result.Problems {
+		n.Problems = append(n.Problems, "audit log: "+p)
+	}
+	for _, hole := range result.Lost {
+		lost = append(lost, "audit log of "+n.Name+": "+hole)
+	}
+	return lost, nil
 }
 
 // stableState returns the directory of a version of the node's state that no process is changing: a

@@ -16,7 +16,7 @@ type Verification struct {
 	// replication.Head), and the problems in the audit logs of former nodes.
 	Histories []string `json:"histories"`
 	// Unchecked lists the audit logs of former nodes, or parts of them, that could not be compared with a
-	// signed log head. OK does not cover them.
+	// signed log head, and the audit records that a power loss destroyed. OK does not cover them.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
@@ -41,7 +41,7 @@ type NodeVerification struct {
 }
 
 // Text renders the output of `meridian verify`: any problems that concern a whole Region, such as a forked
-// log, then what was not checked, then a row per node. STATE tells whether replaying the event log reproduces
+// log, then what was not checked, then a row per node. STATE shows whether replaying the event log reproduces
 // the stored state, and CHAIN whether the log's hash chain is intact.
 // CALLS counts the audit log's records.
 func (v *Verification) Text() string {

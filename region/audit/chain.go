@@ -8,9 +8,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"io/fs"
 	"iter"
+	"math"
 	"os"
 	"path/filepath"
 )
@@ -56,6 +58,7 @@ const OwnerFile = "node-id"
 type CheckResult struct {
 	First, Last uint64 // range of sequence numbers found; 0 if the log is empty
 	Problems    []string
+	Lost        []string // holes that a power loss left, which are not problems
 }
 
 // maxProblems limits the number of problems that Check reports for one log.
@@ -66,7 +69,15 @@ const maxProblems = 20
 // that rotation did not delete. To detect truncation or a complete rewrite, it also compares the log with
 // heads: the numbers and hashes of records that were once the last, which other nodes stored. Findings go
 // in Problems; err is only for I/O failures.
-func Check(dir string, heads []Head) (c CheckResult, err error) {
+func Check(dir string, heads []Head) (c CheckResult, err error) { return check(dir, heads, false) }
+
+// CheckStopped is like [Check], for a log that no process is writing. If the last one crashed, it also accepts
+// holes in the newest file that no AuditLogInterrupted record describes yet.
+func CheckStopped(dir string, heads []Head) (CheckResult, error) {
+	return check(dir, heads, IsOpen(dir))
+}
+
+func check(dir string, heads []Head, crashed bool) (c CheckResult, err error) {
 	existing, err := fileNumbers(dir)
 	if err != nil {
 		return c, err
@@ -87,6 +98,10 @@ func Check(dir string, heads []Head) (c CheckResult, err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // rotation may delete the oldest file concurrently
 			return v.result, err
 		}
+		if crashed && i == len(existing)-1 {
+			v.closeHoles(math.MaxUint64)
+		}
+		v.rejectHoles()
 	}
 	v.checkOldestFile(existing)
 	v.result.Last = v.tip.number // of the last record read
@@ -107,6 +122,9 @@ type chainVerifier struct {
 	file         uint64            // the file that is being read
 	oldestFile   uint64            // the first file that could be read
 	keptFiles    int               // the number of files that rotation retains
+	fileHash     hash.Hash         // of the current file's lines so far
+	sawZeros     bool              // a line since the last numbered record has zero bytes
+	holes        []hole            // those of the current file that no power loss explains so far
 	result       CheckResult
 }
 
@@ -120,11 +138,14 @@ func (v *chainVerifier) problem(format string, args ...any) {
 // checkFile verifies the lines of audit file number n.
 func (v *chainVerifier) checkFile(dir string, n uint64) error {
 	v.file = n
+	v.fileHash = sha256.New()
 	for line, err := range linesIn(filepath.Join(dir, fileName(n))) {
 		if err != nil {
 			return err
 		}
 		v.checkLine(line)
+		v.fileHash.Write(line)
+		v.fileHash.Write([]byte("\n"))
 	}
 	if v.oldestFile == 0 {
 		v.oldestFile = n
@@ -149,7 +170,7 @@ func (v *chainVerifier) checkFirstRecord(record link) {
 	switch {
 	case v.file > 1 && v.oldestFile != 1: // a later record says where the oldest file began; see checkRotation
 	case record.Number > 1:
-		v.problem("the oldest records are missing: the log begins with record %d", record.Number)
+		v.brokenLink(record.Number, "the oldest records are missing: the log begins with record %d", record.Number)
 	case !v.havePrevious && record.Previous != "":
 		v.problem("the lines before record 1 are missing")
 	}
@@ -176,9 +197,9 @@ func (v *chainVerifier) checkLine(line []byte) {
 		v.problem("a record after record %d has no sequence number", v.tip.number)
 	case !numbered: // cut off by a crash, or older than the chain; the next record's hash covers it
 	case chainStarted && number != v.tip.number+1:
-		v.problem("record %d follows record %d", number, v.tip.number)
+		v.brokenLink(number, "record %d follows record %d", number, v.tip.number)
 	case v.havePrevious && record.Previous != v.tip.previous():
-		v.problem("hash chain is broken at record %d: the previous line was edited or removed", number)
+		v.brokenLink(number, "hash chain is broken at record %d: the previous line was edited or removed", number)
 	}
 	if numbered && !chainStarted {
 		v.checkFirstRecord(record)
@@ -186,6 +207,10 @@ func (v *chainVerifier) checkLine(line []byte) {
 	if record.Rotation != nil {
 		v.checkRotation(record.Rotation)
 	}
+	if len(v.holes) > 0 && numbered && v.vouchesForFile(line) {
+		v.closeHoles(number)
+	}
+	v.sawZeros = !numbered && (v.sawZeros || hasZeros(line))
 	v.tip = v.tip.next(line) // tip.last is now the hash of this line
 	v.havePrevious = true
 	storedHash, isHead := v.headHashes[number]

@@ -36,11 +36,13 @@ func markOpen(c *Config, files *files) error {
 	at := cmp.Or(files.lastAt, time.Now().UnixMilli())
 	r := newRecorder(c)
 	r.end = files.chain()
-	notice := r.appendNotice(nil, "AuditLogInterrupted", at, nil)
-	if written := files.write(notice, r.end); !written {
+	damage, err := files.describeDamage()
+	notice := r.appendNotice(nil, "AuditLogInterrupted", at, damage)
+	// The notice may exceed the size limit, because it must be in the file that it describes.
+	if written := files.append(notice, r.end); !written {
 		return errors.New("cannot record that the node crashed")
 	}
-	return nil
+	return err
 }
 
 // markClosed syncs the log and then removes the marker.

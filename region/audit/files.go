@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,31 +88,40 @@ func (f *files) chain() chain {
 	return f.end
 }
 
-// loadChain recovers the hash chain tip from the newest non-empty file.
+// loadChain recovers the hash chain tip from the newest files. The current one may have no intact record, after
+// a rotation or a crash, and a power loss may leave many zeros after the last one.
 func (f *files) loadChain() error {
 	f.end = chain{}
-	for n := f.number; n > 0 && n+2 > f.number; n-- { // the newest file may still be empty after a rotation
-		lines, err := tail(filepath.Join(f.dir, fileName(n)))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if len(lines) == 0 {
-			continue
-		}
-		f.end.last = sha256.Sum256(lines[len(lines)-1])
-		for i := len(lines) - 1; i >= 0 && f.end.number == 0; i-- {
-			f.end.number = parseLink(lines[i]).Number
-			if record, err := Parse(string(lines[i])); err == nil {
-				f.lastAt = record.Event.Meridian.TimeMillis
+	for n := f.number; n > 0 && n+2 > f.number; n-- {
+		for _, limit := range []int64{2 * maxLine, math.MaxInt64} {
+			lines, err := tail(filepath.Join(f.dir, fileName(n)), limit)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			f.loadLines(lines)
+			if f.end.number > 0 {
+				return nil
 			}
 		}
-		return nil
 	}
 	return nil
 }
 
-// tail returns the complete lines in the last 2*maxLine bytes of a file.
-func tail(path string) ([][]byte, error) {
+// loadLines sets the missing fields of the hash chain tip from lines, which end a file.
+func (f *files) loadLines(lines [][]byte) {
+	if len(lines) > 0 && f.end.last == [32]byte{} {
+		f.end.last = sha256.Sum256(lines[len(lines)-1])
+	}
+	for i := len(lines) - 1; i >= 0 && f.end.number == 0; i-- {
+		f.end.number = parseLink(lines[i]).Number
+		if record, err := Parse(string(lines[i])); err == nil {
+			f.lastAt = record.Event.Meridian.TimeMillis
+		}
+	}
+}
+
+// tail returns the complete lines in the last limit bytes of a file.
+func tail(path string, limit int64) ([][]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -121,7 +131,7 @@ func tail(path string) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	from := max(size-2*maxLine, 0)
+	from := max(size-limit, 0)
 	text := make([]byte, size-from)
 	if _, err := f.ReadAt(text, from); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
@@ -156,14 +166,24 @@ func (f *files) open() error {
 	return nil
 }
 
-// write appends complete lines, advances the hash chain tip to end, and reports success.
+// write appends complete lines, in a new file if the current one is full. It advances the hash chain tip to end,
+// and reports success.
 func (f *files) write(lines []byte, end chain) bool {
-	err := f.rotate(int64(len(lines)))
-	if err == nil {
-		var n int
-		n, err = f.file.Write(lines)
-		f.size += int64(n)
+	if err := f.rotate(int64(len(lines))); err != nil {
+		return f.finishWrite(end, err)
 	}
+	return f.append(lines, end)
+}
+
+// append is like write, but always uses the current file, which must be open.
+func (f *files) append(lines []byte, end chain) bool {
+	n, err := f.file.Write(lines)
+	f.size += int64(n)
+	return f.finishWrite(end, err)
+}
+
+// finishWrite records the outcome of a write, and reports whether it succeeded.
+func (f *files) finishWrite(end chain, err error) bool {
 	if err != nil && !f.failed { // log only the first of consecutive failures
 		f.logger.Error("cannot write the audit log; dropping and counting records", "dir", f.dir, "err", err)
 	}

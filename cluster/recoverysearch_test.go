@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -121,6 +122,7 @@ func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletes
 		g.On()
 	}
 	if len(d.gone) > 0 {
+		d.gone = nil
 		time.Sleep(time.Minute)
 		d.followAdvice()
 	}
@@ -216,6 +218,7 @@ func (d *disaster) injectLosses() {
 // followAdvice runs the advised commands until no advice is left.
 func (d *disaster) followAdvice() {
 	var done []string
+	waits := 0
 	for {
 		s, err := d.c.Client().Status(d.t.Context())
 		must(d.t, err)
@@ -227,11 +230,19 @@ func (d *disaster) followAdvice() {
 		if command == "" && len(done) > 0 && done[len(done)-1] == "wait" {
 			command = advice[0].Else
 		}
+		if strings.HasPrefix(command, "remove ") && d.namesRunningMachine(advice[0]) {
+			// The problem does not persist: the machine is joining, and would join again after a removal.
+			command = ""
+		}
 		if command == "" { // an election is under way, or machines have to be started
 			for _, g := range d.guests {
 				if !slices.Contains(d.gone, g) {
 					g.On()
 				}
+			}
+			waits++
+			if waits > 60 {
+				d.t.Fatalf("the problem does not clear:\n%s", s.Text())
 			}
 			time.Sleep(10 * time.Second)
 			done = append(done, "wait")
@@ -250,6 +261,13 @@ func (d *disaster) followAdvice() {
 			d.t.Fatalf("the advice loops: %s", command)
 		}
 	}
+}
+
+// namesRunningMachine reports whether a is about a machine that has been started again.
+func (d *disaster) namesRunningMachine(a view.Advice) bool {
+	return slices.ContainsFunc(d.guests, func(g *bubbletest.Guest) bool {
+		return !slices.Contains(d.gone, g) && strings.Contains(a.Says, g.Addr)
+	})
 }
 
 // TestAdviceAfterInterruptedRecovery stops recover-region after it has installed the new node

@@ -135,7 +135,7 @@ type auditGap struct {
 	reason   string
 }
 
-// An auditTrail is what the audit logs of one node name say about the run's requests.
+// An auditTrail holds the records and gaps in the audit logs of one node name, for the run's requests.
 type auditTrail struct {
 	responses map[auditKey]Attempt
 	recorded  map[auditKey]bool

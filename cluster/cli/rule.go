@@ -83,7 +83,7 @@ func (a *app) ruleAdd() *cobra.Command {
   outage         act as an unavailable Region, according to --mode
   short-page     respond to the first request of a listing with no items and a marker
 
-SDKs retry most of these faults. --attempts says what a rule does with retries:
+SDKs retry most of these faults. --attempts sets how a rule treats retries:
 
   one    count each attempt as a request of its own (default)
   all    also hit the retries of a request that was hit

@@ -53,7 +53,7 @@ var (
 func parsePage(path, text string) (*page, error) {
 	p := &page{path: path, lines: strings.Split(text, "\n")}
 	var current *example
-	var next step // what the comments say about the next code block
+	var next step // the directives for the next code block, from HTML comments
 	for i := 0; i < len(p.lines); i++ {
 		switch line := p.lines[i]; {
 		case line == "<!-- example -->" || line == "<!-- example: slow -->":

@@ -18,8 +18,8 @@ const Format = 1
 // format. A history without one cannot tell an empty field from one that was not recorded.
 const Detail = 1
 
-// revision is what a [Recorder] writes to [Header.Detail]. Revision 2 adds the callers, what policies and
-// grants permit, the kinds of keys, and whether a client chose a key's ID.
+// revision is the value that a [Recorder] writes to [Header.Detail]. Revision 2 adds the callers, the permissions
+// in policies and grants, the kinds of keys, and whether a client chose a key's ID.
 const revision = 2
 
 // Size limits that Read enforces on a history file.

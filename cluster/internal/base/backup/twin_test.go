@@ -78,8 +78,8 @@ const (
 	otherHistory   = "of a history that us-east-1 does not have"
 )
 
-// TestCloneSparesWhatItsTwinHasWritten lets the original go on after a clone was taken. Whatever it writes
-// in sight of the clone must protect its keys in every ring directory.
+// TestCloneSparesWhatItsTwinHasWritten keeps the original running after it was cloned. Any file that it
+// writes where the clone can read it must protect its keys in every ring directory.
 func TestCloneSparesWhatItsTwinHasWritten(t *testing.T) {
 	for name, tc := range map[string]struct {
 		scheduledRings bool

@@ -173,7 +173,7 @@ const (
 	principalKey    = "principal"
 )
 
-// readKeys reads a Region's keys, and adds to the classifier what its policies and grants can tell apart.
+// readKeys reads a Region's keys, and adds the conditions of their policies and grants to the classifier.
 func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 	response, err := c.cluster.Explain(ctx, name, control.Question{Inventory: true})
 	if err != nil {

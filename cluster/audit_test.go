@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/audit"
 )
 
@@ -131,6 +132,7 @@ func wantVerification(t *testing.T, c *bubbletest.Cluster, ok bool, want string)
 
 // The coordinator host has only the part of a remote node's log that it downloaded.
 func TestVerifyChecksDownloadedLogOfFormerRemoteNode(t *testing.T) {
+	sizetest.Slow(t)
 	const node = east + "/2"
 	withMachines(t, []string{east, west}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
 		reload(t, c)

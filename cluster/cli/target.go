@@ -122,8 +122,8 @@ func (a *app) searchTarget(ctx context.Context) (target, error) {
 	dir, _ := client.CanonicalDir(a.data)
 	advice := fmt.Sprintf("no cluster in %s: start one with `meridian up` or `meridian serve`, "+
 		"or select one with --data or --endpoint\n"+
-		"If `meridian serve` is running on a port other than %d, run the `next:` line that it printed: "+
-		"eval \"$(meridian env --endpoint http://127.0.0.1:PORT)\"", dir, cluster.DefaultPort)
+		"If `meridian serve` is running on a port other than %d, run the `next:` line that it printed, "+
+		"or add --endpoint http://127.0.0.1:PORT", dir, cluster.DefaultPort)
 	return target{}, errors.New(strings.Join(append([]string{advice}, failures...), "\n"))
 }
 

@@ -57,6 +57,9 @@ func TestCheckTellsPowerLossFromTampering(t *testing.T) {
 		text := bytes.Join(slices.Delete(linesOf(t, dir), 2, 3), nil)
 		editFile(t, dir, 1, func([]byte) []byte { return append(text, '\n') })
 	}
+	garbleThird := func(t *testing.T, dir string) {
+		editFile(t, dir, 1, func(text []byte) []byte { return bytes.Replace(text, []byte("Three"), []byte(`"`), 1) })
+	}
 	type steps []func(*testing.T, string)
 	for _, tt := range []struct {
 		name    string
@@ -76,6 +79,7 @@ func TestCheckTellsPowerLossFromTampering(t *testing.T) {
 		{name: "a later record was synced", steps: steps{powerLoss}, head: 5, want: gap},
 		{name: "zeroed after the restart", steps: steps{markCrashed, start, zeroThird}, want: gap},
 		{name: "edited after the restart", steps: steps{powerLoss, start, editSecond}, want: gap},
+		{name: "garbled without zeros", steps: steps{garbleThird, markCrashed}, want: gap},
 		{name: "removed without zeros", steps: steps{removeThird, markCrashed, start}, want: gap},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -187,7 +187,8 @@ func writeOf(e *history.Entry) (write, bool) {
 	usesKey := []string{
 		"DescribeKey", "Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "Sign",
 		"Verify", "GenerateMac", "VerifyMac", "CreateGrant", "ReplicateKey", "UpdatePrimaryRegion", "RotateKeyOnDemand",
-		"EnableKeyRotation", "DisableKeyRotation",
+		"EnableKeyRotation", "DisableKeyRotation", "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext",
+		"DeriveSharedSecret", "Encapsulate", "Decapsulate",
 	}
 	switch e.Operation {
 	case "EnableKey", "DisableKey", "CancelKeyDeletion":
@@ -306,7 +307,9 @@ func recordOneClient(t *testing.T, seed uint64) *history.History {
 				if n%100 == 99 {
 					x.advance(oneOf(d, 8*day, 31*day, 91*day))
 				}
+				synctest.Wait() // no request races with replication, so that a seed gives the same recording
 				x.request(d)
+				synctest.Wait()
 			}
 			x.healAndSweep()
 		})
@@ -334,7 +337,7 @@ func TestBlindEditsAreFound(t *testing.T) {
 				counts[kind] = map[string]int{}
 			}
 			for range editsOfEachKind {
-				e, edited := randomEdit(d, h, kind)
+				e, edited := randomEdit(d.fork(), h, kind)
 				result := classify(e, edited)
 				counts[kind][result]++
 				total++

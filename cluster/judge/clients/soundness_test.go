@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/compare"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -134,6 +135,7 @@ func TestClaimsAreAccepted(t *testing.T) {
 // TestScenariosAreAccepted runs each scenario as written, and then under a lag profile and a consistency
 // level. Those may make its expectations fail, which only ends the recording early.
 func TestScenariosAreAccepted(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	library, err := scenario.Library()
 	kmstest.OK(t, err)
@@ -206,7 +208,7 @@ func randomSetup(d dice) setup {
 }
 
 func newTraffic(d dice, s server, regions []string) *traffic {
-	x := &traffic{server: s, regions: regions, outputs: map[string][]string{}, tokens: map[string]string{}}
+	x := &traffic{server: s, regions: regions, tokens: map[string]string{}}
 	x.operations = slices.Concat(subset(d, 0.4, operationGroups)...)
 	x.operations = append(x.operations, "DescribeKey", "DescribeKey", "Encrypt", "Decrypt", "ReplicateKey")
 	x.levels = []string{""}
@@ -334,9 +336,15 @@ func reset(ctx context.Context, x *traffic, d dice) error {
 }
 
 // bypass sends a request through the admin API.
-func bypass(ctx context.Context, x *traffic, d dice) error {
-	c, _ := x.randomCall(d, oneOf(d, x.operations...))
-	return x.Client().Call(ctx, c.region, c.account, c.operation, c.in, nil)
+func bypass(ctx context.Context, x *traffic, d dice) (err error) {
+	g := x.client(d)
+	g.Send = func(ctx context.Context, r requestgen.Request) (response requestgen.Response) {
+		err = x.Client().Call(ctx, r.Region, r.Account, r.Operation, r.Input, &response.Output)
+		response.OK = err == nil
+		return response
+	}
+	x.step(ctx, d, g, oneOf(d, x.operations...))
+	return err
 }
 
 func forcePromote(ctx context.Context, x *traffic, d dice) error {
@@ -346,7 +354,7 @@ func forcePromote(ctx context.Context, x *traffic, d dice) error {
 		return err
 	}
 	k := x.key(d)
-	_, err := x.ForcePromote(ctx, client.KeyName{ID: k.id, Account: k.account}, region, true)
+	_, err := x.ForcePromote(ctx, client.KeyName{ID: k.ID, Account: k.Account}, region, true)
 	return err
 }
 

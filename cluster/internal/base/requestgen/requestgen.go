@@ -48,7 +48,7 @@ type Generator struct {
 	Unpaged bool
 }
 
-// A Step says what to request. The generator chooses the rest.
+// A Step specifies an operation and its main parameters. The generator chooses the rest.
 type Step struct {
 	// Operation is the name of a KMS operation. Encrypt and Decrypt also stand for their counterparts on other kinds
 	// of key, such as Sign and Verify. If the key has not yet produced what the operation needs, such as a ciphertext

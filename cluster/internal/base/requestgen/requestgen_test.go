@@ -72,6 +72,9 @@ func (s *stub) sample(ctx context.Context) string {
 		for op := range kmsapi.Operations() {
 			step.Operation = op.Name
 			step.Seed += 1000
+			if op.Name == "RetireGrant" && !s.Unusual { // otherwise the step would create a grant
+				k.saveOutputs(Response{Output: object{"GrantId": "g"}})
+			}
 			s.Do(ctx, k, step)
 		}
 	}
@@ -117,7 +120,13 @@ func TestOnlyUnusualAddsMistakes(t *testing.T) {
 			t.Errorf("%s: usual %q, unusual %q; want only the latter", pattern, re.FindString(usual), re.FindString(unusual))
 		}
 	}
-	for _, pattern := range []string{`"Limit":1\b`, `PutKeyPolicy .*Deny`, `RetiringPrincipal":"[^"]*222222222222:root`} {
+	for _, pattern := range []string{
+		`CreateKey .*"Origin":"EXTERNAL"`,
+		`"Limit":1\b`,
+		`PutKeyPolicy .*Deny`,
+		`CreateGrant .*"RetiringPrincipal":"[^"]*222222222222:root`,
+		`RetireGrant 222222222222 .*"KeyId":"arn:`,
+	} {
 		if !regexp.MustCompile(pattern).MatchString(usual) {
 			t.Errorf("no usual request matches %s", pattern)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
@@ -154,6 +155,7 @@ func TestPartialRestore(t *testing.T) {
 }
 
 func TestRestoreNamesWrongPassphrase(t *testing.T) {
+	nodetest.CheapPassphrases(t)
 	t.Setenv(rootlock.PassphraseVariable, "the right passphrase")
 	file, rings := filepath.Join(t.TempDir(), "backup"), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

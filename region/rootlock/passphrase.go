@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"golang.org/x/crypto/argon2"
+
+	"github.com/meridian-kms/meridian/region/internal/argon2cost"
 )
 
 // keyBytes is the length of the key that wraps root keys.
@@ -16,8 +18,8 @@ const keyBytes = 32
 // guessing.
 const minPassphraseLen = 12
 
-// passphrase derives the key that wraps root keys from a passphrase. It uses Argon2id with the time
-// and memory costs of RFC 9106's second recommended option.
+// passphrase derives the key that wraps root keys from a passphrase. It uses Argon2id, and stores
+// the costs with the salt.
 type passphrase struct {
 	Salt   []byte `json:"salt"`
 	Passes uint32 `json:"passes"`
@@ -37,7 +39,8 @@ func (p *passphrase) make(_ context.Context, s Secrets) ([]byte, error) {
 	if n := len(s.Passphrase); n > 0 && n < minPassphraseLen {
 		return nil, fmt.Errorf("the passphrase has %d characters, but at least %d are required", n, minPassphraseLen)
 	}
-	*p = passphrase{Salt: make([]byte, 16), Passes: 3, KiB: 64 << 10}
+	passes, kib := argon2cost.Current()
+	*p = passphrase{Salt: make([]byte, 16), Passes: passes, KiB: kib}
 	_, _ = rand.Read(p.Salt) // crypto/rand.Read never fails
 	key, check, err := p.derive(s)
 	p.Check = check

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/internal/argon2cost"
 )
 
 const phrase = "correct horse battery staple"
@@ -34,6 +35,7 @@ func newSafe(t *testing.T, lock *keyring.Lock) keyring.Store {
 // TestPassphrase checks that only the correct passphrase opens a key ring, also after it is saved
 // again.
 func TestPassphrase(t *testing.T) {
+	argon2cost.Lower(t)
 	lock, err := New(t.Context(), "passphrase", Secrets{Passphrase: phrase})
 	if err != nil {
 		t.Fatal(err)
@@ -74,6 +76,22 @@ func TestPassphrase(t *testing.T) {
 	}
 	if _, err := New(t.Context(), "passphrase", Secrets{Passphrase: "short"}); err == nil {
 		t.Error("short passphrase was accepted")
+	}
+}
+
+// TestPassphraseHasFullCost checks the parameters that ship, after another test has lowered them.
+func TestPassphraseHasFullCost(t *testing.T) {
+	t.Run("lowered", func(t *testing.T) { argon2cost.Lower(t) })
+	lock, err := New(t.Context(), "passphrase", Secrets{Passphrase: phrase})
+	if err != nil {
+		t.Fatal(err)
+	}
+	note, err := newSafe(t, lock).Note()
+	if err != nil || !strings.Contains(note, `"passes":3,"kib":65536,`) {
+		t.Errorf("got the note %s and the error %v, want 3 passes over 64 MiB", note, err)
+	}
+	if _, err := Open(t.Context(), note, Secrets{Passphrase: phrase}); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -147,6 +165,7 @@ func TestInvalidProvidersAreRejected(t *testing.T) {
 
 // TestUnseal sends a sealed node a wrong passphrase and then the correct one.
 func TestUnseal(t *testing.T) {
+	argon2cost.Lower(t)
 	lock, err := New(t.Context(), "passphrase", Secrets{Passphrase: phrase})
 	if err != nil {
 		t.Fatal(err)

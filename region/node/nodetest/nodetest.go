@@ -49,6 +49,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/internal/argon2cost"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/network/memnet"
@@ -121,6 +122,10 @@ func PrepareBubble(t testing.TB) {
 		time.Sleep(memnet.ConnectTimeout + 30*time.Second)
 	})
 }
+
+// CheapPassphrases makes the root key passphrases that this process sets up during the test cheap to
+// derive, and so to guess. Otherwise each node spends a large part of a second on Argon2 when it starts.
+func CheapPassphrases(t testing.TB) { argon2cost.Lower(t) }
 
 // newCluster starts a cluster with the given number of nodes in each Region, and stops it when the
 // test ends. configure adjusts each node's Config. In a synctest bubble the nodes run on simulated

@@ -166,6 +166,7 @@ func TestEveryFlagHasACase(t *testing.T) {
 }
 
 func TestFlagsTakeEffectOrWarn(t *testing.T) {
+	nodetest.CheapPassphrases(t)
 	t.Setenv(rootlock.PassphraseVariable, "a passphrase for tests")
 	for _, c := range flagCases {
 		t.Run(c.args, func(t *testing.T) {

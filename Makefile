@@ -65,11 +65,11 @@ build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 
 # Each test states its own size; see keyengine/sizetest. Go's test cache skips the packages whose inputs have
 # not changed. The tests have small heaps and allocate heavily, hence GOGC. Some packages mostly wait for
-# timeouts, which would leave one of two cores idle, hence -p.
+# timeouts, which would leave one of two cores idle, hence -p. With ALL_TESTS=1, files are on a real disk.
 .PHONY: test
 test: ## run the tests whose inputs have changed; ALL_TESTS=1 adds the slowest
-	MERIDIAN_TEST_SIZE=$(if $(ALL_TESTS),,quick) GOGC=400 $(GOTEST) -timeout $(TEST_TIMEOUT) \
-		$(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) ./...
+	MERIDIAN_TEST_SIZE=$(if $(ALL_TESTS),,quick) $(if $(ALL_TESTS),,GOTMPDIR="$$(scripts/testdir.sh)") \
+		GOGC=400 $(GOTEST) -timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) ./...
 
 .PHONY: format
 format: ## format all Go files

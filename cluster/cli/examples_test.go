@@ -91,7 +91,7 @@ func TestMessageCommandsAreValid(t *testing.T) {
 	advice := regexp.MustCompile("`(?:meridian )?([a-z][a-z-]*)((?: [^`[]*)?)`")
 	verbs := strings.NewReplacer("%s", "us-east-1/1", "%[1]s", "us-east-1/1", "%d", "1", "%q", "name", "%.80q", "name")
 	root, tried := (&app{}).root(), 0
-	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
+	check := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
@@ -126,9 +126,15 @@ func TestMessageCommandsAreValid(t *testing.T) {
 			return true
 		})
 		return nil
-	})
-	if err != nil || tried < 100 {
-		t.Errorf("found %d commands, want at least 100; error: %v", tried, err)
+	}
+	// Listing the repository's root would defeat Go's test cache, because .git and bin change all the time.
+	for _, dir := range []string{"cluster", "cmd", "eventlog", "keyengine", "region", "replication", "scripts"} {
+		if err := filepath.WalkDir(filepath.Join("../..", dir), check); err != nil {
+			t.Error(err)
+		}
+	}
+	if tried < 100 {
+		t.Errorf("found %d commands, want at least 100", tried)
 	}
 }
 

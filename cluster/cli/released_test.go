@@ -53,6 +53,7 @@ func TestReleasedInterfaceIsPreserved(t *testing.T) {
 	if err != nil || len(lists) < 2 {
 		t.Fatalf("lists of releases: %q, %v", lists, err)
 	}
+	checked := map[string]bool{} // most lines are in several releases
 	for _, list := range lists {
 		text, err := os.ReadFile(list)
 		if err != nil {
@@ -60,6 +61,10 @@ func TestReleasedInterfaceIsPreserved(t *testing.T) {
 		}
 		for line := range strings.Lines(string(text)) {
 			line = strings.TrimSuffix(line, "\n")
+			if checked[line] {
+				continue
+			}
+			checked[line] = true
 			version := strings.TrimSuffix(filepath.Base(list), ".txt")
 			if words, ok := strings.CutPrefix(line, "typed meridian "); ok {
 				if err := validateCommandLine(shellWords(words)); err != nil {

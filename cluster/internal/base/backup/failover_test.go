@@ -71,7 +71,7 @@ func TestBackupTriesEachNode(t *testing.T) {
 				for range 20 {
 					c.KMS(region).Make(false)
 				}
-				time.Sleep(time.Minute) // until all nodes are equally up to date
+				time.Sleep(5 * time.Second) // until all nodes are equally up to date
 				status, err := c.Client().NodeStatus(t.Context(), third)
 				kmstest.OK(t, err)
 				kill := func(names []string) {

@@ -27,7 +27,7 @@ type object = map[string]any
 // TestOpenAPIMatchesRoutesAndTypes generates the OpenAPI document from the route table and the Go
 // types, and compares it with openapi.json. Descriptions come from comments and are not compared.
 func TestOpenAPIMatchesRoutesAndTypes(t *testing.T) {
-	g := generator{t: t, schemas: object{}}
+	g := generator{t: t, schemas: object{}, parsed: map[string][]*ast.File{}}
 	text, err := json.MarshalIndent(g.document(), "", "  ")
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +63,7 @@ func withoutDescriptions(o object) object {
 type generator struct {
 	t       *testing.T
 	schemas object
+	parsed  map[string][]*ast.File // by import path
 }
 
 func (g generator) document() object {
@@ -203,19 +204,7 @@ func (g generator) structSchema(t reflect.Type) object {
 func (g generator) comments(t reflect.Type) map[string]string {
 	comments := map[string]string{}
 	oneLine := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	dir := filepath.Join("../../../..", strings.TrimPrefix(t.PkgPath(), "github.com/meridian-kms/meridian/"))
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	for _, e := range entries {
-		if filepath.Ext(e.Name()) != ".go" {
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, e.Name()), nil, parser.ParseComments)
-		if err != nil {
-			g.t.Fatal(err)
-		}
+	for _, file := range g.parse(t.PkgPath()) {
 		for _, d := range file.Decls {
 			decl, ok := d.(*ast.GenDecl)
 			if !ok || decl.Tok != token.TYPE || decl.Specs[0].(*ast.TypeSpec).Name.Name != t.Name() {
@@ -230,4 +219,27 @@ func (g generator) comments(t reflect.Type) map[string]string {
 		}
 	}
 	return comments
+}
+
+// parse returns the syntax trees of one of this module's packages.
+func (g generator) parse(importPath string) []*ast.File {
+	if files, ok := g.parsed[importPath]; ok {
+		return files
+	}
+	dir := filepath.Join("../../../..", strings.TrimPrefix(importPath, "github.com/meridian-kms/meridian/"))
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) != ".go" {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, e.Name()), nil, parser.ParseComments)
+		if err != nil {
+			g.t.Fatal(err)
+		}
+		g.parsed[importPath] = append(g.parsed[importPath], file)
+	}
+	return g.parsed[importPath]
 }

@@ -71,6 +71,11 @@ func (f *forwarding) serveBackend(w http.ResponseWriter, r *http.Request) {
 }
 
 func withForwarding(t *testing.T, test func(t *testing.T, f *forwarding)) {
+	withUnsignedRegion(t, "", test)
+}
+
+// withUnsignedRegion is withForwarding with a Region that accepts unsigned requests.
+func withUnsignedRegion(t *testing.T, region string, test func(t *testing.T, f *forwarding)) {
 	f := new(forwarding)
 	f.key.Store("")
 	backend := httptest.NewServer(http.HandlerFunc(f.serveBackend))
@@ -82,7 +87,7 @@ func withForwarding(t *testing.T, test func(t *testing.T, f *forwarding)) {
 		f.t = t
 		f.Cluster = bubbletest.New(t, bubbletest.Options{
 			Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1, Identity: &cluster.Identity{Text: []byte(alicesAccount)}},
-			Door:    frontdoor.Config{Rules: &f.rules, OtherServices: proxy},
+			Door:    frontdoor.Config{Rules: &f.rules, OtherServices: proxy, UnsignedRegion: region},
 		})
 		test(t, f)
 	})
@@ -165,6 +170,16 @@ func TestForwardedRequestsGoToTheCallersAccount(t *testing.T) {
 		expect("foo", "200 000000000000")
 		expect("777788889999", "200 777788889999")
 		expect("AKIANEWCALLER0000001", "503 ServiceUnavailable")
+	})
+}
+
+// An unsigned request has no credentials to resolve, so it reaches the backend even while KMS is down.
+func TestUnsignedRequestIsForwardedWithoutANode(t *testing.T) {
+	withUnsignedRegion(t, "us-east-1", func(t *testing.T, f *forwarding) {
+		kmstest.OK(t, f.Kill(t.Context(), "us-east-1/1"))
+		if got, want := f.send("", "s3 /bucket/plain"), "200 000000000000"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	})
 }
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
@@ -44,5 +46,30 @@ func TestSweep(t *testing.T) {
 	}
 	if want := []string{"meridian-chaos-1", "meridian-clone", prefix + "clone", prefix + "new", prefix + "used"}; !slices.Equal(names, want) {
 		t.Errorf("directories after sweep = %q, want %q", names, want)
+	}
+}
+
+func TestDetachedListsOnlyLiveBackgroundServers(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("TMPDIR", t.TempDir())
+	for _, tc := range []struct{ background, alive bool }{{true, true}, {true, false}, {false, true}} {
+		path, err := os.MkdirTemp("", prefix)
+		must(err)
+		dir := layout.Dir(filepath.Join(path, clusterSubdir))
+		must(os.MkdirAll(filepath.Dir(dir.SupervisorLog()), 0o700))
+		if tc.background {
+			must(os.WriteFile(dir.SupervisorLog(), nil, 0o600))
+		}
+		if tc.alive {
+			must(process.Supervisor(dir).Share())
+		}
+		if got, want := slices.Contains(Detached(), string(dir)), tc.background && tc.alive; got != want {
+			t.Errorf("%+v: listed %t, want %t", tc, got, want)
+		}
 	}
 }

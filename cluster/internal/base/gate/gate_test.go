@@ -57,3 +57,21 @@ func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
 		}
 	})
 }
+
+func TestLockClosesTheGate(t *testing.T) {
+	var g Gate
+	dir := layout.Dir(t.TempDir())
+	unlock, err := Lock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.Follow(dir)
+	if g.TryEnter() {
+		t.Error("a request entered while the lock was held")
+	}
+	unlock()
+	g.Follow(dir)
+	if !g.TryEnter() {
+		t.Error("the gate stays closed without the lock")
+	}
+}

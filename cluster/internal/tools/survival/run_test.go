@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // These arguments make the test binary act as a user's program. None of them retries.
@@ -142,6 +143,7 @@ func TestRunFailsAtStartUp(t *testing.T) {
 
 // TestRunMeetsEveryOutage takes about ten seconds, nearly all of them idle.
 func TestRunMeetsEveryOutage(t *testing.T) {
+	sizetest.Slow(t)
 	f := newFixture(t, os.Args[0], robust)
 	f.For, f.SurviveOutage, f.Verbose = time.Second, []string{east}, true
 	f.Record = filepath.Join(t.TempDir(), "requests.jsonl")
@@ -196,6 +198,10 @@ func TestRunWithoutAResult(t *testing.T) {
 		if got := r.outputText(); got != "bad keyring\n[the command exited with code 4]" {
 			t.Errorf("the HTML report shows %q", got)
 		}
+	})
+	t.Run("the command removes its directory", func(t *testing.T) {
+		f := newFixture(t, "sh", "-c", `rm -r "$MERIDIAN_CHAOS_DIR"`)
+		f.run(t.Context(), t, Inconclusive, "no KMS request")
 	})
 	t.Run("an interrupt", func(t *testing.T) {
 		f := newFixture(t, os.Args[0], forever)

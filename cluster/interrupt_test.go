@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
@@ -48,6 +49,7 @@ func TestSupervisorCompletesAddition(t *testing.T) {
 // TestMembershipChangesResume interrupts Add, Replace and Remove at each progress message, by
 // cancellation and by a simulated crash. Repeating the call must complete the change.
 func TestMembershipChangesResume(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		c.KMS(east).Make(false)
 		victim, extra := followers(c.Leader(east))[0], east+"/4"

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/hsm"
 )
 
@@ -36,6 +37,7 @@ func externalKeyStore(t *testing.T, c *bubbletest.Cluster) (store string, change
 // TestFlappingKeyStore encrypts while an XKS proxy repeatedly fails and recovers. All ciphertexts
 // must decrypt afterwards, and ordinary keys must be unaffected.
 func TestFlappingKeyStore(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		us := c.KMS(east)
 		store, change, end := externalKeyStore(t, c)

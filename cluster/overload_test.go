@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -78,6 +79,7 @@ func metric(t *testing.T, c *bubbletest.Cluster, node, name string) int {
 
 // TestElectionsDuringStalls keeps a leader from its followers for a moment, again and again, as a busy machine does.
 func TestElectionsDuringStalls(t *testing.T) {
+	sizetest.Slow(t)
 	for _, tc := range []struct {
 		stall, electionTimeout time.Duration
 		advice                 string // empty if there must be no election
@@ -306,6 +308,7 @@ func (e *evacuation) stayed() int {
 
 // TestEvacuationOverSlowLink moves more primaries than the link carries within the time limit of one handoff.
 func TestEvacuationOverSlowLink(t *testing.T) {
+	sizetest.Slow(t)
 	withEvacuation(t, 100, func(e *evacuation) {
 		must(e.t, e.c.Restart(e.t.Context(), east+"/1")) // a new leader starts with a small send window
 		e.converge()

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // loseDisk kills a node, moves its directory away, and returns the new path.
@@ -122,6 +123,7 @@ func TestRecoverFromReadReplica(t *testing.T) {
 // TestRestoreAfterEmptyRecovery restores a cluster whose key records are signed by both the old and
 // the new key ring of a recovered Region.
 func TestRestoreAfterEmptyRecovery(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, eu, safe, regions := t.Context(), c.KMS(east), c.KMS(west), t.TempDir(), []string{east, west}
 		key := us.Make(true)

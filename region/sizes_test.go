@@ -26,6 +26,7 @@ import (
 // have an alias and a tenth have a grant. It asserts only that writes continue during a snapshot
 // and that a restore reproduces the state.
 func TestSizes(t *testing.T) {
+	sizetest.Slow(t)
 	counts := []int{1000}
 	if sizetest.IsLong(t) {
 		largest := sizetest.Budget(t, 1_000_000)

@@ -20,6 +20,7 @@ import (
 // available. No key may be lost after the node is restarted or replaced.
 func TestDiskFails(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	sizetest.Needs(t, "strace")
 	t.Parallel()
 	c := start(t, []string{east}, nodes)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
 )
@@ -79,6 +80,7 @@ func TestRemoteNode(t *testing.T) {
 // other's loopback interface.
 func TestTwoMachines(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	first, second := newMachine(t, "a"), newMachine(t, "b")
 	command(t, "ip", "link", "add", "veth0", "netns", first.name, "type", "veth", "peer", "name", "veth0", "netns", second.name)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestRestoreTwice creates, replicates and fails over a key, and then destroys and restores the
@@ -14,6 +15,7 @@ import (
 // leave the first backup usable.
 func TestRestoreTwice(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	store := t.TempDir()
 	backups, rings := filepath.Join(store, "backups"), filepath.Join(store, "rings")

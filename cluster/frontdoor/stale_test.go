@@ -28,6 +28,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
@@ -163,6 +164,7 @@ func aboutKey(op, key string) staleRequest { return staleReq(op, `{"KeyId":%q}`,
 // every request of a fixed set after each. Every stale response must equal the one recorded at its
 // log position.
 func TestStaleResponsesAreTruePastResponses(t *testing.T) {
+	sizetest.Slow(t)
 	for seed := range uint64(2) {
 		synctest.Test(t, func(t *testing.T) { checkStaleResponses(t, seed) })
 	}

@@ -193,10 +193,13 @@ func TestSeedDeterminesMessageLoss(t *testing.T) {
 }
 
 // TestOnRealNodes runs every built-in scenario on real nodes through the cluster API, using
-// synctest's fake clock.
+// synctest's fake clock. `make test` runs a sample.
 func TestOnRealNodes(t *testing.T) {
-	for _, s := range library(t) {
+	for i, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
+			if sampled := i%10 == 9; !sampled {
+				sizetest.Slow(t)
+			}
 			t.Parallel()
 			var report scenario.Report
 			var out bytes.Buffer

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/tools/modelcheck"
 	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const (
@@ -120,6 +121,7 @@ func TestTogetherSyntax(t *testing.T) {
 // TestExportedOutcomes replays every outcome of every pair of calls on the simulated backend, so
 // that the model cannot drift from the Regions' real request handling and replication.
 func TestExportedOutcomes(t *testing.T) {
+	sizetest.Slow(t)
 	var unexported []string
 	for _, race := range racesOfPairs(t) {
 		for _, o := range race.Outcomes {

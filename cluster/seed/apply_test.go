@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -149,6 +150,7 @@ func generatedIDs(t *testing.T, c *bubbletest.Cluster, n int) (ids []string) {
 }
 
 func TestApplyManyKeysIsIdempotent(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const keys = 80 // more than are seeded at a time
 		c := twoRegions(t, layout.Fixed{})

@@ -80,6 +80,7 @@ func TestVoteSurvivesPowerLoss(t *testing.T) {
 // TestPowerLossDetectsInjectedBugs checks that the power-loss test fails when a durability bug is
 // injected.
 func TestPowerLossDetectsInjectedBugs(t *testing.T) {
+	sizetest.Slow(t)
 	for what, o := range map[string]options{
 		"Raft's log not synced":       {unsyncedLog: true},
 		"applied index not persisted": {forgetful: true, duration: 8 * time.Second},

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
@@ -54,6 +55,7 @@ func (c *distantConn) Write(b []byte) (int, error) {
 // each heartbeat's response and then sleeps for 50 to 100 ms, so on a slow link heartbeats alone arrive
 // less often than the lease of 250 ms requires. The pipelined RPCs renew it whatever the round-trip time.
 func TestIdleLeaderSurvivesSlowLinks(t *testing.T) {
+	sizetest.Slow(t)
 	const ms = time.Millisecond
 	for _, delay := range []time.Duration{140 * ms, 160 * ms, 180 * ms, 200 * ms} {
 		t.Run(delay.String(), func(t *testing.T) {

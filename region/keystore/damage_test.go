@@ -20,6 +20,7 @@ import (
 // log, MANIFEST, OPTIONS, a marker or CURRENT. The store must either fail with a one-line error or
 // hold exactly the state after some log entry, from which Raft can catch it up.
 func TestDamage(t *testing.T) {
+	sizetest.Slow(t)
 	seeds := sizetest.Budget(t, 130)
 	entries := history(31, 400)
 	for _, c := range []struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
@@ -140,6 +141,7 @@ func TestCrashAfterSnapshotInstall(t *testing.T) {
 // TestCatchUpOverSlowLink checks that a node that missed 400 records of 8 KB catches up over a 100
 // KB/s link while writes continue.
 func TestCatchUpOverSlowLink(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const victim = "us-east-1/3"
 		c := nodetest.New(t, 3, "us-east-1")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
@@ -23,6 +24,7 @@ import (
 // certificates, and restarts a node to force new TLS handshakes. No request may fail after the
 // SDK's retries.
 func TestCertificateRenewalUnderLoad(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.NewWith(t, func(c *node.Config) { c.Trust.Lifetime = time.Minute }, 3, "us-east-1")
 		c.Ready()

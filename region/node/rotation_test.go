@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -38,6 +39,7 @@ func TestRotationEndsBeforeResponse(t *testing.T) {
 // TestAWSLikeDurations checks the table of recorded durations in docs/consistency.md, in virtual
 // time.
 func TestAWSLikeDurations(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := awsLikeCluster(t)
 		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)

@@ -129,9 +129,8 @@ func subtestName(n int, e example) string {
 func checkExample(t *testing.T, p *page, e example) []correction {
 	if e.slow {
 		sizetest.Long(t, "drills")
-	} else if p.name() != "README" {
-		sizetest.Slow(t)
 	}
+	sizetest.Slow(t)
 	requireTools(t, e)
 	sizetest.TrackSources(t)
 	ok(t, installBinary())

@@ -328,6 +328,7 @@ func isSetup(operation string, x subject, line string) bool {
 // TestAwkwardRecordingsPass records correct executions that are easy to take for violations. Where a
 // mark is the explanation, the recording must fail without it.
 func TestAwkwardRecordingsPass(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		mark string

@@ -20,6 +20,7 @@ import (
 // commandLine checks that binary values round-trip through the AWS CLI and fileb:// files, as in
 // shell scripts.
 func commandLine(t *testing.T, fx *fixture) {
+	sizetest.Slow(t)
 	program := sizetest.Needs(t, "aws")
 	dir := t.TempDir()
 	n, _ := fx.cluster.File.Node("us-east-1/1")

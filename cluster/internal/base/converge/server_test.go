@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -189,6 +190,8 @@ func TestKeyWaitIgnoresOtherWork(t *testing.T) {
 		s.must(s.KMS(east).EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &other}))
 		s.must(s.KMS(west).DisableKey(ctx, &kms.DisableKeyInput{KeyId: &key}))
 		s.must(s.Client().AwaitKeyConverged(ctx, client.KeyName{ID: key}))
+		ctx, cancel = context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
 		if _, err := s.Client().AwaitKeyConverged(ctx, client.KeyName{ID: other}); err == nil {
 			t.Error("the key that a paused Region lacks has converged")
 		}
@@ -198,6 +201,7 @@ func TestKeyWaitIgnoresOtherWork(t *testing.T) {
 // TestLaterWritesDoNotProlongAWait runs waits while the Regions are never at rest, because writes
 // come faster than they cross the links.
 func TestLaterWritesDoNotProlongAWait(t *testing.T) {
+	sizetest.Slow(t)
 	const latency = 20 * time.Millisecond
 	for name, c := range map[string]struct {
 		write func(s server, hot string, n int)

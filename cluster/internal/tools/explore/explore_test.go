@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const globalKey = "mrk-33333333333343338333333333333333"
@@ -86,6 +87,7 @@ func TestFindsProvisioningBugs(t *testing.T) {
 }
 
 func TestCarefulProgramHasNoFindings(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	wantVerdicts(t, testOptions(t, program("provision-carefully")), map[string]Verdict{"lost-response:CreateKey,region=us-east-1": Note})
 }

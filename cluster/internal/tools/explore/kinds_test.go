@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // pairOptions returns the options for a search of a pair's version, with a replicated key that has
@@ -31,6 +32,7 @@ func withFault(id string) func(*Options) {
 }
 
 func TestPairs(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	isFixed := func(o *Options) bool { return slices.Contains(o.Command, "fixed") }
 	for _, c := range []struct {
@@ -96,6 +98,7 @@ func TestPairs(t *testing.T) {
 }
 
 func TestMovedAlias(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	r := wantVerdicts(t, pairOptions(t, "round-trip", "buggy", AliasMoved), map[string]Verdict{"alias-moved:Decrypt": Failure})
 	if !strings.Contains(r.String(), "Operator   Someone must point the alias") {
@@ -135,6 +138,7 @@ func TestFinalStateNotes(t *testing.T) {
 }
 
 func TestFlawsOfSetupGetNoNote(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "round-trip", "fixed", LastingError)
 	o.Setup = report.CommandLine(program("add-replica")...)
@@ -144,6 +148,7 @@ func TestFlawsOfSetupGetNoNote(t *testing.T) {
 }
 
 func TestMovedAliasKeepsReplicasAndGrants(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "grantee", "")
 	o.Setup = report.CommandLine(program("add-replica", "fixed")...)
@@ -166,6 +171,7 @@ func TestMarkedSetupGetsNoFaults(t *testing.T) {
 }
 
 func TestEachClientIsTestedForRetries(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "second-client", "buggy", TransientError)
 	var progress strings.Builder
@@ -202,6 +208,7 @@ func TestCommandCannotRemoveTheFault(t *testing.T) {
 }
 
 func TestUnreachedFaultIsTriedAgain(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "vary-region", "")
 	o.Env = append(o.Env, "COUNTER="+filepath.Join(t.TempDir(), "counter"))

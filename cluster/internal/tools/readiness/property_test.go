@@ -31,6 +31,7 @@ import (
 // TestPredictionsMatchRealRequests builds a random account and sends random requests to one Region.
 // It then sends those that succeeded to the other Region, and compares the results with the predictions.
 func TestPredictionsMatchRealRequests(t *testing.T) {
+	sizetest.Slow(t)
 	first, seen := sizetest.Seed(t, 1), map[string]bool{}
 	for seed := first; seed < first+sizetest.Budget(t, 3); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -332,7 +332,7 @@ chaos-mutants: ## check that the simulator finds five injected bugs, and that ea
 
 .PHONY: detection
 detection: ## measure how many injected bugs the default simulated search finds (up to 200 CPU-seconds for each)
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/tools/simulator | grep -v '^ *=== '
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/tools/simulator | grep --line-buffered -v '^ *=== '
 
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)

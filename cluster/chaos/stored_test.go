@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 )
@@ -58,6 +59,7 @@ func TestAuditAndShreddingPass(t *testing.T) {
 }
 
 func TestAuditAndShreddingFindDefects(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	// One node saves its key ring in the wrong place, so that the old one stays on its disk.
 	keepOldRing := func(c *node.Config) {

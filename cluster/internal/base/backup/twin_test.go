@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -260,6 +261,7 @@ func TestRolledBackNodesKeepLaterRing(t *testing.T) {
 
 // TestCrashKeepsRingOwn crashes a save at every step. The next poll must still shred the copy.
 func TestCrashKeepsRingOwn(t *testing.T) {
+	sizetest.Slow(t)
 	for name, adopted := range map[string]bool{"own": false, "adopted": true} {
 		t.Run(name, func(t *testing.T) {
 			for crashAt := 1; crashSave(t, adopted, crashAt); crashAt++ {

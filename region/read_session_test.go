@@ -63,11 +63,38 @@ func TestSessionTokenWait(t *testing.T) {
 
 // inSession sends DescribeKey with a session token to node i.
 func (fx *fixture) inSession(i int, level, session, body string) (*kmsapi.Call, error) {
+	return fx.sendInSession(i, "DescribeKey", level, session, body)
+}
+
+func (fx *fixture) sendInSession(i int, operation, level, session, body string) (*kmsapi.Call, error) {
 	call := &kmsapi.Call{
 		RequestID: "in-session", Consistency: level, Session: session,
 		Caller: kmsapi.Principal{Account: "000000000000", ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test"},
-		Raw:    kmsapi.Raw{Header: map[string][]string{"X-Operation": {"DescribeKey"}}, Body: []byte(body)},
+		Raw:    kmsapi.Raw{Header: map[string][]string{"X-Operation": {operation}}, Body: []byte(body)},
 	}
-	_, err := fx.dispatch(fx.t.Context(), i, "DescribeKey", call)
+	_, err := fx.dispatch(fx.t.Context(), i, operation, call)
 	return call, err
+}
+
+// A cryptographic request that fails on a lagging node is retried there once the node has caught up. The token must
+// cover the state that the retry saw, or the client's next read could go back to the one that caused the failure.
+func TestSessionTokenCoversRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newFixture(t)
+		fx.lead(0)
+		fx.group.Hold(2)
+		var created kmsapi.CreateKeyResponse
+		fx.do(0, "CreateKey", `{}`, &created)
+		time.AfterFunc(100*time.Millisecond, func() { fx.group.Release(2) })
+
+		body := input("KeyId", *created.KeyMetadata.KeyId, "Plaintext", "aGk=")
+		call, err := fx.sendInSession(2, "Encrypt", "session", "", body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		token := call.ResponseHeader(region.HeaderSession)
+		if s, err := region.ParseSession(token); err != nil || s.Seq < 1 {
+			t.Errorf("the session token %q does not cover the key's creation: %v", token, err)
+		}
+	})
 }

@@ -188,7 +188,7 @@ func (s *Machines) crash(c Crash, stopHost func(*memnet.Host)) error {
 	release := s.quiesce() // no file may be half written while it is copied
 	defer release()
 	old := s.Of(name)
-	if old.dead {
+	if old == nil || old.dead { // nil if the node has not booted yet
 		return nil
 	}
 	next := *old

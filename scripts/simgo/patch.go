@@ -19,6 +19,7 @@ var additions = map[string]string{
 	"runtime/sim.go":                 "add/runtime.go.txt",
 	"internal/runtime/maps/sim.go":   "add/maps.go.txt",
 	"crypto/internal/sysrand/sim.go": "add/sysrand.go.txt",
+	"sync/sim.go":                    "add/sync.go.txt",
 	"syscall/sim.go":                 "add/syscall.go.txt",
 }
 
@@ -77,6 +78,11 @@ var edits = []edit{
 	{"os/tempfile.go", "runtime_rand runtime.rand\n", "runtime_rand runtime.simRand\n"},
 	{"crypto/internal/sysrand/rand.go", "func Read(b []byte) {\n", "§simRead(b)\nreturn\n"},
 
+	// Locks are reported, so that a starved node can stall between two critical sections.
+	{"sync/mutex.go", "func (m *Mutex) Lock() {\n", callLockHook},
+	{"sync/rwmutex.go", "func (rw *RWMutex) Lock() {\n", callLockHook},
+	{"sync/rwmutex.go", "func (rw *RWMutex) RLock() {\n", callLockHook},
+
 	// System calls are reported, so that a power loss can drop what was not synced.
 	{
 		"syscall/syscall_linux.go", "a3, 0, 0, 0)\n\truntime_exitsyscall()\n",
@@ -88,7 +94,10 @@ var edits = []edit{
 	},
 }
 
-const assignment = "typ *abi.MapType, m *Map, key unsafe.Pointer) unsafe.Pointer {\n"
+const (
+	assignment   = "typ *abi.MapType, m *Map, key unsafe.Pointer) unsafe.Pointer {\n"
+	callLockHook = "§if hook := simLockHook; hook != nil { hook() }\n"
+)
 
 // patch returns the new and edited files of the Go source in src, by their path below it.
 func patch(src string) (map[string]string, error) {

@@ -93,17 +93,24 @@ type client struct {
 	sdk       map[caller]*kms.Client
 	regions   []string // sorted
 	keys      *keyPool
+
+	timeout time.Duration
+	options []reflect.Value // of type func(*kms.Options), for each request
 }
 
 type caller struct{ account, region string }
 
 func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *client {
 	c := &client{sdk: map[caller]*kms.Client{}, regions: slices.Sorted(slices.Values(f.file.Names())), keys: r}
+	c.timeout = callTimeout
 	c.generator = requestgen.Generator{Send: c.send, Accounts: [2]string{history.DefaultAccount, secondAccount}}
 	for _, region := range c.regions {
 		as := history.Client{Name: name, Region: region, Level: level}
 		c.sdk[caller{history.DefaultAccount, region}] = f.client(as, number)
 		as.Account = secondAccount
+		if level == "session" { // each SDK client has its own token, and the checkers tell sessions apart by name
+			as.Name += " of " + secondAccount
+		}
 		c.sdk[caller{secondAccount, region}] = f.client(as, number)
 	}
 	return c
@@ -111,17 +118,23 @@ func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *c
 
 // send sends a request with the SDK, so that it is retried and recorded as an application's would be. The SDK has a
 // method for each operation, and its inputs and outputs have the fields of the JSON protocol. Only timestamps differ,
-// and the generator sends none without its option Unusual.
+// of which the generator uses two.
 func (c *client) send(ctx context.Context, r requestgen.Request) requestgen.Response {
 	method := reflect.ValueOf(c.sdk[caller{r.Account, r.Region}]).MethodByName(r.Operation)
 	input := reflect.New(method.Type().In(1).Elem())
+	if seconds, ok := r.Input["ValidTo"].(float64); ok {
+		r.Input["ValidTo"] = time.UnixMilli(int64(1000 * seconds))
+	}
 	convert(r.Input, input.Interface())
-	results := method.Call([]reflect.Value{reflect.ValueOf(ctx), input})
+	results := method.Call(append([]reflect.Value{reflect.ValueOf(ctx), input}, c.options...))
 	if err, failed := results[1].Interface().(error); failed {
 		return requestgen.Response{Code: errorCode(err)}
 	}
 	response := requestgen.Response{OK: true}
 	convert(results[0].Interface(), &response.Output)
+	if out, ok := results[0].Interface().(*kms.GetParametersForImportOutput); ok {
+		response.Output.(map[string]any)["ParametersValidTo"] = float64(aws.ToTime(out.ParametersValidTo).Unix())
+	}
 	return response
 }
 
@@ -161,7 +174,7 @@ func (c *client) step(ctx context.Context, s Step) {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	response := c.generator.Do(ctx, key, request)
 	if response.Code == kmsapi.NotFoundException && s.Class == Doomed {

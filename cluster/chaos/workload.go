@@ -27,10 +27,12 @@ const (
 	macKeys       Class = "mac"
 	agreementKeys Class = "agreement"
 	kemKeys       Class = "kem"
+
+	expiringKeys Class = "expiring" // like Imported, but the material also expires and is rotated
 )
 
 // classes lists the key classes in the order in which their keys are created.
-var classes = []Class{Local, Doomed, Mobile, Churn, Signing, Imported, macKeys, agreementKeys, kemKeys}
+var classes = []Class{Local, Doomed, Mobile, Churn, Signing, Imported, macKeys, agreementKeys, kemKeys, expiringKeys}
 
 func (c Class) multiRegion() bool { return c != Local && c != Doomed }
 
@@ -38,7 +40,7 @@ func (c Class) kind() requestgen.Kind {
 	switch c {
 	case Signing:
 		return requestgen.Signing
-	case Imported:
+	case Imported, expiringKeys:
 		return requestgen.Imported
 	case macKeys:
 		return requestgen.MAC
@@ -198,14 +200,21 @@ type Script struct {
 	pace   time.Duration
 	n      int
 
+	home      int  // index, modulo their number, of the only Region that the client calls; or anyRegion
 	firstKeys bool // use only the first key of each class
 }
+
+const anyRegion = -1
 
 // NewScript returns the request generator for a client, numbered from 0. The mean delay between
 // requests is pace. Even-numbered clients use only one Region, so that a healthy Region stays under
 // load while other clients block on an unavailable one.
 func NewScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
 	c := &Script{r: newRand(seed, streamClients+client), client: client, shape: s, pace: pace}
+	c.home = anyRegion
+	if client%2 == 0 {
+		c.home = client / 2
+	}
 	c.setMix(mix())
 	return c
 }
@@ -222,8 +231,8 @@ func (c *Script) setMix(mix []weighted) {
 func (c *Script) Next() Step {
 	w := c.pickOperation()
 	regions := c.r.Perm(len(c.shape.Regions))
-	if c.client%2 == 0 {
-		home := slices.Index(regions, c.client/2%len(regions))
+	if c.home != anyRegion {
+		home := slices.Index(regions, c.home%len(regions))
 		regions[0], regions[home] = regions[home], regions[0]
 	}
 	c.n++
@@ -275,7 +284,7 @@ func slotsOf(c Class) int {
 		return signingKeys
 	case Imported:
 		return importedKeys
-	case macKeys, agreementKeys, kemKeys:
+	case macKeys, agreementKeys, kemKeys, expiringKeys:
 		return 1
 	}
 	return churnKeys

@@ -65,7 +65,7 @@ func (b *builder) nameKey() {
 		name = b.keyARN(oneOf(b, b.Region, b.Region, b.step.Other))
 	}
 	acceptsAlias := b.isCryptographic() || b.Operation == "DescribeKey"
-	if acceptsAlias && (b.step.ByAlias || b.unusual(0.2)) {
+	if acceptsAlias && b.step.Alias != "" && (b.step.ByAlias || b.unusual(0.2)) {
 		name = b.step.Alias
 		if b.unusual(0.33) {
 			partition := arn.PartitionOf(b.Region)

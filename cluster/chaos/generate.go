@@ -59,7 +59,10 @@ func GenerateFaults(seed uint64, s Shape, length time.Duration, kinds []Kind) Sc
 		case spec.generate == nil:
 		case !spec.simulated:
 			requests.generators = append(requests.generators, spec.generate)
-		case s.Nodes >= 3 || spec.stops: // the others need a majority of healthy nodes
+		case len(s.Regions) < spec.minRegions || s.Nodes < spec.minNodes:
+		case spec.minRegions > 1:
+			links.generators = append(links.generators, spec.generate)
+		default:
 			nodes.generators = append(nodes.generators, spec.generate)
 		}
 	}
@@ -78,7 +81,7 @@ func GenerateFaults(seed uint64, s Shape, length time.Duration, kinds []Kind) Sc
 // A faultGenerator returns a fault with random parameters.
 type faultGenerator func(l *lane) Fault
 
-// A lane generates a sequence of faults that do not overlap.
+// A lane generates a sequence of faults that do not overlap, except with one that only degrades a node.
 type lane struct {
 	r          *rand.Rand
 	shape      Shape
@@ -93,7 +96,7 @@ func (l *lane) generate(length time.Duration) (s Schedule) {
 			f := l.generators[i](l)
 			f.At = at
 			needs := cmp.Or(f.For, expectedDuration(f.Kind))
-			mayBeLong := f.Kind == "hung-disk" || f.Kind == "skew"
+			mayBeLong := f.Kind == hungDisk || f.Kind == skew
 			if mayBeLong && at+needs > length-quietMargin {
 				f.For = l.between(1000, 5000) // a long one would end the lane of a short run
 				needs = f.For
@@ -102,6 +105,9 @@ func (l *lane) generate(length time.Duration) (s Schedule) {
 				return s
 			}
 			s = append(s, f)
+			if f.spec().degrades { // the next faults of the lane strike meanwhile
+				needs = 0
+			}
 			at += needs + l.between(600, 2600)
 		}
 	}
@@ -114,8 +120,10 @@ func expectedDuration(k Kind) time.Duration {
 	switch k {
 	case Roll, Replace:
 		return 8 * time.Second
-	case "corrupt":
+	case corrupt:
 		return corruptFor + 8*time.Second
+	case "reelect":
+		return 3 * time.Second
 	}
 	return time.Second
 }
@@ -188,14 +196,27 @@ func generateFailingDisk(l *lane) Fault {
 	return f
 }
 
+// generateSlowDisk returns faults of which some slow down every disk of a Region beyond Raft's timeouts.
+func generateSlowDisk(l *lane) Fault {
+	f := lasting("slow-disk", 1000, 6000, nodeOrRegion)(l)
+	f.By = []time.Duration{20, 200, 200, 2000}[l.r.IntN(4)] * time.Millisecond
+	return f
+}
+
+func generateStarvation(l *lane) Fault {
+	f := lasting("starve", 2000, 6000, nodeOrRegion)(l)
+	f.By = []time.Duration{20, 100, 400, 2000}[l.r.IntN(4)] * time.Millisecond
+	return f
+}
+
 func generateCorruption(l *lane) Fault {
 	files := nodeFiles()
-	return Fault{Kind: "corrupt", Places: oneNode(l), File: files[l.r.IntN(len(files))]}
+	return Fault{Kind: corrupt, Places: oneNode(l), File: files[l.r.IntN(len(files))]}
 }
 
 // generateSkew returns faults that are often long enough for the leader to sample the clock.
 func generateSkew(l *lane) Fault {
-	f := lasting("skew", 1000, 35_000, oneNode)(l)
+	f := lasting(skew, 1000, 35_000, oneNode)(l)
 	f.By = []time.Duration{time.Second, time.Minute, time.Hour, 40 * 24 * time.Hour}[l.r.IntN(4)]
 	if l.r.IntN(2) == 0 {
 		f.By = -f.By

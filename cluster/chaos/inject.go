@@ -226,19 +226,28 @@ func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
 	}
 }
 
-// lag replaces the lag profile, and then restores it.
+// lag adds a fixed delay to the lag profile.
 func (inj *injector) lag(f Fault, _ []string) error {
+	delay := func(p lagprofile.Profile) lagprofile.Profile {
+		return p.With(lagprofile.Link{}, true, "", lagprofile.Fixed(f.By))
+	}
+	return inj.withLag(delay, func() { sleep(inj.ctx, f.For) })
+}
+
+// withLag changes the lag profile, calls wait, and restores the profile.
+func (inj *injector) withLag(change func(lagprofile.Profile) lagprofile.Profile, wait func()) error {
 	settings, err := inj.c.Client().ReplicationSettings()
 	if err != nil {
 		return err
 	}
-	set := func(p lagprofile.Profile) action {
-		return func(ctx context.Context) error {
+	set := func(p lagprofile.Profile) error {
+		return inj.bounded(func(ctx context.Context) error {
 			return inj.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = p })
-		}
+		})
 	}
-	lagged := settings.Lag.With(lagprofile.Link{}, true, "", lagprofile.Fixed(f.By))
-	return inj.during(f.For, set(lagged), set(settings.Lag))
+	err = set(change(settings.Lag))
+	wait()
+	return errors.Join(err, set(settings.Lag))
 }
 
 func (inj *injector) rotate(Fault, []string) error {
@@ -288,38 +297,4 @@ func isRejection(err error) bool {
 	var apiErr smithy.APIError
 	return errors.As(err, &apiErr) && errors.As(err, &response) &&
 		response.HTTPStatusCode() < http.StatusInternalServerError
-}
-
-// hardware injects a fault of a simulated machine. Afterwards it starts the nodes, which may have exited.
-func (inj *injector) hardware(f Fault, nodes []string) error {
-	var repair func()
-	begin := func(ctx context.Context) (err error) {
-		repair, err = inj.breakHardware(ctx, f, nodes)
-		return err
-	}
-	return inj.during(f.For, begin, func(ctx context.Context) error {
-		if repair != nil {
-			repair()
-		}
-		return inj.start(nodes)(ctx)
-	})
-}
-
-// corruptFor is how long a node with a damaged file may run before it is replaced.
-const corruptFor = 5 * time.Second
-
-func (inj *injector) corrupt(f Fault, nodes []string) error {
-	if err := inj.bounded(inj.nodes((*cluster.Cluster).Kill, nodes)); err != nil {
-		return err
-	}
-	repair, err := inj.breakHardware(inj.cleanupCtx, f, nodes)
-	if err != nil {
-		return errors.Join(err, inj.bounded(inj.start(nodes)))
-	}
-	defer repair()
-	ctx, cancel := context.WithTimeout(inj.cleanupCtx, corruptFor)
-	defer cancel()
-	_ = inj.c.Start(ctx, nodes...) // the node may refuse to start
-	<-ctx.Done()
-	return inj.replace(f, nodes)
 }

@@ -45,6 +45,15 @@ const (
 	MovePrimary  Kind = "move-primary"
 )
 
+// The kinds of simulated fault to which other code of this package refers.
+const (
+	hungDisk   Kind = "hung-disk"
+	corrupt    Kind = "corrupt"
+	skew       Kind = "skew"
+	loseRegion Kind = "lose-region"
+	converge   Kind = "converge"
+)
+
 // A kindSpec declares a kind of fault. Parsing, validation, injection, generation, the report and the
 // manual's table derive from it, and the other interfaces are tested against it.
 type kindSpec struct {
@@ -59,7 +68,11 @@ type kindSpec struct {
 
 	stops     bool // the target's nodes stop serving, so a Region can lose its quorum
 	exclusive bool // waits for other such faults in the target's Region, as any fault on a single node does
+	degrades  bool // the nodes keep running, so the fault waits only for others of its kind in the Region
 	simulated bool // needs [Options.Hardware]
+
+	// A generated schedule has a simulated fault only if the cluster has this many Regions, and nodes in each.
+	minRegions, minNodes int
 
 	// Where else the fault is available, apart from schedules. TestOtherInterfacesMatch checks these.
 	command string // of the CLI, with any flag that selects the fault
@@ -104,6 +117,7 @@ func kindSpecs() []kindSpec {
 //   - lasts: the fault takes a duration, after which it is undone.
 //   - stops: it takes nodes down.
 //   - exclusive: it waits for other exclusive faults in its Region.
+//   - degrades: it overlaps with those.
 //   - simulated: it needs simulated machines.
 //   - command, route, step: its equivalents in the CLI and the control API, and whether scenario files have one.
 //   - generate: makes a random fault, for the kinds that default schedules omit. The numbers in lasting are the
@@ -237,33 +251,53 @@ func newKindSpecs() []kindSpec {
 		effect: "Cuts the power, if possible during a sync. Any part of what was not synced is lost",
 		inject: (*injector).hardware, generate: lasting("power-loss", 500, 5000, nodeOrRegion),
 	}, {
-		kind: "slow-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		kind: "slow-disk", places: 1, targets: anyTarget, lasts: true, degrades: true, simulated: true,
 		arguments: []argument{latency},
 		effect:    "Delays each write by a random time up to the given one",
-		inject:    (*injector).hardware, generate: withAmount(lasting("slow-disk", 1000, 6000, oneNode), 10, 200),
+		inject:    (*injector).degrade, generate: generateSlowDisk,
 	}, {
-		kind: "hung-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		kind: hungDisk, places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true, minNodes: 3,
 		effect: "Blocks all writes; the node exits after 30 seconds",
-		inject: (*injector).hardware, generate: lasting("hung-disk", 1000, 40_000, oneNode),
+		inject: (*injector).hardware, generate: lasting(hungDisk, 1000, 40_000, oneNode),
 	}, {
-		kind: "full-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		kind: "full-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true, minNodes: 3,
 		effect: "Fails writes with `ENOSPC`; the node exits",
 		inject: (*injector).hardware, generate: lasting("full-disk", 1000, 5000, oneNode),
 	}, {
-		kind: "failing-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		kind: "failing-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true, minNodes: 3,
 		arguments: []argument{probabilityArgument(optionalProbability)},
 		effect:    "Fails reads, writes and syncs with `EIO`; the node exits",
 		inject:    (*injector).hardware, generate: generateFailingDisk,
 	}, {
-		kind: "corrupt", places: 1, targets: aNode, exclusive: true, simulated: true,
+		kind: corrupt, places: 1, targets: aNode, exclusive: true, simulated: true, minNodes: 3,
 		arguments: []argument{fileArgument()},
 		effect:    "Kills the node, damages a file and restarts it. Five seconds later, replaces it",
 		inject:    (*injector).corrupt, generate: generateCorruption,
 	}, {
-		kind: "skew", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		kind: skew, places: 1, targets: aNode, lasts: true, degrades: true, simulated: true, minNodes: 3,
 		arguments: []argument{durationArgument("by", "clock skew", -maxJump, maxJump)},
 		effect:    "Makes the node's wall clock jump ahead or, with a negative duration, back",
-		inject:    (*injector).hardware, generate: generateSkew,
+		inject:    (*injector).degrade, generate: generateSkew,
+	}, {
+		kind: "starve", places: 1, targets: anyTarget, lasts: true, degrades: true, simulated: true,
+		arguments: []argument{latency},
+		effect:    "Often stalls a goroutine, and sometimes the whole node, for a random time up to the given one",
+		inject:    (*injector).degrade, generate: generateStarvation,
+	}, {
+		kind: "reelect", places: 1, targets: aRegion, stops: true, exclusive: true, simulated: true, minNodes: 3,
+		effect:   "Partitions the nodes until the leader has stepped down and won a later election",
+		inject:   (*injector).reelect,
+		generate: func(l *lane) Fault { return Fault{Kind: "reelect", Places: oneRegion(l)} },
+	}, {
+		kind: loseRegion, places: 1, targets: aRegion, lasts: true, stops: true, exclusive: true, simulated: true,
+		minRegions: 2,
+		arguments:  []argument{lossModeArgument()},
+		effect:     "Kills the Region, takes over its keys or recovers it, and starts it again",
+		inject:     (*injector).loseRegion, generate: generateRegionLoss,
+	}, {
+		kind: converge, simulated: true, minRegions: 2,
+		effect: "Ends the active faults, and delays the later ones until the Regions have converged under load",
+		inject: (*injector).converge, generate: func(*lane) Fault { return Fault{Kind: converge} },
 	}}
 }
 

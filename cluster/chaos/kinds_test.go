@@ -64,7 +64,7 @@ func TestGenerateFaults(t *testing.T) {
 		}
 	}
 	single := Shape{Regions: []string{"us-east-1"}, Nodes: 1}
-	if s := GenerateFaults(3, single, time.Minute, []Kind{"corrupt", "skew", "hung-disk", Drop}); len(s) > 0 {
+	if s := GenerateFaults(3, single, time.Minute, []Kind{"corrupt", "skew", "hung-disk", "reelect", loseRegion, Drop}); len(s) > 0 {
 		t.Errorf("a single node cannot survive:\n%s", s)
 	}
 }

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -88,9 +89,27 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 	for _, a := range faults {
 		explains := a.Fault.quorumLostIn(nodes) == region || a.Fault.failsRequestsIn() == region
-		if explains && f.End >= a.Begin && f.Start <= a.End+int64(recoveryGrace) {
+		explains = explains || slowsDownRemainder(a, faults, region)
+		over := f.Start > a.End+int64(recoveryGrace)
+		if a.Fault.Kind == loseRegion && a.Fault.Mode == modeEmpty { // later faults can delay the return of its keys
+			over = false
+		}
+		if explains && f.End >= a.Begin && !over {
 			return true
 		}
 	}
 	return false
+}
+
+// slowsDownRemainder reports whether a makes nodes of the Region slow while another fault has struck one. The
+// remaining nodes may then be unable to elect a leader.
+func slowsDownRemainder(a Applied, faults []Applied, region string) bool {
+	if !a.Fault.spec().degrades || a.Fault.Kind == skew || regionOf(a.Fault.Places[0]) != region {
+		return false
+	}
+	return slices.ContainsFunc(faults, func(other Applied) bool {
+		overlaps := other.Begin <= a.End && other.End >= a.Begin
+		strikesNode := !other.Fault.spec().degrades && slices.Contains(other.Fault.regions(), region)
+		return overlaps && strikesNode
+	})
 }

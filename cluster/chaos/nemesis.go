@@ -38,6 +38,13 @@ type Applied struct {
 // cluster, and returns the function that ends it.
 type Hardware func(ctx context.Context, f Fault, nodes []string) (repair func(), err error)
 
+// A simulation holds what only the faults of a simulated cluster need.
+type simulation struct {
+	breakHardware Hardware
+	// awaitConvergence waits for the Regions to converge, and adds the result to the verdict "settled".
+	awaitConvergence func(ctx context.Context, c *cluster.Cluster, when string)
+}
+
 // A nemesis injects the faults of a schedule into a cluster. The name comes from Jepsen.
 type nemesis struct {
 	dir     string
@@ -46,52 +53,86 @@ type nemesis struct {
 	note    func(string, ...any)
 	begun   atomic.Int64 // number of faults so far
 
-	hardware Hardware // nil unless the cluster is simulated
+	simulation *simulation // nil unless the cluster is simulated
 
 	mu      sync.Mutex
 	applied []Applied
-	locks   map[string]chan struct{} // per-Region mutex for node faults
+	locks   map[string]chan struct{} // see Fault.locks
 }
 
 func newNemesis(c *cluster.Cluster, rec *history.Recorder, note func(string, ...any)) *nemesis {
-	n := &nemesis{dir: string(c.Dir), program: c.Program, rec: rec, note: note, locks: map[string]chan struct{}{}}
-	for _, r := range append(c.File.Names(), string(Lag)) {
-		n.locks[r] = make(chan struct{}, 1)
-	}
-	return n
+	return &nemesis{dir: string(c.Dir), program: c.Program, rec: rec, note: note, locks: map[string]chan struct{}{}}
 }
 
 // play injects each scheduled fault at its start time and returns once all have been reverted.
 // Canceling ctx reverts active faults immediately and skips the rest.
 func (n *nemesis) play(ctx context.Context, s Schedule) []Applied {
+	origin := time.Now()
+	rest := slices.SortedStableFunc(slices.Values(s), byStart)
+	for len(rest) > 0 {
+		rest = n.playUntilConverge(ctx, origin, rest)
+		if len(rest) > 0 {
+			n.apply(ctx, rest[0])
+			origin = time.Now().Add(-rest[0].At)
+			rest = rest[1:]
+		}
+	}
+	slices.SortFunc(n.applied, func(a, b Applied) int { return cmp.Compare(a.Begin, b.Begin) })
+	return n.applied
+}
+
+// playUntilConverge plays sorted faults, and returns once all have been reverted. If it reaches a converge fault, it
+// ends the active ones early and returns the rest of the schedule, from that fault on.
+func (n *nemesis) playUntilConverge(ctx context.Context, origin time.Time, s Schedule) (rest Schedule) {
+	active, endFaults := context.WithCancel(ctx)
+	defer endFaults()
 	var wg sync.WaitGroup
-	begun := time.Now()
 	// No goroutine exists before its fault begins, so that a simulation without a fault is the same up
 	// to that moment.
-	for _, f := range slices.SortedStableFunc(slices.Values(s), byStart) {
-		sleep(ctx, f.At-time.Since(begun))
+	for i, f := range s {
+		sleep(ctx, f.At-time.Since(origin))
 		if ctx.Err() != nil {
 			break
 		}
-		wg.Go(func() { n.applyExclusive(ctx, f) })
+		if f.Kind == converge {
+			endFaults()
+			rest = s[i:]
+			break
+		}
+		wg.Go(func() { n.applyExclusive(active, f) })
 	}
 	wg.Wait()
-	slices.SortFunc(n.applied, func(a, b Applied) int { return cmp.Compare(a.Begin, b.Begin) })
-	return n.applied
+	return rest
+}
+
+// locks returns the names of the locks that a fault holds while it is active.
+func (f Fault) locks() []string {
+	switch {
+	case f.Kind == Lag: // each restores the profile that it found
+		return []string{string(Lag)}
+	case f.spec().degrades:
+		return []string{string(f.Kind) + " " + regionOf(f.Places[0])}
+	}
+	return f.regions()
+}
+
+// lock returns the lock with the given name.
+func (n *nemesis) lock(name string) chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.locks[name] == nil {
+		n.locks[name] = make(chan struct{}, 1)
+	}
+	return n.locks[name]
 }
 
 // applyExclusive applies f once no other fault is affecting nodes in the same Regions. If ctx ends
 // first, the result is empty.
 func (n *nemesis) applyExclusive(ctx context.Context, f Fault) Applied {
-	locks := f.regions()
-	if f.Kind == Lag { // each restores the profile that it found
-		locks = []string{string(Lag)}
-	}
-	for _, name := range locks {
-		if lock := n.locks[name]; lock != nil {
-			lock <- struct{}{}
-			defer func() { <-lock }()
-		}
+	for _, name := range f.locks() {
+		lock := n.lock(name)
+		lock <- struct{}{}
+		defer func() { <-lock }()
 	}
 	if ctx.Err() != nil {
 		return Applied{}
@@ -104,7 +145,7 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 	a := Applied{Fault: f, Text: f.String(), Begin: n.rec.Now()}
 	owner := fmt.Sprintf("chaos-%d", n.begun.Add(1))
 	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a, owner: owner}
-	inj.breakHardware = n.hardware
+	inj.simulation = n.simulation
 	var err error
 	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
 		err = inj.do(f)
@@ -133,12 +174,12 @@ type injector struct {
 	a          *Applied
 	owner      string // marks the fault's rules, so that reverting it leaves overlapping faults active
 
-	breakHardware Hardware
+	*simulation
 }
 
 // do injects the fault, waits for its duration and reverts it.
 func (inj *injector) do(f Fault) error {
-	if f.spec().simulated && inj.breakHardware == nil {
+	if f.spec().simulated && inj.simulation == nil {
 		return fmt.Errorf("%s needs a simulated cluster", f.Kind)
 	}
 	places, err := inj.places(f)
@@ -167,7 +208,7 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 			if node == "majority" {
 				names = inj.majority(region, leader)
 			}
-		case !namesNode && f.spec().stops: // kill, pause and the like act on nodes, so expand the Region
+		case !namesNode && f.spec().targets == anyTarget: // kill and the like act on nodes, so expand the Region
 			names, err = inj.c.Client().Resolve(inj.cleanupCtx, target)
 		default: // a node or Region name, which ResolveLeader only validates
 			var place string

@@ -33,8 +33,8 @@ type Options struct {
 	For     time.Duration // duration of the load and fault phase
 	Clients int
 	Pace    time.Duration // mean delay between a client's requests
-	// NodeClients adds a reader and a writer of a few keys for each node. Operations does not limit them, and a run
-	// with Drive has none.
+	// NodeClients adds clients of a few keys: a reader and a writer for each node, and up to four for each Region.
+	// Operations does not limit them, and a run with Drive has none.
 	NodeClients bool
 	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
 	Schedule Schedule
@@ -135,6 +135,9 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 		if err := f.checkMajority(c); err != nil {
 			return err
 		}
+		if len(c.File.Regions) < f.spec().minRegions {
+			return fmt.Errorf("fault %s needs another Region: add one to --regions", f)
+		}
 		if f.At >= o.For {
 			return fmt.Errorf("fault %s starts at %s, after the %s load has ended: increase --for", f, f.At, o.For)
 		}
@@ -156,7 +159,7 @@ func validateRegions(names []string) error {
 // checkMajority rejects a fault that a Region can survive only if a majority of its nodes is healthy, unless the
 // Region is large enough.
 func (f Fault) checkMajority(c *cluster.Cluster) error {
-	if f.Kind != "corrupt" && f.Kind != "skew" {
+	if f.Kind != corrupt && f.Kind != skew {
 		return nil
 	}
 	region, _ := c.File.Region(regionOf(f.Places[0]))

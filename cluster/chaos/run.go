@@ -62,6 +62,7 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		keys:    newKeyPool(c.File.Names()),
 		canary:  leak.New(),
 		report:  newReport(c, o),
+		settled: clients.Verdict{Judge: "settled", Unit: "links"},
 	}
 	if o.unloaded() { // no built-in workload, so there is no request history to check
 		if err := errors.Join(r.performUnloaded(ctx), rec.Close()); err != nil {
@@ -145,7 +146,7 @@ func (r *run) perform(ctx context.Context) error {
 	following.Wait()
 	r.report.Attempts = r.factory.attempts.list()
 	r.report.Verdicts = append(r.report.Verdicts,
-		checkAudit(cleanupCtx, r.c, r.report.Attempts), shredding.verdict(cleanupCtx, r.report.Faults))
+		checkAudit(cleanupCtx, r.c, r.report.Attempts), shredding.verdict(cleanupCtx))
 	return nil
 }
 
@@ -194,7 +195,9 @@ func (r *run) load(ctx context.Context) {
 		r.startNodeClients(ctx, &wg)
 	}
 	nemesis := newNemesis(r.c, r.rec, r.Note)
-	nemesis.hardware = r.Hardware
+	if r.Hardware != nil {
+		nemesis.simulation = &simulation{breakHardware: r.Hardware, awaitConvergence: r.awaitConvergence}
+	}
 	r.report.Faults = nemesis.play(ctx, r.Schedule)
 	<-ctx.Done()
 	r.report.LoadEnd = r.rec.Now()

@@ -39,10 +39,17 @@ type shreddingChecker struct {
 // regionShredding is the state of the checker for one Region.
 type regionShredding struct {
 	name      string
+	life      uint64                  // in which the log was read
 	next      uint64                  // the next log record to read
 	leaves    map[materialID][]uint64 // the wrapping keys of material that is not destroyed
 	destroyed []destroyedMaterial
 	sightings []sighting
+}
+
+// startOver forgets the log, of which a recovery has discarded a part. The new life's key ring can use the same
+// leaves for other material.
+func (r *regionShredding) startOver(life uint64) {
+	*r = regionShredding{name: r.name, life: life, next: 1, leaves: map[materialID][]uint64{}, sightings: r.sightings}
 }
 
 type materialID struct {
@@ -66,8 +73,10 @@ type sighting struct {
 
 func newShreddingChecker(c *cluster.Cluster, rec *history.Recorder) *shreddingChecker {
 	s := &shreddingChecker{c: c, rec: rec}
-	for _, name := range c.File.Names() {
-		s.regions = append(s.regions, &regionShredding{name: name, next: 1, leaves: map[materialID][]uint64{}})
+	for _, region := range c.File.Regions {
+		r := &regionShredding{name: region.Name}
+		r.startOver(region.Life)
+		s.regions = append(s.regions, r)
 	}
 	return s
 }
@@ -84,6 +93,7 @@ func (s *shreddingChecker) follow(ctx context.Context) {
 				limit, cancel := context.WithTimeout(ctx, shreddingReadTimeout)
 				_ = s.readLog(limit, r, nodes[turn%len(nodes)].Name) // the next node continues where this one failed
 				cancel()
+				s.nodesOf(r) // drops what was read across a recovery
 				if len(r.destroyed) > known {
 					s.openRings(r, r.destroyed[known:])
 				}
@@ -94,13 +104,17 @@ func (s *shreddingChecker) follow(ctx context.Context) {
 	wg.Wait()
 }
 
-// nodesOf returns the Region's current nodes, which faults add and remove.
+// nodesOf returns the Region's current nodes, which faults add and remove. If the Region has been recovered since
+// the last call, the checker starts over there.
 func (s *shreddingChecker) nodesOf(r *regionShredding) []layout.Node {
 	file, err := layout.ReadCluster(s.c.Dir)
 	if err != nil {
 		file = s.c.File
 	}
 	region, _ := file.Region(r.name)
+	if region.Life > r.life {
+		r.startOver(region.Life)
+	}
 	return region.Nodes
 }
 
@@ -180,7 +194,7 @@ func (s *shreddingChecker) openRings(r *regionShredding, materials []destroyedMa
 
 // verdict reads the rest of the logs, checks all destroyed material once more, and returns the result. It must
 // be called after follow has returned.
-func (s *shreddingChecker) verdict(ctx context.Context, _ []Applied) clients.Verdict {
+func (s *shreddingChecker) verdict(ctx context.Context) clients.Verdict {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	v := clients.Verdict{Judge: "shredding", Unit: "materials"}

@@ -20,7 +20,6 @@ import (
 func (r *run) heal(ctx context.Context) {
 	limit, cancel := context.WithTimeout(ctx, healTimeout)
 	defer cancel()
-	r.settled = clients.Verdict{Judge: "settled", Unit: "links"}
 	c, err := cluster.Open(string(r.c.Dir), r.c.Program, func(string, ...any) {})
 	if err == nil {
 		err = errors.Join(c.Heal(limit, "", ""), startAll(limit, c))
@@ -30,12 +29,13 @@ func (r *run) heal(ctx context.Context) {
 	}
 	switch {
 	case err == nil:
-		r.awaitConvergence(ctx, c)
+		r.Note("faults healed; waiting for the Regions to converge")
+		r.awaitConvergence(ctx, c, "all faults were healed")
 	case errors.Is(err, cluster.ErrUnknown):
 		const notReady = "some nodes were still not ready %s after all faults were healed: %v"
 		r.settled.Undecided = fmt.Sprintf(notReady, healTimeout, err)
 	default:
-		r.settled.Violation = fmt.Sprintf("could not heal the cluster: %v", err)
+		r.settled.Violation = cmp.Or(r.settled.Violation, fmt.Sprintf("could not heal the cluster: %v", err))
 	}
 }
 
@@ -51,20 +51,20 @@ func startAll(ctx context.Context, c *cluster.Cluster) (err error) {
 }
 
 // awaitConvergence waits for cross-Region replication to catch up unaided, and records a violation
-// in r.settled on timeout.
-func (r *run) awaitConvergence(ctx context.Context, c *cluster.Cluster) {
-	r.Note("faults healed; waiting for the Regions to converge")
+// in r.settled on timeout. The argument when names the beginning of the wait.
+func (r *run) awaitConvergence(ctx context.Context, c *cluster.Cluster, when string) {
 	limit, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
 	begun := time.Now()
 	lags, err := c.Client().AwaitConverged(limit)
-	r.settled.Checked = len(lags)
+	r.settled.Checked += len(lags)
 	if err != nil {
-		r.settled.Violation = fmt.Sprintf("not converged %s after the last fault was healed: %v", convergeTimeout, err)
-	} else {
-		took := time.Since(begun).Round(time.Millisecond)
-		r.settled.Notes = []string{fmt.Sprintf("the Regions converged %s after all faults were healed", took)}
+		text := fmt.Sprintf("not converged %s after %s: %v", convergeTimeout, when, err)
+		r.settled.Violation = cmp.Or(r.settled.Violation, text)
+		return
 	}
+	took := time.Since(begun).Round(time.Millisecond)
+	r.settled.Notes = append(r.settled.Notes, fmt.Sprintf("the Regions converged %s after %s", took, when))
 }
 
 // finalReads reads every key in every Region after writes have stopped, so that the history shows

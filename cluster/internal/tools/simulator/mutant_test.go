@@ -56,7 +56,7 @@ func TestDetectionScore(t *testing.T) {
 				}
 				seeds++
 				spent += result.CPU
-				if result.Violated() {
+				if result.Violated() && spent <= budget {
 					checkControl(t, worker, result)
 					found.Add(1)
 					fmt.Printf("found  %3d seeds %4.0f s  %s: %.200s\n", seeds, spent.Seconds(), d.name, result.problem())

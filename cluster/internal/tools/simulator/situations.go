@@ -12,13 +12,17 @@ import (
 
 // The rare situations that a search is meant to reach.
 const (
-	ElectionInHandoff  = "leader change during a handoff"
-	ElectionInRotation = "leader change during a rotation"
-	SnapshotInRotation = "snapshot install during a rotation"
-	PowerLossInRing    = "power loss while a key ring is saved"
-	CrashInSnapshot    = "crash while a snapshot is taken or installed"
-	CrashInAppend      = "crash while Raft entries are written"
-	ExitOnHungDisk     = "exit of a node whose disk hangs"
+	ElectionInHandoff   = "leader change during a handoff"
+	ElectionInRotation  = "leader change during a rotation"
+	ElectionInSkew      = "leader change while a clock is wrong"
+	DeletionInPartition = "deletion of a replica during a partition"
+	ElectionInStall     = "leader change while a node is slow"
+	Reelection          = "re-election of a former leader"
+	SnapshotInRotation  = "snapshot install during a rotation"
+	PowerLossInRing     = "power loss while a key ring is saved"
+	CrashInSnapshot     = "crash while a snapshot is taken or installed"
+	CrashInAppend       = "crash while Raft entries are written"
+	ExitOnHungDisk      = "exit of a node whose disk hangs"
 )
 
 // A recipe is a short schedule that makes a rare situation likely. Independent random faults almost never
@@ -53,6 +57,24 @@ func recipes() []recipe {
 		faults: `0s lag by 2s for 6s
 			500ms rotate
 			1s kill A/leader for 2s`,
+	}, {
+		situation: ElectionInSkew, regions: 1, nodes: 3,
+		faults: `0s skew A/N by 960h for 9s
+			500ms isolate A/leader for 3s
+			4500ms isolate A/leader for 3s`,
+	}, {
+		situation: Reelection, regions: 1, nodes: 3,
+		faults: `0s starve A/leader by 100ms for 5s
+			500ms reelect A`,
+	}, {
+		situation: ElectionInStall, regions: 1, nodes: 3,
+		faults: `0s slow-disk A/leader by 5s for 6s
+			700ms isolate A/leader for 5s`,
+	}, {
+		situation: DeletionInPartition, regions: 2, nodes: 1,
+		faults: `0s isolate B for 3s
+			500ms clock ahead 744h
+			1500ms rotate`,
 	}, {
 		situation: SnapshotInRotation, regions: 2, nodes: 3,
 		faults: `0s power-loss A/N for 5s
@@ -101,8 +123,11 @@ const aimMargin = 2 * time.Second
 func (t *Trial) aim(r *rand.Rand, schedule chaos.Schedule, allowed []chaos.Kind) chaos.Schedule {
 	forbidden := func(f chaos.Fault) bool { return !slices.Contains(allowed, f.Kind) }
 	all := recipes()
-	for _, i := range r.Perm(len(all)) {
-		chosen := all[i]
+	r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if r.IntN(4) > 0 { // trials of several Regions are costly, so leave the other recipes to those of one
+		slices.SortStableFunc(all, func(a, b recipe) int { return b.regions - a.regions })
+	}
+	for _, chosen := range all {
 		if len(t.Regions) < chosen.regions || t.Nodes < chosen.nodes {
 			continue
 		}

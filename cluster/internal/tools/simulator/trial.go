@@ -37,7 +37,7 @@ type Trial struct {
 	For         Duration            `json:"for"`
 	Clients     int                 `json:"clients"`
 	Pace        Duration            `json:"pace"`
-	NodeClients bool                `json:"nodeClients,omitempty"` // adds a reader and a writer per node
+	NodeClients bool                `json:"nodeClients,omitempty"` // see chaos.Options.NodeClients
 	Operations  []string            `json:"operations"`            // those that the clients send
 	Faults      []string            `json:"faults"`                // lines of a schedule
 	Lag         *lagprofile.Profile `json:"lag,omitempty"`
@@ -57,6 +57,9 @@ type Tuning struct {
 	// Disk is the longest time that a healthy disk takes for a write. Without it, writes take no virtual time,
 	// so a fault rarely meets one that is in flight.
 	Disk Duration `json:"disk,omitempty"`
+	// Stall is the longest time for which a healthy node's goroutine is descheduled. Without it, a goroutine runs
+	// until it blocks.
+	Stall Duration `json:"stall,omitempty"`
 	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
 	Rough bool `json:"rough,omitempty"`
 	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
@@ -134,7 +137,8 @@ func lines(schedule chaos.Schedule) []string {
 
 // randomTrial returns a random cluster and workload, without faults. pick chooses uniformly, so repeating
 // a value gives it more weight. One Region runs the same Raft, lease and cache code as three, at a third of
-// the cost. A zero in Tuning keeps the node's default.
+// the cost, and Regions of one node run the same replication code as those of three. A zero in Tuning keeps the
+// node's default.
 func randomTrial(r *rand.Rand) Trial {
 	t := Trial{
 		Format:     format,
@@ -145,18 +149,22 @@ func randomTrial(r *rand.Rand) Trial {
 		Pace:       milliseconds(pick(r, 100, 200, 400, 800)), // mean delay between a client's requests
 		Operations: subset(r, chaos.Operations()),
 		Tuning: Tuning{
-			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),        // Raft entries
-			HashEvery:     pick[uint64](r, 0, 1, 8),              // log records between comparisons of state digests
-			Election:      milliseconds(pick(r, 0, 0, 300, 800)), // Raft timeout
-			Commit:        milliseconds(pick(r, 0, 0, 50)),       // Raft timeout
-			Batch:         pick(r, 0, 0, 1, 4),                   // Raft entries per message
-			Disk:          milliseconds(pick(r, 0, 2, 10)),       // longest duration of a write
-			Rough:         r.IntN(3) > 0,                         // killed nodes die in the middle of a write
+			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),          // Raft entries
+			HashEvery:     pick[uint64](r, 0, 1, 8),                // log records between checks of state digests
+			Election:      milliseconds(pick(r, 0, 0, 300, 800)),   // Raft timeout
+			Commit:        milliseconds(pick(r, 0, 0, 50)),         // Raft timeout
+			Batch:         pick(r, 0, 0, 1, 4),                     // Raft entries per message
+			Disk:          milliseconds(pick(r, 0, 2, 10)),         // longest duration of a write
+			Stall:         milliseconds(pick(r, 0, 0, 5, 50, 100)), // longest stall of a goroutine
+			Rough:         r.IntN(3) > 0,                           // killed nodes die in the middle of a write
 		},
 	}
 	t.NodeClients = r.IntN(4) > 0 // their steady writes would hide a defect that needs an idle Region
-	if t.Nodes == 5 {             // at most 10 nodes in total
-		t.Regions = t.Regions[:min(len(t.Regions), 2)]
+	switch {
+	case t.Nodes == 5:
+		t.Regions = t.Regions[:1]
+	case len(t.Regions) > 1 && r.IntN(2) == 0:
+		t.Nodes = 1
 	}
 	if r.IntN(4) == 0 { // one trial in four has replication delays
 		profile, _ := lagprofile.Preset(pick(r, lagprofile.Presets()...))
@@ -262,6 +270,8 @@ func (t Trial) Validate() error {
 		return errors.New("commit must be between 1ms and 1s")
 	case t.Tuning.Disk < 0 || t.Tuning.Disk > milliseconds(100):
 		return errors.New("disk must be between 0s and 100ms")
+	case t.Tuning.Stall < 0 || t.Tuning.Stall > milliseconds(100):
+		return errors.New("stall must be between 0s and 100ms")
 	case t.Tuning.Batch < 0 || t.Tuning.Batch > 64:
 		return errors.New("batch must be between 1 and 64")
 	}
@@ -278,7 +288,7 @@ func (t Trial) Validate() error {
 func (t Trial) String() string {
 	clients := view.Count(t.Clients, "client")
 	if t.NodeClients {
-		clients += " and 2 per node"
+		clients += " plus those of hot keys"
 	}
 	return fmt.Sprintf("%s of %s, %s, %s, %s", view.Count(len(t.Regions), "Region"), view.Count(t.Nodes, "node"),
 		clients, view.Count(len(t.Faults), "fault"), time.Duration(t.For))

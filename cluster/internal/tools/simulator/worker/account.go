@@ -46,7 +46,7 @@ func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulat
 	if err != nil {
 		return err
 	}
-	lines := slices.Concat(recorded, w.logLines(), w.messageLines(), w.eventLines())
+	lines := slices.Concat(recorded, troubleLines(report.Faults), w.logLines(), w.messageLines(), w.eventLines())
 	lines = append(lines, accountLine{at: time.Duration(report.LoadBegin), kind: "log", text: "the load begins"})
 	slices.SortStableFunc(lines, func(a, b accountLine) int {
 		return cmp.Or(cmp.Compare(a.at.Milliseconds(), b.at.Milliseconds()), a.rank-b.rank)
@@ -65,6 +65,24 @@ func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulat
 		}
 	}
 	return nil
+}
+
+// troubleLines explains the faults that failed, or that ended later than planned.
+func troubleLines(faults []chaos.Applied) (lines []accountLine) {
+	for _, a := range faults {
+		line := accountLine{at: time.Duration(a.End), kind: "fault", rank: rankFault}
+		switch {
+		case a.Error != "":
+			line.text = "failed: " + a.Text + ": " + a.Error
+		case a.Late != "":
+			line.text = "late: " + a.Text + ": " + a.Late
+		default:
+			continue
+		}
+		line.text = strings.ReplaceAll(line.text, "\n", "; ")
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 var electionText = regexp.MustCompile(`raft: [^"]*([Ee]lection|entering|vote|stepping down)|leading`)
@@ -134,6 +152,9 @@ func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, er
 		return nil, err
 	}
 	for _, m := range h.Marks {
+		if repeatsFault(m) {
+			continue
+		}
 		text := w.markText(m.Text)
 		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: text, rank: rankFault})
 	}
@@ -163,6 +184,13 @@ func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, er
 		lines = append(lines, response)
 	}
 	return lines, nil
+}
+
+// repeatsFault reports whether a mark comes from the cluster's own history of faults, and only repeats in other words
+// what the nemesis has marked.
+func repeatsFault(m history.Mark) bool {
+	operatorActions := []string{history.KindFence, history.KindForcePromote, history.KindRecover}
+	return m.Ends != 0 || (m.ID != 0 && !slices.Contains(operatorActions, m.Kind))
 }
 
 // markText returns the text of a fault's mark. A fault that waits for a write to interrupt is only armed when the

@@ -11,11 +11,13 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
 // TestAccount plays a handoff that a partition and the loss of a leader interrupt.
 func TestAccount(t *testing.T) {
+	sizetest.Slow(t)
 	schedule, err := chaos.ParseSchedule(`
 1s lag by 1s for 3s
 1500ms move-primary eu-west-1

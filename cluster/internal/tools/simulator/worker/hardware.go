@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"syscall"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 )
@@ -21,12 +24,29 @@ const (
 	failingDisk chaos.Kind = "failing-disk"
 	corrupt     chaos.Kind = "corrupt"
 	skew        chaos.Kind = "skew"
+	starve      chaos.Kind = "starve"
+	loseRegion  chaos.Kind = "lose-region"
 )
 
-// breakHardware injects a simulated hardware fault, and returns the function that ends it. A power loss
-// hits all of nodes, and any other fault only the first. Until the repair, w.broken lists the fault, which
-// excuses an exit of that node that the fault explains.
+// breakHardware injects a simulated hardware fault, and returns the function that ends it.
 func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+	switch f.Kind {
+	case skew:
+		w.setSkew(nodes[0], f.By)
+		return func() { w.setSkew(nodes[0], 0) }, nil
+	case slowDisk:
+		return w.slowDisks.begin(nodes, f.By), nil
+	case starve:
+		return w.processors.starve(nodes, f.By), nil
+	case loseRegion:
+		return func() {}, w.leaveOneDisk(nodes)
+	}
+	return w.breakDisks(ctx, f, nodes)
+}
+
+// breakDisks cuts the power of all nodes, or breaks the disk of the first. Until the repair, w.broken lists the fault,
+// which excuses an exit of that node that the fault explains.
+func (w *world) breakDisks(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
 	name, machines := nodes[0], w.c.Machines
 	w.mu.Lock()
 	r := rand.New(rand.NewPCG(w.random.Uint64(), 0))
@@ -35,8 +55,6 @@ func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string
 	switch f.Kind {
 	case powerLoss:
 		err = w.cutPower(ctx, nodes, r)
-	case slowDisk:
-		machines.SetDisk(name, func(string) time.Duration { return rand.N(f.By) })
 	case hungDisk:
 		machines.SetDisk(name, func(string) time.Duration { return f.For + time.Hour })
 	case fullDisk:
@@ -45,7 +63,6 @@ func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string
 		machines.FailDisk(name, ioErrors(cmp.Or(f.P, 1)))
 	case corrupt:
 		err = w.damage(name, f.File, r)
-	case skew: // the node's clock reads its offset from w.broken
 	default:
 		err = fmt.Errorf("the simulator has no fault %s", f.Kind)
 	}
@@ -93,6 +110,24 @@ func (w *world) damage(name, part string, r *rand.Rand) error {
 	return w.disks.SyncAll(string(w.c.Machines.Of(name).Folder)) // a power loss must not undo the damage
 }
 
+// leaveOneDisk destroys the Raft logs of all but one of the stopped nodes. It writes that node's state store, which
+// a simulation keeps in memory, to its directory, where recover-region looks for it.
+func (w *world) leaveOneDisk(nodes []string) error {
+	survivor := nodes[rand.N(len(nodes))]
+	w.logFault(survivor, "only this node's disk survives")
+	for _, name := range nodes {
+		if name == survivor {
+			continue
+		}
+		if err := os.RemoveAll(w.clusterDir().Node(name).Raft()); err != nil {
+			return err
+		}
+	}
+	memory, dir := w.c.Machines.State(survivor)
+	_, err := vfs.Clone(memory, vfs.Default, dir, w.clusterDir().Node(survivor).State())
+	return err
+}
+
 // faultPrefix starts the log messages of logFault.
 const faultPrefix = "simulator: "
 
@@ -106,9 +141,12 @@ func (w *world) clockOf(name string) func() time.Time {
 	return func() time.Time {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if f := w.broken[name]; f.Kind == skew {
-			return skewedNow(f.By)
-		}
-		return skewedNow(0)
+		return skewedNow(w.skews[name])
 	}
+}
+
+func (w *world) setSkew(name string, by time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.skews[name] = by
 }

@@ -112,6 +112,9 @@ func (w *world) awaitTornWrite(name string, kept int, r *rand.Rand) {
 // crashed is called at the moment at which a node is killed or loses power. It writes what is left of the node's
 // files to the directory of its next process.
 func (w *world) crashed(c nodetest.Crash) (err error) {
+	w.mu.Lock()
+	w.crashes[c.Node]++
+	w.mu.Unlock()
 	text := "the process dies"
 	if c.PowerLost {
 		text = "the power is off"

@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -41,10 +42,15 @@ func (w *world) breakAimed(ctx context.Context, f chaos.Fault, nodes []string) (
 	return w.breakHardware(ctx, f, nodes)
 }
 
-// leaderChanges returns the log lines in which a node took over as its Region's leader from another.
-func (w *world) leaderChanges() (changes []logLine) {
+// elections returns the log lines in which a node took over as its Region's leader from another. It also counts the
+// nodes that led again without a restart in between.
+func (w *world) elections() (changes []logLine, reelections int) {
 	leaders := map[string]string{} // by Region
+	hasLed := map[string]bool{}    // by node, since its start
 	for _, l := range w.log.lines {
+		if strings.Contains(l.text, "raft: initial configuration") {
+			delete(hasLed, l.node)
+		}
 		if !strings.Contains(l.text, "msg=leading ") {
 			continue
 		}
@@ -52,22 +58,54 @@ func (w *world) leaderChanges() (changes []logLine) {
 		if previous, ok := leaders[region]; ok && previous != l.node {
 			changes = append(changes, l)
 		}
+		if hasLed[l.node] {
+			reelections++
+		}
 		leaders[region] = l.node
+		hasLed[l.node] = true
 	}
-	return changes
+	return changes, reelections
 }
 
-// countOverlaps counts the elections and snapshot installs that happened during a change of a key.
-func (w *world) countOverlaps() {
-	elections := w.leaderChanges()
+// countOverlaps counts the elections and snapshot installs that happened during a change of a key or during
+// another fault.
+func (w *world) countOverlaps(faults []chaos.Applied) {
+	elections, reelections := w.elections()
 	handoffs := w.periods("HandoffBegun", "PrimaryTaken", "HandoffAborted")
 	rotations := w.periods("RotationStarted", "RotationActivated", "RotationAbandoned")
+	skews := w.faultPeriods(faults, skew)
+	stalls := w.faultPeriods(faults, slowDisk, starve)
+	partitions := w.faultPeriods(faults, chaos.Isolate, chaos.Cut, chaos.OneWay, chaos.WipeBroker)
 	w.situations[simulator.ElectionInHandoff] = countWithin(elections, handoffs)
 	w.situations[simulator.ElectionInRotation] = countWithin(elections, rotations)
 	w.situations[simulator.SnapshotInRotation] = countWithin(w.restores, rotations)
+	w.situations[simulator.ElectionInSkew] = countWithin(elections, skews)
+	w.situations[simulator.ElectionInStall] = countWithin(elections, stalls)
+	w.situations[simulator.DeletionInPartition] = countWithin(w.replicaDeletions(), partitions)
+	w.situations[simulator.Reelection] = reelections
 }
 
 type period struct{ begin, end time.Time }
+
+// faultPeriods returns the times during which a fault of one of the kinds was active.
+func (w *world) faultPeriods(faults []chaos.Applied, kinds ...chaos.Kind) (list []period) {
+	for _, a := range faults {
+		if slices.Contains(kinds, a.Fault.Kind) {
+			list = append(list, period{w.began.Add(time.Duration(a.Begin)), w.began.Add(time.Duration(a.End))})
+		}
+	}
+	return list
+}
+
+// replicaDeletions returns the moments at which a Region deleted its copy of a multi-Region key.
+func (w *world) replicaDeletions() (moments []logLine) {
+	for _, e := range w.events {
+		if e.Type == "KeyDeleted" && arn.IsMultiRegion(e.Key) {
+			moments = append(moments, logLine{at: e.at})
+		}
+	}
+	return moments
+}
 
 // periods returns the times from each event of the type begin to the key's next event of a type in ends.
 func (w *world) periods(begin string, ends ...string) (list []period) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -16,17 +15,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/seeded"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator/disk"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node"
@@ -45,18 +39,22 @@ type world struct {
 	load     context.Context // canceled when a violation makes the rest of the load pointless
 	stopLoad func()
 
-	disks     *disk.Tracker        // nil if syncs cannot be observed
-	syncTraps map[string]*syncTrap // by node
+	disks      *disk.Tracker        // nil if syncs cannot be observed
+	syncTraps  map[string]*syncTrap // by node
+	processors processors
+	slowDisks  slowdowns
 
 	mu         sync.Mutex
 	random     *rand.Rand
-	broken     map[string]chaos.Fault // the active hardware fault, by node
-	damaged    map[string]bool        // the IDs of the nodes with a damaged file
-	names      map[string]string      // of the nodes, by ID and by address
+	broken     map[string]chaos.Fault   // the active fault of the disk or power supply, by node
+	skews      map[string]time.Duration // of the wall clocks, by node
+	damaged    map[string]bool          // the IDs of the nodes with a damaged file
+	names      map[string]string        // of the nodes, by ID and by address
 	exits      clients.Verdict
-	exitedAt   time.Duration             // the time of that verdict's violation, since the recording began
-	restores   []logLine                 // the times and nodes of snapshot installs
-	applied    map[logPosition]time.Time // when the first node applied each log record
+	exitedAt   time.Duration          // the time of that verdict's violation, since the recording began
+	restores   []logLine              // the times and nodes of snapshot installs
+	applied    map[string]*applyTimes // by Region
+	crashes    map[string]int         // by node
 	situations map[string]int
 }
 
@@ -71,6 +69,8 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 		stopLoad:   stopLoad,
 		began:      time.Now(), // until the cluster has started
 		syncTraps:  map[string]*syncTrap{},
+		processors: processors{nodes: map[seeded.Group]string{}},
+		skews:      map[string]time.Duration{},
 		damaged:    map[string]bool{},
 		names:      map[string]string{},
 		t:          t,
@@ -80,7 +80,8 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 		random:     rand.New(rand.NewPCG(job.Trial.Seed, 2<<32)),
 		broken:     map[string]chaos.Fault{},
 		exits:      clients.Verdict{Judge: "exits", Unit: "starts"},
-		applied:    map[logPosition]time.Time{},
+		applied:    map[string]*applyTimes{},
+		crashes:    map[string]int{},
 		situations: map[string]int{},
 	}
 }
@@ -96,6 +97,9 @@ func (w *world) play() *simulator.Result {
 	}
 	if err := w.start(); err != nil {
 		return &simulator.Result{Rejected: err.Error()}
+	}
+	if trial.Tuning.Stall > 0 {
+		defer w.processors.keepBusy(time.Duration(trial.Tuning.Stall))()
 	}
 	w.began = time.Now()
 	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{
@@ -121,7 +125,7 @@ func (w *world) play() *simulator.Result {
 	// The checker "logs" compares each node's event log with its state. Package chaos reads both from real
 	// files, which simulated nodes lack, so replace its verdict.
 	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
-	report.Verdicts[logs] = w.verifyStates()
+	report.Verdicts[logs] = w.verifyStates(report.Faults)
 	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
 	// cluster may be unable to serve them, which is then no further error.
 	if err := w.readEvents(); err != nil && !report.Violated() {
@@ -129,8 +133,8 @@ func (w *world) play() *simulator.Result {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.countOverlaps()                                  // adds to w.situations
-	report.Verdicts = append(report.Verdicts, w.exits) // whether a node exited without a cause
+	w.countOverlaps(report.Faults) // adds to w.situations
+	report.Verdicts = append(report.Verdicts, checkRegionTime(w.events, report.Faults, w.began), w.exits)
 	return &simulator.Result{Report: report, Situations: w.situations, ExitedAt: w.exitedAt}
 }
 
@@ -178,7 +182,8 @@ func (w *world) configure(c *node.Config) {
 	c.Timeouts.Election = time.Duration(tuning.Election)
 	c.Timeouts.Commit = time.Duration(tuning.Commit)
 	c.Wall = w.clockOf(name)
-	c.Machine.OnApply = func(seq uint64) { w.recordApply(logPosition{c.Region.Name, seq}) }
+	w.processors.assign(name)
+	c.Machine.OnApply = w.observeApplies(c)
 	nextHook := c.Machine.OnWrite
 	c.Machine.OnWrite = func(op string) {
 		if op == "restored" {
@@ -187,6 +192,9 @@ func (w *world) configure(c *node.Config) {
 		if tuning.Disk > 0 && strings.HasPrefix(op, "write ") {
 			// The hook runs both before and after a write, so each call sleeps for half of a latency.
 			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2)
+		}
+		if slow := w.slowDisks.of(name); slow != nil {
+			slow.wait(rand.N(slow.longest))
 		}
 		nextHook(op)
 	}
@@ -203,69 +211,6 @@ func (w *world) recordRestore(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.restores = append(w.restores, logLine{at: time.Now(), node: name})
-}
-
-// A logPosition identifies a log record.
-type logPosition struct {
-	region string
-	seq    uint64
-}
-
-func (w *world) recordApply(p logPosition) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if _, seen := w.applied[p]; !seen {
-		w.applied[p] = time.Now()
-	}
-}
-
-// verifyStates replays each node's event log, and compares the result with its state and with the other
-// nodes at the same position.
-func (w *world) verifyStates() clients.Verdict {
-	v := clients.Verdict{Judge: "logs", Unit: "records"}
-	file, err := layout.ReadCluster(w.c.Dir)
-	if err != nil {
-		v.Undecided = err.Error()
-		return v
-	}
-	digests := map[string]string{} // by Region and position
-	for _, name := range file.Nodes() {
-		disk, dir := w.c.Machines.State(name)
-		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
-		found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
-		if err != nil || !found.OK() {
-			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q",
-				name, err, found.Problems)
-			v.Violation = cmp.Or(v.Violation, text)
-			continue
-		}
-		v.Checked += int(found.Meta.Seq)
-		position := fmt.Sprint(place.Region, " at record ", found.Meta.Seq)
-		if other, ok := digests[position]; ok && other != found.Digest.String() {
-			v.Violation = cmp.Or(v.Violation, "the nodes of "+position+" have different states")
-		}
-		digests[position] = found.Digest.String()
-	}
-	return v
-}
-
-// An event is an entry of a Region's event log, and the simulated time at which it was first applied. The event's
-// own time is no substitute, because Region time jumps, and can lag after an election.
-type event struct {
-	*timeline.Entry
-	at time.Time
-}
-
-// readEvents reads the event logs of all Regions.
-func (w *world) readEvents() error {
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
-	defer cancel()
-	return w.c.Client().Events(ctx, w.job.Trial.Regions, control.EventQuery{}, func(e *timeline.Entry) error {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.events = append(w.events, event{new(*e), w.applied[logPosition{e.Region, e.Seq}]})
-		return nil
-	})
 }
 
 // ignoreLeaks must be deferred around the bubble. It recovers from synctest's panic about blocked

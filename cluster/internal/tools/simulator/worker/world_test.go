@@ -8,11 +8,13 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
 // TestHardwareFaults plays each fault that only a simulation has. That needs no patched runtime.
 func TestHardwareFaults(t *testing.T) {
+	sizetest.Slow(t)
 	schedule, err := chaos.ParseSchedule(`
 1s  power-loss us-east-1 for 1s
 5s  skew us-east-1/leader by -960h for 2s

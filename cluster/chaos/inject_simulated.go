@@ -1,0 +1,126 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// This file has the inject functions of the faults that only a simulation has.
+
+// hardware injects a fault of a simulated machine. Afterwards it starts the nodes, which may have exited.
+func (inj *injector) hardware(f Fault, nodes []string) error {
+	var repair func()
+	begin := func(ctx context.Context) (err error) {
+		repair, err = inj.breakHardware(ctx, f, nodes)
+		return err
+	}
+	return inj.during(f.For, begin, func(ctx context.Context) error {
+		if repair != nil {
+			repair()
+		}
+		return inj.start(nodes)(ctx)
+	})
+}
+
+// corruptFor is how long a node with a damaged file may run before it is replaced.
+const corruptFor = 5 * time.Second
+
+func (inj *injector) corrupt(f Fault, nodes []string) error {
+	if err := inj.bounded(inj.nodes((*cluster.Cluster).Kill, nodes)); err != nil {
+		return err
+	}
+	repair, err := inj.breakHardware(inj.cleanupCtx, f, nodes)
+	if err != nil {
+		return errors.Join(err, inj.bounded(inj.start(nodes)))
+	}
+	defer repair()
+	ctx, cancel := context.WithTimeout(inj.cleanupCtx, corruptFor)
+	defer cancel()
+	_ = inj.c.Start(ctx, nodes...) // the node may refuse to start
+	<-ctx.Done()
+	return inj.replace(f, nodes)
+}
+
+// clockSampleTime exceeds the time that a leader takes to read the clocks of its Region.
+const clockSampleTime = time.Second
+
+// degrade does not start the nodes afterwards, because another fault may have stopped them.
+func (inj *injector) degrade(f Fault, nodes []string) error {
+	repair, err := inj.breakHardware(inj.cleanupCtx, f, nodes)
+	if err != nil {
+		return err
+	}
+	sleep(inj.ctx, f.For)
+	repair()
+	if f.Kind == skew { // or one sample could also read the next wrong clock
+		sleep(inj.cleanupCtx, clockSampleTime)
+	}
+	return nil
+}
+
+// Limits of a reelect fault. Each election is won by the former leader about half of the time.
+const (
+	maxElections    = 4
+	stepDownTimeout = 5 * time.Second
+)
+
+// reelect makes a Region's leader lose the lead and regain it without a restart, so that whatever it has kept from
+// its earlier term is stale. Sometimes another node leads in between.
+//
+// It partitions the followers from one another throughout, so that only the leader can win without a rival's
+// vote. It then cuts off the leader until the Region has none, and repeats that if a follower wins the election.
+func (inj *injector) reelect(_ Fault, regions []string) error {
+	leader, err := inj.leader(regions[0])
+	if err != nil {
+		return err
+	}
+	var toLeader, amongFollowers []link
+	region, _ := inj.c.File.Region(regions[0])
+	for i, a := range region.Names() {
+		for _, b := range region.Names()[:i] {
+			if a == leader || b == leader {
+				toLeader = append(toLeader, link{a, b})
+			} else {
+				amongFollowers = append(amongFollowers, link{a, b})
+			}
+		}
+	}
+	partition := fault.Rule{Kind: fault.Partition}
+	err = inj.bounded(inj.rulesOn(partition, amongFollowers...))
+	for range maxElections {
+		err = errors.Join(err, inj.bounded(inj.rulesOn(partition, toLeader...)))
+		inj.awaitStepDown(region.Name)
+		err = errors.Join(err, inj.bounded(inj.rulesOff(partition, toLeader...)))
+		winner, _ := inj.leader(region.Name) // empty if the election takes too long
+		if winner == leader || err != nil || inj.ctx.Err() != nil {
+			break
+		}
+	}
+	return errors.Join(err, inj.bounded(inj.rulesOff(partition, amongFollowers...)))
+}
+
+// awaitStepDown waits until no node of the Region acts as its leader.
+func (inj *injector) awaitStepDown(region string) {
+	ctx, cancel := context.WithTimeout(inj.ctx, stepDownTimeout)
+	defer cancel()
+	for ctx.Err() == nil {
+		sleep(ctx, 200*time.Millisecond)
+		if _, err := inj.c.Client().ResolveLeader(ctx, region+"/leader"); err != nil {
+			return
+		}
+	}
+}
+
+// converge runs while no other fault is active; see nemesis.play. Like the end of a run, it waits without a lag
+// profile. It may outlast the load, because a later fault could hide a Region that has stopped replicating.
+func (inj *injector) converge(Fault, []string) error {
+	when := fmt.Sprintf("the faults paused at %.3f s", time.Duration(inj.a.Begin).Seconds())
+	noLag := func(lagprofile.Profile) lagprofile.Profile { return lagprofile.Profile{} }
+	return inj.withLag(noLag, func() { inj.awaitConvergence(inj.cleanupCtx, inj.c, when) })
+}

@@ -1,0 +1,94 @@
+package simulator
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+)
+
+// playSchedule runs a schedule on Regions of the given size, and requires that every fault worked and that the run
+// passed.
+func playSchedule(t *testing.T, regions, nodes int, text string) *Result {
+	t.Helper()
+	schedule, err := chaos.ParseSchedule(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := Settings{Regions: cluster.DefaultRegions()[:regions], Nodes: nodes, Clients: 2, Schedule: schedule}
+	result, err := builtWorker(t).Run(t.Context(), Job{Trial: settings.Trial(1), Account: &Filter{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	late := slices.ContainsFunc(result.Faults, func(a chaos.Applied) bool { return a.Late != "" })
+	if result.Word() != "ok" || result.Worked != len(schedule) || late {
+		t.Fatalf("%s%+v", result.Report, result.Faults)
+	}
+	return result
+}
+
+func TestLostRegionReturns(t *testing.T) {
+	for mode, want := range map[string]string{
+		"promote":  "PrimaryForced",
+		"fence":    "MemberFenced",
+		"survivor": "LifeBegun",
+		"backup":   "LifeBegun",
+		"empty":    "LifeBegun",
+	} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			result := playSchedule(t, 2, 1, "3s lose-region us-east-1 mode "+mode+" for 1s")
+			if !strings.Contains(string(result.Files[AccountFile]), want) {
+				t.Errorf("the trace has no event %s", want)
+			}
+		})
+	}
+}
+
+func TestConvergeEndsActiveFaultsAndDelaysLaterOnes(t *testing.T) {
+	result := playSchedule(t, 2, 1, `
+1s     kill us-east-1 for 5s
+1s     lag by 1m for 5s
+2s     converge
+2100ms rotate`)
+	kill, converge, rotate := result.Faults[0], result.Faults[2], result.Faults[3]
+	if kill.Fault.Kind != chaos.Kill {
+		kill = result.Faults[1]
+	}
+	if lasted := time.Duration(kill.End - kill.Begin); lasted > 4*time.Second || kill.End > converge.Begin {
+		t.Errorf("the kill lasted %s: %+v", lasted, result.Faults)
+	}
+	if gap := time.Duration(rotate.Begin - converge.End).Round(time.Millisecond); gap != 100*time.Millisecond {
+		t.Errorf("the next fault began %s after convergence", gap)
+	}
+	settled := slices.IndexFunc(result.Verdicts, func(v clients.Verdict) bool { return v.Judge == "settled" })
+	if v := result.Verdicts[settled]; v.Checked != 4 {
+		t.Errorf("want both links checked twice: %v", v)
+	}
+}
+
+func TestWholeRegionSlowsDown(t *testing.T) {
+	for _, kind := range []string{"starve", "slow-disk"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			result := playSchedule(t, 1, 3, "1s "+kind+" us-east-1 by 400ms for 4s")
+			i := slices.IndexFunc(result.ByOp, func(c chaos.Count) bool { return c.Name == "UpdateKeyDescription" })
+			if slowest := result.ByOp[i].Slowest; slowest < 200*time.Millisecond || len(result.Faults[0].Nodes) != 3 {
+				t.Errorf("the slowest write took %s of virtual time: %+v", slowest, result.Faults)
+			}
+		})
+	}
+}
+
+func TestSkewOverlapsOtherNodeFaults(t *testing.T) {
+	result := playSchedule(t, 1, 3, `
+1s skew us-east-1/leader by 960h for 4s
+2s isolate us-east-1/leader for 2s`)
+	if result.Situations[ElectionInSkew] == 0 {
+		t.Errorf("no election met the wrong clock: %+v", result.Faults)
+	}
+}

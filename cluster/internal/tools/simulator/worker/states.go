@@ -1,0 +1,62 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// verifyStates replays each node's event log, and compares the result with its state and with the other
+// nodes at the same position.
+func (w *world) verifyStates(faults []chaos.Applied) clients.Verdict {
+	v := clients.Verdict{Judge: "logs", Unit: "records"}
+	file, err := layout.ReadCluster(w.c.Dir)
+	if err != nil {
+		v.Undecided = err.Error()
+		return v
+	}
+	digests := map[string]string{} // by Region and position
+	for _, name := range file.Nodes() {
+		disk, dir := w.c.Machines.State(name)
+		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
+		found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
+		// A restore must not bring back material that was deleted after the backup, although the key still lists it.
+		if wasRestored(place.Region, faults) && slices.ContainsFunc(found.Problems, isMissingMaterial) {
+			found.Problems = slices.DeleteFunc(found.Problems, isMissingMaterial)
+			v.Notes = append(v.Notes, "unjudged: key material is missing on "+name+", which was restored from a backup")
+		}
+		if err != nil || !found.OK() {
+			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q",
+				name, err, found.Problems)
+			v.Violation = cmp.Or(v.Violation, text)
+			continue
+		}
+		v.Checked += int(found.Meta.Seq)
+		position := fmt.Sprint(place.Region, " at record ", found.Meta.Seq)
+		if other, ok := digests[position]; ok && other != found.Digest.String() {
+			v.Violation = cmp.Or(v.Violation, "the nodes of "+position+" have different states")
+		}
+		digests[position] = found.Digest.String()
+	}
+	return v
+}
+
+// wasRestored reports whether one of the faults recovered the Region from a backup.
+func wasRestored(region string, faults []chaos.Applied) bool {
+	return slices.ContainsFunc(faults, func(a chaos.Applied) bool {
+		return a.Fault.Kind == loseRegion && a.Fault.Mode == "backup" && a.Fault.Places[0] == region
+	})
+}
+
+func isMissingMaterial(problem string) bool {
+	return strings.HasPrefix(problem, "key material ") && strings.HasSuffix(problem, " is missing")
+}

@@ -104,7 +104,9 @@ func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 // slowsDownRemainder reports whether a makes nodes of the Region slow while another fault has struck one. The
 // remaining nodes may then be unable to elect a leader.
 func slowsDownRemainder(a Applied, faults []Applied, region string) bool {
-	if !a.Fault.spec().degrades || a.Fault.Kind == skew || regionOf(a.Fault.Places[0]) != region {
+	const harmlessDelay = 50 * time.Millisecond // far below Raft's timeouts
+	slows := a.Fault.spec().degrades && a.Fault.Kind != skew && a.Fault.By > harmlessDelay
+	if !slows || regionOf(a.Fault.Places[0]) != region {
 		return false
 	}
 	return slices.ContainsFunc(faults, func(other Applied) bool {

@@ -80,6 +80,7 @@ func TestImpossibleInputIsRejected(t *testing.T) {
 	corrupt := chaos.Schedule{{Kind: "corrupt", Places: []string{"us-east-1/1"}}}
 	for want, settings := range map[string]Settings{
 		"use --nodes 3":  {Regions: []string{"us-east-1"}, Nodes: 1, Schedule: corrupt},
+		"another Region": {Regions: []string{"us-east-1"}, Nodes: 1, Schedule: chaos.Schedule{{Kind: "converge"}}},
 		"AWS partitions": {Regions: []string{"us-east-1", "cn-north-1"}, Nodes: 1},
 	} {
 		_, err := builtWorker(t).Run(t.Context(), Job{Trial: settings.Trial(1)})

@@ -63,6 +63,11 @@ func recipes() []recipe {
 			500ms isolate A/leader for 3s
 			4500ms isolate A/leader for 3s`,
 	}, {
+		situation: ElectionInSkew, regions: 1, nodes: 3,
+		faults: `0s skew A/N by -1h for 9s
+			500ms kill A/leader for 3s
+			4500ms isolate A/leader for 3s`,
+	}, {
 		situation: Reelection, regions: 1, nodes: 3,
 		faults: `0s starve A/leader by 100ms for 5s
 			500ms reelect A`,

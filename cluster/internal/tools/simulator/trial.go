@@ -57,9 +57,6 @@ type Tuning struct {
 	// Disk is the longest time that a healthy disk takes for a write. Without it, writes take no virtual time,
 	// so a fault rarely meets one that is in flight.
 	Disk Duration `json:"disk,omitempty"`
-	// Stall is the longest time for which a healthy node's goroutine is descheduled. Without it, a goroutine runs
-	// until it blocks.
-	Stall Duration `json:"stall,omitempty"`
 	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
 	Rough bool `json:"rough,omitempty"`
 	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
@@ -149,14 +146,13 @@ func randomTrial(r *rand.Rand) Trial {
 		Pace:       milliseconds(pick(r, 100, 200, 400, 800)), // mean delay between a client's requests
 		Operations: subset(r, chaos.Operations()),
 		Tuning: Tuning{
-			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),          // Raft entries
-			HashEvery:     pick[uint64](r, 0, 1, 8),                // log records between checks of state digests
-			Election:      milliseconds(pick(r, 0, 0, 300, 800)),   // Raft timeout
-			Commit:        milliseconds(pick(r, 0, 0, 50)),         // Raft timeout
-			Batch:         pick(r, 0, 0, 1, 4),                     // Raft entries per message
-			Disk:          milliseconds(pick(r, 0, 2, 10)),         // longest duration of a write
-			Stall:         milliseconds(pick(r, 0, 0, 5, 50, 100)), // longest stall of a goroutine
-			Rough:         r.IntN(3) > 0,                           // killed nodes die in the middle of a write
+			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),        // Raft entries
+			HashEvery:     pick[uint64](r, 0, 1, 8),              // log records between checks of state digests
+			Election:      milliseconds(pick(r, 0, 0, 300, 800)), // Raft timeout
+			Commit:        milliseconds(pick(r, 0, 0, 50)),       // Raft timeout
+			Batch:         pick(r, 0, 0, 1, 4),                   // Raft entries per message
+			Disk:          milliseconds(pick(r, 0, 2, 10)),       // longest duration of a write
+			Rough:         r.IntN(3) > 0,                         // killed nodes die in the middle of a write
 		},
 	}
 	t.NodeClients = r.IntN(4) > 0 // their steady writes would hide a defect that needs an idle Region
@@ -191,9 +187,26 @@ func (t *Trial) generateFaults(r *rand.Rand, kinds []chaos.Kind) chaos.Schedule 
 		}
 	}
 	if r.IntN(2) == 0 {
-		return schedule
+		schedule = t.aim(r, schedule, allowed)
 	}
-	return t.aim(r, schedule, allowed)
+	isStarved := slices.ContainsFunc(schedule, func(f chaos.Fault) bool { return f.Kind == starve })
+	if slices.Contains(allowed, starve) && !isStarved && r.IntN(3) > 0 {
+		schedule = slices.Concat(t.shortStalls(r), schedule)
+	}
+	return schedule
+}
+
+const starve chaos.Kind = "starve"
+
+// shortStalls returns faults that starve every node a little throughout the load. Without them, a goroutine runs until
+// it blocks, so most races cannot happen.
+func (t *Trial) shortStalls(r *rand.Rand) (schedule chaos.Schedule) {
+	longest := time.Duration(milliseconds(pick(r, 5, 20, 50)))
+	for _, region := range t.Regions {
+		f := chaos.Fault{Kind: starve, Places: []string{region}, By: longest, For: time.Duration(t.For)}
+		schedule = append(schedule, f)
+	}
+	return schedule
 }
 
 // addNodeFaults gives each Region but the first its own sequence of node faults. A generated schedule has them in
@@ -270,8 +283,6 @@ func (t Trial) Validate() error {
 		return errors.New("commit must be between 1ms and 1s")
 	case t.Tuning.Disk < 0 || t.Tuning.Disk > milliseconds(100):
 		return errors.New("disk must be between 0s and 100ms")
-	case t.Tuning.Stall < 0 || t.Tuning.Stall > milliseconds(100):
-		return errors.New("stall must be between 0s and 100ms")
 	case t.Tuning.Batch < 0 || t.Tuning.Batch > 64:
 		return errors.New("batch must be between 1 and 64")
 	}

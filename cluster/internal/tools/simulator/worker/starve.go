@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -11,17 +10,24 @@ import (
 
 // Computing takes no virtual time, so a starved processor is modeled as stalls. They happen where a goroutine is
 // about to take a lock, which also opens the races between two critical sections that no blocking call separates.
+//
+// The chance of a stall grows with the time since the same function last took a lock on that node. Stalls in the few
+// functions that run all the time would otherwise slow the node down before a rare function had met any.
 const (
-	locksPerStall     = 20 // a goroutine stalls at one lock in this many
-	stallsPerFullStop = 10 // one stall in this many stops all goroutines of the node, at their next lock
+	stallInterval     = time.Second // between the stalls of a function that runs all the time, on average
+	maxStallChance    = 1.0 / 3
+	stallsPerFullStop = 10 // one stall in this many stops all goroutines of a starved node, at their next lock
 )
+
+// A lockSite is a function that takes a lock on one node.
+type lockSite struct{ node, function string }
 
 // processors starves nodes of CPU time. It needs no lock, because the patched runtime runs one goroutine at a time.
 type processors struct {
-	nodes   map[seeded.Group]string // the node to which each group of goroutines belongs
-	starved slowdowns               // by the fault
-	busy    *slowdown               // affects all other nodes; nil if the trial's tuning has no stalls
-	users   int                     // of the hook in package seeded, which slows the simulation down
+	nodes    map[seeded.Group]string // the node to which each group of goroutines belongs
+	starved  slowdowns
+	lastLock map[lockSite]time.Time
+	faults   int // that are active
 }
 
 // assign makes the calling goroutine, and those that it starts, part of a node.
@@ -33,24 +39,14 @@ func (p *processors) assign(node string) {
 
 // starve stalls the nodes' goroutines for up to longest at a time, until end is called.
 func (p *processors) starve(nodes []string, longest time.Duration) (end func()) {
-	return p.observeLocks(p.starved.begin(nodes, longest))
-}
-
-// keepBusy is like starve, but for every node that is not starved.
-func (p *processors) keepBusy(longest time.Duration) (end func()) {
-	p.busy = &slowdown{longest: longest, ended: make(chan struct{})}
-	return p.observeLocks(func() { close(p.busy.ended) })
-}
-
-// observeLocks installs the hook, and returns a function that calls endSlowdown and releases the hook.
-func (p *processors) observeLocks(endSlowdown func()) (end func()) {
-	p.users++
+	endSlowdown := p.starved.begin(nodes, longest)
+	p.faults++
 	seeded.ObserveLocks(p.beforeLock)
 	return func() {
 		endSlowdown()
-		p.users--
-		if p.users == 0 {
-			seeded.ObserveLocks(nil)
+		p.faults--
+		if p.faults == 0 {
+			seeded.ObserveLocks(nil) // observing slows the simulation down
 		}
 	}
 }
@@ -60,7 +56,7 @@ func (p *processors) beforeLock(g seeded.Group, caller string) {
 	if !ok || !isServerCode(caller) {
 		return
 	}
-	s := cmp.Or(p.starved.of(node), p.busy)
+	s := p.starved.of(node)
 	if s == nil {
 		return
 	}
@@ -68,11 +64,14 @@ func (p *processors) beforeLock(g seeded.Group, caller string) {
 		s.wait(rest)
 		return
 	}
-	if rand.N(locksPerStall) > 0 {
+	site := lockSite{node, caller}
+	idle := time.Since(p.lastLock[site])
+	p.lastLock[site] = time.Now()
+	if rand.Float64() >= min(idle.Seconds()/stallInterval.Seconds(), maxStallChance) {
 		return
 	}
 	stall := rand.N(s.longest)
-	if s != p.busy && rand.N(stallsPerFullStop) == 0 {
+	if rand.N(stallsPerFullStop) == 0 {
 		s.resume = time.Now().Add(stall)
 	}
 	s.wait(stall)

@@ -69,7 +69,7 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 		stopLoad:   stopLoad,
 		began:      time.Now(), // until the cluster has started
 		syncTraps:  map[string]*syncTrap{},
-		processors: processors{nodes: map[seeded.Group]string{}},
+		processors: processors{nodes: map[seeded.Group]string{}, lastLock: map[lockSite]time.Time{}},
 		skews:      map[string]time.Duration{},
 		damaged:    map[string]bool{},
 		names:      map[string]string{},
@@ -97,9 +97,6 @@ func (w *world) play() *simulator.Result {
 	}
 	if err := w.start(); err != nil {
 		return &simulator.Result{Rejected: err.Error()}
-	}
-	if trial.Tuning.Stall > 0 {
-		defer w.processors.keepBusy(time.Duration(trial.Tuning.Stall))()
 	}
 	w.began = time.Now()
 	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{

@@ -69,6 +69,27 @@ func TestGenerateFaults(t *testing.T) {
 	}
 }
 
+func TestOnlyDegradingFaultsOverlapInARegion(t *testing.T) {
+	shape := Shape{Regions: []string{"us-east-1"}, Nodes: 3}
+	overlaps := map[Kind]bool{}
+	s := GenerateFaults(3, shape, 5*time.Minute, []Kind{Isolate, "power-loss", skew, "slow-disk", "starve"})
+	for i, f := range s[:len(s)-1] {
+		if s[i+1].At < f.At+f.For {
+			overlaps[f.Kind] = true
+		}
+	}
+	if want := (map[Kind]bool{skew: true, "slow-disk": true, "starve": true}); !reflect.DeepEqual(overlaps, want) {
+		t.Errorf("the next fault begins during %v, want %v", overlaps, want)
+	}
+}
+
+func TestLoseRegionRejectsUnknownMode(t *testing.T) {
+	_, err := ParseSchedule("1s lose-region us-east-1 mode hang for 1s")
+	if err == nil || !strings.Contains(err.Error(), "promote, fence") {
+		t.Errorf("got %v, want the valid modes", err)
+	}
+}
+
 func TestParseKinds(t *testing.T) {
 	all, err := ParseKinds([]string{"all"})
 	if err != nil || !slices.Contains(all, Pause) || slices.Contains(all, "power-loss") {

@@ -209,11 +209,3 @@ func (w *world) recordRestore(name string) {
 	defer w.mu.Unlock()
 	w.restores = append(w.restores, logLine{at: time.Now(), node: name})
 }
-
-// ignoreLeaks must be deferred around the bubble. It recovers from synctest's panic about blocked
-// goroutines if a node has exited, because its goroutines then stay blocked by design.
-func ignoreLeaks(w **world) {
-	if *w != nil && (*w).c != nil && (*w).c.Halted() {
-		_ = recover()
-	}
-}

@@ -292,3 +292,19 @@ func TestRecorderListsUsedKeys(t *testing.T) {
 		t.Errorf("got %v, want only the key that was used", keys)
 	}
 }
+
+func TestSessionFollowsARecoveredRegion(t *testing.T) {
+	var s session
+	for _, step := range []struct{ received, want string }{
+		{"us-east-1.1.200", "us-east-1.1.200"},
+		{"us-east-1.1.199", "us-east-1.1.200"},
+		{"", "us-east-1.1.200"},
+		{"us-east-1.2.5", "us-east-1.2.5"}, // the Region ignores tokens of its former life
+		{"us-east-1.2.6", "us-east-1.2.6"},
+	} {
+		s.observe(step.received)
+		if got := s.newest(); got != step.want {
+			t.Errorf("after %q, the token is %q, want %q", step.received, got, step.want)
+		}
+	}
+}

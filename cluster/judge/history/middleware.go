@@ -126,10 +126,11 @@ func (*session) ID() string { return "MeridianSession" }
 func (s *session) observe(token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, seq, ok := ParseSessionToken(token); ok {
-		if _, had, ok := ParseSessionToken(s.token); !ok || seq > had {
-			s.token = token
-		}
+	log, seq, ok := ParseSessionToken(token)
+	knownLog, knownSeq, _ := ParseSessionToken(s.token)
+	// A recovered Region has a new log, whose positions start lower, and ignores tokens of the former one.
+	if ok && (log != knownLog || seq > knownSeq) {
+		s.token = token
 	}
 }
 

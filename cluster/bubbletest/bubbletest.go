@@ -67,6 +67,7 @@ type Cluster struct {
 	HTTP     *http.Client       // client on the simulated network
 
 	t       testing.TB
+	dir     layout.Dir // unlike Dir, already set while the nodes first start
 	log     *slog.Logger
 	options Options
 	keys    rsatest.Generator
@@ -89,6 +90,7 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	nodetest.PrepareBubble(t)
 	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
+	c.dir = layout.Dir(dir)
 	c.Machines.OnCrash = o.OnCrash
 	c.log = cmp.Or(o.Log, nodetest.Log(t))
 	clientHost := c.Machines.Net.Host()
@@ -168,10 +170,10 @@ func (c *Cluster) recordStartFailure(name string, err error) error {
 	if errors.As(err, new(node.Unusable)) {
 		code = node.ExitUnusable
 	}
-	if err := process.Node(c.Dir, name).Fail(code); err != nil {
+	if err := process.Node(c.dir, name).Fail(code); err != nil {
 		return err
 	}
-	return os.WriteFile(c.Dir.Node(name).Log(), []byte(err.Error()), 0o600)
+	return os.WriteFile(c.dir.Node(name).Log(), []byte(err.Error()), 0o600)
 }
 
 // CutPower simulates a simultaneous power loss on the named nodes. The kept argument is the

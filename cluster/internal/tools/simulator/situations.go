@@ -12,17 +12,17 @@ import (
 
 // The rare situations that a search is meant to reach.
 const (
-	ElectionInHandoff   = "leader change during a handoff"
-	ElectionInRotation  = "leader change during a rotation"
-	ElectionInSkew      = "leader change while a clock is wrong"
-	DeletionInPartition = "deletion of a replica during a partition"
-	ElectionInStall     = "leader change while a node is slow"
-	Reelection          = "re-election of a former leader"
-	SnapshotInRotation  = "snapshot install during a rotation"
-	PowerLossInRing     = "power loss while a key ring is saved"
-	CrashInSnapshot     = "crash while a snapshot is taken or installed"
-	CrashInAppend       = "crash while Raft entries are written"
-	ExitOnHungDisk      = "exit of a node whose disk hangs"
+	ElectionInHandoff  = "leader change during a handoff"
+	ElectionInRotation = "leader change during a rotation"
+	ElectionInSkew     = "leader change while a clock is wrong"
+	AdvanceInPartition = "clock advance during a partition"
+	ElectionInStall    = "leader change while a node is slow"
+	Reelection         = "re-election of a former leader"
+	SnapshotInRotation = "snapshot install during a rotation"
+	PowerLossInRing    = "power loss while a key ring is saved"
+	CrashInSnapshot    = "crash while a snapshot is taken or installed"
+	CrashInAppend      = "crash while Raft entries are written"
+	ExitOnHungDisk     = "exit of a node whose disk hangs"
 )
 
 // A recipe is a short schedule that makes a rare situation likely. Independent random faults almost never
@@ -76,7 +76,8 @@ func recipes() []recipe {
 		faults: `0s slow-disk A/leader by 5s for 6s
 			700ms isolate A/leader for 5s`,
 	}, {
-		situation: DeletionInPartition, regions: 2, nodes: 1,
+		// A replica that is pending deletion is deleted before its primary can learn of that.
+		situation: AdvanceInPartition, regions: 2, nodes: 1,
 		faults: `0s isolate B for 3s
 			500ms clock ahead 744h
 			1500ms rotate`,

@@ -8,7 +8,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
-	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -81,7 +80,7 @@ func (w *world) countOverlaps(faults []chaos.Applied) {
 	w.situations[simulator.SnapshotInRotation] = countWithin(w.restores, rotations)
 	w.situations[simulator.ElectionInSkew] = countWithin(elections, skews)
 	w.situations[simulator.ElectionInStall] = countWithin(elections, stalls)
-	w.situations[simulator.DeletionInPartition] = countWithin(w.replicaDeletions(), partitions)
+	w.situations[simulator.AdvanceInPartition] = countWithin(w.clockAdvances(), partitions)
 	w.situations[simulator.Reelection] = reelections
 }
 
@@ -97,10 +96,10 @@ func (w *world) faultPeriods(faults []chaos.Applied, kinds ...chaos.Kind) (list 
 	return list
 }
 
-// replicaDeletions returns the moments at which a Region deleted its copy of a multi-Region key.
-func (w *world) replicaDeletions() (moments []logLine) {
+// clockAdvances returns the moments at which a Region advanced its clock.
+func (w *world) clockAdvances() (moments []logLine) {
 	for _, e := range w.events {
-		if e.Type == "KeyDeleted" && arn.IsMultiRegion(e.Key) {
+		if e.Type == "ClockAdvanced" {
 			moments = append(moments, logLine{at: e.at})
 		}
 	}

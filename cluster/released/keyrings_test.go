@@ -17,7 +17,7 @@ import (
 
 // upgrade starts the data directory with the given name from each keyrings.tar.gz, as if it had not moved.
 func upgrade(t *testing.T, name string, test func(t *testing.T, c *bubbletest.Cluster, root, firstKey string)) {
-	for _, release := range []string{"442e7668", "9a707b2e"} {
+	for _, release := range []string{"442e7668", "9a707b2e", "3f97ea68"} {
 		t.Run(release, func(t *testing.T) {
 			root := unpackAndMove(t, filepath.Join("testdata", release, "keyrings.tar.gz"), "/tmp/meridian-keyrings")
 			dir := filepath.Join(root, name)
@@ -73,7 +73,10 @@ func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
 		wantUnchanged(t, before)
 		status, err := c.Client().Status(t.Context())
 		kmstest.OK(t, err)
-		if text := status.Text(); status.InheritedKeyRings != 2 || !strings.Contains(text, "was saved at log record") {
+		text := status.Text()
+		explained := strings.Contains(text, "was saved at log record") || // without a record of the rings
+			strings.Contains(text, "is not what this data directory last wrote")
+		if status.InheritedKeyRings != 2 || !explained {
 			t.Errorf("status does not explain two inherited key rings:\n%s", text)
 		}
 	})

@@ -44,18 +44,9 @@ var allowAll, _ = policy.ParseIdentity(`{"Statement": {"Effect": "Allow", "Actio
 // Predict evaluates a request against the state v at Region time now, without running it. Unlike a real
 // request, it does not stop at the first obstacle: it checks the alias, the authorization and the key's state.
 func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Prediction) {
-	known, status, _ := r.directory().LookupPrincipal(r.Place.Partition, q.Principal)
-	caller := *cmp.Or(known, new(identity.Caller)) // the alias and the key's state do not depend on the caller
-	listed := known != nil && status == identity.Listed
-	p.AssumedIAM = !listed || (q.External && len(caller.Policies.Identity) == 0)
-	q.complete(&caller.Who, listed)
-	auth := r.authRequestFor(&caller)
-	auth.ViaService, auth.EncryptionContext = q.ViaService, q.Context
-	auth.Given = policy.Values{"aws:securetransport": {"true"}}
-	for key, value := range q.Facts {
-		auth.Given[key] = nonEmpty(value)
-	}
-	facts := keyengine.Facts{Now: now, Asker: auth, Caller: caller.Principal()}
+	facts, listed := r.recordedFacts(now, q)
+	auth := facts.Asker
+	p.AssumedIAM = !listed || (q.External && len(auth.Policies.Identity) == 0)
 	// The callback sees the key that the engine has found, and lets it go on to check the key's state.
 	var request *policy.Request
 	var policies policy.Policies
@@ -75,10 +66,26 @@ func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Pr
 		p.Unusable = err != nil
 	}
 	p.Allowed = p.Allowed || (auth.Soft && !q.External)
-	if !listed && !q.External && caller.Who.Kind != policy.FederatedUser {
+	if !listed && !q.External && auth.Who.Kind != policy.FederatedUser {
 		p.Explanation = Explanation{Reason: "no-principal"} // it has been removed from the identity file
 	}
 	return p
+}
+
+// recordedFacts returns the input to authorization for a recorded request. listed reports whether the identity
+// file defines the caller.
+func (r *Region) recordedFacts(now int64, q *RecordedRequest) (facts keyengine.Facts, listed bool) {
+	known, status, _ := r.directory().LookupPrincipal(r.Place.Partition, q.Principal)
+	caller := *cmp.Or(known, new(identity.Caller)) // the alias and the key's state do not depend on the caller
+	listed = known != nil && status == identity.Listed
+	q.complete(&caller.Who, listed)
+	auth := r.authRequestFor(&caller)
+	auth.ViaService, auth.EncryptionContext = q.ViaService, q.Context
+	auth.Given = policy.Values{"aws:securetransport": {"true"}}
+	for key, value := range q.Facts {
+		auth.Given[key] = nonEmpty(value)
+	}
+	return keyengine.Facts{Now: now, Asker: auth, Caller: caller.Principal()}, listed
 }
 
 // complete adds the record's facts to the caller. listed reports whether the identity file defines the caller.

@@ -13,30 +13,16 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/cloudtrail"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // maxRecordBytes limits the text that is held in memory at once.
 const maxRecordBytes = 16 << 20
 
-// record holds the fields of a CloudTrail record that matter here.
+// record is a CloudTrail record, or another object that a file of records can hold.
 type record struct {
-	EventVersion, EventSource, EventName, EventTime, AWSRegion string
-	ErrorCode, SourceIPAddress, UserAgent, VPCEndpointID       string
-
-	UserIdentity struct {
-		Type, PrincipalID, ARN, AccountID, InvokedBy string
-		SessionContext                               struct {
-			SessionIssuer  struct{ ARN string }
-			Attributes     struct{ CreationDate, MFAAuthenticated string }
-			SourceIdentity string
-		}
-	}
-	RequestParameters   map[string]any
-	Resources           []struct{ ARN string }
-	AdditionalEventData map[string]any
-	Meridian            struct{ SessionPolicy, SessionTags bool }
-
+	cloudtrail.Record
 	CloudTrailEvent string // set in an item of lookup-events, which holds the record as text
 	DigestStartTime string // set in a digest file, which holds no records
 }

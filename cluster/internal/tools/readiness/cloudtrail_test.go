@@ -164,7 +164,8 @@ func TestUntestedValuesDoNotSplitGroups(t *testing.T) {
 
 func TestRequestsBeyondTheLimitAreUnknown(t *testing.T) {
 	c := newCheck(nil, Options{Region: east, ReadyIn: west, External: true})
-	r := &record{EventSource: kmsSource, EventName: "GenerateRandom", AWSRegion: east}
+	r := new(record)
+	r.EventSource, r.EventName, r.AWSRegion = kmsSource, "GenerateRandom", east
 	for i := range maxGroups + 2 {
 		r.UserIdentity.ARN = fmt.Sprint("arn:aws:iam::", owner, ":user/", i)
 		c.add(r)

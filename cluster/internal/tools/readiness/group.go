@@ -2,17 +2,14 @@ package readiness
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
-	"net/netip"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/cloudtrail"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -53,20 +50,21 @@ func (c *check) add(r *record) {
 func (c *check) newGroup(r *record) (g *Group, signature string) {
 	who := &r.UserIdentity
 	g = &Group{Requests: 1, Caller: cmp.Or(who.ARN, who.InvokedBy, "-"), Via: who.InvokedBy, Operation: r.EventName}
-	q := region.RecordedRequest{Principal: who.ARN, Issuer: who.SessionContext.SessionIssuer.ARN, External: c.External}
-	q.ViaService, _, _ = strings.Cut(who.InvokedBy, ".")
 	g.callerID, _, _ = strings.Cut(who.PrincipalID, ":")
 	switch named, _ := c.classes.Class(principalKey, who.ARN); {
 	case strings.Contains(who.ARN, ":assumed-role/") && named == "": // no policy or grant names the session
-		g.Caller = cmp.Or(q.Issuer, who.ARN)
-	case who.Type == "AWSAccount":
+		g.Caller = cmp.Or(who.SessionContext.SessionIssuer.ARN, who.ARN)
+	case r.OwnersCopy():
 		g.Caller, g.ownersCopy = g.callerID+" of account "+who.AccountID, true
-		q.Principal = "arn:" + arn.PartitionOf(c.Region) + ":iam::" + who.AccountID + ":user/unnamed"
 	}
 	g.sessionPolicy = r.Meridian.SessionPolicy || (who.Type == "FederatedUser" && !c.External)
-	g.Keys = []*Use{c.newUse(r, q, g.Operation, "")}
-	if g.Operation == "ReEncrypt" { // needs two permissions instead
-		g.Keys = []*Use{c.newUse(r, q, "ReEncryptFrom", "source"), c.newUse(r, q, "ReEncryptTo", "destination")}
+	for _, q := range r.Requests(c.External) {
+		g.Keys = append(g.Keys, c.newUse(q))
+	}
+	if len(g.Keys) == 2 { // an alias may have moved since
+		for _, u := range g.Keys {
+			u.request.Facts["kms:reencryptonsamekey"] = strconv.FormatBool(g.Keys[0].key == g.Keys[1].key)
+		}
 	}
 	g.Result, g.Reason = c.exclude(r, g)
 	parts := []string{g.Caller, g.Via, g.Operation, g.Reason, strconv.FormatBool(g.sessionPolicy)}
@@ -76,65 +74,29 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 			clear(u.Context)
 			continue
 		}
-		addFacts(r, g, u, c.External)
 		parts = append(parts, c.keepTested(u)...)
 	}
 	return g, jsonText(parts)
 }
 
-// parameterKeys maps the request parameters that are condition keys to those keys.
-var parameterKeys = map[string]string{
-	"EncryptionAlgorithm": "kms:encryptionalgorithm", "EncapsulationAlgorithm": "kms:encapsulationalgorithm",
-	"KeyAgreementAlgorithm": "kms:keyagreementalgorithm", "KeyPairSpec": "kms:datakeypairspec",
-	"MacAlgorithm": "kms:macalgorithm", "MessageType": "kms:messagetype", "SigningAlgorithm": "kms:signingalgorithm",
-}
-
-// newUse finds the key and the parameters for one permission of a record. The parameters' names start with prefix.
-func (c *check) newUse(r *record, q region.RecordedRequest, permission, prefix string) *Use {
-	field := func(in map[string]any, name string) any {
-		name = prefix + name
-		return in[strings.ToLower(name[:1])+name[1:]]
-	}
-	q.Permission, q.Context, q.Facts = permission, map[string]string{}, map[string]string{}
-	u := &Use{Context: q.Context, request: q}
-	context := field(r.RequestParameters, "EncryptionContext")
-	pairs, isObject := context.(map[string]any)
-	u.incomplete = (r.RequestParameters == nil && permission != "GenerateRandom") || (context != nil && !isObject)
-	for name, value := range pairs {
-		u.Context[name] = fmt.Sprint(value)
-	}
-	op, _ := kmsapi.Lookup(r.EventName)
-	input := op.New()
-	for name, key := range parameterKeys {
-		value, logged := field(r.RequestParameters, name).(string)
-		if _, applies := kmsapi.Text(input, name); logged || applies {
-			q.Facts[key] = value
-		}
-	}
-
-	u.Name, _ = field(r.RequestParameters, "KeyId").(string)
-	name, _ := arn.Parse(u.Name)
-	account := cmp.Or(name.Account, r.UserIdentity.AccountID)
-	u.key = arn.Key{Partition: arn.PartitionOf(c.Region), Region: c.Region, Account: account, ID: name.ID}
-	if name.Form.IsAlias() {
-		u.alias, q.Facts["kms:requestalias"] = name.ID, name.ID
-		u.key = cmp.Or(c.source.find(u.key), new(regionalKey)).key
-	}
-	// If the alias has moved since the request, new data goes to its new key, but old data needs the old key.
-	needsOldKey := slices.Contains(strings.Fields("Decrypt ReEncryptFrom Verify VerifyMac Decapsulate"), permission)
-	followsAlias := u.alias != "" && u.key.ID != "" && !needsOldKey
-	for i, resource := range r.Resources { // those of ReEncrypt are the source and then the destination
-		used, err := arn.ParseKey(resource.ARN)
-		isOurs := i == 0 || permission == "ReEncryptTo"
-		if err == nil && isOurs && (!followsAlias || (i == len(r.Resources)-1 && c.retired(used))) {
-			u.key = used
+// newUse finds the key that a request would use now.
+func (c *check) newUse(q cloudtrail.Request) *Use {
+	u := &Use{Name: q.Name, Context: q.Context, request: q.RecordedRequest, incomplete: q.Incomplete}
+	u.key, _ = arn.ParseKey(q.Key)
+	needsOldKey := slices.Contains(strings.Fields("Decrypt ReEncryptFrom Verify VerifyMac Decapsulate"), q.Permission)
+	if alias, err := arn.Parse(q.Alias); err == nil {
+		u.alias = alias.ID
+		// If the alias has moved since the request, new data goes to its new key, but old data needs the old key.
+		current := c.source.find(arn.Key{Account: alias.Account, ID: alias.ID})
+		followsAlias := q.Key == "" || (!needsOldKey && !c.retired(u.key))
+		if current != nil && followsAlias {
+			u.key = current.key
 		}
 	}
 	if u.key.ID != "" {
 		u.ARN = u.key.String()
 	}
-	material, _ := field(r.AdditionalEventData, "KeyMaterialId").(string)
-	holds := func(k *regionalKey) bool { return k != nil && slices.Contains(k.Held, material) }
+	holds := func(k *regionalKey) bool { return k != nil && slices.Contains(k.Held, q.Material) }
 	u.lacksMaterial = needsOldKey && holds(c.source.find(u.key)) && !holds(c.target.find(u.key))
 	return u
 }
@@ -166,35 +128,6 @@ func (c *check) exclude(r *record, g *Group) (result, reason string) {
 		}
 	}
 	return "", ""
-}
-
-// addFacts adds the condition keys that describe the caller. An empty value is a fact that the record lacks.
-func addFacts(r *record, g *Group, u *Use, external bool) {
-	facts, who, session := u.request.Facts, &r.UserIdentity, &r.UserIdentity.SessionContext
-	setIf := func(applies bool, value string, keys ...string) {
-		for _, key := range keys {
-			if applies {
-				facts[key] = value
-			}
-		}
-	}
-	facts["aws:sourceip"], facts["aws:useragent"] = r.SourceIPAddress, r.UserAgent
-	facts["aws:userid"] = who.PrincipalID
-	_, notAnAddress := netip.ParseAddr(r.SourceIPAddress) // it can be a service's name
-	setIf(notAnAddress != nil || r.VPCEndpointID != "", "", "aws:sourceip")
-	setIf(who.Type == "AssumedRole", path.Base(who.ARN), "sts:rolesessionname")
-	temporary := who.Type == "AssumedRole" || session.Attributes.CreationDate != ""
-	setIf(temporary, session.Attributes.CreationDate, "aws:tokenissuetime")
-	setIf(temporary, session.Attributes.MFAAuthenticated, "aws:multifactorauthpresent")
-	setIf(session.SourceIdentity != "", session.SourceIdentity, "aws:sourceidentity")
-	setIf(len(g.Keys) == 2, strconv.FormatBool(g.Keys[0].key == g.Keys[len(g.Keys)-1].key), "kms:reencryptonsamekey")
-	setIf(r.Meridian.SessionTags || external, "", "aws:principaltag/")
-	setIf(external, "", "aws:principalorg", "aws:resourceorg")
-	setIf(r.AdditionalEventData["recipient"] != nil, "", "kms:recipientattestation:")
-	setIf(g.Via != "", "", "aws:useragent")
-	setIf(g.Via != "" && external, "", "aws:calledvia", "aws:sourcearn", "aws:sourceaccount", "aws:sourceorg")
-	setIf(g.ownersCopy, "", "aws:principalarn", "aws:principaltype", "aws:username", "aws:sourceidentity",
-		"aws:multifactorauth", "aws:tokenissuetime", "sts:")
 }
 
 // keepTested removes the facts and context pairs that no policy or grant tests, and returns the

@@ -84,7 +84,7 @@ func (g *guard) addEntryChecksums() error {
 // checksummedKeys returns the stable-store keys whose values carry a checksum: the server ID and
 // Raft's term and vote.
 func checksummedKeys() [][]byte {
-	return [][]byte{serverKey, []byte("CurrentTerm"), []byte("LastVoteTerm"), []byte("LastVoteCand")}
+	return [][]byte{serverKey, []byte("CurrentTerm"), []byte(keyVoteTerm), []byte(keyVoteCandidate)}
 }
 
 // verifyValues reads every checksummed stable-store value, so that corruption is detected at

@@ -34,7 +34,15 @@ type guard struct {
 	onWrite      func(op string) // see Config.OnWrite
 
 	intercept func(op string, do func() error) error // see Config.Intercept
+
+	voteTerm []byte // the term of the vote that Raft's main loop is storing; see Set
 }
+
+// The keys under which hashicorp/raft stores a vote.
+const (
+	keyVoteTerm      = "LastVoteTerm"
+	keyVoteCandidate = "LastVoteCand"
+)
 
 // A failure is the error that ended the use of the stores.
 type failure struct {
@@ -183,7 +191,25 @@ func (g *guard) DeleteRange(first, last uint64) error {
 }
 
 // Set implements raft.StableStore.
+//
+// hashicorp/raft stores a vote in two writes, the term first. A crash between them would turn the previous vote
+// into one for the new term, which the node would repeat without comparing logs. Set therefore stores the term
+// last. A crash then leaves the new candidate with the term of the previous vote, which has already ended.
 func (g *guard) Set(key, value []byte) error {
+	switch string(key) {
+	case keyVoteTerm:
+		g.voteTerm = value
+		return nil
+	case keyVoteCandidate:
+		if err := g.store(key, value); err != nil {
+			return err
+		}
+		return g.store([]byte(keyVoteTerm), g.voteTerm)
+	}
+	return g.store(key, value)
+}
+
+func (g *guard) store(key, value []byte) error {
 	return g.writeWithWatchdog("write "+string(key), func() error {
 		return g.stable.Set(key, valueWithChecksum(key, value))
 	})

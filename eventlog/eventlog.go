@@ -120,12 +120,14 @@ type Log interface {
 	// Watch returns a channel that receives the current Leadership and then every change. A slow
 	// reader sees only the latest value. Closing the log closes the channel.
 	Watch() <-chan Leadership
-	// VerifyLeader returns nil if a quorum confirmed this node as leader after the call began.
+	// VerifyLeader returns nil if a majority of the voters confirmed this node as leader, in responses to
+	// requests that it sent after the call began. It therefore takes at least one round trip.
 	VerifyLeader(ctx context.Context) error
 	// Term returns the highest Raft term that this node has seen. A term has at most one leader, so
 	// a leader whose term is unchanged has not observed a successor.
 	Term() uint64
-	// Transfer hands Raft leadership to another node and returns nil on success.
+	// Transfer tries to hand Raft leadership to another node. It returns nil once this node has stopped
+	// leading, for whatever reason; a successor may not have been elected yet.
 	Transfer(ctx context.Context) error
 	// Close shuts down the log on this node. It does not close the state machine.
 	Close() error

@@ -20,20 +20,21 @@ func (t heartbeatTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 // Raft's main loop: a deposed leader could append an entry under its successor's term, and two stalled
 // writes of the term could finish in the wrong order. Such a heartbeat goes to the main loop instead.
 func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
-	if !l.heartbeats.enter() { // Raft's shutdown does not wait for these goroutines
-		return
-	}
-	defer l.heartbeats.leave()
 	select {
 	case <-l.started: // l.raft is now set
 	case <-l.ctx.Done():
 		return
 	}
 	term := rpc.Command.(*raft.AppendEntriesRequest).Term
+	l.heartbeatLock <- struct{}{}
+	following := l.raft.State() == raft.Follower
 	current := l.raft.CurrentTerm()
-	keepsTermAndRole := term < current || (term == current && l.raft.State() == raft.Follower)
+	keepsTermAndRole := term < current || (term == current && following)
 	if keepsTermAndRole {
 		handle(rpc)
+	}
+	<-l.heartbeatLock
+	if keepsTermAndRole {
 		return
 	}
 	select {
@@ -48,6 +49,15 @@ func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	case l.rpcs <- rpc:
 	case <-l.ctx.Done():
 	}
+}
+
+// awaitHeartbeat holds up Raft's main loop, which has just made this node a candidate, until no transport
+// goroutine handles a heartbeat for the former follower. That goroutine could otherwise see the candidate, and
+// store the heartbeat's term after the main loop has stored the next one. No other case makes that goroutine
+// write, so Raft's shutdown, which waits only for the main loop, also waits for all writes.
+func (l *Log) awaitHeartbeat() {
+	l.heartbeatLock <- struct{}{}
+	<-l.heartbeatLock
 }
 
 // noteTerm records that term has a leader, so that this node stops announcing that of an earlier term.

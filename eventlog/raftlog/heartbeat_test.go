@@ -66,3 +66,75 @@ func TestHeartbeatsDuringStalledWrite(t *testing.T) {
 		}
 	})
 }
+
+// pausingTransport grants every pre-vote, and can pause Raft as it starts to handle an RPC.
+type pausingTransport struct {
+	heartbeatSource
+	pause     atomic.Bool
+	resume    chan struct{}
+	requested atomic.Uint64 // the highest term for which the node has requested votes
+}
+
+// EncodePeer is the first call that Raft makes for a heartbeat, before it compares terms.
+func (p *pausingTransport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte {
+	if p.pause.Swap(false) {
+		select {
+		case <-p.resume:
+		case <-time.After(3 * time.Second):
+		}
+	}
+	return p.Transport.EncodePeer(id, addr)
+}
+
+func (p *pausingTransport) RequestPreVote(
+	_ raft.ServerID, _ raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
+	resp.Term, resp.Granted = args.Term, true
+	return nil
+}
+
+func (p *pausingTransport) RequestVote(
+	_ raft.ServerID, _ raft.ServerAddress, args *raft.RequestVoteRequest, _ *raft.RequestVoteResponse,
+) error {
+	p.requested.Store(args.Term)
+	return nil
+}
+
+// TestHeartbeatDuringCandidacy pauses a follower's handling of a heartbeat until it stores its next term as a
+// candidate. The heartbeat must not bring back the earlier term.
+func TestHeartbeatDuringCandidacy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &pausingTransport{resume: make(chan struct{})}
+		change := func(c *raftlog.Config) {
+			p.Transport, c.Transport = c.Transport, p
+			c.OnWrite = func(op string) {
+				if op != "write CurrentTerm" {
+					return
+				}
+				select {
+				case p.resume <- struct{}{}:
+					time.Sleep(time.Millisecond)
+				default:
+					time.Sleep(10 * time.Millisecond) // the heartbeat's write ends after the candidate's
+				}
+			}
+		}
+		s, err := start(logtest.NewNetwork(nil), "n1", vfs.NewMem(), options{bootstrap: members(3), change: change})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer mustStop(t, s)
+		<-p.send("n2", 4)
+		p.pause.Store(true)
+		p.send("n2", 4)
+		for range 1000 {
+			time.Sleep(7 * time.Millisecond)
+			if requested, term := p.requested.Load(), s.log.Term(); term < requested {
+				t.Fatalf("the node is in term %d after it requested votes for term %d", term, requested)
+			}
+		}
+		if p.requested.Load() == 0 {
+			t.Error("the node never became a candidate")
+		}
+	})
+}

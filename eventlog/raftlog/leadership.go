@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -62,8 +63,14 @@ func (l *Log) publishLeader() (again bool) {
 // Terms only increase, so seeing the same term before and after the barrier proves that this node
 // appended it as that term's leader.
 func (l *Log) barrier(term uint64) bool {
-	err := l.await(l.ctx, func() raft.Future { return l.raft.Barrier(enqueueTimeout) })
+	err := l.Barrier(l.ctx)
 	return err == nil && l.raft.CurrentTerm() == term
+}
+
+// Barrier commits an empty entry, and waits until this node has applied it. All earlier entries, including
+// changes of the configuration, are then committed and applied too. It must be called on the leader.
+func (l *Log) Barrier(ctx context.Context) error {
+	return leaderError(l.await(ctx, func() raft.Future { return l.raft.Barrier(enqueueTimeout) }))
 }
 
 // Term returns the highest Raft term that this node has seen.

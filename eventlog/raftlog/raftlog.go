@@ -40,7 +40,6 @@ type Log struct {
 	raft         *raft.Raft
 	stores       *stores
 	leader       eventlog.Announcer
-	observer     *raft.Observer
 	stateChanged chan raft.Observation // wakes watchLeadership; one slot, so changes coalesce
 	appendSem    chan struct{}         // semaphore for in-flight appends
 	verifySem    chan struct{}         // semaphore for in-flight VerifyLeader calls
@@ -49,6 +48,11 @@ type Log struct {
 	heardTerm    atomic.Uint64            // the highest term of a heartbeat that had to wait for Raft
 	checkingDisk atomic.Bool              // the write of a CheckDisk is in progress
 
+	confirmations confirmations // the peers' responses, for VerifyLeader
+	// heartbeatLock is held while a transport goroutine handles a heartbeat; see receiveHeartbeat. It is a
+	// channel because a wait for a mutex would stall virtual time under testing/synctest.
+	heartbeatLock chan struct{}
+
 	ctx         context.Context // canceled when Close starts
 	cancel      context.CancelFunc
 	started     chan struct{} // closed when raft is set
@@ -56,8 +60,7 @@ type Log struct {
 	stopped     chan struct{} // closed after Raft has shut down
 	once        sync.Once
 
-	calls      gate // tracks in-flight method calls, so that Close can drain them
-	heartbeats gate // tracks heartbeats being handled on transport goroutines
+	calls gate // tracks in-flight method calls, so that Close can drain them
 }
 
 // gate tracks in-flight operations and rejects new ones once closed, for graceful shutdown.
@@ -114,6 +117,8 @@ func Open(cfg Config) (*Log, error) {
 		counters:     new(counters),
 		rpcs:         make(chan raft.RPC),
 	}
+	l.confirmations.latest = map[raft.ServerID]confirmation{}
+	l.heartbeatLock = make(chan struct{}, 1)
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	st.guard.stalls.replaceable = l.replaceable
 	if err := l.start(&cfg); err != nil {
@@ -145,7 +150,8 @@ func (l *Log) start(cfg *Config) error {
 		reconcileLog: l.stores.reconcileLog,
 	}
 	heartbeats := heartbeatTransport{cfg.Transport, l}                 // keeps heartbeats from racing the main loop
-	stalling := stallTransport{heartbeats, l.stores.guard.stalls.wait} // silences a leader whose disk is stalled
+	confirming := confirmTransport{heartbeats, &l.confirmations}       // records responses for VerifyLeader
+	stalling := stallTransport{confirming, l.stores.guard.stalls.wait} // silences a leader whose disk is stalled
 	deduplicated := dedupTransport{stalling, cfg.Timeouts.Commit}      // drops redundant empty AppendEntries
 	transport := trimTransport{deduplicated, l.rpcs}                   // drops entries that the snapshot covers
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
@@ -153,19 +159,10 @@ func (l *Log) start(cfg *Config) error {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	l.raft = r
+	const blocking = false // Raft drops the observation if a wake-up is already pending
+	r.RegisterObserver(raft.NewObserver(l.stateChanged, blocking, l.observe))
 	close(l.started)
 	go transport.forward(r, l.stores, l.stopped)
-	// Count observations for the metrics, but wake watchLeadership only for a new leader or role.
-	const blocking = false // Raft drops the observation if a wake-up is already pending
-	l.observer = raft.NewObserver(l.stateChanged, blocking, func(o *raft.Observation) bool {
-		l.counters.observe(o)
-		switch o.Data.(type) {
-		case raft.LeaderObservation, raft.RaftState:
-			return true
-		}
-		return false
-	})
-	r.RegisterObserver(l.observer)
 	go l.watchLeadership()
 	if l.calls.enter() { // makes Close wait for the goroutine
 		go l.snapshotOnSize(cfg.Logger)
@@ -174,6 +171,23 @@ func (l *Log) start(cfg *Config) error {
 		go l.Campaign()
 	}
 	return nil
+}
+
+// observe is the filter of Raft's observer, and so runs on the goroutine that made the observation, before
+// that goroutine continues. It returns true, which wakes watchLeadership, only for a new leader or role.
+func (l *Log) observe(o *raft.Observation) bool {
+	l.counters.observe(o)
+	switch data := o.Data.(type) {
+	case raft.LeaderObservation:
+		return true
+	case raft.RaftState:
+		if data == raft.Candidate {
+			l.awaitHeartbeat()
+		}
+		l.confirmations.changed.Broadcast()
+		return true
+	}
+	return false
 }
 
 // Append implements eventlog.Log. It proposes entry to Raft, waits until this node has applied it, and
@@ -221,7 +235,10 @@ func appendError(err error) error {
 }
 
 // VerifyLeader confirms that this node is still the leader. It implements eventlog.Log.
+//
+// Raft's own VerifyLeader sends heartbeats at once, but its success proves nothing; see confirmations.
 func (l *Log) VerifyLeader(ctx context.Context) error {
+	start := confirmation{term: l.raft.CurrentTerm(), request: l.confirmations.sent.Load()}
 	select {
 	case l.verifySem <- struct{}{}:
 	case <-ctx.Done():
@@ -235,13 +252,16 @@ func (l *Log) VerifyLeader(ctx context.Context) error {
 		_ = future.Error() // only waits; await reports the error
 		return future
 	})
+	if err == nil {
+		err = l.awaitQuorum(ctx, start)
+	}
 	if err != nil {
 		return fmt.Errorf("verify leader: %w", leaderError(err))
 	}
 	return nil
 }
 
-// Transfer hands leadership to another node. It implements eventlog.Log.
+// Transfer tries to hand leadership to another node. It implements eventlog.Log.
 func (l *Log) Transfer(ctx context.Context) error {
 	if l.raft.State() != raft.Leader {
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)
@@ -301,12 +321,10 @@ func (l *Log) Close() error {
 		l.drain(drained)
 		l.stores.guard.stalls.closed.Store(true)
 		<-l.watcherDone
-		l.raft.DeregisterObserver(l.observer)
 		shutdown := l.raft.Shutdown()
 		closeErr := l.cfg.Transport.Close() // before waiting for the shutdown, which waits for outgoing RPCs
 		err = errors.Join(closeErr, shutdown.Error())
 		close(l.stopped)
-		<-l.heartbeats.close()
 		err = errors.Join(err, l.stores.close())
 		l.leader.Close()
 	})

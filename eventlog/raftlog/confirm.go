@@ -1,0 +1,105 @@
+package raftlog
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/wake"
+)
+
+// confirmations tracks which peers still follow this node, for [Log.VerifyLeader].
+//
+// A response shows only that the peer was in the leader's term at some time after the request was sent. A
+// successor needs the votes of a majority, which have then left that term. So no successor was elected before
+// a call if a majority of the voters responds, in the same term, to requests that were sent after the call.
+// hashicorp/raft also counts responses to earlier requests, and those of non-voters.
+type confirmations struct {
+	sent    atomic.Uint64 // numbers the requests, before they are sent
+	changed wake.Signal   // a peer has responded, or this node's role has changed
+
+	mu     sync.Mutex
+	latest map[raft.ServerID]confirmation
+}
+
+// A confirmation identifies a request that a peer responded to while it was in the request's term.
+type confirmation struct {
+	term    uint64
+	request uint64
+}
+
+func (c *confirmations) record(peer raft.ServerID, next confirmation) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old := c.latest[peer]
+	if next.term > old.term || (next.term == old.term && next.request > old.request) {
+		c.latest[peer] = next
+		c.changed.Broadcast()
+	}
+}
+
+// since reports whether peer has confirmed a request that is in the term of start, and later.
+func (c *confirmations) since(peer raft.ServerID, start confirmation) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	latest := c.latest[peer]
+	return latest.term == start.term && latest.request > start.request
+}
+
+// confirmTransport records the responses to heartbeats, and to other AppendEntries RPCs outside a pipeline.
+type confirmTransport struct {
+	Transport
+	confirmations *confirmations
+}
+
+// AppendEntries implements raft.Transport.
+func (t confirmTransport) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	request := t.confirmations.sent.Add(1)
+	err := t.Transport.AppendEntries(id, to, args, resp)
+	if err == nil && resp.Term == args.Term {
+		t.confirmations.record(id, confirmation{term: args.Term, request: request})
+	}
+	return err
+}
+
+// awaitQuorum waits until a majority of the voters has confirmed a request after start. It fails once this
+// node no longer leads the term of start.
+func (l *Log) awaitQuorum(ctx context.Context, start confirmation) error {
+	for {
+		changed := l.confirmations.changed.Wait()
+		confirmed := l.quorumSince(start)
+		if l.raft.State() != raft.Leader || l.raft.CurrentTerm() != start.term {
+			return eventlog.ErrNotLeader
+		}
+		if confirmed {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-l.ctx.Done():
+			return eventlog.ErrClosed
+		}
+	}
+}
+
+// quorumSince reports whether a majority of the voters, counting this node, has confirmed a request after start.
+func (l *Log) quorumSince(start confirmation) bool {
+	var voters, confirmed int
+	for _, s := range l.raft.GetConfiguration().Configuration().Servers { // this future completes immediately
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if string(s.ID) == l.cfg.ID || l.confirmations.since(s.ID, start) {
+			confirmed++
+		}
+	}
+	return confirmed > voters/2
+}

@@ -471,6 +471,9 @@ func (b *batch) commit() error {
 		if err := b.p.log.VerifyLeader(ctx); err != nil {
 			return b.finish(0, fmt.Errorf("%w: %w", eventlog.ErrNotLeader, err))
 		}
+		if b.p.log.Term() != b.p.term { // this node has lost and regained leadership since it decided
+			return b.finish(0, eventlog.ErrNotLeader)
+		}
 		return b.finish(0, nil)
 	}
 	entry := b.encodeEntry()

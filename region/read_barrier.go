@@ -14,7 +14,7 @@ import (
 //
 // Under a read lease this needs no RPC, because the leader announces each write to lease holders
 // before appending it (see lease/DESIGN.md). Without a lease, or if waitAnnounced fails, it falls
-// back to ReadIndex. It returns false if neither succeeds within leaderTimeout.
+// back to ReadIndex. It returns false if neither succeeds in time.
 func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) bool {
 	h := r.holder.Load()
 	announced, leased := h.Known(r.ticks)
@@ -22,7 +22,7 @@ func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *km
 		return true
 	}
 	httpserver.ReleaseSlot(ctx)
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.barrierTimeout(leaderTimeout))
 	defer cancel()
 	if leased {
 		if applied := r.waitAnnounced(ctx, h, announced, op, call, in); applied {

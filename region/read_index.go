@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	catchUpTimeout  = 500 * time.Millisecond // per attempt
+	catchUpTimeout  = 500 * time.Millisecond // per attempt; see barrierTimeout
 	refreshInterval = time.Second
 	// maxCryptoStaleness bounds how long a node can keep using a key after the Region has disabled
 	// or deleted it. A node that is staler must catch up before any cryptographic operation.
@@ -37,10 +38,19 @@ func (f *follower) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// tryCatchUp makes one traced catchUp attempt, limited to catchUpTimeout.
+// barrierTimeout returns the time limit for a read barrier that would get base on a fast link.
+//
+// Only a round trip to a majority confirms a leader, and a Region keeps its leader on links that take seconds.
+// The limit therefore grows with the duration of the last ReadIndex request. A barrier waits for the request in
+// flight and then for its own, and either can take twice as long as the last.
+func (f *follower) barrierTimeout(base time.Duration) time.Duration {
+	return base + 4*time.Duration(f.readIndex.latency.Load())
+}
+
+// tryCatchUp makes one traced catchUp attempt.
 func (f *follower) tryCatchUp(ctx context.Context) error {
 	httpserver.ReleaseSlot(ctx)
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	ctx, cancel := context.WithTimeout(ctx, f.barrierTimeout(catchUpTimeout))
 	defer cancel()
 	ctx, span := trace.Start(ctx, "catch up with leader")
 	err := f.catchUp(ctx)
@@ -52,11 +62,11 @@ func (f *follower) tryCatchUp(ctx context.Context) error {
 // call. It retries for up to leaderTimeout, because an election may be in progress, or an attempt's
 // read index may refer to a log record that never commits.
 func (r *Region) CatchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.barrierTimeout(leaderTimeout))
 	defer cancel()
 	ctx, span := trace.Start(ctx, "catch up with leader")
 	for {
-		attempt, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		attempt, cancel := context.WithTimeout(ctx, r.barrierTimeout(catchUpTimeout))
 		err := r.catchUp(attempt)
 		cancel()
 		if err == nil || !r.retryWait(ctx) {
@@ -78,7 +88,7 @@ func (f *follower) refresh(ctx context.Context) {
 	if leased && applied >= announced {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, refreshInterval)
+	ctx, cancel := context.WithTimeout(ctx, f.barrierTimeout(refreshInterval))
 	defer cancel()
 	_ = f.catchUp(ctx) // a failure shows up as growing staleness
 }
@@ -113,9 +123,13 @@ func (f *follower) staleness() time.Duration {
 	return Never
 }
 
-// fetchReadIndex gets a read index from the leader, which may be this node.
+// fetchReadIndex gets a read index from the leader, which may be this node. It waits for as long as that
+// leader stays in office, even if its callers give up, so that barrierTimeout learns how slow the link is.
 func (f *follower) fetchReadIndex(ctx context.Context) (uint64, error) {
-	l := f.Log.Leadership()
+	wait := leaderWait{log: f.Log}
+	l := wait.beginAttempt()
+	ctx, stop := wait.start(ctx, catchUpTimeout, maxRequestTime)
+	defer stop()
 	switch {
 	case l.Leader:
 		pos, err := f.Position(ctx)
@@ -162,7 +176,8 @@ func (st *state) WallClock() int64 { return st.RegionTime().UnixMilli() }
 // Callers that arrive during a request wait for the next one, because a read index requested before
 // they arrived could be stale.
 type readIndexBatcher struct {
-	fetch func(context.Context) (uint64, error)
+	fetch   func(context.Context) (uint64, error) // limits its own duration
+	latency atomic.Int64                          // of the last successful fetch, in nanoseconds
 
 	mu      sync.Mutex
 	running bool
@@ -208,9 +223,11 @@ func (b *readIndexBatcher) run() {
 			return
 		}
 		b.mu.Unlock()
-		ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
-		batch.seq, batch.err = b.fetch(ctx)
-		cancel()
+		start := time.Now()
+		batch.seq, batch.err = b.fetch(context.Background())
+		if batch.err == nil {
+			b.latency.Store(int64(time.Since(start)))
+		}
 		close(batch.done)
 	}
 }

@@ -156,3 +156,34 @@ func (s *strongLoad) call(client string, i int, operation, text, body string) {
 	defer s.mu.Unlock()
 	s.entries = append(s.entries, e)
 }
+
+// interruptedLog runs a function once, before it verifies leadership.
+type interruptedLog struct {
+	eventlog.Log
+	before *atomic.Pointer[func()]
+}
+
+func (l interruptedLog) VerifyLeader(ctx context.Context) error {
+	if f := l.before.Swap(nil); f != nil {
+		(*f)()
+	}
+	return l.Log.VerifyLeader(ctx)
+}
+
+// TestRejectionOfEarlierTermIsRetried lets a leader reject a write, and then lose and regain leadership before it
+// verifies that it leads. The rejection is stale by then.
+func TestRejectionOfEarlierTermIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var before atomic.Pointer[func()]
+		fx := newStrongLoad(t, func(l eventlog.Log) eventlog.Log { return interruptedLog{l, &before} })
+		synctest.Wait()
+		before.Store(new(func() {
+			fx.w.group.Elect(1)
+			fx.w.do(1, "CreateAlias", input("AliasName", "alias/a", "TargetKeyId", fx.key), nil)
+			fx.w.group.Elect(0)
+		}))
+		if _, _, err := fx.w.call(0, "DeleteAlias", "", input("AliasName", "alias/a")); err != nil {
+			t.Errorf("DeleteAlias of an alias that exists: %v", err)
+		}
+	})
+}

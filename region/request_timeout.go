@@ -33,13 +33,14 @@ type attempt struct {
 	term   uint64 // tells a leader from the same node after a restart
 }
 
-// start returns a context that ends when the request has waited too long. Its limits are shorter by margin.
-func (w *leaderWait) start(ctx context.Context, margin time.Duration) (context.Context, func()) {
-	ctx, cancel := context.WithTimeoutCause(ctx, maxRequestTime-margin, errOverloaded)
-	timer := time.AfterFunc(leaderTimeout-margin, func() {
+// start returns a context that ends after the first interval at whose end no leader is working on the request,
+// or after limit.
+func (w *leaderWait) start(ctx context.Context, interval, limit time.Duration) (context.Context, func()) {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, errOverloaded)
+	timer := time.AfterFunc(interval, func() {
 		defer cancel()
 		for w.inProgress() && ctx.Err() == nil {
-			sleep(ctx, leaderTimeout-margin)
+			sleep(ctx, interval)
 		}
 	})
 	return ctx, func() {

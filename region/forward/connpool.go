@@ -49,7 +49,8 @@ type ConnPool struct {
 	// Near, if set, returns the node's server if it runs in this process, and otherwise nil.
 	Near func() *httpserver.Server
 
-	dial func(ctx context.Context, multiplex bool) (net.Conn, error)
+	dial        func(ctx context.Context, multiplex bool) (net.Conn, error)
+	dialTimeout time.Duration
 
 	opening singleflight.Group
 
@@ -62,7 +63,7 @@ type ConnPool struct {
 // NewConnPool returns a pool that opens connections with dial. If multiplex is true, dial must
 // return a connection for a mux session, or [ErrMuxUnsupported].
 func NewConnPool(dial func(ctx context.Context, multiplex bool) (net.Conn, error)) *ConnPool {
-	return &ConnPool{dial: dial, idle: map[bool][]*pooledConn{}}
+	return &ConnPool{dial: dial, dialTimeout: dialTimeout, idle: map[bool][]*pooledConn{}}
 }
 
 // ErrMuxUnsupported means that the node did not accept a multiplexed session.
@@ -220,7 +221,7 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	if !stream {
 		httpserver.ReleaseSlot(ctx)
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		ctx, cancel := context.WithTimeout(ctx, p.dialTimeout)
 		defer cancel()
 		const multiplex = false
 		return p.dial(ctx, multiplex)
@@ -256,7 +257,7 @@ func (p *ConnPool) replaceSession(ctx context.Context, old *mux.Session) (*mux.S
 	if next != old { // another request just opened one; dialing again would leak it
 		return next, nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.dialTimeout)
 	defer cancel()
 	conn, err := p.dial(ctx, true)
 	if err != nil {

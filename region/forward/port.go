@@ -67,9 +67,12 @@ func (p *Port) Calls() net.Listener { return p.listeners[kindCall] }
 
 // PoolTo returns a connection pool for HTTP requests to the internal port at addr.
 func (p *Port) PoolTo(addr string) *ConnPool {
-	return NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
+	pool := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
 		return open(ctx, p.dial, kindByte(kindCall, multiplex), p.self, addr)
 	})
+	// A dial takes three round trips. Unlike the gateway, a node cannot try another peer if its leader is far away.
+	pool.dialTimeout = helloTimeout
+	return pool
 }
 
 // Leases returns the listener for incoming read lease connections.

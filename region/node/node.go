@@ -231,8 +231,9 @@ func (n *Node) openPort() error {
 // raftStream implements raft.StreamLayer over the internal port.
 type raftStream struct {
 	net.Listener
-	port *forward.Port
-	addr internalAddr
+	port   *forward.Port
+	addr   internalAddr
+	addrOf func(id string) string // the address in cluster.json, or "" if the ID is not listed
 }
 
 // Addr returns the address that this node advertises to Raft peers, which may differ from the bind
@@ -248,18 +249,41 @@ func (internalAddr) Network() string { return "tcp" }
 // String implements net.Addr.
 func (a internalAddr) String() string { return string(a) }
 
-// Dial implements raft.StreamLayer.
-func (s raftStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// Dial implements raft.StreamLayer. It takes a Raft server ID in place of an address.
+//
+// Raft's RPCs do not name their receiver, and a replacement has the address of its predecessor. Dialing an
+// address would let it vote and acknowledge entries for that predecessor, without the predecessor's log.
+func (s raftStream) Dial(server raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	id := string(server)
+	addr := s.addrOf(id)
+	if addr == "" {
+		return nil, fmt.Errorf("cluster.json does not list Raft server %s", id)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return s.port.DialRaft(ctx, string(addr))
+	conn, err := s.port.DialRaft(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	// The handshake accepts whichever node cluster.json lists by now. A cluster without a CA has no peer names.
+	if peer := trust.Peer(conn); peer.ID != "" && peer.ID != id {
+		conn.Close()
+		return nil, fmt.Errorf("the node at %s has ID %s, expected Raft server %s", addr, peer.ID, id)
+	}
+	return conn, nil
 }
 
 // openLog opens the Raft log and starts Raft, bootstrapping the group if the Region is new.
 func (n *Node) openLog() (err error) {
 	c := &n.config
-	stream := raftStream{Listener: n.port.Raft(), port: n.port, addr: internalAddr(c.Node.Internal)}
-	transport := c.Timeouts.NewTransport(stream, n.reloader.addrOf, c.Logger)
+	stream := raftStream{
+		Listener: n.port.Raft(),
+		port:     n.port,
+		addr:     internalAddr(c.Node.Internal),
+		addrOf:   n.reloader.addrOf,
+	}
+	byID := func(id string) string { return id } // the transport then also pools its connections by ID
+	transport := c.Timeouts.NewTransport(stream, byID, c.Logger)
 	var bootstrap []raftlog.Member
 	if !c.Region.Bootstrapped {
 		for _, other := range c.Region.Nodes {

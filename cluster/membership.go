@@ -125,6 +125,11 @@ func (m managedCluster) Update(change func(*layout.Cluster) error) (*layout.Clus
 
 func (m managedCluster) PushLayout(ctx context.Context) { m.c.pushLayout(ctx) }
 
+func (m managedCluster) SendLayout(ctx context.Context, name string) error {
+	_, err := m.c.connectSynced(ctx, name)
+	return err
+}
+
 func (m managedCluster) CheckPorts(n layout.Node) error { return m.c.checkPorts(nodePorts(n)) }
 
 func (m managedCluster) StartNode(ctx context.Context, name string) error {

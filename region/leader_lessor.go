@@ -70,17 +70,20 @@ func (l *lessor) expireExitedNode() {
 
 // run tracks Raft membership changes until the term ends, then closes all lease connections.
 func (l *lessor) run() {
-	every(l.ctx, lease.Renew, func() {
-		if members, known := l.r.Leases.Members(); known && l.r.leasesEnabled() {
-			l.mu.Lock()
-			l.lease.SetMembers(members, l.r.ticks())
-			l.mu.Unlock()
-		}
-	})
+	every(l.ctx, lease.Renew, l.updateMembers)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, conn := range l.conns { // makes the lease holders look for the next leader
 		conn.Close()
+	}
+}
+
+// updateMembers passes the Raft membership to the lease protocol, if it is known to be committed.
+func (l *lessor) updateMembers() {
+	l.mu.Lock() // before reading, so that a concurrent call cannot restore an older membership
+	defer l.mu.Unlock()
+	if members, known := l.r.Leases.Members(); known && l.r.leasesEnabled() {
+		l.lease.SetMembers(members, l.r.ticks())
 	}
 }
 
@@ -240,12 +243,13 @@ func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 }
 
 // Steady blocks until the Raft membership can change without making outstanding read leases unsafe.
-// It returns eventlog.ErrNotLeader on a follower.
+// The previous change must have been applied. It returns eventlog.ErrNotLeader on a follower.
 func (r *Region) Steady(ctx context.Context) error {
 	l := r.lessor.Load()
 	if l == nil {
 		return eventlog.ErrNotLeader
 	}
+	l.updateMembers() // run may not have noticed the previous change yet
 	return l.poll(ctx, l.lease.MembershipWait)
 }
 

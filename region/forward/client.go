@@ -70,6 +70,9 @@ type MemberStatus struct {
 	// Destroyed is the log record up to which the node has completed crypto-shredding: it can no
 	// longer decrypt key material deleted at or before that record.
 	Destroyed uint64 `json:"destroyed"`
+	// Listed has the IDs of the Region's nodes in this node's cluster.json, separated by spaces. It is
+	// read after Destroyed, and is empty if the node runs an older release.
+	Listed string `json:"listed,omitempty"`
 	// Audit is the head of the node's audit log. It is zero if there is none or the node runs an
 	// older release.
 	Audit audit.Head `json:"audit,omitzero"`

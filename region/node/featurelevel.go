@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
@@ -35,16 +37,20 @@ func (m *members) minFeatureLevel(ctx context.Context) (uint32, error) {
 // pendingShredders returns the names of the nodes that have not confirmed crypto-shredding up to
 // log record seq. Such a node might still decrypt deleted key material from old files.
 //
-// That includes each node that cluster.json lists but that is not a Raft member. A joining node has a
-// copy of the key ring before it becomes a member, and a leaving node keeps its ring until just before
-// it is unlisted. The file is read after the poll, because a node that is listed later still copies a
-// ring that has been shredded.
+// That includes each node that any member's cluster.json lists but that is not a Raft member. A joining node
+// has a copy of the key ring before it becomes a member, and a leaving node keeps its ring until just before
+// it is unlisted. A ring is only copied from a node that lists the receiver. So if that node did not list it
+// during the poll, the copy is made later, from a ring that has been shredded.
 func (m *members) pendingShredders(ctx context.Context, seq uint64) (names []string, err error) {
 	list, err := m.log.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
+	listed := map[string]string{} // names by ID; the ID stands for a name that this node does not know yet
 	for i, s := range m.fetchStatuses(ctx, list) {
+		for id := range strings.FieldsSeq(s.Listed) {
+			listed[id] = id
+		}
 		if s.err != nil || s.Destroyed < seq {
 			name := list[i].ID
 			if node, ok := m.find(list[i].Addr); ok {
@@ -54,9 +60,14 @@ func (m *members) pendingShredders(ctx context.Context, seq uint64) (names []str
 		}
 	}
 	for _, node := range m.listed() {
-		member := slices.ContainsFunc(list, func(member raftlog.Member) bool { return member.ID == node.ID })
-		if !member && !slices.Contains(names, node.Name) {
-			names = append(names, node.Name)
+		listed[node.ID] = node.Name
+	}
+	for _, member := range list {
+		delete(listed, member.ID)
+	}
+	for _, name := range slices.Sorted(maps.Values(listed)) {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
 	return names, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // TestMinFeatureLevel checks that the result is the lowest level that any Raft member reports, or
@@ -46,5 +47,24 @@ func TestMinFeatureLevel(t *testing.T) {
 		if got != c.want || c.fails != (err != nil) {
 			t.Errorf("%s: %d, %v", c.what, got, err)
 		}
+	}
+}
+
+// The leader's cluster.json does not list the joining node yet, but that of the member that gave it a key ring does.
+func TestShreddingWaitsForNodeThatOnlyAnotherMemberLists(t *testing.T) {
+	status := forward.MemberStatus{ID: ids[1], Destroyed: 7, Listed: ids[0] + " " + ids[1]}
+	m := &members{
+		self:         ids[0],
+		log:          &fakeLog{list: []raftlog.Member{member(1, true), member(2, true)}},
+		localStatus:  func() forward.MemberStatus { return forward.MemberStatus{ID: ids[0], Destroyed: 7} },
+		remoteStatus: func(context.Context, string) (forward.MemberStatus, error) { return status, nil },
+		listed:       func() []layout.Node { return []layout.Node{{ID: ids[0]}, {ID: ids[1]}} },
+	}
+	if got, err := m.pendingShredders(t.Context(), 7); err != nil || len(got) > 0 {
+		t.Errorf("the leader waits for %q, %v; want no node", got, err)
+	}
+	status.Listed += " " + ids[2]
+	if got, err := m.pendingShredders(t.Context(), 7); err != nil || !slices.Equal(got, ids[2:3]) {
+		t.Errorf("the leader waits for %q, %v; want the joining node", got, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
@@ -99,5 +100,12 @@ func (p peer) Standing() forward.MemberStatus {
 	if r := n.regionRef.Load(); r != nil {
 		s.Destroyed = r.ShreddedSeq()
 	}
+	var listed []string
+	if own, ok := n.reloader.layoutOnDisk().Region(n.config.Region.Name); ok {
+		for _, other := range own.Nodes {
+			listed = append(listed, other.ID)
+		}
+	}
+	s.Listed = strings.Join(listed, " ")
 	return s
 }

@@ -54,6 +54,17 @@ func (rl *reloader) unlock() { <-rl.busy }
 // the node lists, but not to cluster settings.
 func (rl *reloader) currentLayout() *layout.Cluster { return rl.layout.Load() }
 
+// layoutOnDisk reads cluster.json without applying it. It falls back to the most recently loaded copy.
+func (rl *reloader) layoutOnDisk() *layout.Cluster {
+	if rl.config.Layout != "" {
+		newest, err := layout.ReadCluster(rl.config.Layout)
+		if err == nil && newest.ID == rl.config.Cluster.ID {
+			return newest
+		}
+	}
+	return rl.currentLayout()
+}
+
 // currentRegion returns this node's Region from the most recently loaded cluster.json.
 func (rl *reloader) currentRegion() *layout.Region {
 	r, _ := rl.currentLayout().Region(rl.config.Region.Name) // reloadLayout rejects a file without this Region

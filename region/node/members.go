@@ -30,6 +30,7 @@ const (
 
 // memberLog is the subset of raftlog.Log that membership changes use.
 type memberLog interface {
+	Barrier(ctx context.Context) error
 	Members(ctx context.Context) ([]raftlog.Member, error)
 	Add(ctx context.Context, m raftlog.Member) error
 	Remove(ctx context.Context, id string) error
@@ -70,8 +71,8 @@ func rejectf(status int, format string, args ...any) error {
 	return changeError{status, fmt.Sprintf(format, args...)}
 }
 
-// begin takes the membership lock and returns the latest Raft configuration, which may be
-// uncommitted. The caller must call unlock.
+// begin takes the membership lock and returns the Raft configuration, once it is committed. The caller must
+// call unlock.
 func (m *members) begin(ctx context.Context) (list []raftlog.Member, unlock func(), err error) {
 	if !m.log.Leadership().Leader {
 		return nil, nil, rejectf(http.StatusServiceUnavailable, "this node is not the leader of its Region")
@@ -79,7 +80,10 @@ func (m *members) begin(ctx context.Context) (list []raftlog.Member, unlock func
 	if !m.mu.TryLock() {
 		return nil, nil, rejectf(http.StatusServiceUnavailable, "another membership change is in progress; retry later")
 	}
-	list, err = m.log.Members(ctx)
+	err = m.log.Barrier(ctx) // an earlier change may have timed out, and could still be overwritten
+	if err == nil {
+		list, err = m.log.Members(ctx)
+	}
 	if err != nil {
 		m.mu.Unlock()
 		return nil, nil, err

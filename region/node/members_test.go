@@ -28,6 +28,8 @@ type fakeLog struct {
 	transferred bool  // Transfer was called
 }
 
+func (l *fakeLog) Barrier(context.Context) error { return nil }
+
 func (l *fakeLog) Members(context.Context) ([]raftlog.Member, error) {
 	return slices.Clone(l.list), nil
 }

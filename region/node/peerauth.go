@@ -37,14 +37,7 @@ func (rl *reloader) isMember(peer trust.Name) bool {
 		node, ok := c.Node(peer.Node)
 		return ok && node.ID == peer.ID
 	}
-	if known(rl.currentLayout()) {
-		return true
-	}
-	if rl.config.Layout == "" {
-		return false
-	}
-	newest, err := layout.ReadCluster(rl.config.Layout)
-	return err == nil && newest.ID == rl.config.Cluster.ID && known(newest)
+	return known(rl.currentLayout()) || known(rl.layoutOnDisk())
 }
 
 // dialer wraps dial with TLS that verifies the peer is the node that cluster.json lists for the

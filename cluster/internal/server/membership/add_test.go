@@ -179,6 +179,18 @@ func TestAddCopiesRingAfterListingNode(t *testing.T) {
 	})
 }
 
+// The leader learns of the new node from the ring's source, so a remote source must have listed it first.
+func TestAddCopiesRemoteRingAfterSendingLayout(t *testing.T) {
+	inCluster(t, "1@127.0.0.2", func(t *testing.T, c *fakeCluster) {
+		c.on("send layout to us-east-1/1", interrupt)
+		_, err := c.manager().Add(t.Context(), east, false)
+		wantError(t, err, errInterrupted, "node us-east-1/2 has no key ring*send cluster.json to node us-east-1/1: *")
+		if datadir.Exists(c.dir.Node(nodeName(2)).Keystore()) {
+			t.Error("the new node has a ring from a node that does not list it")
+		}
+	})
+}
+
 func TestAddResumesWithoutRing(t *testing.T) {
 	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
 		c.interruptAdd("start us-east-1/2")

@@ -263,6 +263,10 @@ func describe(r *layout.Region) string {
 
 func (c *fakeCluster) PushLayout(context.Context) { _ = c.step("push layout") }
 
+func (c *fakeCluster) SendLayout(_ context.Context, name string) error {
+	return c.step("send layout to %s", name)
+}
+
 func (c *fakeCluster) CheckPorts(n layout.Node) error { return c.step("check ports of %s", n.Name) }
 
 func (c *fakeCluster) DropFaults(_ context.Context, name string) error {
@@ -349,6 +353,10 @@ func (c *fakeCluster) adminAPI(n layout.Node) http.Handler {
 		return nil, c.addMember(m)
 	})
 	handle("DELETE /v1/members/{id}", func(r *http.Request) (any, error) {
+		isMember := func(m control.Member) bool { return m.ID == r.PathValue("id") }
+		if !slices.ContainsFunc(c.raftMembers(), isMember) {
+			return nil, nil
+		}
 		if err := c.step("raft: remove %s", r.PathValue("id")); err != nil {
 			return nil, err
 		}

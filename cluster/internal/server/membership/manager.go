@@ -28,6 +28,8 @@ type Cluster interface {
 	Update(change func(*layout.Cluster) error) (*layout.Cluster, error)
 	// PushLayout asks all running nodes to reload cluster.json. It is best effort.
 	PushLayout(ctx context.Context)
+	// SendLayout copies cluster.json to the machine of a remote node.
+	SendLayout(ctx context.Context, name string) error
 	// CheckPorts returns an error if another program holds one of the node's local ports.
 	CheckPorts(n layout.Node) error
 	// StartNode starts a local node unless it is running. It does not wait for readiness.

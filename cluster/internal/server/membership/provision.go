@@ -54,8 +54,9 @@ func (m *Manager) provisionNew(
 // previous node with the same name or address is evicted and its directory moved aside. Steps that
 // can fail harmlessly run first.
 //
-// The node gets its key ring last. Until cluster.json lists the node, the Region confirms crypto-shredding
-// without it, so an earlier copy could keep a wrapping key that the log reports as destroyed.
+// The node gets its key ring last. Until the cluster.json of the ring's source lists the node, the Region can
+// confirm crypto-shredding without it, so an earlier copy could keep a wrapping key that the log reports as
+// destroyed.
 //
 // It returns the node with its new ID, and the path to which the previous directory was moved, if any.
 func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.Node, aside string, err error) {
@@ -94,7 +95,7 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 	if err != nil {
 		return n, aside, err
 	}
-	if err := m.copyRing(source, n, lock); err != nil {
+	if err := m.copyRing(ctx, source, n, lock); err != nil {
 		return n, aside, fmt.Errorf("node %s has no key ring, so run `meridian remove %[1]s` and add it again: %w",
 			n.Name, err)
 	}
@@ -152,7 +153,12 @@ func (m *Manager) stageNodeDir(n layout.Node) (temp string, err error) {
 }
 
 // copyRing gives a new node the current key ring of source, under a new root key that lock protects.
-func (m *Manager) copyRing(source, n layout.Node, lock *keyring.Lock) error {
+func (m *Manager) copyRing(ctx context.Context, source, n layout.Node, lock *keyring.Lock) error {
+	if source.Remote {
+		if err := m.Cluster.SendLayout(ctx, source.Name); err != nil {
+			return fmt.Errorf("send cluster.json to node %s: %w", source.Name, err)
+		}
+	}
 	ring, err := m.NodeRing(source)
 	if err != nil {
 		return fmt.Errorf("key ring of node %s: %w", source.Name, err)

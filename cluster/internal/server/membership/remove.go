@@ -67,12 +67,18 @@ func (m *Manager) evict(ctx context.Context, n layout.Node) error {
 		i := slices.IndexFunc(list, func(member control.Member) bool {
 			return member.ID == n.ID || member.Addr == n.Internal
 		})
-		if i < 0 {
+		// The list may be uncommitted, or come from a deposed leader. Only a successful RemoveMember proves
+		// that a node is no member, so send one even if the list lacks the node.
+		id := n.ID
+		if i >= 0 {
+			id = list[i].ID
+		}
+		err = leader.RemoveMember(changeCtx, id)
+		if err == nil && i < 0 {
 			return m.Cluster.StopEvicted(ctx, n.Name)
 		}
-		err = leader.RemoveMember(changeCtx, list[i].ID)
 		if err == nil {
-			m.Logf("%s: removed member %s from the Raft group", region, list[i].ID)
+			m.Logf("%s: removed member %s from the Raft group", region, id)
 			continue
 		}
 		// Only a conflict is a definite rejection. After other errors the removal may still commit.

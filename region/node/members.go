@@ -71,8 +71,8 @@ func rejectf(status int, format string, args ...any) error {
 	return changeError{status, fmt.Sprintf(format, args...)}
 }
 
-// begin takes the membership lock and returns the Raft configuration, once it is committed. The caller must
-// call unlock.
+// begin takes the membership lock and returns the latest Raft configuration, which may be
+// uncommitted. The caller must call unlock.
 func (m *members) begin(ctx context.Context) (list []raftlog.Member, unlock func(), err error) {
 	if !m.log.Leadership().Leader {
 		return nil, nil, rejectf(http.StatusServiceUnavailable, "this node is not the leader of its Region")
@@ -80,15 +80,34 @@ func (m *members) begin(ctx context.Context) (list []raftlog.Member, unlock func
 	if !m.mu.TryLock() {
 		return nil, nil, rejectf(http.StatusServiceUnavailable, "another membership change is in progress; retry later")
 	}
-	err = m.log.Barrier(ctx) // an earlier change may have timed out, and could still be overwritten
-	if err == nil {
-		list, err = m.log.Members(ctx)
-	}
+	list, err = m.log.Members(ctx)
 	if err != nil {
 		m.mu.Unlock()
 		return nil, nil, err
 	}
 	return list, m.mu.Unlock, nil
+}
+
+// awaitCommitted returns nil once list, from begin, is the committed configuration. An earlier change may have
+// timed out, and a later leader could still overwrite it.
+func (m *members) awaitCommitted(ctx context.Context, list []raftlog.Member) error {
+	if err := m.log.Barrier(ctx); err != nil {
+		return err
+	}
+	committed, err := m.log.Members(ctx)
+	if err == nil && !slices.Equal(committed, list) {
+		return rejectf(http.StatusServiceUnavailable, "the Raft configuration has just changed; retry")
+	}
+	return err
+}
+
+// awaitSteady waits until list may change. Read leases stay safe only across one membership change, so those
+// from before the previous change must have ended.
+func (m *members) awaitSteady(ctx context.Context, list []raftlog.Member) error {
+	if err := m.awaitCommitted(ctx, list); err != nil {
+		return err
+	}
+	return m.leases.Steady(ctx)
 }
 
 // add adds a server as a non-voter, or promotes an existing non-voter. It is idempotent.
@@ -116,7 +135,7 @@ func (m *members) add(ctx context.Context, next raftlog.Member) error {
 				"address %s is in use by member %s; remove that member first", next.Addr, old.ID)
 		}
 	}
-	if err := m.leases.Steady(ctx); err != nil { // wait until a change is safe for outstanding read leases
+	if err := m.awaitSteady(ctx, list); err != nil {
 		return err
 	}
 	return m.log.Add(ctx, next)
@@ -171,7 +190,7 @@ func (m *members) promote(ctx context.Context, list []raftlog.Member, next raftl
 	if err := m.checkQuorum(ctx, append(voters(list, next.ID), next)); err != nil {
 		return err
 	}
-	if err := m.leases.Steady(ctx); err != nil {
+	if err := m.awaitSteady(ctx, list); err != nil {
 		return err
 	}
 	return m.log.Add(ctx, next)
@@ -189,7 +208,7 @@ func (m *members) remove(ctx context.Context, id string) error {
 	defer unlock()
 	i := slices.IndexFunc(list, func(old raftlog.Member) bool { return old.ID == id })
 	if i < 0 {
-		return nil
+		return m.awaitCommitted(ctx, list)
 	}
 	if list[i].Voter {
 		remaining := voters(list, id) // all except id
@@ -204,9 +223,7 @@ func (m *members) remove(ctx context.Context, id string) error {
 		}
 		return rejectf(http.StatusServiceUnavailable, "this node transferred its leadership; retry on the new leader")
 	}
-	// Read leases let nodes serve reads locally. They stay safe only across one membership change, so wait
-	// until those from before the previous change have ended.
-	if err := m.leases.Steady(ctx); err != nil {
+	if err := m.awaitSteady(ctx, list); err != nil {
 		return err
 	}
 	// A removed node receives no more writes, so stop granting it leases and wait until its current one ends.

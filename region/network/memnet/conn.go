@@ -32,7 +32,12 @@ func (c *conn) Read(b []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
-	if err := c.out.write(b); err != nil {
+	// A host's connections are closed one at a time. It must not report the failure of one on another.
+	err := net.ErrClosed
+	if !c.host.ended.Load() {
+		err = c.out.write(b)
+	}
+	if err != nil {
 		return 0, &net.OpError{Op: "write", Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 	}
 	return len(b), nil

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -43,7 +44,7 @@ type Host struct {
 	rate rate   // inbound bandwidth limit
 
 	// Guarded by net.mu.
-	ended    bool
+	ended    atomic.Bool // set under net.mu
 	ports    []*listener
 	conns    map[*conn]struct{}
 	halfOpen []*conn // peers of connections left half-open by PowerOff
@@ -73,11 +74,7 @@ func (h *Host) resolve(addr string) string {
 }
 
 // Ended reports whether the host was killed or powered off.
-func (h *Host) Ended() bool {
-	h.net.mu.Lock()
-	defer h.net.mu.Unlock()
-	return h.ended
-}
+func (h *Host) Ended() bool { return h.ended.Load() }
 
 // SetBandwidth limits the inbound rate of each of the host's connections. Zero means unlimited.
 func (h *Host) SetBandwidth(bytesPerSecond int64) { h.rate.Store(bytesPerSecond) }
@@ -94,7 +91,7 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	if port == "0" {
 		addr = net.JoinHostPort(host, strconv.Itoa(n.ephemeralPort()))
 	}
-	if h.ended || n.ports[addr] != nil { // h was killed or powered off, or the address is taken
+	if h.ended.Load() || n.ports[addr] != nil { // h was killed or powered off, or the address is taken
 		n.mu.Unlock()
 		return nil, opError("listen", addr, syscall.EADDRINUSE)
 	}
@@ -165,8 +162,8 @@ func (h *Host) connect(ctx context.Context, addr string) (net.Conn, error) {
 	n := h.net
 	n.mu.Lock()
 	l, poweredOff := n.ports[addr], n.poweredOff[addr] != nil
-	if h.ended || l == nil {
-		refused := h.ended || !poweredOff
+	if h.ended.Load() || l == nil {
+		refused := h.ended.Load() || !poweredOff
 		n.mu.Unlock()
 		if refused {
 			return nil, opError("dial", addr, syscall.ECONNREFUSED)
@@ -211,7 +208,7 @@ func (h *Host) PowerOff() {
 func (h *Host) stop(poweredOff bool) (conns []*conn) {
 	n := h.net
 	n.mu.Lock()
-	h.ended = true
+	h.ended.Store(true)
 	for c := range h.conns {
 		conns = append(conns, c)
 		if poweredOff {

@@ -22,6 +22,8 @@ func (req *Request) ReadHeaders(h http.Header) {
 		req.numbered = true
 		req.countsFromZero = attempt == 0
 		req.Retry = attempt > 1
+		_, limit, _ := strings.Cut(h.Get("Amz-Sdk-Request"), "max=")
+		req.maxAttempts = max(leadingNumber(limit, ";"), 0)
 		return
 	}
 	// The SDK for PHP and older ones for Java send the number of retries, then their backoff: "1/50".

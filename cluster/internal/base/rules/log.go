@@ -36,7 +36,8 @@ type Call struct {
 	RequestID    string    `json:"requestId"`
 	InvocationID string    `json:"invocationId"`
 	LatencyMs    float64   `json:"latencyMs"`
-	SDK          string    `json:"sdk,omitempty"` // from the user agent, such as aws-sdk-go-v2 or Boto3
+	MaxAttempts  int       `json:"maxAttempts,omitempty"` // that the SDK allows itself, if it says so
+	SDK          string    `json:"sdk,omitempty"`         // from the user agent, such as aws-sdk-go-v2 or Boto3
 }
 
 // A Filter selects log entries. The zero value selects all.
@@ -225,6 +226,7 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 		LatencyMs:  float64(time.Since(start).Microseconds()) / 1000,
 	}
 	sdk := req.sdk()
+	call.MaxAttempts = req.maxAttempts
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	entry, full := l.latest.next(LogSize)

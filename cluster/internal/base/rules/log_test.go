@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -90,6 +91,18 @@ func TestLossOfOtherKindsIsNotReported(t *testing.T) {
 					t.Errorf("%d accounts, %+v: %d dropped", accounts, f, dropped)
 				}
 			}
+		}
+	}
+}
+
+func TestLogHasTheSDKsLimitOfAttempts(t *testing.T) {
+	for header, want := range map[string]int{"attempt=1; max=3": 3, "ttl=1; attempt=2; max=10": 10, "attempt=1": 0} {
+		var log Log
+		var req Request
+		req.ReadHeaders(http.Header{"Amz-Sdk-Request": {header}})
+		log.Append(&req, Response{}, time.Now())
+		if calls, _ := log.Calls(Filter{}); calls[0].MaxAttempts != want {
+			t.Errorf("%s: got %d, want %d", header, calls[0].MaxAttempts, want)
 		}
 	}
 }

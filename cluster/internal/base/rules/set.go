@@ -48,6 +48,7 @@ type Request struct {
 	phpInvocationID string // unlike with InvocationID, Regions do not deduplicate requests by it
 	userAgent       string
 	numbered        bool // the SDK numbers its attempts
+	maxAttempts     int  // that the SDK allows itself, if it says so
 	countsFromZero  bool // this attempt has the number 0
 }
 

@@ -108,6 +108,9 @@ func (p *Process) Group() int { return p.cmd.Process.Pid }
 // Exited returns a channel that is closed when the command exits.
 func (p *Process) Exited() <-chan struct{} { return p.exited }
 
+// EndTime returns when the command exited. It is valid after Wait or Stop.
+func (p *Process) EndTime() time.Time { return p.end }
+
 // Wait waits until the command exits, and stops it after the timeout or when ctx is canceled.
 func (p *Process) Wait(ctx context.Context, timeout time.Duration) Exit {
 	select {

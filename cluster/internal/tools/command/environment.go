@@ -9,6 +9,10 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
+// NoRequestHint is the advice for a command that has sent no request to the server.
+const NoRequestHint = "it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT; an old SDK, such as " +
+	"the one for Java before 2.28.1, needs it in code and may have called AWS instead"
+
 // Environment returns the variables for a command that should send its AWS requests only to the Meridian
 // server at url. It removes the user's AWS and proxy settings from inherited, hides the AWS configuration
 // files, and sets the endpoint, the Region and the development credentials.
@@ -45,9 +49,10 @@ func Environment(inherited []string, url, region string) []string {
 	)
 }
 
-// selectsRetries reports whether a variable selects an SDK's retry behavior or timeouts, as AWS_RETRY_MODE and
-// AWS_NEW_RETRIES_2026 do.
+// selectsRetries reports whether a variable selects an SDK's retry behavior or timeouts, as AWS_RETRY_MODE,
+// AWS_NEW_RETRIES_2026 and AWS_ENABLE_DEFAULT_SOCKET_TIMEOUT_2026 do.
 func selectsRetries(name string) bool {
-	namesRetries := strings.Contains(name, "_RETRY") || strings.Contains(name, "_RETRIES")
-	return namesRetries || name == "AWS_MAX_ATTEMPTS" || name == "AWS_DEFAULTS_MODE"
+	contains := func(word string) bool { return strings.Contains(name, word) }
+	hasKeyword := slices.ContainsFunc([]string{"_RETRY", "_RETRIES", "_TIMEOUT"}, contains)
+	return hasKeyword || name == "AWS_MAX_ATTEMPTS" || name == "AWS_DEFAULTS_MODE"
 }

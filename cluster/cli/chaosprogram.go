@@ -32,12 +32,14 @@ const programHelp = `With a COMMAND, chaos tests your program instead. It points
 throttles its first KMS request and fails the second. It then injects faults that a correct AWS client
 survives: leader changes, lost nodes, partitions between Regions, latency, and throttling and errors
 at a request's first attempt. With --survive-outage, each named Region first goes through every form
-of outage, even if that exceeds --for. The faults end early if the command exits. The command, --load
-and --check must succeed. The verdict lists the kinds of fault that were survived, and those that were
-not tested. There is no built-in load unless you set --clients.
+of outage, even if that exceeds --for. Each lasts until the command has completed the operation in
+another Region, or until --hang-limit. The faults end early if the command exits. The command, --load
+and --check must succeed. The verdict lists the kinds of fault that were survived, those that were not
+tested, and the calls that were given up. There is no built-in load unless you set --clients.
 
 Exit codes with a COMMAND: 1 your program failed or, if the output says so, Meridian did; 3 no
-request met a fault that could fail it, a fault could not be injected, or the run was interrupted.`
+request met a fault that could fail it, none succeeded, the machine was too busy, a fault could not
+be injected, or the run was interrupted.`
 
 // programFlags holds the flags of `meridian chaos -- COMMAND`, apart from those that it shares.
 type programFlags struct {
@@ -67,7 +69,8 @@ func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
 	f.DurationVar(&o.MaxOutage, "max-outage", 0,
 		"fail if COMMAND tries an operation for longer than this without a success")
 	f.DurationVar(&o.HangLimit, "hang-limit", 0, fmt.Sprintf(
-		"fail if COMMAND waits this long for a silent Region (default %v, which fails only with --max-outage)",
+		"how long an outage waits for a failover; if set, fail a request that waits as long "+
+			"(default %v, or 1.5 times --max-outage)",
 		survival.DefaultHangLimit,
 	))
 	f.BoolVar(&o.Verbose, "verbose", false, "list every fault, and what it did to COMMAND")
@@ -223,6 +226,9 @@ func (o *programFlags) copySharedFlags(cmd *cobra.Command) {
 	}
 	o.Seed = shared.Seed
 	o.For = shared.For
+	if cmd.Flags().Changed("for") {
+		o.MinLength = shared.For
+	}
 	o.Kinds = shared.Kinds
 	o.Schedule = shared.Schedule
 	o.Lag = shared.Lag
@@ -369,6 +375,7 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 		}
 	}
 	o.Janitor = []string{o.Cluster.Program.Path, "chaos", "--" + janitorFlag} // cleans up if this process is killed
+	o.KeysIgnored = o.server.forwardTo != "" && !o.server.enforceKeys
 	o.Env = os.Environ()
 	o.Version = buildVersion()
 	o.Note = a.note

@@ -27,17 +27,18 @@ type Impact struct {
 	Met      bool `json:"met"`                      // the fault has affected a request
 	Masked   bool `json:"overlapsOutage,omitempty"` // it overlaps an outage, which may get its failures
 
-	Failures []Failure `json:"failures"` // including failovers that were rejected; most frequent first
-	// Operation is the one that the fault has affected most. Failover describes it.
+	Failures []Failure `json:"failures"`     // including failovers that were rejected; most frequent first
+	GivenUp  int       `json:"givenUpCalls"` // the calls that neither a retry nor a failover has completed
+	// Operation is the one with the longest outage, or the one that has failed the program. Failover describes it.
 	Operation string    `json:"operation,omitempty"`
 	Failover  *Failover `json:"failover,omitempty"`
 	Gap       float64   `json:"outageSeconds"`           // longest time in which an operation was tried in vain
 	Waited    float64   `json:"waitedSeconds,omitempty"` // longest time for which a silence has held one request
 
 	fault      *injection
+	title      string // the user's own line, or plain words for a generated fault
 	operations map[string]*reaction
-	slowest    string // the operation with the longest gap
-	reaction          // firstFailure and gap are those of Operation, and the other fields cover all operations
+	reaction   // firstFailure is that of Operation, and the other fields cover all operations
 }
 
 // A Failure counts the requests that failed alike.
@@ -55,22 +56,22 @@ type Failover struct {
 	Seconds   float64 `json:"seconds"`   // from the first failed request to the response
 }
 
-func (i *Impact) failed() (n int) {
-	for _, f := range i.Failures {
-		n += f.Count
-	}
-	return n
+// stayed reports whether an outage has failed requests that no other Region then served.
+func (i *Impact) stayed() bool {
+	return isOutage(i.fault.Fault) && i.firstFailure != nil && !i.Failover.succeeded()
 }
 
-func (i *Impact) movedOn() bool { return i.Failover != nil && i.Failover.Succeeded }
+func (f *Failover) succeeded() bool { return f != nil && f.Succeeded }
 
 // A span is a period relative to the program's first request.
 type span struct{ from, to time.Duration }
 
 func (s span) length() time.Duration { return s.to - s.from }
 
-// overlap returns the length of the time that two spans share. It is negative if they are apart.
-func (s span) overlap(other span) time.Duration { return min(s.to, other.to) - max(s.from, other.from) }
+// intersect returns the time that two spans share. Its length is negative if they are apart.
+func (s span) intersect(other span) span { return span{max(s.from, other.from), min(s.to, other.to)} }
+
+func (s span) overlap(other span) time.Duration { return s.intersect(other).length() }
 
 func (f *injection) span() span { return span{f.begin, f.end} }
 
@@ -82,7 +83,9 @@ type trace struct {
 	slowest  time.Duration // the longest latency
 }
 
+// newTrace sorts requests in place.
 func newTrace(requests []request) *trace {
+	slices.SortStableFunc(requests, func(a, b request) int { return cmp.Compare(a.start, b.start) })
 	t := &trace{requests: requests}
 	for _, r := range requests {
 		t.slowest = max(t.slowest, r.end-r.start)
@@ -220,25 +223,25 @@ func (t *trace) byOperation(outages []*injection) map[string]operation {
 	for i := range t.requests {
 		r := &t.requests[i]
 		work := workElsewhere[r.cause]
-		if isProbe := work > 0 && substance(r.operation) < work; !isProbe {
+		if isProbe := substance(r.operation) < work; !isProbe {
 			operations[r.operation] = append(operations[r.operation], r)
 		}
 	}
 	return operations
 }
 
-// substance ranks an operation: 0 if it only reads metadata, 1 if it uses no key, and otherwise 2.
+// substance ranks an operation: 1 if it only reads metadata, 2 if it uses no key, and otherwise 3.
 func substance(operation string) int {
 	if operation == "GenerateRandom" {
-		return 1
+		return 2
 	}
 	op, known := kmsapi.Lookup(operation)
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(operation, prefix) }
 	readsMetadata := slices.ContainsFunc([]string{"Describe", "List", "GetKey"}, hasPrefix)
 	if known && op.ReadOnly() && readsMetadata {
-		return 0
+		return 1
 	}
-	return 2
+	return 3
 }
 
 // add merges the reaction of one operation into the fault's impact.
@@ -247,38 +250,25 @@ func (i *Impact) add(operation string, r *reaction) {
 		i.operations = map[string]*reaction{}
 	}
 	i.operations[operation] = r
-	if i.Operation == "" || compareReactions(r, i.operations[i.Operation]) > 0 {
+	if i.Operation == "" || r.gap.length() > i.gap.length() {
 		i.focus(operation)
+		i.gap, i.Gap = r.gap, seconds(r.gap.length())
 	}
-	if seconds(r.gap) > i.Gap || i.slowest == "" {
-		i.slowest = operation
-	}
-	i.Gap = max(i.Gap, seconds(r.gap))
 	if r.longestHeld != nil && seconds(r.longestHeld.end-r.longestHeld.start) >= i.Waited {
 		i.longestHeld = r.longestHeld
 		i.Waited = seconds(r.longestHeld.end - r.longestHeld.start)
 	}
 	i.lastFailure = latest(i.lastFailure, r.lastFailure)
-	i.lastAbandoned = latest(i.lastAbandoned, r.lastAbandoned)
-	i.abandoned += r.abandoned
+	i.lastGivenUp = latest(i.lastGivenUp, r.lastGivenUp)
+	i.GivenUp += r.givenUp
 	i.retried += r.retried
-}
-
-// compareReactions orders the operations of a fault by how badly they have fared.
-func compareReactions(a, b *reaction) int {
-	stuck := func(r *reaction) bool { return r.abandoned > 0 && (r.failover == nil || !r.failover.Succeeded) }
-	return cmp.Or(
-		compareBools(a.firstFailure != nil, b.firstFailure != nil),
-		compareBools(stuck(a), stuck(b)),
-		cmp.Compare(a.gap, b.gap),
-	)
 }
 
 // focus makes an operation the one that the impact describes.
 func (i *Impact) focus(operation string) {
 	r := i.operations[operation]
 	i.Operation, i.Failover = operation, r.failover
-	i.firstFailure, i.gap = r.firstFailure, r.gap
+	i.firstFailure = r.firstFailure
 }
 
 // latest returns the request that has ended last. Either may be nil.

@@ -1,11 +1,13 @@
 package survival
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/view"
 )
 
 // A Coverage says how the program has fared with one kind of fault.
@@ -25,8 +27,9 @@ type Result string
 
 // Results.
 const (
-	Survived  Result = "survived"
-	WaitedOut Result = "waited-out" // an outage ended before the program had moved to another Region
+	Survived  Result = "survived"   // every call that it hit was completed, by a retry or in another Region
+	WaitedOut Result = "waited-out" // likewise, but only because an outage ended
+	GaveUp    Result = "gave-up"    // some calls were not completed, but that has not failed the program
 	Failed    Result = "failed"
 	OnlyMet   Result = "met" // the run does not show whether the program survives it
 	NotTested Result = "not-tested"
@@ -38,7 +41,7 @@ func (r *Report) coverage(o *Options) []Coverage {
 	list := []Coverage{}
 	for _, f := range r.planned {
 		name := kindName(f)
-		n := slices.IndexFunc(list, named(name))
+		n := slices.IndexFunc(list, func(c Coverage) bool { return c.Name == name })
 		if n < 0 {
 			n = len(list)
 			list = append(list, r.coverageOf(f, o))
@@ -52,7 +55,8 @@ func (r *Report) coverage(o *Options) []Coverage {
 		isOfKind := func(f chaos.Fault) bool {
 			return kindName(f) == string(kind) || (kind == chaos.Outage && isOutage(f))
 		}
-		if !slices.ContainsFunc(r.planned, isOfKind) && !slices.ContainsFunc(list, named(string(kind))) {
+		listed := slices.ContainsFunc(list, func(c Coverage) bool { return c.Name == string(kind) })
+		if !listed && !slices.ContainsFunc(r.planned, isOfKind) {
 			const why = "did not fit --for or the cluster"
 			list = append(list, Coverage{Name: string(kind), Result: NotTested, Detail: why})
 		}
@@ -63,12 +67,12 @@ func (r *Report) coverage(o *Options) []Coverage {
 	return list
 }
 
-func named(name string) func(Coverage) bool { return func(c Coverage) bool { return c.Name == name } }
-
 // coverageOf returns the result for the kind of the fault f.
 func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	c := Coverage{Name: kindName(f)}
-	var failed bool
+	left := isOutage(f) && r.left[impaired(f)]
+	var failed, hitWork bool
+	var givenUp int
 	var moved *Impact // the slowest failover
 	for n := range r.Faults {
 		i := &r.Faults[n]
@@ -76,17 +80,21 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 			continue
 		}
 		c.Ran++
-		if !i.Met {
+		if !i.Met || (left && i.Operation == "") { // a probe of a Region that the program has left tests nothing
 			continue
 		}
 		c.Met++
-		failed = failed || r.contributes(i, o)
-		if i.movedOn() && (moved == nil || i.Failover.Seconds > moved.Failover.Seconds) {
+		failed = failed || i.Deciding || r.tooLong(i, o)
+		hitWork = hitWork || i.Operation != ""
+		givenUp += i.GivenUp
+		if i.Failover.succeeded() && (moved == nil || i.Failover.Seconds > moved.Failover.Seconds) {
 			moved = i
 		}
 	}
 	explained := r.Verdict == Passed || r.failure.deciding != nil
 	switch {
+	case c.Met == 0 && left:
+		c.Result, c.Detail = NotTested, "the program did not return to that Region"
 	case c.Ran == 0:
 		c.Result, c.Detail = NotTested, "the run ended first"
 	case c.Met == 0:
@@ -95,7 +103,9 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 		c.Result = OnlyMet
 	case failed:
 		c.Result = Failed
-	case !isOutage(f):
+	case givenUp > 0:
+		c.Result, c.Detail = GaveUp, view.Count(givenUp, "call")
+	case !isOutage(f) || !hitWork:
 		c.Result = Survived
 	case moved != nil:
 		c.Result, c.Detail = Survived, moved.Operation+" "+moved.failoverText()
@@ -105,49 +115,39 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	return c
 }
 
-// contributes reports whether a fault has failed the program, or has affected it as the deciding one did.
-func (r *Report) contributes(i *Impact, o *Options) bool {
-	tooLong := o.MaxOutage > 0 && i.Gap > o.MaxOutage.Seconds()
-	return i.Deciding || tooLong || (r.failure.reason == exitCode && i.abandoned > 0)
-}
-
 // coverageFacts returns a fact for each result.
 func (r *Report) coverageFacts() (facts report.Facts) {
-	for _, heading := range []struct {
-		name   string
-		result Result
-	}{
-		{"Survived", Survived},
-		{"Waited out", WaitedOut},
-		{"Met", OnlyMet},
-		{"Failed", Failed},
-		{"Not tested", NotTested},
-	} {
-		var lines []Coverage
-		for _, c := range r.Coverage {
-			if c.Result != heading.result {
-				continue
-			}
-			lines = addToLines(lines, c)
-		}
-		var texts []string
-		for _, line := range lines {
-			texts = append(texts, strings.TrimSuffix(line.Name+": "+line.Detail, ": "))
-		}
-		if texts != nil {
-			facts = append(facts, report.Fact{Name: heading.name, Value: strings.Join(texts, "\n")})
+	for _, result := range []Result{Survived, WaitedOut, GaveUp, OnlyMet, Failed, NotTested} {
+		if lines := r.coverageLines(result); lines != nil {
+			heading := strings.ToUpper(string(result[:1])) + strings.ReplaceAll(string(result[1:]), "-", " ")
+			facts = append(facts, report.Fact{Name: heading, Value: strings.Join(lines, "\n")})
 		}
 	}
 	return facts
 }
 
-// addToLines adds c to the line that has the same detail and, for an outage, the same Region. Each failover
-// keeps a line of its own.
+// coverageLines lists the kinds of fault that have a result.
+func (r *Report) coverageLines(result Result) (texts []string) {
+	var lines []Coverage
+	for _, c := range r.Coverage {
+		if c.Result == result {
+			c.Name = cmp.Or(plainNames[c.Name], c.Name)
+			lines = addToLines(lines, c)
+		}
+	}
+	for _, line := range lines {
+		texts = append(texts, strings.TrimSuffix(line.Name+": "+line.Detail, ": "))
+	}
+	return texts
+}
+
+// addToLines adds c to the line that has the same detail and, for an outage, the same Region. Each failover and
+// each number of calls keeps a line of its own.
 func addToLines(lines []Coverage, c Coverage) []Coverage {
 	outage, form, isOutage := strings.Cut(c.Name, "(")
 	for i, line := range lines {
 		switch {
-		case line.Detail != c.Detail:
+		case line.Detail != c.Detail || c.Result == GaveUp:
 		case isOutage && c.Result != Survived && strings.HasPrefix(line.Name, outage):
 			lines[i].Name = strings.TrimSuffix(line.Name, ")") + ", " + form
 			return lines

@@ -13,7 +13,7 @@
 //	generate.go  the fair schedule; faults.go classifies its faults
 //	play.go      injects the faults, and keeps them fair if one overruns
 //	opening.go   the faults that are in place before the command starts
-//	silence.go   the outage that lasts until the program gives up
+//	hold.go      holds an outage until the program has failed over
 //	requests.go  follows the request log; output.go keeps the program's output
 //	shrink.go    finds the fewest faults that fail the program
 //	janitor.go   cleans up even if this process is killed; processes.go finds the program's processes
@@ -23,6 +23,7 @@
 //	analyze.go    which fault caused each failure
 //	operation.go  the outages and failovers of one operation
 //	verdict.go    passed, failed or inconclusive, and the deciding fault
+//	slowness.go   the failures that only a busy machine explains
 //	coverage.go   which kinds of fault the program has survived
 //	mistakes.go   recognizes wrong reactions to a fault; advice.go has the fixes for each SDK
 //	rejections.go recognizes keys, aliases and permissions that a Region lacks

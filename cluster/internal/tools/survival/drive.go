@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -24,6 +25,8 @@ const (
 	listenTimeout = 10 * time.Second
 	// aftermath is how long a service without a load keeps running after the last fault.
 	aftermath = 2 * time.Second
+	// scheduleStep is the precision with which a schedule repeats the faults that have run.
+	scheduleStep = 100 * time.Millisecond
 	// faultsEndedFile appears in the program's directory when the last fault has been undone.
 	faultsEndedFile = "faults-ended"
 )
@@ -35,11 +38,11 @@ type injectFunc func(context.Context, chaos.Fault) chaos.Applied
 // check script, if the command succeeded or is a service that ran until it was stopped. A failure of either is
 // part of the report, not an error.
 func (r *run) drive(ctx context.Context, inject injectFunc) error {
-	requests, err := newTracker(ctx, r.api)
+	log, err := r.api.Calls(ctx, rules.Filter{})
 	if err != nil {
 		return fmt.Errorf("read the request log: %w", err)
 	}
-	if err := r.runCommand(ctx, requests, inject); err != nil {
+	if err := r.runCommand(ctx, newTracker(r.api.Calls, log.Last), inject); err != nil {
 		return err
 	}
 	if r.Check == "" || ctx.Err() != nil || (!r.report.Exit.OK() && !r.report.stopped) {
@@ -85,15 +88,18 @@ func (r *run) runCommand(ctx context.Context, requests *tracker, inject injectFu
 	var faults []injection
 	exitDeadline := time.Now().Add(r.Timeout) // a command without requests gets no more time
 	if r.awaitFirstRequest(working, requests) {
-		exitDeadline = time.Now().Add(r.For + r.Timeout)
-		faults = r.injectFaults(working, requests, openingRules, inject)
-		exitDeadline = later(exitDeadline, time.Now().Add(r.Timeout))
+		faults = r.injectFaults(working, requests, func(n int) { r.disarm(ctx, openingRules[n]) }, inject)
+		exitDeadline = requests.zero.Add(max(r.For, time.Since(requests.zero)) + r.Timeout)
 	}
 	markErr := os.WriteFile(filepath.Join(programDir(r.dir), faultsEndedFile), nil, 0o600)
 	if load != nil {
 		r.report.Load = new(r.awaitExit(alive, "load", load, exitDeadline))
 	}
-	ended := r.endCommand(ctx, p, requests, exitDeadline)
+	r.endCommand(ctx, p, requests, exitDeadline)
+	ended := p.EndTime() // undoing the faults may have taken much longer
+	if load != nil && !r.report.Load.OK() {
+		ended = load.EndTime()
+	}
 
 	stopFollowing()
 	follower.Wait()
@@ -118,13 +124,6 @@ func untilExit(ctx context.Context, p *command.Process) (context.Context, contex
 		}
 	}()
 	return ctx, cancel
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // startLoad starts the load once the service accepts connections, because most load generators would count a
@@ -152,35 +151,42 @@ func (r *run) awaitFirstRequest(ctx context.Context, requests *tracker) bool {
 	return requests.count() > 0
 }
 
-// injectFaults plays the schedule until it ends or ctx is done, and undoes the faults.
-func (r *run) injectFaults(ctx context.Context, t *tracker, openingRules []string, inject injectFunc) []injection {
+// injectFaults plays the schedule until it ends or ctx is done, and undoes the faults. disarm ends the nth opening one.
+func (r *run) injectFaults(ctx context.Context, t *tracker, disarm func(n int), inject injectFunc) []injection {
 	generated := r.Schedule == nil
 	schedule := r.Schedule
 	if generated {
-		schedule = r.Generate(chaos.ShapeOf(r.cluster), t.home)
+		schedule = r.Generate(r.report.shape, t.home)
 	}
 	r.report.planned, r.report.Schedule = schedule, schedule.String()
 	r.Note("injecting %s; seed %d", view.Count(len(schedule), "fault"), r.Seed)
 
+	var shift time.Duration
+	if r.Load != "" { // the service may have sent its first request long before the load began
+		shift = time.Since(t.zero)
+	}
 	apply := func(ctx context.Context, f chaos.Fault) injection {
 		a := inject(ctx, f)
 		end := time.Since(t.zero)
 		begin := end - time.Duration(a.End-a.Begin)
+		if generated { // held outages have moved it
+			a.Fault.At = (begin - shift).Truncate(scheduleStep)
+		}
 		return injection{Fault: a.Fault, begin: begin, undoing: min(begin+f.For, end), end: end, err: a.Error}
 	}
 	p := &player{zero: t.zero, inject: func(ctx context.Context, f chaos.Fault) injection {
+		held := generated && isOutage(f) && generatedInTurns(f.Kind)
+		if held {
+			r.awaitReturn(ctx, t, impaired(f))
+		}
 		if r.Verbose {
 			r.Note("%6.2f s  %s", time.Since(t.zero).Seconds(), f)
 		}
-		if generated && isSilence(f) {
-			return holdSilence(ctx, f, t, apply)
+		if held {
+			return holdOutage(ctx, f, t, apply)
 		}
 		return apply(ctx, f)
 	}}
-	var shift time.Duration
-	if r.Load != "" { // the service may have sent its first request long before the load began
-		shift = p.now()
-	}
 	bounded, cancel := context.WithDeadline(ctx, t.zero.Add(shift+r.For))
 	defer cancel()
 
@@ -189,10 +195,10 @@ func (r *run) injectFaults(ctx context.Context, t *tracker, openingRules []strin
 	for _, f := range schedule {
 		switch {
 		case isOpening(f):
-			rule := openingRules[len(opening)]
+			n := len(opening)
 			opening = append(opening, p.launch(generated, func() injection {
 				result := awaitOpening(bounded, f, t)
-				r.disarm(ctx, rule)
+				disarm(n)
 				result.end = p.now()
 				return result
 			}))
@@ -237,31 +243,29 @@ func isRunning(ctx context.Context, p *command.Process) bool {
 }
 
 // endCommand waits for the program to exit or, if it is a long-running service, stops it. It records the exit
-// in r.report, and returns the time until which the program was expected to work.
-func (r *run) endCommand(ctx context.Context, p *command.Process, requests *tracker, deadline time.Time) time.Time {
+// in r.report.
+func (r *run) endCommand(ctx context.Context, p *command.Process, requests *tracker, deadline time.Time) {
 	if !r.Service {
 		r.report.Exit = r.awaitExit(ctx, "command", p, deadline)
-		return time.Now()
+		return
 	}
 	if r.Load == "" && requests.count() > 0 {
 		alive, stop := untilExit(ctx, p)
 		defer stop()
-		sleepUntil(alive, later(time.Now().Add(aftermath), requests.zero.Add(r.minLength)))
+		sleepUntil(alive, requests.zero.Add(max(time.Since(requests.zero)+aftermath, r.MinLength)))
 		// If an operation is failing now, stopping the service would hide for how long.
 		limit := time.Now().Add(r.MaxOutage)
 		for alive.Err() == nil && requests.failing() && time.Now().Before(limit) {
 			sleepUntil(alive, time.Now().Add(pollInterval))
 		}
 	}
-	ended := time.Now()
 	r.report.stopped = isRunning(ctx, p)
 	if !r.report.stopped { // the service exited by itself, or the run was canceled
 		r.report.Exit = p.Wait(ctx, r.Timeout)
-		return ended
+		return
 	}
 	r.Note("sending SIGTERM to the service")
 	r.report.Exit = p.Stop(ctx, min(r.Timeout, shutdownGrace))
-	return ended
 }
 
 // awaitReplication waits for the Regions to converge. The checker "settled" reports if they never do.

@@ -1,6 +1,7 @@
 package survival
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,8 +18,7 @@ type injection struct {
 	undoing time.Duration // before anything was done to end it
 	end     time.Duration // after it was undone
 	err     string        // why it could not be injected or undone
-	// absorbed is set if the program has retried an opening fault in the same Region, and so has no reason to
-	// avoid that Region.
+	// absorbed is set if the program is back in the Region after an opening fault, and so has no reason to avoid it.
 	absorbed bool
 }
 
@@ -50,16 +50,11 @@ func impaired(f chaos.Fault) string {
 	return regions[0]
 }
 
-// takesDown reports whether a fault is an outage of the Region.
-func takesDown(f chaos.Fault, region string) bool {
-	stopsNodes := f.Kind == chaos.Kill || f.Kind == chaos.Pause
-	return (stopsNodes || f.Kind == chaos.Outage) && (f.Places[0] == region || f.Places[0] == region+"/majority")
-}
-
-// isOutage reports whether a fault takes any Region down.
+// isOutage reports whether a fault takes a Region down.
 func isOutage(f chaos.Fault) bool {
 	region := impaired(f)
-	return region != "" && takesDown(f, region)
+	stopsService := f.Kind == chaos.Kill || f.Kind == chaos.Pause || f.Kind == chaos.Outage
+	return stopsService && region != "" && (f.Places[0] == region || f.Places[0] == region+"/majority")
 }
 
 // isSilence reports whether a fault makes a Region hold requests without a response.
@@ -101,4 +96,16 @@ func kindName(f chaos.Fault) string {
 		return fmt.Sprintf("outage of %s (%s)", impaired(f), formOf(f))
 	}
 	return string(f.Kind)
+}
+
+// plainNames explains the kinds of fault whose names in a schedule do not explain themselves.
+var plainNames = map[string]string{"kill": "killed node", "isolate": "network isolation", "cut": "network partition"}
+
+// describe names a fault and its Region for a reader who does not know the syntax of a schedule.
+func describe(f chaos.Fault) string {
+	name := cmp.Or(plainNames[kindName(f)], kindName(f))
+	if region := impaired(f); region != "" && !isOutage(f) {
+		return name + " in " + region
+	}
+	return name
 }

@@ -2,7 +2,6 @@ package survival
 
 import (
 	"cmp"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -33,20 +32,20 @@ const (
 // fairKinds are the kinds of fault that a correct AWS client survives, as a generator uses them.
 var fairKinds = []chaos.Kind{chaos.Kill, chaos.Isolate, chaos.Cut, chaos.Latency, chaos.Throttle, chaos.Error}
 
-// longOutages multiplies the length of outages after the first round. The first ones are short, so that a short
-// run sees every form. Later ones outlast an SDK's retries, and so need a failover.
-const longOutages = 8
-
 // A Plan determines a generated schedule.
 type Plan struct {
 	Seed          uint64
 	For           time.Duration
 	Kinds         []chaos.Kind  // nil selects the fair ones
 	SurviveOutage []string      // Regions that go down, without duplicates
-	HangLimit     time.Duration // how long a silence holds a request; 0 means DefaultHangLimit
+	HangLimit     time.Duration // how long an outage waits for a failover; 0 selects a default
+	MaxOutage     time.Duration // longest allowed outage of an operation; 0 allows any
 }
 
-func (p Plan) hangLimit() time.Duration { return cmp.Or(p.HangLimit, DefaultHangLimit) }
+// hangLimit returns how long an outage waits for a failover. By default, that clearly exceeds MaxOutage.
+func (p Plan) hangLimit() time.Duration {
+	return cmp.Or(p.HangLimit, max(DefaultHangLimit, min(p.MaxOutage, MaxFor)*3/2))
+}
 
 func (p Plan) kinds() []chaos.Kind {
 	if p.Kinds == nil {
@@ -63,11 +62,12 @@ func (p Plan) kinds() []chaos.Kind {
 // turns at being impaired, with a pause between turns. After a turn's outages, faults of nodes, requests and links
 // overlap. Every round of turns includes home, so that even a short run hits the program.
 //
-// A silence is listed with its longest duration, but counts toward For with its shortest.
+// An outage ends early if the program fails over; see [holdOutage]. One that may last for the hang limit is listed
+// with that duration, but counts toward For with its shortest.
 func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	g := &generator{Plan: p, shape: shape, random: rand.New(rand.NewPCG(p.Seed, 0)), end: p.For - margin}
 	g.faults = p.opening(home)
-	at := g.briefOutages(home)
+	at := g.earlyOutages(home)
 	for round := 0; round == 0 || at < g.end; round++ {
 		for _, region := range g.round(round, home) {
 			at = g.turn(region, round, at) + recovery
@@ -127,21 +127,15 @@ type generator struct {
 	faults chaos.Schedule
 }
 
-// briefOutages takes each Region of SurviveOutage but one down once, and leaves the remaining one to take the
+// earlyOutages takes each Region of SurviveOutage but one down once, and leaves the remaining one to take the
 // first turn. A command that exits early has then met an outage of each. It returns the start of the first turn.
-func (g *generator) briefOutages(home string) time.Duration {
+func (g *generator) earlyOutages(home string) time.Duration {
 	at := margin
-	if len(g.SurviveOutage) < 2 {
-		return at
-	}
 	regions := slices.Clone(g.SurviveOutage)
 	slices.SortStableFunc(regions, func(a, b string) int { return compareBools(b == home, a == home) })
-	last := len(regions) - 1
+	last := max(len(regions)-1, 0)
 	for _, region := range regions[:last] {
-		f := outage(region, rules.ModeFail)
-		f.At, f.For = at, minOutage
-		g.faults = append(g.faults, f)
-		at += minOutage + recovery
+		at = g.hold(outage(region, rules.ModeFail), at) + recovery
 	}
 	g.SurviveOutage = slices.Concat(regions[last:], regions[:last])
 	return at
@@ -163,21 +157,20 @@ func (g *generator) round(n int, home string) []string {
 // turn adds the faults of one Region, and returns the time at which they have ended.
 func (g *generator) turn(region string, round int, at time.Duration) time.Duration {
 	mustSurvive := slices.Contains(g.SurviveOutage, region)
-	goesDown := mustSurvive || slices.Contains(g.Kinds, chaos.Outage)
-	stretch := time.Duration(1)
-	if goesDown && round > 0 {
-		stretch = longOutages
-	}
-	end := min(at+stretch*turnLength, g.end)
-	if goesDown {
-		limit := end
-		if mustSurvive && round == 0 {
-			limit = math.MaxInt64
+	end := min(at+turnLength, g.end)
+	if mustSurvive || slices.Contains(g.Kinds, chaos.Outage) {
+		// Silence comes last, because it may block the program for long.
+		forms := []string{rules.ModeFail, rules.ModeRefuse, killedNodes, rules.ModeHang}
+		g.random.Shuffle(len(forms)-1, func(i, j int) { forms[i], forms[j] = forms[j], forms[i] })
+		for _, form := range forms {
+			f := outage(region, form)
+			if !mustSurvive && round == 0 && !isSilence(f) { // the program may outlast these with retries
+				at = g.sequence([]chaos.Fault{f}, at, end)
+			} else if end-at >= minOutage || (mustSurvive && round == 0) {
+				at = g.hold(f, at) + g.pause()
+				end += g.uncounted()
+			}
 		}
-		var uncounted time.Duration
-		at, uncounted = g.outages(region, at, limit, stretch)
-		end += uncounted
-		g.end += uncounted
 	}
 	g.repeat(g.nodeFaults, region, at, end)
 	g.repeat(g.requestFaults, region, at, end)
@@ -185,22 +178,16 @@ func (g *generator) turn(region string, round int, at time.Duration) time.Durati
 	return max(at, end)
 }
 
-// outages adds each form of outage that fits before end. Silence comes last, because it may block the program
-// for long. It returns the time for the next fault, and the part of the silence that does not count toward For.
-func (g *generator) outages(region string, at, end, stretch time.Duration) (next, uncounted time.Duration) {
-	var audible []chaos.Fault
-	for _, form := range []string{rules.ModeFail, rules.ModeRefuse, killedNodes} {
-		audible = append(audible, outage(region, form))
-	}
-	at = g.sequence(audible, at, end, stretch)
-	if end-at < minOutage {
-		return at, 0
-	}
-	silence := outage(region, rules.ModeHang)
-	silence.At, silence.For = at, g.hangLimit()
-	g.faults = append(g.faults, silence)
-	return plannedEnd(silence) + g.pause(), max(silence.For-minOutage, 0)
+// hold adds an outage that may last for the hang limit, and returns the time by which it should be undone.
+func (g *generator) hold(f chaos.Fault, at time.Duration) time.Duration {
+	f.At, f.For = at, g.hangLimit()
+	g.faults = append(g.faults, f)
+	g.end += g.uncounted()
+	return plannedEnd(f)
 }
+
+// uncounted returns the part of such an outage that does not count toward For.
+func (g *generator) uncounted() time.Duration { return max(g.hangLimit()-minOutage, 0) }
 
 // plannedEnd returns the time by which a fault should be undone.
 func plannedEnd(f chaos.Fault) time.Duration {
@@ -228,7 +215,7 @@ func (g *generator) repeat(faults func(region string) []chaos.Fault, region stri
 		selected := slices.DeleteFunc(faults(region), func(f chaos.Fault) bool {
 			return !slices.Contains(g.kinds(), f.Kind)
 		})
-		next := g.sequence(selected, at, end, 1)
+		next := g.sequence(selected, at, end)
 		if next == at {
 			return
 		}
@@ -238,12 +225,12 @@ func (g *generator) repeat(faults func(region string) []chaos.Fault, region stri
 
 // sequence adds those of the faults that fit before end, one after the other and in random order. It
 // returns the time for the next fault.
-func (g *generator) sequence(faults []chaos.Fault, at, end, stretch time.Duration) time.Duration {
+func (g *generator) sequence(faults []chaos.Fault, at, end time.Duration) time.Duration {
 	for _, i := range g.random.Perm(len(faults)) {
 		f := faults[i]
 		f.At = at
 		room := end - plannedEnd(f)
-		f.For = min(stretch*g.between(1500*time.Millisecond, 2500*time.Millisecond), room)
+		f.For = min(g.between(1500*time.Millisecond, 2500*time.Millisecond), room)
 		if f.For < minOutage {
 			continue
 		}

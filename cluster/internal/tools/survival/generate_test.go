@@ -44,7 +44,7 @@ func TestSchedulesAreFairAndHit(t *testing.T) {
 
 func unfairness(p Plan, s chaos.Schedule) string {
 	for _, region := range threeRegions.Regions {
-		down := slices.ContainsFunc(s, func(f chaos.Fault) bool { return takesDown(f, region) })
+		down := slices.ContainsFunc(s, func(f chaos.Fault) bool { return isOutage(f) && impaired(f) == region })
 		if down != slices.Contains(p.SurviveOutage, region) {
 			return "wrong outages in " + region
 		}
@@ -52,7 +52,7 @@ func unfairness(p Plan, s chaos.Schedule) string {
 	s = slices.DeleteFunc(slices.Clone(s), isOpening)
 	end := p.For
 	for i, f := range s {
-		if isSilence(f) {
+		if isOutage(f) {
 			end += f.For - minOutage
 		}
 		if i >= p.required(s) && plannedEnd(f) > end {
@@ -129,6 +129,15 @@ func TestSelectedKinds(t *testing.T) {
 		}
 		if len(seen) != len(kinds) || slices.ContainsFunc(kinds, func(k chaos.Kind) bool { return !seen[k] }) {
 			t.Errorf("%v:\n%s", kinds, s)
+		}
+	}
+}
+
+func TestOutagesThatNeedNotBeSurvivedBeginShort(t *testing.T) {
+	s := Plan{For: 10 * time.Second, Kinds: []chaos.Kind{chaos.Outage}}.Generate(threeRegions, east)
+	for _, f := range s[:3] {
+		if !isOutage(f) || f.For > 2500*time.Millisecond {
+			t.Errorf("retries cannot outlast %s", f)
 		}
 	}
 }
@@ -229,17 +238,21 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 	const want = `
 0s       throttle us-east-1 attempts fair count 1 for 15s
 0s       error us-east-1 attempts fair count 1 for 15s
-500ms    outage us-east-1 mode refuse for 1.61s
-2.49s    kill us-east-1 for 2.37s
-6.56s    outage us-east-1 mode fail for 2.5s
-9.63s    outage us-east-1 mode hang for 15s
-25.24s   kill us-east-1/leader for 1.6s
-25.24s   latency us-east-1 by 80ms for 1.74s
-27.24s   cut us-east-1 ap-southeast-2 for 1.96s
-27.55s   error us-east-1 p 0.5 attempts fair for 1.75s
-34.3s    kill eu-west-1/leader for 2s
-34.3s    latency eu-west-1 by 140ms for 1.87s
-34.59s   cut eu-west-1 us-east-1 for 2.48s
+500ms    outage us-east-1 mode refuse for 15s
+15.85s   kill us-east-1 for 15s
+32.23s   outage us-east-1 mode fail for 15s
+47.97s   outage us-east-1 mode hang for 15s
+1m3.67s  kill us-east-1/leader for 1.95s
+1m3.67s  latency us-east-1 by 150ms for 1.97s
+1m3.99s  cut us-east-1 ap-southeast-2 for 1.54s
+1m6.01s  throttle us-east-1 p 0.4 attempts fair for 1.74s
+1m6.06s  cut us-east-1 eu-west-1 for 2.14s
+1m7.4s   kill us-east-1/3 for 1.71s
+1m8.32s  error us-east-1 p 0.5 attempts fair for 2.38s
+1m8.88s  cut us-east-1 eu-west-1 for 1.82s
+1m15.7s  isolate eu-west-1/leader for 1.7s
+1m15.7s  error eu-west-1 p 0.4 attempts fair for 1.61s
+1m17.36s cut eu-west-1 ap-southeast-2 for 1.34s
 `
 	p := Plan{Seed: 7, For: 24 * time.Second, SurviveOutage: []string{east}}
 	if got := "\n" + p.Generate(threeRegions, east).String(); got != want {

@@ -2,101 +2,103 @@ package survival
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 )
 
-// DefaultHangLimit is how long a generated silence holds a request.
-const DefaultHangLimit = 15 * time.Second
+const (
+	// DefaultHangLimit is how long a generated outage waits for a failover.
+	DefaultHangLimit = 15 * time.Second
+	// returnTimeout is how long the next outage waits for a program that has left the Region.
+	returnTimeout = time.Minute
+)
 
-// holdSilence injects a generated silence, which lasts until [silence.over] ends it. f.For is the limit for one
-// request. The result's For is a duration with which a schedule repeats the same silence.
-func holdSilence(
+// awaitReturn waits until a Region serves the program again, because an outage that no request meets tests
+// nothing. After one wait in vain, it no longer waits for that Region.
+func (r *run) awaitReturn(ctx context.Context, t *tracker, region string) {
+	if _, waited := r.report.left[region]; waited {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, returnTimeout)
+	defer cancel()
+	earlier := t.count()
+	for t.presenceIn(region).away {
+		if ctx.Err() != nil {
+			r.report.left[region] = t.count() > earlier
+			return
+		}
+		sleepUntil(ctx, time.Now().Add(pollInterval))
+	}
+}
+
+// holdOutage injects a generated outage, which lasts until [hold.over] ends it. f.For is the limit. The result's
+// For is a duration with which a schedule repeats the same outage.
+func holdOutage(
 	ctx context.Context, f chaos.Fault, t *tracker, inject func(context.Context, chaos.Fault) injection,
 ) injection {
-	region, limit := impaired(f), f.For
-	earlier, begin := t.count(), time.Since(t.zero)
-	idleLimit := limit
-	if !t.uses(region) { // the program is unlikely to start now
-		idleLimit = min(limit, minOutage)
-	}
+	earlier := t.count()
+	h := hold{Fault: f, begin: time.Since(t.zero), presence: t.presenceIn(impaired(f))}
 
 	// A request may arrive just before the limit, and a second operation just before the first one's limit.
-	f.For = 3*limit + time.Second
+	f.For = 3*f.For + time.Second
 	ctx, release := context.WithCancel(ctx)
-	defer release()
-	released := make(chan time.Duration, 1)
+	undone := make(chan injection)
 	go func() {
-		defer release()
-		for ctx.Err() == nil {
-			requests, now := t.since(earlier)
-			if summarizeSilence(requests, region).over(begin, now, limit, idleLimit) {
-				break
-			}
-			sleepUntil(ctx, time.Now().Add(pollInterval))
-		}
-		released <- time.Since(t.zero)
+		result := inject(ctx, f)
+		release()
+		undone <- result
 	}()
-	result := inject(ctx, f)
+	for ctx.Err() == nil && !h.over(t.since(earlier)) {
+		const pausePerRequest = 5 * time.Microsecond // leaves the CPU to a program that sends many
+		sleepUntil(ctx, time.Now().Add(pollInterval+time.Duration(t.count()-earlier)*pausePerRequest))
+	}
+	undoing := time.Since(t.zero)
 	release()
-	result.undoing = <-released
-	const step = 100 * time.Millisecond
-	result.For = max(result.undoing-result.begin, 0).Truncate(step) + step
+	result := <-undone
+	result.undoing = undoing
+	result.For = max(result.undoing-result.begin, 0).Truncate(scheduleStep) + scheduleStep
 	return result
 }
 
-// A silence summarizes the requests since a Region fell silent.
-type silence struct {
-	waiting  []request                // are still held
-	first    time.Duration            // arrival of the first held request
-	gaveUp   map[string]time.Duration // by operation, when a client first gave up
-	movedOn  map[string]bool          // the operations that have then succeeded in another Region
-	heldSome bool
+// A hold is a generated outage in progress. Its For is the time that the program has for a failover.
+type hold struct {
+	chaos.Fault
+	begin    time.Duration
+	presence // of the program, when the outage began
 }
 
-func summarizeSilence(requests []request, region string) silence {
-	s := silence{gaveUp: map[string]time.Duration{}, movedOn: map[string]bool{}}
-	for _, r := range requests {
-		if !r.held || r.region != region {
-			continue
-		}
-		if !s.heldSome || r.start < s.first {
-			s.heldSome, s.first = true, r.start
-		}
-		if r.waiting {
-			s.waiting = append(s.waiting, r)
-		} else if earliest, ok := s.gaveUp[r.operation]; !ok || r.end < earliest {
-			s.gaveUp[r.operation] = r.end
-		}
+// over reports whether the outage has shown all that it can, given the requests since it began: the program has
+// completed each affected operation in another Region, or it has had the time to. A shorter outage would let a
+// retry succeed, and so hide a missing failover.
+func (h hold) over(requests []request, now time.Duration) bool {
+	outage := injection{Fault: h.Fault, begin: h.begin, undoing: now, end: now}
+	impact := newTrace(requests).impacts([]injection{outage}, now)[0]
+	first := slices.IndexFunc(requests, func(r request) bool { return r.cause != nil && r.unavailable })
+	if first < 0 {
+		return now-h.begin >= h.For || (now-h.begin >= minOutage && !h.expected)
 	}
-	for _, r := range requests {
-		gaveUp, ok := s.gaveUp[r.operation]
-		if ok && r.err == "" && r.region != region && r.start >= gaveUp {
-			s.movedOn[r.operation] = true
-		}
-	}
-	return s
-}
 
-// over reports whether the silence has shown all that it can: the program has given up each operation and
-// completed it in another Region, or it has had the time limit to do so. A timeout alone does not end the
-// silence, because the retry that follows would then succeed without a failover.
-func (s silence) over(begin, now, limit, idleLimit time.Duration) bool {
-	if !s.heldSome {
-		return now-begin >= idleLimit
-	}
 	withoutTimeout := false // a request is held that may never be given up
-	for _, r := range s.waiting {
-		if now-r.start >= limit {
+	worked := false         // the program has sent more than probes
+	for _, r := range requests {
+		if r.waiting && now-r.start >= h.For {
 			return true
 		}
-		gaveUp, ok := s.gaveUp[r.operation]
-		withoutTimeout = withoutTimeout || !ok || r.start < gaveUp
+		reaction := impact.operations[r.operation]
+		if r.waiting && r.cause != nil && reaction != nil && r.start < reaction.firstFailure.end {
+			withoutTimeout = true
+		}
+		worked = worked || substance(r.operation) >= h.work
 	}
-	if withoutTimeout {
-		return false
+	movedOn := worked && now-h.begin >= minOutage
+	for _, r := range impact.operations {
+		if r.firstFailure == nil {
+			continue
+		}
+		// The margin lets the next operation of a job meet the outage too.
+		movedOn = movedOn && r.failover.succeeded() && seconds(now-margin-r.firstFailure.start) >= r.failover.Seconds
 	}
-	allMovedOn := len(s.movedOn) == len(s.gaveUp)
-	return (allMovedOn && now-begin >= minOutage) || now-s.first >= limit
+	return !withoutTimeout && (movedOn || now-requests[first].start >= h.For)
 }

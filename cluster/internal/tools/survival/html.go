@@ -26,11 +26,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		Version: r.Version,
 		Date:    r.Date,
 	}
-	overview := r.coverageFacts()
-	if fact, ok := r.keyFault(); ok {
-		overview = append(overview, fact)
-	}
-	if len(overview) > 0 {
+	if overview := append(r.coverageFacts(), r.keyFault()...); len(overview) > 0 {
 		p.Add("What was tested", linePerFact(overview))
 	}
 	for _, m := range r.Mistakes {
@@ -65,10 +61,10 @@ func (r *Report) WriteHTML(w io.Writer) error {
 }
 
 func (r *Report) status() report.Status {
-	switch r.Verdict {
-	case Passed:
+	switch {
+	case r.Verdict == Passed && r.GivenUp == 0 && len(r.left) == 0:
 		return report.Pass
-	case Inconclusive:
+	case r.Verdict == Passed || r.Verdict == Inconclusive:
 		return report.Warn
 	}
 	return report.Fail
@@ -117,16 +113,13 @@ func (r *Report) timeline() report.Stack {
 func (r *Report) faultLanes() (lanes []report.Lane) {
 	for _, i := range r.Faults {
 		f := i.fault.Fault
-		name := kindName(f)
-		if region := impaired(f); region != "" && !isOutage(f) {
-			name += " in " + region
-		}
+		name := describe(f)
 		n := slices.IndexFunc(lanes, func(lane report.Lane) bool { return lane.Name == name })
 		if n < 0 {
 			n = len(lanes)
 			lanes = append(lanes, report.Lane{Name: name, Shade: isOutage(f)}) // shading all would darken the plot
 		}
-		bar := report.Interval{From: i.Begin, To: i.End}
+		bar := report.Interval{From: i.Begin, To: min(i.End, seconds(r.end))}
 		bar.Tooltip = fmt.Sprintf("%s: %.2f s to %.2f s", i.Fault, i.Begin, i.End)
 		if i.Deciding {
 			bar.Status = report.Fail
@@ -226,10 +219,6 @@ func (r *Report) faultTable() report.Table {
 		Columns: []string{"Fault", "Start", "Requests", "Failed", "Failover", "Without a success"},
 	}
 	for _, i := range r.Faults {
-		var failures []string
-		for _, f := range i.Failures {
-			failures = append(failures, fmt.Sprintf("%d %s in %s (%s)", f.Count, f.Operation, f.Region, f.Error))
-		}
 		none := "none"
 		if i.Masked {
 			none = "none, except in an outage"
@@ -242,7 +231,7 @@ func (r *Report) faultTable() report.Table {
 			fault,
 			report.Number("%.2f s", i.Begin),
 			i.Requests,
-			cmp.Or(strings.Join(failures, "; "), none),
+			cmp.Or(strings.Join(i.failureTexts(), "; "), none),
 			i.failoverText(),
 			report.Number("%.2f s", i.Gap),
 		)

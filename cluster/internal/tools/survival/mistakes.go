@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
@@ -21,42 +22,42 @@ type Mistake struct {
 // always wrong, and an outage that the program has merely waited out.
 func (r *Report) findMistakes(o *Options) {
 	deciding := r.failure.deciding
-	r.Mistakes = nil
-	switch {
-	case deciding != nil:
-		r.Mistakes = r.trace.rejectedRequests(deciding.fault)
-		if len(r.Mistakes) == 0 {
-			r.Mistakes = r.wrongReactions(deciding, o)
+	var found []Mistake
+	if deciding != nil {
+		found = r.explain(deciding, o)
+		for n := range r.Faults {
+			if i := &r.Faults[n]; i != deciding && r.tooLong(i, o) {
+				found = append(found, r.explain(i, o)...)
+			}
 		}
-	case r.failure.text == "":
-		r.Mistakes = r.warnings(o)
+	}
+	if r.failure.text == "" {
+		found = r.warnings(o)
 	}
 	// A program may get requests rejected on purpose, so these count only if nothing else explains a failure.
-	unexplained := r.failure.text != "" && len(r.Mistakes) == 0
+	unexplained := r.failure.text != "" && r.failure.stalled == nil && len(found) == 0
 	for _, m := range r.trace.rejectedRequests(nil) {
-		if (unexplained || m.ID == "arn-of-another-region") && !hasMistake(r.Mistakes, m.ID) {
+		if unexplained || m.ID == "arn-of-another-region" {
+			found = append(found, m)
+		}
+	}
+	r.Mistakes = []Mistake{} // an empty array in JSON, not null
+	for _, m := range found {
+		listed := slices.ContainsFunc(r.Mistakes, func(other Mistake) bool { return other.ID == m.ID })
+		if !listed && m.ID != "" {
 			r.Mistakes = append(r.Mistakes, m)
 		}
 	}
-	r.Mistakes = append([]Mistake{}, r.Mistakes...) // an empty array in JSON, not null
-}
-
-func hasMistake(mistakes []Mistake, id string) bool {
-	return slices.ContainsFunc(mistakes, func(m Mistake) bool { return m.ID == id })
 }
 
 // warnings returns the mistakes of a program that has not failed, but would in a longer outage.
 func (r *Report) warnings(o *Options) (found []Mistake) {
-	stayed := r.worst(func(i *Impact) bool { return isOutage(i.fault.Fault) && i.firstFailure != nil }, compareGaps)
+	stayed := r.worst((*Impact).stayed, compareGaps)
 	if stayed != nil && !r.failsOver(func(*Impact) bool { return true }) {
-		if r.needsEveryRegion(stayed) {
-			found = append(found, everyRegionMistake(stayed))
-		} else if !isSilence(stayed.fault.Fault) || stayed.Waited < seconds(o.hangLimit()) {
-			found = append(found, r.noFailoverMistake(stayed))
-		}
+		found = r.explain(stayed, o)
 	}
 	if silence := r.stillWaiting(o); silence != nil {
-		found = append(found, noTimeoutMistake(silence))
+		found = append(found, r.noTimeoutMistake(silence))
 	}
 	return found
 }
@@ -66,10 +67,10 @@ func (r *Report) failsOver(selects func(*Impact) bool) bool {
 	return slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Failover != nil && selects(&i) })
 }
 
-// wrongReactions returns what the program did wrong during the fault that has failed it.
-func (r *Report) wrongReactions(i *Impact, o *Options) (found []Mistake) {
-	if i.firstFailure == nil {
-		return nil
+// explain returns what the program did wrong during a fault.
+func (r *Report) explain(i *Impact, o *Options) (found []Mistake) {
+	if rejected := r.trace.rejectedRequests(i.fault); rejected != nil || i.firstFailure == nil {
+		return rejected
 	}
 	if !isOutage(i.fault.Fault) {
 		return r.retryMistakes(i)
@@ -79,76 +80,81 @@ func (r *Report) wrongReactions(i *Impact, o *Options) (found []Mistake) {
 		found = append(found, everyRegionMistake(i))
 	}
 	if lacksTimeout(i, o) {
-		found = append(found, noTimeoutMistake(i))
-	}
-	// A read that is stuck in this outage keeps the program from showing that its writes would fail too.
-	if write := r.stoppedWrite(); write != nil && len(found) > 0 && !hasMistake(found, everyRegionID) {
-		found = append(found, everyRegionMistake(write))
+		found = append(found, r.noTimeoutMistake(i))
 	}
 	switch {
 	case len(found) > 0:
 		return found
 	case i.Failover == nil:
 		return []Mistake{r.noFailoverMistake(i)}
-	case i.movedOn() && r.failure.reason == longOutage:
+	case i.Failover.Succeeded && r.tooLong(i, o):
 		return []Mistake{slowFailoverMistake(i)}
 	}
 	return nil
 }
 
-// lacksTimeout reports whether a silence has held a request for too long, or for as long as it could.
+// lacksTimeout reports whether a silence has held a request for the hang limit, or for as long as it could.
 func lacksTimeout(i *Impact, o *Options) bool {
 	if i.longestHeld == nil {
 		return false
 	}
-	const pollSlack = 500 * time.Millisecond
-	waited := i.longestHeld.end - i.longestHeld.start
-	heldToEnd := i.longestHeld.end >= i.fault.undoing-pollSlack && waited >= i.fault.For/2
-	tooLong := i.Waited >= seconds(o.hangLimit()) || (o.MaxOutage > 0 && waited > o.MaxOutage)
-	return tooLong || (heldToEnd && i.Failover == nil)
+	heldToEnd := i.longestHeld.end >= i.fault.undoing-margin && i.Waited >= seconds(i.fault.For/2)
+	return i.Waited >= seconds(o.hangLimit()) || (heldToEnd && i.Failover == nil)
 }
 
-// withAdvice appends an SDK's advice, which may be empty, to a fix.
-func withAdvice(fix, advice string) string { return strings.TrimSpace(fix + " " + advice) }
+// sentences joins the parts of a fix, of which some may be empty.
+func sentences(parts ...string) string {
+	return strings.Join(strings.Fields(strings.Join(parts, " ")), " ")
+}
 
-func noTimeoutMistake(i *Impact) Mistake {
+func (r *Report) noTimeoutMistake(i *Impact) Mistake {
 	held := i.longestHeld
-	waited := (held.end - held.start).Truncate(time.Second)
-	const fix = "Set a timeout of a few seconds, and then fall back to another Region."
+	fix := "Set a timeout of a few seconds, and then fall back to another Region."
+	if r.failsOver(func(*Impact) bool { return true }) {
+		fix = "Set a timeout of a few seconds."
+	}
 	return Mistake{
 		ID:    "no-timeout",
-		Title: fmt.Sprintf("A request to a silent Region has no timeout within %v", waited),
+		Title: fmt.Sprintf("A request to a silent Region has no timeout within %ds", int(i.Waited)),
 		Evidence: fmt.Sprintf("At %.2f s, %s went to %s, and waited %.2f s for a response.",
 			held.start.Seconds(), held.operation, held.region, i.Waited),
-		Fix: withAdvice(fix, adviceFor(held.sdk).timeout),
+		Fix: sentences(fix, adviceBySDK[held.sdk].timeout),
 	}
 }
 
-// noFailoverMistake names the form of outage that the program does not handle, if it handles others.
+// noFailoverMistake names the kind of failure that the program does not handle, if it handles others. It
+// returns the zero value if the cause is unclear.
 func (r *Report) noFailoverMistake(i *Impact) Mistake {
-	region, form := impaired(i.fault.Fault), formOf(i.fault.Fault)
 	m := Mistake{
 		ID:    "no-failover",
-		Title: fmt.Sprintf("No other Region was tried for %s while %s was down", i.Operation, region),
+		Title: fmt.Sprintf("No other Region was tried for %s while %s was down", i.Operation, impaired(i.fault.Fault)),
 		Evidence: fmt.Sprintf("At %.2f s, during `%s`, %s failed and was sent nowhere else.",
-			i.Begin, i.Fault, i.Operation),
-		Fix: "Fall back to a replica in another Region after an error, a closed connection or a timeout.",
+			i.Begin, i.title, i.Operation),
 	}
+	closes := i.fault.Mode == rules.ModeRefuse
 	sameOperation := func(other *Impact) bool { return other.Operation == i.Operation }
-	sameForm := func(other *Impact) bool {
-		return sameOperation(other) && isOutage(other.fault.Fault) && formOf(other.fault.Fault) == form
+	sameFailure := func(other *Impact) bool {
+		sameError := other.firstFailure.err == i.firstFailure.err
+		return sameOperation(other) && sameError && (other.fault.Mode == rules.ModeRefuse) == closes
 	}
 	switch {
-	case r.failsOver(sameForm): // so this outage was only too short for it
-		return slowFailoverMistake(i)
+	case r.failsOver(func(other *Impact) bool { return sameFailure(other) && other.Failover.Seconds > i.Gap }):
+		return slowFailoverMistake(i) // this outage was only too short for it
+	case r.failsOver(sameFailure): // the requests do not show why it did not this time
+		return Mistake{}
 	case !r.failsOver(sameOperation):
-		return m
-	case i.fault.Mode == rules.ModeRefuse:
+		m.Fix = "Fall back to a replica in another Region after an error, a closed connection or a timeout."
+	case closes:
 		m.ID, m.Title = "no-failover-on-closed-connection", "A closed connection does not lead to a failover"
-		m.Fix = withAdvice("Fall back after connection errors too.", adviceFor(i.firstFailure.sdk).closedConnection)
+		m.Fix = sentences("Fall back after connection errors too.", adviceBySDK[i.firstFailure.sdk].closedConnection)
 	case i.firstFailure.err == noResponse:
 		m.ID, m.Title = "no-failover-on-timeout", "A timeout does not lead to a failover"
-		m.Fix = "Limit the retries, and fall back after a timeout too."
+		m.Fix = "Fall back after a timeout too."
+	default:
+		m.Fix = "Fall back after " + i.firstFailure.err + " too."
+	}
+	if i.GivenUp == 0 { // it was still trying when the outage ended, and might have failed over later
+		m.Fix = sentences(m.Fix, failOverSooner(i.firstFailure))
 	}
 	return m
 }
@@ -158,10 +164,20 @@ func slowFailoverMistake(i *Impact) Mistake {
 		ID:    "slow-failover",
 		Title: "The failover from " + impaired(i.fault.Fault) + " is too slow",
 		Evidence: fmt.Sprintf("At %.2f s, during `%s`, %s went %.2f s without a success.",
-			i.Begin, i.Fault, i.Operation, i.Gap),
-		Fix: withAdvice("Use fewer retries and a shorter timeout before you fall back.",
-			adviceFor(i.firstFailure.sdk).timeout),
+			i.Begin, i.title, i.Operation, i.Gap),
+		Fix: sentences("Fall back sooner.", failOverSooner(i.firstFailure)),
 	}
+}
+
+// failOverSooner returns advice against the delays that a failed request shows, or "" if it shows none.
+func failOverSooner(failure *request) (fix string) {
+	if failure.retriedBySDK() {
+		fix = "Retry less before you fall back."
+	}
+	if failure.end-failure.start > 2*time.Second {
+		fix = sentences(fix, "Use a shorter timeout.", adviceBySDK[failure.sdk].timeout)
+	}
+	return fix
 }
 
 // isWrite reports whether an operation encrypts new data or a new data key.
@@ -182,7 +198,7 @@ func (r *Report) needsEveryRegion(i *Impact) bool {
 	otherOutage := func(other *Impact) bool {
 		return other.fault != i.fault && isOutage(other.fault.Fault) && other.Operation == i.Operation
 	}
-	return i.movedOn() && r.failure.reason == exitCode && !r.failsOver(otherOutage)
+	return i.Failover.Succeeded && r.failure.reason == exitCode && !r.failsOver(otherOutage)
 }
 
 // writesBeside reports whether the program writes to other Regions about as often as to the given one, while
@@ -205,22 +221,9 @@ func (t *trace) writesBeside(region string) bool {
 	return elsewhere > 0 && 2*elsewhere >= here
 }
 
-// stoppedWrite returns an outage that has stopped a write to several Regions, or nil.
-func (r *Report) stoppedWrite() *Impact {
-	i := r.worst(func(i *Impact) bool {
-		return isOutage(i.fault.Fault) && isWrite(i.Operation) && i.abandoned > 0 && i.Failover == nil
-	}, compareGaps)
-	if i == nil || !r.needsEveryRegion(i) {
-		return nil
-	}
-	return i
-}
-
-const everyRegionID = "write-needs-every-region"
-
 func everyRegionMistake(i *Impact) Mistake {
 	return Mistake{
-		ID:    everyRegionID,
+		ID:    "write-needs-every-region",
 		Title: "A write needs every Region",
 		Evidence: fmt.Sprintf("The program encrypts in several Regions while all work. At %.2f s, %s failed in %s.",
 			i.firstFailure.start.Seconds(), i.Operation, impaired(i.fault.Fault)),
@@ -232,29 +235,28 @@ func everyRegionMistake(i *Impact) Mistake {
 // retryQuota is the number of retries that a standard SDK client can have pending, at the highest cost per retry.
 const retryQuota = 35
 
-// retryMistakes diagnoses a transient fault after which the program has abandoned requests.
+// retryMistakes diagnoses a transient fault after which the program has given up calls.
 func (r *Report) retryMistakes(i *Impact) []Mistake {
-	if !isTransient(i.fault.Fault) || i.abandoned == 0 || i.Failover != nil {
+	if !isTransient(i.fault.Fault) || i.GivenUp == 0 || i.Failover != nil {
 		return nil
 	}
-	failure := i.lastAbandoned
+	failure := i.lastGivenUp
 	m := Mistake{Evidence: fmt.Sprintf("At %.2f s, %s in %s got %s, and was not sent again.",
 		failure.start.Seconds(), failure.operation, failure.region, failure.err)}
-	retriedInRun := 0
-	for _, other := range r.Faults {
-		retriedInRun += other.retried
-	}
+	advice := adviceBySDK[failure.sdk]
 	rule := rules.Rule{Attempts: i.fault.Attempts}
 	switch {
-	case rule.SparesRetries() && failure.invocation != 0 && retriedInRun >= retryQuota:
+	case rule.SparesRetries() && failure.invocation != 0 && r.retried >= retryQuota:
 		m.ID, m.Title = "retry-quota", "The SDK stopped retrying, probably because its retry quota was empty"
 		m.Fix = "Limit the concurrent requests of a client, or retry in the application. " +
 			"`attempts fair` spares the quota."
-	case i.retried == 0:
+	case i.retried == 0 && i.Kind == chaos.Error && advice.serverError != "":
+		m.ID, m.Title = "no-retry", "The SDK does not retry this error"
+		m.Fix = advice.serverError
+	case r.retried == 0 && failure.maxAttempts <= 1: // nothing shows that retries are on
 		m.ID, m.Title = "no-retry", "A transient error was not retried by the SDK, or in another Region"
-		m.Fix = withAdvice("Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.",
-			adviceFor(failure.sdk).retry)
-	case !rule.SparesRetries():
+		m.Fix = sentences("Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.", advice.retry)
+	case i.retried > 0 && !rule.SparesRetries():
 		m.ID, m.Title = "retries-exhausted", "The errors outlasted the retries, and no other Region was tried"
 		m.Fix = "Retry for longer, with backoff, or fall back to a replica in another Region."
 	default:

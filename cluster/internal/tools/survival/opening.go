@@ -58,45 +58,19 @@ func (r *run) disarm(ctx context.Context, ids ...string) {
 	}
 }
 
-// awaitOpening returns when the opening fault f has lasted its time or, if it is a fair one, as soon as the
-// program is past it.
+// awaitOpening returns when the opening fault f has lasted its time or, if it is a fair one, when it has had its
+// hits and the program has either completed those requests or had the time to.
 func awaitOpening(ctx context.Context, f chaos.Fault, t *tracker) injection {
-	result := injection{Fault: f}
 	for ctx.Err() == nil && time.Since(t.zero) < f.For {
 		if f.Attempts == rules.AttemptsFair {
 			requests, now := t.since(0)
-			var past bool
-			past, result.absorbed = pastOpening(f, requests, now)
-			if past {
+			hits := slices.DeleteFunc(requests, func(r request) bool { return r.effect != rules.Effect(f.Kind) })
+			if len(hits) >= f.Count && (!t.failing() || now-hits[f.Count-1].end >= openingWait) {
 				break
 			}
 		}
 		sleepUntil(ctx, time.Now().Add(pollInterval))
 	}
-	result.undoing = time.Since(t.zero)
-	result.end = result.undoing
-	return result
-}
-
-// pastOpening reports whether the fault has had its hits, and the program has either completed the last such
-// request or had the time to. absorbed means that it did so in the same Region. requests are in order of completion.
-func pastOpening(f chaos.Fault, requests []request, now time.Duration) (past, absorbed bool) {
-	hits := 0
-	for i, hit := range requests {
-		if hit.effect != rules.Effect(f.Kind) {
-			continue
-		}
-		hits++
-		if hits < f.Count {
-			continue
-		}
-		later := requests[i+1:]
-		completes := func(r request) bool { return r.err == "" && r.operation == hit.operation }
-		completion := slices.IndexFunc(later, completes)
-		if completion < 0 {
-			return now-hit.end >= openingWait, false
-		}
-		return true, later[completion].region == hit.region
-	}
-	return false, false
+	now := time.Since(t.zero)
+	return injection{Fault: f, undoing: now, end: now, absorbed: !t.presenceIn(impaired(f)).away}
 }

@@ -7,71 +7,66 @@ import (
 	"time"
 )
 
-// busyPause is the longest pause after a failed request that always counts as part of the reaction to it.
-const busyPause = time.Second
+const (
+	// busyPause is the longest pause after a failed request that always counts as part of an outage.
+	busyPause = time.Second
+	// maxBackoff is the longest pause before a failover, or before a retry without an invocation ID.
+	maxBackoff = 5 * time.Second
+)
 
 // An operation is the program's requests of one KMS operation to all Regions, in order of arrival.
 type operation []*request
 
 // A reaction is how the program has handled one fault.
 type reaction struct {
-	gap      time.Duration // the longest
+	gap      span // the longest
 	failover *Failover
 
 	firstFailure, lastFailure *request
 	longestHeld               *request
-	retried                   int      // the failures that were retried
-	abandoned                 int      // the failures that neither a retry nor a failover has followed
-	lastAbandoned             *request // of those
+	retried                   int      // the failures that were retried in the same Region
+	givenUp                   int      // the failures that neither a retry nor a failover has followed
+	lastGivenUp               *request // of those
 }
 
 // reactions analyzes the operation, and returns the reaction to each fault that has affected it.
 func (op operation) reactions() map[*injection]*reaction {
 	op.markFailures()
-	retriedAt := op.retries()
+	op.linkRetries()
+	op.linkUnmarked()
 	reactions := map[*injection]*reaction{}
 	for _, r := range op {
-		if r.cause != nil && reactions[r.cause] == nil {
+		if r.cause == nil {
+			continue
+		}
+		if reactions[r.cause] == nil {
 			reactions[r.cause] = new(reaction)
 		}
-	}
-	// Walk backwards, to know the next request and the next one to a different Region than that.
-	var next, nextElsewhere *request
-	for _, r := range slices.Backward(op) {
-		if next != nil && next.region != r.region {
-			nextElsewhere = next
+		if r.failed {
+			reactions[r.cause].addFailure(r)
 		}
-		if r.failed && r.cause != nil {
-			_, retried := retriedAt[r]
-			if r.invocation == 0 { // then any request may be a retry
-				retried = follows(next, r)
-			}
-			reactions[r.cause].addFailure(r, retried, follows(nextElsewhere, r))
-		}
-		next = r
 	}
-	for f, r := range reactions {
-		r.failover = op.failover(f, r)
-	}
-	op.chargeGaps(op.gaps(retriedAt), reactions)
+	op.chargeGaps(op.gaps(), reactions)
 	return reactions
 }
 
-// follows reports whether a later request, which may be nil, is soon enough to be a reaction to a failed one.
-func follows(later, failed *request) bool { return later != nil && later.start <= failed.end+busyPause }
-
-// addFailure counts a failed request. It is called in reverse order of arrival.
-func (r *reaction) addFailure(failure *request, retried, failedOver bool) {
-	r.firstFailure = failure
+// addFailure counts a failed request. It is called in order of arrival.
+func (r *reaction) addFailure(failure *request) {
+	r.firstFailure = cmp.Or(r.firstFailure, failure)
 	r.lastFailure = latest(r.lastFailure, failure)
-	if failure.held && (r.longestHeld == nil || failure.end-failure.start >= r.longestHeld.end-r.longestHeld.start) {
+	if failure.held && (r.longestHeld == nil || failure.end-failure.start > r.longestHeld.end-r.longestHeld.start) {
 		r.longestHeld = failure
 	}
-	if retried {
+	switch next := failure.next; {
+	case next == nil:
+		r.givenUp++
+		r.lastGivenUp = latest(r.lastGivenUp, failure)
+	case next.region == failure.region:
 		r.retried++
-	} else if !failedOver {
-		r.abandoned++
-		r.lastAbandoned = latest(r.lastAbandoned, failure)
+	case isSilence(failure.cause.Fault) && next.start > failure.cause.undoing:
+		// The end of a silence closes the connections, which is not what the program had to react to.
+	case r.failover == nil || (!r.failover.Succeeded && !next.failed):
+		r.failover = &Failover{next.region, !next.failed, seconds(next.end - r.firstFailure.start)}
 	}
 }
 
@@ -105,49 +100,60 @@ func (op operation) markFailures() {
 	}
 }
 
-// retries returns, for each failed request that its SDK has retried, the arrival of the retry.
-func (op operation) retries() map[*request]time.Duration {
-	retriedAt := map[*request]time.Duration{}
+// linkRetries links each failed request to its SDK's retry, which has the same invocation ID.
+func (op operation) linkRetries() {
 	unretried := map[uint64]*request{} // by invocation
 	for _, r := range op {
 		if previous := unretried[r.invocation]; previous != nil {
-			retriedAt[previous] = r.start
+			previous.next, r.continues = r, true
 			delete(unretried, r.invocation)
 		}
 		if r.failed && r.invocation != 0 {
 			unretried[r.invocation] = r
 		}
 	}
-	return retriedAt
 }
 
-// failover returns the first success in another Region after the fault's first failure, or else the first attempt
-// there. It returns nil if there is neither.
-func (op operation) failover(f *injection, r *reaction) (found *Failover) {
-	region := impaired(f.Fault)
-	if region == "" || r.firstFailure == nil {
-		return nil
-	}
-	until := max(f.end, r.lastFailure.end) + busyPause
-	if isSilence(f.Fault) { // its end closes the connections, which is not what the program had to react to
-		until = f.undoing
-	}
-	since := r.firstFailure.start
-	first := sort.Search(len(op), func(i int) bool { return op[i].start >= since })
-	for _, other := range op[first:] {
-		if other.start > until {
-			break
+// linkUnmarked links the other failed requests to failovers, and to retries without an invocation ID. Nothing marks
+// those, so a request is taken to continue the latest failure that it can, and only that one.
+func (op operation) linkUnmarked() {
+	finished := func(r *request) time.Duration {
+		if r.failed { // the gateway may notice a timeout only after the client has reacted to it
+			return max(r.start, r.end-margin)
 		}
-		if other.region == region {
-			continue
-		}
-		attempt := &Failover{Region: other.region, Succeeded: !other.failed, Seconds: seconds(other.end - since)}
-		if attempt.Succeeded {
-			return attempt
-		}
-		found = cmp.Or(found, attempt)
+		return r.end
 	}
-	return found
+	failures := slices.DeleteFunc(slices.Clone(op), func(r *request) bool { return !r.failed || r.next != nil })
+	slices.SortStableFunc(failures, func(a, b *request) int { return cmp.Compare(finished(a), finished(b)) })
+	concurrent := false
+	for i := 1; i < len(op); i++ {
+		concurrent = concurrent || op[i].start < finished(op[i-1])
+	}
+	var open operation // a stack of the failures that nothing has continued yet
+	for _, r := range op {
+		for len(failures) > 0 && finished(failures[0]) < r.start {
+			open, failures = append(open, failures[0]), failures[1:]
+		}
+		if top := len(open) - 1; top >= 0 && !r.continues && canContinue(open[top], r) {
+			open[top].next, r.continues = r, true
+			open = open[:top]
+		}
+		if !concurrent { // a program that makes one call at a time has dropped the earlier ones
+			open = nil
+		}
+	}
+}
+
+// canContinue reports whether r can be the failover or the unmarked retry of a failed request.
+func canContinue(failure, r *request) bool {
+	soon := r.start <= failure.end+maxBackoff
+	if r.region == failure.region {
+		return soon && failure.invocation == 0 && failure.unavailable
+	}
+	if f := failure.cause; f != nil && isOutage(f.Fault) {
+		return r.region != impaired(f.Fault) && (soon || r.start <= f.end)
+	}
+	return soon
 }
 
 // gaps returns the outages of the operation, in order: the periods in which the program was trying it, but no
@@ -155,7 +161,7 @@ func (op operation) failover(f *injection, r *reaction) (found *Failover) {
 //
 // For example, requests that fail from 4 s to 9 s, and one that succeeds at 9.1 s, give a gap of 5.1 seconds. If
 // the last request is instead sent at 60 s, the program was idle in between, and the gap is 5 seconds.
-func (op operation) gaps(retriedAt map[*request]time.Duration) (gaps []span) {
+func (op operation) gaps() (gaps []span) {
 	var served []time.Duration
 	for _, r := range op {
 		if !r.failed {
@@ -163,7 +169,7 @@ func (op operation) gaps(retriedAt map[*request]time.Duration) (gaps []span) {
 		}
 	}
 	slices.Sort(served)
-	for _, busy := range op.busyPeriods(retriedAt) {
+	for _, busy := range op.busyPeriods() {
 		for len(served) > 0 && served[0] <= busy.to {
 			gaps = append(gaps, span{busy.from, served[0]})
 			busy.from, served = served[0], served[1:]
@@ -176,29 +182,26 @@ func (op operation) gaps(retriedAt map[*request]time.Duration) (gaps []span) {
 }
 
 // busyPeriods returns the periods in which a request is in flight, or the program is about to try again.
-func (op operation) busyPeriods(retriedAt map[*request]time.Duration) (periods []span) {
+func (op operation) busyPeriods() (periods []span) {
 	var last *request // the request that has ended last
 	for _, r := range op {
 		if last == nil || (r.start > periods[len(periods)-1].to && !triesAgain(last, r)) {
 			periods = append(periods, span{from: r.start})
 		}
 		current := &periods[len(periods)-1]
-		current.to = max(current.to, r.end, retriedAt[r])
+		current.to = max(current.to, r.end)
+		if r.retriedBySDK() || (r.next != nil && r.next.region != r.region) {
+			current.to = max(current.to, r.next.start)
+		}
 		last = latest(last, r)
 	}
 	return periods
 }
 
-// triesAgain reports whether the pause between two requests is part of an outage, as opposed to idle time. It is
-// if the first request has failed, and the second follows at once or shows that the same fault still matters.
+// triesAgain reports whether the pause between two requests is part of an outage, as opposed to idle time.
 func triesAgain(previous, r *request) bool {
-	if !previous.failed {
-		return false
-	}
-	f := previous.cause
-	failsAlike := f != nil && r.failed && r.cause == f
-	failsOver := f != nil && isOutage(f.Fault) && r.region != previous.region && r.start <= f.end
-	return follows(r, previous) || failsAlike || failsOver
+	failsAlike := r.failed && r.cause != nil && r.cause == previous.cause
+	return previous.failed && (r.start <= previous.end+busyPause || failsAlike)
 }
 
 // chargeGaps sets the gap of each reaction. Several faults can have affected the requests of one gap. Its whole
@@ -215,8 +218,7 @@ func (op operation) chargeGaps(gaps []span, reactions map[*injection]*reaction) 
 			if onlyTouches {
 				continue
 			}
-			reaction := reactions[r.cause]
-			reaction.gap = max(reaction.gap, gaps[i].overlap(r.cause.span()))
+			reactions[r.cause].charge(gaps[i].intersect(r.cause.span()))
 			if witnesses[i] == nil || likelierCause(r, witnesses[i], gaps[i]) {
 				witnesses[i] = r
 			}
@@ -224,9 +226,14 @@ func (op operation) chargeGaps(gaps []span, reactions map[*injection]*reaction) 
 	}
 	for i, witness := range witnesses {
 		if witness != nil {
-			reaction := reactions[witness.cause]
-			reaction.gap = max(reaction.gap, gaps[i].length())
+			reactions[witness.cause].charge(gaps[i])
 		}
+	}
+}
+
+func (r *reaction) charge(gap span) {
+	if gap.length() > r.gap.length() {
+		r.gap = gap
 	}
 }
 

@@ -67,7 +67,7 @@ func (p *player) playOnTime(ctx context.Context, s chaos.Schedule, shift time.Du
 // playTurns injects the faults of the Regions' turns, starting now. current is the Region that was impaired last.
 // The first required faults always run, and the others only if they begin within length.
 //
-// A fault can deviate from its schedule: a busy machine is slow to restart a node, and a silence depends on the
+// A fault can deviate from its schedule: a busy machine is slow to restart a node, and a held outage depends on the
 // program. Later faults move accordingly, so that outages never overlap, and so that a Region has really been
 // healthy for the recovery time before another one is impaired.
 func (p *player) playTurns(ctx context.Context, s chaos.Schedule, current string, required int, length time.Duration) {

@@ -8,7 +8,7 @@ import (
 )
 
 // rejectedRequests diagnoses the errors that no fault injected, such as the use of an alias that exists
-// only in another Region. It returns each kind of mistake once, with its first request as evidence. If cause is
+// only in another Region. It returns a mistake for each distinct outcome, with its first request as evidence. If cause is
 // not nil, only the requests that are attributed to that fault count.
 func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 	// Keys are compared by resource, their ID or alias name, because an ARN differs between Regions.
@@ -17,12 +17,13 @@ func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 	worksIn := map[string]string{} // by resource, one Region in which a request for it succeeded
 	triedIn := map[string]string{} // likewise, one that was unavailable for it
 	for _, r := range t.requests {
+		resource, _ := splitKey(r.key)
 		if r.unavailable {
-			triedIn[resource(r.key)] = r.region
+			triedIn[resource] = r.region
 		}
 		if r.err == "" {
-			worksIn[resource(r.key)] = r.region
-			succeeded[keyInRegion{resource(r.key), r.region}] = true
+			worksIn[resource] = r.region
+			succeeded[keyInRegion{resource, r.region}] = true
 		}
 	}
 	seen := map[*outcome]bool{} // requests that differ only in their times share one *outcome
@@ -31,46 +32,49 @@ func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 			continue
 		}
 		seen[r.outcome] = true
-		elsewhere := worksIn[resource(r.key)] // stays set only if the key never works in r's Region
+		resource, _ := splitKey(r.key)
+		elsewhere := worksIn[resource] // stays set only if the key never works in r's Region
 		// If the very first request has failed over, the key has had no chance to work in the program's own Region.
-		if tried := triedIn[resource(r.key)]; elsewhere == "" && r.failed && tried != r.region {
+		if tried := triedIn[resource]; elsewhere == "" && r.failed && tried != r.region {
 			elsewhere = tried
 		}
-		if succeeded[keyInRegion{resource(r.key), r.region}] {
+		if succeeded[keyInRegion{resource, r.region}] {
 			elsewhere = ""
 		}
 		m := explainRejection(r.outcome, elsewhere)
-		if m.ID != "" && !hasMistake(found, m.ID) {
+		if m.ID != "" {
 			m.Evidence = fmt.Sprintf("At %.2f s, %s for %s went to %s: %s.",
 				r.start.Seconds(), r.operation, r.key, r.region, r.err)
+			if worksIn[resource] == "" && elsewhere != "" {
+				m.Fix += " The key has not worked in any Region yet, so check --seed-file too."
+			}
 			found = append(found, m)
 		}
 	}
 	return found
 }
 
-// resource returns the key ID or alias name in a request's reference to a key.
-func resource(key string) string {
+// splitKey returns the key ID or alias name in a request's reference to a key and, if that is an ARN, its Region.
+func splitKey(key string) (resource, region string) {
 	if parts := strings.SplitN(key, ":", 6); len(parts) == 6 {
-		return strings.TrimPrefix(parts[5], "key/")
+		return strings.TrimPrefix(parts[5], "key/"), parts[3]
 	}
-	return key
+	return key, ""
 }
 
 // explainRejection returns the programming mistake that explains why request o failed, or the zero value if it
 // knows none. worksIn is another Region in which requests for the same key succeed. It is empty if there is
 // none, or if the key also works in the request's own Region.
 func explainRejection(o *outcome, worksIn string) Mistake {
-	name := resource(o.key) // the key ID or alias name
+	name, keyRegion := splitKey(o.key)
 	isAlias := strings.HasPrefix(name, "alias/")
 	isMultiRegion := strings.HasPrefix(name, "mrk-")
 	isSingleRegion := !isAlias && !isMultiRegion
 	notFound := o.err == kmsapi.NotFoundException
 
 	// An ARN of another Region causes one of three errors.
-	keyRegion, isARN := regionOfARN(o.key)
 	fitsForeignARN := notFound || o.err == kmsapi.IncorrectKeyException || o.err == kmsapi.AccessDeniedException
-	foreignARN := isARN && keyRegion != o.region && fitsForeignARN
+	foreignARN := keyRegion != "" && keyRegion != o.region && fitsForeignARN
 	existsOnlyElsewhere := notFound && worksIn != ""
 	switch {
 	case foreignARN && !isSingleRegion:
@@ -108,13 +112,4 @@ func explainRejection(o *outcome, worksIn string) Mistake {
 		}
 	}
 	return Mistake{}
-}
-
-// regionOfARN returns the Region in key, if that has the form arn:partition:kms:REGION:account:resource.
-func regionOfARN(key string) (region string, isARN bool) {
-	parts := strings.SplitN(key, ":", 6)
-	if len(parts) != 6 {
-		return "", false
-	}
-	return parts[3], true
 }

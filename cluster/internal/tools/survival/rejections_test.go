@@ -35,8 +35,8 @@ func TestExplainRejection(t *testing.T) {
 func TestRejectedRequests(t *testing.T) {
 	found := newTrace(requests(t, "0 east ok; 1 west not-found; 2 west not-found Sign")).rejectedRequests(nil)
 	const want = "At 1.00 s, Decrypt for mrk-1 went to eu-west-1: NotFoundException."
-	if len(found) != 1 || found[0].Evidence != want {
-		t.Errorf("got %+v, want one mistake with %q", found, want)
+	if len(found) != 2 || found[0].Evidence != want {
+		t.Errorf("got %+v, want the first mistake with %q", found, want)
 	}
 	for _, text := range []string{"0 west ok; 1 east ok; 2 west not-found", "0 east down; 1 west not-found"} {
 		if found := newTrace(requests(t, text)).rejectedRequests(nil); found != nil {

@@ -3,6 +3,7 @@ package survival
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +44,7 @@ type Report struct {
 
 	Requests   int        `json:"requests"` // attempts
 	Failed     int        `json:"failedRequests"`
+	GivenUp    int        `json:"givenUpCalls"`             // the sum of the faults' GivenUp
 	Missed     uint64     `json:"missedRequests,omitempty"` // came too fast, or were too many, to be observed
 	LongestGap float64    `json:"longestOutageSeconds"`     // the greatest Gap of the faults
 	Faults     []Impact   `json:"faults"`
@@ -56,10 +58,14 @@ type Report struct {
 	failure failure // even if the run is inconclusive
 	stopped bool    // the service was still running when it was told to stop
 	verbose bool    // the text lists every fault
+	retried int     // the failed requests that were retried in the same Region
 	planned chaos.Schedule
-	trace   *trace
-	zero    time.Time     // of the first request
-	end     time.Duration // of the program
+	shape   chaos.Shape
+	// left has the Regions to which the program has not returned, and whether it kept sending requests meanwhile.
+	left  map[string]bool
+	trace *trace
+	zero  time.Time     // of the first request
+	end   time.Duration // of the program
 
 	output, loadOutput, checkOutput transcript
 }
@@ -75,15 +81,15 @@ func newReport(o *Options) *Report {
 		Mistakes: []Mistake{},
 		trace:    newTrace(nil),
 		verbose:  o.Verbose,
+		left:     map[string]bool{},
 	}
 }
 
-// observe analyzes a program that was expected to work until ended.
+// observe analyzes a program that has ended. The tracker must not be polled afterwards.
 func (r *Report) observe(t *tracker, faults []injection, ended time.Time) {
-	requests := t.finish()
-	if len(requests) > 0 {
+	if len(t.requests) > 0 {
 		r.zero, r.Missed = t.zero, t.missed
-		r.analyze(requests, faults, ended.Sub(t.zero))
+		r.analyze(t.requests, faults, ended.Sub(t.zero))
 	}
 }
 
@@ -99,6 +105,8 @@ func (r *Report) analyze(requests []request, faults []injection, end time.Durati
 	r.Faults = r.trace.impacts(faults, r.end)
 	for _, i := range r.Faults {
 		r.LongestGap = max(r.LongestGap, i.Gap)
+		r.GivenUp += i.GivenUp
+		r.retried += i.retried
 	}
 }
 
@@ -106,38 +114,21 @@ func (r *Report) analyze(requests []request, faults []injection, end time.Durati
 func (r *Report) String() string {
 	var b strings.Builder
 	if r.verbose {
-		b.WriteString(r.faultsText())
-	}
-	b.WriteString("\n" + r.factsText())
-	b.WriteString(r.mistakesText())
-	escape.Fprintf(&b, "\n%s.\n", r.Summary)
-	return b.String()
-}
-
-func (r *Report) faultsText() string {
-	var b strings.Builder
-	for _, i := range r.Faults {
-		escape.Fprintf(&b, "%6.2f s  %s\n", i.Begin, i.Fault)
-		for _, sentence := range i.explain() {
-			escape.Fprintf(&b, "          %s\n", sentence)
+		for _, i := range r.Faults {
+			escape.Fprintf(&b, "%6.2f s  %s\n", i.Begin, i.Fault)
+			for _, sentence := range i.explain() {
+				escape.Fprintf(&b, "          %s\n", sentence)
+			}
 		}
 	}
-	return b.String()
-}
-
-func (r *Report) mistakesText() string {
-	var b strings.Builder
-	for _, m := range r.Mistakes {
-		escape.Fprintf(&b, "\nmistake: %s\n  Evidence  %s\n  Fix       %s\n", m.Title, m.Evidence, m.Fix)
-	}
-	return b.String()
-}
-
-func (r *Report) factsText() string {
-	var b strings.Builder
+	b.WriteString("\n")
 	for _, fact := range linePerFact(r.facts()) {
 		escape.Fprintf(&b, "%-10s  %s\n", fact.Name, fact.Value)
 	}
+	for _, m := range r.Mistakes {
+		escape.Fprintf(&b, "\nmistake: %s\n  Evidence  %s\n  Fix       %s\n", m.Title, m.Evidence, m.Fix)
+	}
+	escape.Fprintf(&b, "\n%s.\n", r.Summary)
 	return b.String()
 }
 
@@ -165,9 +156,7 @@ func (r *Report) facts() (facts report.Facts) {
 	}
 	add("In place", r.InPlace)
 	facts = append(facts, r.coverageFacts()...)
-	if fact, ok := r.keyFault(); ok {
-		facts = append(facts, fact)
-	}
+	facts = append(facts, r.keyFault()...)
 	add("Meridian", r.checkersText())
 	if r.Shrunk != nil && len(r.Shrunk.Faults) > 0 {
 		add("Shrunk", r.Shrunk.text())
@@ -187,23 +176,23 @@ func scriptText(exit *command.Exit, output *transcript) string {
 }
 
 // keyFault describes the fault that has failed the program or, without one, the fault that affected it most.
-func (r *Report) keyFault() (_ report.Fact, ok bool) {
+func (r *Report) keyFault() report.Facts {
 	name, i := "Cause", r.failure.deciding
-	if i == nil && r.Verdict == ProgramFailed {
+	if i == nil && r.Verdict == ProgramFailed && r.failure.reason != noSuccess {
 		const unknown = "no fault stands out; --shrink shows which faults the failure needs, if any"
-		return report.Fact{Name: name, Value: unknown}, true
+		return report.Facts{{Name: name, Value: unknown}}
 	}
 	if i == nil {
 		name = "Worst"
 		i = r.worst(func(i *Impact) bool { return i.Operation != "" }, func(a, b *Impact) int {
-			return cmp.Or(compareBools(a.firstFailure != nil, b.firstFailure != nil), compareGaps(a, b))
+			return cmp.Or(compareBools(a.lastFailure != nil, b.lastFailure != nil), compareGaps(a, b))
 		})
 	}
 	if i == nil {
-		return report.Fact{}, false
+		return nil
 	}
-	lines := append([]string{fmt.Sprintf("%s, at %.2f s", i.Fault, i.Begin)}, i.explain()...)
-	return report.Fact{Name: name, Value: strings.Join(lines, "\n")}, true
+	lines := append([]string{fmt.Sprintf("%s, at %.2f s", i.title, i.Begin)}, i.explain()...)
+	return report.Facts{{Name: name, Value: strings.Join(lines, "\n")}}
 }
 
 func (r *Report) requestsText() string {
@@ -213,6 +202,9 @@ func (r *Report) requestsText() string {
 	}
 	if r.Missed > 0 {
 		text += fmt.Sprintf("; %d more were not observed", r.Missed)
+	}
+	if slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.retried > 0 && i.lastFailure.invocation == 0 }) {
+		text += "\nthey have no invocation IDs, so a new call after a failed one counts as its retry"
 	}
 	return text
 }
@@ -238,32 +230,39 @@ func (i *Impact) explain() (lines []string) {
 	if !i.Met {
 		return append(lines, "no request met this fault")
 	}
+	gap := fmt.Sprintf("at most %.2f s without a success", i.Gap)
 	if len(i.Failures) == 0 {
-		return append(lines, view.Count(i.Requests, "request")+", none failed because of it; "+i.gapText())
+		return append(lines, view.Count(i.Requests, "request")+", none failed because of it; "+gap)
 	}
-	for _, f := range i.Failures[:min(len(i.Failures), shownFailures)] {
-		lines = append(lines, fmt.Sprintf("failed: %d %s in %s (%s)", f.Count, f.Operation, f.Region, f.Error))
+	for _, text := range i.failureTexts()[:min(len(i.Failures), shownFailures)] {
+		lines = append(lines, "failed: "+text)
 	}
 	if more := len(i.Failures) - shownFailures; more > 0 {
 		lines = append(lines, fmt.Sprintf("failed: %s", view.Count(more, "other kind")))
+	}
+	if i.GivenUp > 0 {
+		lines = append(lines, "gave up "+view.Count(i.GivenUp, "call"))
 	}
 	if i.Waited > 0 {
 		lines = append(lines, fmt.Sprintf("waited up to %.2f s for one response", i.Waited))
 	}
 	if moved := i.failoverText(); moved != "" {
-		return append(lines, i.Operation+" "+moved+"; "+i.gapText())
+		return append(lines, i.Operation+" "+moved+"; "+gap)
 	}
-	return append(lines, i.gapText())
+	return append(lines, gap)
 }
 
-func (i *Impact) gapText() string {
-	return fmt.Sprintf("at most %.2f s without a success", i.gap.Seconds())
+func (i *Impact) failureTexts() (texts []string) {
+	for _, f := range i.Failures {
+		texts = append(texts, fmt.Sprintf("%d %s in %s (%s)", f.Count, f.Operation, f.Region, f.Error))
+	}
+	return texts
 }
 
 func (i *Impact) failoverText() string {
 	region := impaired(i.fault.Fault)
 	switch f := i.Failover; {
-	case i.movedOn():
+	case f.succeeded():
 		return fmt.Sprintf("moved to %s in %.2f s", f.Region, f.Seconds)
 	case f != nil:
 		return fmt.Sprintf("tried %s after %.2f s, in vain", f.Region, f.Seconds)

@@ -27,7 +27,7 @@ func failedRun() testRun {
 		requests: "0 east throttled #a; 0.1 east ok #a; 0.2 east error #b; 0.3 east ok #b; 2 east down; 2.1 west ok; " +
 			"6-21 east held @aws-sdk-go-v2; 21.1 west ok",
 		generated: true,
-		options:   Options{MaxOutage: 10 * time.Second, Plan: Plan{SurviveOutage: []string{east}, For: 15 * time.Second}},
+		options:   Options{Plan: Plan{MaxOutage: 10 * time.Second, SurviveOutage: []string{east}, For: 15 * time.Second}},
 		change: func(r *Report) {
 			r.Reproduce = "meridian chaos -- app"
 			fmt.Fprintln(&r.output, "done")
@@ -44,9 +44,9 @@ Faults      4 of 6 ran
 Survived    throttle, error
             outage of us-east-1 (errors): Decrypt moved to eu-west-1 in 0.11 s
 Failed      outage of us-east-1 (silence)
-Not tested  latency, kill: the run ended first
-            isolate, cut: did not fit --for or the cluster
-Cause       outage us-east-1 mode hang for 16s, at 5.00 s
+Not tested  latency, killed node: the run ended first
+            network isolation, network partition: did not fit --for or the cluster
+Cause       outage of us-east-1 (silence), at 5.00 s
             failed: 1 Decrypt in us-east-1 (no response)
             waited up to 15.00 s for one response
             Decrypt stayed in us-east-1; at most 15.11 s without a success
@@ -55,9 +55,9 @@ Reproduce   meridian chaos -- app
 
 mistake: A request to a silent Region has no timeout within 15s
   Evidence  At 6.00 s, Decrypt went to us-east-1, and waited 15.00 s for a response.
-  Fix       Set a timeout of a few seconds, and then fall back to another Region. In the SDK for Go, give each call a context with a deadline.
+  Fix       Set a timeout of a few seconds. In the SDK for Go, give each call a context with a deadline.
 
-Your program failed: Decrypt went 15.11 s without a success, and --max-outage allows 10s. A request to a silent Region has no timeout within 15s.
+Your program failed: Decrypt went 15.11 s without a success, and --max-outage allows 10s. A request to a silent Region has no timeout within 15s. Not survived: outage of us-east-1 (silence).
 `
 	run := failedRun()
 	if got := run.report(t).String(); got != want {
@@ -68,7 +68,7 @@ Your program failed: Decrypt went 15.11 s without a success, and --max-outage al
 		t.Errorf("with every fault:\n%s", got)
 	}
 	run.options = Options{}
-	if got := run.report(t).String(); !strings.Contains(got, "Worst       outage us-east-1 mode hang") {
+	if got := run.report(t).String(); !strings.Contains(got, "Worst       outage of us-east-1 (silence)") {
 		t.Errorf("after a pass:%s", got)
 	}
 }
@@ -138,10 +138,10 @@ func TestShrink(t *testing.T) {
 
 func TestRerunsCanFailAsTheGeneratedFaultsDid(t *testing.T) {
 	run := failedRun()
-	run.options.MaxOutage = time.Minute
+	run.requests += ";" + repeat(6, 20, "%d.5 west ok") // another client keeps the outage short
 	o := run.report(t).forReruns(run.options)
 	const want = "--for 23s --hang-limit 15s"
-	if got := strings.Join(o.Flags, " "); got != want || o.For != 23*time.Second || o.minLength != runDuration {
+	if got := strings.Join(o.Flags, " "); got != want || o.For != 23*time.Second || o.MinLength != runDuration+aftermath {
 		t.Errorf("got %q and %v, want %q", got, o.For, want)
 	}
 }
@@ -276,11 +276,14 @@ func TestTextOfEachOutcome(t *testing.T) {
 			faults:   "1s outage us-east-1 for 2s;5s outage us-east-1 mode refuse for 2s",
 			requests: "2 east down; 2.1 west ok; 6 east closed @Botocore", exit: 1,
 		},
-		"Fix       Limit the retries, and fall back after a timeout too.": {
+		"Fix       Fall back after a timeout too.": {
 			faults:   "1s outage us-east-1 for 2s;5s outage us-east-1 mode hang for 9s",
 			requests: "2 east down; 2.1 west ok; 6-7 east held", exit: 1,
 		},
-		"Fix       Retry for longer": {faults: "1s error us-east-1 for 5s", requests: "2 east error; 2.5 east error", exit: 1},
+		"gave up 1 call\n":            {requests: "2 east down #a"},
+		"they have no invocation IDs": {requests: "2 east down; 3 east ok"},
+		"check --seed-file too":       {faults: firstFails, requests: "0 east throttled; 0.1 west not-found", exit: 1},
+		"Fix       Retry for longer":  {faults: "1s error us-east-1 for 5s", requests: "2 east error; 2.5 east error", exit: 1},
 	} {
 		run.faults = cmp.Or(run.faults, eastFails)
 		run.requests = cmp.Or(run.requests, "2 east down; 2.5 west ok")

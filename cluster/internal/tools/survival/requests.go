@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxRequests bounds the requests of one run, at 48 bytes each.
+	// maxRequests bounds the requests of one run, at 56 bytes each.
 	maxRequests = 20_000_000
 	// pollInterval lets the request log keep up with 100,000 requests per second.
 	pollInterval = 50 * time.Millisecond
@@ -31,13 +31,21 @@ type request struct {
 	start, end time.Duration
 	invocation uint64 // hash of the ID that an SDK's retries share; 0 if there is none
 	*outcome
-	held    bool // by a silence; end is then the last time at which the client was seen waiting
-	waiting bool // still held at the latest poll
 
 	// The analysis sets these.
-	cause    *injection // the fault that best explains the outcome; may be nil
-	evidence evidence   // for the cause
-	failed   bool       // part of an outage of the operation, unlike a rejection that the program may expect
+	cause     *injection // the fault that best explains the outcome; may be nil
+	next      *request   // the retry or failover of a failed request; nil if its call was given up
+	evidence  evidence   // for the cause
+	continues bool       // it is the next of another request
+	failed    bool       // part of an outage of the operation, unlike a rejection that the program may expect
+
+	held    bool // by a silence; end is then the last time at which the client was seen waiting
+	waiting bool // still held at the latest poll
+}
+
+// retriedBySDK reports whether the next request has the same invocation ID.
+func (r *request) retriedBySDK() bool {
+	return r.next != nil && r.invocation != 0 && r.next.invocation == r.invocation
 }
 
 // An outcome is shared by all requests that differ only in their times.
@@ -45,6 +53,7 @@ type outcome struct {
 	region, operation, key, sdk string
 	err                         string       // empty on success
 	effect                      rules.Effect // of the fault rule that hit the request, if any
+	maxAttempts                 int          // that the SDK allows itself; 0 if it does not say
 	unavailable                 bool         // the error says nothing about the request, so a retry may succeed
 }
 
@@ -53,12 +62,13 @@ func (o *outcome) rejected() bool { return o.err != "" && !o.unavailable }
 
 func outcomeOf(c rules.Call) outcome {
 	o := outcome{
-		region:    c.Region,
-		operation: c.Operation,
-		key:       cmp.Or(c.KeyID, c.ImpliedKey),
-		sdk:       c.SDK,
-		err:       c.Error,
-		effect:    c.Injected,
+		region:      c.Region,
+		operation:   c.Operation,
+		key:         cmp.Or(c.KeyID, c.ImpliedKey),
+		sdk:         c.SDK,
+		err:         c.Error,
+		effect:      c.Injected,
+		maxAttempts: c.MaxAttempts,
 	}
 	if c.Status == 0 {
 		o.err = noResponse
@@ -85,23 +95,24 @@ type tracker struct {
 	waiting     map[uint64]int  // by sequence number, the indexes of the requests that are still held
 	missed      uint64          // requests that the log had dropped, or that exceed maxRequests
 	unavailable map[string]bool // the operations that have not succeeded since a Region was unavailable for them
+	work        map[string]int  // by Region; see presence
+	away        map[string]bool // likewise
+	chosen      map[string]bool // the Regions that the program has used other than in a failover
 	outcomes    map[outcome]*outcome
 	seed        maphash.Seed
 }
 
-// newTracker returns a tracker that ignores the requests that the log already has.
-func newTracker(ctx context.Context, api *controlapi.Client) (*tracker, error) {
-	log, err := api.Calls(ctx, rules.Filter{})
-	return trackerOf(api.Calls, log.Last), err
-}
-
-func trackerOf(calls func(context.Context, rules.Filter) (controlapi.Calls, error), after uint64) *tracker {
+// newTracker returns a tracker that ignores the log's entries up to the sequence number after.
+func newTracker(calls func(context.Context, rules.Filter) (controlapi.Calls, error), after uint64) *tracker {
 	return &tracker{
 		calls:       calls,
 		began:       make(chan struct{}),
 		last:        after,
 		waiting:     map[uint64]int{},
 		unavailable: map[string]bool{},
+		work:        map[string]int{},
+		away:        map[string]bool{},
+		chosen:      map[string]bool{},
 		outcomes:    map[outcome]*outcome{},
 		seed:        maphash.MakeSeed(),
 	}
@@ -164,8 +175,20 @@ func (t *tracker) add(c rules.Call, held bool) {
 	if t.outcomes[o] == nil {
 		t.outcomes[o] = &o
 	}
-	if !o.rejected() {
-		t.unavailable[o.operation] = o.unavailable
+	if o.unavailable {
+		t.unavailable[o.operation] = true
+	} else if o.err == "" {
+		delete(t.unavailable, o.operation)
+	}
+	if len(t.away) == 0 {
+		t.chosen[o.region] = true
+	}
+	t.work[o.region] = max(t.work[o.region], substance(o.operation))
+	if substance(o.operation) == t.work[o.region] {
+		delete(t.away, o.region)
+		if o.unavailable {
+			t.away[o.region] = true
+		}
 	}
 	r := request{start: max(c.Time.Sub(t.zero), 0), outcome: t.outcomes[o], held: held}
 	r.end = r.start + time.Duration(c.LatencyMs*float64(time.Millisecond))
@@ -192,32 +215,25 @@ func (t *tracker) since(n int) (_ []request, now time.Duration) {
 	return slices.Clone(t.requests[n:]), t.polled.Sub(t.zero)
 }
 
-// uses reports whether the program has sent a request to the Region.
-func (t *tracker) uses(region string) bool {
+// A presence describes how the program uses a Region.
+type presence struct {
+	work     int  // the greatest [substance] of its requests there; lesser ones may be probes
+	away     bool // the Region was unavailable for the latest such request
+	expected bool // it is likely to send requests there now
+}
+
+func (t *tracker) presenceIn(region string) presence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for o := range t.outcomes {
-		if o.region == region {
-			return true
-		}
-	}
-	return false
+	p := presence{work: t.work[region], away: t.away[region]}
+	inFailover := p.work > 0 && len(t.away) > 0
+	p.expected = !p.away && (t.chosen[region] || inFailover)
+	return p
 }
 
 // failing reports whether an operation has not succeeded since a Region was unavailable for it.
 func (t *tracker) failing() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, unavailable := range t.unavailable {
-		if unavailable {
-			return true
-		}
-	}
-	return false
-}
-
-// finish returns all requests in order of arrival. The tracker must not be polled afterwards.
-func (t *tracker) finish() []request {
-	slices.SortStableFunc(t.requests, func(a, b request) int { return cmp.Compare(a.start, b.start) })
-	return t.requests
+	return len(t.unavailable) > 0
 }

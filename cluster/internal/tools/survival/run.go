@@ -37,7 +37,7 @@ type Options struct {
 	Load      string        // shell command that runs beside a service, and must succeed
 	Service   bool          // the command runs until it gets SIGTERM
 	Timeout   time.Duration // limit of each wait: for the first request, the command's exit, Setup and Check
-	MaxOutage time.Duration // longest allowed outage of an operation; 0 allows any
+	MinLength time.Duration // of the run of a service without Load, from its first request
 	Shrink    bool
 	Verbose   bool // report every fault
 
@@ -45,6 +45,7 @@ type Options struct {
 	Cluster chaos.ClusterOptions // of a temporary cluster
 	// ResetServices, if not nil, empties the emulator of other AWS services before each run.
 	ResetServices func(context.Context) error
+	KeysIgnored   bool                // other services are forwarded, but do not use KMS
 	Endpoint      string              // for the program, if that is not the gateway
 	Seeds         *seed.File          // may be nil
 	Lag           *lagprofile.Profile // may be nil
@@ -58,8 +59,6 @@ type Options struct {
 	Flags, ScheduleFlags []string
 	Version              string
 	Note                 func(format string, args ...any)
-
-	minLength time.Duration // of a service's run, from its first request
 }
 
 // A run is one execution of the command under faults.
@@ -81,7 +80,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	r.Reproduce = o.commandLine(o.ScheduleFlags)
-	if o.Shrink && r.Verdict == ProgramFailed {
+	if o.Shrink && r.Verdict == ProgramFailed && r.failure.reason != noSuccess {
 		o = r.forReruns(o)
 		r.shrink(&o, func(s chaos.Schedule) (*Report, error) {
 			again := o
@@ -145,6 +144,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	r.report.shape = chaos.ShapeOf(r.cluster)
 	r.api, err = controlapi.ForCluster(r.cluster.Client())
 	if err != nil {
 		return err
@@ -222,7 +222,11 @@ func (r *run) test(ctx context.Context) (err error) {
 	if r.Record == "" || history == "" {
 		return nil
 	}
-	return copyFile(r.Record, history)
+	data, err := os.ReadFile(history)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(r.Record, data, 0o666)
 }
 
 // registerWithJanitor registers the user's cluster, its lag profile and its rules with the janitor.
@@ -283,20 +287,6 @@ func readHistory(name string) (*history.History, error) {
 	}
 	defer f.Close()
 	return history.Read(f)
-}
-
-func copyFile(to, from string) error {
-	src, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer src.Close()
-	dst, err := os.Create(to)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(dst, src)
-	return errors.Join(err, dst.Close())
 }
 
 // programDir returns the directory for the program's own files.

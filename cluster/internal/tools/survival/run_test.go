@@ -151,11 +151,11 @@ func TestRunMeetsEveryOutage(t *testing.T) {
 	r := f.run(t.Context(), t, Passed,
 		"injecting 6 faults", " s  outage us-east-1 mode hang for 15s", "6 of 6 ran", "(silence): ListKeys moved", "prepared")
 	for _, i := range r.Faults {
-		if !isSilence(i.fault.Fault) && !strings.Contains(r.Schedule, i.Fault) {
+		if !isOutage(i.fault.Fault) && !strings.Contains(r.Schedule, i.Fault) {
 			t.Errorf("%s is not in the schedule:\n%s", i.Fault, r.Schedule)
 		}
-		if isSilence(i.fault.Fault) && i.fault.For == DefaultHangLimit {
-			t.Error("the silence did not depend on the program")
+		if isOutage(i.fault.Fault) && i.fault.For == DefaultHangLimit {
+			t.Errorf("%s did not depend on the program", i.Fault)
 		}
 	}
 	recording, err := readHistory(f.Record)
@@ -177,6 +177,15 @@ func TestRunStopsAServiceAfterItsLastFault(t *testing.T) {
 		"sending SIGTERM", "ran until SIGTERM", "2 of 2 ran", "the check exited with code 1", "lost an order")
 	if r.Failed == 0 || r.end < aftermath {
 		t.Errorf("%d requests failed in %v", r.Failed, r.end)
+	}
+}
+
+func TestRunKeepsAServiceForItsLeastLength(t *testing.T) {
+	f := newFixture(t, os.Args[0], forever)
+	f.MinLength, f.Service, f.Check = 2*aftermath, true, "true"
+	f.Schedule = schedule(t, "0s error us-east-1 count 1 for 100ms")
+	if r := f.run(t.Context(), t, Passed, "It gave up 1 call;"); r.end < f.MinLength {
+		t.Errorf("the service was stopped after %v", r.end)
 	}
 }
 

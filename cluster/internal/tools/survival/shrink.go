@@ -11,9 +11,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// maxSuspects is the number of faults that are tried alone before the general search.
-const maxSuspects = 2
-
 // Shrunk is the result of a search for the fewest faults that fail the program.
 type Shrunk struct {
 	Faults  []string `json:"faults"` // lines of a schedule
@@ -52,7 +49,7 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 // forReruns returns the options under which the faults of r, given as a schedule, can fail the program as they
 // did in r. It may lengthen the deciding fault.
 func (r *Report) forReruns(o Options) Options {
-	o.minLength = r.end // a service must get as far, even without faults
+	o.MinLength = max(o.MinLength, r.end+aftermath) // a service must get as far, even without faults
 	if o.Schedule != nil {
 		return o
 	}
@@ -69,7 +66,7 @@ func (r *Report) forReruns(o Options) Options {
 		o.Flags = slices.Concat(o.Flags, []string{"--for", o.For.String()})
 	}
 	if r.failure.reason == stillWaiting && o.HangLimit == 0 {
-		o.HangLimit = DefaultHangLimit
+		o.HangLimit = o.hangLimit()
 		o.Flags = slices.Concat(o.Flags, []string{"--hang-limit", o.HangLimit.String()})
 	}
 	return o
@@ -108,17 +105,10 @@ func (t *shrinkRuns) fails(faults []chaos.Fault) bool {
 	return t.failed[schedule.String()]
 }
 
-// fewestFaults first tries the deciding fault and those with the longest outages, because one of them
-// usually suffices.
+// fewestFaults first tries the deciding fault alone, because that usually suffices.
 func (r *Report) fewestFaults(fails func([]chaos.Fault) bool) chaos.Schedule {
-	suspects := slices.Clone(r.Faults)
-	slices.SortStableFunc(suspects, func(a, b Impact) int {
-		return cmp.Or(compareBools(b.Deciding, a.Deciding), compareGaps(&b, &a), b.failed()-a.failed())
-	})
-	for _, i := range suspects[:min(len(suspects), maxSuspects)] {
-		if alone := (chaos.Schedule{i.fault.Fault}); fails(alone) {
-			return alone
-		}
+	if i := r.failure.deciding; i != nil && fails(chaos.Schedule{i.fault.Fault}) {
+		return chaos.Schedule{i.fault.Fault}
 	}
 	var all chaos.Schedule
 	for _, i := range r.Faults {

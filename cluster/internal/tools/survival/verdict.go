@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // Verdict is the outcome of a run.
@@ -30,7 +32,8 @@ const crashDelay = 2 * time.Second
 type failure struct {
 	text     string
 	reason   reason
-	deciding *Impact // the fault that has caused it; nil if none stands out
+	deciding *Impact  // the fault that has caused it; nil if none stands out
+	stalled  *request // if only Meridian's own slowness explains the failure, a request that shows it
 }
 
 type reason int
@@ -39,6 +42,7 @@ const (
 	exitCode     reason = iota + 1 // of the command, the load or the check
 	longOutage                     // beyond --max-outage
 	stillWaiting                   // at the hang limit
+	noSuccess                      // even without a fault
 )
 
 // conclude derives the verdict and its explanation from the analysis of the requests and the exit codes.
@@ -62,8 +66,12 @@ func (r *Report) conclude(o *Options) {
 	if r.Verdict != ProgramFailed {
 		r.failure.deciding = nil
 	}
-	for i := range r.Faults {
-		r.Faults[i].Deciding = &r.Faults[i] == r.failure.deciding
+	for n := range r.Faults {
+		i := &r.Faults[n]
+		i.Deciding, i.title = i == r.failure.deciding, i.Fault
+		if o.Schedule == nil {
+			i.title = describe(i.fault.Fault)
+		}
 	}
 	r.findMistakes(o)
 	r.Coverage = r.coverage(o)
@@ -79,6 +87,7 @@ func (r *Report) conclude(o *Options) {
 		if len(r.Mistakes) > 0 && r.failure.deciding != nil {
 			r.Summary += ". " + r.Mistakes[0].Title
 		}
+		r.Summary += r.outagesThat(Failed, "Not survived")
 	case Passed:
 		r.Summary = r.passedSummary(o)
 	}
@@ -94,33 +103,104 @@ func (r *Report) passedSummary(o *Options) string {
 	if r.stillWaiting(o) != nil {
 		summary += fmt.Sprintf(", but has no timeout within %v", o.hangLimit())
 	}
-	return summary
+	if r.GivenUp > 0 {
+		summary += fmt.Sprintf(". It gave up %s; to make that fail, use a short --max-outage or a stricter load",
+			view.Count(r.GivenUp, "call"))
+	}
+	return summary + r.outagesThat(NotTested, "Not tested")
 }
 
-// programFailure returns the first condition that the program has not met.
-func (r *Report) programFailure(o *Options) failure {
-	if text := r.badExit(o); text != "" {
-		cause := r.causeOfExit()
-		if cause != nil && cause.lastAbandoned != nil {
-			cause.focus(cause.lastAbandoned.operation)
+// outagesThat returns sentences for the summary that name the forms of outage with a result.
+func (r *Report) outagesThat(result Result, heading string) (text string) {
+	for _, line := range r.coverageLines(result) {
+		if strings.HasPrefix(line, "outage of ") {
+			text += ". " + heading + ": " + line
 		}
-		return failure{text, exitCode, cause}
 	}
-	if o.MaxOutage > 0 && r.LongestGap > o.MaxOutage.Seconds() && r.Missed == 0 {
-		worst := r.longestOutage()
-		worst.focus(worst.slowest)
-		text := fmt.Sprintf("%s went %.2f s without a success, and --max-outage allows %v",
-			worst.Operation, worst.Gap, o.MaxOutage)
-		return failure{text, longOutage, worst}
+	return text
+}
+
+// programFailure returns the first condition that the program has not met. One that Meridian's own slowness
+// explains comes last.
+func (r *Report) programFailure(o *Options) failure {
+	all := []failure{r.neverSucceeded(), r.exitFailure(o), r.outageFailure(o), r.waitFailure(o)}
+	if n := slices.IndexFunc(all, func(f failure) bool { return f.text != "" && f.stalled == nil }); n >= 0 {
+		return all[n]
 	}
+	return cmp.Or(all...)
+}
+
+// neverSucceeded fails a program whose work has failed even where no fault was to blame. Probes do not count.
+func (r *Report) neverSucceeded() failure {
+	work := 0
+	for _, q := range r.trace.requests {
+		work = max(work, substance(q.operation))
+	}
+	counts := map[string]int{} // by error
+	var commonest request
+	for _, q := range r.trace.requests {
+		metFault := q.cause != nil && q.failed && (q.unavailable || q.continues)
+		cutOff := q.err == noResponse && r.precedesExit(&q)
+		if metFault || cutOff || substance(q.operation) < work {
+			continue
+		}
+		if q.err == "" {
+			return failure{}
+		}
+		counts[q.err]++
+		if commonest.outcome == nil || counts[q.err] > counts[commonest.err] {
+			commonest = q
+		}
+	}
+	if commonest.outcome == nil {
+		return failure{}
+	}
+	text := fmt.Sprintf("every %s failed even without a fault, mostly with %s", commonest.operation, commonest.err)
+	if commonest.err == kmsapi.NotFoundException {
+		text += fmt.Sprintf("; create %s in %s with --seed-file", cmp.Or(commonest.key, "its key"), commonest.region)
+	}
+	return failure{text: text, reason: noSuccess}
+}
+
+func (r *Report) exitFailure(o *Options) failure {
+	f := failure{text: r.badExit(o), reason: exitCode, deciding: r.causeOfExit()}
+	if f.text == "" {
+		return failure{}
+	}
+	if f.deciding != nil {
+		f.deciding.focus(cmp.Or(f.deciding.lastGivenUp, f.deciding.lastFailure).operation)
+	}
+	f.stalled = r.stallBeforeExit(f.deciding)
+	return f
+}
+
+func (r *Report) outageFailure(o *Options) failure {
+	if o.MaxOutage == 0 || r.LongestGap <= o.MaxOutage.Seconds() || r.Missed > 0 {
+		return failure{}
+	}
+	worst := cmp.Or(
+		r.worst(func(i *Impact) bool { return r.tooLong(i, o) }, compareGaps),
+		r.worst(func(i *Impact) bool { return i.Operation != "" }, compareGaps),
+	)
+	text := fmt.Sprintf("%s went %.2f s without a success, and --max-outage allows %v",
+		worst.Operation, worst.Gap, o.MaxOutage)
+	return failure{text, longOutage, worst, r.stallInGap(worst, o.MaxOutage)}
+}
+
+// tooLong reports whether a fault has made the program exceed --max-outage, even apart from Meridian's slowness.
+func (r *Report) tooLong(i *Impact, o *Options) bool {
+	return o.MaxOutage > 0 && i.Gap > o.MaxOutage.Seconds() && r.stallInGap(i, o.MaxOutage) == nil
+}
+
+func (r *Report) waitFailure(o *Options) failure {
 	// A schedule says itself how long its silences last, and --max-outage how much of that is acceptable.
 	mustGiveUp := o.HangLimit > 0 || (o.MaxOutage > 0 && o.Schedule == nil)
-	if silence := r.stillWaiting(o); silence != nil && mustGiveUp {
-		silence.focus(silence.longestHeld.operation)
-		text := fmt.Sprintf("it was still waiting for a response after %v", o.hangLimit())
-		return failure{text, stillWaiting, silence}
+	silence := r.stillWaiting(o)
+	if silence == nil || !mustGiveUp {
+		return failure{}
 	}
-	return failure{}
+	text := fmt.Sprintf("it was still waiting for a response after %v", o.hangLimit())
+	return failure{text, stillWaiting, silence, nil}
 }
 
 func (r *Report) badExit(o *Options) string {
@@ -154,55 +234,56 @@ func compareOutages(a, b *Impact) int {
 
 func compareGaps(a, b *Impact) int { return cmp.Or(cmp.Compare(a.Gap, b.Gap), compareOutages(a, b)) }
 
-// longestOutage returns the fault with the longest gap, or nil if no fault has affected a request.
-func (r *Report) longestOutage() *Impact {
-	return r.worst(func(i *Impact) bool { return i.Operation != "" }, compareGaps)
-}
-
 // stillWaiting returns a silence that has held a request for the hang limit, or nil.
 func (r *Report) stillWaiting(o *Options) *Impact {
 	return r.worst(func(i *Impact) bool { return i.Waited >= seconds(o.hangLimit()) }, compareGaps)
 }
 
+// precedesExit reports whether the program exited soon after a request, which may be nil.
+func (r *Report) precedesExit(q *request) bool { return q != nil && r.end-q.end <= crashDelay }
+
 // causeOfExit returns the fault that is the likeliest reason for a bad exit code, or nil.
 func (r *Report) causeOfExit() *Impact {
-	precedesExit := func(failure *request) bool {
-		return failure != nil && !r.stopped && r.end-failure.end <= crashDelay
+	// The program has stopped working after a call that it gave up, however long it then took to exit.
+	isFinal := func(q *request) bool {
+		return q != nil && r.trace.requests[len(r.trace.requests)-1].start-q.end <= crashDelay
 	}
-	// The program has ended at a request that it abandoned.
 	crashed := r.worst(
-		func(i *Impact) bool { return precedesExit(i.lastAbandoned) },
-		func(a, b *Impact) int { return cmp.Compare(a.lastAbandoned.end, b.lastAbandoned.end) },
+		func(i *Impact) bool { return isFinal(i.lastGivenUp) },
+		func(a, b *Impact) int { return cmp.Compare(a.lastGivenUp.end, b.lastGivenUp.end) },
 	)
 	// It has counted such requests, and reported them later.
 	counted := r.worst(
-		func(i *Impact) bool { return i.abandoned > 0 },
-		func(a, b *Impact) int { return cmp.Or(compareOutages(a, b), a.abandoned-b.abandoned) },
+		func(i *Impact) bool { return i.GivenUp > 0 },
+		func(a, b *Impact) int { return cmp.Or(compareOutages(a, b), a.GivenUp-b.GivenUp) },
 	)
-	// It has ended in an outage, although other requests followed, as they do if a job needs every Region.
-	endedInOutage := r.worst(
-		func(i *Impact) bool { return isOutage(i.fault.Fault) && precedesExit(i.lastFailure) },
+	// It has kept trying a Region that was down, or has ended in an outage although other requests followed, as
+	// they do if a job needs every Region.
+	inOutage := r.worst(
+		func(i *Impact) bool { return i.stayed() || (isOutage(i.fault.Fault) && r.precedesExit(i.lastFailure)) },
 		func(a, b *Impact) int { return cmp.Compare(a.lastFailure.end, b.lastFailure.end) },
 	)
-	// It has kept trying a Region that was down.
-	stayed := r.worst(
-		func(i *Impact) bool { return isOutage(i.fault.Fault) && i.firstFailure != nil && !i.movedOn() },
-		compareGaps,
-	)
-	return cmp.Or(crashed, counted, endedInOutage, stayed)
+	return cmp.Or(crashed, counted, inOutage)
 }
 
 // problem returns the reason why the run proves nothing, or "".
 func (r *Report) problem(o *Options) string {
 	failed := r.failure.text != ""
 	overlapped := slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Requests > 0 })
-	switch {
+	broken := slices.IndexFunc(r.Faults, func(i Impact) bool { return i.Error != "" })
+	switch q := r.failure.stalled; {
 	case r.Requests == 0 && r.failure.reason == exitCode && !r.Exit.TimedOut:
-		return "there was no KMS request, and " + r.failure.text
+		return "there was no KMS request, and " + r.failure.text + "; an old SDK may have called AWS instead"
+	case r.Requests == 0 && o.KeysIgnored:
+		return "there was no KMS request; other AWS services send theirs only with --enforce-keys"
 	case r.Requests == 0:
-		return fmt.Sprintf("the command %s, and made no KMS request; "+
-			"it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT", r.Exit)
-	case failed && !overlapped:
+		return fmt.Sprintf("the command %s, and made no KMS request; %s", r.Exit, command.NoRequestHint)
+	case r.failure.reason == noSuccess && o.MaxOutage == 0:
+		return r.failure.text
+	case q != nil:
+		return fmt.Sprintf("%s, but the machine is busy: %s waited %.2f s for Meridian, which no fault explains",
+			r.failure.text, q.operation, (q.end - q.start).Seconds())
+	case failed && !overlapped && r.failure.reason != noSuccess:
 		return r.failure.text + ", although none of its requests met a fault"
 	case failed && r.failure.deciding == nil && strings.Contains(r.Excerpt, "UnsupportedService"):
 		return r.failure.text + ", and it calls an AWS service that is not provided; use --forward-to"
@@ -210,42 +291,24 @@ func (r *Report) problem(o *Options) string {
 		return ""
 	case !overlapped:
 		return "no request overlapped a fault in its Region; let the command send requests for longer"
-	}
-	return cmp.Or(r.brokenFault(), r.unobserved(o), r.untestedRegion(o), r.harmless(o))
-}
-
-func (r *Report) brokenFault() string {
-	for _, impact := range r.Faults {
-		if impact.Error != "" {
-			return fmt.Sprintf("the fault `%s` failed: %s", impact.Fault, impact.Error)
-		}
-	}
-	return ""
-}
-
-func (r *Report) unobserved(o *Options) string {
-	if o.MaxOutage > 0 && r.Missed > 0 {
+	case broken >= 0:
+		return fmt.Sprintf("the fault `%s` failed: %s", r.Faults[broken].Fault, r.Faults[broken].Error)
+	case o.MaxOutage > 0 && r.Missed > 0:
 		return fmt.Sprintf("%d requests were not observed, so --max-outage cannot be judged; send fewer", r.Missed)
 	}
-	return ""
+	return cmp.Or(r.untestedRegion(o), r.harmless(o))
 }
 
 // untestedRegion complains of a Region in --survive-outage during whose outages the program sent no request.
 func (r *Report) untestedRegion(o *Options) string {
 	for _, region := range o.SurviveOutage {
-		wentDown, sent := false, false
-		for _, impact := range r.Faults {
-			if takesDown(impact.fault.Fault, region) {
-				wentDown = true
-				sent = sent || len(r.trace.during(impact.fault.span())) > 0
-			}
-		}
-		if !wentDown {
-			return region + " never went down; let the command run for longer, or add its outage to the schedule"
-		}
-		if !sent {
+		tested := slices.ContainsFunc(r.Faults, func(i Impact) bool {
+			f := i.fault
+			return isOutage(f.Fault) && impaired(f.Fault) == region && len(r.trace.during(f.span())) > 0
+		})
+		if !tested && !r.left[region] { // a program that has left the Region works without it
 			return fmt.Sprintf("the command sent no request during an outage of %s; "+
-				"let it send requests more often, or increase --for", region)
+				"let it send requests more often and for longer, or add that outage to the schedule", region)
 		}
 	}
 	return ""
@@ -257,7 +320,7 @@ func (r *Report) harmless(o *Options) string {
 	canFail := func(f chaos.Fault) bool { return isTransient(f) || isOutage(f) }
 	ran := map[string]bool{}
 	for _, i := range r.Faults {
-		if i.firstFailure != nil || (i.Met && canFail(i.fault.Fault)) {
+		if i.lastFailure != nil || (i.Met && canFail(i.fault.Fault)) {
 			return ""
 		}
 		ran[kindName(i.fault.Fault)] = true

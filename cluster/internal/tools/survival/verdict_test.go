@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
@@ -36,13 +37,15 @@ var callResults = map[string]rules.Call{
 	"waiting":   {Injected: rules.Outage},
 	"throttled": {Status: 400, Injected: rules.Throttle, Error: kmsapi.ThrottlingException},
 	"error":     {Status: 500, Injected: rules.Error, Error: kmsapi.KMSInternalException},
+	"canceled":  {},
 	"no-node":   {Status: 500, Error: kmsapi.KMSInternalException},
 	"not-found": {Status: 400, Error: kmsapi.NotFoundException},
 	"denied":    {Status: 400, Error: kmsapi.AccessDeniedException},
 }
 
 // requests parses requests that are separated by semicolons. Each is "START[-END] east|west RESULT", in seconds,
-// and takes 10 ms unless it has an end. Further words are an operation, "#INVOCATION", "@SDK" and "=KEY".
+// and takes 10 ms unless it has an end. Further words are an operation, "#INVOCATION", "@SDK", "=KEY" and
+// "/ATTEMPTS", the most that the SDK allows itself.
 func requests(t *testing.T, text string) (list []request) {
 	t.Helper()
 	parse := func(number string) time.Duration {
@@ -76,6 +79,8 @@ func requests(t *testing.T, text string) (list []request) {
 				r.invocation = maphash.String(testSeed, word)
 			case '@':
 				c.SDK = word[1:]
+			case '/':
+				c.MaxAttempts = int(word[1] - '0')
 			case '=':
 				c.KeyID = word[1:]
 			default:
@@ -96,6 +101,7 @@ type testRun struct {
 	requests        string
 	generated       bool          // the user has not given the faults as a schedule
 	end             time.Duration // 0 means runDuration
+	restart         time.Duration // how long it takes to undo a fault
 	exit            int
 	options         Options
 	change          func(*Report)
@@ -105,16 +111,16 @@ func (run testRun) report(t *testing.T) *Report {
 	t.Helper()
 	o := run.options
 	r := newReport(&o)
+	r.shape = threeRegions
 	r.planned = schedule(t, run.faults+";"+run.skipped)
 	if !run.generated {
 		o.Schedule = r.planned
 	}
 	var faults []injection
 	for _, f := range schedule(t, run.faults) {
-		faults = append(faults, injection{Fault: f, begin: f.At, undoing: f.At + f.For, end: f.At + f.For})
+		faults = append(faults, injection{Fault: f, begin: f.At, undoing: f.At + f.For, end: f.At + f.For + run.restart})
 	}
 	if list := requests(t, run.requests); list != nil {
-		slices.SortStableFunc(list, func(a, b request) int { return cmp.Compare(a.start, b.start) })
 		r.analyze(list, faults, cmp.Or(run.end, runDuration))
 	}
 	r.Exit = command.Exit{Code: run.exit}
@@ -168,7 +174,7 @@ func TestOutageOfAnOperation(t *testing.T) {
 			"Sign 7.01 16 stayed in us-east-1",
 		},
 		"one operation is given up": {
-			eastFails, "2 east down; 2.9 west ok; 3 east down Sign", "Sign 0.91 2 stayed in us-east-1",
+			eastFails, "2 east down; 2.9 west ok; 3 east down Sign", "Decrypt 0.91 2 moved to eu-west-1 in 0.91 s",
 		},
 		"a health probe": {
 			eastFails, "2 east down;" + repeat(2, 9, "%d.1 west ok; %[1]d.2 east down DescribeKey"),
@@ -211,7 +217,11 @@ func TestOutageOfAnOperation(t *testing.T) {
 	} {
 		var got []string
 		for _, i := range (testRun{faults: c.faults, requests: c.requests}).report(t).Faults {
-			got = append(got, fmt.Sprintf("%s %v %d %s", i.Operation, i.Gap, i.failed(), i.failoverText()))
+			failed := 0
+			for _, f := range i.Failures {
+				failed += f.Count
+			}
+			got = append(got, fmt.Sprintf("%s %v %d %s", i.Operation, i.Gap, failed, i.failoverText()))
 		}
 		if strings.Join(got, "|") != c.want {
 			t.Errorf("%s: got %q, want %q", name, strings.Join(got, "|"), c.want)
@@ -226,7 +236,7 @@ func TestVerdict(t *testing.T) {
 		delay     = "1s latency us-east-1 by 1s for 5s"
 	)
 	failed := command.Exit{Code: 1}
-	maxOutage := func(d time.Duration) Options { return Options{MaxOutage: d} }
+	maxOutage := func(d time.Duration) Options { return Options{Plan: Plan{MaxOutage: d}} }
 	survive := func(regions ...string) Options { return Options{Plan: Plan{SurviveOutage: regions}} }
 	service := Options{Service: true}
 	for _, c := range []struct {
@@ -245,9 +255,9 @@ func TestVerdict(t *testing.T) {
 		{Passed, "passed", testRun{options: service, exit: 1, change: func(r *Report) { r.stopped = true }}},
 
 		{Passed, "but has no timeout within 15s", testRun{faults: eastSilent, requests: waits, generated: true}},
-		{Passed, "no timeout", testRun{faults: eastSilent, requests: waits, options: maxOutage(time.Minute)}},
-		{ProgramFailed, "still waiting for a response after 15s", testRun{
-			faults: eastSilent, requests: waits, generated: true, options: maxOutage(time.Minute),
+		{Passed, "passed", testRun{faults: eastSilent, requests: waits, options: maxOutage(time.Minute)}},
+		{ProgramFailed, "still waiting for a response after 15s", testRun{ // while another client works
+			faults: eastSilent, requests: waits + ";9 west ok", generated: true, options: maxOutage(10 * time.Second),
 		}},
 		{ProgramFailed, "still waiting for a response after 3s", testRun{
 			faults: eastSilent, requests: "2-5 east held", options: Options{Plan: Plan{HangLimit: 3 * time.Second}},
@@ -258,9 +268,10 @@ func TestVerdict(t *testing.T) {
 
 		{Inconclusive, "it must use the endpoint", testRun{requests: " "}},
 		{Inconclusive, "no KMS request, and the command exited with code 1", testRun{requests: " ", exit: 1}},
+		{Inconclusive, "only with --enforce-keys", testRun{requests: " ", options: Options{KeysIgnored: true}}},
 		{Inconclusive, "no request overlapped", testRun{requests: "2 west ok"}},
 		{Inconclusive, "none of its requests", testRun{requests: "0 east ok", exit: 1}},
-		{Inconclusive, "eu-west-1 never", testRun{options: survive(east, west)}},
+		{Inconclusive, "no request during an outage of eu-west-1", testRun{options: survive(east, west)}},
 		{Inconclusive, "no request during an outage of eu-west-1", testRun{
 			faults: eastFails + ";20s outage eu-west-1 for 2s", options: survive(east, west),
 		}},
@@ -312,7 +323,7 @@ func TestDiagnosis(t *testing.T) {
 		text := fmt.Sprintf("0 east ok =%s; 2 east down =%[1]s; 2.1 west %s =%[1]s", key, result)
 		return testRun{faults: eastFails, requests: text, exit: 1}
 	}
-	limited := Options{MaxOutage: 5 * time.Second}
+	limited := Options{Plan: Plan{MaxOutage: 5 * time.Second}}
 	var manyRetries strings.Builder
 	for n := range retryQuota {
 		fmt.Fprintf(&manyRetries, "2 east error #%d; 2.1 east ok #%[1]d;", n)
@@ -398,9 +409,13 @@ func TestDiagnosis(t *testing.T) {
 			testRun{faults: eastFails, requests: "2 east down; 9 west ok", options: limited}, 1, "slow-failover",
 		},
 		"an outage too short for the failover": {testRun{
-			faults:   "1s outage us-east-1 for 2s;5s outage us-east-1 for 7s",
-			requests: "2 east down; 2.1 west ok; 5.5 east down; 11.9 east down", options: limited,
+			faults:   "1s outage us-east-1 for 7s;10s outage us-east-1 for 2s",
+			requests: "2 east down; 6 west ok; 10.5 east down", exit: 1,
 		}, 2, "slow-failover"},
+		"a crash long after the fault": {testRun{
+			faults:   "1s outage us-east-1 for 4s;7s kill us-east-1 for 20s",
+			requests: "2 east down #a; 3 east down #b; 6 east ok; 8-10 east canceled #c", exit: 1,
+		}, 2, "no-failover"},
 
 		"multi-keyring": {
 			testRun{faults: eastFails, requests: keyring + "2 east down GenerateDataKey", exit: 1}, 1, "write-needs-every-region",
@@ -413,7 +428,8 @@ func TestDiagnosis(t *testing.T) {
 			faults: eastFails, requests: keyring + "2 east down; 2.9 west ok; 3 east down GenerateDataKey", exit: 1,
 		}, 1, "write-needs-every-region"},
 		"multi-keyring that is stuck in a read": {testRun{
-			faults: thenSilence, requests: keyring + "2 east down GenerateDataKey; 6-16 east held", options: limited,
+			faults:   "1s outage us-east-1 for 8s;10s outage us-east-1 mode hang for 11s",
+			requests: keyring + repeat(2, 8, "%d east down GenerateDataKey") + "11-21 east held", options: limited,
 		}, 2, "no-timeout write-needs-every-region"},
 		"the slowest of two operations": {testRun{
 			faults: eastFails, requests: "2 east down; 9 west ok; 10 east down Sign", options: limited,
@@ -475,7 +491,7 @@ func TestCoverage(t *testing.T) {
 		"survived not-tested survived waited-out waited-out survived not-tested": {},
 		"survived not-tested survived waited-out failed survived not-tested":     {exit: 1},
 		"survived not-tested survived failed failed survived not-tested": {
-			options: Options{MaxOutage: 200 * time.Millisecond},
+			options: Options{Plan: Plan{MaxOutage: 200 * time.Millisecond}},
 		},
 		"met not-tested met met met met not-tested": {change: func(r *Report) { r.Problem = interrupted }},
 	} {
@@ -525,6 +541,163 @@ func TestFaultsInPlaceExcuseOnlyWhatTheyCanCause(t *testing.T) {
 		}
 		if got := strings.Join(excused, ","); got != want {
 			t.Errorf("excused %q, want %q", got, want)
+		}
+	}
+}
+
+func TestGivenUpCalls(t *testing.T) {
+	const errors = "1s error us-east-1 for 20s"
+	const overlap = "0-0.2 east ok; 0.1 east ok;" // shows that the program is concurrent
+	for name, c := range map[string]struct {
+		faults, requests string
+		want             int
+	}{
+		"the SDK's retry":            {errors, "2 east error #a; 22 east ok #a", 0},
+		"its last attempt":           {errors, "2 east error #a; 3 east error #a; 3.1 east ok #b", 1},
+		"an unmarked retry":          {errors, "2 east error; 3.2 east ok", 0},
+		"too late for one":           {errors, "2 east error; 8 east ok", 1},
+		"a failover":                 {errors, "2 east error #a; 4 west ok #b", 0},
+		"too late for a failover":    {errors, "2 east error #a; 8 west ok #b", 1},
+		"a rejected failover":        {eastFails, "2 east down #a; 2.1 west denied #b; 3 east down #c; 3.1 west denied #d", 2},
+		"until a breaker opens":      {eastFails, repeat(2, 4, "%d east down #%[1]d") + repeat(4, 8, "%d.1 west ok"), 2},
+		"concurrent failovers":       {eastFails, overlap + "2 east down #a; 2.1 east down #b; 2.2 west ok; 2.3 west ok", 0},
+		"one failover for two calls": {eastFails, overlap + "2 east down #a; 2.1 east down #b; 2.2 west ok", 1},
+		"staggered timeouts":         {eastSilent, "1-9 east held #a; 7-15 east held #b; 9 west ok; 15 west ok", 0},
+		"a probe":                    {eastFails, "2 east down DescribeKey #a; 2.1 west ok", 0},
+	} {
+		r := testRun{faults: c.faults, requests: c.requests}.report(t)
+		warns := strings.Contains(r.Summary, "It gave up") && r.status() == report.Warn
+		if r.GivenUp != c.want || warns != (c.want > 0) || (r.Coverage[0].Result == GaveUp) != warns {
+			t.Errorf("%s: %d calls were given up, want %d:%s", name, r.GivenUp, c.want, r)
+		}
+	}
+}
+
+func TestNoSuccessNoPass(t *testing.T) {
+	const missing = "mostly with NotFoundException; create mrk-1 in us-east-1 with --seed-file"
+	const rejected = "0 east throttled; 0.1 east denied; 2 east not-found; 3 east not-found;"
+	for requests, want := range map[string]string{
+		rejected:                           missing,
+		rejected + "4 east ok DescribeKey": missing,
+		rejected + "4 east ok":             "",
+		"0 east throttled; 0.1 west not-found; 2 west not-found": "create mrk-1 in eu-west-1",
+		"0 east throttled; 0.1 east denied":                      "mostly with AccessDeniedException.",
+		"0 east throttled; 0.1 west not-found":                   "", // every call has met the fault
+		"0 east throttled; 2 east not-found DescribeKey":         "", // only a probe has not
+	} {
+		for maxOutage, verdict := range map[time.Duration]Verdict{0: Inconclusive, time.Minute: ProgramFailed} {
+			if want == "" {
+				verdict = Passed
+			}
+			r := testRun{faults: firstFails, requests: requests, options: Options{Plan: Plan{MaxOutage: maxOutage}}}.report(t)
+			if r.Verdict != verdict || !strings.Contains(r.Summary+".", want) {
+				t.Errorf("%s with --max-outage %v:%s", requests, maxOutage, r)
+			}
+		}
+	}
+}
+
+func TestSlownessIsInconclusive(t *testing.T) {
+	const (
+		isolated = "1s isolate us-east-1/leader for 5s;"
+		killed   = "1s kill us-east-1 for 1s"
+	)
+	limited := Options{Plan: Plan{MaxOutage: 2500 * time.Millisecond}}
+	oneNode := func(r *Report) { r.shape.Nodes = 1 }
+	for name, c := range map[string]struct {
+		run  testRun
+		want Verdict
+	}{
+		"a timeout":         {testRun{faults: isolated, requests: "1-4 east canceled", exit: 1}, Inconclusive},
+		"a slow response":   {testRun{faults: isolated, requests: "1-4 east ok", options: limited}, Inconclusive},
+		"a tolerated one":   {testRun{faults: isolated, requests: "1-4 east ok"}, Passed},
+		"a normal election": {testRun{faults: isolated, requests: "1-2 east canceled", exit: 1}, ProgramFailed},
+		"a Region's one node": {
+			testRun{faults: isolated, requests: "1-4 east canceled", exit: 1, change: oneNode}, ProgramFailed,
+		},
+		"an injected delay": {
+			testRun{faults: "1s latency us-east-1 by 3s for 5s", requests: "1-4.1 east delayed", options: limited},
+			ProgramFailed,
+		},
+		"a slow failover target": {
+			testRun{faults: eastFails, requests: "2 east down; 2.1-6 west ok", exit: 1, end: 7 * time.Second}, Inconclusive,
+		},
+		"an outage that is too long anyway": {
+			testRun{faults: eastFails, requests: "2 east down; 5-9 west ok", options: limited}, ProgramFailed,
+		},
+		"concurrent stalls": {
+			testRun{faults: eastFails, requests: "2 east down; 5-9 west ok; 5-9 west ok", options: limited}, ProgramFailed,
+		},
+		"a slow restart": {testRun{
+			faults: killed, requests: "1-4 east no-node; 4-7 east no-node; 7-10 east no-node", exit: 1, restart: 18 * time.Second,
+		}, Inconclusive},
+		"a crash before it": {
+			testRun{faults: killed, requests: "1-4 east no-node", exit: 1, restart: 18 * time.Second}, ProgramFailed,
+		},
+		"a missing retry": {testRun{
+			faults: isolated + "4s error us-east-1 for 5s", requests: "1-4 east canceled; 4 east ok; 6-7 east error", exit: 1,
+		}, ProgramFailed},
+		"after a tolerated error": {testRun{
+			faults: firstFails, requests: "0 east throttled #a; 5-8 east canceled #b", exit: 1, end: 8 * time.Second,
+		}, Inconclusive},
+		"long before the exit": {testRun{faults: isolated, requests: "1-4 east ok", exit: 1}, ProgramFailed},
+		"beside a real outage": {testRun{
+			faults: eastFails, requests: "2 east down; 8 west ok; 20-23 east canceled", exit: 1, options: limited,
+		}, ProgramFailed},
+	} {
+		c.run.requests = "0.5 east ok;" + c.run.requests
+		r := c.run.report(t)
+		if r.Verdict != c.want || strings.Contains(r.Summary, "the machine is busy") != (c.want == Inconclusive) {
+			t.Errorf("%s: want %s:%s", name, c.want, r)
+		}
+	}
+}
+
+func TestAdviceAgreesWithTheRequests(t *testing.T) {
+	const (
+		opening     = firstFails + ";0s error us-east-1 attempts fair count 1 for 1s"
+		thenSilence = "1s outage us-east-1 for 2s;5s outage us-east-1 mode hang for 16s"
+		failsOver   = "2 east down; 2.1 west ok;"
+	)
+	limited := Options{Plan: Plan{MaxOutage: 5 * time.Second}}
+	for name, c := range map[string]struct {
+		run  testRun
+		want string // the fixes
+	}{
+		"an earlier retry": {
+			testRun{faults: opening, requests: "0 east throttled #a; 0.1 east ok #a; 0.2 east error #b", exit: 1}, "",
+		},
+		"the SDK's header": {testRun{faults: opening, requests: "0 east throttled #a /3", exit: 1}, ""},
+		"an SDK that retries only throttling": {testRun{
+			faults: opening, requests: "0 east throttled #a; 0.1 east ok #a; 0.2 east error #b /9 @aws-sdk-cpp", exit: 1,
+		}, adviceBySDK["aws-sdk-cpp"].serverError},
+		"a failover without a timeout": {
+			testRun{faults: thenSilence, requests: failsOver + "6-21 east held", options: limited},
+			"Set a timeout of a few seconds.",
+		},
+		"a long timeout": {
+			testRun{faults: thenSilence, requests: "6-12 east held; 12 west ok", options: limited},
+			"Fall back sooner. Use a shorter timeout.",
+		},
+		"many retries": {
+			testRun{faults: eastFails, requests: "2 east down #a; 8 east down #a; 8.1 west ok", options: limited},
+			"Fall back sooner. Retry less before you fall back.",
+		},
+		"a failover after a throttle only": {testRun{
+			faults: firstFails + ";" + eastFails, requests: "0 east throttled; 0.1 west ok; 2 east down", exit: 1,
+		}, "Fall back after KMSInternalException too."},
+		"a failover after the same error": {testRun{
+			faults:   "1s outage us-east-1 for 2s;5s outage us-east-1 for 7s",
+			requests: failsOver + "5.5 east down; 11.9 east down", options: limited,
+		}, ""},
+	} {
+		r := c.run.report(t)
+		var fixes []string
+		for _, m := range r.Mistakes {
+			fixes = append(fixes, m.Fix)
+		}
+		if r.Verdict != ProgramFailed || strings.Join(fixes, "|") != c.want {
+			t.Errorf("%s: want %q:%s", name, c.want, r)
 		}
 	}
 }

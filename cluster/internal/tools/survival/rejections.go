@@ -45,7 +45,7 @@ func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 		if m.ID != "" {
 			m.Evidence = fmt.Sprintf("At %.2f s, %s for %s went to %s: %s.",
 				r.start.Seconds(), r.operation, r.key, r.region, r.err)
-			if worksIn[resource] == "" && elsewhere != "" {
+			if worksIn[resource] == "" && elsewhere != "" && m.ID != "arn-of-another-region" {
 				m.Fix += " The key has not worked in any Region yet, so check --seed-file too."
 			}
 			found = append(found, m)

@@ -122,7 +122,7 @@ func (e CustomStoreUpdated) evolve(s state) {
 		return
 	}
 	if store.Credential != e.Credential {
-		s.eraseSecret(e.Ref.asKey(), store.Credential.ID)
+		s.eraseCredential(e.Ref.asKey(), store.Credential.ID)
 		s.raise(RowLeaf, e.Credential.Leaf+1)
 	}
 	store.Name, store.Manager, store.Credential = e.Name, e.Manager, e.Credential
@@ -145,7 +145,7 @@ func (e StoreConnectionChanged) evolve(s state) {
 
 func (e CustomStoreDeleted) evolve(s state) {
 	if store, ok := load[CustomStore](s, storeRow(e.Ref)); ok {
-		s.eraseSecret(e.Ref.asKey(), store.Credential.ID)
+		s.eraseCredential(e.Ref.asKey(), store.Credential.ID)
 	}
 	s.Delete(storeRow(e.Ref))
 }

@@ -34,8 +34,17 @@ type Decision struct {
 // AcceptedMaterial is key material that a command supplied and that the key Ref now holds.
 type AcceptedMaterial struct {
 	NewMaterial
-	Ref  Ref
-	Spec string // key spec
+	Ref    Ref
+	Spec   string // key spec
+	scoped bool   // see family.Import
+}
+
+// SecretID returns the ID under which the wrapped material must be stored.
+func (m AcceptedMaterial) SecretID() family.MaterialID {
+	if m.scoped {
+		return ScopedSecretID(m.Ref.Account, m.ID)
+	}
+	return m.ID
 }
 
 // Decide turns a command into events, or rejects it with a KMS API error. It does not modify the
@@ -129,14 +138,15 @@ func (d *draft) acceptMaterials(ref Ref, before, after *family.MemberState, offe
 	var taken []NewMaterial
 	leaf := max(d.NextLeaf(), d.facts.Leaf)
 	for _, m := range offered {
-		_, stored := d.rows.Get(SecretKey(m.ID))
+		_, stored := d.rows.Get(SecretKey(SecretID(ref, after, m.ID)))
 		needed := slices.Contains(after.Held, m.ID) && (!stored || !slices.Contains(before.Held, m.ID))
 		accepted := slices.ContainsFunc(d.materials, func(t AcceptedMaterial) bool { return t.ID == m.ID })
 		if needed && !accepted {
 			m.Leaf = leaf
 			leaf++
 			taken = append(taken, m)
-			d.materials = append(d.materials, AcceptedMaterial{NewMaterial: m, Ref: ref, Spec: after.Shared.Spec})
+			d.materials = append(d.materials,
+				AcceptedMaterial{NewMaterial: m, Ref: ref, Spec: after.Shared.Spec, scoped: after.ImportOf(m.ID).Scoped})
 		}
 	}
 	if len(taken) > 0 {

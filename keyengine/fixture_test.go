@@ -94,7 +94,7 @@ func (w *fixture) decide(s *testRegion, acct string, c keyengine.Command) (keyen
 		return d, err
 	}
 	for _, m := range d.Materials {
-		s.rows.Put(keyengine.SecretKey(m.ID), canonical.Marshal(keyengine.SecretRow{Leaf: m.Leaf, Wrapped: m.ID[:4]}))
+		s.rows.Put(keyengine.SecretKey(m.SecretID()), canonical.Marshal(keyengine.SecretRow{Leaf: m.Leaf, Wrapped: m.ID[:4]}))
 	}
 	for _, e := range d.Events {
 		keyengine.Evolve(s.rows, s.place, e)

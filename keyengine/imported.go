@@ -29,6 +29,7 @@ type ImportKeyMaterial struct {
 	Material     NewMaterial   // the ID is a hash of the key ID and the material
 	Public       []byte        // DER public key, for asymmetric keys
 	Unusable     *kmsapi.Error // token or unwrapping error, returned after the key checks pass
+	Stored       bool          // the key already has a copy of the material that can be unwrapped
 }
 
 // decide validates an import, whose material the server has already unwrapped, and passes the material
@@ -68,6 +69,11 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	settings.Lazy = settings.Expires && d.Level() >= Level16
 	if d.Level() >= Level12 {
 		settings.Public = c.Public // the public half of an asymmetric key
+	}
+	if c.Stored && t.holds(settings.ID) { // the copy stays in its row, where concurrent requests look for it
+		settings.Scoped = t.local.ImportOf(settings.ID).Scoped
+	} else {
+		settings.Scoped = d.needsScope(t.ref, settings.ID)
 	}
 	command := family.ImportMaterial{Import: settings, New: t.importsNew(c.Request), Share: shareDescription}
 	if err := d.runFamily(t, command, c.Material); err != nil {

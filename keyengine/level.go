@@ -32,10 +32,12 @@ const (
 	// Level16 enables the events and key record fields that package codec assigns to this level,
 	// such as those of a rotation in progress.
 	Level16 = 16
+	// Level17 stores imported key material separately for each account that uses the same key ID.
+	Level17 = 17
 )
 
 // FeatureLevel is the highest feature level that this binary supports.
-const FeatureLevel = Level16 + testLevels
+const FeatureLevel = Level17 + testLevels
 
 // RaiseLevel is the command that irreversibly raises the Region's feature level. Every node in the
 // Region must already support the level. Raising to the current level or a lower one is a no-op.

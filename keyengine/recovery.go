@@ -122,7 +122,7 @@ func (c Hear) decide(d *draft) (any, error) {
 }
 
 // Unstored returns those of ids whose bytes this Region does not store. A restored key holds such
-// material if it was crypto-shredded after the backup.
+// material if it was crypto-shredded after the backup. For imported material, use [View.KeySecret].
 func (v *View) Unstored(ids []family.MaterialID) (missing []family.MaterialID) {
 	for _, id := range ids {
 		if _, stored := v.rows.Get(SecretKey(id)); !stored {

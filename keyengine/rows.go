@@ -34,7 +34,7 @@ import (
 //	c/peer-level/<Region>                   feature level that the peer last announced
 //	c/seal                                  sealing key step
 //	c/used/<account>/<key id>               usageEntry
-//	m/<32 bytes>                            SecretRow for each held material and store credential
+//	m/<secret ID>                           SecretRow for each held material and store credential
 //	o/<dst>/<account>/<key id>              index of keys with pending replication to dst
 //	t/<8 bytes ms>/<account>/<key id>       index of scheduled work by due time
 const (
@@ -75,7 +75,7 @@ type SecretRow struct {
 	Wrapped []byte
 }
 
-// SecretKey returns the row key under which the wrapped key material with this ID is stored.
+// SecretKey returns the row key of the wrapped key material with this secret ID; see secretid.go.
 func SecretKey(id family.MaterialID) []byte { return append([]byte(prefixSecret), id[:]...) }
 
 func keyRow(r Ref) []byte    { return []byte(prefixKey + r.Account + "/" + r.KeyID) }

@@ -77,29 +77,30 @@ func (e LeavesPassed) evolve(s state) { s.raise(RowLeaf, e.Next) }
 // erase deletes the secrets of the key materials that are in before but not in after, and marks
 // them for crypto-shredding.
 func (s state) erase(ref Ref, before, after *family.MemberState) {
-	var gone, back []family.MaterialID
 	for _, id := range before.Held {
-		if !slices.Contains(after.Held, id) {
-			gone = append(gone, id)
+		switch {
+		case !slices.Contains(after.Held, id):
+			s.deleteSecret(ref, before, id)
+			s.markErased(ref, id)
+		case before.ImportOf(id).Scoped != after.ImportOf(id).Scoped: // reimported into another row
+			s.deleteSecret(ref, before, id)
 		}
 	}
 	for _, id := range after.Held {
-		if !slices.Contains(before.Held, id) {
-			back = append(back, id)
+		if !slices.Contains(before.Held, id) { // restored material is wrapped under a new leaf
+			s.Delete(erasedRow(ref, id))
 		}
-	}
-	for _, id := range gone {
-		s.eraseSecret(ref, id)
-	}
-	for _, id := range back { // restored material is wrapped under a new leaf
-		s.Delete(erasedRow(ref, id))
 	}
 }
 
-// eraseSecret deletes stored key material or a custom key store's credential. From feature level 12
-// on, it also marks the secret for crypto-shredding.
-func (s state) eraseSecret(ref Ref, id family.MaterialID) {
+// eraseCredential deletes a custom key store's credential, and marks it for crypto-shredding.
+func (s state) eraseCredential(ref Ref, id family.MaterialID) {
 	s.Delete(SecretKey(id))
+	s.markErased(ref, id)
+}
+
+// markErased marks a deleted secret for crypto-shredding, which begins at feature level 12.
+func (s state) markErased(ref Ref, id family.MaterialID) {
 	if counter(s, RowLevel) >= Level12 {
 		s.mark(erasedRow(ref, id))
 	}

@@ -143,8 +143,8 @@ func (v *View) Peers() iter.Seq2[string, uint64] {
 // Keys returns the number of undeleted keys that the account has in this Region.
 func (v *View) Keys(account string) uint64 { return counter(v.rows, prefixCount+account) }
 
-// Secret returns wrapped key material and the number of its wrapping key (leaf of the key
-// hierarchy).
+// Secret returns the wrapped secret with the given secret ID, and the number of its wrapping key (leaf
+// of the key hierarchy). To look up a key's material by its material ID, use [View.KeySecret].
 func (v *View) Secret(id family.MaterialID) (leaf uint64, wrapped []byte, ok bool) {
 	row, ok := load[SecretRow](v.rows, SecretKey(id))
 	if !ok {
@@ -165,8 +165,8 @@ func (v *View) Leaves() iter.Seq[uint64] {
 	}
 }
 
-// Materials yields every secret that this Region must store: each custom key store's credential and
-// each key's materials.
+// Materials yields the owner and secret ID of every secret that this Region must store: each custom key
+// store's credential and each key's materials.
 func (v *View) Materials() iter.Seq2[Ref, family.MaterialID] {
 	return func(yield func(Ref, family.MaterialID) bool) {
 		for ref, s := range v.CustomStores("") {
@@ -176,7 +176,7 @@ func (v *View) Materials() iter.Seq2[Ref, family.MaterialID] {
 		}
 		for ref, l := range v.Families() {
 			for _, id := range l.Held {
-				if !yield(ref, id) {
+				if !yield(ref, SecretID(ref, l, id)) {
 					return
 				}
 			}

@@ -86,7 +86,7 @@ func storedReply(c eventlog.Command) (reply []byte, err error) {
 	return reply, err
 }
 
-// Materials yields the IDs of all key materials that the state refers to.
+// Materials yields the secret IDs of all key materials that the state refers to.
 func (d Domain) Materials(r rows.Reader) iter.Seq[[32]byte] {
 	return func(yield func([32]byte) bool) {
 		for _, id := range keyengine.NewView(r, d.Place).Materials() {

@@ -306,16 +306,25 @@ func (b *batch) full() bool {
 // is re-added within one record would be lost.
 func (b *batch) conflicts(pr *proposal) bool {
 	for _, s := range pr.secrets {
-		key := keyengine.SecretKey(s.ID)
-		_, stored := b.p.state.Get(key)
-		_, kept := b.overlay.Get(key)
-		erased := stored && !kept
-		added := slices.ContainsFunc(b.secrets, func(other eventlog.Secret) bool { return other.ID == s.ID })
-		if erased || added {
+		if b.changesSecret(s.ID) {
+			return true
+		}
+		_, imports := pr.command.(keyengine.ImportKeyMaterial)
+		if imports && b.changesSecret(keyengine.ScopedSecretID(pr.facts.Caller.Account, s.ID)) {
 			return true
 		}
 	}
 	return false
+}
+
+// changesSecret reports whether the batch adds or erases the secret with the given secret ID.
+func (b *batch) changesSecret(id family.MaterialID) bool {
+	key := keyengine.SecretKey(id)
+	_, stored := b.p.state.Get(key)
+	_, kept := b.overlay.Get(key)
+	erased := stored && !kept
+	added := slices.ContainsFunc(b.secrets, func(s eventlog.Secret) bool { return s.ID == id })
+	return erased || added
 }
 
 // add evaluates pr's command against the applied state plus the batch's earlier commands, and saves
@@ -456,7 +465,7 @@ func (b *batch) wrap(
 		if err != nil {
 			return nil, fmt.Errorf("wrap material of key %s: %w", m.Ref.KeyID, err)
 		}
-		s.Leaf = m.Leaf
+		s.ID, s.Leaf = m.SecretID(), m.Leaf
 		wrapped = append(wrapped, s)
 	}
 	return wrapped, nil

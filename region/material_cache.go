@@ -193,16 +193,28 @@ func (cr *cryptographer) material(ref keyengine.Ref, spec string, id family.Mate
 	if ok {
 		return m, nil
 	}
-	leaf, wrapped, ok := cr.view().Secret(id)
-	if !ok {
-		return nil, errNoMaterial
-	}
-	opened, err := cr.Ring.Unwrap(leaf, cr.binding(ref, id, spec), wrapped)
-	if errors.Is(err, keyring.ErrDestroyed) { // concurrently shredded
-		return nil, errNoMaterial
-	}
+	opened, err := cr.unwrapStored(ref, spec, id)
 	if err != nil {
-		return nil, fmt.Errorf("unwrap material of key %s: %w", strings.TrimSpace(ref.KeyID), err)
+		return nil, err
 	}
 	return cr.materials.put(ref, id, &unwrapped{Material: opened}, asOf), nil
+}
+
+// unwrapStored reads a key's material from the state and unwraps it.
+func (st *state) unwrapStored(ref keyengine.Ref, spec string, id family.MaterialID) (primitive.Material, error) {
+	var leaf uint64
+	var wrapped []byte
+	var ok bool
+	st.cachedSnapshot(func(v *keyengine.View) { leaf, wrapped, ok = v.KeySecret(ref, id) })
+	if !ok {
+		return primitive.Material{}, errNoMaterial
+	}
+	opened, err := st.Ring.Unwrap(leaf, st.binding(ref, id, spec), wrapped)
+	if errors.Is(err, keyring.ErrDestroyed) { // concurrently shredded
+		return primitive.Material{}, errNoMaterial
+	}
+	if err != nil {
+		return primitive.Material{}, fmt.Errorf("unwrap material of key %s: %w", strings.TrimSpace(ref.KeyID), err)
+	}
+	return opened, nil
 }

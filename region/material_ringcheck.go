@@ -55,8 +55,8 @@ func WrongLeaves(state rows.Reader, ring *keyring.Ring) map[uint64]keyengine.Ref
 func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengine.Ref, leaf uint64, err error)) {
 	place := keyengine.Place{Partition: arn.PartitionOf(ring.Region()), Region: ring.Region()}
 	v := keyengine.NewView(state, place)
-	check := func(owner keyengine.Ref, id family.MaterialID, spec string) {
-		leaf, wrapped, ok := v.Secret(id)
+	check := func(owner keyengine.Ref, id, secretID family.MaterialID, spec string) {
+		leaf, wrapped, ok := v.Secret(secretID)
 		if !ok {
 			return // keystore.Verify and keystore.Rewrite report missing materials
 		}
@@ -70,11 +70,12 @@ func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengin
 		report(owner, leaf, err)
 	}
 	for ref, store := range v.CustomStores("") { // of all accounts
-		check(keyengine.CredentialOwner(ref.Account), store.Credential.ID, keyengine.CredentialSpec)
+		id := store.Credential.ID
+		check(keyengine.CredentialOwner(ref.Account), id, id, keyengine.CredentialSpec)
 	}
 	for ref, member := range v.Families() { // every KMS key in this Region
 		for _, id := range member.Held {
-			check(ref, id, member.Shared.Spec)
+			check(ref, id, keyengine.SecretID(ref, member, id), member.Shared.Spec)
 		}
 	}
 }

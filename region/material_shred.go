@@ -269,7 +269,7 @@ func (b *batch) withoutReimported(command keyengine.Command) keyengine.Command {
 	}
 	poll.add(b.secrets)
 	c.Materials = slices.DeleteFunc(slices.Clone(c.Materials), func(m keyengine.Erased) bool {
-		return poll.stored[m.ID]
+		return poll.stored[m.ID] || poll.stored[keyengine.ScopedSecretID(m.Ref.Account, m.ID)]
 	})
 	return c
 }

@@ -87,8 +87,8 @@ func (im *importer) deleteImportedKeyMaterial(
 }
 
 // openImport decrypts imported key material and rewraps it under the Region's key ring. It fills in
-// command's TokenExpires, Public and Material. Invalid input yields a *kmsapi.Error; any other error is
-// internal.
+// command's TokenExpires, Public, Stored and Material. Invalid input yields a *kmsapi.Error; any other
+// error is internal.
 func (im *importer) openImport(
 	ref keyengine.Ref, spec string, in *kmsapi.ImportKeyMaterialRequest, command *keyengine.ImportKeyMaterial,
 ) (eventlog.Secret, error) {
@@ -133,6 +133,10 @@ func (im *importer) openImport(
 	canonical := material.Bytes() // normalized, so the material ID does not depend on the encoding
 	defer clear(canonical)
 	id := keyring.MaterialID(family.OriginExternal, ref.KeyID, canonical)
+	if stored, err := im.unwrapStored(ref, spec, id); err == nil {
+		stored.Destroy()
+		command.Stored = true
+	}
 	var secret eventlog.Secret
 	command.Material, secret, err = im.wrapNew(ref, id, spec, material)
 	return secret, err

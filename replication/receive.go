@@ -282,7 +282,7 @@ func (s *session) encodeResponse(
 	}
 	// After a restore, a key can list material whose bytes were crypto-shredded. Report it as lacking too,
 	// so that a peer that is recovering lost data does not wait for this Region to send it.
-	shredded := s.unstored(resp.Held)
+	shredded := s.unstored(request.Ref, resp.Held)
 	out = &AnswerBody{
 		Code:    CodeOK,
 		Version: resp.Version,                    // of the local key record, the key's replicated state

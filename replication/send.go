@@ -104,7 +104,7 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 			Account:   m.Ref.Account,
 			KeyID:     m.Ref.KeyID,
 			Applied:   b.Applied,
-			Held:      s.stored(b.Held), // omit material whose bytes are gone, so that the peer sends it
+			Held:      s.stored(m.Ref, b.Held), // omit material whose bytes are gone, so that the peer sends it
 		}
 	case *family.ReceiveRecord: // the key record, which is the key's replicated state
 		kind, body = KindRecord, s.recordBody(b)
@@ -192,9 +192,10 @@ func (s *session) unpack(
 		return nil, nil, err
 	}
 	record := &family.ReceiveRecord{From: e.Src, Record: b.Record, Signature: b.Signature, Certificates: b.Certificates}
-	held := s.local(keyengine.Ref{Account: b.Record.Account, KeyID: b.Record.KeyID}).Held
+	ref := keyengine.Ref{Account: b.Record.Account, KeyID: b.Record.KeyID}
+	held := s.local(ref).Held
 	if e.Sealed != nil {
-		held = s.stored(held)
+		held = s.stored(ref, held)
 	}
 	received, err := s.open(ctx, e, &b.Record, b.Record.Version, held)
 	if err != nil {

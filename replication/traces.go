@@ -18,7 +18,8 @@ const (
 )
 
 // traces remembers which trace last changed each key, so that the resulting replication messages
-// join that trace. It is best effort and affects only tracing.
+// join that trace. It is best effort and affects only tracing, so it does not tell apart the keys of
+// accounts that chose the same key ID.
 type traces struct {
 	mu   sync.Mutex
 	keys map[string]traced // by key ID

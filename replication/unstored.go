@@ -16,18 +16,24 @@ import (
 //   - A response lists a material without bytes as both held and lacking. The recovering Region then
 //     holds the ID alone too, until another peer's response brings the bytes.
 
-// unstored returns those of ids whose bytes the local Region does not store.
-func (s *session) unstored(ids []family.MaterialID) (missing []family.MaterialID) {
+// unstored returns those of a key's materials ids whose bytes the local Region does not store.
+func (s *session) unstored(ref keyengine.Ref, ids []family.MaterialID) (missing []family.MaterialID) {
 	if len(ids) == 0 {
 		return nil
 	}
-	s.config.Region.View(func(v *keyengine.View) { missing = v.Unstored(ids) })
+	s.config.Region.View(func(v *keyengine.View) {
+		for _, id := range ids {
+			if _, _, ok := v.KeySecret(ref, id); !ok {
+				missing = append(missing, id)
+			}
+		}
+	})
 	return missing
 }
 
-// stored returns those of ids whose bytes the local Region stores.
-func (s *session) stored(ids []family.MaterialID) []family.MaterialID {
-	return without(ids, s.unstored(ids))
+// stored returns those of a key's materials ids whose bytes the local Region stores.
+func (s *session) stored(ref keyengine.Ref, ids []family.MaterialID) []family.MaterialID {
+	return without(ids, s.unstored(ref, ids))
 }
 
 // addMaterials completes a response to a recovery query with the key material that it carried, and
@@ -35,7 +41,7 @@ func (s *session) stored(ids []family.MaterialID) []family.MaterialID {
 func (s *session) addMaterials(c keyengine.Hear, received *messageSecrets) (keyengine.Hear, []eventlog.Secret) {
 	offered := without(c.Held, c.Lacks)
 	c.Carried = received.materials
-	c.Undelivered = without(s.unstored(offered), received.ids())
+	c.Undelivered = without(s.unstored(c.Ref, offered), received.ids())
 	return c, received.secrets
 }
 

@@ -23,7 +23,8 @@ type revision struct {
 // is computed once because every encode and decode consults it.
 var revisions = func() map[uint16][]revision {
 	m := map[uint16][]revision{}
-	for _, r := range slices.Concat(level2(), level12(), level13(), level16Records(), level16Imports(), next()) {
+	all := slices.Concat(level2(), level12(), level13(), level16Records(), level16Imports(), level17(), next())
+	for _, r := range all {
 		m[r.number] = append(m[r.number], r)
 	}
 	return m
@@ -111,6 +112,14 @@ func level16Imports() []revision {
 	return []revision{
 		{135, 3, keyengine.Level16, func(e any) bool { return e.(family.MaterialPlaced).Import.Lazy }},
 		{136, 2, keyengine.Level16, func(e any) bool { return e.(family.MaterialErased).Expired }},
+	}
+}
+
+// level17 returns the event version added at feature level 17, which scopes imported key material to
+// an account.
+func level17() []revision {
+	return []revision{
+		{135, 4, keyengine.Level17, func(e any) bool { return e.(family.MaterialPlaced).Import.Scoped }},
 	}
 }
 

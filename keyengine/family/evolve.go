@@ -127,8 +127,8 @@ func evolveState(l *MemberState, e Event) {
 	case DeletionCancelled:
 		l.State, l.DeletionAt, l.WindowDays = Disabled, 0, 0
 	case KeyDeleted:
-		resetMember(l, Deleted)
 		l.Held = nil
+		resetMember(l, Deleted)
 	}
 }
 
@@ -167,5 +167,5 @@ func resetMember(l *MemberState, state State) {
 	l.State, l.Updating, l.Complete, l.Orphan = state, false, false, false
 	l.Ready, l.Refused, l.Reason = 0, 0, ""
 	l.DeletionAt, l.WindowDays, l.HandoffAt = 0, 0, 0
-	l.Imports = nil
+	l.Imports = heldScopes(l)
 }

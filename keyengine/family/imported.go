@@ -31,11 +31,14 @@ type Import struct {
 	// and ValidTo is kept after it has expired. It is unset if an older release did the import,
 	// because that release has already scheduled the expiry.
 	Lazy bool `cbor:"6,keyasint,omitempty"`
+	// Scoped means that the Region stores the material under an ID that includes the account, because
+	// another account uses the same key ID.
+	Scoped bool `cbor:"7,keyasint,omitempty"`
 }
 
 func (i Import) equal(o Import) bool {
 	return i.ID == o.ID && i.Expires == o.Expires && i.ValidTo == o.ValidTo && i.Lazy == o.Lazy &&
-		i.Description == o.Description && bytes.Equal(i.Public, o.Public)
+		i.Scoped == o.Scoped && i.Description == o.Description && bytes.Equal(i.Public, o.Public)
 }
 
 // External reports whether the key's material is imported by clients.
@@ -273,6 +276,17 @@ func intersection(set, other []MaterialID) []MaterialID {
 // without returns a new slice with the IDs of set that are not in remove.
 func without(set, remove []MaterialID) []MaterialID {
 	return slices.DeleteFunc(slices.Clone(set), func(id MaterialID) bool { return has(remove, id) })
+}
+
+// heldScopes returns the least import metadata with which the Region still finds the material that l holds.
+func heldScopes(l *MemberState) []Import {
+	var out []Import
+	for _, id := range l.Held {
+		if l.ImportOf(id).Scoped {
+			out = append(out, Import{ID: id, Scoped: true})
+		}
+	}
+	return out
 }
 
 // erasedImports returns the import metadata that remains after the materials in ids are erased. A

@@ -128,28 +128,23 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 // Serve passes incoming replication messages to h until stop is called. It implements
 // replication.Bus.
 func (b *Bus) Serve(h replication.Handler) (stop func(), err error) {
-	conn, err := b.config.Server.conn()
-	if err != nil {
-		return nil, fmt.Errorf("serve: %w", err)
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &serving{bus: b, handler: h, ctx: ctx, slots: make(chan struct{}, maxHandling)}
-	sub, err := conn.Subscribe(requestSubjects(b.config.Region), s.receive)
+	sub, err := s.subscribe()
 	if err != nil {
 		cancel()
+		s.drain()
 		return nil, fmt.Errorf("serve: %w", err)
 	}
-	stop = sync.OnceFunc(func() {
-		_ = sub.Unsubscribe()
-		_ = flush(conn, time.Second) // after this, the server reports "no responders"
+	stopping := make(chan struct{})
+	var subscriber sync.WaitGroup
+	subscriber.Go(func() { s.staySubscribed(sub, stopping) })
+	return sync.OnceFunc(func() {
+		close(stopping)
+		subscriber.Wait()
 		cancel()
 		s.drain()
-	})
-	if err := flush(conn, readyTimeout); err != nil {
-		stop()
-		return nil, fmt.Errorf("serve: %w", err)
-	}
-	return stop, nil
+	}), nil
 }
 
 // flush waits until the NATS server has processed everything sent on conn. It uses a context
@@ -175,6 +170,71 @@ type serving struct {
 	mu      sync.Mutex
 	ended   bool
 	running sync.WaitGroup
+}
+
+// subscription receives the Region's requests over the node's in-process connection.
+type subscription struct {
+	conn     *nats.Conn
+	closed   <-chan struct{} // closed when conn ends
+	requests *nats.Subscription
+}
+
+// subscribe subscribes to the Region's requests, and waits until the server has registered that.
+func (s *serving) subscribe() (*subscription, error) {
+	conn, closed, err := s.bus.config.Server.conn()
+	if err != nil {
+		return nil, err
+	}
+	requests, err := conn.Subscribe(requestSubjects(s.bus.config.Region), s.receive)
+	if err != nil {
+		return nil, err
+	}
+	sub := &subscription{conn: conn, closed: closed, requests: requests}
+	if err := flush(conn, readyTimeout); err != nil {
+		sub.end()
+		return nil, err
+	}
+	return sub, nil
+}
+
+// end unsubscribes. Afterwards, the server reports "no responders".
+func (sub *subscription) end() {
+	_ = sub.requests.Unsubscribe()
+	_ = flush(sub.conn, time.Second)
+}
+
+// staySubscribed replaces sub whenever its connection ends, until stopping or the server is closed. The server
+// disconnects any client that misses its write deadline, as this one does if the process stalls.
+func (s *serving) staySubscribed(sub *subscription, stopping <-chan struct{}) {
+	for sub != nil {
+		select {
+		case <-stopping:
+			sub.end()
+			return
+		case <-sub.closed:
+			sub = s.resubscribe(stopping)
+		}
+	}
+}
+
+// resubscribe retries subscribe until it succeeds. It returns nil if stopping or the server is closed first.
+func (s *serving) resubscribe(stopping <-chan struct{}) *subscription {
+	for {
+		sub, err := s.subscribe()
+		switch {
+		case err == nil:
+			s.bus.log.Warn("the NATS server disconnected the leader, probably after a stall; subscribed again")
+			return sub
+		case errors.Is(err, net.ErrClosed):
+			return nil
+		}
+		s.bus.log.Warn("cannot subscribe to replication requests; will retry", "err", err)
+		select {
+		case <-stopping:
+			return nil
+		case <-time.After(maxRedialBackoff):
+		}
+	}
 }
 
 // receive handles a request in a new goroutine. It blocks while maxHandling requests are running,

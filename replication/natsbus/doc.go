@@ -10,6 +10,6 @@
 // nkey, and may only publish under its own name and subscribe to its own inbox. The bus is still
 // untrusted: package replication signs every message.
 //
-// A [Bus] uses one goroutine while serving, one per request being handled, and those of nats.go for
+// A [Bus] uses two goroutines while serving, one per request being handled, and those of nats.go for
 // each connection. Closing a Bus or a Server stops its goroutines.
 package natsbus

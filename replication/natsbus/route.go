@@ -265,7 +265,7 @@ func (n *node) connect(ctx context.Context) (*nats.Conn, error) {
 func (n *node) connOrDial() (conn *nats.Conn, dialing <-chan struct{}, deadline time.Time, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.conn != nil && !n.conn.IsClosed() {
+	if n.connectedLocked() {
 		return n.conn, nil, time.Time{}, nil
 	}
 	if n.dialing == nil {
@@ -282,6 +282,17 @@ func (n *node) connOrDial() (conn *nats.Conn, dialing <-chan struct{}, deadline 
 		go n.dial(n.dialing)
 	}
 	return nil, n.dialing, n.dialStart.Add(dialWait), nil
+}
+
+// connectedLocked reports whether n.conn is open. It must not call a method of n.conn: nats.go holds the
+// connection's mutex during a write, which can block for a minute in a partition.
+func (n *node) connectedLocked() bool {
+	select {
+	case <-n.closed:
+		return false
+	default:
+		return n.conn != nil
+	}
 }
 
 // dial connects to the NATS server of n, a node of a peer Region. It stores the connection in n, or else

@@ -111,11 +111,12 @@ func (s *Server) lock() (unlock func()) {
 	return func() { <-s.sem }
 }
 
-// conn returns the node's in-process connection to its server, connecting if necessary.
-func (s *Server) conn() (*nats.Conn, error) {
+// conn returns the node's in-process connection to its server, connecting if necessary, and a channel that is
+// closed when that connection ends.
+func (s *Server) conn() (*nats.Conn, <-chan struct{}, error) {
 	defer s.lock()()
 	if s.ended {
-		return nil, net.ErrClosed
+		return nil, nil, net.ErrClosed
 	}
 	if s.own == nil || s.own.IsClosed() {
 		closed := make(chan struct{})
@@ -124,11 +125,11 @@ func (s *Server) conn() (*nats.Conn, error) {
 			nats.Timeout(readyTimeout), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
 			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		s.own, s.closed = own, closed
 	}
-	return s.own, nil
+	return s.own, s.closed, nil
 }
 
 // accept proxies each connection from ServerConfig.Listener to the NATS server, until the listener

@@ -105,7 +105,7 @@ type AnswerBody struct {
 	Code    Code           `cbor:"2,keyasint"`
 	Version family.Version `cbor:"3,keyasint"`           // version of the responder's key record
 	Inc     family.Version `cbor:"4,keyasint"`           // incarnation of the responder's replica
-	SV      uint64         `cbor:"5,keyasint,omitempty"` // the responder's status version
+	SV      uint64         `cbor:"5,keyasint,omitempty"` // the responder's status version; see relay.Answer
 	// Lacks is the key material that the responder's record lists but it does not hold, or
 	// holds without its bytes (see unstored.go).
 	Lacks     []family.MaterialID `cbor:"6,keyasint,omitempty"`

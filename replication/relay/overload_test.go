@@ -89,7 +89,10 @@ func TestHandoffProgress(t *testing.T) {
 			}
 		}
 	}
-	ack := func(m *Message) *Answer { return &Answer{From: "west", To: "east", Life: 1, ID: m.ID} }
+	ack := func(m *Message) *Answer { // announces the next status report
+		replica := c.regions["west"].families[m.Ref]
+		return &Answer{From: "west", To: "east", Life: 1, ID: m.ID, Inc: replica.Inc, SV: replica.SV + 1}
+	}
 	fromWest := &Message{From: "west", To: "east", Life: 1, Ref: other, Body: c.regions["west"].relay.recordBody(c.regions["west"].families[other], nil)}
 	move := func(keys ...keyengine.Ref) {
 		for _, ref := range keys {
@@ -115,4 +118,46 @@ func TestHandoffProgress(t *testing.T) {
 	want("backlog that does not drain", last, 5)
 	step(7, ack(sent[len(sent)-1]))
 	want("backlog that drains", last, 7)
+
+	first := sent[len(sent)-1]
+	withoutReport := ack(first)
+	withoutReport.SV = 0
+	step(8, withoutReport)
+	step(9, ack(sent[len(sent)-1]), fromWest)
+	want("backlog behind the handoff", first.Ref, 8)
+}
+
+// TestOtherTrafficDoesNotExtendHandoff moves a primary to a Region that acknowledges the proposal, but has no
+// response to send.
+func TestOtherTrafficDoesNotExtendHandoff(t *testing.T) {
+	for name, prepare := range map[string]func(primary, target *family.MemberState){
+		"the target is recovering": func(_, target *family.MemberState) {
+			target.Suspended, target.Awaits = true, []string{"south"}
+		},
+		"the target has reported its latest status": func(primary, target *family.MemberState) {
+			for i := range primary.View {
+				primary.View[i].SV += 10 // so that the primary ignores the consent
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestCluster(t, 1)
+			east, west := c.regions["east"], c.regions["west"]
+			moving, other := c.create("east", 0), c.create("west", 0)
+			c.run(10 * time.Second)
+			c.regions["south"].paused = true
+			prepare(east.families[moving], west.families[moving])
+			c.decide(east, moving, family.UpdatePrimary{To: "west"})
+			c.run(2 * time.Second)
+			east.now = 5
+			c.decide(west, other, family.UpdatePrimary{To: "east"})
+			c.run(2 * time.Second)
+			if east.families[moving].Shared.Handoff == nil || east.families[other].Shared.Primary != "east" {
+				t.Fatal("want one handoff stuck, and the other finished")
+			}
+			if got := east.relay.HandoffProgress(moving); got != 0 {
+				t.Errorf("progress at %d, want none", got)
+			}
+		})
+	}
 }

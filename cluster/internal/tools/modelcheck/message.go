@@ -235,7 +235,7 @@ func (r *region) responses(m *message, a *relay.Answer) (all []*message) {
 		all = append(all, r.model.request(record))
 		a.Record = nil
 	}
-	a.Inc, a.SV = family.Version{}, 0 // the relay ignores them, and they would only multiply messages
+	a.Inc, a.SV = family.Version{}, 0 // they affect only time limits, and would multiply messages
 	return append(all, r.model.message(m.request, a))
 }
 

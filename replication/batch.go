@@ -121,7 +121,8 @@ func (s *session) sendBatch(messages []*relay.Message) {
 		return
 	}
 	sentMillis := s.config.Region.Now()
-	answer, envelope, batchErr := s.request(ctx, sent[0].To, KindBatch, canonical.Marshal(&batch), nil)
+	to, life := sent[0].To, sent[0].Life // the messages of one step of the state machine share a life
+	answer, envelope, batchErr := s.request(ctx, to, life, KindBatch, canonical.Marshal(&batch), nil)
 	outcomes := make([]relay.Event, 0, len(sent))
 	for i, m := range sent {
 		var response *relay.Answer

@@ -57,7 +57,7 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, request ConsentR
 		return nil, ErrUnreachable
 	}
 	body := canonical.Marshal(&ConsentBody{Nonce: newNonce(), Pre: request})
-	resp, _, err := s.request(ctx, dst, KindPre, body, nil) // carries no key material
+	resp, _, err := s.request(ctx, dst, r.config.Region.Life(), KindPre, body, nil) // carries no key material
 	// CodeConsent means that dst decided, and FaultCode is then its denial, if any. CodeRefused means that
 	// dst rejected the message itself.
 	hasFullIdentity := len(request.Init.Caller) > 0 // of the KMS client, beyond its ARN

@@ -141,10 +141,13 @@ func (r *Relay) verifyEnvelope(e *Envelope, src string, kind Kind) error {
 }
 
 // envelope returns a signed, encoded envelope from the local Region to dst.
-func (r *Relay) envelope(dst string, kind Kind, body []byte, sealed *Sealed) []byte {
+//
+// life is the Region's life when it read the state that body describes. The current life may be later, and would
+// make the peer accept a stale message.
+func (r *Relay) envelope(dst string, life uint64, kind Kind, body []byte, sealed *Sealed) []byte {
 	e := &Envelope{
 		Version: EnvelopeVersion, ClusterID: r.config.ClusterID,
-		Src: r.config.Place.Region, SrcLife: r.config.Region.Life(), Dst: dst,
+		Src: r.config.Place.Region, SrcLife: life, Dst: dst,
 		Kind: kind, Body: body, Sealed: sealed,
 	}
 	e.Signature = r.config.Ring.Sign(domainEnvelope, e.signed())

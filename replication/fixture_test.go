@@ -50,6 +50,7 @@ type fakeRegion struct {
 	records        int           // number of log records written
 	precheckErr    *kmsapi.Error // result of every Precheck
 	precheckPanics bool          // makes every Precheck panic
+	afterPrecheck  func()        // if set, is called with mu held when Precheck has decided
 	viewPanics     int           // number of upcoming calls to View that panic
 	proposeErr     error
 }
@@ -125,6 +126,9 @@ func (s *fakeRegion) Precheck(context.Context, replication.ConsentRequest) *kmsa
 	defer s.mu.Unlock()
 	if s.precheckPanics {
 		panic("a defect")
+	}
+	if s.afterPrecheck != nil {
+		defer s.afterPrecheck()
 	}
 	return s.precheckErr
 }

@@ -34,14 +34,18 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	defer cancel()
 	ctx, span := s.startReceiveSpan(ctx, src, kind)
 	defer span.End(nil)
+	life := s.config.Region.Life()
 	body, encryptedMaterial := s.verifyAndServe(ctx, src, kind, raw)
+	if s.config.Region.Life() != life { // the response could describe either life
+		body, encryptedMaterial = &AnswerBody{Code: CodeRetry}, nil
+	}
 	span.SetInt("meridian.answer", int64(body.Code))
 	body.Request = requestHash(raw) // binds the signed response to this request
-	response = s.envelope(src, kindResponse, canonical.Marshal(body), encryptedMaterial)
+	response = s.envelope(src, life, kindResponse, canonical.Marshal(body), encryptedMaterial)
 	if len(response) > MaxEnvelope {
 		body = rejection("response exceeds the envelope size limit")
 		body.Request = requestHash(raw)
-		response = s.envelope(src, kindResponse, canonical.Marshal(body), nil /* no key material */)
+		response = s.envelope(src, life, kindResponse, canonical.Marshal(body), nil /* no key material */)
 	}
 	return response
 }

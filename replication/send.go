@@ -69,14 +69,14 @@ func (s *session) outcome(m *relay.Message, a *relay.Answer, err error) relay.Ev
 // returns its current HPKE public key, and roundTrip retries once with that key.
 func (s *session) roundTrip(ctx context.Context, m *relay.Message) (*relay.Answer, error) {
 	if m.Body == (relay.Compare{}) {
-		return s.compare(ctx, m.To)
+		return s.compare(ctx, m.To, m.Life)
 	}
 	for range 2 {
 		kind, body, sealed, err := s.encodeMessage(m)
 		if err != nil {
 			return nil, err
 		}
-		a, e, err := s.request(ctx, m.To, kind, body, sealed)
+		a, e, err := s.request(ctx, m.To, m.Life, kind, body, sealed)
 		if err != nil {
 			return nil, err
 		}
@@ -206,9 +206,9 @@ func (s *session) unpack(
 }
 
 // request sends a signed request to Region dst and returns the response, after verifying that dst
-// signed it for this request.
+// signed it for this request. life is as for [Relay.envelope].
 func (s *session) request(
-	ctx context.Context, dst string, kind Kind, body []byte, sealed *Sealed,
+	ctx context.Context, dst string, life uint64, kind Kind, body []byte, sealed *Sealed,
 ) (a *AnswerBody, e *Envelope, err error) {
 	if s.paused(dst) {
 		return nil, nil, fmt.Errorf("%w: replication with %s is paused", ErrUnreachable, dst)
@@ -217,7 +217,7 @@ func (s *session) request(
 	span.SetString("meridian.to", dst)
 	span.SetString("meridian.kind", string(kind))
 	defer func() { span.End(err) }()
-	request := s.envelope(dst, kind, body, sealed)
+	request := s.envelope(dst, life, kind, body, sealed)
 	s.counters.sent.Add(1)
 	raw, err := s.config.Bus.Request(ctx, dst, kind, request)
 	if err != nil {

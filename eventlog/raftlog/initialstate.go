@@ -104,11 +104,8 @@ func Replay(dir string, sm eventlog.StateMachine) (err error) {
 		logs = bolt
 	}
 	snapshots := snapshotStore{SnapshotStore: files, sm: sm, guard: g, progress: new(applyProgress)}
-	s := &stores{log: logs, snapshots: snapshots}
-	if err := s.restore(sm); err != nil { // start from the latest snapshot, if sm is behind it
-		return fmt.Errorf("replay log: %w", err)
-	}
-	return replay(logs, sm)
+	s := &stores{guard: g, log: logs, snapshots: snapshots}
+	return s.replay(sm)
 }
 
 // Replay applies every entry of this open Raft log to sm, like the package-level [Replay]. sm must
@@ -118,16 +115,37 @@ func (l *Log) Replay(sm eventlog.StateMachine) error {
 		return eventlog.ErrClosed
 	}
 	defer l.calls.leave()
-	return replay(l.stores.log, sm)
+	return l.stores.replay(sm)
 }
 
-func replay(logs raft.LogStore, sm eventlog.StateMachine) error {
-	last, err := logs.LastIndex()
+// replay brings sm up to the latest snapshot, and applies the entries that continue that snapshot.
+func (s *stores) replay(sm eventlog.StateMachine) error {
+	snapshots, err := s.snapshots.List()
 	if err != nil {
 		return fmt.Errorf("replay log: %w", err)
 	}
+	last, err := s.log.LastIndex()
+	if err != nil {
+		return fmt.Errorf("replay log: %w", err)
+	}
+	var snapshot raft.SnapshotMeta
+	if len(snapshots) > 0 {
+		snapshot = *snapshots[0]
+	}
+	if err := s.restore(sm); err != nil {
+		return fmt.Errorf("replay log: %w", err)
+	}
+	// The snapshot's index also counts entries that never reach the state machine, and the log may lack those.
+	sm.Apply([]eventlog.Entry{{Index: snapshot.Index, Term: snapshot.Term}})
+	stale, err := s.hasStaleTail(&snapshot)
+	if err != nil {
+		return fmt.Errorf("replay log: %w", err)
+	}
+	if stale {
+		return nil
+	}
 	for at := sm.Applied().Index + 1; at <= last; {
-		entries, err := readEntries(logs, at, min(at+maxAppendEntries-1, last))
+		entries, err := readEntries(s.log, at, min(at+maxAppendEntries-1, last))
 		if err != nil {
 			return fmt.Errorf("replay log: %w", err)
 		}

@@ -35,6 +35,11 @@ func (s *stores) reconcileLog() error {
 			return err
 		}
 	}
+	if last > newest.Index {
+		if err := s.markStaleTail(newest.Index + 1); err != nil {
+			return err
+		}
+	}
 	return s.log.DeleteRange(first, min(last, newest.Index))
 }
 

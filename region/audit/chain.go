@@ -72,7 +72,7 @@ const maxProblems = 20
 func Check(dir string, heads []Head) (c CheckResult, err error) { return check(dir, heads, false) }
 
 // CheckStopped is like [Check], for a log that no process is writing. If the last one crashed, it also accepts
-// holes in the newest file that no AuditLogInterrupted record describes yet.
+// holes in that process's part of the newest file, which no AuditLogInterrupted record describes yet.
 func CheckStopped(dir string, heads []Head) (CheckResult, error) {
 	return check(dir, heads, IsOpen(dir))
 }
@@ -99,7 +99,7 @@ func check(dir string, heads []Head, crashed bool) (c CheckResult, err error) {
 			return v.result, err
 		}
 		if crashed && i == len(existing)-1 {
-			v.closeHoles(math.MaxUint64)
+			v.closeHoles(math.MaxUint64, syncedAtOpen(dir))
 		}
 		v.rejectHoles()
 	}
@@ -207,8 +207,10 @@ func (v *chainVerifier) checkLine(line []byte) {
 	if record.Rotation != nil {
 		v.checkRotation(record.Rotation)
 	}
-	if len(v.holes) > 0 && numbered && v.vouchesForFile(line) {
-		v.closeHoles(number)
+	if len(v.holes) > 0 && numbered {
+		if synced, ok := v.vouchesForFile(line); ok {
+			v.closeHoles(number, synced)
+		}
 	}
 	v.sawZeros = !numbered && (v.sawZeros || hasZeros(line))
 	v.tip = v.tip.next(line) // tip.last is now the hash of this line

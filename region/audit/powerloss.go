@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 )
 
 // A power loss can leave a hole in the newest audit file: unsynced sectors that read as zeros, followed by later
@@ -16,15 +17,21 @@ import (
 // A node that finds zeros after a crash therefore puts the hash of the whole file in its AuditLogInterrupted
 // record. That record vouches for the file as the node found it, and takes the place of the broken link: a later
 // change to any part of the file, or a new hole, no longer matches it.
+//
+// A power loss cannot damage what was on disk before the crashed process started, so the record also names the last
+// record of that part. A hole in it remains a finding.
 
-// damagedFileField is the field of serviceEventDetails that holds the hash.
-const damagedFileField = "damagedFileSha256"
+// Fields of that record's serviceEventDetails.
+const (
+	damagedFileField = "damagedFileSha256"
+	syncedField      = "lastSyncedRecord"
+)
 
 func hasZeros(text []byte) bool { return bytes.IndexByte(text, 0) >= 0 }
 
 // describeDamage returns the serviceEventDetails of an AuditLogInterrupted record that is about to be appended
-// to the current file, or nil if that file has no hole.
-func (f *files) describeDamage() ([]byte, error) {
+// to the current file, or nil if that file has no hole. The records up to number synced were on disk.
+func (f *files) describeDamage(synced uint64) ([]byte, error) {
 	text, err := os.ReadFile(filepath.Join(f.dir, fileName(f.number)))
 	if err != nil || !hasZeros(text) {
 		return nil, err
@@ -33,6 +40,7 @@ func (f *files) describeDamage() ([]byte, error) {
 	var details object
 	details.beginUnnamed()
 	details.text(damagedFileField, hex.EncodeToString(sum[:]))
+	details.text(syncedField, strconv.FormatUint(synced, 10))
 	details.end()
 	return details.b, nil
 }
@@ -53,24 +61,26 @@ func (v *chainVerifier) brokenLink(number uint64, format string, args ...any) {
 	v.holes = append(v.holes, hole{after: v.tip.number, before: number, problem: fmt.Sprintf(format, args...)})
 }
 
-// vouchesForFile reports whether line is a record with the hash of the lines before it in its file.
-func (v *chainVerifier) vouchesForFile(line []byte) bool {
+// vouchesForFile reports whether line is a record with the hash of the lines before it in its file. If so, it
+// also returns the number of the last record that is known to have been on disk before the crash.
+func (v *chainVerifier) vouchesForFile(line []byte) (synced uint64, ok bool) {
 	if !bytes.Contains(line, []byte(damagedFileField)) {
-		return false
+		return 0, false
 	}
 	var record struct {
 		Details map[string]string `json:"serviceEventDetails"`
 	}
 	if json.Unmarshal(line, &record) != nil {
-		return false
+		return 0, false
 	}
-	return record.Details[damagedFileField] == hex.EncodeToString(v.fileHash.Sum(nil))
+	synced, _ = strconv.ParseUint(record.Details[syncedField], 10, 64) // older releases omit the field
+	return synced, record.Details[damagedFileField] == hex.EncodeToString(v.fileHash.Sum(nil))
 }
 
 // closeHoles attributes the holes so far to a power loss that happened before record number restart was written.
-// It rejects a hole that is known to have been synced by then, because other nodes only receive synced heads.
-func (v *chainVerifier) closeHoles(restart uint64) {
-	var synced uint64
+// It rejects a hole in the records that were on disk by then: those up to number synced, and those up to a head,
+// because other nodes only receive synced heads.
+func (v *chainVerifier) closeHoles(restart, synced uint64) {
 	for number := range v.headHashes {
 		if number < restart {
 			synced = max(synced, number)

@@ -34,7 +34,24 @@ func zeroRecord(t *testing.T, dir string, number int) {
 	})
 }
 
-// markCrashed makes a closed log look as if its process had crashed.
+// runAndKill opens a log, adds records, and leaves the files as kill -9 would.
+func runAndKill(t *testing.T, dir string, records int) {
+	t.Helper()
+	l := open(t, func(c *Config) { c.Dir = dir })
+	marker, err := os.ReadFile(filepath.Join(dir, openMarker))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range records {
+		l.Note(numbered(i))
+	}
+	l.Close()
+	if err := os.WriteFile(filepath.Join(dir, openMarker), marker, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// markCrashed makes a closed log look as if its process had crashed, and had left no record number in the marker.
 func markCrashed(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, openMarker), nil, 0o600); err != nil {
@@ -60,6 +77,7 @@ func TestCheckTellsPowerLossFromTampering(t *testing.T) {
 	garbleThird := func(t *testing.T, dir string) {
 		editFile(t, dir, 1, func(text []byte) []byte { return bytes.Replace(text, []byte("Three"), []byte(`"`), 1) })
 	}
+	kill := func(t *testing.T, dir string) { runAndKill(t, dir, 0) }
 	type steps []func(*testing.T, string)
 	for _, tt := range []struct {
 		name    string
@@ -73,6 +91,11 @@ func TestCheckTellsPowerLossFromTampering(t *testing.T) {
 		{name: "the notice was synced", steps: steps{powerLoss, start}, head: 6, want: lost},
 		{name: "crashed again", steps: steps{powerLoss, start, markCrashed, start}, want: lost},
 		{name: "killed just before", steps: steps{markCrashed, start, powerLoss, start}, want: lost},
+		{name: "killed after the power loss", steps: steps{powerLoss, kill, kill, start}, want: lost},
+		{name: "zeroed before a kill", steps: steps{zeroThird, kill}, want: gap},
+		{name: "zeroed before a kill and a restart", steps: steps{zeroThird, kill, start}, want: gap},
+		{name: "zeroed after a kill", steps: steps{kill, zeroThird, start}, want: gap},
+		{name: "zeroed between two kills", steps: steps{markCrashed, kill, zeroThird, kill, start}, want: gap},
 		{name: "no crash", steps: steps{zeroThird}, want: gap},
 		{name: "the node is still running", steps: steps{powerLoss}, running: true, want: gap},
 		{name: "the lost record was synced", steps: steps{powerLoss, start}, head: 3, want: gap},
@@ -111,6 +134,22 @@ func TestCheckTellsPowerLossFromTampering(t *testing.T) {
 	}
 }
 
+func TestPowerLossExplainsOnlyTheLastRun(t *testing.T) {
+	for zeroed, isLoss := range map[int]bool{2: false, 3: true} {
+		dir := t.TempDir()
+		record(t, dir, "One", "Two")
+		runAndKill(t, dir, 2)
+		zeroRecord(t, dir, zeroed)
+		for _, when := range []string{"before", "after"} {
+			c, err := CheckStopped(dir, nil)
+			if err != nil || (len(c.Lost) > 0) != isLoss || (len(c.Problems) > 0) == isLoss {
+				t.Errorf("record %d zeroed, %s the restart: %+v, %v", zeroed, when, c, err)
+			}
+			record(t, dir, "Later")
+		}
+	}
+}
+
 // TestCheckAcceptsRandomPowerLosses zeroes sectors of the newest file's unsynced end, and truncates it.
 func TestCheckAcceptsRandomPowerLosses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -122,6 +161,10 @@ func TestCheckAcceptsRandomPowerLosses(t *testing.T) {
 				l := open(t, func(c *Config) { c.Dir, c.MaxFile, c.MaxFiles = dir, 16<<10, DefaultMaxFiles })
 				before, _ := fileNumbers(dir)
 				info, err := os.Stat(filepath.Join(dir, fileName(slices.Max(before))))
+				if err != nil {
+					t.Fatal(err)
+				}
+				marker, err := os.ReadFile(filepath.Join(dir, openMarker))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -142,7 +185,9 @@ func TestCheckAcceptsRandomPowerLosses(t *testing.T) {
 					}
 					return text[:synced+r.IntN(len(text)-synced+1)]
 				})
-				markCrashed(t, dir)
+				if err := os.WriteFile(filepath.Join(dir, openMarker), marker, 0o600); err != nil {
+					t.Fatal(err)
+				}
 				c, err := CheckStopped(dir, nil)
 				if err != nil || len(c.Problems) > 0 {
 					t.Fatalf("seed %d: %q, %v", seed, c.Problems, err)

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // ReadHeaders sets the fields of req that an SDK describes in its HTTP headers.
@@ -67,6 +69,24 @@ func (req *Request) unmarkedRetries() int {
 		return 3
 	}
 	return 0
+}
+
+// retriesError reports whether req's SDK, one of those in unmarkedRetries, retries a call that fails with err.
+func (req *Request) retriesError(err *kmsapi.Error) bool {
+	sdk := req.sdk()
+	switch err.Code {
+	case kmsapi.ThrottlingException:
+		return true
+	case kmsapi.LimitExceededException: // which these take for throttling
+		return sdk == "aws-cli" || sdk == "aws-sdk-ruby3"
+	case kmsapi.ExpiredTokenException:
+		return sdk == "aws-sdk-go" || sdk == "aws-sdk-nodejs"
+	case "RequestExpired":
+		return sdk == "aws-sdk-go"
+	case "RequestTimeoutException":
+		return sdk != "aws-sdk-nodejs"
+	}
+	return err.StatusCode() >= http.StatusInternalServerError
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -152,7 +172,7 @@ type allAttempts struct {
 type hitCall struct {
 	hash uint64 // see callHash
 	// If the SDK sends neither an invocation ID nor an attempt number, an identical request counts as a retry
-	// while the SDK has some left.
+	// while the SDK has some left. It has none after a success, or an error that it does not retry.
 	retriesLeft int
 	lastAttempt time.Time
 }
@@ -182,16 +202,26 @@ func (a *allAttempts) retried(req *Request) bool {
 	if call == nil {
 		return false
 	}
+	req.awaitsUnmarkedRetry = call.retriesLeft > 0
 	call.retriesLeft--
 	call.lastAttempt = time.Now()
 	return true
 }
 
-// remember records that the rule has hit req.
-func (a *allAttempts) remember(req *Request) {
+// remember records that the rule has hit req. err is the error that the rule responds with, if any.
+func (a *allAttempts) remember(req *Request, err *kmsapi.Error) {
 	call := hitCall{hash: req.callHash(), lastAttempt: time.Now()}
-	if !req.numbered {
+	mayRetry := err == nil || req.retriesError(err)
+	if !req.numbered && mayRetry {
 		call.retriesLeft = req.unmarkedRetries()
+		req.awaitsUnmarkedRetry = call.retriesLeft > 0
 	}
 	a.calls = append(a.calls[max(0, len(a.calls)+1-maxHitCalls):], call)
+}
+
+// succeeded records that req has succeeded although the rule hit it, as after a delay.
+func (a *allAttempts) succeeded(req *Request) {
+	if call := a.find(req); call != nil {
+		call.retriesLeft = 0
+	}
 }

@@ -107,6 +107,48 @@ func TestAttemptsOfEachSDK(t *testing.T) {
 	}
 }
 
+func TestUnmarkedRetryNeedsRetryableError(t *testing.T) {
+	agents := []string{"aws-cli/2.17.0", "aws-sdk-go/1.55.5", "aws-sdk-nodejs/2.1692.0", "aws-sdk-ruby3/3.1"}
+	for rule, want := range map[Rule]string{
+		{Effect: Error, Error: "AccessDeniedException"}:   "x. x. x. x.",
+		{Effect: Error, Error: "DisabledException"}:       "x. x. x. x.",
+		{Effect: Error, Error: "LimitExceededException"}:  "xx x. x. xx",
+		{Effect: Error, Error: "ExpiredTokenException"}:   "x. xx xx x.",
+		{Effect: Error, Error: "RequestExpired"}:          "x. xx x. x.",
+		{Effect: Error, Error: "RequestTimeoutException"}: "xx xx x. xx",
+		{Effect: Error, Error: "ServiceUnavailable"}:      "xx xx xx xx",
+		{Effect: Throttle}:     "xx xx xx xx",
+		{Effect: LostResponse}: "xx xx xx xx",
+	} {
+		rule.Attempts, rule.Count = AttemptsAll, 1
+		var got []string
+		for _, agent := range agents {
+			got = append(got, hits(newSet(t, rule), attempt("{}", "user-agent", agent), attempt("{}", "user-agent", agent)))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s %s: got %q, want %s", rule.Effect, rule.Error, got, want)
+		}
+	}
+}
+
+// A delayed call is retried only if the client does not wait for the response.
+func TestSuccessEndsUnmarkedRetries(t *testing.T) {
+	for timeouts := range 3 {
+		s := newSet(t, Rule{Effect: Latency, Latency: "1s", Attempts: AttemptsAll, Count: 1})
+		delayed := 0
+		for i := range 5 {
+			req := attempt("{}", "user-agent", "aws-sdk-go/1.55.5")
+			delayed += len(s.Decide(req).Delays)
+			if i >= timeouts {
+				s.Succeeded(req)
+			}
+		}
+		if delayed != timeouts+1 {
+			t.Errorf("%d requests were delayed for a call with %d timeouts", delayed, timeouts)
+		}
+	}
+}
+
 func TestUnmarkedRetryMustFollowSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSet(t, Rule{Effect: Error, Attempts: AttemptsAll, Count: 1})

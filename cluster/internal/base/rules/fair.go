@@ -79,12 +79,17 @@ func (f *fairHits) set(unretried []fairHit) {
 	f.size.Store(int32(len(unretried)))
 }
 
-// Succeeded tells the rules with AttemptsFair that req got a successful response.
+// Succeeded tells the rules with AttemptsFair or AttemptsAll that req got a successful response.
 func (s *Set) Succeeded(req *Request) {
-	if s.fair.size.Load() == 0 {
+	if s.fair.size.Load() == 0 && !req.awaitsUnmarkedRetry {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fair.succeeded(req)
+	if req.awaitsUnmarkedRetry {
+		for _, a := range s.active {
+			a.all.succeeded(req)
+		}
+	}
 }

@@ -44,6 +44,8 @@ type Request struct {
 	// the request. The function that it returns is called when the wait ends.
 	Waiting func() (resume func())
 
+	awaitsUnmarkedRetry bool // a rule with AttemptsAll may take the next identical request for a retry
+
 	// ReadHeaders also sets these.
 	phpInvocationID string // unlike with InvocationID, Regions do not deduplicate requests by it
 	userAgent       string
@@ -359,7 +361,7 @@ func (a *activeRule) fire(req *Request) bool {
 	a.Hits++
 	switch a.Attempts {
 	case AttemptsAll:
-		a.all.remember(req)
+		a.all.remember(req, a.APIError(req))
 	case AttemptsFirst:
 		a.first.remember(req)
 	case AttemptsFair:

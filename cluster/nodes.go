@@ -111,9 +111,12 @@ func (c *Cluster) paused(ctx context.Context, name string) bool {
 // counts as an exit, because the machine may restart the node immediately.
 func (c *Cluster) stopRemote(ctx context.Context, name string, end func(*control.Client, context.Context) error) error {
 	before, err := c.Client().NodeStatus(ctx, name)
-	if err != nil {
+	if isDialError(err) {
 		c.Note("remote node %s does not respond", name)
 		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("%w: remote node %s may still be running; stop it on its machine: %w", ErrUnknown, name, err)
 	}
 	return c.remoteAction(ctx, name, "stop", end, func() bool {
 		now, err := c.Client().NodeStatus(ctx, name)

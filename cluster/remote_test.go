@@ -124,36 +124,60 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	}
 }
 
-// A remote node can be suspended before it has responded to the request to pause.
-func TestRemotePauseWithoutResponse(t *testing.T) {
-	t.Parallel()
-	const name = "us-east-1/3"
-	o := Options{Regions: []string{"us-east-1"}, Hosts: map[string]string{name: "c.example.com"}, AnyPort: true}
+const fakeRemote = "us-east-1/3"
+
+// withFakeRemote returns a cluster whose node fakeRemote is on another machine, and the server that stands for
+// that node's admin API.
+func withFakeRemote(t *testing.T, api http.Handler) (*Cluster, *httptest.Server) {
+	t.Helper()
+	o := Options{Regions: []string{"us-east-1"}, Hosts: map[string]string{fakeRemote: "c.example.com"}, AnyPort: true}
 	c, err := Prepare(t.TempDir(), o, process.Program{}, t.Logf)
 	if err != nil {
 		t.Fatal(err)
 	}
+	node := httptest.NewServer(api)
+	t.Cleanup(node.Close)
+
+	// Without a certificate authority, clients use plain HTTP at the address in the admin file.
+	c.File.Authority = nil
+	admin := layout.AdminFile{Format: layout.Format, Addr: node.Listener.Addr().String(), Token: "token"}
+	err = errors.Join(layout.WriteCluster(c.Dir, c.File), layout.WriteFile(c.Dir.Node(fakeRemote).Admin(), admin, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, node
+}
+
+// A remote node can be suspended before it has responded to the request to pause.
+func TestRemotePauseWithoutResponse(t *testing.T) {
+	t.Parallel()
+	mux := http.NewServeMux()
+	c, _ := withFakeRemote(t, mux)
 	id := c.File.ID
 	var paused atomic.Bool
-	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(control.Status{ClusterID: id, Name: name, Paused: paused.Load()})
+		_ = json.NewEncoder(w).Encode(control.Status{ClusterID: id, Name: fakeRemote, Paused: paused.Load()})
 	})
 	mux.HandleFunc("POST /v1/pause", func(_ http.ResponseWriter, r *http.Request) {
 		paused.Store(true)
 		<-r.Context().Done()
 	})
-	node := httptest.NewServer(mux)
-	defer node.Close()
-
-	// Without a certificate authority, clients use plain HTTP at the address in the admin file.
-	c.File.Authority = nil
-	admin := layout.AdminFile{Format: layout.Format, Addr: node.Listener.Addr().String(), Token: "token"}
-	err = errors.Join(layout.WriteCluster(c.Dir, c.File), layout.WriteFile(c.Dir.Node(name).Admin(), admin, 0o600))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Pause(t.Context(), name); err != nil || !paused.Load() {
+	if err := c.Pause(t.Context(), fakeRemote); err != nil || !paused.Load() {
 		t.Errorf("Pause returned %v; the node is paused: %t", err, paused.Load())
+	}
+}
+
+func TestKillDoesNotTakeFailingRemoteNodeForDown(t *testing.T) {
+	t.Parallel()
+	c, node := withFakeRemote(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "close")
+		http.Error(w, "overloaded", http.StatusInternalServerError)
+	}))
+	if err := c.Kill(t.Context(), fakeRemote); !errors.Is(err, ErrUnknown) {
+		t.Errorf("Kill of a node that responds with an error returned %v", err)
+	}
+	node.Close()
+	if err := c.Kill(t.Context(), fakeRemote); err != nil {
+		t.Errorf("Kill of a node that is down returned %v", err)
 	}
 }

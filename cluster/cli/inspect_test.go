@@ -87,6 +87,7 @@ func TestInspectionIsTheSameOverHTTP(t *testing.T) {
 	runWithEnv(nil, "explain", "--endpoint", f.url, "--principal", "arn:aws:iam::111122223333:root",
 		"--action", "kms:Encrypt", "--key", "arn:aws:kms:eu-west-1:000000000000:key/"+f.key).want(t, 1, "eu-west-1")
 
+	runWithEnv(nil, "replace", "eu-west-1/leader", "--data", f.data).want(t, 1, "node eu-west-1/1 is the only node")
 	runWithEnv(nil, "kill", "eu-west-1", "--data", f.data).want(t, 0, "")
 	compare("describe KEY", 3, "no response from eu-west-1")
 	compare("keys", 3, "no response from eu-west-1")

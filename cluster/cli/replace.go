@@ -24,9 +24,13 @@ is interrupted, run it again.`,
 		Example: `  meridian replace us-east-1/2
   meridian replace us-east-1/2 --force    # even if the node is running`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			done, err := c.Replace(ctx, args[0], force)
+			name, err := c.Client().ResolveLeader(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			done, err := c.Replace(ctx, name, force)
 			if err != nil {
 				return err
 			}

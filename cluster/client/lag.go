@@ -25,8 +25,11 @@ func (c *Client) Lag(ctx context.Context) (lags view.Lags, silent []string) {
 	return append(view.Lags{}, slices.Concat(responses...)...), silent
 }
 
-// AwaitConverged waits until all replication links are up and every earlier write has taken effect
-// in every Region. It does not wait for later writes, so the lags that it returns need not be zero.
+// AwaitConverged waits until every earlier write has taken effect in every Region, and no Region reports a
+// link as down. A link may be down nevertheless: its last probe can be seconds old, and an in-memory server
+// does not probe the links that no key needs.
+//
+// AwaitConverged does not wait for later writes, so the lags that it returns need not be zero.
 // It returns ErrUnknown if ctx is done first, or after c.StallTimeout without progress. It reports aborted
 // moves of a primary through c.Note.
 func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {

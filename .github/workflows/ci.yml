@@ -36,18 +36,28 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-      - uses: mamba-org/setup-micromamba@v2
+          cache: false # its key is the same in every job, so only the first job to finish would save a cache
+      # Each job compiles with its own flags and needs its own tools, so each has its own cache.
+      - uses: actions/cache@v5
+        with:
+          path: |
+            ~/.cache/go-build
+            ~/go/pkg/mod
+            bin/tools/maven
+          key: ${{ matrix.name }}-${{ hashFiles('**/go.sum', '**/pom.xml') }}
+          restore-keys: ${{ matrix.name }}-
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       # Root is needed to install packages, and for the tests that use Podman, namespaces and loop devices.
-      # Root uses the runner's Go caches, which setup-go restores and saves.
+      # Root uses the runner's Go caches, which the cache action restores and saves.
       - run: >-
           sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)"
           CI=true "TEST_RESULTS=$RUNNER_TEMP/${{ matrix.name }}.tsv" .ci/run ${{ matrix.targets }}
       - if: ${{ !cancelled() }}
-        run: sudo chown -R "$USER" "$RUNNER_TEMP" "$(go env GOCACHE)" "$(go env GOMODCACHE)"
+        run: sudo chown -R "$USER" "$RUNNER_TEMP" "$GITHUB_WORKSPACE" "$(go env GOCACHE)" "$(go env GOMODCACHE)"
       - if: ${{ !cancelled() }}
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.name }}
           path: ${{ runner.temp }}/${{ matrix.name }}.tsv
@@ -63,7 +73,7 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           path: ${{ runner.temp }}/results
           merge-multiple: true
@@ -80,4 +90,5 @@ jobs:
         with:
           go-version: "1.26"
           check-latest: true
+          cache: false
       - run: make vuln

@@ -119,7 +119,7 @@ clean: ## remove build output (cluster data in .meridian is kept)
 ##@ Parts of make check
 
 .PHONY: lint-scripts
-lint-scripts: ## check Python with ruff and mypy, and JavaScript with eslint and tsc (installs them in bin/tools)
+lint-scripts: ## lint Python, JavaScript and Java (installs the linters in bin/tools)
 	scripts/lint/run.sh
 
 .PHONY: tidy
@@ -417,7 +417,7 @@ release: build ## build archives for the systems in RELEASE, with checksums, an 
 PACKAGES ?= $(shell $(GO) env GOOS)-$(shell $(GO) env GOARCH)
 
 .PHONY: packages
-packages: ## build the Python wheel and the npm tarball in bin/packages (needs pip and npm)
+packages: ## build the Python wheel, the npm tarball and the jar in bin/packages (needs pip, npm and, for the jar, Maven)
 	rm -rf bin/packages
 	$(call for_system,$(PACKAGES)) scripts/packages.sh bin/packages
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the wheel and the npm tarball in DIR, for the system in GOOS and GOARCH. Both contain the
+# Builds the wheel, the npm tarball and the jar in DIR, for the system in GOOS and GOARCH. All contain the
 # binary, so they install without Go. There is no source distribution: it would lack the Go code.
 #
 #   packages.sh DIR
@@ -23,8 +23,18 @@ cp -r cluster/packages/node "$stage/cluster/packages"
 cp package.json LICENSE cluster/packages/node/README.md "$stage"
 system=$(scripts/dist.sh "$stage/bin/npm")
 arch=${system#*-}
+root=$PWD
 cd "$stage"
 npm pkg delete scripts
 npm pkg set --json os="[\"${system%-*}\"]" cpu="[\"${arch/amd64/x64}\"]"
 tarball=$(npm pack --silent)
 mv "$tarball" "$out/${tarball%.tgz}-$system.tgz"
+
+cd "$root"
+if scripts/tools/install.sh java; then
+  scripts/tools/mvn.sh --quiet --file cluster/packages/java package
+  name=meridian-kms-$(scripts/version.sh)
+  cp "bin/java/$name.jar" "$out/$name-$system.jar"
+else
+  scripts/skip.sh "the jar" "needs JDK 17 and Maven"
+fi

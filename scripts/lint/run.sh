@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lints every Python and JavaScript file that exempt.txt does not list, and type-checks those that
-# are not tests or examples. A tool that cannot be installed is reported as skipped.
+# are not tests or examples. Then it lints Java. A tool that cannot be installed is reported as skipped.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 config=scripts/lint
@@ -42,4 +42,6 @@ if modules=$(scripts/tools/install.sh node); then
 else
   scripts/skip.sh "eslint and tsc" "npm is missing or cannot install them"
 fi
+
+check "palantir-java-format and Checkstyle" "$config/java.sh"
 exit $status

@@ -3,6 +3,8 @@
 #
 #   install.sh python MODULE...   prints a Python interpreter that can import the modules
 #   install.sh node               prints a node_modules directory with the packages below
+#   install.sh java               succeeds if Maven and JDK 17 or later are installed
+#   install.sh java-lint          prints the class path of the tools in scripts/lint/pom.xml
 #   install.sh conda NAME         prints the prefix of kubernetes, moto or terraform
 #   install.sh promtool           prints a directory with promtool, from a Debian package
 #   install.sh debian             installs the missing programs that tests look up in PATH (needs root)
@@ -38,6 +40,8 @@ missing_debian_packages() {
   have chromium chromium-browser google-chrome || echo chromium
   have curl || echo curl
   have ip || echo iproute2
+  have javac || echo default-jdk-headless
+  have mvn || echo maven
   have npm || echo npm
   have openssl || echo openssl
   have softhsm2-util || echo softhsm2
@@ -54,8 +58,16 @@ unpack_promtool() (
   dpkg-deb --fsys-tarfile ./*.deb | tar -x ./usr/bin/promtool && rm ./*.deb
 )
 
+have_java() { have mvn && javac --release 17 -version >/dev/null 2>&1; }
+
+resolve_java_lint() {
+  mkdir "$tools/java-lint" &&
+    scripts/tools/mvn.sh --quiet --file scripts/lint/pom.xml org.codehaus.mojo:exec-maven-plugin:3.6.4:exec \
+      -Dexec.executable=echo -Dexec.args=%classpath -Dexec.outputFile="$tools/java-lint/classpath"
+}
+
 usage() {
-  echo "usage: install.sh python MODULE... | node | conda NAME | promtool | debian" >&2
+  echo "usage: install.sh python MODULE... | node | java | java-lint | conda NAME | promtool | debian" >&2
   exit 2
 }
 
@@ -77,6 +89,12 @@ node)
   # A dependency of eslint ships Go source, which `./...` and gofumpt would treat as ours.
   find "$tools/node" -name '*.go' -delete
   echo "$tools/node/node_modules"
+  ;;
+java) have_java ;;
+java-lint)
+  have_java
+  ensure "$tools/java-lint" "$tools $(cksum <scripts/lint/pom.xml)" resolve_java_lint
+  cat "$tools/java-lint/classpath"
   ;;
 conda)
   case ${2:-} in

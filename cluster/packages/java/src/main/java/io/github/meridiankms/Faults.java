@@ -1,0 +1,85 @@
+package io.github.meridiankms;
+
+import static io.github.meridiankms.ControlApi.escape;
+
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Deque;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+
+/** Injects the faults of one test, and records how to end each without ending anyone else's. */
+final class Faults {
+    private final ControlApi api;
+    private final List<ActiveRule> rules = new ArrayList<>();
+    private final Deque<Runnable> undo = new ArrayDeque<>(); // each restores the state before one fault
+
+    Faults(ControlApi api) {
+        this.api = api;
+    }
+
+    synchronized ActiveRule addRule(Rule rule, String account) {
+        Json added = api.send("POST", "/rules", rule.body(account));
+        ActiveRule active = new ActiveRule(api, added, rule.optional);
+        rules.add(active);
+        undo.push(active::remove);
+        return active;
+    }
+
+    synchronized void stopRegion(String region, OutageMode mode) {
+        String route = "/regions/" + escape(region);
+        List<Json> regions = api.send("GET", "/regions").get("regions").items();
+        boolean wasStopped = regions.stream().anyMatch(r -> r.has("name", region) && r.has("stopped", true));
+        api.send("POST", route + "/stop", Map.of("mode", mode.name().toLowerCase(Locale.ROOT)));
+        if (!wasStopped) {
+            undo.push(() -> api.send("POST", route + "/start"));
+        }
+    }
+
+    synchronized void partition(String a, String b) {
+        List<Json> link = List.of(new Json(a), new Json(b));
+        List<Json> before = api.send("GET", "/partitions").get("partitions").items().stream()
+                .filter(partition -> partition.get("regions").items().containsAll(link))
+                .toList();
+        api.send("POST", "/partitions", Map.of("regions", link));
+        String route = "/partitions?regions=" + escape(a + "," + b);
+        undo.push(() -> {
+            api.send("DELETE", route);
+            before.forEach(partition -> api.send("POST", "/partitions", partition));
+        });
+    }
+
+    synchronized void setLag(Map<String, ?> value) {
+        Json before = api.send("GET", "/lag");
+        api.send("PUT", "/lag", value);
+        undo.push(() -> {
+            api.send("DELETE", "/lag"); // restores the value at start-up
+            Json atStart = api.send("GET", "/lag");
+            if (!atStart.equals(before)) {
+                api.send("PUT", "/lag", before);
+            }
+        });
+    }
+
+    /** Ends all faults, newest first. A failure does not prevent the remaining actions. */
+    synchronized void undo() {
+        if (undo.isEmpty()) {
+            return;
+        }
+        try {
+            undo.pop().run();
+        } finally {
+            undo();
+        }
+    }
+
+    /** Throws AssertionError if a required rule has no hits. */
+    synchronized void check() {
+        var unmatched = rules.stream().filter(ActiveRule::unmatched).toList();
+        if (!unmatched.isEmpty()) {
+            String message = "no request matched %s: check the operation, Region and account, or make it optional()";
+            throw new AssertionError(message.formatted(unmatched));
+        }
+    }
+}

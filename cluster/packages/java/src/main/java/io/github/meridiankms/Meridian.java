@@ -1,0 +1,202 @@
+package io.github.meridiankms;
+
+import static io.github.meridiankms.ControlApi.escape;
+
+import java.time.Duration;
+import java.time.Instant;
+import java.time.OffsetDateTime;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Supplier;
+
+/**
+ * A Meridian server, as one test's account sees it. Get one from {@link MeridianTest} or {@link #start}.
+ *
+ * <p>Rules and the list of calls belong to the account. All other faults and the clock affect the whole server, so a
+ * test that uses them needs a private server if tests run in parallel.
+ */
+public final class Meridian implements AutoCloseable {
+    /** The secret of every account. The access key ID is the {@link #account}. */
+    public static final String SECRET_ACCESS_KEY = "test";
+
+    private final Server server;
+    private final boolean ownsServer;
+    private final String account;
+    private final ControlApi api;
+    private final Faults faults;
+    private final long callsAfter; // sequence number of the server's last request before the test
+    private volatile boolean closed;
+
+    Meridian(Server server, boolean ownsServer, String account) {
+        this.server = server;
+        this.ownsServer = ownsServer;
+        this.account = account;
+        this.api = server.api();
+        this.faults = new Faults(api);
+        Json log = api.send("GET", "/calls?after=" + Long.MAX_VALUE);
+        this.callsAfter = log.get("last").number().longValue();
+    }
+
+    /** Returns a handle with a new account on the shared server. Close it when the test ends. */
+    public static Meridian start() {
+        return options().start();
+    }
+
+    /** Returns the default options, to change and then start. */
+    public static Options options() {
+        return new Options();
+    }
+
+    /** Returns the URL of every Region. */
+    public String endpoint() {
+        return server.endpoint();
+    }
+
+    /** Returns the test's account, which is also its access key ID. */
+    public String account() {
+        return account;
+    }
+
+    /** Sets the endpoint, Region and credentials of a client builder of either SDK, and returns it. */
+    public <B> B configure(B builder, String region) {
+        Clients.configure(builder, this, region);
+        return builder;
+    }
+
+    /**
+     * Points the clients that are created from now on at this server and account, until the test ends. Existing clients
+     * keep their endpoint.
+     *
+     * @throws IllegalStateException if an SDK on the class path would ignore the properties, or another test has set
+     *     them
+     */
+    public synchronized void setSystemProperties(String defaultRegion) {
+        checkOpen();
+        SystemProperties.set(this, defaultRegion);
+    }
+
+    /** Runs set-up code and returns its result. {@code meridian explore} injects no faults into its requests. */
+    public <T> T setup(Supplier<T> code) {
+        markSetup("begin");
+        try {
+            return code.get();
+        } finally {
+            markSetup("end");
+        }
+    }
+
+    /** Adds a fault rule. The test fails if it matches no request, unless it is optional. */
+    public ActiveRule addRule(Rule rule) {
+        return faults().addRule(rule, account);
+    }
+
+    /** Stops a Region for all accounts: it serves no requests and exchanges no replication. */
+    public void stopRegion(String region, OutageMode mode) {
+        faults().stopRegion(region, mode);
+    }
+
+    /** Blocks replication between two Regions. Both keep serving requests. */
+    public void partition(String a, String b) {
+        faults().partition(a, b);
+    }
+
+    /** Delays all replication by a duration of Region time. */
+    public void setLag(Duration latency) {
+        faults().setLag(Map.of("latency", latency));
+    }
+
+    /** Delays one class of replication messages, such as "creation". */
+    public void setLag(Duration latency, String messageClass) {
+        faults().setLag(Map.of("latency", latency, "class", messageClass));
+    }
+
+    /** Ends this handle's faults now, and waits until the Regions that it has stopped serve requests. */
+    public void heal() {
+        faults.undo();
+    }
+
+    /** Advances Region time by whole seconds, and returns the new time. This cannot be undone. */
+    public Instant advanceClock(Duration by) {
+        Json clock = api.send("POST", "/clock/advance", Map.of("by", by));
+        return OffsetDateTime.parse(clock.get("now").text()).toInstant();
+    }
+
+    /** Waits until every earlier write has taken effect in every Region. Fails after 30 seconds without progress. */
+    public void waitConverged() {
+        api.send("POST", "/converge");
+    }
+
+    /** Returns this account's requests since the test began, oldest first, one per attempt. */
+    public List<Call> calls() {
+        return queryCalls("");
+    }
+
+    /** Returns the requests for one operation. */
+    public List<Call> calls(String operation) {
+        return queryCalls("&operation=" + escape(operation));
+    }
+
+    /**
+     * Restores the system properties, ends this handle's faults, and stops a private server.
+     *
+     * @throws AssertionError if a required rule matched no request
+     */
+    @Override
+    public void close() {
+        close(true);
+    }
+
+    synchronized void close(boolean checkRules) {
+        if (closed) {
+            return;
+        }
+        closed = true;
+        SystemProperties.restore(this);
+        boolean interrupted = Thread.interrupted(); // the faults must end even after a test's timeout
+        try {
+            faults.undo();
+            if (checkRules) {
+                faults.check();
+            }
+        } finally {
+            if (ownsServer) {
+                server.stop();
+            }
+            if (interrupted) {
+                Thread.currentThread().interrupt();
+            }
+        }
+    }
+
+    /** Returns a handle with the same server and account, and its own faults and list of calls. */
+    Meridian child() {
+        return new Meridian(server, false, account);
+    }
+
+    private Faults faults() {
+        checkOpen();
+        return faults;
+    }
+
+    private void checkOpen() {
+        if (closed) {
+            throw new IllegalStateException("this Meridian is closed: each test needs its own");
+        }
+    }
+
+    private List<Call> queryCalls(String filter) {
+        Json log = api.send("GET", "/calls?account=" + account + "&after=" + callsAfter + filter);
+        if (log.get("dropped").number().signum() != 0) {
+            String message = "the list of calls is incomplete: the server's log has dropped up to ";
+            throw new MeridianException(message + log.get("dropped"), 200);
+        }
+        return log.get("calls").items().stream().map(Call::from).toList();
+    }
+
+    private void markSetup(String edge) {
+        String explore = System.getenv().getOrDefault("MERIDIAN_EXPLORE_URL", "");
+        if (!explore.isEmpty()) {
+            new ControlApi(explore, "").send("POST", "/setup/" + edge + "?account=" + account);
+        }
+    }
+}

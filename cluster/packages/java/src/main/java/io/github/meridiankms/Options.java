@@ -1,0 +1,106 @@
+package io.github.meridiankms;
+
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicInteger;
+
+/** The options of a {@link Meridian} that is started without {@link MeridianTest}. */
+public final class Options {
+    private static final AtomicInteger STARTED = new AtomicInteger();
+
+    private final Map<String, Path> files = new TreeMap<>(); // by flag
+    private List<String> regions = List.of();
+    private List<String> flags = List.of();
+    private boolean privateServer;
+    private String account;
+
+    Options() {}
+
+    /** Runs exactly these Regions. By default, any AWS Region starts on first use. */
+    public Options regions(String... regions) {
+        this.regions = List.of(regions);
+        return this;
+    }
+
+    /**
+     * Creates the keys in this file at start-up. Unless an account is set, the test gets a private server and the keys'
+     * default owner, account 000000000000.
+     */
+    public Options seedFile(Path file) {
+        files.put("--seed-file", file);
+        return this;
+    }
+
+    /** Defines accounts, users and roles. */
+    public Options identityFile(Path file) {
+        files.put("--identity", file);
+        return this;
+    }
+
+    /** Passes further flags to {@code meridian serve}. */
+    public Options flags(String... flags) {
+        this.flags = List.of(flags);
+        return this;
+    }
+
+    /** Starts a server for this test alone. By default, tests with the same options share one. */
+    public Options privateServer(boolean privateServer) {
+        this.privateServer = privateServer;
+        return this;
+    }
+
+    /** Uses this account instead of a new one. */
+    public Options account(String account) {
+        if (!account.matches("[0-9]{12}")) {
+            throw new IllegalArgumentException("the account is \"" + account + "\": want 12 digits");
+        }
+        this.account = account;
+        return this;
+    }
+
+    /** Returns a handle to a server whose Regions are ready. */
+    public Meridian start() {
+        // Test runners may spread classes over several JVMs, each of which counts from 1.
+        return start(List.of(new Throwable().getStackTrace()) + " " + STARTED.incrementAndGet());
+    }
+
+    Meridian start(String testName) {
+        if (account == null && files.containsKey("--seed-file")) {
+            return new Meridian(Server.start(arguments()), true, "000000000000");
+        }
+        Server server = privateServer ? Server.start(arguments()) : sharedServer();
+        return new Meridian(server, privateServer, account == null ? newAccount(testName) : account);
+    }
+
+    private Server sharedServer() {
+        Server attached = files.isEmpty() && flags.isEmpty() ? Server.attach() : null;
+        if (attached != null && attached.regions().containsAll(regions)) {
+            return attached;
+        }
+        return Server.shared(arguments());
+    }
+
+    private List<String> arguments() {
+        List<String> arguments = new ArrayList<>();
+        if (!regions.isEmpty()) {
+            arguments.add("--regions=" + String.join(",", regions));
+        }
+        files.forEach((flag, file) -> arguments.add(flag + "=" + file.toAbsolutePath()));
+        arguments.addAll(flags);
+        return arguments;
+    }
+
+    /** Returns a random account, or with MERIDIAN_ACCOUNT_SEED the same one in each run of a test. */
+    private static String newAccount(String testName) {
+        String seed = System.getenv().getOrDefault("MERIDIAN_ACCOUNT_SEED", "");
+        byte[] name = (seed + "\n" + testName).getBytes(StandardCharsets.UTF_8);
+        UUID id = seed.isEmpty() ? UUID.randomUUID() : UUID.nameUUIDFromBytes(name);
+        String digits = Long.toUnsignedString(id.getLeastSignificantBits());
+        return digits.substring(digits.length() - 12);
+    }
+}

@@ -1,0 +1,93 @@
+package io.github.meridiankms;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Iterator;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** A Meridian server. The process is null if the server is the one at MERIDIAN_ENDPOINT. */
+record Server(String endpoint, String accessCode, Process process) {
+    private static final Map<List<String>, Server> SHARED = new ConcurrentHashMap<>();
+
+    /** Returns the server at MERIDIAN_ENDPOINT, or null if that is not set. */
+    static Server attach() {
+        String endpoint = System.getenv().getOrDefault("MERIDIAN_ENDPOINT", "").replaceAll("/+$", "");
+        if (endpoint.isEmpty()) {
+            return null;
+        }
+        if (!endpoint.matches("https?://\\S+")) {
+            String message = "MERIDIAN_ENDPOINT is \"%s\": want a URL such as http://127.0.0.1:4566";
+            throw new MeridianException(message.formatted(endpoint), 0);
+        }
+        return new Server(endpoint, System.getenv().getOrDefault("MERIDIAN_ACCESS_CODE", ""), null);
+    }
+
+    /** Returns the JVM's one server with these flags, which starts at first use. */
+    static Server shared(List<String> flags) {
+        return SHARED.computeIfAbsent(flags, Server::start);
+    }
+
+    /** Runs a server on a free port, until {@link #stop} or the end of the JVM. */
+    static Server start(List<String> flags) {
+        List<String> command = new ArrayList<>(List.of(Binary.path(), "serve", "--listen=127.0.0.1:0"));
+        command.add("--exit-with=" + ProcessHandle.current().pid());
+        command.addAll(flags);
+        command.add("--output=json");
+        try {
+            Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
+            Json ready = awaitReady(process);
+            // Only flags, such as an identity file, can close the control API.
+            String accessCode = flags.isEmpty() ? "" : readAccessCode(ready);
+            return new Server(ready.get("endpoint").text(), accessCode, process);
+        } catch (IOException e) {
+            throw new MeridianException("cannot run the meridian binary", e);
+        }
+    }
+
+    private static String readAccessCode(Json ready) throws IOException {
+        String folder = ready.get("folder").text();
+        Process console = new ProcessBuilder(Binary.path(), "--data", folder, "console", "--output=json").start();
+        String address = new String(console.getInputStream().readAllBytes(), UTF_8);
+        Matcher code = Pattern.compile("#code=(\\w+)").matcher(address);
+        return code.find() ? code.group(1) : "";
+    }
+
+    /** Returns the JSON object that a ready server prints. Its log goes to System.err, for test runners to capture. */
+    private static Json awaitReady(Process process) {
+        Iterator<String> output = process.inputReader(UTF_8).lines().iterator();
+        List<String> lines = new ArrayList<>();
+        while (!lines.contains("}")) {
+            if (!output.hasNext()) {
+                throw new MeridianException("meridian serve did not start:\n" + String.join("\n", lines), 0);
+            }
+            lines.add(output.next());
+        }
+        int start = lines.indexOf("{");
+        lines.subList(0, start).forEach(System.err::println);
+        Thread forwarder = new Thread(() -> output.forEachRemaining(System.err::println), "meridian-log");
+        forwarder.setDaemon(true);
+        forwarder.start();
+        return Json.parse(String.join("\n", lines.subList(start, lines.size())));
+    }
+
+    ControlApi api() {
+        return new ControlApi(endpoint + "/_meridian/v1", accessCode);
+    }
+
+    /** Returns the names of the Regions that have started. */
+    List<String> regions() {
+        List<Json> names = api().send("GET", "/summary").get("regions").items();
+        return names.stream().map(Json::text).toList();
+    }
+
+    void stop() {
+        process.toHandle().destroy(); // Process.destroy would close the pipe that the server logs to
+        process.onExit().join();
+    }
+}

@@ -1,0 +1,64 @@
+package io.github.meridiankms;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.math.BigDecimal;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.Random;
+import org.junit.jupiter.api.Test;
+
+class JsonTest {
+    private static final String ALPHABET = "{}[]\",:\\/ \n\0$u0123e-.tn\u00e9\ud83d";
+
+    @Test
+    void readsWhatGoWrites() {
+        Json json = Json.parse("{\"a\": [1.5e3, true, null, {}], \"b\": \"\\u003c\\n\\\"\\\\u0041\"}\n");
+        assertEquals(
+                Arrays.asList(new BigDecimal("1.5e3"), true, null, Map.of()),
+                json.get("a").value());
+        assertEquals("<\n\"\\u0041", json.get("b").text());
+        assertEquals(List.of(), json.get("missing").get("too").items());
+    }
+
+    @Test
+    void readsLongStrings() {
+        String text = "a\"".repeat(100_000);
+        assertEquals(text, Json.parse(new Json(text).toString()).text());
+    }
+
+    @Test
+    void writesDurationsAsSeconds() {
+        assertEquals("[\"86400.250s\"]", new Json(List.of(Duration.ofDays(1).plusMillis(250))).toString());
+    }
+
+    @Test
+    void rejectsOtherText() {
+        for (String text : List.of("", "<html>", "Not Found", "{\"a\": [1", "\"open")) {
+            assertThrows(IllegalArgumentException.class, () -> Json.parse(text), text);
+        }
+    }
+
+    @Test
+    void randomTextRoundTripsAndNeverCrashesTheParser() {
+        Random random = new Random(1);
+        int rejected = 0;
+        for (int i = 0; i < 5000; i++) {
+            StringBuilder builder = new StringBuilder();
+            random.ints(random.nextInt(12), 0, ALPHABET.length()).forEach(n -> builder.append(ALPHABET.charAt(n)));
+            String text = builder.toString();
+            Json json = new Json(Map.of(text, List.of(text, BigDecimal.valueOf(random.nextLong()))));
+            assertEquals(json, Json.parse(json.toString()));
+            try {
+                Json.parse(text);
+            } catch (IllegalArgumentException e) {
+                rejected++;
+            }
+        }
+        assertTrue(rejected > 0);
+    }
+}

@@ -1,0 +1,87 @@
+package io.github.meridiankms;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.util.List;
+import java.util.Map;
+import java.util.Properties;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import software.amazon.awssdk.core.interceptor.Context;
+import software.amazon.awssdk.core.interceptor.ExecutionAttributes;
+import software.amazon.awssdk.core.interceptor.ExecutionInterceptor;
+import software.amazon.awssdk.services.kms.KmsClient;
+
+class SystemPropertiesTest {
+    private static final Map<String, String> USERS_SETTINGS = Map.of(
+            "aws.endpointUrlKms", "http://127.0.0.1:1",
+            "aws.endpointUrlS3", "http://127.0.0.1:1",
+            "aws.region", "sa-east-1",
+            "aws.profile", "production",
+            "aws.accessKeyId", "AKIAEXAMPLE",
+            "aws.sessionToken", "token",
+            "aws.useFipsEndpoint", "true",
+            "aws.ignoreConfiguredEndpointUrls", "true",
+            "http.proxyHost", "127.0.0.1",
+            "http.proxyPort", "1");
+
+    /** Stops a request before it is sent, if the redirection has failed. */
+    private static final class OnlyLoopback implements ExecutionInterceptor {
+        @Override
+        public void beforeTransmission(Context.BeforeTransmission context, ExecutionAttributes attributes) {
+            assertEquals("127.0.0.1", context.httpRequest().host());
+        }
+    }
+
+    private Properties original;
+
+    @BeforeEach
+    void applyUsersSettings() {
+        original = (Properties) System.getProperties().clone();
+        System.getProperties().putAll(USERS_SETTINGS);
+    }
+
+    @AfterEach
+    void restore() {
+        System.setProperties(original);
+    }
+
+    private static Map<Object, Object> sdkProperties() {
+        Properties copy = (Properties) System.getProperties().clone();
+        copy.keySet().removeIf(name -> !name.toString().matches("(aws|http)\\..*"));
+        return copy;
+    }
+
+    @Test
+    void redirectsUnchangedCodeUntilClosed() {
+        Map<Object, Object> before = sdkProperties();
+        try (Meridian meridian = Meridian.start()) {
+            meridian.setSystemProperties("us-east-1");
+            meridian.setSystemProperties("eu-west-1");
+            assertEquals(null, System.getProperty("aws.endpointUrlS3"));
+            var builder = KmsClient.builder().overrideConfiguration(c -> c.addExecutionInterceptor(new OnlyLoopback()));
+            try (KmsClient kms = builder.build()) {
+                kms.createKey();
+            }
+            assertEquals(
+                    List.of("eu-west-1"),
+                    meridian.calls().stream().map(Call::region).toList());
+        }
+        assertEquals(before, sdkProperties());
+    }
+
+    @Test
+    void secondHandleIsRejectedAndChangesNothing() {
+        try (Meridian first = Meridian.start()) {
+            first.setSystemProperties("us-east-1");
+            try (Meridian second = Meridian.start()) {
+                var error = assertThrows(IllegalStateException.class, () -> second.setSystemProperties("us-east-1"));
+                assertTrue(error.getMessage().contains("@ResourceLock"));
+            }
+            assertEquals(first.account(), System.getProperty("aws.accessKeyId"));
+        }
+    }
+}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the examples as a user would, in empty directories: with the packages installed from a Git URL,
-# and from the files in bin/packages. Also runs the README's pytest example and the packages' own
-# tests. A part whose tools cannot be installed is reported as skipped.
+# Runs the examples as a user would, in empty directories: with the packages installed from a Git URL
+# or a clone, and from the files in bin/packages. Also runs the README's pytest example and the packages'
+# own tests. A part whose tools cannot be installed is reported as skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
 examples=$PWD
@@ -131,3 +131,5 @@ if modules=$("$root/scripts/tools/install.sh" node); then
 else
   "$root/scripts/skip.sh" "the Node.js examples" "needs npm, and the AWS SDK from its registry"
 fi
+
+"$examples/java.sh" "$dir/repository"

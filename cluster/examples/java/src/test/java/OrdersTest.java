@@ -1,81 +1,53 @@
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.net.URI;
-import java.net.http.HttpClient;
-import java.net.http.HttpRequest;
-import java.net.http.HttpResponse;
-import org.junit.jupiter.api.AfterEach;
+import io.github.meridiankms.Meridian;
+import io.github.meridiankms.MeridianTest;
+import io.github.meridiankms.OutageMode;
+import io.github.meridiankms.Rule;
 import org.junit.jupiter.api.Test;
-import org.testcontainers.containers.GenericContainer;
-import org.testcontainers.containers.wait.strategy.Wait;
-import org.testcontainers.junit.jupiter.Container;
-import org.testcontainers.junit.jupiter.Testcontainers;
-import software.amazon.awssdk.auth.credentials.AwsBasicCredentials;
-import software.amazon.awssdk.auth.credentials.StaticCredentialsProvider;
 import software.amazon.awssdk.core.SdkBytes;
-import software.amazon.awssdk.regions.Region;
+import software.amazon.awssdk.core.exception.SdkClientException;
 import software.amazon.awssdk.services.kms.KmsClient;
 import software.amazon.awssdk.services.kms.model.KmsInternalException;
 
-/**
- * Tests a Region outage with JUnit 5, Testcontainers and the image of `make image`.
- *
- * <p>This file is not compiled by Meridian's own tests. Instead, gotest/java_test.go reads it and
- * replays its HTTP requests against a server.
- */
-@Testcontainers
+@MeridianTest
 class OrdersTest {
-  @Container
-  static final GenericContainer<?> meridian =
-      new GenericContainer<>("meridian:latest")
-          .withExposedPorts(4566)
-          .waitingFor(Wait.forHttp("/_meridian/ready"));
+    /** The application. It knows nothing of Meridian. */
+    record Orders(KmsClient primary, KmsClient replica, String key) {
+        SdkBytes encrypt(String order) {
+            SdkBytes plaintext = SdkBytes.fromUtf8String(order);
+            return primary.encrypt(r -> r.keyId(key).plaintext(plaintext)).ciphertextBlob();
+        }
 
-  static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+        String decrypt(SdkBytes blob) {
+            try {
+                return decrypt(primary, blob);
+            } catch (KmsInternalException | SdkClientException e) {
+                return decrypt(replica, blob);
+            }
+        }
 
-  @Test
-  void survivesARegionOutage() throws Exception {
-    try (KmsClient primary = client("us-east-1");
-        KmsClient replica = client("eu-west-1")) {
-      String key = primary.createKey(r -> r.multiRegion(true)).keyMetadata().keyId();
-      primary.replicateKey(r -> r.keyId(key).replicaRegion("eu-west-1"));
-      post("/_meridian/v1/converge", "{\"timeout\": \"30s\"}"); // a new replica is not usable at once
-      SdkBytes order = SdkBytes.fromUtf8String("a book");
-      SdkBytes blob = primary.encrypt(r -> r.keyId(key).plaintext(order)).ciphertextBlob();
-
-      post("/_meridian/v1/regions/us-east-1/stop", "{\"mode\": \"fail\"}");
-      assertThrows(KmsInternalException.class, () -> primary.decrypt(r -> r.ciphertextBlob(blob)));
-      assertEquals(order, replica.decrypt(r -> r.ciphertextBlob(blob)).plaintext());
+        private String decrypt(KmsClient kms, SdkBytes blob) {
+            return kms.decrypt(r -> r.ciphertextBlob(blob)).plaintext().asUtf8String();
+        }
     }
-  }
 
-  @AfterEach
-  void deleteKeysAndFaults() throws Exception {
-    post("/_meridian/v1/reset", "{}");
-  }
+    @Test
+    void failsOverToTheReplica(Meridian meridian) {
+        KmsClient primary = meridian.configure(KmsClient.builder(), "us-east-1").build();
+        KmsClient replica = meridian.configure(KmsClient.builder(), "eu-west-1").build();
+        String key = meridian.setup(() -> createReplicatedKey(primary));
+        meridian.waitConverged(); // as at AWS, a new replica is not usable at once
+        Orders orders = new Orders(primary, replica, key);
+        SdkBytes blob = orders.encrypt("a book");
 
-  static URI endpoint() {
-    return URI.create("http://" + meridian.getHost() + ":" + meridian.getMappedPort(4566));
-  }
+        meridian.addRule(Rule.outage(OutageMode.FAIL).region("us-east-1"));
+        assertEquals("a book", orders.decrypt(blob));
+    }
 
-  static KmsClient client(String region) {
-    return KmsClient.builder()
-        .endpointOverride(endpoint())
-        .region(Region.of(region))
-        .credentialsProvider(StaticCredentialsProvider.create(AwsBasicCredentials.create("test", "test")))
-        .build();
-  }
-
-  /** Sends a request to Meridian's control API. */
-  static void post(String path, String json) throws Exception {
-    HttpRequest request =
-        HttpRequest.newBuilder(endpoint().resolve(path))
-            .header("Content-Type", "application/json")
-            .POST(HttpRequest.BodyPublishers.ofString(json))
-            .build();
-    HttpResponse<String> response = http.send(request, HttpResponse.BodyHandlers.ofString());
-    assertTrue(response.statusCode() < 300, response.body());
-  }
+    private static String createReplicatedKey(KmsClient kms) {
+        String key = kms.createKey(r -> r.multiRegion(true)).keyMetadata().keyId();
+        kms.replicateKey(r -> r.keyId(key).replicaRegion("eu-west-1"));
+        return key;
+    }
 }

@@ -61,7 +61,7 @@ grep -q 'Go standard library' "$dir/META-INF/THIRD_PARTY_NOTICES"
 echo "==> the recipes without their handling"
 sed -i -E 's,^( *).*// without handling: (.*),\1\2,' src/test/java/RecipesTest.java
 output=$("${isolated[@]}" "${mvn[@]}" --offline test -Dtest=RecipesTest 2>&1) || true
-for failure in 'survivesRegionOutage.*KmsInternal' 'retriesAfterThrottling.*Rate exceeded' \
+for failure in 'survivesRegionOutage.*KmsInternal' 'retriesAfterThrottling.*exceeded the rate' \
   'survivesLostCreateKeyResponse.*the retry created a second key' 'waitsForReplica.*(NotFound|KmsInvalidState)'; do
   if ! grep -Eq "RecipesTest.$failure" <<<"$output"; then
     echo "$output"

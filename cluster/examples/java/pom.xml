@@ -65,7 +65,8 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.14.1</version>
         <configuration>
-          <compilerArgument>-Xlint:all</compilerArgument>
+          <!-- classfile: the Encryption SDK uses an annotation that it does not depend on -->
+          <compilerArgument>-Xlint:all,-classfile</compilerArgument>
         </configuration>
       </plugin>
       <plugin>

@@ -29,7 +29,7 @@
         <junit.version>5.10.2</junit.version>
         <sdk.version>2.28.0</sdk.version> <!-- the last one that ignores aws.endpointUrl -->
         <hidden.jar>none:none</hidden.jar>
-        <excluded.tests>SystemPropertiesTest</excluded.tests>
+        <excluded.tests>SystemPropertiesTest, HandleTest, JsonTest, ProcessTest</excluded.tests>
       </properties>
     </profile>
   </profiles>

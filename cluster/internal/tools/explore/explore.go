@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -130,11 +131,14 @@ func (s *search) recordBaseline(ctx context.Context) error {
 			reason := fmt.Sprintf("the command passed once, but then %s without faults; "+
 				"if it keeps state in files, remove them with --setup", o.exit)
 			return &inconclusive{reason, o.exit.Output}
+		case !o.exit.OK() && len(o.calls) == 0:
+			reason := fmt.Sprintf("the command %s without faults, and made no KMS call outside set-up code; "+
+				"an old SDK may have called AWS instead", o.exit)
+			return &inconclusive{reason, o.exit.Output}
 		case !o.exit.OK():
 			return &inconclusive{fmt.Sprintf("the command %s without faults", o.exit), o.exit.Output}
 		case len(o.calls) == 0:
-			reason := "the command made no KMS call outside set-up code; " +
-				"it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT"
+			reason := "the command made no KMS call outside set-up code; " + command.NoRequestHint
 			return &inconclusive{reason, o.exit.Output}
 		case o.check != nil && !o.check.OK():
 			return &inconclusive{fmt.Sprintf("the check %s without faults", o.check), o.check.Output}

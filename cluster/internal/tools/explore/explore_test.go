@@ -140,6 +140,7 @@ func TestInconclusiveBaseline(t *testing.T) {
 	for want, o := range map[string]Options{
 		"command exited with code 1 without": testOptions(t, program("describe", "alias/missing")),
 		"made no KMS call":                   testOptions(t, []string{"true"}),
+		"may have called AWS":                testOptions(t, []string{"false"}),
 		"cannot start":                       testOptions(t, []string{"/no/such/command"}),
 	} {
 		r, err := Explore(t.Context(), o)

@@ -50,6 +50,9 @@ func (req *Request) invocation() string { return cmp.Or(req.InvocationID, req.ph
 
 // sdk returns the name of the client's AWS SDK, such as aws-sdk-go-v2 or Boto3, or "" if it names none.
 func (req *Request) sdk() string {
+	if strings.Contains(req.userAgent, "aws-sdk-java/1.") { // version 2 has the same name, but other settings
+		return "aws-sdk-java-v1"
+	}
 	for _, name := range []string{"aws-cli/", "Boto3/", "Botocore/", "aws-sdk-"} {
 		if i := strings.Index(req.userAgent, name); i >= 0 {
 			product, _, _ := strings.Cut(req.userAgent[i:], "/")

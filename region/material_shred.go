@@ -273,3 +273,29 @@ func (b *batch) withoutReimported(command keyengine.Command) keyengine.Command {
 	})
 	return c
 }
+
+// conflicts reports whether pr adds key material that an earlier command in the batch added or
+// erased. The store writes all of a record's secrets before applying its events, so material that
+// is re-added within one record would be lost.
+func (b *batch) conflicts(pr *proposal) bool {
+	for _, s := range pr.secrets {
+		if b.changesSecret(s.ID) {
+			return true
+		}
+		_, imports := pr.command.(keyengine.ImportKeyMaterial)
+		if imports && b.changesSecret(keyengine.ScopedSecretID(pr.facts.Caller.Account, s.ID)) {
+			return true
+		}
+	}
+	return false
+}
+
+// changesSecret reports whether the batch adds or erases the secret with the given secret ID.
+func (b *batch) changesSecret(id family.MaterialID) bool {
+	key := keyengine.SecretKey(id)
+	_, stored := b.p.state.Get(key)
+	_, kept := b.overlay.Get(key)
+	erased := stored && !kept
+	added := slices.ContainsFunc(b.secrets, func(s eventlog.Secret) bool { return s.ID == id })
+	return erased || added
+}

@@ -23,6 +23,8 @@ type SeedKey struct {
 	// Rotation, if positive, rotates the existing key to Material instead of creating it. The first
 	// rotation is number 1.
 	Rotation int
+	// ManagedAlias, if set, creates the AWS managed key with that alias instead, unless the account has one.
+	ManagedAlias string
 }
 
 // Seed creates a key with a chosen ID and reports whether it did. It does nothing if the ID belongs
@@ -31,6 +33,9 @@ type SeedKey struct {
 func (w *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (created bool, err error) {
 	if s.Rotation > 0 {
 		return false, w.seedRotation(ctx, call, s)
+	}
+	if s.ManagedAlias != "" {
+		return w.seedManaged(ctx, call.Caller.Account, s)
 	}
 	out, err := w.seed(ctx, call, s)
 	op, _ := kmsapi.Lookup("CreateKey")
@@ -78,6 +83,23 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
 	return propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
+}
+
+// seedManaged creates an AWS managed key, and reports whether it did.
+func (w *writer) seedManaged(ctx context.Context, account string, s SeedKey) (created bool, err error) {
+	p, err := w.activeProposer()
+	ref := keyengine.Ref{Account: account, KeyID: s.KeyID}
+	if _, known := w.view().Family(ref); known || err != nil {
+		return false, err
+	}
+	material, secret, err := w.newMaterial(ctx, ref, keyspec.SymmetricDefault)
+	if err != nil {
+		return false, err
+	}
+	command := keyengine.MakeManagedKey{Account: account, Alias: s.ManagedAlias, KeyID: s.KeyID, Material: material}
+	err = w.proposeInternal(ctx, p, command, []eventlog.Secret{secret})
+	_, created = w.view().Family(ref)
+	return created, err
 }
 
 // checkChosenKeyID rejects a key ID that is malformed, or does not match the request's MultiRegion flag.

@@ -66,6 +66,9 @@ func (s seeder) call(ctx context.Context, region, operation string, in, out any)
 //   - unfinished: it still has the temporary setup policy of an interrupted run, and gets all its settings;
 //   - finished: it gets only the aliases and replicas that it lacks.
 func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
+	if k.managedAlias != "" {
+		return s.send(ctx, k.Region, control.SeedKey{Account: s.account, KeyID: k.ID, ManagedAlias: k.managedAlias})
+	}
 	exists, err := s.exists(ctx, k)
 	if err != nil {
 		return false, err
@@ -154,6 +157,12 @@ func (s seeder) addReplicas(ctx context.Context, k *Key) error {
 
 // activate brings an unfinished primary or replica into the state Enabled, which the other steps need.
 func (s seeder) activate(ctx context.Context, k *Key, m member, onSetupPolicy bool) error {
+	if m.pendingDeletion { // an interrupted run may have scheduled it
+		err := s.call(ctx, m.region, "CancelKeyDeletion", &kmsapi.CancelKeyDeletionRequest{KeyId: &k.ID}, nil)
+		if err != nil && !client.IsAPIError(err, kmsapi.KMSInvalidStateException) {
+			return err
+		}
+	}
 	if k.External() && k.Material != nil {
 		if err := s.importMaterial(ctx, k, m.region); err != nil {
 			return err
@@ -194,6 +203,12 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, onSetupPolicy bool
 	if m.pendingImport && k.Material != nil { // undo the import that the earlier steps needed
 		in := &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: &k.ID}
 		if err := s.call(ctx, m.region, "DeleteImportedKeyMaterial", in, nil); err != nil {
+			return err
+		}
+	}
+	if m.pendingDeletion {
+		in := &kmsapi.ScheduleKeyDeletionRequest{KeyId: &k.ID}
+		if err := s.call(ctx, m.region, "ScheduleKeyDeletion", in, nil); err != nil {
 			return err
 		}
 	}

@@ -100,6 +100,26 @@ func TestApplyResumes(t *testing.T) {
 	})
 }
 
+// A run can be interrupted between scheduling a key's deletion and replacing its setup policy.
+func TestApplyResumesPendingDeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := twoRegions(t, layout.Fixed{})
+		if _, err := applyKeys(t, c, "pendingDeletion: true, "+grantOf("Sign")); err == nil {
+			t.Fatal("a symmetric key accepted a grant for Sign")
+		}
+		_, err := c.KMS(east).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: new(numberedKey(0))})
+		kmstest.OK(t, err)
+		for _, want := range []seed.Summary{{Made: 1}, {Left: 1}} {
+			if got, err := applyKeys(t, c, "pendingDeletion: true, "+grantOf("Decrypt")); err != nil || got != want {
+				t.Fatalf("got %+v, %v; want %+v", got, err, want)
+			}
+		}
+		if key, err := c.KMS(east).Describe(numberedKey(0)); err != nil || key.KeyState != "PendingDeletion" {
+			t.Errorf("%+v, %v", key, err)
+		}
+	})
+}
+
 // twoRegions starts a cluster in the current synctest bubble.
 func twoRegions(t *testing.T, fixed layout.Fixed) *bubbletest.Cluster {
 	return bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1, Fixed: fixed}})

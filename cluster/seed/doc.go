@@ -16,6 +16,7 @@
 //	    aliases: [alias/orders]
 //	    disabled: true
 //	    pendingImport: false                          # origin EXTERNAL only: no material in this Region
+//	    pendingDeletion: false
 //	    grants:
 //	      - granteePrincipal: arn:aws:iam::000000000000:role/app   # and the other fields of CreateGrant
 //	        operations: [Encrypt, Decrypt]

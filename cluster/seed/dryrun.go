@@ -15,6 +15,11 @@ type dryRun struct {
 	facts keyengine.Facts
 }
 
+// Inputs that a server would generate.
+const unusedKeyID = "00000000-0000-0000-0000-000000000000"
+
+var placeholderMaterial = keyengine.NewMaterial{ID: family.MaterialID{1}}
+
 // newDryRun creates an enabled in-memory key from the CreateKey request in.
 func newDryRun(region, account, id string, in kmsapi.CreateKeyRequest) (*dryRun, error) {
 	place := keyengine.Place{Partition: arn.PartitionOf(region), Region: region}
@@ -31,7 +36,7 @@ func newDryRun(region, account, id string, in kmsapi.CreateKeyRequest) (*dryRun,
 		view:  keyengine.NewView(state, place),
 		facts: keyengine.Facts{Caller: kmsapi.Principal{Account: account}, Seeding: true},
 	}
-	create := keyengine.CreateKey{Request: &in, KeyID: id, Material: keyengine.NewMaterial{ID: family.MaterialID{1}}}
+	create := keyengine.CreateKey{Request: &in, KeyID: id, Material: placeholderMaterial}
 	created, err := keyengine.Decide(d.view, d.facts, create)
 	if err != nil {
 		return nil, err

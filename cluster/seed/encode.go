@@ -28,6 +28,7 @@ func encode(keys []Key) []byte {
 		e.line(1, "- keyId: %s", scalar(k.ID))
 		e.field(2, "region", k.Region)
 		e.field(2, "accountId", k.Account)
+		e.field(2, "managedAlias", k.managedAlias)
 		e.field(2, "keySpec", text(k.Create.KeySpec))
 		e.field(2, "keyUsage", text(k.Create.KeyUsage))
 		e.field(2, "origin", text(k.Create.Origin))
@@ -70,6 +71,9 @@ func (e *encoder) member(depth int, m member) {
 	}
 	if m.pendingImport {
 		e.line(depth, "pendingImport: true")
+	}
+	if m.pendingDeletion {
+		e.line(depth, "pendingDeletion: true")
 	}
 	if len(m.aliases) > 0 {
 		e.line(depth, "aliases: %s", flowList(m.aliases))

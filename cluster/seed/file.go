@@ -50,7 +50,9 @@ type Key struct {
 	// PendingImport deletes the imported material from the primary once the key is set up.
 	PendingImport bool
 
-	rotations [][]byte // the materials that follow Material, oldest first
+	rotations       [][]byte // the materials that follow Material, oldest first
+	pendingDeletion bool
+	managedAlias    string // set for an AWS managed key, which has no other settings
 }
 
 // External reports whether the key's origin is EXTERNAL, which means imported key material.
@@ -68,6 +70,8 @@ type Replica struct {
 	Grants    []*kmsapi.CreateGrantRequest // KeyId is set when the grant is created
 	// PendingImport leaves the replica of an imported key without key material.
 	PendingImport bool
+
+	pendingDeletion bool
 }
 
 // member holds the settings that a primary and each replica have independently in their Regions.
@@ -78,31 +82,34 @@ type member struct {
 	aliases                 []string
 	grants                  []*kmsapi.CreateGrantRequest
 	disabled, pendingImport bool
+	pendingDeletion         bool
 }
 
 func (k *Key) member() member {
 	return member{
-		region:        k.Region,
-		description:   k.Create.Description,
-		policy:        k.Create.Policy,
-		tags:          k.Create.Tags,
-		aliases:       k.Aliases,
-		grants:        k.Grants,
-		disabled:      k.Disabled,
-		pendingImport: k.PendingImport,
+		region:          k.Region,
+		description:     k.Create.Description,
+		policy:          k.Create.Policy,
+		tags:            k.Create.Tags,
+		aliases:         k.Aliases,
+		grants:          k.Grants,
+		disabled:        k.Disabled,
+		pendingImport:   k.PendingImport,
+		pendingDeletion: k.pendingDeletion,
 	}
 }
 
 func (x *Replica) member() member {
 	return member{
-		region:        x.Region,
-		description:   x.Replicate.Description,
-		policy:        x.Replicate.Policy,
-		tags:          x.Replicate.Tags,
-		aliases:       x.Aliases,
-		grants:        x.Grants,
-		disabled:      x.Disabled,
-		pendingImport: x.PendingImport,
+		region:          x.Region,
+		description:     x.Replicate.Description,
+		policy:          x.Replicate.Policy,
+		tags:            x.Replicate.Tags,
+		aliases:         x.Aliases,
+		grants:          x.Grants,
+		disabled:        x.Disabled,
+		pendingImport:   x.PendingImport,
+		pendingDeletion: x.pendingDeletion,
 	}
 }
 

@@ -48,6 +48,7 @@ func From(
 		found:          map[string][]*source{},
 		primaryOmitted: map[string]bool{},
 		listed:         map[location]bool{},
+		managed:        map[location]string{},
 		omitted:        report{},
 		changed:        report{},
 	}
@@ -151,6 +152,9 @@ func (s *scanner) assemble(sources []*source) *Key {
 		Grants:        primary.grants,
 		Disabled:      primary.disabled,
 		PendingImport: primary.pendingImport,
+
+		pendingDeletion: primary.pendingDeletion,
+		managedAlias:    primary.managedAlias,
 	}
 	for _, x := range sources {
 		switch {
@@ -193,8 +197,7 @@ func (s *scanner) choosePrimary(sources []*source) *source {
 		}
 		return nil
 	}
-	// Replicas keep working while their primary is pending deletion. A seed file needs a primary, so
-	// promote a replica.
+	// The primary was left out. A seed file needs one, so promote a replica.
 	s.changed.add(first.id, first.region,
 		"this replica becomes the primary, because the account has no primary that can be copied")
 	return first
@@ -208,6 +211,8 @@ func (x *source) asReplica() Replica {
 		Grants:        x.grants,
 		Disabled:      x.disabled,
 		PendingImport: x.pendingImport,
+
+		pendingDeletion: x.pendingDeletion,
 	}
 }
 

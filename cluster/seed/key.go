@@ -35,11 +35,16 @@ func (r *reader) key(n *yaml.Node) {
 		"disabled":             r.Bool(&k.Disabled),
 		"grants":               r.grants(&k.Grants),
 		"pendingImport":        r.Bool(&k.PendingImport),
+		"pendingDeletion":      r.Bool(&k.pendingDeletion),
+		"managedAlias":         r.Text(&k.managedAlias),
 		"material":             material.read,
 		"privateKeyPem":        func(n *yaml.Node) { pem = n },
 		"replicas":             func(n *yaml.Node) { r.List(n, "replicas", maxReplicas, addReplica) },
 	})
-	switch {
+	switch skip := func(*yaml.Node) {}; {
+	case k.managedAlias != "":
+		r.Fields(n, "an AWS managed key",
+			strictyaml.Members{"keyId": skip, "region": skip, "accountId": skip, "managedAlias": skip})
 	case material.node != nil && pem != nil:
 		r.Fail(pem, "set either material or privateKeyPem, not both")
 	case material.node != nil:
@@ -67,6 +72,7 @@ func (r *reader) replica(n *yaml.Node, k *Key) {
 		"region": r.Text(&x.Region), "description": strictyaml.Optional(&r.Reader, &in.Description),
 		"policy": r.policy(&in.Policy), "tags": r.tags(&in.Tags), "aliases": r.aliases(&x.Aliases),
 		"disabled": r.Bool(&x.Disabled), "grants": r.grants(&x.Grants), "pendingImport": r.Bool(&x.PendingImport),
+		"pendingDeletion": r.Bool(&x.pendingDeletion),
 	})
 	if x.Region == "" {
 		r.Fail(n, "a replica needs a region")

@@ -3,16 +3,14 @@ package seed
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/access/keyscan"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
@@ -27,6 +25,7 @@ type scanner struct {
 	order   []string             // the keys of found, in the order of discovery
 	found   map[string][]*source // by key ID
 	listed  map[location]bool    // every key and alias seen, whether or not it could be copied
+	managed map[location]string  // the alias of each AWS managed key
 	omitted report
 	changed report
 
@@ -45,6 +44,7 @@ type source struct {
 	replica        bool
 	primaryRegion  string
 	replicaRegions []string
+	managedAlias   string
 	engine         *dryRun
 }
 
@@ -56,9 +56,10 @@ func (s *scanner) listAliases(ctx context.Context, region string) (map[string][]
 	aliases := map[string][]string{}
 	err := s.List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
 		name := endpoint.Text(item, "AliasName")
-		id := keyID(endpoint.Text(item, "TargetKeyId"))
+		id := keyscan.KeyID(endpoint.Text(item, "TargetKeyId"))
 		switch {
-		case strings.HasPrefix(name, arn.AWSAliasPrefix): // created on demand, like their keys
+		case strings.HasPrefix(name, arn.AWSAliasPrefix): // may have no key yet
+			s.managed[location{id, region}] = name
 		case id == "":
 			s.omitted.add(name, region, "the alias has no target key")
 		case !s.listed[location{name, region}]: // pages can overlap while aliases change
@@ -79,7 +80,7 @@ func (s *scanner) scanRegion(ctx context.Context, region string) error {
 	// List all keys before reading any, so that a pagination marker cannot expire meanwhile.
 	var ids []string
 	err = s.List(ctx, region, "ListKeys", map[string]any{}, "Keys", func(item any) error {
-		ids = append(ids, keyID(endpoint.Text(item, "KeyId")))
+		ids = append(ids, keyscan.KeyID(endpoint.Text(item, "KeyId")))
 		return nil
 	})
 	if err != nil {
@@ -99,7 +100,7 @@ func (s *scanner) scanRegion(ctx context.Context, region string) error {
 				s.order = append(s.order, id)
 			}
 			s.found[id] = append(s.found[id], key)
-		case unreadable(err) || errors.As(err, new(unsupported)):
+		case keyscan.Unreadable(err) || errors.As(err, new(unsupported)):
 			s.omitted.add(id, region, "%v%s", err, aliasSuffix(aliases[id]))
 			// Unless it is known to be a replica, the omitted key may be a primary. If so, one of its
 			// replicas will take its place in the seed file.
@@ -113,87 +114,12 @@ func (s *scanner) scanRegion(ctx context.Context, region string) error {
 	return nil
 }
 
-// keyID returns the ID in a key ID or key ARN.
-func keyID(s string) string { return s[strings.LastIndex(s, "/")+1:] }
-
-// unreadable reports whether err concerns one key or permission. Any other error, such as expired
-// credentials or lasting throttling, ends the scan, because it would leave the file arbitrarily incomplete.
-func unreadable(err error) bool {
-	e, ok := errors.AsType[*endpoint.APIError](err)
-	if !ok {
-		return false
-	}
-	switch e.Answer.Code {
-	case kmsapi.AccessDeniedException, kmsapi.NotFoundException,
-		kmsapi.KMSInvalidStateException, kmsapi.UnsupportedOperationException:
-		return true
-	}
-	return e.Answer.Missing()
-}
-
 // omitIfUnreadable reports an unreadable setting as omitted, and returns any other error.
 func (s *scanner) omitIfUnreadable(name, region, setting string, err error) error {
-	if !unreadable(err) {
+	if !keyscan.Unreadable(err) {
 		return err
 	}
 	s.omitted.add(name, region, "%s%v", setting, err)
-	return nil
-}
-
-// untilFound repeats read for 7 seconds while it returns NotFoundException: AWS KMS is eventually
-// consistent, and may list a new key before other operations find it.
-func untilFound(ctx context.Context, read func() error) error {
-	for delay := time.Second; ; delay *= 2 {
-		err := read()
-		e, ok := errors.AsType[*endpoint.APIError](err)
-		notFound := ok && e.Answer.Code == kmsapi.NotFoundException
-		if !notFound || delay > 4*time.Second {
-			return err
-		}
-		if err := client.Wait(ctx, delay); err != nil {
-			return err
-		}
-	}
-}
-
-// get sends a request about key x and decodes the response into out.
-func (s *scanner) get(ctx context.Context, x *source, operation string, out any) error {
-	input := map[string]any{"KeyId": x.id}
-	if operation == "GetKeyPolicy" {
-		input["PolicyName"] = "default" // required by older emulators
-	}
-	return untilFound(ctx, func() error {
-		a, err := s.Call(ctx, x.region, operation, input)
-		if err != nil {
-			return fmt.Errorf("%s: %w", operation, err)
-		}
-		if a.Code != "" {
-			return &endpoint.APIError{Operation: operation, Region: x.region, Answer: a}
-		}
-		return decode(operation, a.Output, out)
-	})
-}
-
-// list returns all items of a list that belongs to key x.
-func list[T any](ctx context.Context, s *scanner, x *source, operation, field string) (items []T, err error) {
-	err = untilFound(ctx, func() error {
-		items = nil
-		return s.List(ctx, x.region, operation, map[string]any{"KeyId": x.id}, field, func(item any) error {
-			items = append(items, *new(T))
-			return decode(operation, item, &items[len(items)-1])
-		})
-	})
-	return items, err
-}
-
-func decode(operation string, value, out any) error {
-	raw, err := json.Marshal(value)
-	if err == nil {
-		err = json.Unmarshal(raw, out)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w: %w", operation, endpoint.ErrNotKMS, err)
-	}
 	return nil
 }
 
@@ -202,7 +128,7 @@ func decode(operation string, value, out any) error {
 // settings are omitted too, without failing the key.
 func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) error {
 	var described struct{ KeyMetadata *kmsapi.KeyMetadata }
-	if err := s.get(ctx, x, "DescribeKey", &described); err != nil {
+	if err := keyscan.Get(ctx, s.Endpoint, x.region, x.id, "DescribeKey", &described); err != nil {
 		return err
 	}
 	m := described.KeyMetadata
@@ -212,12 +138,24 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 	if err := s.readMetadata(x, m); err != nil {
 		return unsupported{err}
 	}
+	if text(m.KeyManager) == "AWS" { // its alias determines all its settings
+		x.managedAlias = s.managed[location{x.id, x.region}]
+		create := keyengine.MakeManagedKey{
+			Account: x.to, Alias: x.managedAlias, KeyID: unusedKeyID, Material: placeholderMaterial,
+		}
+		if _, err := keyengine.Decide(x.engine.view, x.engine.facts, create); err != nil {
+			return unsupported{errors.New("it is the AWS managed key of a service that Meridian does not know")}
+		}
+		return nil
+	}
 	// A key without its policy is omitted, because the default policy would allow different requests.
 	if err := s.readPolicy(ctx, x); err != nil {
 		return err
 	}
 	switch state := text(m.KeyState); state {
 	case "Enabled", "Disabled", "PendingImport":
+	case "PendingDeletion", "PendingReplicaDeletion":
+		x.pendingDeletion = true
 	default:
 		s.changed.add(x.id, x.region, "the state %s becomes Enabled", state)
 	}
@@ -284,12 +222,8 @@ func (s *scanner) readMetadata(x *source, m *kmsapi.KeyMetadata) (err error) {
 	}
 	state, account := text(m.KeyState), text(m.AWSAccountId)
 	switch {
-	case text(m.KeyManager) == "AWS":
-		return errors.New("it is an AWS managed key, which a cluster creates on first use")
 	case m.CustomKeyStoreId != nil:
 		return errors.New("it is in a key store")
-	case state == "PendingDeletion" || state == "PendingReplicaDeletion":
-		return fmt.Errorf("it is in the state %s", state)
 	case !arn.ValidKeyID(x.id):
 		return errors.New("its ID is neither a UUID nor mrk- and 32 hexadecimal digits")
 	case !arn.ValidAccount(account):
@@ -311,7 +245,8 @@ func (s *scanner) readMetadata(x *source, m *kmsapi.KeyMetadata) (err error) {
 
 func (s *scanner) readPolicy(ctx context.Context, x *source) error {
 	var out kmsapi.GetKeyPolicyResponse
-	if err := s.get(ctx, x, "GetKeyPolicy", &out); err != nil || text(out.Policy) == "" {
+	err := keyscan.Get(ctx, s.Endpoint, x.region, x.id, "GetKeyPolicy", &out)
+	if err != nil || text(out.Policy) == "" {
 		return err
 	}
 	document, deleted := x.keyPolicy(text(out.Policy))
@@ -330,7 +265,7 @@ func (s *scanner) readPolicy(ctx context.Context, x *source) error {
 }
 
 func (s *scanner) readTags(ctx context.Context, x *source) error {
-	tags, err := list[kmsapi.Tag](ctx, s, x, "ListResourceTags", "Tags")
+	tags, err := keyscan.List[kmsapi.Tag](ctx, s.Endpoint, x.region, x.id, "ListResourceTags", "Tags")
 	if err != nil {
 		return err
 	}
@@ -349,7 +284,7 @@ func (s *scanner) readTags(ctx context.Context, x *source) error {
 
 // readGrants copies the grants of x that a cluster would accept, and reports the others as omitted.
 func (s *scanner) readGrants(ctx context.Context, x *source) error {
-	grants, err := list[kmsapi.GrantListEntry](ctx, s, x, "ListGrants", "Grants")
+	grants, err := keyscan.List[kmsapi.GrantListEntry](ctx, s.Endpoint, x.region, x.id, "ListGrants", "Grants")
 	if err != nil {
 		return err
 	}
@@ -387,7 +322,7 @@ func (s *scanner) readRotation(ctx context.Context, x *source) error {
 		return nil
 	}
 	var out kmsapi.GetKeyRotationStatusResponse
-	if err := s.get(ctx, x, "GetKeyRotationStatus", &out); err != nil {
+	if err := keyscan.Get(ctx, s.Endpoint, x.region, x.id, "GetKeyRotationStatus", &out); err != nil {
 		return err
 	}
 	if out.KeyRotationEnabled == nil || !*out.KeyRotationEnabled {

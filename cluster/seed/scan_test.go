@@ -67,7 +67,6 @@ func TestFromListsOmissions(t *testing.T) {
 		{"DescribeKey", denied, 1, "AccessDeniedException (alias/orders)"},
 		{"DescribeKey", apiError("NotFoundException"), 1, "NotFoundException"},
 		{"DescribeKey", metadata(object{"KeyManager": "AWS"}), 1, "AWS managed key"},
-		{"DescribeKey", metadata(object{"KeyState": "PendingDeletion"}), 1, "PendingDeletion"},
 		{"DescribeKey", metadata(object{"KeySpec": "FUTURE_512"}), 1, "FUTURE_512"},
 		{"DescribeKey", metadata(object{"Origin": "EXTERNAL", "ValidTo": 2e9}), 2, "expiry"},
 		{"GetKeyPolicy", denied, 1, "GetKeyPolicy"},
@@ -196,11 +195,46 @@ func TestFromImportedReplicas(t *testing.T) {
 	}
 }
 
-func TestFromReplicaOfDeletedPrimary(t *testing.T) {
-	exported := export(t, replicated("AWS_KMS", "PendingReplicaDeletion", "Enabled"), east, west)
-	wantLines(t, exported.Left, east+": it is in the state PendingReplicaDeletion")
+func TestFromKeysPendingDeletion(t *testing.T) {
+	for _, c := range [][3]string{
+		{"AWS_KMS", "PendingReplicaDeletion", "Enabled"},
+		{"AWS_KMS", "Enabled", "PendingDeletion"},
+		{"EXTERNAL", "PendingReplicaDeletion", "PendingDeletion"},
+	} {
+		t.Run(strings.Join(c[:], "-"), func(t *testing.T) {
+			service := serve(t, export(t, replicated(c[0], c[1], c[2]), east, west).File, east, west)
+			for i, region := range []string{east, west} {
+				if m, err := service.In(region).As(owner, "test").Describe(sharedKey); err != nil || string(m.KeyState) != c[i+1] {
+					t.Errorf("%s: %+v, %v", region, m, err)
+				}
+			}
+		})
+	}
+}
+
+func TestFromReplicaOfUnreadablePrimary(t *testing.T) {
+	account := replicated("AWS_KMS", "Enabled", "Enabled")
+	exported := export(t, func(region, operation, key string) object {
+		if region == east && operation == "GetKeyPolicy" {
+			return apiError("AccessDeniedException")
+		}
+		return account(region, operation, key)
+	}, east, west)
 	wantLines(t, exported.Changed, west+": this replica becomes the primary")
 	serve(t, exported.File, exported.Regions...).In(west).As(owner, "test").Seal(sharedKey, "order")
+}
+
+func TestFromManagedKey(t *testing.T) {
+	exported := export(t, responses(map[string]object{
+		"ListAliases": aliasList("alias/aws/lambda", firstKey), "DescribeKey": metadata(object{"KeyManager": "AWS"}),
+	}), east)
+	m, err := serve(t, exported.File, east).In(east).As(owner, "test").Describe("alias/aws/lambda")
+	if err != nil || *m.KeyId != firstKey || m.KeyManager != types.KeyManagerTypeAws {
+		t.Errorf("%+v, %v", m, err)
+	}
+	if _, err := seed.Parse(append(exported.File, "    disabled: true\n"...), builtin.Set()); err == nil {
+		t.Error("an AWS managed key takes settings")
+	}
 }
 
 func TestFromListsUnreadReplicas(t *testing.T) {

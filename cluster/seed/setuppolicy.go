@@ -22,7 +22,8 @@ const (
   "Effect": "Allow", "Principal": {"AWS": "arn:%s:iam::%s:root"}, "Resource": "*",
   "Action": ["kms:CreateAlias", "kms:CreateGrant", "kms:DeleteImportedKeyMaterial", "kms:DescribeKey", "kms:DisableKey",
     "kms:EnableKey", "kms:EnableKeyRotation", "kms:GetKeyPolicy", "kms:GetParametersForImport", "kms:ImportKeyMaterial",
-    "kms:ListGrants", "kms:PutKeyPolicy", "kms:ReplicateKey", "kms:RotateKeyOnDemand"]}]}`
+    "kms:ListGrants", "kms:PutKeyPolicy", "kms:ReplicateKey", "kms:RotateKeyOnDemand",
+    "kms:CancelKeyDeletion", "kms:ScheduleKeyDeletion"]}]}`
 )
 
 func (s seeder) setupPolicy(region string) *string {
@@ -34,7 +35,7 @@ func (s seeder) setupPolicy(region string) *string {
 // mark, because every run adds those that are missing.
 func (k *Key) needsSetupPolicy() bool {
 	rotates := k.RotationDays != 0 || len(k.rotations) > 0
-	mark := len(k.Grants) > 0 || k.Disabled || rotates || (k.External() && k.Material != nil)
+	mark := len(k.Grants) > 0 || k.Disabled || k.pendingDeletion || rotates || (k.External() && k.Material != nil)
 	if k.Create.Policy == nil {
 		return mark
 	}
@@ -45,7 +46,7 @@ func (k *Key) needsSetupPolicy() bool {
 // also deny waiting for it.
 func (x *Replica) needsSetupPolicy(k *Key) bool {
 	if x.Replicate.Policy == nil {
-		return len(x.Grants) > 0 || x.Disabled || (k.External() && k.Material != nil)
+		return len(x.Grants) > 0 || x.Disabled || x.pendingDeletion || (k.External() && k.Material != nil)
 	}
 	return validPolicy(x.Replicate.Policy)
 }

@@ -208,6 +208,8 @@ type SeedKey struct {
 	Material []byte          `json:"material,omitempty"` // in the import format of the key spec
 	// Rotation, if positive, rotates the existing key to Material, unless it has had that many rotations.
 	Rotation int `json:"rotation,omitempty"`
+	// ManagedAlias, such as alias/aws/s3, creates that AWS managed key instead.
+	ManagedAlias string `json:"managedAlias,omitempty"`
 }
 
 // Seeded is the response to SeedKey. If Made is false and Fault is nil, the key already exists or

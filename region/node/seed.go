@@ -48,6 +48,7 @@ func (a *adminAPI) seed(r *http.Request, req control.SeedKey) (created bool, err
 	call.Seeding = true
 	defer a.journal.Clear() // stale reads must not hide seeded data
 	key := region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material, Rotation: req.Rotation}
+	key.ManagedAlias = req.ManagedAlias
 	return a.region.Seed(r.Context(), call, key)
 }
 

@@ -2,6 +2,7 @@ package region
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 	"time"
 
@@ -37,9 +38,19 @@ type Prediction struct {
 	AssumedIAM   bool     `json:"assumedIam,omitempty"`   // that policy is unknown, and assumed to allow everything
 	NeedsTags    bool     `json:"needsTags,omitempty"`    // denied, but allowed with the request's Tags
 	NeedsAliases bool     `json:"needsAliases,omitempty"` // likewise
+
+	Cases        []policy.Case `json:"cases,omitempty"`        // with the caller's known identity policies
+	CasesWithIAM []policy.Case `json:"casesWithIam,omitempty"` // if AssumedIAM, with one that allows everything
 }
 
 var allowAll, _ = policy.ParseIdentity(`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}`)
+
+// Predict is like [Region.Predict] for a state that no node serves. directory may be nil.
+func Predict(directory *identity.Directory, v *keyengine.View, now int64, q *RecordedRequest) Prediction {
+	config := Config{Place: v.Place(), Directory: func() *identity.Directory { return directory }}
+	r := &Region{state: &state{authorizer: authorizer{Config: config}}}
+	return r.Predict(v, now, q)
+}
 
 // Predict evaluates a request against the state v at Region time now, without running it. Unlike a real
 // request, it does not stop at the first obstacle: it checks the alias, the authorization and the key's state.
@@ -115,12 +126,20 @@ func (q *RecordedRequest) lacks(key string) bool {
 	return q.External && !policy.SupportsKey(key)
 }
 
+// callerKey matches the condition keys that depend on the caller, and not on the Region or the way to it.
+var callerKey = regexp.MustCompile(
+	`^(aws:(principal|resourceorg|user(id|name)|sourceidentity|multifactor|tokenissuetime|federated)|sts:|saml:)`)
+
 // authorize evaluates the policies, and records the decision and what it rests on.
 func (p *Prediction) authorize(q *RecordedRequest, r policy.Request, all policy.Policies) {
 	keyOnly := all
 	keyOnly.Identity = nil
 	if p.AssumedIAM {
 		all.Identity = []policy.Attached{{Document: allowAll}}
+		p.Cases = policy.Cases(&r, &keyOnly, q.lacks, callerKey.MatchString)
+		p.CasesWithIAM = policy.Cases(&r, &all, q.lacks, callerKey.MatchString)
+	} else {
+		p.Cases = policy.Cases(&r, &all, q.lacks, callerKey.MatchString)
 	}
 	d, missing := policy.EvaluatePartial(&r, &all, q.lacks)
 	byKey, byKeyMissing := policy.EvaluatePartial(&r, &keyOnly, q.lacks)

@@ -6,10 +6,15 @@ import (
 )
 
 // Tests returns the policy's conditions for a [Classifier], and its resources as conditions without a key.
+// Their operator is "Allow" if they are what a statement allows.
 func (d *Document) Tests() (tests []Condition) {
 	for _, s := range d.Statements {
 		tests = append(tests, s.Conditions...)
-		tests = append(tests, Condition{Values: slices.Concat(s.Resources, s.NotResources)})
+		resources := Condition{Values: slices.Concat(s.Resources, s.NotResources)}
+		if !s.Deny && s.NotResources == nil {
+			resources.Operator = "Allow"
+		}
+		tests = append(tests, resources)
 	}
 	return tests
 }

@@ -12,8 +12,8 @@ type compiledCondition struct {
 	operator
 	set      setOperator
 	ifExists bool
-	key      string // lowercase condition key
-	name     string // the key as written
+	key      string     // lowercase condition key
+	source   *Condition // as written
 	operands []operand
 }
 
@@ -30,7 +30,7 @@ const (
 // compileCondition validates and compiles a condition. If variables is set, its values may contain
 // policy variables.
 func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
-	t := compiledCondition{key: strings.ToLower(c.Key), name: c.Key}
+	t := compiledCondition{key: strings.ToLower(c.Key), source: c}
 	name := c.Operator
 	if rest, ok := strings.CutPrefix(name, "ForAllValues:"); ok {
 		t.set, name = forAll, rest

@@ -232,7 +232,7 @@ func (r *rule) matchPrincipal(p *Principal) principalMatch {
 
 // covers reports whether the rule matches the request's action and resource.
 func (r *rule) covers(e *evaluation) bool {
-	return r.coversAction(e) && e.guess.override(r.coversResource(e), r.deny, "")
+	return r.coversAction(e) && e.override(r.coversResource(e), r.deny, nil)
 }
 
 func (r *rule) coversAction(e *evaluation) bool {
@@ -260,7 +260,7 @@ func (r *rule) coversResource(e *evaluation) bool {
 func (r *rule) conditionsHold(e *evaluation) bool {
 	for i := range r.conditions {
 		c := &r.conditions[i]
-		holds := e.guess.override(c.holds(e, r.deny), r.deny, c.name)
+		holds := e.override(c.holds(e, r.deny), r.deny, c.source)
 		if !holds {
 			return false
 		}

@@ -128,7 +128,8 @@ func (q *RecordedRequest) lacks(key string) bool {
 
 // callerKey matches the condition keys that depend on the caller, and not on the Region or the way to it.
 var callerKey = regexp.MustCompile(
-	`^(aws:(principal|resourceorg|user(id|name)|sourceidentity|multifactor|tokenissuetime|federated)|sts:|saml:)`)
+	`^(aws:(principal|resourceorg|user(id|name)|sourceidentity|multifactor|tokenissuetime|federated)|sts:|saml:)`,
+)
 
 // authorize evaluates the policies, and records the decision and what it rests on.
 func (p *Prediction) authorize(q *RecordedRequest, r policy.Request, all policy.Policies) {

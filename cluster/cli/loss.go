@@ -1,21 +1,28 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/readiness"
+	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/identity"
 )
 
 func (a *app) loss() *cobra.Command {
 	limit, key := defaultRowLimit, ""
-	ready, cloudTrail := readiness.Options{Note: a.note}, ""
+	ready := readinessFlags{Options: readiness.Options{Note: a.note}}
 	cmd := &cobra.Command{
 		Use:   "loss [REGION...]",
 		Short: "Show what data would be lost if a Region failed permanently",
@@ -43,10 +50,12 @@ Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region d
 --ready-in instead evaluates the requests that succeeded in REGION as if they were sent to another
 Region now, and shows what would fail there and how to fix it. It changes nothing. It reads the
 audit log, or with --cloudtrail CloudTrail's log files, lookup-events output or JSON lines.
+With --from it needs no server: it reads the keys at that URL with the credentials of
+"meridian seed from", and IAM policies from --identity.
 Exit codes: 0 all would work; 1 some would fail; 3 there are none, or an answer is unknown.`,
 		Example: `  meridian loss
   meridian loss us-east-1 --key alias/orders
-  meridian loss us-east-1 --ready-in eu-west-1 --cloudtrail AWSLogs
+  meridian loss us-east-1 --ready-in eu-west-1 --cloudtrail AWSLogs --from https://kms.us-east-1.amazonaws.com
   meridian loss us-east-1 -o json | jq -r '.[].lost[] | .key + " " + .what'
   until meridian loss us-east-1 >/dev/null; do sleep 1; done`,
 		Args:              between(0, 20),
@@ -54,11 +63,15 @@ Exit codes: 0 all would work; 1 some would fail; 3 there are none, or an answer 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, given := cmd.Context(), cmd.Flags().Changed
 			switch {
-			case given("ready-in") && (len(args) != 1 || given("key")):
-				return fmt.Errorf("%w: --ready-in needs one REGION, and does not take --key", cluster.ErrUsage)
+			case given("ready-in") && len(args) != 1:
+				return fmt.Errorf("%w: --ready-in needs one REGION", cluster.ErrUsage)
+			case !given("from") && (given("identity") || given("profile")):
+				return fmt.Errorf("%w: loss takes --identity and --profile only with --from", cluster.ErrUsage)
+			case given("from") && (!given("cloudtrail") || given("endpoint") || given("data")):
+				return fmt.Errorf("%w: --from needs --cloudtrail, and takes no --endpoint or --data", cluster.ErrUsage)
 			case given("ready-in"):
-				ready.Region, ready.External = args[0], given("cloudtrail")
-				return a.checkReadiness(ctx, ready, cloudTrail, limit)
+				ready.Region, ready.Key, ready.External = args[0], key, given("cloudtrail")
+				return a.checkReadiness(ctx, ready, given("from"), limit)
 			case given("cloudtrail"), given("endpoint"):
 				return fmt.Errorf("%w: loss takes --cloudtrail and --endpoint only with --ready-in", cluster.ErrUsage)
 			}
@@ -93,17 +106,38 @@ Exit codes: 0 all would work; 1 some would fail; 3 there are none, or an answer 
 	cmd.Flags().StringVar(&key, "key", "", "filter by key ID, alias or ARN")
 	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of rows per table, or 0 for no limit")
 	cmd.Flags().StringVar(&ready.ReadyIn, "ready-in", "", "check whether REGION's requests would work in this Region")
-	cmd.Flags().StringVar(&cloudTrail, "cloudtrail", "", "file or directory of CloudTrail records, for --ready-in")
+	cmd.Flags().Var(&ready.paths, "cloudtrail", "file or directory of CloudTrail records, for --ready-in (repeatable)")
+	cmd.Flags().StringVar(&ready.from, "from", "", "URL of a KMS to read the keys from, for --ready-in")
+	cmd.Flags().StringVar(&ready.profile, "profile", "", "AWS profile whose credentials are sent to --from")
+	cmd.Flags().StringVar(&ready.identity, "identity", "", "YAML file of the IAM users, roles and policies, for --from")
 	return cmd
 }
 
+// readinessFlags holds the flags of `meridian loss --ready-in`.
+type readinessFlags struct {
+	readiness.Options
+	paths                   pathsFlag
+	from, profile, identity string
+}
+
+// pathsFlag is a string flag that may be repeated.
+type pathsFlag []string
+
+func (p *pathsFlag) String() string { return strings.Join(*p, " ") }
+func (*pathsFlag) Type() string     { return "string" }
+
+func (p *pathsFlag) Set(path string) error {
+	*p = append(*p, path)
+	return nil
+}
+
 // checkReadiness runs `meridian loss --ready-in`.
-func (a *app) checkReadiness(ctx context.Context, o readiness.Options, cloudTrail string, limit int) error {
-	in, err := a.inspector(ctx)
-	if err != nil {
-		return err
+func (a *app) checkReadiness(ctx context.Context, o readinessFlags, fromAccount bool, limit int) error {
+	run := a.checkCluster
+	if fromAccount {
+		run = checkAccount
 	}
-	report, err := readiness.Run(ctx, in, o, cloudTrail)
+	report, err := run(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -114,4 +148,37 @@ func (a *app) checkReadiness(ctx context.Context, o readiness.Options, cloudTrai
 		return errReported
 	}
 	return errInconclusive
+}
+
+func (a *app) checkCluster(ctx context.Context, o readinessFlags) (*readiness.Report, error) {
+	in, err := a.inspector(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return readiness.Run(ctx, in, o.Options, o.paths...)
+}
+
+// checkAccount checks the keys at --from. It validates all input first, because reading an account can take minutes.
+func checkAccount(ctx context.Context, o readinessFlags) (*readiness.Report, error) {
+	e := endpoint.Endpoint{URL: o.from, Retries: seed.DefaultRetries}
+	err := cmp.Or(endpoint.CheckURL(e.URL), e.CheckRegions([]string{o.Region, o.ReadyIn}))
+	if o.Region == o.ReadyIn {
+		err = errors.New("REGION and --ready-in must differ")
+	}
+	for _, path := range o.paths {
+		_, statErr := os.Stat(path)
+		err = cmp.Or(err, statErr)
+	}
+	var directory *identity.Directory
+	if err == nil && o.identity != "" {
+		directory, _, err = clusterflags.ParseIdentity(o.identity)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	e.Key, err = credentials(ctx, e, o.profile)
+	if err != nil {
+		return nil, err
+	}
+	return readiness.RunAccount(ctx, e, directory, o.Options, o.paths...)
 }

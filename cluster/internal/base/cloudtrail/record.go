@@ -6,9 +6,9 @@ import "encoding/json"
 
 // Record holds the fields of a CloudTrail record that describe a request.
 type Record struct {
-	EventVersion, EventSource, EventName, EventTime, EventCategory string
-	AWSRegion, SourceIPAddress, UserAgent, VPCEndpointID           string
-	RequestID, ErrorCode, ErrorMessage                             string
+	EventVersion, EventSource, EventName, EventTime, EventType string
+	AWSRegion, SourceIPAddress, UserAgent, VPCEndpointID       string
+	EventCategory, RequestID, ErrorCode, ErrorMessage          string
 
 	UserIdentity struct {
 		Type, PrincipalID, ARN, AccountID, InvokedBy string

@@ -26,29 +26,36 @@ import (
 
 // Options selects the requests to evaluate.
 type Options struct {
-	Region   string `json:"region"`     // the source
-	ReadyIn  string `json:"readyIn"`    // the target
-	External bool   `json:"cloudtrail"` // the records are from CloudTrail, not from the cluster's audit log
+	Region   string `json:"region"`        // the source
+	ReadyIn  string `json:"readyIn"`       // the target
+	External bool   `json:"cloudtrail"`    // the records are from CloudTrail, not from the cluster's audit log
+	Key      string `json:"key,omitempty"` // if set, the ID, alias or ARN of the only key to report
 
 	Note func(format string, args ...any) `json:"-"` // reports progress
 }
 
+// An explainer returns a Region's keys, or its predictions for requests.
+type explainer func(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error)
+
 // check is the state of one run.
 type check struct {
 	Report
-	cluster        controlapi.Inspector
+	explain        explainer
 	source, target inventory
+	selected       []*regionalKey // by Options.Key
 	classes        policy.Classifier
-	accounts       map[string]bool     // those that have a key in either Region
+	iamTests       []policy.Condition
+	known          map[string]bool     // the account IDs and key IDs of both Regions' keys
+	maybeOmitted   bool                // the keys may be an incomplete copy of those in the records
+	unreadable     map[string]error    // by key ARN
 	groups         map[string]*Group   // by signature
-	uses           []*Use              // those to evaluate
 	findings       map[string]*Finding // by content
 }
 
-func newCheck(cluster controlapi.Inspector, o Options) *check {
+func newCheck(explain explainer, o Options) *check {
 	return &check{
-		cluster: cluster, classes: policy.Classifier{}, groups: map[string]*Group{}, findings: map[string]*Finding{},
-		source: inventory{}, target: inventory{}, accounts: map[string]bool{},
+		explain: explain, classes: policy.Classifier{}, groups: map[string]*Group{}, findings: map[string]*Finding{},
+		source: inventory{}, target: inventory{}, known: map[string]bool{},
 		Report: Report{
 			Options: o, Result: unknown, Findings: []*Finding{}, Groups: []*Group{}, Notes: []string{},
 			Requests: map[string]int{Works: 0, Fails: 0, unknown: 0, apart: 0, leftOut: 0},
@@ -57,9 +64,9 @@ func newCheck(cluster controlapi.Inspector, o Options) *check {
 	}
 }
 
-// Run evaluates the requests in the audit log or, if o.External is set, in the CloudTrail files at path.
-func Run(ctx context.Context, in controlapi.Inspector, o Options, path string) (*Report, error) {
-	c := newCheck(in, o)
+// Run evaluates, against a cluster's keys, the requests in its audit log or, if o.External is set, those in the
+// CloudTrail files at paths.
+func Run(ctx context.Context, in controlapi.Inspector, o Options, paths ...string) (*Report, error) {
 	summary, err := in.Summary(ctx)
 	if err != nil {
 		return nil, err
@@ -69,42 +76,86 @@ func Run(ctx context.Context, in controlapi.Inspector, o Options, path string) (
 		return nil, fmt.Errorf("%w: REGION and --ready-in must be two of the cluster's Regions: %s",
 			client.ErrUsage, strings.Join(summary.Regions, ", "))
 	}
-	if err := cmp.Or(c.readKeys(ctx, o.Region, c.source), c.readKeys(ctx, o.ReadyIn, c.target)); err != nil {
-		return nil, err
+	c := newCheck(in.Explain, o)
+	if o.External {
+		c.maybeOmitted = true
+		c.Notes = append(c.Notes, "anything that `meridian seed from` left out shows as missing")
+		return c.run(ctx, func(add func(*record) error) error { return c.readPaths(paths, add) })
 	}
-	if err := c.readRecords(ctx, path); err != nil {
-		return nil, err
-	}
-	c.dropOwnersCopies()
-	if err := cmp.Or(c.predict(ctx, o.Region), c.predict(ctx, o.ReadyIn)); err != nil {
-		return nil, err
-	}
-	c.summarize()
-	return &c.Report, nil
+	return c.run(ctx, func(add func(*record) error) error {
+		lines := &reader{add: add}
+		return in.Audit(ctx, client.AuditQuery{Regions: []string{o.Region}},
+			func(r *audit.Record) error { return lines.readRecord(r.Line) })
+	})
 }
 
-func (c *check) readRecords(ctx context.Context, path string) error {
+// run reads the keys, evaluates the records that read passes to add, and completes the report.
+func (c *check) run(ctx context.Context, read func(add func(*record) error) error) (*Report, error) {
+	if err := c.readKeys(ctx, c.Region, c.source); err != nil {
+		return nil, err
+	}
+	if err := c.readKeys(ctx, c.ReadyIn, c.target); err != nil {
+		return nil, err
+	}
+	if err := c.selectKey(); err != nil {
+		return nil, err
+	}
 	lastNote := time.Now()
-	add := func(r *record) error {
+	err := read(func(r *record) error {
 		c.add(r)
 		if time.Since(lastNote) > 2*time.Second {
 			c.Note("read %d records", c.Records)
 			lastNote = time.Now()
 		}
 		return ctx.Err()
+	})
+	if err := cmp.Or(ctx.Err(), err); err != nil {
+		return nil, err
 	}
-	if !c.External {
-		lines := &reader{add: add}
-		err := c.cluster.Audit(ctx, client.AuditQuery{Regions: []string{c.Region}},
-			func(r *audit.Record) error { return lines.readRecord(r.Line) })
-		return cmp.Or(err, ctx.Err())
+	c.dropOwnersCopies()
+	uses := c.usesToEvaluate()
+	if err := cmp.Or(c.predict(ctx, c.Region, uses), c.predict(ctx, c.ReadyIn, uses)); err != nil {
+		return nil, err
 	}
-	c.Notes = append(c.Notes, "anything that `meridian seed from` left out shows as missing")
-	err := readPath(path, add, func(name string) { c.Notes = append(c.Notes, "skipped "+name+": not CloudTrail") })
-	if err != nil && ctx.Err() == nil {
-		return fmt.Errorf("%w: --cloudtrail: %w", client.ErrUsage, err)
+	c.summarize()
+	return &c.Report, nil
+}
+
+// selectKey finds the source Region's keys that Options.Key names: one per account at most.
+func (c *check) selectKey() error {
+	name, _ := arn.Parse(c.Key)
+	for id, k := range c.source {
+		if id == cmp.Or(name.Account, k.key.Account)+"/"+name.ID {
+			c.selected = append(c.selected, k)
+		}
 	}
-	return err
+	if c.Key != "" && c.selected == nil {
+		return fmt.Errorf("%w: --key: %s has no key or alias %.200q", client.ErrUsage, c.Region, c.Key)
+	}
+	return nil
+}
+
+// reports returns whether the report covers a key of the source Region.
+func (c *check) reports(k *regionalKey) bool { return c.Key == "" || slices.Contains(c.selected, k) }
+
+// usesToEvaluate returns the uses of the groups that count. It first sets aside DescribeKey for keys that no other
+// such group uses, because scanners and `seed from` describe every key.
+func (c *check) usesToEvaluate() (uses []*Use) {
+	used := map[arn.Key]bool{}
+	for _, g := range c.Groups {
+		for _, u := range g.Keys {
+			used[u.key] = used[u.key] || (g.Result == "" && g.Operation != "DescribeKey")
+		}
+	}
+	for _, g := range c.Groups {
+		if g.Result == "" && !used[g.Keys[0].key] {
+			g.Result, g.Reason = apart, "no client uses the key"
+		}
+		if g.Result == "" {
+			uses = append(uses, g.Keys...)
+		}
+	}
+	return uses
 }
 
 // dropOwnersCopies removes the key owner's records of cross-account requests if the caller's records,
@@ -118,15 +169,15 @@ func (c *check) dropOwnersCopies() {
 	c.Groups = slices.DeleteFunc(c.Groups, func(g *Group) bool { return g.ownersCopy && (!c.External || named[id(g)]) })
 }
 
-// predict has the named Region evaluate all groups, and appends to their predictions.
-func (c *check) predict(ctx context.Context, name string) error {
+// predict has the named Region evaluate uses, and appends to their predictions.
+func (c *check) predict(ctx context.Context, name string, uses []*Use) error {
 	const batchSize = 20 // the largest requests then fit the body limit of the admin and control APIs
-	for batch := range slices.Chunk(c.uses, batchSize) {
+	for batch := range slices.Chunk(uses, batchSize) {
 		var q control.Question
 		for _, u := range batch {
 			q.Recorded = append(q.Recorded, c.requestIn(name, u))
 		}
-		response, err := c.cluster.Explain(ctx, name, q)
+		response, err := c.explain(ctx, name, q)
 		if err != nil {
 			return fmt.Errorf("%w: evaluate requests in %s: %v", client.ErrUnknown, name, err)
 		}
@@ -147,10 +198,24 @@ func (c *check) requestIn(name string, u *Use) region.RecordedRequest {
 	if u.alias != "" {
 		q.Alias = arn.Alias{Partition: key.Partition, Region: name, Account: key.Account, Name: u.alias}.String()
 	}
+	if u.forService {
+		q.Context = map[string]string{}
+		for pairName, value := range u.Context {
+			q.Context[pairName] = moveARN(value, c.Region, name)
+		}
+	}
 	if k := c.source.find(key); k != nil {
 		q.Tags, q.Aliases = k.tags, k.Aliases
 	}
 	return q
+}
+
+// moveARN replaces the Region in a value that is an ARN.
+func moveARN(value, from, to string) string {
+	if fields := strings.SplitN(value, ":", 5); len(fields) == 5 && fields[0] == "arn" && fields[3] == from {
+		return strings.Replace(value, ":"+from+":", ":"+to+":", 1)
+	}
+	return value
 }
 
 // inventory holds a Region's keys by account, a slash, and key ID or alias. Only the source's has deleted keys.
@@ -162,6 +227,7 @@ type regionalKey struct {
 	key     arn.Key
 	primary string // Region
 	tags    map[string]string
+	risks   *risks // of changing the target Region's replica; see diagnosis.risks
 }
 
 func (in inventory) find(key arn.Key) *regionalKey { return in[key.Account+"/"+key.ID] }
@@ -175,19 +241,20 @@ const (
 
 // readKeys reads a Region's keys, and adds the conditions of their policies and grants to the classifier.
 func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
-	response, err := c.cluster.Explain(ctx, name, control.Question{Inventory: true})
+	response, err := c.explain(ctx, name, control.Question{Inventory: true})
 	if err != nil {
 		return fmt.Errorf("%w: read the keys of %s: %v", client.ErrUnknown, name, err)
 	}
-	c.classes.Add(response.Conditions...)
+	c.iamTests = response.Conditions
+	c.classes.Add(c.iamTests...)
 	equals := func(key, value string) {
 		value = strings.ReplaceAll(value, "$", "${$}") // not a policy variable
 		c.classes.Add(policy.Condition{Operator: "StringEquals", Key: key, Values: []string{value}})
 	}
 	for _, state := range response.Keys {
 		key := arn.Key{Partition: arn.PartitionOf(name), Region: name, Account: state.Shared.Account, ID: state.KeyID}
-		k := &regionalKey{state.Own, key, state.Shared.Primary, map[string]string{}}
-		c.accounts[key.Account] = true
+		k := &regionalKey{OwnState: state.Own, key: key, primary: state.Shared.Primary, tags: map[string]string{}}
+		c.known[key.Account], c.known[key.ID] = true, true
 		if k.Policy == "" && name != c.Region { // a deleted key has no policy
 			continue
 		}
@@ -195,7 +262,7 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 			in[key.Account+"/"+id] = k
 		}
 		for _, tag := range k.TagList {
-			k.tags[*tag.TagKey] = *tag.TagValue
+			k.tags[text(tag.TagKey)] = text(tag.TagValue)
 		}
 		if doc, err := policy.Parse(k.Policy); err == nil {
 			c.classes.Add(doc.Tests()...)

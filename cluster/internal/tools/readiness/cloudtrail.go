@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"compress/gzip"
 	"encoding/json"
@@ -11,8 +12,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/cloudtrail"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
@@ -30,8 +33,36 @@ type record struct {
 var errNotCloudTrail = errors.New("expected CloudTrail records in JSON: a log file, the output of " +
 	"`aws cloudtrail lookup-events --output json`, or one record per line")
 
+var errEmpty = errors.New("the file is empty: download it again, or remove it")
+
+// recordStart matches the start of any file that has records, even a damaged one.
+var recordStart = regexp.MustCompile(`(?i)"(Records|Events|eventVersion|eventSource|userIdentity|EventId)"`)
+
+// otherFormats recognizes exports that cannot be read, by the start of the file.
+var otherFormats = []struct{ pattern, name, conversion string }{
+	{`^PK\x03\x04`, "a ZIP archive", "unzip it"},
+	{`^PAR1`, "Parquet", "pass the log files that it was made from"},
+	{`"requestparameters"\s*:`, "Athena's JSON", "convert it with jq -c 'walk((fromjson? | iterables) // .)'"},
+	{`"(ResultSet|QueryResultRows)"\s*:`, "a query result of Athena or CloudTrail Lake", "pass the trail's log files"},
+	{`"logStreamName"\s*:`, "CloudWatch Logs output", "convert it with jq -r '.events[].message'"},
+	{`"detail-type"\s*:`, "EventBridge events", "convert it with jq -c .detail"},
+	{`(?i)^[^{\n]*event ?name"?,`, "CSV", "download the events as JSON instead, or pass the trail's log files"},
+	{`^(EVENTS\t|Events:)`, "the AWS CLI's text or YAML", "run it again with --output json"},
+}
+
+// readPaths passes the records at the paths to add, and notes the files that it skips.
+func (c *check) readPaths(paths []string, add func(*record) error) error {
+	for _, path := range paths {
+		err := readPath(path, add, func(name, why string) { c.Notes = append(c.Notes, "skipped "+name+": "+why) })
+		if err != nil {
+			return fmt.Errorf("%w: --cloudtrail: %w", client.ErrUsage, err)
+		}
+	}
+	return nil
+}
+
 // readPath passes the records of a file, or of all files below a directory, to add.
-func readPath(path string, add func(*record) error, skipped func(name string)) error {
+func readPath(path string, add func(*record) error, skipped func(name, why string)) error {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return (&reader{add: add}).readFile(path)
 	}
@@ -40,11 +71,15 @@ func readPath(path string, add func(*record) error, skipped func(name string)) e
 		if err != nil || entry.IsDir() {
 			return err
 		}
+		if strings.HasPrefix(entry.Name(), "._") || strings.HasSuffix(name, "Zone.Identifier") {
+			return nil // the attributes of a download, as macOS and Windows store them
+		}
 		r := &reader{add: add}
 		err = r.readFile(name)
 		// Other services deliver files to the same bucket, but a file with the name of a log file must be one.
-		if errors.Is(err, errNotCloudTrail) && r.records == 0 && !strings.Contains(entry.Name(), "_CloudTrail_") {
-			skipped(name)
+		isOther := errors.Is(err, errNotCloudTrail) || errors.Is(err, errEmpty)
+		if isOther && r.records == 0 && !strings.Contains(entry.Name(), "_CloudTrail_") {
+			skipped(name, cmp.Or(r.otherFormat(), "not CloudTrail"))
 			return nil
 		}
 		return err
@@ -55,6 +90,7 @@ func readPath(path string, add func(*record) error, skipped func(name string)) e
 type reader struct {
 	add     func(*record) error
 	records int
+	start   []byte           // of the file, after gunzip
 	text    io.LimitedReader // the limit is renewed after each record
 	decoder *json.Decoder
 }
@@ -65,15 +101,35 @@ func (r *reader) readFile(name string) error {
 		return err
 	}
 	defer f.Close()
-	switch err = r.read(f); {
-	case err == nil:
+	err = r.read(f)
+	if err == nil {
 		return nil
-	case r.text.R != nil && r.text.N == 0:
+	}
+	tooLarge := r.text.R != nil && r.text.N == 0
+	format := r.otherFormat()
+	switch {
+	case format != "" && errors.As(err, new(*json.UnmarshalTypeError)):
+		err = errors.New(format)
+	case format != "" && r.records == 0:
+		err = fmt.Errorf("%s; %w", format, errNotCloudTrail)
+	case (tooLarge || errors.As(err, new(*json.SyntaxError))) && !recordStart.Match(r.start):
+		err = errNotCloudTrail // such as a snapshot of AWS Config
+	case tooLarge:
 		err = fmt.Errorf("larger than the limit of %d MiB", maxRecordBytes>>20)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the file is truncated: download it again, or remove it")
 	}
 	return fmt.Errorf("%q, record %d: %w", name, r.records+1, err)
+}
+
+// otherFormat names the file's format and how to convert it, or returns "" unless it is one of otherFormats.
+func (r *reader) otherFormat() string {
+	for _, f := range otherFormats {
+		if regexp.MustCompile(f.pattern).Match(r.start) {
+			return "the file is " + f.name + ": " + f.conversion
+		}
+	}
+	return ""
 }
 
 // read reads a sequence of JSON values, which may be gzipped.
@@ -86,15 +142,21 @@ func (r *reader) read(file io.Reader) (err error) {
 		}
 		in = bufio.NewReader(unzipped)
 	}
+	start, _ := in.Peek(in.Size())                    // the decoder meets any error again
+	r.start = bytes.ReplaceAll(start, []byte{0}, nil) // a copy, in which UTF-16 looks like ASCII
 	r.text = io.LimitedReader{R: textfile.NewReader(in), N: maxRecordBytes}
 	r.decoder = json.NewDecoder(&r.text)
+	empty := !r.decoder.More()
 	for err == nil && r.decoder.More() {
 		err = r.readValue(false)
 	}
 	if err == nil { // More hides read errors, and stops at a stray closing bracket
 		if _, err = r.decoder.Token(); errors.Is(err, io.EOF) && r.text.N > 0 {
-			return nil
+			err = nil
 		}
+	}
+	if err == nil && empty {
+		return errEmpty
 	}
 	return err
 }

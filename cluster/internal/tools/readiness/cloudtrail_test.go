@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,7 +51,7 @@ func countEncrypts(path string) (n int, skipped []string, err error) {
 			n++
 		}
 		return nil
-	}, func(name string) { skipped = append(skipped, filepath.Base(name)) })
+	}, func(name, _ string) { skipped = append(skipped, filepath.Base(name)) })
 	return n, skipped, err
 }
 
@@ -68,7 +69,6 @@ var formats = map[string]struct {
 	"byte order mark":    {"\ufeff" + logFile, 2},
 	"UTF-16":             {inUTF16(logFile), 2},
 	"no records":         {`{"Records":[]}`, 0},
-	"empty":              {"", 0},
 	"beyond record size": {`{"Records":[` + strings.Repeat(strings.Repeat(" ", 6<<20)+oneRecord+",", 3) + oneRecord + `]}`, 4},
 }
 
@@ -91,6 +91,15 @@ func TestDamagedInputIsRejected(t *testing.T) {
 		{oneRecord + "]" + oneRecord, "invalid character"},
 		{oneRecord + "\nEVENTS\t1\n", "record 2: invalid character"},
 		{`{"Records":[1]}`, "expected CloudTrail records"},
+		{"", "the file is empty"},
+		{gzipped(" \n"), "the file is empty"},
+		{`{"eventsource":"kms.amazonaws.com","requestparameters":"{}"}`, "Athena's JSON: convert it with jq"},
+		{`"eventversion","useridentity","eventname","awsregion"` + "\n", "is CSV: download"},
+		{inUTF16("User name,Event time,Event name,AWS region\n"), "is CSV"},
+		{`{"events":[{"logStreamName":"s","message":"{}"}]}`, "CloudWatch Logs output"},
+		{`{"detail-type":"AWS API Call via CloudTrail","detail":` + oneRecord + `}`, "EventBridge"},
+		{"PK\x03\x04\x14\x00\xff", "ZIP archive: unzip it"},
+		{"EVENTS\tAKIA\t{}", "--output json"},
 		{`{"keys":[]}`, "expected CloudTrail records"},
 		{jsonText(trailRecord("Encrypt", someKey, "resources", "x")), "Resources"},
 		{`{"Records":[{"a":"` + strings.Repeat("x", maxRecordBytes), "limit of 16 MiB"},
@@ -112,16 +121,26 @@ func TestDirectory(t *testing.T) {
 	put(logs+"a.json.gz", gzipped(logFile))
 	put(logs+"b.json.gz", logFile) // a browser has unzipped it
 	put("AWSLogs/111122223333/CloudTrail-Digest/us-east-1/digest.json.gz", gzipped(digestFile))
-	put("AWSLogs/111122223333/Config/snapshot.json", `{"configurationItems":[]}`)
+	put("AWSLogs/111122223333/Config/snapshot.json", `{"configurationItems":["`+strings.Repeat("x", maxRecordBytes)+`"]}`)
+	put(path.Dir(logs)+"/._"+path.Base(logs)+"a.json.gz", "\x00\x05\x16\x07")
+	put(logs+"a.json.gz:Zone.Identifier", "[ZoneTransfer]\r\nZoneId=3\r\n")
+	put("desktop.ini", "[.ShellClassInfo]\r\n")
+	put("report.json", "") // the shell creates it before the command runs
 	put(".DS_Store", "\x00\x00\x00\x01Bud1\x00")
 	link := filepath.Join(t.TempDir(), "link")
 	kmstest.OK(t, os.Symlink(dir, link))
-	if n, skipped, err := countEncrypts(link); n != 4 || !slices.Equal(skipped, []string{".DS_Store", "snapshot.json"}) {
+	others := []string{".DS_Store", "snapshot.json", "desktop.ini", "report.json"}
+	if n, skipped, err := countEncrypts(link); n != 4 || !slices.Equal(skipped, others) {
 		t.Errorf("read %d records and skipped %v: %v", n, skipped, err)
 	}
-	put(logs+"c.json.gz", "<Error>AccessDenied</Error>")
-	if _, _, err := countEncrypts(dir); !strings.Contains(fmt.Sprint(err), "c.json.gz") {
-		t.Errorf("a damaged log file: got %v", err)
+	for _, c := range [][2]string{
+		{logs + "c.json.gz", "<Error>AccessDenied</Error>"}, {logs + "c.json.gz", ""}, {"lookup.json", `{"Events":[{"a"x`},
+	} {
+		put(c[0], c[1])
+		if _, _, err := countEncrypts(dir); !strings.Contains(fmt.Sprint(err), c[0]) {
+			t.Errorf("%q: got %v", c, err)
+		}
+		kmstest.OK(t, os.Remove(filepath.Join(dir, c[0])))
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region"
 )
 
@@ -38,35 +38,24 @@ func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 	}
 }
 
-// command returns an AWS CLI command for the target Region, quoted for a shell.
-func (d *diagnosis) command(name string, args ...string) string {
-	words := []string{"aws kms", name, "--region", d.ReadyIn}
-	for _, arg := range args {
-		words = append(words, view.Quoted(arg))
-	}
-	return strings.Join(words, " ")
-}
-
 func (d *diagnosis) run() {
 	d.before, d.after = d.predictions[0], d.predictions[1]
 	d.own, d.replica = d.source.find(d.key), d.target.find(d.key)
-	switch id := d.key.ID; {
+	switch id, readErr := d.key.ID, d.readError(d.key); {
 	case d.group.Operation == "GenerateRandom": // has no key
 		d.checkAccess()
+	case readErr != nil:
+		d.found(unknown, "missing-key", "use credentials that may read the key in both Regions", "%v", readErr)
+		return
 	case d.own == nil:
-		if !d.accounts[d.key.Account] && d.ARN != "" {
-			d.Notes = append(d.Notes, "account "+d.key.Account+" in the records matches no key: seed without --account")
-		}
-		d.found(unknown, "missing-key", "if the key still exists, see what `meridian seed from` left out",
-			"the cluster has no key %s", cmp.Or(d.ARN, d.Name, "for records that name none"))
+		d.foundNoKey()
 		return
 	case !arn.IsMultiRegion(id):
 		const fix = "move the clients and their data to a new key from `aws kms create-key --multi-region`"
 		d.found(Fails, "single-region", fix, "%s is a single-Region key", id)
 		return
 	case d.replica == nil:
-		fix := "aws kms replicate-key --region " + d.own.primary + " --key-id " + id + " --replica-region " + d.ReadyIn
-		d.found(Fails, "no-replica", fix, "%s has no replica in %s", id, d.ReadyIn)
+		d.found(Fails, "no-replica", d.replicateFix(), "%s has no replica in %s", id, d.ReadyIn)
 		d.checkAlias()
 	default:
 		d.checkAlias()
@@ -74,12 +63,33 @@ func (d *diagnosis) run() {
 		d.checkAccess()
 	}
 	there := d.requestIn(d.ReadyIn, d.Use)
-	if allowedByKey := d.after.Allowed && !d.after.NeedsIAM; d.before.AssumedIAM && d.before.NeedsIAM && !allowedByKey {
+	allowedByKey := d.after.Allowed && !d.after.NeedsIAM
+	needsIAM := d.before.NeedsIAM && !allowedByKey
+	mayNeedIAM := d.implied() && gap(d.before.CasesWithIAM, d.after.Cases)
+	if d.before.AssumedIAM && (needsIAM || mayNeedIAM) {
 		addToSet(d.IAM, d.group.Caller, "kms:"+there.Permission+" on "+cmp.Or(there.Key, "*"))
 	}
 	if name, _ := arn.Parse(d.Name); name.Form.IsARN() {
 		addToSet(d.ARNs, d.Name, cmp.Or(there.Alias, there.Key))
 	}
+	if d.movesContext {
+		d.Notes = append(d.Notes, "in the encryption context of a service's request, "+
+			"an ARN of "+d.Region+" was evaluated as that of "+d.ReadyIn)
+	}
+}
+
+// foundNoKey reports a key that the source Region lacks.
+func (d *diagnosis) foundNoKey() {
+	fix := "if the key still exists, see what `meridian seed from` left out"
+	switch {
+	case d.ARN == "" || d.known[d.key.Account]:
+	case d.known[d.key.ID]:
+		d.Notes = append(d.Notes, "account "+d.key.Account+" in the records matches no key: seed without --account")
+	default:
+		fix = "check the same records with the keys of account " + d.key.Account
+	}
+	name := cmp.Or(d.ARN, d.Name, "for records that name none")
+	d.found(unknown, "missing-key", fix, "found no key %s", name)
 }
 
 func (d *diagnosis) checkAlias() {
@@ -87,29 +97,37 @@ func (d *diagnosis) checkAlias() {
 	is, _ := arn.ParseKey(d.after.AliasTarget)
 	switch args := []string{"--alias-name", d.alias, "--target-key-id", d.key.ID}; {
 	case d.alias == "" || is.ID == d.key.ID:
-	case was.ID != "" && was.ID != d.key.ID:
+	case was.ID != d.key.ID:
 		d.found(Fails, "fails-in-both", "name the old key by its ARN to decrypt or verify old data",
 			"%s no longer names %s, in %s either", d.alias, d.key.ID, d.Region)
 	case is.ID == "":
-		d.found(Fails, "alias", d.command("create-alias", args...), "%s does not exist in %s", d.alias, d.ReadyIn)
+		fix := d.command(d.risks().ofOpening, call("create-alias", d.ReadyIn, args...))
+		d.found(Fails, "alias", fix, "%s does not exist in %s", d.alias, d.ReadyIn)
 	default:
-		d.found(Fails, "alias", d.command("update-alias", args...), "%s names the unrelated key %s", d.alias, is)
+		risk := "the alias's users in " + d.ReadyIn + " could no longer decrypt or verify their data with it"
+		fix := d.command(risk, call("update-alias", d.ReadyIn, args...))
+		d.found(Fails, "alias", fix, "%s names the unrelated key %s", d.alias, is)
 	}
 }
 
 func (d *diagnosis) checkState() {
-	state, fix := "is "+d.replica.State, d.command("enable-key", "--key-id", d.key.ID)
-	switch {
-	case !d.after.Unusable && !d.lacksMaterial:
+	if !d.after.Unusable && !d.lacksMaterial {
 		return
+	}
+	state, risk := "is "+d.replica.State, d.risks().ofOpening
+	enable := call("enable-key", d.ReadyIn, "--key-id", d.key.ID)
+	var fix string
+	switch {
 	case d.replica.State == "Creating":
 		fix = "wait until the replica is Enabled"
 	case strings.HasSuffix(d.replica.State, "Deletion"):
-		fix = d.command("cancel-key-deletion", "--key-id", d.key.ID) + " && " + fix
-	case !strings.HasSuffix(d.replica.State, "Disabled"):
+		state = "is pending deletion"
+		fix = d.command(risk, call("cancel-key-deletion", d.ReadyIn, "--key-id", d.key.ID), enable)
+	case strings.HasSuffix(d.replica.State, "Disabled"):
+		fix = d.command(risk, enable)
+	default:
 		state = "lacks key material"
-		fix = "import the same key material into the replica with `" + d.command("import-key-material") +
-			"`, or if KMS generated it, wait for replication"
+		fix = caution(risk, "import the same material into the replica, or if KMS generated it, wait for replication")
 	}
 	d.found(Fails, "replica-state", fix, "%s %s in %s", d.key.ID, state, d.ReadyIn)
 }
@@ -135,8 +153,9 @@ func (d *diagnosis) checkAccess() {
 		d.foundKeySide(Fails, "")
 	default:
 		fix := "allow kms:" + d.request.Permission + " on " + cmp.Or(d.requestIn(d.ReadyIn, d.Use).Key, "*")
+		fix += " under the same conditions as in " + d.Region
 		if a.Reason != "no-identity" {
-			fix += ", which is denied (" + strings.TrimSpace(a.Reason+" "+a.By) + ")"
+			fix += "; it is denied (" + strings.TrimSpace(a.Reason+" "+a.By) + ")"
 		}
 		d.found(Fails, "iam-policy", fix, "IAM policies allow %s only in %s", d.group.Caller, d.Region)
 	}
@@ -155,8 +174,35 @@ func (d *diagnosis) lackingFacts() string {
 		return "the request's parameters"
 	case d.group.sessionPolicy && d.after.Allowed:
 		return "the caller's session policy"
+	case d.implied():
+		return ""
 	}
 	return strings.Join(d.after.Missing, ", ")
+}
+
+// implied reports whether the target allows the request for all unknown facts about the caller with which the source
+// does. Whether the caller's IAM policies allow it can be one of them. A node of an earlier release reports no cases.
+func (d *diagnosis) implied() bool {
+	b, a := &d.before, &d.after
+	canCompare := b.Allowed && b.Cases != nil && a.Cases != nil
+	return canCompare && !gap(b.Cases, a.Cases) && !gap(b.CasesWithIAM, a.CasesWithIAM)
+}
+
+// gap reports whether the same facts can lead to a case in which the source allows and one in which the target denies.
+func gap(source, target []policy.Case) bool {
+	for _, s := range source {
+		for _, t := range target {
+			possible := s.MayAllow && t.MayDeny
+			for id, favorable := range s.Favorable {
+				other, decided := t.Favorable[id]
+				possible = possible && (!decided || other == favorable)
+			}
+			if possible {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // foundKeySide reports the grant or key policy that allows the caller only in the source Region.
@@ -166,21 +212,27 @@ func (d *diagnosis) foundKeySide(result, suffix string) {
 	grant := slices.IndexFunc(grants, func(g kmsapi.GrantListEntry) bool { return *g.GrantId == d.before.Grant })
 	switch {
 	case d.after.Reason == "explicit-deny":
-		fix = "change this statement of the replica's policy: " + statement(d.replica.Policy, d.after.Statement)
+		fix = caution("a narrower Deny can also admit callers that "+d.Region+" denies",
+			"change this statement of the replica's policy: "+statement(d.replica.Policy, d.after.Statement))
 	case grant >= 0:
-		fix = d.command("create-grant", append([]string{"--key-id", d.key.ID}, grantArgs(grants[grant])...)...)
-		d.found(result, "grant", fix, "a grant allows %s only in %s%s", grantee(grants[grant]), d.Region, suffix)
+		g := grants[grant]
+		d.found(result, "grant", d.grantFix(g), "a grant allows %s only in %s%s", grantee(g), d.Region, suffix)
 		return
 	case d.before.Statement > 0:
-		text := moveRegion(statement(d.own.Policy, d.before.Statement), d.Region, d.ReadyIn)
-		fix = "add to the replica's policy: " + strings.ReplaceAll(text, `"PRIMARY"`, `"REPLICA"`)
+		text := statement(d.replicaPolicy(), d.before.Statement)
+		if d.movesContext {
+			text = strings.ReplaceAll(text, ":"+d.Region+":", ":"+d.ReadyIn+":")
+		}
+		text = strings.ReplaceAll(text, `"PRIMARY"`, `"REPLICA"`)
+		fix = caution(d.risks().ofAllowing, "add to the replica's policy: "+text)
 	}
 	d.found(result, "key-policy", fix, "the policy of %s allows this only in %s%s", d.key.ID, d.Region, suffix)
 }
 
-// foundLabels reports the tags and aliases that IAM policies test and that differ between the Regions.
+// foundLabels reports the tags and aliases that policies test and that differ between the Regions.
 func (d *diagnosis) foundLabels() {
 	id := d.key.ID
+	risk := "it can change the access of every caller whose policies test the same"
 	for _, tag := range slices.Concat(d.own.TagList, d.replica.TagList) {
 		name := *tag.TagKey
 		value, inSource := d.own.tags[name]
@@ -189,15 +241,20 @@ func (d *diagnosis) foundLabels() {
 		if !d.after.NeedsTags || !tested || (value == other && inSource == inTarget) {
 			continue
 		}
-		fix := d.command("untag-resource", "--key-id", id, "--tag-keys", jsonText([]string{name}))
+		edit := call("untag-resource", d.ReadyIn, "--key-id", id, "--tag-keys", jsonText([]string{name}))
 		if inSource {
 			tag.TagValue = &value
-			fix = d.command("tag-resource", "--key-id", id, "--tags", jsonText([]kmsapi.Tag{tag}))
+			edit = call("tag-resource", d.ReadyIn, "--key-id", id, "--tags", jsonText([]kmsapi.Tag{tag}))
 		}
-		d.found(Fails, "tag", fix, "IAM policies test the tag %q of %s, which differs in %s", name, id, d.ReadyIn)
+		tester := "IAM policies test"
+		if strings.Contains(strings.ToLower(d.replica.Policy), strings.ToLower("aws:ResourceTag/"+name)) {
+			tester = "the key policy tests"
+		}
+		fix := d.command(risk, edit)
+		d.found(Fails, "tag", fix, "%s the tag %q of %s, which differs in %s", tester, name, id, d.ReadyIn)
 	}
 	if d.after.NeedsAliases {
-		fix := "give the replica the same aliases: " + strings.Join(d.own.Aliases, ", ")
+		fix := caution(risk, "give the replica the same aliases: "+strings.Join(d.own.Aliases, ", "))
 		d.found(Fails, "alias", fix, "IAM policies test the aliases of %s, which differ in %s", id, d.ReadyIn)
 	}
 }

@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -30,7 +31,7 @@ func TestKeyAndAliasCauses(t *testing.T) {
 		f.admin(east, "CreateAlias", object{"AliasName": "alias/a", "TargetKeyId": alone})
 		byAlias := trailRecord("Decrypt", alone, "requestParameters.keyId", "alias/a")
 		f.expect(f.check(byAlias), "fails alias no-replica", "kms:Decrypt on "+keyARN(west, alone),
-			"fix: aws kms replicate-key --region us-east-1 --key-id "+alone+" --replica-region eu-west-1\n",
+			"fix: aws kms replicate-key --region us-east-1 --key-id "+alone+" --replica-region eu-west-1 --policy '{",
 			"fix: aws kms create-alias --region eu-west-1 --alias-name alias/a --target-key-id "+alone+"\n")
 
 		// Every obstacle is reported at once, and the one with the most requests first.
@@ -39,12 +40,13 @@ func TestKeyAndAliasCauses(t *testing.T) {
 		f.admin(east, "CreateAlias", object{"AliasName": "alias/b", "TargetKeyId": id})
 		f.admin(west, "DisableKey", object{"KeyId": id})
 		r := f.check(trailRecord("Encrypt", id, "requestParameters.keyId", "alias/b"), trailRecord("DescribeKey", id))
-		f.expect(r, "fails alias key-policy replica-state", "aws kms update-alias", "fix: aws kms enable-key")
+		f.expect(r, "fails alias key-policy replica-state", "no longer decrypt or verify their data with it. If you accept it, use update-alias", "fix: aws kms enable-key")
 		if first := r.Findings[0]; first.Cause != "key-policy" || first.Requests != 2 {
 			t.Errorf("first finding: %+v", first)
 		}
 		f.admin(west, "ScheduleKeyDeletion", object{"KeyId": id})
-		f.expect(f.check(trailRecord("Encrypt", id)), "fails key-policy replica-state", "cancel-key-deletion")
+		f.expect(f.check(trailRecord("Encrypt", id)), "fails key-policy replica-state", "is pending deletion",
+			"fix: aws kms cancel-key-deletion")
 
 		imported := f.createKey(object{"Origin": "EXTERNAL"}, keyPolicy(delegate...))
 		f.expect(f.check(trailRecord("Encrypt", imported)), "fails replica-state", "lacks key material")
@@ -106,9 +108,9 @@ func TestFactsOfTheRecord(t *testing.T) {
 			{allow(appRole, office), []any{"vpcEndpointId", "vpce-1"}, "unknown missing-fact", "aws:SourceIp"},
 			{allow(appRole, office), []any{"sourceIPAddress", "AWS Internal"}, "unknown missing-fact", "aws:SourceIp"},
 			{allow(appRole, when("StringEquals", "aws:SourceVpce", "vpce-1")), nil, "unknown missing-fact", "aws:SourceVpce"},
-			{allow(appRole, when("StringEquals", "aws:PrincipalOrgID", "o-1")), nil, "unknown missing-fact", "OrgID"},
-			{allow(appRole, when("StringEquals", "aws:PrincipalTag/t", "x")), nil, "unknown missing-fact", "Tag/t"},
-			{allow(appRole, when("StringLike", "aws:UserAgent", "${aws:PrincipalTag/t}")), nil, "unknown missing-fact", "tag/t"},
+			{allow(appRole, when("StringEquals", "aws:PrincipalOrgID", "o-1")), nil, "works", ""},
+			{allow(appRole, when("StringEquals", "aws:PrincipalTag/t", "x")), nil, "works", ""},
+			{allow(appRole, when("StringLike", "aws:UserAgent", "${aws:PrincipalTag/t}")), nil, "works", ""},
 			{allow(appRole, when("StringLike", "aws:UserAgent", "Boto3/*")), nil, "works", ""},
 			{allow("*", when("StringLike", "aws:userid", "AROAEXAMPLEEXAMPLE123:*")), nil, "works", ""},
 			{allow("*", when("ArnEquals", "aws:PrincipalArn", appRole)), nil, "works", ""},
@@ -193,14 +195,26 @@ func TestRequestsThatDoNotCount(t *testing.T) {
 			trailRecord("Encrypt", single, "eventSource", "payment-cryptography.amazonaws.com"),
 			trailRecord("Encrypt", single, "userAgent", control.OperatorAgent),
 			trailRecord("GetKeyPolicy", single),
+			trailRecord("Encrypt", single, "eventType", "AwsVpceEvent"),
 		)
-		f.expect(r, "unknown", "nothing to evaluate in 10 records", "not evaluated (5 requests)", "AWS managed key")
+		f.expect(r, "unknown", "nothing to evaluate in 11 records", "not evaluated (5 requests)", "AWS managed key",
+			"not counted: 1 request that services made with 1 single-Region key")
 		if r.Requests[apart] != 4 || r.Requests[leftOut] != 1 {
 			t.Errorf("counts: %v", r.Requests)
 		}
 		foreign := []object{{"ARN": strings.Replace(keyARN(east, disabled), owner, partner, 1)}}
 		f.expect(f.check(trailRecord("Encrypt", disabled, "resources", foreign)), "unknown missing-key",
 			"account "+partner+" in the records matches no key", "left out shows as missing")
+
+		// An organization's trail has other accounts' requests. They matter only if the caller is ours.
+		works := trailRecord("Encrypt", f.keyWith(direct, direct))
+		foreign = []object{{"ARN": strings.Replace(keyARN(east, someKey), owner, partner, 1)}}
+		f.expect(f.check(works, trailRecord("Encrypt", someKey, "resources", foreign, "userIdentity.accountId", partner)), "works")
+		f.expect(f.check(trailRecord("GenerateRandom", "", "userIdentity.accountId", partner)), "unknown", "other accounts")
+		r = f.check(works, trailRecord("Encrypt", someKey, "resources", foreign))
+		if f.expect(r, "unknown missing-key", "the keys of account "+partner); strings.Contains(r.Text(0), "--account") {
+			t.Errorf("misleading note: %q", r.Notes)
+		}
 	})
 }
 
@@ -296,4 +310,118 @@ func TestTextFromRecordsStaysText(t *testing.T) {
 	if err != nil || json.Unmarshal(out, &got) != nil || got.EncryptionContextEquals["k"] != hostile {
 		t.Errorf("the shell reads the last argument of %s as %s (%v)", fix, out, err)
 	}
+}
+
+func deny(principal string, condition object) object {
+	s := allow(principal, condition)
+	s["Effect"], s["Action"] = "Deny", []string{"kms:Encrypt", "kms:Decrypt"}
+	return s
+}
+
+func TestSuccessShowsFactsAboutTheCaller(t *testing.T) {
+	outside := deny("*", when("StringNotEquals", "aws:PrincipalOrgID", "o-1"))
+	team := func(name string) object { return allow(appRole, when("StringEquals", "aws:PrincipalTag/team", name)) }
+	outsideAnd := func(key string) object {
+		return deny("*", object{"StringNotEquals": object{"aws:PrincipalOrgID": "o-1", key: "x"}})
+	}
+	homeRegion := allow(appRole, when("StringEquals", "aws:PrincipalTag/home", "${aws:RequestedRegion}"))
+	inCluster(t, nil, func(f *fixture) {
+		for name, c := range map[string]struct {
+			east, west []object
+			works, iam bool
+		}{
+			"same Deny":             {[]object{direct[0], outside}, []object{outside, team("a"), direct[0]}, true, false},
+			"same Deny, with IAM":   {[]object{delegate[0], outside}, []object{delegate[0], outside}, true, true},
+			"Deny of two facts":     {[]object{direct[0], outsideAnd("aws:PrincipalTag/t")}, []object{direct[0], outsideAnd("aws:PrincipalTag/t")}, true, false},
+			"either Allow":          {[]object{team("a"), team("b")}, []object{team("b"), team("c"), team("a")}, true, false},
+			"Allow or IAM":          {[]object{team("a"), delegate[0]}, []object{team("a"), delegate[0]}, true, true},
+			"one Allow is missing":  {[]object{team("a"), team("b")}, []object{team("a")}, false, false},
+			"IAM may have allowed":  {[]object{team("a"), delegate[0]}, []object{team("a")}, false, false},
+			"Deny only in west":     {direct, []object{direct[0], outside}, false, false},
+			"denied in east by now": {nil, []object{team("a")}, false, false},
+			"network":               {[]object{direct[0], outsideAnd("aws:SourceVpce")}, []object{direct[0], outsideAnd("aws:SourceVpce")}, false, false},
+			"compared with Region":  {[]object{homeRegion}, []object{homeRegion}, false, false},
+		} {
+			r := f.check(trailRecord("Encrypt", f.keyWith(c.east, c.west)))
+			if want := map[bool]string{true: Works, false: unknown}[c.works]; r.Result != want || (len(r.IAM) > 0) != c.iam {
+				t.Errorf("%s: want %s, and IAM %t:\n%s", name, want, c.iam, r.Text(0))
+			}
+		}
+	})
+}
+
+func TestRequestsThroughServices(t *testing.T) {
+	const invokedBy = "userIdentity.invokedBy"
+	via := func(region string) []object {
+		return []object{allow(appRole, when("StringEquals", "kms:ViaService", "s3."+region+".amazonaws.com"))}
+	}
+	secret := func(region, name string) string {
+		return "arn:aws:secretsmanager:" + region + ":" + owner + ":secret:" + name
+	}
+	secrets := func(region string) []object {
+		return []object{allow(appRole, when("StringLike", "kms:EncryptionContext:SecretARN", secret(region, "db*")))}
+	}
+	inCluster(t, nil, func(f *fixture) {
+		id := f.keyWith(via(east), via(west))
+		f.expect(f.check(trailRecord("Decrypt", id, invokedBy, "AWS Internal", contextField, object{"aws:s3:arn": "b"})), "works")
+		f.expect(f.check(trailRecord("Decrypt", id, invokedBy, "AWS Internal")), "unknown missing-fact", "kms:ViaService")
+		f.expect(f.check(trailRecord("Decrypt", f.keyWith(direct, direct), invokedBy, "AWS Internal")), "works")
+
+		read := func(id, name string, changes ...any) object {
+			return trailRecord("Decrypt", id, append(changes, contextField, object{"SecretARN": secret(east, name)})...)
+		}
+		service := []any{invokedBy, "secretsmanager.amazonaws.com"}
+		adapted, copied := f.keyWith(secrets(east), secrets(west)), f.keyWith(secrets(east), secrets(east))
+		f.expect(f.check(read(adapted, "db", service...)), "works", "evaluated as that of eu-west-1")
+		f.expect(f.check(read(copied, "db", service...)), "fails key-policy", secret(west, "db*"))
+		f.expect(f.check(read(copied, "db")), "works") // a client sends the same context
+		id = f.keyWith(direct, []object{allow(appRole, when("StringLike", "kms:EncryptionContext:SecretARN", secret(west, "a")))})
+		f.expect(f.check(read(id, "a", service...), read(id, "b", service...)), "fails key-policy", "1 would work, 1 would fail")
+
+		id = f.keyWith(nil, nil)
+		function := object{"aws:lambda:FunctionArn": "arn:aws:lambda:" + east + ":" + owner + ":function:web"}
+		f.admin(east, "CreateGrant", object{
+			"KeyId": id, "GranteePrincipal": appRole, "Operations": []string{"Decrypt"},
+			"Constraints": object{"EncryptionContextEquals": function},
+		})
+		r := f.check(trailRecord("Decrypt", id, contextField, function))
+		if f.expect(r, "fails grant", "fix: this has a risk"); strings.Contains(r.Findings[0].Fix, east) {
+			t.Errorf("the fix names the lost Region: %s", r.Findings[0].Fix)
+		}
+	})
+}
+
+func TestDescribeKeyIsNoUse(t *testing.T) {
+	inCluster(t, nil, func(f *fixture) {
+		used, idle, single := f.keyWith(direct, direct), f.keyWith(direct, nil), f.createKey(object{"MultiRegion": false}, "")
+		records := []object{trailRecord("Encrypt", used), trailRecord("Decrypt", single, "userIdentity.invokedBy", "s3.amazonaws.com")}
+		for _, id := range []string{used, idle, single, someKey} {
+			records = append(records, trailRecord("DescribeKey", id))
+		}
+		f.expect(f.check(records...), "works", "2 would work", keyARN(east, idle)+"\n    the key policies differ")
+
+		// A client's success shows nothing about the requests that a service makes with the same key.
+		id := f.keyWith([]object{direct[0], delegate[0]}, direct)
+		logs := trailRecord("Encrypt", id, "userIdentity", object{"type": "AWSService", "invokedBy": "logs.amazonaws.com"})
+		f.expect(f.check(trailRecord("Encrypt", id), logs), "works", keyARN(east, id)+"\n    the key policies differ")
+	})
+}
+
+func TestKeyFiltersTheReport(t *testing.T) {
+	inCluster(t, nil, func(f *fixture) {
+		good, bad := f.keyWith(direct, direct), f.createKey(object{}, "")
+		f.createKey(object{}, "") // has a warning
+		f.admin(east, "CreateAlias", object{"AliasName": "alias/good", "TargetKeyId": good})
+		for key, want := range map[string]string{"alias/good": "works", keyARN(west, good): "works", bad: "fails no-replica"} {
+			f.key = key
+			r := f.check(trailRecord("Encrypt", good), trailRecord("Encrypt", bad))
+			if f.expect(r, want, "1 request in"); len(r.Warnings) > 0 {
+				t.Errorf("%s: warnings for other keys: %v", key, r.Warnings)
+			}
+		}
+		f.key = "alias/typo"
+		if _, err := f.run(""); !errors.Is(err, client.ErrUsage) {
+			t.Errorf("an unknown key: got %v", err)
+		}
+	})
 }

@@ -15,6 +15,9 @@ import (
 
 // differences lists how the target Region's replica differs from a key in the source Region.
 func (c *check) differences(key, replica *regionalKey) (list []string) {
+	if err := c.readError(key.key); err != nil {
+		return []string{err.Error()}
+	}
 	if replica == nil {
 		return []string{"no replica in " + c.ReadyIn}
 	}
@@ -23,8 +26,8 @@ func (c *check) differences(key, replica *regionalKey) (list []string) {
 		for _, property := range append([]string{k.State}, k.Aliases...) {
 			addToSet(regions, property, k.key.Region)
 		}
-		for _, tag := range k.Tags {
-			addToSet(regions, "tag "+tag, k.key.Region)
+		for name, value := range k.tags {
+			addToSet(regions, "tag "+name+"="+value, k.key.Region)
 		}
 		for _, g := range k.GrantList {
 			addToSet(regions, "grant "+strings.Join(grantArgs(g), " "), k.key.Region)
@@ -35,19 +38,20 @@ func (c *check) differences(key, replica *regionalKey) (list []string) {
 			list = append(list, property+" only in "+in[0])
 		}
 	}
-	if !maps.Equal(effects(key.Policy, c.Region, c.ReadyIn), effects(replica.Policy, c.ReadyIn, c.Region)) {
+	if !maps.Equal(key.effects(c.ReadyIn), replica.effects(c.Region)) {
 		list = append(list, "the key policies differ")
 	}
 	return list
 }
 
-// effects reduces a key policy in the Region home to one entry for each effect, principal and action, so that
-// order, Sids, grouping and wildcards do not matter. It drops the values that name the Region away.
-func effects(text, home, away string) map[string]bool {
+// effects reduces the key policy to one entry for each effect, principal and action, so that order, Sids, grouping
+// and wildcards do not matter. An entry is true for a Deny. It drops the values that name the Region away.
+func (k *regionalKey) effects(away string) map[string]bool {
+	home := k.key.Region
 	local := func(values []string) (kept []string) {
 		for _, v := range values {
-			if v = jsonText(v); moveRegion(v, away, "") == v {
-				kept = append(kept, moveRegion(v, home, "HOME"))
+			if v = jsonText(v); swapRegions(v, away, "AWAY") == v {
+				kept = append(kept, swapRegions(v, home, "HOME"))
 			}
 		}
 		return slices.Compact(slices.Sorted(slices.Values(kept)))
@@ -57,37 +61,48 @@ func effects(text, home, away string) map[string]bool {
 		permissions = append(permissions, op.Name)
 	}
 	set := map[string]bool{}
-	doc, _ := policy.Parse(text)
+	doc, _ := policy.Parse(k.Policy)
 	for _, s := range cmp.Or(doc, new(policy.Document)).Statements {
 		var scope []string
 		for _, c := range s.Conditions {
 			scope = append(scope, fmt.Sprint(c.Operator, strings.ToLower(c.Key), local(c.Values)))
 		}
 		slices.Sort(scope)
-		if len(s.Resources) > 0 && len(local(s.Resources)) == 0 { // only the other Region's key
+		resources := slices.Concat(s.Resources, s.NotResources)
+		if resources != nil && matches(resources, k.key.String()) == (s.NotResources != nil) {
 			continue
 		}
 		for _, permission := range permissions {
-			covers := func(pattern string) bool {
-				matched, _ := path.Match(strings.ToLower(pattern), strings.ToLower("kms:"+permission))
-				return matched
-			}
-			if slices.ContainsFunc(slices.Concat(s.Actions, s.NotActions), covers) == (s.NotActions != nil) {
+			if matches(slices.Concat(s.Actions, s.NotActions), "kms:"+permission) == (s.NotActions != nil) {
 				continue
 			}
 			for _, p := range slices.Concat(s.Principals, s.NotPrincipals) {
 				p.Name = strings.TrimPrefix(strings.TrimSuffix(p.Name, ":root"), "arn:"+arn.PartitionOf(home)+":iam::")
-				set[fmt.Sprint(s.Deny, s.NotPrincipals != nil, p, permission, scope, local(s.NotResources))] = true
+				for _, name := range local([]string{p.Name}) { // a service principal can name a Region
+					set[fmt.Sprint(s.Deny, s.NotPrincipals, p.Type, name, permission, scope)] = s.Deny
+				}
 			}
 		}
 	}
 	return set
 }
 
-// moveRegion replaces a Region's name in JSON text: in KMS ARNs, in service hosts, and as a whole value.
-func moveRegion(text, from, to string) string {
-	return strings.NewReplacer(":kms:"+from+":", ":kms:"+to+":", "."+from+".amazonaws", "."+to+".amazonaws",
-		`"`+from+`"`, `"`+to+`"`).Replace(text)
+// matches reports whether a value matches one of a policy's patterns, ignoring case.
+func matches(patterns []string, value string) bool {
+	plain := func(s string) string { return strings.ReplaceAll(strings.ToLower(s), "/", "\x00") } // * matches a slash
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		matched, _ := path.Match(plain(pattern), plain(value))
+		return matched
+	})
+}
+
+// swapRegions exchanges two Regions' names in JSON text: in KMS ARNs, in service hosts, and as a whole value.
+func swapRegions(text, a, b string) string {
+	var pairs []string
+	for _, form := range []string{":kms:%s:", ".%s.amazonaws", `"%s"`} {
+		pairs = append(pairs, fmt.Sprintf(form, a), fmt.Sprintf(form, b), fmt.Sprintf(form, b), fmt.Sprintf(form, a))
+	}
+	return strings.NewReplacer(pairs...).Replace(text)
 }
 
 // grantArgs returns the arguments of `aws kms create-grant` that give the same access as a grant.
@@ -103,5 +118,8 @@ func grantArgs(g kmsapi.GrantListEntry) []string {
 }
 
 func grantee(g kmsapi.GrantListEntry) string {
-	return *cmp.Or(g.GranteePrincipal, g.GranteeServicePrincipal)
+	return text(cmp.Or(g.GranteePrincipal, g.GranteeServicePrincipal))
 }
+
+// text returns an optional string of the API, or "" if it is absent.
+func text(p *string) string { return *cmp.Or(p, new("")) }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -35,7 +36,8 @@ type object = map[string]any
 // fixture is a cluster of two Regions in virtual time.
 type fixture struct {
 	*bubbletest.Cluster
-	t *testing.T
+	t   *testing.T
+	key string // for Options.Key
 }
 
 func inCluster(t *testing.T, identity any, test func(*fixture)) {
@@ -44,7 +46,7 @@ func inCluster(t *testing.T, identity any, test func(*fixture)) {
 		if identity != nil {
 			o.Identity = &cluster.Identity{Path: "identity.yaml", Text: []byte(jsonText(identity))}
 		}
-		test(&fixture{bubbletest.New(t, bubbletest.Options{Options: o}), t})
+		test(&fixture{Cluster: bubbletest.New(t, bubbletest.Options{Options: o}), t: t})
 	})
 }
 
@@ -99,7 +101,8 @@ func (f *fixture) keyWith(inEast, inWest []object) string {
 func keyPolicy(statements ...object) string {
 	manage := allow(ownerRoot, nil)
 	manage["Action"] = strings.Fields("kms:Create* kms:Put* kms:Replicate* kms:Tag* kms:Disable* kms:Schedule* " +
-		"kms:Update* kms:Delete* kms:Rotate* kms:Import* kms:GetParameters* kms:List* kms:Revoke*")
+		"kms:Update* kms:Delete* kms:Rotate* kms:Import* kms:GetParameters* kms:List* kms:Revoke* " +
+		"kms:Enable* kms:Cancel* kms:GetKeyPolicy")
 	return jsonText(object{"Version": "2012-10-17", "Statement": append([]object{manage}, statements...)})
 }
 
@@ -120,20 +123,76 @@ func keyARN(region, id string) string { return "arn:aws:kms:" + region + ":" + o
 // run checks the audit log or, if path is set, CloudTrail files.
 func (f *fixture) run(path string) (*Report, error) {
 	time.Sleep(time.Second) // virtual time, in which the audit log is written
-	o := Options{Region: east, ReadyIn: west, External: path != "", Note: f.t.Logf}
+	o := Options{Region: east, ReadyIn: west, External: path != "", Key: f.key, Note: f.t.Logf}
 	return Run(f.t.Context(), controlapi.Inspect(f.Client()), o, path)
 }
 
 // check writes records as JSON lines, and checks them.
 func (f *fixture) check(records ...object) *Report {
 	f.t.Helper()
+	report, err := f.run(writeTrail(f.t, records))
+	kmstest.OK(f.t, err)
+	return report
+}
+
+func writeTrail(t testing.TB, records []object) string {
 	var lines strings.Builder
 	for _, r := range records {
 		lines.WriteString(jsonText(r) + "\n")
 	}
-	report, err := f.run(writeFile(f.t, "trail.jsonl", lines.String()))
-	kmstest.OK(f.t, err)
-	return report
+	return writeFile(t, "trail.jsonl", lines.String())
+}
+
+// shellWord matches one word of a command whose arguments view.Quoted has quoted.
+var shellWord = regexp.MustCompile(`(?:'[^']*'|\\'|[^\s'])+`)
+
+// applyFixes runs the fixes that are commands, as the AWS CLI would, and returns the operations that succeeded.
+func (f *fixture) applyFixes(r *Report) (applied []string) {
+	f.t.Helper()
+	camel := func(name string) (joined string) {
+		for part := range strings.SplitSeq(strings.TrimPrefix(name, "--"), "-") {
+			joined += strings.ToUpper(part[:1]) + part[1:]
+		}
+		return joined
+	}
+	run := func(command string) bool {
+		words := shellWord.FindAllString(command, -1)
+		operation, in, field := camel(words[2]), object{}, ""
+		for _, word := range words[3:] {
+			value := strings.ReplaceAll(strings.Trim(word, "'"), `'\''`, "'")
+			switch {
+			case strings.HasPrefix(word, "--"):
+				field = camel(word)
+			case field == "Operations":
+				list, _ := in[field].([]string)
+				in[field] = append(list, value)
+			case field == "Tags" || field == "TagKeys" || field == "Constraints":
+				in[field] = json.RawMessage(value)
+			default:
+				in[field] = value
+			}
+		}
+		region := in["Region"].(string)
+		delete(in, "Region")
+		if f.Client().Call(f.t.Context(), region, owner, operation, in, nil) != nil {
+			return false
+		}
+		applied = append(applied, operation)
+		_, err := f.Client().AwaitConverged(f.t.Context())
+		kmstest.OK(f.t, err)
+		return true
+	}
+	var pending []string
+	for _, finding := range r.Findings {
+		if strings.HasPrefix(finding.Fix, "aws kms ") {
+			pending = append(pending, strings.Split(finding.Fix, " && ")...)
+		}
+	}
+	for range 2 { // a command can depend on a later one, as an alias does on its replica
+		pending = slices.DeleteFunc(pending, run)
+	}
+	f.t.Logf("rejected: %q", pending)
+	return applied
 }
 
 func writeFile(t testing.TB, name, text string) string {

@@ -16,6 +16,10 @@ import (
 const (
 	kmsSource = "kms.amazonaws.com"
 	maxGroups = 20_000 // keeps the command below 200 MB
+
+	// Reasons for not evaluating a request.
+	servicesOwn          = "a service's own request"
+	servicesSingleRegion = "a service's request with a single-Region key"
 )
 
 // add counts a record, and adds it to its group if it is a client's successful use of a key in the source Region.
@@ -27,10 +31,15 @@ func (c *check) add(r *record) {
 	op, ok := kmsapi.Lookup(r.EventName)
 	usesKey := ok && (op.Kind == kmsapi.DataPlane || op.Name == "DescribeKey" || op.Name == "GetPublicKey")
 	fromClient := r.EventSource == kmsSource && r.UserAgent != control.OperatorAgent // seeding is audited too
-	if !usesKey || !fromClient || r.AWSRegion != c.Region || r.ErrorCode != "" {
+	// A network activity record repeats a request, as its VPC endpoint saw it.
+	duplicate := r.EventType == "AwsVpceEvent" || r.EventCategory == "NetworkActivity"
+	if !usesKey || !fromClient || duplicate || r.AWSRegion != c.Region || r.ErrorCode != "" {
 		return
 	}
 	g, id := c.newGroup(r)
+	if !slices.ContainsFunc(g.Keys, func(u *Use) bool { return c.reports(c.source.find(u.key)) }) {
+		return
+	}
 	c.From, c.To = min(cmp.Or(c.From, r.EventTime), r.EventTime), max(c.To, r.EventTime)
 	switch {
 	case c.groups[id] != nil:
@@ -38,9 +47,6 @@ func (c *check) add(r *record) {
 	case len(c.groups) < maxGroups:
 		c.groups[id] = g
 		c.Groups = append(c.Groups, g)
-		if g.Result == "" {
-			c.uses = append(c.uses, g.Keys...)
-		}
 	default:
 		c.Requests[unknown]++
 	}
@@ -59,7 +65,10 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 	}
 	g.sessionPolicy = r.Meridian.SessionPolicy || (who.Type == "FederatedUser" && !c.External)
 	for _, q := range r.Requests(c.External) {
-		g.Keys = append(g.Keys, c.newUse(q))
+		u := c.newUse(q)
+		// The Lambda runtime decrypts a function's variables as the function's role, without invokedBy.
+		u.forService = g.Via != "" || q.Context["aws:lambda:FunctionArn"] != ""
+		g.Keys = append(g.Keys, u)
 	}
 	if len(g.Keys) == 2 { // an alias may have moved since
 		for _, u := range g.Keys {
@@ -70,6 +79,7 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 	parts := []string{g.Caller, g.Via, g.Operation, g.Reason, strconv.FormatBool(g.sessionPolicy)}
 	for _, u := range g.Keys {
 		parts = append(parts, u.Name, u.ARN, strconv.FormatBool(u.lacksMaterial), strconv.FormatBool(u.incomplete))
+		parts = append(parts, u.request.ViaService, strconv.FormatBool(u.forService))
 		if g.Result != "" {
 			clear(u.Context)
 			continue
@@ -106,23 +116,25 @@ func (c *check) retired(key arn.Key) bool {
 	if k := c.source.find(key); k != nil {
 		return strings.HasSuffix(k.State, "Disabled") || strings.Contains(k.State, "Delet") // or pending deletion
 	}
-	return !c.External // `seed from` may have left it out instead
+	return !c.maybeOmitted && c.known[key.Account]
 }
 
 // exclude returns the result and the reason for requests that are not evaluated, or empty strings.
 func (c *check) exclude(r *record, g *Group) (result, reason string) {
 	serviceLinked := strings.Contains(g.Keys[0].request.Issuer, ":role/aws-service-role/")
-	if r.UserIdentity.Type == "AWSService" || serviceLinked || g.Via == "AWS Internal" || g.Via == g.Caller {
-		return apart, "a service's own request"
+	if r.UserIdentity.Type == "AWSService" || serviceLinked || g.Via == g.Caller {
+		return apart, servicesOwn
 	}
 	isManaged := func(alias string) bool { return strings.HasPrefix(alias, arn.AWSAliasPrefix) }
 	for _, u := range g.Keys {
 		switch k := c.source.find(u.key); {
 		case isManaged(u.alias), k != nil && slices.ContainsFunc(k.Aliases, isManaged):
 			return apart, "AWS managed key"
+		case c.External && !c.known[u.key.Account] && !c.known[u.key.ID] && !c.known[r.UserIdentity.AccountID]:
+			return apart, "caller and key of other accounts" // as in an organization's trail
 		case u.ARN == "":
-		case g.Via != "" && !arn.IsMultiRegion(u.key.ID): // the service's resources elsewhere have their own keys
-			return apart, "a service's request with a single-Region key"
+		case u.forService && !arn.IsMultiRegion(u.key.ID): // the service's resources elsewhere have their own keys
+			return apart, servicesSingleRegion
 		case c.retired(u.key):
 			return leftOut, "key since disabled or deleted"
 		}
@@ -146,6 +158,11 @@ func (c *check) keepTested(u *Use) (parts []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(u.Context)) {
 		class, valueTested := c.classes.Class(contextKey+name, u.Context[name])
+		if moved := moveARN(u.Context[name], c.Region, c.ReadyIn); u.forService && moved != u.Context[name] {
+			movedClass, _ := c.classes.Class(contextKey+name, moved)
+			class += "\x00moved " + movedClass
+			u.movesContext = true
+		}
 		nameClass, nameTested := c.classes.Class(contextNamesKey, name)
 		switch {
 		case valueTested:

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,23 +31,29 @@ import (
 
 // TestPredictionsMatchRealRequests builds a random account and sends random requests to one Region.
 // It then sends those that succeeded to the other Region, and compares the results with the predictions.
+// Last, it runs the suggested commands, and checks with more requests that they did no harm.
 func TestPredictionsMatchRealRequests(t *testing.T) {
 	sizetest.Slow(t)
 	first, seen := sizetest.Seed(t, 1), map[string]bool{}
 	for seed := first; seed < first+sizetest.Budget(t, 3); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			w := &randomAccount{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+			w := &randomAccount{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), regionalIAM: seed%3 == 0}
 			inCluster(t, w.identity(), func(f *fixture) {
 				w.fixture = f
-				for _, finding := range w.compare().Findings {
+				report := w.compare()
+				for _, finding := range report.Findings {
 					seen[finding.Cause] = true
+				}
+				for _, operation := range w.checkFixes(report) {
+					seen[operation] = true
 				}
 			})
 		})
 	}
-	for cause := range strings.FieldsSeq("single-region no-replica replica-state alias key-policy grant tag iam-policy") {
+	for cause := range strings.FieldsSeq(`single-region no-replica replica-state alias key-policy grant tag iam-policy
+		ReplicateKey CreateAlias CreateGrant EnableKey`) {
 		if !seen[cause] && first == 1 && sizetest.Budget(t, 3) >= 3 {
-			t.Errorf("no seed reached the cause %s", cause)
+			t.Errorf("no seed reached %s", cause)
 		}
 	}
 }
@@ -57,6 +64,9 @@ type randomAccount struct {
 	keys    []string // IDs; key i has the alias alias/k<i> in east
 	usage   map[string]string
 	callers []caller
+	logged  []sent // the requests that the report covers
+
+	regionalIAM bool // IAM policies may tell the Regions apart, which makes most fixes risky
 }
 
 type caller struct {
@@ -64,7 +74,7 @@ type caller struct {
 	endpoint.Endpoint
 }
 
-// sent is a request that succeeded in east.
+// sent is a request to east.
 type sent struct {
 	caller
 	operation string
@@ -112,6 +122,8 @@ func (w *randomAccount) condition() object {
 	)
 }
 
+var regionalCondition = regexp.MustCompile(`Region|ResourceAliases`)
+
 func (w *randomAccount) iamPolicy() []object {
 	statements := []object{{"Effect": "Allow", "Action": "sts:*", "Resource": "*"}}
 	for range 1 + w.IntN(3) {
@@ -127,7 +139,9 @@ func (w *randomAccount) iamPolicy() []object {
 		case 4:
 			s["Effect"], s["Condition"] = "Deny", w.condition()
 		}
-		statements = append(statements, s)
+		if w.regionalIAM || !regionalCondition.MatchString(jsonText(s["Condition"])) {
+			statements = append(statements, s)
+		}
 	}
 	return []object{{"name": "own", "document": object{"Version": "2012-10-17", "Statement": statements}}}
 }
@@ -202,8 +216,8 @@ func (w *randomAccount) statements() (list []object) {
 	for range 1 + w.IntN(4) {
 		s := allow(pick(w, w.principal(), w.principal(), ownerRoot), pick(w, nil, w.condition()))
 		s["Action"] = pick(w, actions...)
-		if w.IntN(7) == 0 {
-			s = allow("*", w.condition())
+		if w.IntN(4) == 0 {
+			s = allow(pick(w, "*", w.principal()), pick(w, nil, w.condition(), w.condition()))
 			s["Effect"], s["Action"] = "Deny", actions[3+w.IntN(2)]
 		}
 		list = append(list, s)
@@ -218,7 +232,7 @@ func (w *randomAccount) addKey() {
 		object{"KeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"})
 	in["MultiRegion"], in["Policy"] = w.IntN(10) > 0, keyPolicy(w.statements()...)
 	westPolicy := pick(w, in["Policy"].(string), in["Policy"].(string), keyPolicy(w.statements()...))
-	if in["MultiRegion"] == false || w.IntN(10) == 0 {
+	if in["MultiRegion"] == false || w.IntN(5) == 0 {
 		westPolicy = ""
 	}
 	id := w.createKey(in, westPolicy)
@@ -244,7 +258,7 @@ func (w *randomAccount) addKey() {
 		}
 		inEastAndMaybeWest("CreateGrant", grant)
 	}
-	switch fate := w.IntN(14); {
+	switch fate := w.IntN(8); {
 	case westPolicy == "" || pendingImport:
 	case fate == 0:
 		w.admin(west, "DisableKey", object{"KeyId": id})
@@ -282,13 +296,13 @@ func (w *randomAccount) context() object {
 	return context
 }
 
-// sendRandom sends random requests to east, and returns those that succeed.
-func (w *randomAccount) sendRandom(n int) (succeeded []sent) {
+// sendRandom sends random requests to east.
+func (w *randomAccount) sendRandom(n int, callers []caller) (succeeded, denied []sent) {
 	type product struct{ context, data any }
 	products := map[string][]product{} // ciphertexts and MACs by key ARN
 	for range n {
 		i := w.IntN(len(w.keys))
-		s := sent{caller: pick(w, w.callers...), operation: pick(w, operationsFor[w.usage[w.keys[i]]]...)}
+		s := sent{caller: pick(w, callers...), operation: pick(w, operationsFor[w.usage[w.keys[i]]]...)}
 		in, made := object{"KeyId": w.keyName(i)}, product{}
 		if list := products[keyARN(east, w.keys[i])]; list != nil {
 			made = pick(w, list...)
@@ -311,22 +325,25 @@ func (w *randomAccount) sendRandom(n int) (succeeded []sent) {
 		case "GenerateMac", "VerifyMac":
 			in["Message"], in["MacAlgorithm"], in["Mac"] = "AAAA", "HMAC_SHA_256", made.data
 		}
-		if w.IntN(40) == 0 {
+		if w.IntN(40) == 0 && s.name != "pat" { // the partner's request without a key would be another account's
 			s.operation, in = "GenerateRandom", object{"NumberOfBytes": 8}
 		}
 		response, err := s.Call(w.t.Context(), east, s.operation, in)
 		kmstest.OK(w.t, err)
+		s.input, s.keys = in, keysIn(response)
+		if response.Code == "AccessDeniedException" {
+			denied = append(denied, s)
+		}
 		if response.Code != "" {
 			continue
 		}
-		s.input, s.keys = in, keysIn(response)
 		succeeded = append(succeeded, s)
 		data := cmp.Or(endpoint.Text(response.Output, "CiphertextBlob"), endpoint.Text(response.Output, "Mac"))
 		if data != "" && s.operation != "ReEncrypt" {
 			products[s.keys[0]] = append(products[s.keys[0]], product{in["EncryptionContext"], data})
 		}
 	}
-	return succeeded
+	return succeeded, denied
 }
 
 func keysIn(r endpoint.Response) (arns []string) {
@@ -337,7 +354,10 @@ func keysIn(r endpoint.Response) (arns []string) {
 }
 
 // resend reports whether a request succeeds in west, with the replicas of the same keys.
-func (w *randomAccount) resend(s sent) bool {
+func (w *randomAccount) resend(s sent) bool { return w.keysInWest(s) == fmt.Sprint(s.keys) }
+
+// keysInWest sends a request to west, and returns the keys that it used as ARNs of east, or "" if it failed.
+func (w *randomAccount) keysInWest(s sent) string {
 	in := maps.Clone(s.input)
 	for _, field := range []string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
 		if name, ok := in[field].(string); ok {
@@ -346,7 +366,34 @@ func (w *randomAccount) resend(s sent) bool {
 	}
 	response, err := s.Call(w.t.Context(), west, s.operation, in)
 	kmstest.OK(w.t, err)
-	return response.Code == "" && strings.ReplaceAll(fmt.Sprint(keysIn(response)), west, east) == fmt.Sprint(s.keys)
+	if response.Code != "" {
+		return ""
+	}
+	return strings.ReplaceAll(fmt.Sprint(keysIn(response)), west, east)
+}
+
+// checkFixes runs a report's commands. Then west must allow nothing new that east denies, also to callers that the
+// report has not seen, and must serve what it served before with the same keys. It returns the commands' operations.
+func (w *randomAccount) checkFixes(r *Report) []string {
+	succeeded, denied := w.sendRandom(1200, w.callers)
+	// One key's fix may complete a ReEncrypt whose other key was too permissive already.
+	denied = slices.DeleteFunc(denied, func(s sent) bool { return s.operation == "ReEncrypt" })
+	requests := slices.Concat(denied, succeeded, w.logged)
+	var before []string
+	for _, s := range requests {
+		before = append(before, w.keysInWest(s))
+	}
+	applied := w.applyFixes(r)
+	w.t.Logf("applied %v; %d requests are denied in east", applied, len(denied))
+	for i, s := range requests {
+		switch after := w.keysInWest(s); {
+		case before[i] != "" && after != before[i]:
+			w.t.Errorf("the fixes broke %s's %s %v", s.name, s.operation, s.input)
+		case before[i] == "" && after != "" && i < len(denied):
+			w.t.Errorf("the fixes allowed %s's %s %v, which east denies", s.name, s.operation, s.input)
+		}
+	}
+	return applied
 }
 
 // tally counts requests by caller, operation and the names of the keys, and then by result.
@@ -381,7 +428,9 @@ func (w *randomAccount) compare() *Report {
 	for range 14 {
 		w.addKey()
 	}
-	requests := w.sendRandom(1500)
+	inLog := slices.DeleteFunc(slices.Clone(w.callers), func(c caller) bool { return c.name == "cy" || c.name == "batch" })
+	w.logged, _ = w.sendRandom(1500, inLog)
+	requests := w.logged
 	w.admin(east, "DisableKey", object{"KeyId": w.keys[0]})
 	w.admin(east, "PutKeyPolicy", object{"KeyId": w.keys[1], "Policy": keyPolicy(w.statements()...)})
 	fromAudit, err := w.run("")
@@ -394,11 +443,19 @@ func (w *randomAccount) compare() *Report {
 	fromTrail, err := w.run(writeFile(w.t, "trail", trail.String()))
 	kmstest.OK(w.t, err)
 
+	used := map[string]bool{}
+	for _, s := range requests {
+		for _, key := range s.keys {
+			used[key] = used[key] || (s.operation != "DescribeKey" && !slices.Contains(s.keys, keyARN(east, w.keys[0])))
+		}
+	}
 	actual := tally{}
 	for _, s := range requests {
 		result, names := Fails, ""
 		if slices.Contains(s.keys, keyARN(east, w.keys[0])) {
 			result = leftOut
+		} else if s.operation == "DescribeKey" && !used[s.keys[2]] {
+			result = apart
 		} else if w.resend(s) {
 			result = Works
 		}

@@ -17,7 +17,7 @@ const (
 	Works   = "works"
 	Fails   = "fails"
 	unknown = "unknown"
-	apart   = "apart"    // a service's request, or one with an AWS managed key
+	apart   = "apart"    // not a client's use of a customer managed key; the group has the reason
 	leftOut = "left-out" // the key is no longer in use in the source Region
 )
 
@@ -33,8 +33,14 @@ type Report struct {
 	Groups   []*Group            `json:"groups"`
 	ARNs     map[string][]string `json:"arns"`     // the target's ARN for each one that clients send
 	IAM      map[string][]string `json:"iam"`      // by caller, what its IAM policies must allow
-	Warnings map[string][]string `json:"warnings"` // the differences of each multi-Region key without requests
+	Warnings map[string][]string `json:"warnings"` // the differences of the multi-Region keys that no result covers
 	Notes    []string            `json:"notes"`
+
+	// SingleRegion counts the requests that services made for callers with single-Region keys, which are apart.
+	SingleRegion struct {
+		Requests int `json:"requests"`
+		Keys     int `json:"keys"`
+	} `json:"singleRegion"`
 }
 
 // A Finding is an obstacle in the target Region.
@@ -75,6 +81,8 @@ type Use struct {
 	predictions   []region.Prediction    // of the source and the target
 	lacksMaterial bool                   // the target lacks the ciphertext's key material
 	incomplete    bool                   // the record lacks the request's parameters
+	forService    bool                   // a service sent it, and would name its resource in the target Region
+	movesContext  bool                   // that changes the encryption context
 }
 
 // summarize diagnoses the groups and completes the report.
@@ -83,23 +91,33 @@ func (c *check) summarize() {
 	if c.Requests[unknown] > 0 { // so far, only those beyond maxGroups
 		c.Notes = append(c.Notes, "only 20,000 distinct requests were evaluated, and the rest are unknown")
 	}
-	used := map[*regionalKey]bool{}
+	used, usedByService, singleRegion := map[arn.Key]bool{}, map[arn.Key]bool{}, map[arn.Key]bool{}
 	for _, g := range c.Groups {
 		for _, u := range g.Keys {
-			if u.predictions != nil {
+			switch {
+			case u.predictions != nil:
 				g.Result = cmp.Or(g.Result, Works)
 				(&diagnosis{check: c, Use: u, group: g}).run()
-				used[c.source.find(u.key)] = true
+				used[u.key] = true
+			case g.Reason == servicesOwn && g.Operation != "DescribeKey":
+				usedByService[u.key] = true
+			case g.Reason == servicesSingleRegion && !arn.IsMultiRegion(u.key.ID):
+				singleRegion[u.key] = true
 			}
+		}
+		if g.Reason == servicesSingleRegion {
+			c.SingleRegion.Requests += g.Requests
 		}
 		c.Requests[g.Result] += g.Requests
 	}
+	c.SingleRegion.Keys = len(singleRegion)
 	c.Findings = slices.AppendSeq(c.Findings, maps.Values(c.findings))
 	slices.SortFunc(c.Findings, func(a, b *Finding) int {
 		return cmp.Or(b.Requests-a.Requests, cmp.Compare(a.Message+a.Fix+a.Key, b.Message+b.Fix+b.Key))
 	})
 	for _, k := range c.source {
-		if !used[k] && arn.IsMultiRegion(k.key.ID) && !c.retired(k.key) {
+		covered := used[k.key] && !usedByService[k.key]
+		if !covered && c.reports(k) && arn.IsMultiRegion(k.key.ID) && !c.retired(k.key) {
 			addToSet(c.Warnings, k.key.String(), c.differences(k, c.target.find(k.key))...)
 		}
 	}
@@ -144,6 +162,10 @@ func (r *Report) Text(limit int) string {
 		line("%s in %s, %s to %s", view.Count(n[Works]+n[Fails]+n[unknown], "request"), r.Region, r.From, r.To)
 		line("in %s: %d would work, %d would fail, %d unknown", r.ReadyIn, n[Works], n[Fails], n[unknown])
 	}
+	if n := r.SingleRegion; n.Requests > 0 {
+		line("not counted: %s that services made with %s",
+			view.Count(n.Requests, "request"), view.Count(n.Keys, "single-Region key"))
+	}
 	for _, f := range r.Findings[:shown(len(r.Findings))] {
 		line("\n%s (%s): %s", f.Result, view.Count(f.Requests, "request"), f.Message)
 		table(f.Groups)
@@ -166,7 +188,7 @@ func (r *Report) Text(limit int) string {
 	}
 	section("clients must replace these ARNs", r.ARNs)
 	section("check that each caller's IAM policies allow", r.IAM)
-	section("warning: multi-Region keys without requests differ", r.Warnings)
+	section("warning: multi-Region keys differ where no request was evaluated", r.Warnings)
 	for _, note := range r.Notes[:shown(len(r.Notes))] {
 		line("note: %s", note)
 	}

@@ -1,0 +1,70 @@
+package readiness
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/aws/aws-sdk-go-v2/credentials"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+)
+
+// checkAccount is like check, but reads the keys through the KMS API.
+func (f *fixture) checkAccount(records ...object) *Report {
+	f.t.Helper()
+	file, root := f.Client().File, credentials.StaticCredentialsProvider{Value: client.DevelopmentKey(owner)}
+	e := endpoint.Endpoint{URL: "http://" + file.Addr(file.Port), HTTP: f.HTTP, Key: root}
+	o := Options{Region: east, ReadyIn: west, External: true, Note: f.t.Logf}
+	report, err := RunAccount(f.t.Context(), e, nil, o, writeTrail(f.t, records))
+	kmstest.OK(f.t, err)
+	return report
+}
+
+func TestAccountGivesTheClustersReport(t *testing.T) {
+	const third = "ap-south-1"
+	describe := allow(ownerRoot, nil)
+	describe["Action"] = "kms:DescribeKey"
+	synctest.Test(t, func(t *testing.T) {
+		o := cluster.Options{Regions: []string{east, west, third}, Nodes: 1}
+		f := &fixture{Cluster: bubbletest.New(t, bubbletest.Options{Options: o}), t: t}
+		open, closed := []object{describe, direct[0]}, []object{describe}
+		onlyPrimary := []object{describe, allow(appRole, when("StringEquals", "kms:MultiRegionKeyType", "PRIMARY"))}
+		works, granted, doomed, retired := f.keyWith(open, open), f.keyWith(closed, closed), f.keyWith(open, open), f.createKey(object{}, "")
+		f.admin(east, "CreateAlias", object{"AliasName": "alias/a", "TargetKeyId": works})
+		f.admin(west, "TagResource", object{"KeyId": f.keyWith(open, open), "Tags": []object{{"TagKey": "k", "TagValue": "v"}}})
+		f.admin(east, "CreateGrant", object{
+			"KeyId": granted, "GranteePrincipal": appRole, "Operations": []string{"Decrypt"},
+			"Constraints": object{"EncryptionContextSubset": object{"app": "shop"}},
+		})
+		f.admin(west, "ScheduleKeyDeletion", object{"KeyId": doomed})
+		f.admin(east, "ScheduleKeyDeletion", object{"KeyId": retired})
+		managed := endpoint.Text(f.admin(east, "DescribeKey", object{"KeyId": "alias/aws/s3"}), "KeyMetadata.KeyId")
+		replicaOnly := endpoint.Text(f.admin(third, "CreateKey", object{"MultiRegion": true}), "KeyMetadata.KeyId")
+		f.admin(third, "ReplicateKey", object{"KeyId": replicaOnly, "ReplicaRegion": east})
+		records := []object{
+			trailRecord("Encrypt", works),
+			trailRecord("Encrypt", works, "requestParameters.keyId", "alias/a"),
+			trailRecord("Decrypt", granted, contextField, object{"app": "shop"}),
+			trailRecord("Decrypt", f.keyWith(onlyPrimary, onlyPrimary)),
+			trailRecord("Decrypt", f.createKey(object{"MultiRegion": false}, "")),
+			trailRecord("Sign", f.createKey(object{"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}, keyPolicy(delegate...))),
+			trailRecord("Decrypt", doomed), trailRecord("Decrypt", retired), trailRecord("Decrypt", managed),
+			trailRecord("Decrypt", replicaOnly),
+		}
+		got, want := f.checkAccount(records...), f.check(records...)
+		f.expect(got, "fails alias grant key-policy no-replica replica-state single-region",
+			"2 would work", "is pending deletion", "replicate-key --region "+third, "AWS managed key")
+		if got.Notes, want.Notes = nil, nil; jsonText(got) != jsonText(want) {
+			t.Errorf("got\n%s\nwant\n%s", got.Text(0), want.Text(0))
+		}
+
+		// A key that the account does not list has been deleted, but one that cannot be read is unknown.
+		f.expect(f.checkAccount(records[0], trailRecord("Encrypt", someKey)), "works", "since disabled or deleted")
+		f.expect(f.checkAccount(trailRecord("Encrypt", f.keyWith(open, direct))), "unknown missing-key",
+			"cannot read arn:aws:kms:"+west, "AccessDeniedException")
+	})
+}

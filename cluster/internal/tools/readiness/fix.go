@@ -1,0 +1,186 @@
+package readiness
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// A fix is a command only if it cannot do harm: afterwards the target Region allows nothing new that the source
+// denies, and nothing fails there that worked. So a command only adds what the source has, and only to a replica
+// that is as strict as the source's key. Any other fix is a description that starts with its risk.
+
+// risks holds the reasons why a change could let the target Region allow what the source denies. Empty means none.
+type risks struct {
+	ofAllowing string // copying one grant or Allow statement
+	ofOpening  string // making the replica usable or giving it an alias, which affects all whom it allows
+}
+
+// risks compares the key with its replica or, if it has none, with the one that replicateFix would create.
+func (d *diagnosis) risks() risks {
+	if d.own.risks != nil {
+		return *d.own.risks
+	}
+	replica := d.replica
+	if replica == nil {
+		replica = &regionalKey{OwnState: &control.OwnState{Policy: d.replicaPolicy()}, key: d.key, tags: d.own.tags}
+		replica.key.Region = d.ReadyIn
+	}
+	var r risks
+	own, other := d.own.effects(d.ReadyIn), replica.effects(d.Region)
+	if !includes(other, own, true) {
+		r.ofAllowing = "the replica's policy lacks a Deny of the key's policy in " + d.Region
+	} else if name := d.regionalTest(replica); name != "" {
+		r.ofAllowing = "a policy tests " + name + ", which can have another result in " + d.ReadyIn
+	}
+	r.ofOpening = r.ofAllowing
+	if !includes(own, other, false) || !includes(grantSet(d.own), grantSet(replica), false) {
+		r.ofOpening = "the replica's policy or grants allow more than those in " + d.Region
+	}
+	d.own.risks = &r
+	return r
+}
+
+// includes reports whether the effects in set include all those in part that deny, or else all those that allow.
+func includes(set, part map[string]bool, deny bool) bool {
+	for effect, denies := range part {
+		if _, found := set[effect]; denies == deny && !found {
+			return false
+		}
+	}
+	return true
+}
+
+// grantSet returns a key's grants in the form of [regionalKey.effects].
+func grantSet(k *regionalKey) map[string]bool {
+	set := map[string]bool{}
+	for _, g := range k.GrantList {
+		set[jsonText(grantArgs(g))] = false
+	}
+	return set
+}
+
+// regionalTest names a policy's test that can tell the replica from the key, or returns "". It ignores a Region's
+// name where [regionalKey.effects] has compared it.
+func (d *diagnosis) regionalTest(replica *regionalKey) string {
+	var tests []policy.Condition
+	for _, t := range slices.Concat(d.own.tests(), replica.tests()) {
+		if d.probe(t.Key, "") != "" {
+			t.Values = slices.DeleteFunc(slices.Clone(t.Values), func(v string) bool {
+				return swapRegions(jsonText(v), d.Region, d.ReadyIn) != jsonText(v)
+			})
+		}
+		tests = append(tests, t)
+	}
+	for _, t := range append(tests, d.iamTests...) {
+		text := strings.ToLower(fmt.Sprint(t.Key, t.Values)) // the values can have policy variables
+		differs := strings.Contains(text, "kms:multiregionkeytype") || strings.Contains(text, "kms:resourcealiases") ||
+			strings.Contains(text, "${aws:requestedregion")
+		if strings.Contains(text, "aws:resourcetag/") && !maps.Equal(d.own.tags, replica.tags) {
+			differs = true
+		}
+		if differs || slices.ContainsFunc(t.Values, func(v string) bool { return d.dependsOnRegion(t, v) }) {
+			return cmp.Or(t.Key, "the key's ARN")
+		}
+	}
+	return ""
+}
+
+// dependsOnRegion reports whether one of a test's values can make its result differ between the two Regions.
+func (d *diagnosis) dependsOnRegion(t policy.Condition, value string) bool {
+	probe := d.probe(t.Key, value)
+	if probe == "" {
+		return strings.Contains(value, d.Region) || strings.Contains(value, d.ReadyIn)
+	}
+	inSource := matches(t.Values, probe)
+	inTarget := matches(t.Values, strings.Replace(probe, d.Region, d.ReadyIn, 1))
+	if t.Operator == "Allow" { // allowing only the source's key is harmless
+		return inTarget && !inSource
+	}
+	return inTarget != inSource
+}
+
+// probe returns what a request to the source Region has for a condition key that includes the Region, to compare
+// with a policy's value. It returns "" for other keys. The empty key stands for the resource.
+func (d *diagnosis) probe(key, value string) string {
+	service, _, _ := strings.Cut(value, ".")
+	return map[string]string{
+		"": d.ARN, "aws:requestedregion": d.Region, "kms:viaservice": service + "." + d.Region + ".amazonaws.com",
+	}[strings.ToLower(key)]
+}
+
+// tests returns the conditions and resources of the key policy.
+func (k *regionalKey) tests() []policy.Condition {
+	doc, _ := policy.Parse(k.Policy)
+	return cmp.Or(doc, new(policy.Document)).Tests()
+}
+
+// call returns an operation of the AWS CLI for a Region, quoted for a shell.
+func call(operation, region string, args ...string) string {
+	words := []string{operation, "--region", region}
+	for _, arg := range args {
+		words = append(words, view.Quoted(arg))
+	}
+	return strings.Join(words, " ")
+}
+
+// command returns calls as a command if there is no risk, and otherwise as a description.
+func (d *diagnosis) command(risk string, calls ...string) string {
+	if risk != "" {
+		return caution(risk, "use "+strings.Join(calls, ", then "))
+	}
+	if d.before.AssumedIAM {
+		d.Notes = append(d.Notes, "the commands assume that IAM policies which were not given treat both Regions alike")
+	}
+	return "aws kms " + strings.Join(calls, " && aws kms ")
+}
+
+// caution puts the risk, if any, before the description of an edit.
+func caution(risk, edit string) string {
+	if risk == "" {
+		return edit
+	}
+	return "this has a risk: " + risk + ". If you accept it, " + edit
+}
+
+func (d *diagnosis) replicaPolicy() string {
+	return swapRegions(jsonText(json.RawMessage(d.own.Policy)), d.Region, d.ReadyIn)
+}
+
+// replicateFix creates a replica with the key's policy and tags. It would otherwise get the default policy.
+func (d *diagnosis) replicateFix() string {
+	args := []string{"--key-id", d.key.ID, "--replica-region", d.ReadyIn, "--policy", d.replicaPolicy()}
+	reserved := func(tag kmsapi.Tag) bool { return strings.HasPrefix(text(tag.TagKey), "aws:") }
+	if tags := slices.DeleteFunc(slices.Clone(d.own.TagList), reserved); len(tags) > 0 {
+		args = append(args, "--tags", jsonText(tags))
+	}
+	return d.command(d.risks().ofOpening, call("replicate-key", d.own.primary, args...))
+}
+
+// grantFix copies a grant to the replica. Its name and retiring principal let its owner find and retire it.
+func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
+	args := append([]string{"--key-id", d.key.ID}, grantArgs(g)...)
+	if text(g.Name) != "" {
+		args = append(args, "--name", *g.Name)
+	}
+	if g.RetiringServicePrincipal != nil {
+		args = append(args, "--retiring-service-principal", *g.RetiringServicePrincipal)
+	} else if g.RetiringPrincipal != nil {
+		args = append(args, "--retiring-principal", *g.RetiringPrincipal)
+	}
+	create := call("create-grant", d.ReadyIn, args...)
+	if d.movesContext && strings.Contains(jsonText(g.Constraints), ":"+d.Region+":") {
+		risk := "the grant is for a resource in " + d.ReadyIn + ", and the service creates one when you deploy that"
+		moved := strings.NewReplacer(":"+d.Region+":", ":"+d.ReadyIn+":", "."+d.Region+".", "."+d.ReadyIn+".")
+		return d.command(risk, moved.Replace(create))
+	}
+	return d.command(d.risks().ofAllowing, create)
+}

@@ -40,7 +40,8 @@ record Server(String endpoint, String accessCode, Process process) {
         command.addAll(flags);
         command.add("--output=json");
         try {
-            Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
+            Process process =
+                    new ProcessBuilder(command).redirectErrorStream(true).start();
             Json ready = awaitReady(process);
             // Only flags, such as an identity file, can close the control API.
             String accessCode = flags.isEmpty() ? "" : readAccessCode(ready);

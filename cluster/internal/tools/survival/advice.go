@@ -34,8 +34,8 @@ var adviceBySDK = map[string]advice{
 		retry:            "In the SDK for JavaScript, maxAttempts must be at least 2.",
 	},
 	"aws-sdk-java": {
-		timeout:          "In the SDK for Java 2, call overrideConfiguration(c -> c.apiCallTimeout(Duration.ofSeconds(2))).",
-		closedConnection: "In the SDK for Java 2, catch SdkClientException, or find it in the cause of a future's failure.",
+		timeout:          "In the SDK for Java 2, set apiCallTimeout(Duration.ofSeconds(2)) in overrideConfiguration.",
+		closedConnection: "In the SDK for Java 2, catch SdkClientException, also as the cause of a failed future.",
 		retry:            "In the SDK for Java 2, maxAttempts of the retryStrategy must be at least 2.",
 	},
 	"aws-sdk-java-v1": {

@@ -8,8 +8,8 @@ import (
 )
 
 // rejectedRequests diagnoses the errors that no fault injected, such as the use of an alias that exists
-// only in another Region. It returns a mistake for each distinct outcome, with its first request as evidence. If cause is
-// not nil, only the requests that are attributed to that fault count.
+// only in another Region. It returns a mistake for each distinct outcome, with its first request as evidence. If
+// cause is not nil, only the requests that are attributed to that fault count.
 func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 	// Keys are compared by resource, their ID or alias name, because an ARN differs between Regions.
 	type keyInRegion struct{ resource, region string }

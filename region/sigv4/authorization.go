@@ -148,8 +148,9 @@ func (a *authorization) readCredential(credential string) *kmsapi.Error {
 }
 
 // readSignedHeaders parses SignedHeaders. It requires the signature to cover the host, the date and
-// all x-amz-* headers, which include the operation name. X-Amz-Content-Sha256 is exempt, because it
-// must equal the hash of the body, which is always signed.
+// all x-amz-* headers, which include the operation name. Two are exempt, because what is signed fixes their
+// values: X-Amz-Content-Sha256 must be the hash of the body, and X-Amz-Security-Token must belong to the access
+// key. Some clients add the token after signing.
 func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHeader string) *kmsapi.Error {
 	if strings.Count(list, ";") >= maxSignedHeaders {
 		return incomplete("SignedHeaders lists more than %d headers.", maxSignedHeaders)
@@ -171,7 +172,8 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 	for name := range r.Header {
 		const amazon = "x-amz-"
 		isAmazon := len(name) >= len(amazon) && isHeader(name[:len(amazon)], amazon)
-		mustBeSigned := (isAmazon || name == dateHeader) && name != "X-Amz-Content-Sha256"
+		isExempt := name == "X-Amz-Content-Sha256" || name == "X-Amz-Security-Token"
+		mustBeSigned := (isAmazon || name == dateHeader) && !isExempt
 		if mustBeSigned && !signed(name) {
 			return kmsapi.Errorf(kmsapi.InvalidSignatureException,
 				"'%s' must be a 'SignedHeader' in the AWS Authorization.", truncate(name))

@@ -9,8 +9,8 @@
 //
 // An accepted request was signed with the access key's secret, for this service and a Region served
 // here, within five minutes of the current time. Its method, path, query, body, host, x-amz-*
-// headers and other signed headers are unmodified. Errors match the text and precedence of those
-// from AWS. Signatures are compared in constant time.
+// headers and other signed headers are unmodified, and its session token belongs to the access key.
+// Errors match the text and precedence of those from AWS. Signatures are compared in constant time.
 //
 // The signature is in the Authorization header or, for a presigned request, in the query string. A
 // presigned request is valid for X-Amz-Expires, at most one week.

@@ -419,3 +419,20 @@ func TestAttackPlusInQuery(t *testing.T) {
 		t.Errorf("a raw + was accepted in place of an encoded one: %v", apiErr)
 	}
 }
+
+func TestSessionTokenAddedAfterSigning(t *testing.T) {
+	for _, tt := range []struct {
+		id, token string
+		valid     bool
+	}{
+		{"ASIASESSION", "token", true},
+		{"ASIASESSION", "other", false},
+		{exampleID, "token", false},
+	} {
+		r := signed(t, tt.id, "", "us-east-1", "kms", exampleTime, "{}", nil)
+		r.Header.Set("X-Amz-Security-Token", tt.token)
+		if _, apiErr := verifier("", exampleTime).Verify(r, []byte("{}")); (apiErr == nil) != tt.valid {
+			t.Errorf("%+v: got %v", tt, apiErr)
+		}
+	}
+}

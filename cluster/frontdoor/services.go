@@ -64,11 +64,11 @@ func namesBucket(host string) bool {
 }
 
 // writeFor sends the response to req. The gateway builds its errors in KMS's JSON format, which
-// STS clients cannot parse, so for them it converts an error to XML.
+// STS clients cannot parse, so for them it converts an error to STS's format.
 func (r response) writeFor(w http.ResponseWriter, req *http.Request) {
 	if r.Status >= http.StatusBadRequest && sts.Matches(req) {
 		if apiErr := kmsapi.ParseError(r.Status, r.Body); apiErr != nil {
-			sts.WriteError(w, w.Header().Get(awsjson.RequestIDHeader), apiErr)
+			sts.WriteErrorFor(w, req, w.Header().Get(awsjson.RequestIDHeader), apiErr)
 			return
 		}
 	}

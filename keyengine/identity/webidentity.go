@@ -15,12 +15,17 @@ const InvalidIdentityToken = "InvalidIdentityToken"
 // maxWebToken is STS's limit on the length of a web identity token.
 const maxWebToken = 20000
 
+// sessionNameClaim is the claim with which an identity provider names the role session.
+const sessionNameClaim = "https://aws.amazon.com/role_session_name"
+
 // A WebToken holds the claims of an OpenID Connect ID token whose signature was not verified.
 type WebToken struct {
 	Issuer   string // iss, without https:// and a trailing slash
 	Subject  string // sub
 	Audience string // azp if present, and otherwise the first aud
-	claims   map[string]any
+	// SessionName is the name that the provider requires for the role session, or "" if it leaves that open.
+	SessionName string
+	claims      map[string]any
 }
 
 // ParseWebToken decodes a JSON Web Token and checks its validity period at now, in Unix
@@ -59,6 +64,13 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 	case seconds < notBefore:
 		return nil, kmsapi.Errorf(InvalidIdentityToken,
 			"The web identity token is not valid yet: the nbf claim is in the future.")
+	}
+	if name := t.claims[sessionNameClaim]; name != nil {
+		t.SessionName, _ = name.(string)
+		if !isSessionName(t.SessionName) {
+			return nil, kmsapi.Errorf(InvalidIdentityToken,
+				"The claim %s must be a string of 2 to 64 letters, digits and characters of _+=,.@-", sessionNameClaim)
+		}
 	}
 	t.Issuer = strings.TrimSuffix(strings.TrimPrefix(t.claim("iss")[0], "https://"), "/")
 	t.Subject, t.Audience = t.claim("sub")[0], t.audiences()[0]
@@ -126,6 +138,9 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	session, apiErr := in.check()
 	if apiErr != nil {
 		return nil, apiErr
+	}
+	if t.SessionName != "" && t.SessionName != in.SessionName {
+		return nil, invalid(in.SessionName, "roleSessionName", "Member must equal the token's claim "+sessionNameClaim)
 	}
 	account, role, ok := d.roleByARN(m.Partition, in.RoleARN)
 	if !ok {

@@ -85,7 +85,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := h.config.RequestID()
 	body, readErr := awsjson.ReadBody(w, r, maxBody)
 	if readErr != nil {
-		WriteError(w, id, readErr)
+		WriteErrorFor(w, r, id, readErr)
 		return
 	}
 	outcome := Outcome{RequestID: id, SourceIP: sourceIP(r), UserAgent: r.UserAgent()}
@@ -100,11 +100,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if apiErr != nil {
 		h.config.Logger.Debug("request rejected",
 			"request", id, "service", Service, "operation", outcome.Operation, "code", apiErr.Code)
-		WriteError(w, id, apiErr)
+		WriteErrorFor(w, r, id, apiErr)
 		return
 	}
 	h.config.Logger.Debug("request", "request", id, "service", Service, "operation", outcome.Operation)
-	write(w, id, http.StatusOK, out.envelope(id))
+	writeResult(w, r, id, outcome.Operation, out)
 }
 
 // sourceIP returns the IP address of the connection's peer.

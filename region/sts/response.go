@@ -1,9 +1,12 @@
 package sts
 
 import (
+	"encoding/json"
 	"encoding/xml"
+	"mime"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/identity"
@@ -14,95 +17,103 @@ import (
 // namespace is the XML namespace of STS responses.
 const namespace = "https://sts.amazonaws.com/doc/2011-06-15/"
 
-// result is an operation's output, which can wrap itself in a response envelope.
-type result interface{ envelope(requestID string) any }
-
-// response is the XML envelope of a successful response.
-type response[T any] struct {
-	XMLName   xml.Name
-	Result    T
-	RequestID string `xml:"ResponseMetadata>RequestId"`
-}
-
-// newResponse wraps result in an envelope element named after the operation.
-func newResponse[T any](operation, requestID string, result T) any {
-	return response[T]{
-		XMLName:   xml.Name{Space: namespace, Local: operation + "Response"},
-		Result:    result,
-		RequestID: requestID,
-	}
-}
+// result is an operation's output: a struct whose XMLName is the operation's name and "Result".
+type result any
 
 type getCallerIdentity struct {
-	XMLName xml.Name `xml:"GetCallerIdentityResult"`
-	ARN     string   `xml:"Arn"`
-	UserID  string   `xml:"UserId"`
+	XMLName xml.Name `xml:"GetCallerIdentityResult" json:"-"`
+	ARN     string   `xml:"Arn" json:"Arn"`
+	UserID  string   `xml:"UserId" json:"UserId"`
 	Account string
 }
 
-func (x *getCallerIdentity) envelope(id string) any { return newResponse("GetCallerIdentity", id, x) }
-
 type getSessionToken struct {
-	XMLName     xml.Name `xml:"GetSessionTokenResult"`
+	XMLName     xml.Name `xml:"GetSessionTokenResult" json:"-"`
 	Credentials credentials
 }
 
-func (x *getSessionToken) envelope(id string) any { return newResponse("GetSessionToken", id, x) }
-
 type getFederationToken struct {
-	XMLName       xml.Name `xml:"GetFederationTokenResult"`
+	XMLName       xml.Name `xml:"GetFederationTokenResult" json:"-"`
 	Credentials   credentials
 	FederatedUser struct {
-		ARN string `xml:"Arn"`
-		ID  string `xml:"FederatedUserId"`
+		ARN string `xml:"Arn" json:"Arn"`
+		ID  string `xml:"FederatedUserId" json:"FederatedUserId"`
 	}
 	PackedPolicySize *int `xml:",omitempty"`
 }
 
-func (x *getFederationToken) envelope(id string) any { return newResponse("GetFederationToken", id, x) }
-
 type assumeRole struct {
-	XMLName         xml.Name `xml:"AssumeRoleResult"`
-	SourceIdentity  string   `xml:",omitempty"`
-	AssumedRoleUser struct {
-		ARN string `xml:"Arn"`
-		ID  string `xml:"AssumedRoleId"`
-	}
+	XMLName          xml.Name `xml:"AssumeRoleResult" json:"-"`
+	SourceIdentity   string   `xml:",omitempty" json:",omitempty"`
+	AssumedRoleUser  assumedRoleUser
 	Credentials      credentials
 	PackedPolicySize *int `xml:",omitempty"`
 }
 
-func (x *assumeRole) envelope(id string) any { return newResponse("AssumeRole", id, x) }
+type assumedRoleUser struct {
+	ARN string `xml:"Arn" json:"Arn"`
+	ID  string `xml:"AssumedRoleId" json:"AssumedRoleId"`
+}
 
 // credentials holds session credentials in plaintext. It must be used only in responses.
 type credentials struct {
-	AccessKeyID     string `xml:"AccessKeyId"`
+	AccessKeyID     string `xml:"AccessKeyId" json:"AccessKeyId"`
 	SecretAccessKey string
 	SessionToken    string
-	Expiration      string
+	Expiration      string `json:"-"`
+	// ExpirationSeconds replaces Expiration in JSON, in which AWS gives a Unix time.
+	ExpirationSeconds int64 `xml:"-" json:"Expiration"`
 }
 
 func revealCredentials(s sessions.Issued) credentials {
-	return credentials{s.AccessKeyID, s.Secret.Reveal(), s.Token, s.Expires.Format(time.RFC3339)}
+	return credentials{s.AccessKeyID, s.Secret.Reveal(), s.Token, s.Expires.Format(time.RFC3339), s.Expires.Unix()}
 }
 
-// errorResponse is the XML envelope of an error.
+// writeResult sends the response to a successful request.
+func writeResult(w http.ResponseWriter, r *http.Request, requestID, operation string, out result) {
+	var envelope any = struct {
+		XMLName   xml.Name
+		Result    result
+		RequestID string `xml:"ResponseMetadata>RequestId"`
+	}{xml.Name{Space: namespace, Local: operation + "Response"}, out, requestID}
+	if wantsJSON(r) {
+		envelope = map[string]any{operation + "Response": map[string]any{
+			operation + "Result": out,
+			"ResponseMetadata":   map[string]string{"RequestId": requestID},
+		}}
+	}
+	write(w, r, requestID, http.StatusOK, envelope)
+}
+
+// wantsJSON reports whether JSON is the first media type that r accepts. The AWS SDKs expect XML.
+func wantsJSON(r *http.Request) bool {
+	first, _, _ := strings.Cut(r.Header.Get("Accept"), ",")
+	mediaType, _, _ := mime.ParseMediaType(first)
+	return mediaType == "application/json"
+}
+
+// errorResponse is the envelope of an error.
 type errorResponse struct {
-	XMLName   xml.Name `xml:"https://sts.amazonaws.com/doc/2011-06-15/ ErrorResponse"`
-	Type      string   `xml:"Error>Type"`
-	Code      string   `xml:"Error>Code"`
-	Message   string   `xml:"Error>Message"`
-	RequestID string   `xml:"RequestId"`
+	XMLName   xml.Name `xml:"https://sts.amazonaws.com/doc/2011-06-15/ ErrorResponse" json:"-"`
+	Error     struct{ Type, Code, Message string }
+	RequestID string `xml:"RequestId" json:"RequestId"`
 }
 
 // WriteError writes an API error in the STS XML format, translating KMS error codes.
 func WriteError(w http.ResponseWriter, requestID string, f *kmsapi.Error) {
+	WriteErrorFor(w, new(http.Request), requestID, f)
+}
+
+// WriteErrorFor is like [WriteError], but writes JSON if r asks for it.
+func WriteErrorFor(w http.ResponseWriter, r *http.Request, requestID string, f *kmsapi.Error) {
 	f = toSTSError(f)
-	out := errorResponse{Type: "Sender", Code: f.Code, Message: f.Message, RequestID: requestID}
+	out := errorResponse{RequestID: requestID}
+	out.Error.Type = "Sender"
+	out.Error.Code, out.Error.Message = f.Code, f.Message
 	if f.StatusCode() >= http.StatusInternalServerError {
-		out.Type = "Receiver"
+		out.Error.Type = "Receiver"
 	}
-	write(w, requestID, f.StatusCode(), out)
+	write(w, r, requestID, f.StatusCode(), out)
 }
 
 // toSTSError maps a KMS error code and HTTP status to their STS equivalents.
@@ -129,14 +140,18 @@ func toSTSError(f *kmsapi.Error) *kmsapi.Error {
 	return &kmsapi.Error{Code: code, Message: f.Message, Status: status}
 }
 
-// write sends v as an XML response.
-func write(w http.ResponseWriter, requestID string, status int, v any) {
-	body, err := xml.Marshal(v)
+// write sends v in the format that r asks for.
+func write(w http.ResponseWriter, r *http.Request, requestID string, status int, v any) {
+	marshal, contentType := xml.Marshal, "text/xml"
+	if wantsJSON(r) {
+		marshal, contentType = json.Marshal, "application/json"
+	}
+	body, err := marshal(v)
 	if err != nil {
 		body, status = nil, http.StatusInternalServerError
 	}
 	header := w.Header()
-	header.Set("Content-Type", "text/xml")
+	header.Set("Content-Type", contentType)
 	header.Set("X-Amzn-Requestid", requestID)
 	header.Set("Cache-Control", "no-store")
 	header.Set("Content-Length", strconv.Itoa(len(body)))

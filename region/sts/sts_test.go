@@ -2,6 +2,7 @@ package sts
 
 import (
 	"crypto/rand"
+	"encoding/json"
 	"encoding/xml"
 	"log/slog"
 	"net/http"
@@ -144,4 +145,29 @@ func FuzzRequests(f *testing.F) {
 			t.Errorf("response of %d bytes is too large", w.Body.Len())
 		}
 	})
+}
+
+func TestJSONResponses(t *testing.T) {
+	h := handler(t)
+	h.config.Now = func() time.Time { return time.Unix(2_000_000_000, 0) }
+	const identity = "Action=GetCallerIdentity" + v
+	for _, tt := range []struct{ accept, form, want string }{
+		{"application/json", identity, `{"GetCallerIdentityResponse":{"GetCallerIdentityResult":{"Arn":"arn:aws:iam::111122223333:user/staff/alice","UserId":"AIDA`},
+		{"Application/JSON; charset=utf-8, */*", identity, `"Account":"111122223333"},"ResponseMetadata":{"RequestId":"r-1"}}}`},
+		{"application/json", "Action=GetSessionToken" + v, `{"GetSessionTokenResult":{"Credentials":{"AccessKeyId":"ASIA`},
+		{"application/json", assume + "auditor", `{"AssumedRoleUser":{"Arn":"arn:aws:sts::111122223333:assumed-role/auditor/s1","AssumedRoleId":"AROA`},
+		{"application/json", assume + "auditor", `"Expiration":2000003600}`},
+		{"application/json", assume + "auditor&Polici=1", `{"Error":{"Type":"Sender","Code":"MalformedInput","Message":"Unexpected parameter: Polici"},"RequestId":"r-1"}`},
+		{"*/*", assume + "auditor", "<Expiration>2033-05-18T04:33:20Z</Expiration></Credentials>"},
+		{"text/xml, application/json", identity, "<GetCallerIdentityResult>"},
+	} {
+		r := httptest.NewRequest("POST", "/", strings.NewReader(tt.form))
+		r.Header.Set("Accept", tt.accept)
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, r)
+		isJSON := w.Header().Get("Content-Type") == "application/json"
+		if !strings.Contains(w.Body.String(), tt.want) || isJSON != json.Valid(w.Body.Bytes()) {
+			t.Errorf("%s, %s: got %v %s\nwant %s", tt.accept, tt.form, w.Header(), w.Body, tt.want)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package sts
 
 import (
+	"cmp"
 	"encoding/xml"
 
 	"github.com/meridian-kms/meridian/keyengine/identity"
@@ -10,17 +11,12 @@ import (
 const webIdentityAction = "AssumeRoleWithWebIdentity"
 
 type assumeRoleWithWebIdentity struct {
-	XMLName        xml.Name `xml:"AssumeRoleWithWebIdentityResult"`
-	Subject        string   `xml:"SubjectFromWebIdentityToken"`
-	Audience       string
-	Provider       string
-	AssumedRoleARN string `xml:"AssumedRoleUser>Arn"`
-	AssumedRoleID  string `xml:"AssumedRoleUser>AssumedRoleId"`
-	Credentials    credentials
-}
-
-func (x *assumeRoleWithWebIdentity) envelope(id string) any {
-	return newResponse(webIdentityAction, id, x)
+	XMLName         xml.Name `xml:"AssumeRoleWithWebIdentityResult" json:"-"`
+	Subject         string   `xml:"SubjectFromWebIdentityToken" json:"SubjectFromWebIdentityToken"`
+	Audience        string
+	Provider        string
+	AssumedRoleUser assumedRoleUser
+	Credentials     credentials
 }
 
 // assumeRoleWithWebIdentity implements the operation without verifying the token's signature, for
@@ -52,6 +48,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	if apiErr != nil {
 		return nil, apiErr
 	}
+	in.SessionName = cmp.Or(in.SessionName, token.SessionName)
 	caller := token.Caller(h.config.Partition, in.RoleARN)
 	if caller.Who.Account != "" { // an audit record needs an account
 		outcome.Caller = caller
@@ -69,11 +66,10 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	}
 	outcome.Issued = &issued
 	return &assumeRoleWithWebIdentity{
-		Subject:        token.Subject,
-		Audience:       token.Audience,
-		Provider:       caller.Who.Provider,
-		AssumedRoleARN: issued.Caller.Who.ARN,
-		AssumedRoleID:  issued.Caller.Who.UserID,
-		Credentials:    revealCredentials(issued),
+		Subject:         token.Subject,
+		Audience:        token.Audience,
+		Provider:        caller.Who.Provider,
+		AssumedRoleUser: assumedRoleUser{ARN: issued.Caller.Who.ARN, ID: issued.Caller.Who.UserID},
+		Credentials:     revealCredentials(issued),
 	}, nil
 }

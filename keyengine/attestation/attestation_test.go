@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/rsa"
 	"crypto/x509"
 	"errors"
@@ -295,4 +296,16 @@ func FuzzParse(f *testing.F) {
 		}
 		_, _ = d.Recipient()
 	})
+}
+
+func TestRecipientIDHas32Bytes(t *testing.T) {
+	enclave := attestationtest.NewEnclave()
+	sealed, err := attestation.Seal(rand.Reader, enclave.RSA(), []byte("x"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := sha256.Sum256(enclave.PublicKey())
+	if want := append([]byte{0x80, 32}, id[:]...); !bytes.Contains(sealed, want) {
+		t.Errorf("%x lacks the element %x", sealed, want)
+	}
 }

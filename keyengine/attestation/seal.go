@@ -115,7 +115,7 @@ func recipientInfos(random io.Reader, to *rsa.PublicKey, key []byte) ([]byte, er
 	id := sha256.Sum256(spki)
 	info := keyTransRecipientInfo{
 		Version:      version,
-		KeyID:        id[:20],
+		KeyID:        id[:], // 32 bytes, as in the responses of AWS
 		EncryptedKey: sealed,
 		Algorithm: algorithm(&b, oidOAEP(), oaepParameters{
 			Hash: hash, MGF: algorithm(&b, oidMGF1(), hash),

@@ -76,6 +76,10 @@ func (a Response) Missing() bool {
 	if strings.Contains(a.Code, "UnknownOperation") || strings.Contains(a.Code, "NotImplemented") {
 		return true
 	}
+	// MiniStack's and floci's codes. KMS's own UnsupportedOperationException is about a key, not an operation.
+	if a.Code == "InvalidAction" || a.Code == "UnsupportedOperation" {
+		return true
+	}
 	notImplemented := regexp.MustCompile(`(?i)not (yet )?(been )?implemented`)
 	return a.Status != http.StatusBadRequest && notImplemented.MatchString(a.Message)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -24,7 +25,8 @@ const aesKeyBytes = 32
 func (r *reader) localKMS(n *yaml.Node) {
 	var aliases []*yaml.Node
 	r.localFields(n, "the file", strictyaml.Members{
-		"Keys": r.localKeyGroups,
+		"Version": func(*yaml.Node) {}, // local-kms 4 does not check it, and each key shows its own format
+		"Keys":    r.localKeyGroups,
 		"Aliases": func(n *yaml.Node) {
 			r.List(n, "Aliases", maxKeys, func(n *yaml.Node) {
 				aliases = append(aliases, n)
@@ -40,14 +42,14 @@ func (r *reader) localKMS(n *yaml.Node) {
 	}
 }
 
-// localKeyGroups parses the Keys field, in which local-kms groups keys by type.
+// localKeyGroups parses the Keys field. local-kms 3 groups keys by type; earlier and later versions list them.
 func (r *reader) localKeyGroups(n *yaml.Node) {
-	if n.Kind == yaml.SequenceNode { // the legacy format, which has only AES keys
-		r.localKeys(r.localAES)(n)
+	if n.Kind == yaml.SequenceNode {
+		r.List(n, "the list of keys", maxKeys, r.localListedKey)
 		return
 	}
-	symmetric := strictyaml.Members{"Aes": r.localKeys(r.localAES), "Hmac": r.localKeys(r.localHMAC)}
-	asymmetric := strictyaml.Members{"Rsa": r.localKeys(r.localPair), "Ecc": r.localKeys(r.localPair)}
+	symmetric := strictyaml.Members{"Aes": r.localKeys(r.addAES), "Hmac": r.localKeys(r.addHMAC)}
+	asymmetric := strictyaml.Members{"Rsa": r.localKeys(r.addPair), "Ecc": r.localKeys(r.addPair)}
 	r.localFields(n, "Keys", strictyaml.Members{
 		"Symmetric":  func(n *yaml.Node) { r.localFields(n, "Symmetric", symmetric) },
 		"Asymmetric": func(n *yaml.Node) { r.localFields(n, "Asymmetric", asymmetric) },
@@ -90,8 +92,53 @@ func localID(name string) string {
 	return customkey.ID(name, false)
 }
 
-func (r *reader) localKeys(read func(*yaml.Node)) func(*yaml.Node) {
-	return func(n *yaml.Node) { r.List(n, "the list of keys", maxKeys, read) }
+// localKeys returns a parser for a list of keys of one type, which add completes and adds to the file.
+func (r *reader) localKeys(add func(localKey)) func(*yaml.Node) {
+	return func(n *yaml.Node) {
+		r.List(n, "the list of keys", maxKeys, func(n *yaml.Node) { add(r.localKey(n)) })
+	}
+}
+
+// localListedKey parses a key whose type follows from its own fields.
+func (r *reader) localListedKey(n *yaml.Node) {
+	switch k := r.localKey(n); {
+	case strings.HasPrefix(spec(&k.Key), "HMAC_"):
+		r.addHMAC(k)
+	case spec(&k.Key) != keyspec.SymmetricDefault, k.privateKey != nil && k.backing == nil:
+		r.addPair(k)
+	default:
+		r.addAES(k)
+	}
+}
+
+// localKey is a key of a local-kms seed file whose material is not decoded yet.
+type localKey struct {
+	Key
+	nextRotation string
+	backing      []*yaml.Node // oldest first
+	privateKey   *yaml.Node
+}
+
+// localKey parses a key in either format. Version 2 moved KeyId out of Metadata, and the material into Material.
+func (r *reader) localKey(n *yaml.Node) localKey {
+	k := localKey{Key: Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}}
+	material := strictyaml.Members{
+		"PrivateKeyPem": func(n *yaml.Node) { k.privateKey = n },
+		"BackingKeys": func(n *yaml.Node) {
+			r.List(n, "BackingKeys", maxBackingKeys, func(n *yaml.Node) { k.backing = append(k.backing, n) })
+		},
+	}
+	var outerID string
+	fields := strictyaml.Members{
+		"KeyId":           r.Text(&outerID),
+		"Metadata":        r.metadata(&k.Key),
+		"NextKeyRotation": r.Text(&k.nextRotation),
+		"Material":        func(n *yaml.Node) { r.localFields(n, "Material", material) },
+	}
+	maps.Copy(fields, material)
+	r.localFields(n, "a key", fields)
+	k.ID = cmp.Or(k.ID, outerID)
+	return k
 }
 
 // metadata returns a parser for the Metadata field of a local-kms key.
@@ -107,10 +154,10 @@ func (r *reader) metadata(k *Key) func(*yaml.Node) {
 	}
 }
 
-func (r *reader) localAES(n *yaml.Node) { r.addLocal(r.localSymmetric(n, true)) }
+func (r *reader) addAES(in localKey) { r.addLocal(r.localSymmetric(in, true)) }
 
-func (r *reader) localHMAC(n *yaml.Node) {
-	k := r.localSymmetric(n, false)
+func (r *reader) addHMAC(in localKey) {
+	k := r.localSymmetric(in, false)
 	k.Create.KeySpec = cmp.Or(k.Create.KeySpec, new(kmsapi.KeySpec("HMAC_256")))
 	k.Create.KeyUsage = cmp.Or(k.Create.KeyUsage, new(kmsapi.KeyUsageType("GENERATE_VERIFY_MAC")))
 	k.RotationDays = 0 // HMAC keys cannot rotate
@@ -120,20 +167,13 @@ func (r *reader) localHMAC(n *yaml.Node) {
 	r.addLocal(k)
 }
 
-// localSymmetric parses a symmetric key in the seed format of the local-kms emulator. BackingKeys
-// lists its materials, oldest first. The last is the current one, and the others become past rotations
-// if the key can rotate.
-func (r *reader) localSymmetric(n *yaml.Node, isAES bool) Key {
-	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
-	var nextRotation string
-	var backing []*yaml.Node
-	r.localFields(n, "a key", strictyaml.Members{
-		"Metadata":        r.metadata(&k),
-		"NextKeyRotation": r.Text(&nextRotation),
-		"BackingKeys": func(n *yaml.Node) {
-			r.List(n, "BackingKeys", maxBackingKeys, func(n *yaml.Node) { backing = append(backing, n) })
-		},
-	})
+// localSymmetric decodes the materials of a symmetric key. The last of its BackingKeys is the current one, and
+// the others become past rotations if the key can rotate.
+func (r *reader) localSymmetric(in localKey, isAES bool) Key {
+	k, backing := in.Key, in.backing
+	if in.privateKey != nil {
+		r.note(in.privateKey.Line, "key %s: ignoring PrivateKeyPem, because the key is symmetric", k.ID)
+	}
 	if len(backing) > 0 {
 		r.hex(backing[len(backing)-1], &k)
 	}
@@ -145,10 +185,10 @@ func (r *reader) localSymmetric(n *yaml.Node, isAES bool) Key {
 	case len(backing) > 1 && len(k.Material) == aesKeyBytes: // reader.add later rejects any other length
 		r.prependMaterials(&k, backing[:len(backing)-1])
 	}
-	if nextRotation != "" {
+	if in.nextRotation != "" {
 		k.RotationDays = 365
 		r.note(k.Line, "key %s: NextKeyRotation enables rotation, but the first rotation is a year from now, not on %s",
-			k.ID, nextRotation)
+			k.ID, in.nextRotation)
 	}
 	return k
 }
@@ -170,18 +210,13 @@ func (r *reader) prependMaterials(k *Key, earlier []*yaml.Node) {
 	k.rotations = materials[1:]
 }
 
-func (r *reader) localPair(n *yaml.Node) {
-	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
-	var pem *yaml.Node
-	r.localFields(n, "a key", strictyaml.Members{
-		"Metadata":      r.metadata(&k),
-		"PrivateKeyPem": func(n *yaml.Node) { pem = n },
-	})
-	if pem == nil {
-		r.Fail(n, "PrivateKeyPem is missing")
+func (r *reader) addPair(in localKey) {
+	k := in.Key
+	if in.privateKey == nil {
+		r.FailAt(k.Line, "PrivateKeyPem is missing")
 		return
 	}
-	r.pem(pem, &k)
+	r.pem(in.privateKey, &k)
 	if k.Create.KeyUsage == nil {
 		k.Create.KeyUsage = new(kmsapi.KeyUsageType("SIGN_VERIFY"))
 	}
@@ -193,7 +228,9 @@ func (r *reader) localAlias(n *yaml.Node, keys map[string]*Key, defined map[stri
 	var names []string
 	r.localFields(n, "an alias", strictyaml.Members{
 		"AliasName": func(n *yaml.Node) {
-			r.aliases(&names)(&yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Content: []*yaml.Node{n}})
+			name := *n
+			name.Value = "alias/" + strings.TrimPrefix(n.Value, "alias/") // local-kms 4 adds a missing prefix
+			r.aliases(&names)(&yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Content: []*yaml.Node{&name}})
 		},
 		"TargetKeyId": r.Text(&target),
 	})

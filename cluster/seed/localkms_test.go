@@ -1,6 +1,15 @@
 package seed_test
 
 import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/pem"
 	"fmt"
 	"strings"
 	"testing"
@@ -91,4 +100,81 @@ func TestRepeatedRotationDoesNothing(t *testing.T) {
 			t.Errorf("the key has %d rotations, want 1", len(out.Rotations))
 		}
 	})
+}
+
+func TestVersion2Keys(t *testing.T) {
+	pkcs8 := func(key any) []byte {
+		der, err := x509.MarshalPKCS8PrivateKey(key)
+		kmstest.OK(t, err)
+		return der
+	}
+	asPEM := func(der []byte) string {
+		return fmt.Sprintf("PrivateKeyPem: %q", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	}
+	secret := bytes.Repeat([]byte{0xab}, 48)
+	ecKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	kmstest.OK(t, err)
+	p256, edwards := pkcs8(ecKey), pkcs8(ed25519.NewKeyFromSeed(secret[:32]))
+	seedOnly := mlDSA44(t, asn1.RawValue{Class: asn1.ClassContextSpecific, Bytes: secret[:32]})
+	both := mlDSA44(t, struct{ Seed, Expanded []byte }{secret[:32], make([]byte, 2560)})
+	for _, tc := range []struct {
+		metadata, material string
+		want               []byte
+		wantError          string
+	}{
+		{"Description: orders", fmt.Sprintf("BackingKeys: [%x]", secret[:32]), secret[:32], ""},
+		{"KeySpec: HMAC_384, KeyUsage: GENERATE_VERIFY_MAC", fmt.Sprintf("BackingKeys: [%x]", secret), secret, ""},
+		{"KeySpec: ECC_NIST_P256, KeyUsage: KEY_AGREEMENT", asPEM(p256), p256, ""},
+		{"KeyUsage: SIGN_VERIFY", asPEM(p256), p256, ""},
+		{"KeySpec: ECC_NIST_EDWARDS25519, KeyUsage: SIGN_VERIFY", asPEM(edwards), edwards, ""},
+		{"KeySpec: ML_DSA_44, KeyUsage: SIGN_VERIFY", asPEM(seedOnly), seedOnly, ""},
+		{"KeySpec: ML_DSA_44, KeyUsage: SIGN_VERIFY", asPEM(both), seedOnly, ""},
+		{"KeySpec: RSA_2048, KeyUsage: SIGN_VERIFY", asPEM(p256), nil, "line 3: key material is not valid for key spec RSA_2048"},
+		{"KeySpec: RSA_2048, KeyUsage: SIGN_VERIFY", "", nil, "line 3: PrivateKeyPem is missing"},
+		{"KeySpec: SYMMETRIC_DEFAULT", "BackingKeys: [abcd]", nil, "line 3: key material is not valid"},
+	} {
+		text := fmt.Appendf(nil, "Version: 2\nKeys:\n- {KeyId: %s, Metadata: {%s}, Material: {%s}}\n"+
+			"Aliases: [{AliasName: alias/a, TargetKeyId: %[1]s}, {AliasName: b, TargetKeyId: %[1]s}]",
+			rotatedKey, tc.metadata, tc.material)
+		f, err := seed.Parse(text, builtin.Set())
+		if tc.wantError != "" {
+			if err == nil || !strings.Contains(err.Error(), tc.wantError) {
+				t.Errorf("%s: got %v, want %q", tc.metadata, err, tc.wantError)
+			}
+			continue
+		}
+		kmstest.OK(t, err)
+		kmstest.OK(t, f.AssignRegions([]string{east}))
+		k := f.Keys[0]
+		if k.ID != rotatedKey || !bytes.Equal(k.Material, tc.want) || fmt.Sprint(k.Aliases) != "[alias/a alias/b]" || f.Notes != nil {
+			t.Errorf("%s: got %+v with the notes %q", tc.metadata, k, f.Notes)
+		}
+	}
+}
+
+// mlDSA44 returns a PKCS #8 key with one of the forms of RFC 9881.
+func mlDSA44(t *testing.T, form any) []byte {
+	t.Helper()
+	inner, err := asn1.Marshal(form)
+	kmstest.OK(t, err)
+	der, err := asn1.Marshal(struct {
+		Version    int
+		Algorithm  pkix.AlgorithmIdentifier
+		PrivateKey []byte
+	}{0, pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 3, 17}}, inner})
+	kmstest.OK(t, err)
+	return der
+}
+
+func TestUnusedMaterialIsNoted(t *testing.T) {
+	for material, want := range map[string]string{
+		"Material: {BackingKey: [00]}":                                       `ignoring the unknown field "BackingKey" of Material`,
+		fmt.Sprintf("Material: {BackingKeys: [%064x], PrivateKeyPem: x}", 1): "ignoring PrivateKeyPem",
+	} {
+		f, err := seed.Parse(fmt.Appendf(nil, "Keys: [{KeyId: %s, %s}]", rotatedKey, material), builtin.Set())
+		kmstest.OK(t, err)
+		if len(f.Notes) != 1 || !strings.Contains(f.Notes[0], want) {
+			t.Errorf("%s: got the notes %q, want %q", material, f.Notes, want)
+		}
+	}
 }

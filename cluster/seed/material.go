@@ -1,6 +1,8 @@
 package seed
 
 import (
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/hex"
 	"encoding/pem"
 	"strings"
@@ -31,6 +33,7 @@ func (r *reader) pem(n *yaml.Node, k *Key) {
 	der, ok := block.Bytes, true
 	switch block.Type {
 	case "PRIVATE KEY":
+		der = withoutExpandedKey(der)
 	case "EC PRIVATE KEY":
 		der, ok = customkey.FromSEC1(der)
 	case "RSA PRIVATE KEY":
@@ -53,4 +56,24 @@ func (r *reader) pem(n *yaml.Node, k *Key) {
 		}
 		k.Create.KeySpec = new(kmsapi.KeySpec(found))
 	}
+}
+
+// withoutExpandedKey converts an ML-DSA key that has both its seed and its expanded form (RFC 9881), as OpenSSL
+// writes it, to the seed-only form that KMS imports. It returns any other PKCS #8 key unchanged.
+func withoutExpandedKey(der []byte) []byte {
+	var key struct {
+		Version    int
+		Algorithm  pkix.AlgorithmIdentifier
+		PrivateKey []byte
+	}
+	if _, err := asn1.Unmarshal(der, &key); err != nil {
+		return der
+	}
+	var both struct{ Seed, Expanded []byte }
+	if _, err := asn1.Unmarshal(key.PrivateKey, &both); err != nil {
+		return der
+	}
+	key.PrivateKey, _ = asn1.MarshalWithParams(both.Seed, "tag:0") // decoded values always encode
+	der, _ = asn1.Marshal(key)
+	return der
 }

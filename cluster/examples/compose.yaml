@@ -24,8 +24,8 @@ services:
       AWS_REGION: us-east-1
       AWS_DEFAULT_REGION: us-east-1
       # The built-in administrator. Unlike the root key "test", it can assume roles.
-      AWS_ACCESS_KEY_ID: AKIAMERIDIANADMIN000
-      AWS_SECRET_ACCESS_KEY: meridian-admin
+      AWS_ACCESS_KEY_ID: AKIAMERIDIANADMIN001
+      AWS_SECRET_ACCESS_KEY: public-test-secret
     depends_on:
       meridian: { condition: service_healthy }
 

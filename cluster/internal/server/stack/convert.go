@@ -16,8 +16,10 @@ import (
 // root user, and root users cannot assume roles.
 const (
 	AdminUser      = "meridian-admin"
-	AdminAccessKey = "AKIAMERIDIANADMIN000"
-	AdminSecret    = "meridian-admin"
+	AdminAccessKey = "AKIAMERIDIANADMIN001"
+	AdminSecret    = "public-test-secret"
+	// The secret of its older key is part of its ARN, which tools that mask secrets, such as Ansible, then corrupt.
+	oldAdminAccessKey, oldAdminSecret = "AKIAMERIDIANADMIN000", "meridian-admin"
 )
 
 const (
@@ -63,7 +65,7 @@ func (c *converter) convert(in iamPage) (account, error) {
 		c.out.Users = []entity{{
 			Name:     AdminUser,
 			Policies: []string{administratorARN},
-			Keys:     []accessKey{{ID: AdminAccessKey, Secret: AdminSecret}},
+			Keys:     []accessKey{{ID: AdminAccessKey, Secret: AdminSecret}, {ID: oldAdminAccessKey, Secret: oldAdminSecret}},
 		}}
 	}
 	c.convertPolicies(in.Policies)

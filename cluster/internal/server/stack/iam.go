@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 
@@ -30,6 +31,13 @@ type iamPage struct {
 	Keys        []accessKey `xml:"AccessKeyMetadata>member"`
 	Version     string      `xml:"Policy>DefaultVersionId"`
 	Document    string      `xml:"PolicyVersion>Document"`
+
+	Role           iamEntity
+	Attached       []string `xml:"AttachedPolicies>member>PolicyArn"`
+	PolicyNames    []string `xml:"PolicyNames>member"`
+	PolicyDocument string
+
+	warnings []string // about entities that the page lacks
 }
 
 // iamEntity is a user, group or role. Only the fields of its kind are set.
@@ -62,10 +70,20 @@ type iamPolicy struct {
 
 // authorizationDetails returns all users, groups, roles and customer managed policies.
 func (c iamClient) authorizationDetails(ctx context.Context) (iamPage, error) {
-	all, err := c.list(ctx, "GetAccountAuthorizationDetails", url.Values{
+	filter := url.Values{
 		"Filter.member.1": {"User"}, "Filter.member.2": {"Group"},
-		"Filter.member.3": {"Role"}, "Filter.member.4": {"LocalManagedPolicy"},
-	})
+		"Filter.member.3": {"LocalManagedPolicy"}, "Filter.member.4": {"Role"},
+	}
+	all, err := c.list(ctx, "GetAccountAuthorizationDetails", maps.Clone(filter))
+	if errors.Is(err, errInternal) {
+		// moto fails the whole listing if it cannot encode one role, such as a stack's role with an inline policy.
+		filter.Del("Filter.member.4")
+		all, err = c.list(ctx, "GetAccountAuthorizationDetails", filter)
+		if err == nil {
+			err = c.addEachRole(ctx, &all)
+		}
+		return all, err
+	}
 	if err != nil || len(all.Roles) == 0 {
 		return all, err
 	}
@@ -78,6 +96,52 @@ func (c iamClient) authorizationDetails(ctx context.Context) (iamPage, error) {
 		all.Roles[i].MaxSessionDuration = durations[all.Roles[i].ARN]
 	}
 	return all, err
+}
+
+// addEachRole reads the roles into all one at a time, and skips those that the backend fails to return.
+func (c iamClient) addEachRole(ctx context.Context, all *iamPage) error {
+	listed, err := c.list(ctx, "ListRoles", url.Values{})
+	if err != nil {
+		return err
+	}
+	for _, r := range listed.ListedRoles {
+		_, name := splitARN(r.ARN)
+		switch role, err := c.role(ctx, name); {
+		case err == nil:
+			all.Roles = append(all.Roles, role)
+		case errors.Is(err, errInternal), errors.Is(err, errNoSuchEntity):
+			all.warnings = append(all.warnings, "role "+name+" is skipped, because the emulator fails to return it")
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// role returns a role with all of its policies, as GetAccountAuthorizationDetails would.
+func (c iamClient) role(ctx context.Context, name string) (iamEntity, error) {
+	page, err := c.call(ctx, "GetRole", url.Values{"RoleName": {name}})
+	if err != nil {
+		return iamEntity{}, err
+	}
+	role := page.Role
+	page, err = c.list(ctx, "ListAttachedRolePolicies", url.Values{"RoleName": {name}})
+	if err != nil {
+		return iamEntity{}, err
+	}
+	role.Attached = page.Attached
+	page, err = c.list(ctx, "ListRolePolicies", url.Values{"RoleName": {name}})
+	if err != nil {
+		return iamEntity{}, err
+	}
+	for _, policy := range page.PolicyNames {
+		inline, err := c.call(ctx, "GetRolePolicy", url.Values{"RoleName": {name}, "PolicyName": {policy}})
+		if err != nil {
+			return iamEntity{}, err
+		}
+		role.RolePolicies = append(role.RolePolicies, iamInlinePolicy{policy, inline.PolicyDocument})
+	}
+	return role, nil
 }
 
 // accessKeys returns a user's access keys without their secrets.
@@ -114,6 +178,8 @@ func (c iamClient) list(ctx context.Context, action string, form url.Values) (al
 		all.Policies = append(all.Policies, page.Policies...)
 		all.ListedRoles = append(all.ListedRoles, page.ListedRoles...)
 		all.Keys = append(all.Keys, page.Keys...)
+		all.Attached = append(all.Attached, page.Attached...)
+		all.PolicyNames = append(all.PolicyNames, page.PolicyNames...)
 		if !page.IsTruncated {
 			return all, nil
 		}
@@ -125,7 +191,10 @@ func (c iamClient) list(ctx context.Context, action string, form url.Values) (al
 	}
 }
 
-var errNoSuchEntity = errors.New("no such entity")
+var (
+	errNoSuchEntity = errors.New("no such entity")
+	errInternal     = errors.New("the emulator failed with status 500")
+)
 
 // call sends one IAM Query API request to the backend emulator, and returns the result element of the XML
 // response. The error wraps errNoSuchEntity if the entity does not exist.
@@ -159,6 +228,8 @@ func (c iamClient) call(ctx context.Context, action string, form url.Values) (_ 
 	switch {
 	case out.ErrorCode == "NoSuchEntity":
 		return iamPage{}, errNoSuchEntity
+	case resp.StatusCode == http.StatusInternalServerError:
+		return iamPage{}, fmt.Errorf("%w and %.200q", errInternal, body)
 	case err != nil || resp.StatusCode != http.StatusOK || out.XMLName.Local != action+"Response":
 		return iamPage{}, fmt.Errorf("the emulator must provide IAM, but responded with status %d and %.200q",
 			resp.StatusCode, body)

@@ -52,6 +52,7 @@ func (c *call) mirrorIAM() (release func(), err error) {
 	if isReset {
 		c.onResponse(func(*http.Response) error { return mirrorFailed(c.mirror.syncAll(ctx)) })
 	} else {
+		c.warnOfKMSResources()
 		c.onResponse(c.mirrorChange)
 		c.onResponse(c.explainStackAlias) // clarifies the error for a template's alias to a Meridian key
 	}
@@ -198,7 +199,7 @@ func (m *accountMirror) sync(ctx context.Context, relistKeys bool) error {
 			m.remember(previous)
 			c := converter{account: m.iam.account, keys: m.keys, secrets: m.secrets, awsManaged: m.awsManaged}
 			next, err := c.convert(details)
-			m.warn(c.warnings)
+			m.warn(slices.Concat(details.warnings, c.warnings))
 			return next, err
 		})
 	})

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -35,7 +36,7 @@ func TestMirrorRequests(t *testing.T) {
 
 	// A key that is deleted while the mirror fails must not survive in its cache.
 	f.replaced = map[string]http.HandlerFunc{details: respond(http.StatusInternalServerError, "")}
-	change("DeleteAccessKey", details)
+	change("DeleteAccessKey", details+" "+details) // the second time without roles
 	f.replaced = nil
 	change("TagRole", details+" ListRoles ListAccessKeys")
 
@@ -122,5 +123,134 @@ func TestUserDeletedDuringSync(t *testing.T) {
 	}
 	if err := f.proxy().Sync(t.Context()); err != nil || !f.hasRole("app") {
 		t.Errorf("got %v, with the identity file:\n%s", err, f.file)
+	}
+}
+
+// withUnreadableRole makes the backend fail every listing that has the role "stack", as moto does. Its other
+// roles are "app", and "text" whose inline policy is not JSON.
+func (f *fixture) withUnreadableRole() {
+	result := func(w http.ResponseWriter, r *http.Request, text string) {
+		fmt.Fprintf(w, "<%[1]sResponse><R>%s</R></%[1]sResponse>", r.FormValue("Action"), text)
+	}
+	// paged responds with one page for each text.
+	paged := func(first, second string) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			if r.FormValue("Marker") == "" {
+				result(w, r, first+"<IsTruncated>true</IsTruncated><Marker>2</Marker>")
+				return
+			}
+			result(w, r, second)
+		}
+	}
+	listed := func(name string) string {
+		return "<Roles><member><Arn>" + prefix + "role/" + name + "</Arn></member></Roles>"
+	}
+	attached := func(arn string) string {
+		return "<AttachedPolicies><member><PolicyArn>" + arn + "</PolicyArn></member></AttachedPolicies>"
+	}
+	f.replaced = map[string]http.HandlerFunc{
+		"GetAccountAuthorizationDetails": func(w http.ResponseWriter, r *http.Request) {
+			if strings.Contains(r.Form.Encode(), "=Role") {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+			result(w, r, f.details)
+		},
+		"ListRoles": paged(listed("stack")+listed("text"), listed("app")),
+		"GetRole": func(w http.ResponseWriter, r *http.Request) {
+			boundary := "<PermissionsBoundary><PermissionsBoundaryArn>" + administratorARN + "</PermissionsBoundaryArn></PermissionsBoundary>"
+			rename := strings.NewReplacer("<RoleDetailList><member>", "<Role>", "</member></RoleDetailList>", "</Role>")
+			result(w, r, rename.Replace(role(r.FormValue("RoleName"), boundary)))
+		},
+		"ListAttachedRolePolicies": paged(attached(administratorARN), attached(denyAllARN)),
+		"ListRolePolicies":         paged("<PolicyNames><member>p</member></PolicyNames>", "<PolicyNames><member>q</member></PolicyNames>"),
+		"GetRolePolicy": func(w http.ResponseWriter, r *http.Request) {
+			document := allowKMS
+			switch r.FormValue("RoleName") {
+			case "stack":
+				w.WriteHeader(http.StatusInternalServerError)
+			case "text":
+				document = strings.ReplaceAll(allowKMS, `"`, "'")
+			}
+			result(w, r, "<PolicyDocument>"+document+"</PolicyDocument>")
+		},
+	}
+}
+
+func TestUnreadableRoleIsSkipped(t *testing.T) {
+	f := newFixture(t)
+	f.withUnreadableRole()
+	f.details = user("bob", "")
+	p := f.proxy()
+	for range 2 {
+		if w := callIAM(p, "CreateRole"); w.Code != http.StatusOK {
+			t.Fatalf("got %d %s", w.Code, w.Body)
+		}
+	}
+	policies := f.policiesOf(prefix + "role/app")
+	for _, want := range []string{"inline policy p", "inline policy q", administratorARN + denyAllARN, "within " + administratorARN} {
+		if !strings.Contains(policies, want) {
+			t.Errorf("the readable role has %q, want %q among them", policies, want)
+		}
+	}
+	if !f.hasRole("bob") {
+		t.Error("the user was not mirrored")
+	}
+	for _, name := range []string{"stack", "text"} {
+		if f.hasRole(name) || strings.Count(f.log.String(), "role "+name+" is skipped") != 1 {
+			t.Errorf("want the role %s to be skipped with one warning, got the log:\n%s", name, &f.log)
+		}
+	}
+}
+
+func TestOtherFailuresBesideUnreadableRole(t *testing.T) {
+	for action, status := range map[string]int{
+		"GetAccountAuthorizationDetails": http.StatusInternalServerError,
+		"ListRoles":                      http.StatusInternalServerError,
+		"GetRole":                        http.StatusServiceUnavailable,
+		"ListAttachedRolePolicies":       http.StatusForbidden,
+		"ListRolePolicies":               http.StatusForbidden,
+		"GetRolePolicy":                  http.StatusBadGateway,
+	} {
+		f := newFixture(t)
+		f.withUnreadableRole()
+		f.replaced[action] = respond(status, "")
+		if w := callIAM(f.proxy(), "CreateRole"); !strings.Contains(w.Body.String(), "IAMMirrorFailed") || f.file != nil {
+			t.Errorf("%s fails: got %d %s, with the identity file:\n%s", action, w.Code, w.Body, f.file)
+		}
+	}
+}
+
+func TestTemplateWithKMSResourceWarns(t *testing.T) {
+	for parameter, want := range map[string]bool{
+		"TemplateBody=AWS::KMS::Key":                    true,
+		"TemplateBody=AWS::S3::Bucket":                  false,
+		"TemplateURL=http://localhost/assets/keys.json": true,
+		"TemplateURL=http://localhost/assets/none.json": false,
+	} {
+		f := newFixture(t)
+		f.other = func(w http.ResponseWriter, r *http.Request) {
+			if r.Host == "localhost" && r.URL.Path == "/assets/keys.json" {
+				fmt.Fprint(w, `{"Type": "AWS::KMS::Alias"}`)
+			}
+		}
+		w := sendQuery(f.proxy(), "cloudformation", "test", "Action=CreateChangeSet&StackName=app&"+parameter)
+		if got := strings.Contains(f.log.String(), "seed file"); got != want || w.Code != http.StatusOK {
+			t.Errorf("%s: got status %d and the log %q", parameter, w.Code, &f.log)
+		}
+	}
+}
+
+func TestAdministratorHasBothKeys(t *testing.T) {
+	f := newFixture(t)
+	if err := f.proxy().Sync(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	keys := f.directory().AccessKeys("aws")
+	current, old := keys[AdminAccessKey].Caller, keys["AKIAMERIDIANADMIN000"].Caller
+	if old == nil || old.Who.ARN != current.Who.ARN {
+		t.Errorf("the older key belongs to %+v", old)
+	}
+	if identity := fmt.Sprint(current.Who, AdminAccessKey); strings.Contains(identity, AdminSecret) {
+		t.Errorf("the secret is part of %s", identity)
 	}
 }

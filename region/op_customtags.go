@@ -1,6 +1,7 @@
 package region
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"reflect"
@@ -10,13 +11,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-)
-
-// CreateKey tags that let a client choose a key's ID and material, for compatibility with other KMS
-// emulators.
-const (
-	tagID       = "_custom_id_"
-	tagMaterial = customkey.MaterialTag
 )
 
 // extractCustomTags removes the custom key ID and material tags from the request and returns their
@@ -31,9 +25,11 @@ func (st *state) extractCustomTags(in *kmsapi.CreateKeyRequest) (id string, mate
 		switch {
 		case t.TagKey == nil || t.TagValue == nil:
 			rest = append(rest, t)
-		case *t.TagKey == tagID:
+		case *t.TagKey == customkey.LocalStackIDTag:
 			id = *t.TagValue
-		case *t.TagKey == tagMaterial:
+		case *t.TagKey == customkey.FlociIDTag:
+			id = cmp.Or(id, *t.TagValue)
+		case *t.TagKey == customkey.MaterialTag:
 			material = t.TagValue
 		default:
 			rest = append(rest, t)
@@ -55,7 +51,7 @@ func (w *writer) createCustomKey(
 		defer clear(raw)
 		if err != nil || len(raw) == 0 {
 			return nil, kmsapi.Errorf(kmsapi.ValidationException,
-				"The value of tag %s must be base64-encoded key material.", tagMaterial)
+				"The value of tag %s must be base64-encoded key material.", customkey.MaterialTag)
 		}
 		spec, err := keyengine.NewKeySpec(w.Place, in)
 		if err != nil {
@@ -79,7 +75,7 @@ func (w *writer) createCustomKey(
 	}
 	if created == nil {
 		return nil, kmsapi.Errorf(kmsapi.AlreadyExistsException,
-			"Key ID %s, requested by tag %s, belongs to an existing or deleted key. Choose another ID.", id, tagID)
+			"Key ID %s, requested by a tag, belongs to an existing or deleted key. Choose another ID.", id)
 	}
 	return created, nil
 }

@@ -29,3 +29,31 @@ func TestCustomKeyIDSurvivesReelection(t *testing.T) {
 		}
 	})
 }
+
+func TestFlociTagChoosesKeyID(t *testing.T) {
+	const (
+		id, other  = "1234abcd-12ab-34cd-56ef-1234567890ab", "9999abcd-12ab-34cd-56ef-1234567890ab"
+		localStack = `{"TagKey":"_custom_id_","TagValue":"` + id + `"}`
+		overridden = `{"TagKey":"floci:override-id","TagValue":"` + other + `"}`
+	)
+	for _, tags := range []string{
+		`{"TagKey":"floci:override-id","TagValue":"` + id + `"}`, localStack + "," + overridden, overridden + "," + localStack,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fx := newFixtureWith(t, fixtureConfig{
+				place:     place,
+				regions:   []string{place.Region},
+				logger:    slog.New(slog.DiscardHandler),
+				choosable: true,
+			})
+			fx.lead(0)
+			synctest.Wait()
+			fx.do(0, "CreateKey", `{"Tags":[`+tags+`]}`, new(kmsapi.CreateKeyResponse))
+			var kept kmsapi.ListResourceTagsResponse
+			fx.do(0, "ListResourceTags", `{"KeyId":"`+id+`"}`, &kept)
+			if len(kept.Tags) != 0 {
+				t.Errorf("%s: the key has %d tags, want none", tags, len(kept.Tags))
+			}
+		})
+	}
+}

@@ -35,8 +35,8 @@ const (
 	inImageVar = "MERIDIAN_IN_IMAGE"
 )
 
-// applyEmulatorEnv fills the unset flags of `meridian serve` from the environment variables of LocalStack
-// and local-kms, so that Meridian can replace those emulators in an existing setup.
+// applyEmulatorEnv fills the unset flags of `meridian serve` from the environment variables of other
+// emulators, so that Meridian can replace them in an existing setup.
 func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	emulator := a.emulatorSettings(o)
 	o.emulator = emulator
@@ -61,12 +61,12 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	}
 	for _, name := range emulator.Ignored {
 		a.note("ignoring the environment variable %s: "+
-			"it is unsupported or its value is unusable (see docs/drop-in.md)", name)
+			"it is unsupported or overridden, or its value is unusable (see docs/drop-in.md)", name)
 	}
 	return nil
 }
 
-// emulatorSettings reads the environment variables of LocalStack and local-kms.
+// emulatorSettings reads the other emulators' environment variables.
 func (a *app) emulatorSettings(o *serveFlags) dropin.Settings {
 	if o.fullDropIn { // --full-drop-in also adopts the defaults of their container images
 		return dropin.FullFromEnvironment(a.env)

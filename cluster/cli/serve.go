@@ -52,9 +52,9 @@ default port.
 /_meridian/reset returns an in-memory cluster to its initial state, including the fixed clock
 and IDs.
 
---drop-in replaces LocalStack or local-kms. It accepts any access key and unsigned requests, runs
-init scripts, and reads those emulators' variables. --full-drop-in also follows the defaults of their
-container images, such as listening on all interfaces. See docs/drop-in.md.`,
+--drop-in replaces LocalStack, floci, MiniStack or local-kms. It accepts any access key and unsigned
+requests, runs init scripts, and reads those emulators' variables. --full-drop-in also follows the
+defaults of their container images, such as listening on all interfaces. See docs/drop-in.md.`,
 		Example: `  meridian serve
   meridian serve --detach --port 4600
   meridian serve --listen 0.0.0.0:4566 --public-credentials --data /data --seed-file keys.yaml
@@ -66,7 +66,7 @@ container images, such as listening on all interfaces. See docs/drop-in.md.`,
 	f := cmd.Flags()
 	o.Register(f)
 	o.upstream.register(cmd)
-	f.BoolVar(&o.dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
+	f.BoolVar(&o.dropIn, "drop-in", false, "enable compatibility with LocalStack, floci, MiniStack and local-kms")
 	f.BoolVar(&o.fullDropIn, "full-drop-in", false,
 		"like --drop-in, and also follow the defaults of those emulators' container images")
 	f.BoolVar(&o.healthCheck, "health-check", false,

@@ -1,19 +1,20 @@
-// Package dropin lets Meridian replace LocalStack or local-kms in existing setups. It implements
-// their health endpoints, init script directories and environment variables.
+// Package dropin lets Meridian replace LocalStack, floci, MiniStack or local-kms in existing setups. It
+// implements their health endpoints, init script directories and environment variables.
 //
 //	s := dropin.NewStages(dropin.InitDir, log)
 //	door.Also = dropin.Routes(s, version, reset) // serves /_localstack/...
 //	s.Run(ctx, dropin.Ready, env)
 //	settings := dropin.FromEnvironment(os.Getenv)
 //
-// Names and formats follow the documentation of LocalStack and local-kms.
+// Names and formats follow those emulators' documentation. Where they disagree, LocalStack's and local-kms's apply.
 package dropin
 
 import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"net/http"
+	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,33 +23,6 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
-
-// Routes returns a function that registers LocalStack's health, init status and state reset
-// endpoints. State reset requests are forwarded to the path reset.
-func Routes(s *Stages, version, reset string) func(*http.ServeMux) {
-	health := func(w http.ResponseWriter, r *http.Request) { s.serveHealth(w, r, version) }
-	return func(mux *http.ServeMux) {
-		mux.HandleFunc("GET /_localstack/health", health)
-		mux.HandleFunc("GET /health", health) // the path before LocalStack 1.3
-		mux.HandleFunc("GET /_localstack/info", func(w http.ResponseWriter, _ *http.Request) {
-			info := map[string]any{"version": version, "edition": "meridian", "is_license_activated": false}
-			writeJSON(w, http.StatusOK, info)
-		})
-		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.RawQuery == "" && r.Header.Get("Authorization") == "" {
-				return // a health check such as curl -f http://localhost:4566
-			}
-			api, _ := mux.Handler(&http.Request{Method: http.MethodPost, Host: r.Host, URL: r.URL})
-			api.ServeHTTP(w, r)
-		})
-		mux.Handle("GET /_localstack/init", s)
-		mux.Handle("GET /_localstack/init/{stage}", s)
-		mux.HandleFunc("POST /_localstack/state/reset", func(w http.ResponseWriter, r *http.Request) {
-			r.URL.Path = reset
-			mux.ServeHTTP(w, r)
-		})
-	}
-}
 
 // Settings holds the configuration read from other emulators' environment variables. An empty field
 // means that the variable is not set.
@@ -62,7 +36,7 @@ type Settings struct {
 	SeedRegion string
 	Account    string   // account of seeded keys and of callers without a known access key
 	Host       string   // host name by which clients reach the server
-	Ignored    []string // variables that are unsupported or have an unusable value
+	Ignored    []string // variables that are unsupported or overridden, or have an unusable value
 	// ExtraPort is a second port on which to serve all Regions, or 0.
 	ExtraPort int
 }
@@ -73,22 +47,26 @@ const (
 	seedFile = "/init/seed.yaml"
 )
 
-// FromEnvironment reads LocalStack's and local-kms's environment variables through env. It translates
-// them to Meridian's settings, and lists in s.Ignored those that are set but unsupported or unusable.
+// FromEnvironment reads the other emulators' environment variables through env. It translates them to
+// Meridian's settings, and lists in s.Ignored those that are set but unsupported or unusable. To find
+// the unsupported variables of floci and MiniStack, it also tries the names in the process's environment.
 func FromEnvironment(env func(string) string) (s Settings) {
-	s.Listen = listenAddress(env)
+	s.Listen = s.listenAddress(env)
 	s.Data = dataDirectory(env)
 	s.LogLevel = logLevel(env)
 	s.SeedFile = s.firstValid(env, exists, "KMS_SEED_PATH", "SEED_PATH")
 	if firstSet(env, "KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
 		s.SeedFile = seedFile // local-kms's default path
 	}
-	s.Account = s.firstValid(env, arn.ValidAccount, "KMS_ACCOUNT_ID", "ACCOUNT_ID")
+	s.Account = s.firstValid(env, arn.ValidAccount,
+		"KMS_ACCOUNT_ID", "ACCOUNT_ID", "FLOCI_DEFAULT_ACCOUNT_ID", "MINISTACK_ACCOUNT_ID")
 	// local-kms's variables set the Region of both seed file keys and clients. The others affect only clients.
 	s.SeedRegion = s.firstValid(env, arn.ValidRegion, "KMS_REGION", "REGION")
-	clientRegion := s.firstValid(env, arn.ValidRegion, "AWS_REGION", "AWS_DEFAULT_REGION", "DEFAULT_REGION")
+	clientRegion := s.firstValid(env, arn.ValidRegion,
+		"AWS_REGION", "AWS_DEFAULT_REGION", "DEFAULT_REGION", "FLOCI_DEFAULT_REGION", "MINISTACK_REGION")
 	s.Region = cmp.Or(s.SeedRegion, clientRegion)
-	hostAndPort := firstSet(env, "LOCALSTACK_HOST", "HOSTNAME_EXTERNAL", "LOCALSTACK_HOSTNAME")
+	hostAndPort := firstSet(env,
+		"LOCALSTACK_HOST", "HOSTNAME_EXTERNAL", "LOCALSTACK_HOSTNAME", "FLOCI_HOSTNAME", "MINISTACK_HOST")
 	s.Host, _, _ = strings.Cut(hostAndPort, ":")
 	unsupported := []string{
 		"USE_SSL", "CUSTOM_SSL_CERT_PATH", "EXTRA_CORS_ALLOWED_ORIGINS", "DISABLE_CORS_CHECKS", "INIT_SCRIPTS_PATH",
@@ -98,11 +76,61 @@ func FromEnvironment(env func(string) string) (s Settings) {
 			s.Ignored = append(s.Ignored, name)
 		}
 	}
+	s.ignoreUnfollowed(env)
 	return s
 }
 
+// inEffect returns the values that the variables of floci and MiniStack have if they agree with s.
+func (s *Settings) inEffect() map[string]string {
+	_, port, _ := net.SplitHostPort(s.Listen)
+	return map[string]string{
+		"FLOCI_PORT":               port,
+		"FLOCI_DEFAULT_REGION":     s.Region,
+		"FLOCI_DEFAULT_ACCOUNT_ID": s.Account,
+		"FLOCI_HOSTNAME":           s.Host,
+		"GATEWAY_PORT":             port,
+		"MINISTACK_REGION":         s.Region,
+		"MINISTACK_ACCOUNT_ID":     s.Account,
+		"MINISTACK_HOST":           s.Host,
+		"PERSIST_STATE":            "0",
+	}
+}
+
+// ignoreUnfollowed adds to s.Ignored each variable of floci and MiniStack whose value is not the one in effect,
+// because it is unsupported or another variable overrides it.
+func (s *Settings) ignoreUnfollowed(env func(string) string) {
+	inEffect := s.inEffect()
+	for _, name := range slices.Concat(withPrefix(env, "FLOCI_"), miniStackVariables(env)) {
+		if env(name) != inEffect[name] && !slices.Contains(s.Ignored, name) {
+			s.Ignored = append(s.Ignored, name)
+		}
+	}
+}
+
+// miniStackVariables returns the names of MiniStack's variables that are set. Those without its prefix may be
+// another program's, so they count only beside one that has it.
+func miniStackVariables(env func(string) string) []string {
+	names := withPrefix(env, "MINISTACK_")
+	if len(names) > 0 {
+		names = append(names, "GATEWAY_PORT", "PERSIST_STATE")
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return env(name) == "" })
+}
+
+// withPrefix returns the sorted names of the variables that have the prefix and a value in env. env cannot list
+// them, so it tries the supported names and those of the process's environment.
+func withPrefix(env func(string) string, prefix string) (names []string) {
+	for _, variable := range slices.AppendSeq(os.Environ(), maps.Keys(new(Settings).inEffect())) {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, prefix) && env(name) != "" {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // listenAddress returns the host:port that the other emulator would listen on, or "" if no variable sets it.
-func listenAddress(env func(string) string) string {
+func (s *Settings) listenAddress(env func(string) string) string {
 	address, _, _ := strings.Cut(env("GATEWAY_LISTEN"), ",") // the first of a list
 	if strings.Contains(address, ":") {
 		return address
@@ -110,10 +138,20 @@ func listenAddress(env func(string) string) string {
 	if address != "" {
 		return address + ":4566" // LocalStack's default port
 	}
-	if port := firstSet(env, "EDGE_PORT", "PORT"); port != "" {
-		return "0.0.0.0:" + port
+	// Kubernetes sets NAME_PORT to a URL for each Service, such as one named floci.
+	port := cmp.Or(firstSet(env, "EDGE_PORT", "PORT"), s.firstValid(env, isPort, "FLOCI_PORT"))
+	if port == "" && len(miniStackVariables(env)) > 0 {
+		port = s.firstValid(env, isPort, "GATEWAY_PORT")
 	}
-	return ""
+	if port == "" {
+		return ""
+	}
+	return "0.0.0.0:" + port
+}
+
+func isPort(text string) bool {
+	_, err := strconv.ParseUint(text, 10, 16)
+	return err == nil
 }
 
 // dataDirectory returns a subdirectory of the other emulator's data directory, so as to avoid its files. It

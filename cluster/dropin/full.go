@@ -31,6 +31,7 @@ func fullSettings(env func(string) string, root string) Settings {
 		s.SeedRegion = cmp.Or(s.SeedRegion, localKMSRegion)
 		s.Region = s.SeedRegion
 		s.Account = cmp.Or(s.Account, localKMSAccount)
+		s.ignoreUnfollowed(env) // the Region has changed
 		if data := filepath.Join(root, localKMSData); s.Data == "" && exists(data) {
 			s.Data = filepath.Join(data, "meridian")
 		}
@@ -60,8 +61,10 @@ func isLocalKMS(env func(string) string, root string) bool {
 	if err == nil && !ownSeedFormat.Match(seed) {
 		return true
 	}
-	// LocalStack set-ups also mount /data, for state or for files that their scripts upload.
+	// The other emulators' set-ups also mount /data, for state or for files that their scripts upload.
 	isLocalStack := anySet("SERVICES", "DATA_DIR", "PERSISTENCE", "GATEWAY_LISTEN", "EDGE_PORT", "LOCALSTACK_HOST") ||
 		exists(filepath.Join(root, InitDir)) || exists(filepath.Join(root, oldInitDir))
-	return !isLocalStack && exists(filepath.Join(root, localKMSData))
+	isFloci := len(withPrefix(env, "FLOCI_")) > 0 || exists(filepath.Join(root, flociInitDir))
+	isMiniStack := len(miniStackVariables(env)) > 0
+	return !isLocalStack && !isFloci && !isMiniStack && exists(filepath.Join(root, localKMSData))
 }

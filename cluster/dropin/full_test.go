@@ -35,11 +35,12 @@ func writeTree(t *testing.T, files map[string]string) string {
 	return root
 }
 
-// strictStages returns stages that stop at an error. The directory "old" is the older init directory.
+// strictStages returns stages that stop at an error. The directory "old" is the older init directory,
+// and "floci" is floci's.
 func strictStages(t *testing.T, files map[string]string) (*Stages, *strings.Builder) {
 	t.Helper()
 	root := writeTree(t, files)
-	s := newStages(root, filepath.Join(root, "old"), slog.New(slog.DiscardHandler))
+	s := newStages(root, filepath.Join(root, "old"), filepath.Join(root, "floci"), slog.New(slog.DiscardHandler))
 	out := new(strings.Builder)
 	s.Output = out
 	s.StopOnError = true
@@ -75,10 +76,16 @@ func TestFullSettings(t *testing.T) {
 		"Region": {m{"KMS_REGION": "us-west-2"}, nil, localKMS(func(s *Settings) {
 			s.Region, s.SeedRegion = "us-west-2", "us-west-2"
 		})},
-		"data":             {nil, m{"data/x": ""}, localKMS(func(s *Settings) { s.Data = "/data/meridian" })},
-		"data path":        {m{"KMS_DATA_PATH": "/kms"}, m{"data/x": ""}, localKMS(func(s *Settings) { s.Data = "/kms/meridian" })},
-		"data, SERVICES":   {m{"SERVICES": "s3"}, m{"data/x": ""}, localStack},
-		"data, script":     {nil, m{"data/x": "", InitDir + "/ready.d/a.sh": ""}, localStack},
+		"data":               {nil, m{"data/x": ""}, localKMS(func(s *Settings) { s.Data = "/data/meridian" })},
+		"data path":          {m{"KMS_DATA_PATH": "/kms"}, m{"data/x": ""}, localKMS(func(s *Settings) { s.Data = "/kms/meridian" })},
+		"data, SERVICES":     {m{"SERVICES": "s3"}, m{"data/x": ""}, localStack},
+		"data, script":       {nil, m{"data/x": "", InitDir + "/ready.d/a.sh": ""}, localStack},
+		"data, floci script": {nil, m{"data/x": "", flociInitDir + "/ready.d/a.sh": ""}, localStack},
+		"data, floci":        {m{"FLOCI_PORT": "4570"}, m{"data/x": ""}, Settings{Listen: "0.0.0.0:4570"}},
+		"data, MiniStack":    {m{"MINISTACK_HOST": "aws"}, m{"data/x": ""}, Settings{Listen: "0.0.0.0:4566", ExtraPort: 8080, Host: "aws"}},
+		"seed, floci's Region": {m{"FLOCI_DEFAULT_REGION": "us-west-2"}, m{seedFile: "Keys: []"}, localKMS(func(s *Settings) {
+			s.Ignored = []string{"FLOCI_DEFAULT_REGION"}
+		})},
 		"data, old script": {nil, m{"data/x": "", oldInitDir + "/a.sh": ""}, localStack},
 	} {
 		root := writeTree(t, tc.files)
@@ -137,8 +144,8 @@ func TestScriptErrorsNameTheCause(t *testing.T) {
 		{"ready.d/a", "#!/usr/bin/env bash\r\ntrue\r\n", "CRLF"},
 		{"ready.d/a.sh", "#!/bin/sh\ntrue\r\n", "CRLF"},
 		{"old/a.sh", "echo name\r\n", "CRLF"},
-		{"ready.d/a.sh", "true\n", "must begin with a line such as #!"},
-		{"ready.d/plain.sh", "#!/bin/sh\n", "chmod +x"},
+		{"floci/ready.d/plain.sh", "echo name\r\n", "CRLF"},
+		{"ready.d/a", "true\n", "must begin with a line such as #!"},
 		{"ready.d/a.sh", "#!/no/such/shell\n", "not installed"},
 		{"ready.d", "a file instead of a directory", "list init scripts"},
 	} {

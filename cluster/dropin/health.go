@@ -57,7 +57,10 @@ func (s *Stages) serveHealth(w http.ResponseWriter, r *http.Request, version str
 		h.Services[name] = running
 		h.Supported[name] = available
 	}
-	writeJSON(w, status, h)
+	if strings.HasPrefix(r.URL.Path, "/_ministack/") { // MiniStack never reports "running"
+		h.Services = h.Supported
+	}
+	writeJSON(w, r, status, h)
 }
 
 // isFromContainer reports whether r comes from the server's own container, as an init script's request

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -21,7 +22,7 @@ const awslocal = "#!/bin/sh\nexec aws --endpoint-url \"$AWS_ENDPOINT_URL\" \"$@\
 var errCRLF = errors.New("the script has Windows (CRLF) line endings: convert them to LF, " +
 	"and add `*.sh text eol=lf` to .gitattributes so that Git keeps them")
 
-// run runs one LocalStack init script, with env added to the process environment. It chooses an
+// run runs one init script, with env added to the process environment. It chooses an
 // interpreter where needed, and adds advice to the errors of common mistakes. Scripts often call awslocal,
 // LocalStack's wrapper of the AWS CLI, so a temporary substitute is put on the PATH if it is not installed.
 func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
@@ -30,7 +31,10 @@ func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	if err != nil {
 		return err
 	}
-	cmd.Env = os.Environ()
+	if isUnder(path, s.flociDir) { // floci runs a script in its own directory
+		cmd.Dir = filepath.Dir(path)
+	}
+	cmd.Env = append(cmd.Environ(), "MINISTACK_INIT_SCRIPT_DIR="+filepath.Dir(path), "MINISTACK_INIT_SCRIPT_PATH="+path)
 	for _, v := range env {
 		name, value := v[0], v[1]
 		cmd.Env = append(cmd.Env, name+"="+value)
@@ -55,7 +59,8 @@ func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 }
 
 // scriptCommand returns the command that runs the init script at path, whose content is text. A script is
-// executed directly, unless it is Python that cannot run by itself, or is in LocalStack's legacy directory.
+// executed directly, unless it is *.py or *.sh and cannot run by itself, or is *.sh in the legacy or floci's
+// directory. The emulators pass those to a shell that has bash's extensions, whatever their #! line says.
 // Except in Python, Windows (CRLF) line endings are an error if the script is named *.sh or has a #! line.
 func (s *Stages) scriptCommand(ctx context.Context, path string, text []byte) (*exec.Cmd, error) {
 	firstLine, _, _ := bytes.Cut(text, []byte("\n"))
@@ -70,11 +75,13 @@ func (s *Stages) scriptCommand(ctx context.Context, path string, text []byte) (*
 		return exec.CommandContext(ctx, "python3", path), nil
 	case crlf && (hasShebang || ext == ".sh"): // a shell would append a carriage return to each line's last word
 		return nil, errCRLF
-	case filepath.Dir(path) == s.oldDir: // the legacy directory, whose scripts LocalStack sourced with bash
+	case ext == ".sh" && (!runsItself || isUnder(path, s.oldDir) || isUnder(path, s.flociDir)):
 		return exec.CommandContext(ctx, "bash", path), nil
 	}
 	return exec.CommandContext(ctx, path), nil
 }
+
+func isUnder(path, dir string) bool { return dir != "" && strings.HasPrefix(path, dir+"/") }
 
 // withScriptAdvice adds the likely fix to err, the failure of the script at path, whose content is text.
 func withScriptAdvice(err error, path string, text []byte) error {

@@ -14,13 +14,18 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
 // InitDir is LocalStack's init script directory, with one subdirectory per stage, such as ready.d.
 const InitDir = "/etc/localstack/init"
 
-// oldInitDir is the directory that LocalStack used for ready.d before version 2.
+// oldInitDir is the directory that LocalStack used for ready.d before version 2. MiniStack has a ready.d in it.
 const oldInitDir = "/docker-entrypoint-initaws.d"
+
+// flociInitDir is floci's counterpart of InitDir.
+const flociInitDir = "/etc/floci/init"
 
 // Stage is a point in the server's lifecycle at which init scripts run.
 type Stage string
@@ -68,6 +73,7 @@ type Stages struct {
 
 	dir      string
 	oldDir   string
+	flociDir string
 	log      *slog.Logger
 	paths    []string // file of each entry in scripts
 	services []string // listed in the health response
@@ -75,22 +81,25 @@ type Stages struct {
 	mu        sync.Mutex
 	completed map[Stage]bool
 	scripts   []Script
+	readyEnv  [][2]string // the argument of Run for the Ready stage
 	err       error
 }
 
 // NewStages discovers the init scripts under dir. A missing directory has no scripts. If dir is
-// [InitDir], LocalStack's older directory /docker-entrypoint-initaws.d stands in for an empty ready.d.
+// [InitDir], LocalStack's older directory /docker-entrypoint-initaws.d stands in for an empty ready.d,
+// and the scripts in floci's and MiniStack's directories run too.
 func NewStages(dir string, log *slog.Logger) *Stages {
 	if dir == InitDir {
-		return newStages(dir, oldInitDir, log)
+		return newStages(dir, oldInitDir, flociInitDir, log)
 	}
-	return newStages(dir, "", log)
+	return newStages(dir, "", "", log)
 }
 
-func newStages(dir, oldDir string, log *slog.Logger) *Stages {
+func newStages(dir, oldDir, flociDir string, log *slog.Logger) *Stages {
 	s := &Stages{
 		dir:       dir,
 		oldDir:    oldDir,
+		flociDir:  flociDir,
 		log:       log,
 		services:  []string{"kms", "sts"},
 		completed: map[Stage]bool{},
@@ -98,23 +107,59 @@ func newStages(dir, oldDir string, log *slog.Logger) *Stages {
 	}
 	for _, stage := range stages() {
 		s.completed[stage] = false
-		before := len(s.scripts)
-		s.discover(stage, s.path(stage))
-		// Set-ups that support several LocalStack versions mount the same scripts in both places.
-		if stage == Ready && oldDir != "" && len(s.scripts) == before {
-			s.discoverOld()
+		paths := s.discover(s.path(stage))
+		if oldDir != "" {
+			paths = s.addOthers(stage, paths)
+		}
+		for _, path := range paths {
+			s.scripts = append(s.scripts, Script{stage, filepath.Base(path), Unknown})
+			s.paths = append(s.paths, path)
 		}
 	}
 	return s
 }
 
-// discoverOld adds the scripts of the older directory, which are only its own .sh files.
-func (s *Stages) discoverOld() {
-	for _, entry := range s.list(s.oldDir) {
-		if name := entry.Name(); filepath.Ext(name) == ".sh" && !entry.IsDir() {
-			s.add(Ready, filepath.Join(s.oldDir, name))
+// addOthers adds a stage's scripts from the other directories to paths, its scripts in s.dir.
+func (s *Stages) addOthers(stage Stage, paths []string) []string {
+	floci := func(name string) string { return filepath.Join(s.flociDir, name) }
+	switch stage {
+	case Boot:
+		return s.merge(paths, floci("boot.d"))
+	case Ready:
+		var old []string
+		if len(paths) == 0 { // set-ups for several LocalStack versions mount the same scripts in both places
+			old = s.filesIn(s.oldDir, ".sh")
+		}
+		start := s.merge(nil, floci("start.d")) // unlike LocalStack, floci already serves requests to these
+		return slices.Concat(old, start, s.merge(paths, filepath.Join(s.oldDir, "ready.d"), floci("ready.d")))
+	case Shutdown:
+		return s.merge(paths, floci("shutdown.d"), floci("stop.d"))
+	}
+	return paths
+}
+
+// merge adds the scripts in dirs to paths as floci and MiniStack do: in name order, each in place of any earlier
+// one with its name.
+func (s *Stages) merge(paths []string, dirs ...string) []string {
+	byName := func(a, b string) int { return strings.Compare(filepath.Base(a), filepath.Base(b)) }
+	for _, dir := range dirs {
+		for _, path := range s.filesIn(dir, ".sh", ".py") {
+			paths = slices.DeleteFunc(paths, func(earlier string) bool { return byName(earlier, path) == 0 })
+			paths = append(paths, path)
+			slices.SortStableFunc(paths, byName)
 		}
 	}
+	return paths
+}
+
+// filesIn returns the paths of dir's own files that have one of the extensions, in name order.
+func (s *Stages) filesIn(dir string, extensions ...string) (paths []string) {
+	for _, entry := range s.list(dir) {
+		if slices.Contains(extensions, filepath.Ext(entry.Name())) && !entry.IsDir() {
+			paths = append(paths, filepath.Join(dir, entry.Name()))
+		}
+	}
+	return paths
 }
 
 func (s *Stages) list(dir string) []fs.DirEntry {
@@ -127,14 +172,9 @@ func (s *Stages) list(dir string) []fs.DirEntry {
 	return entries
 }
 
-func (s *Stages) add(stage Stage, path string) {
-	s.scripts = append(s.scripts, Script{stage, filepath.Base(path), Unknown})
-	s.paths = append(s.paths, path)
-}
-
-// discover adds the scripts in dir in LocalStack's order: files by name, then subdirectories by
+// discover returns the scripts in dir in LocalStack's order: files by name, then subdirectories by
 // name. A script is a .sh file, a .py file or any other executable file.
-func (s *Stages) discover(stage Stage, dir string) {
+func (s *Stages) discover(dir string) (paths []string) {
 	var subdirs []string
 	for _, entry := range s.list(dir) {
 		name, path := entry.Name(), filepath.Join(dir, entry.Name())
@@ -144,12 +184,13 @@ func (s *Stages) discover(stage Stage, dir string) {
 		case entry.IsDir():
 			subdirs = append(subdirs, path)
 		case err == nil && info.Mode().IsRegular() && (ext == ".sh" || ext == ".py" || info.Mode()&0o111 != 0):
-			s.add(stage, path)
+			paths = append(paths, path)
 		}
 	}
 	for _, path := range subdirs {
-		s.discover(stage, path)
+		paths = append(paths, s.discover(path)...)
 	}
+	return paths
 }
 
 func (s *Stages) done(stage Stage) bool {
@@ -173,6 +214,27 @@ func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 	if stopOnError && s.Err() != nil { // an earlier stage failed, or the scripts could not be listed
 		return
 	}
+	if err := s.runAll(ctx, stage, env, stopOnError); err != nil {
+		s.setErr(err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.completed[stage] = ctx.Err() == nil
+	if stage == Ready {
+		s.readyEnv = env
+	}
+}
+
+// rerun runs the scripts of the completed Ready stage again. The server keeps running, so a failure is only logged.
+func (s *Stages) rerun(ctx context.Context) {
+	httpserver.ReleaseSlot(ctx) // the scripts send requests of their own
+	const stopOnError = false
+	_ = s.runAll(ctx, Ready, s.readyEnv, stopOnError)
+}
+
+// runAll runs a stage's scripts. It returns the first failure if stopOnError is set, and otherwise logs each.
+func (s *Stages) runAll(ctx context.Context, stage Stage, env [][2]string, stopOnError bool) error {
 	s.mu.Lock()
 	allScripts := slices.Clone(s.scripts)
 	s.mu.Unlock()
@@ -188,14 +250,11 @@ func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 		}
 		s.setState(i, Failed)
 		if stopOnError && ctx.Err() == nil { // a script that ctx interrupted is not at fault
-			s.setErr(fmt.Errorf("init script %s failed: %w", s.paths[i], err))
-			return
+			return fmt.Errorf("init script %s failed: %w", s.paths[i], err)
 		}
 		s.log.Error("script failed", "stage", stage, "script", script.Name, "err", err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.completed[stage] = ctx.Err() == nil
+	return nil
 }
 
 // Err returns the reason why StopOnError stopped the scripts, or nil.
@@ -242,14 +301,18 @@ func (s *Stages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		others := func(x Script) bool { return x.Stage != stage }
 		resp = report{completed, slices.DeleteFunc(slices.Clone(s.scripts), others)}
 	}
-	writeJSON(w, http.StatusOK, resp)
+	writeJSON(w, r, http.StatusOK, resp)
 }
 
-// writeJSON writes v as Python does, on one line with a space after each colon and comma, because
-// users' readiness checks grep for exact text such as "kms": "running".
-func writeJSON(w http.ResponseWriter, status int, v any) {
-	text, _ := json.MarshalIndent(v, "", "") // v holds only strings and Booleans
+// writeJSON writes v on one line, because users' readiness checks grep for exact text such as "kms": "running".
+// The emulators written in Python put a space after each colon and comma, and floci does not.
+func writeJSON(w http.ResponseWriter, r *http.Request, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
+	if strings.HasPrefix(r.URL.Path, "/_floci/") {
+		_ = json.NewEncoder(w).Encode(v) // fails only if the client has disconnected
+		return
+	}
+	text, _ := json.MarshalIndent(v, "", "") // v holds only strings and Booleans
 	fmt.Fprintln(w, strings.NewReplacer(",\n", ", ", "\n", "").Replace(string(text)))
 }

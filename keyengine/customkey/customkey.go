@@ -17,6 +17,12 @@ import (
 // MaterialTag is the CreateKey tag whose value is the base64 of the key material.
 const MaterialTag = "_custom_key_material_"
 
+// The CreateKey tags whose value is the key's ID. If a request has both, LocalStack's applies.
+const (
+	LocalStackIDTag = "_custom_id_"
+	FlociIDTag      = "floci:override-id"
+)
+
 // ID returns name if it is a valid ID for this kind of key, and otherwise an ID derived from name.
 // Ciphertexts and the event log can hold only IDs in AWS's format.
 func ID(name string, multiRegion bool) string {

@@ -1,16 +1,20 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"go.yaml.in/yaml/v3"
 )
 
 // clientEnv names the environment variable that makes this test binary act as a KMS client of the
@@ -200,5 +204,72 @@ func TestContainerWithNodeModule(t *testing.T) {
 	}
 	if out, err := exec.CommandContext(t.Context(), "node", "testdata/localstack.cjs", image).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// composeService is the part of a Compose service that startService understands.
+type composeService struct {
+	Image       string
+	Ports       []string
+	Environment map[string]string
+	Volumes     []string
+	Healthcheck struct{ Test []string }
+}
+
+// startService runs the service "floci" of docs/migrating.md, with the scripts in its volume. It leaves out the
+// service's ports, because start publishes free ones.
+func startService(t *testing.T, scripts map[string]string) (container, composeService) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/migrating.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var compose struct{ Services map[string]composeService }
+	decoder := yaml.NewDecoder(bytes.NewReader(regexp.MustCompile("services:\n  floci:[^`]*").Find(page)))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(&compose); err != nil {
+		t.Fatal(err)
+	}
+	service := compose.Services["floci"]
+	dir := t.TempDir()
+	for name, text := range scripts {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil { // floci needs no chmod +x
+			t.Fatal(err)
+		}
+	}
+	flags := []string{"--volume=" + strings.Replace(service.Volumes[0], "./init", dir, 1)}
+	for name, value := range service.Environment {
+		flags = append(flags, "--env="+name+"="+value)
+	}
+	return start(t, fullImage, flags...).ready(), service
+}
+
+func TestContainerReplacesFloci(t *testing.T) {
+	const id = "11111111-2222-4333-8444-555555555555"
+	c, service := startService(t, map[string]string{
+		"tags.json": `[{"TagKey": "floci:override-id", "TagValue": "` + id + `"}]`,
+		"keys.sh": `#!/bin/sh
+set -euo pipefail
+aws kms create-key --tags file://tags.json
+awslocal kms create-alias --alias-name alias/orders --target-key-id ` + id,
+	})
+	wantText(t, c.keyARN("4566", "eu-west-1", "alias/orders"), "arn:aws:kms:eu-west-1:111122223333:key/"+id)
+	wantText(t, c.exec(service.Healthcheck.Test[1:]...), `"kms":"running"`)
+	if strings.Contains(c.logs(), "ignoring") {
+		t.Error("a variable of the service was ignored")
+	}
+	wantText(t, c.exec("curl", "-fsS", "-X", "POST", "http://localhost:4566/_floci/state/reset"), "OK")
+	wantText(t, c.exec("awslocal", "kms", "list-keys"), `"Keys": []`)
+}
+
+func TestContainerReplacesMiniStack(t *testing.T) {
+	script := mount(t, "/docker-entrypoint-initaws.d/ready.d", map[string]string{"keys.sh": "aws kms create-key"})
+	c := start(t, fullImage, script, mount(t, "/data", nil), "-e", "MINISTACK_REGION=eu-west-1", "-e", "GATEWAY_PORT=4599",
+		"-e", "PERSIST_STATE=1").ready()
+	wantText(t, c.logs(), "ignoring the environment variable PERSIST_STATE")
+	podman(t, "healthcheck", "run", c.id)
+	wantText(t, c.exec("curl", "-fsS", "-X", "POST", "http://localhost:4599/_ministack/reset?init=1"), "ok")
+	if keys := c.exec("awslocal", "kms", "list-keys"); strings.Count(keys, ":eu-west-1:000000000000:") != 1 {
+		t.Errorf("want the one key of the script's second run, got %s", keys)
 	}
 }

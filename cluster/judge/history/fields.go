@@ -75,19 +75,19 @@ func (f fields) seconds(name string) int64 {
 func (f fields) tags() map[string]string {
 	tags := map[string]string{}
 	f.each("Tags", func(tag fields) { tags[tag.text("TagKey")] = tag.text("TagValue") })
-	delete(tags, customkey.MaterialTag)
-	delete(tags, idTag)
+	maps.DeleteFunc(tags, func(name, _ string) bool { return isChoosingTag(name) })
 	return tags
 }
 
-// idTag is the tag with which a client chooses a key's ID.
-const idTag = "_custom_id_"
+// isChoosingTag reports whether a tag with this name chooses a key's ID or its material.
+func isChoosingTag(name string) bool {
+	return name == customkey.LocalStackIDTag || name == customkey.FlociIDTag || name == customkey.MaterialTag
+}
 
 // choosesKey reports whether a request has a tag that chooses a key's ID or its material.
 func (f fields) choosesKey() (chooses bool) {
 	f.each("Tags", func(tag fields) {
-		name := tag.text("TagKey")
-		chooses = chooses || name == idTag || name == customkey.MaterialTag
+		chooses = chooses || isChoosingTag(tag.text("TagKey"))
 	})
 	return chooses
 }

@@ -72,7 +72,13 @@ func startComposeStack(t *testing.T, flags ...string) (*server, aws.Config) {
 // callIAM sends an IAM request with the given names and values, and returns the response body.
 func callIAM(t *testing.T, c aws.Config, action string, parameters ...string) string {
 	t.Helper()
-	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
+	return callQuery(t, c, "iam", "2010-05-08", action, parameters...)
+}
+
+// callQuery is like callIAM for any service with the Query protocol.
+func callQuery(t *testing.T, c aws.Config, service, version, action string, parameters ...string) string {
+	t.Helper()
+	form := url.Values{"Action": {action}, "Version": {version}}
 	for i := 0; i < len(parameters); i += 2 {
 		form.Set(parameters[i], parameters[i+1])
 	}
@@ -83,7 +89,7 @@ func callIAM(t *testing.T, c aws.Config, action string, parameters ...string) st
 	key, err := c.Credentials.Retrieve(t.Context())
 	ok(t, err)
 	sum := sha256.Sum256([]byte(form.Encode()))
-	ok(t, v4.NewSigner().SignHTTP(t.Context(), key, r, hex.EncodeToString(sum[:]), "iam", c.Region, time.Now()))
+	ok(t, v4.NewSigner().SignHTTP(t.Context(), key, r, hex.EncodeToString(sum[:]), service, c.Region, time.Now()))
 	resp, err := http.DefaultClient.Do(r)
 	ok(t, err)
 	defer resp.Body.Close()
@@ -168,6 +174,39 @@ func TestStack(t *testing.T) {
 	defer object.Body.Close()
 	if got, err := io.ReadAll(object.Body); err != nil || string(got) != content {
 		t.Errorf("read %d bytes of %d: %v", len(got), len(content), err)
+	}
+}
+
+// moto cannot list the details of roles while a stack's role has an inline policy.
+func TestStackWithInlineRolePolicy(t *testing.T) {
+	_, config := startComposeStack(t)
+	const (
+		trust  = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"000000000000"}}]}`
+		create = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"kms:CreateKey","Resource":"*"}]}`
+	)
+	callQuery(t, config, "cloudformation", "2010-05-15", "CreateStack", "StackName", "app", "TemplateBody",
+		`{"Resources":{"Role":{"Type":"AWS::IAM::Role","Properties":{"AssumeRolePolicyDocument":`+trust+
+			`,"Policies":[{"PolicyName":"p","PolicyDocument":`+create+`}]}}}}`)
+
+	callIAM(t, config, "CreateRole", "RoleName", "later", "AssumeRolePolicyDocument", trust, "MaxSessionDuration", "7200",
+		"Tags.member.1.Key", "team", "Tags.member.1.Value", "shop")
+	callIAM(t, config, "PutRolePolicy", "RoleName", "later", "PolicyName", "p", "PolicyDocument",
+		strings.Replace(create, `"*"`, `"*","Condition":{"StringEquals":{"aws:PrincipalTag/team":"shop"}}`, 1))
+	session := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(config), "arn:aws:iam::000000000000:role/later",
+		func(o *stscreds.AssumeRoleOptions) { o.Duration = 2 * time.Hour })
+	_, err := kms.NewFromConfig(config, func(o *kms.Options) { o.Credentials = session }).CreateKey(t.Context(), nil)
+	ok(t, err)
+
+	callIAM(t, config, "CreateUser", "UserName", "bob")
+	created := callIAM(t, config, "CreateAccessKey", "UserName", "bob")
+	id := regexp.MustCompile("<AccessKeyId>(.*?)<").FindStringSubmatch(created)[1]
+	secret := regexp.MustCompile("<SecretAccessKey>(.*?)<").FindStringSubmatch(created)[1]
+	bob := sts.NewFromConfig(config, func(o *sts.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(id, secret, "") })
+	_, err = bob.GetCallerIdentity(t.Context(), nil)
+	ok(t, err)
+	callIAM(t, config, "DeleteAccessKey", "UserName", "bob", "AccessKeyId", id)
+	if _, err := bob.GetCallerIdentity(t.Context(), nil); err == nil {
+		t.Error("the deleted access key still works")
 	}
 }
 

@@ -54,3 +54,13 @@ func TestVirtualHostedRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestGatewayErrorForSTSClientThatWantsJSON(t *testing.T) {
+	r := httptest.NewRequest(http.MethodPost, "/?Action=GetCallerIdentity", nil)
+	r.Header.Set("Accept", "application/json")
+	w := httptest.NewRecorder()
+	response{Status: http.StatusServiceUnavailable, Body: []byte(`{"__type":"Unavailable"}`)}.writeFor(w, r)
+	if want := `{"Error":{"Type":"Receiver","Code":"Unavailable"`; !strings.HasPrefix(w.Body.String(), want) {
+		t.Errorf("got %s, want %s", w.Body, want)
+	}
+}

@@ -104,6 +104,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("keys: &a [*a]")
 	f.Add("keys: [&a {policy: {a: *a}}]")
 	f.Add("? {a: b} : c")
+	f.Add("{Version: 2, Keys: [{KeyId: a, Metadata: {KeySpec: HMAC_256}, Material: {BackingKeys: [ab]}}]}")
 	primitives := builtin.Set()
 	f.Fuzz(func(t *testing.T, text string) {
 		file, err := seed.Parse([]byte(text), primitives)

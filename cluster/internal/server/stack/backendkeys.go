@@ -195,11 +195,13 @@ func (c *call) warnOfKMSResources() {
 	template := []byte(c.form.Get("TemplateBody"))
 	if u, err := url.Parse(c.form.Get("TemplateURL")); err == nil && u.Host != "" { // the CDK uploads its templates
 		// Whatever its host, the URL is looked up in the backend's S3, which also reports an unusable one.
-		_, template, _, _ = c.lookUp(lookup{service: "s3", method: http.MethodGet, host: u.Host, target: u.RequestURI()})
+		get := lookup{service: "s3", method: http.MethodGet, host: u.Host, target: u.RequestURI()}
+		_, template, _, _ = c.lookUp(get)
 	}
 	if bytes.Contains(template, []byte("AWS::KMS::")) {
-		c.log.Warn("the template's AWS::KMS resources go to the emulator behind --forward-to, so KMS requests will not "+
-			"find them; create keys and aliases with a seed file instead (docs/seed.md)", "stack", c.form.Get("StackName"))
+		c.log.Warn("the template's AWS::KMS resources go to the emulator behind --forward-to, "+
+			"so KMS requests will not find them; create keys and aliases with a seed file instead (docs/seed.md)",
+			"stack", c.form.Get("StackName"))
 	}
 }
 

@@ -19,7 +19,7 @@ const (
 	AdminAccessKey = "AKIAMERIDIANADMIN001"
 	AdminSecret    = "public-test-secret"
 	// The secret of its older key is part of its ARN, which tools that mask secrets, such as Ansible, then corrupt.
-	oldAdminAccessKey, oldAdminSecret = "AKIAMERIDIANADMIN000", "meridian-admin"
+	oldAdminKey, oldAdminSecret = "AKIAMERIDIANADMIN000", "meridian-admin"
 )
 
 const (
@@ -65,7 +65,7 @@ func (c *converter) convert(in iamPage) (account, error) {
 		c.out.Users = []entity{{
 			Name:     AdminUser,
 			Policies: []string{administratorARN},
-			Keys:     []accessKey{{ID: AdminAccessKey, Secret: AdminSecret}, {ID: oldAdminAccessKey, Secret: oldAdminSecret}},
+			Keys:     []accessKey{{ID: AdminAccessKey, Secret: AdminSecret}, {ID: oldAdminKey, Secret: oldAdminSecret}},
 		}}
 	}
 	c.convertPolicies(in.Policies)

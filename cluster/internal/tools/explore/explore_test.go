@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -138,14 +139,14 @@ func TestIgnoredDeletionErrorIsAFinding(t *testing.T) {
 func TestInconclusiveBaseline(t *testing.T) {
 	t.Parallel()
 	for want, o := range map[string]Options{
-		"command exited with code 1 without": testOptions(t, program("describe", "alias/missing")),
+		"exited with code 1 without faults$": testOptions(t, program("describe", "alias/missing")),
 		"made no KMS call":                   testOptions(t, []string{"true"}),
 		"may have called AWS":                testOptions(t, []string{"false"}),
 		"cannot start":                       testOptions(t, []string{"/no/such/command"}),
 	} {
 		r, err := Explore(t.Context(), o)
 		must(t, err)
-		if !strings.Contains(r.Problem, want) || len(r.Runs) > 0 {
+		if !regexp.MustCompile(want).MatchString(r.Problem) || len(r.Runs) > 0 {
 			t.Errorf("got %q after %d runs, want %q", r.Problem, len(r.Runs), want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/format"
@@ -19,17 +20,23 @@ import (
 // of sorted rows, and a trailer. Each frame is a type byte, a 4-byte length, a CRC-32C of the type
 // and payload, and the payload. The CRCs locate corruption early. The authoritative check is the
 // trailer's SHA-256, which covers every byte before the trailer frame.
+//
+// A sealed backup also has frames with encrypted wrapping keys, between its rows and its trailer.
 const (
 	stateMagic   = "MRDSTATE"
 	markerMagic  = "MRDMARK." // a snapshot marker, which has no rows; see snapshot.Mark
 	segmentMagic = "MRDEVENT" // an archived part of the event log; see Segment
 	frameHeader  = 'H'
 	frameRows    = 'R'
+	frameKeys    = 'K'
 	frameEnd     = 'E'
 	frameHead    = 1 + 4 + 4
 	chunkBytes   = 256 << 10
 	maxFrame     = chunkBytes + maxKey + maxValue + 2*binary.MaxVarintLen64
 )
+
+// sealedFormat is the format version of a sealed backup. Stores and other streams never have it.
+const sealedFormat = 3
 
 type header struct {
 	// Feature level of the state, not of the build, so older builds can often read it.
@@ -53,11 +60,55 @@ type streamWriter struct {
 }
 
 func newStreamWriter(w io.Writer, magic string, m Meta, level uint32) (*streamWriter, error) {
+	return startStream(w, magic, m.format(), header{Feature: level, Meta: m})
+}
+
+func startStream(w io.Writer, magic string, version byte, h header) (*streamWriter, error) {
 	s := &streamWriter{w: w, sum: sha256.New()}
-	if err := s.write(append([]byte(magic), m.format())); err != nil {
+	if err := s.write(append([]byte(magic), version)); err != nil {
 		return nil, err
 	}
-	return s, s.frame(frameHeader, canonical.Marshal(header{Feature: level, Meta: m}))
+	return s, s.frame(frameHeader, canonical.Marshal(h))
+}
+
+// Seal copies a snapshot to out as a sealed backup, which carries the wrapping keys of its key material.
+// sealLeaves returns those keys in encrypted form, given their leaves in the key hierarchy.
+func Seal(snapshot io.Reader, out io.Writer, sealLeaves func(leaves []uint64) ([]byte, error)) error {
+	in, err := newStreamReader(snapshot, stateMagic)
+	if err != nil {
+		return err
+	}
+	s, err := startStream(out, stateMagic, sealedFormat, in.header)
+	if err != nil {
+		return err
+	}
+	var leaves []uint64
+	err = in.each(func(key, value []byte) error {
+		if key[0] == secrets {
+			leaf, err := leafOf(value)
+			if err != nil {
+				return err
+			}
+			leaves = append(leaves, leaf)
+		}
+		return s.row(key, value)
+	})
+	if err != nil {
+		return err
+	}
+	keys, err := sealLeaves(leaves)
+	if err != nil {
+		return err
+	}
+	if err := s.flush(); err != nil {
+		return err
+	}
+	for chunk := range slices.Chunk(keys, chunkBytes) {
+		if err := s.frame(frameKeys, chunk); err != nil {
+			return err
+		}
+	}
+	return s.end()
 }
 
 func (s *streamWriter) write(b []byte) error {
@@ -119,6 +170,7 @@ type streamReader struct {
 	sum    hash.Hash
 	header header
 	rows   uint64
+	keys   []byte // of a sealed backup
 	last   []byte // previous row key, to enforce ordering
 	at     int64  // byte offset of the current frame, for error messages
 }
@@ -137,7 +189,7 @@ func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 		return nil, fmt.Errorf("wrong file type: magic is %q, expected %s", magic[:len(want)], want)
 	}
 	version := magic[len(want)]
-	if err := format.Check("the snapshot", version, Format); err != nil {
+	if err := format.Check("the snapshot", version, max(Format, sealedFormat)); err != nil {
 		return nil, err
 	}
 	kind, payload, err := s.frame()
@@ -193,12 +245,14 @@ func (s *streamReader) each(f func(key, value []byte) error) error {
 			if err := s.chunk(payload, f); err != nil {
 				return err
 			}
-			s.at += int64(frameHead + len(payload))
+		case frameKeys:
+			s.keys = append(s.keys, payload...)
 		case frameEnd:
 			return s.finish(payload)
 		default:
 			return fmt.Errorf("snapshot frame has unknown type %d", kind)
 		}
+		s.at += int64(frameHead + len(payload))
 	}
 }
 

@@ -88,12 +88,11 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 	return r.result, c.withAdvice(ctx, asUsage(err), name)
 }
 
-// stepDownTimeout is how long a leader that has lost its quorum may still report itself as leader.
-const stepDownTimeout = 3 * time.Second
-
-// lastingLeader returns the Region's leader, or "" if it has none within stepDownTimeout.
+// lastingLeader returns the Region's leader, or "" if it has none or is about to step down. A leader that has lost
+// its quorum still reports itself as leader for one election timeout, and may notice up to another one later.
 func (c *Cluster) lastingLeader(ctx context.Context, region *layout.Region) (leader string) {
-	process.Poll(stepDownTimeout, func() bool {
+	const slack = 2 * time.Second
+	process.Poll(2*c.snapshot().ElectionTimeout()+slack, func() bool {
 		leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region))
 		return leader == ""
 	})

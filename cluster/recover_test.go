@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -13,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // loseDisk kills a node, moves its directory away, and returns the new path.
@@ -204,5 +206,22 @@ func TestRecoverLostRegion(t *testing.T) {
 		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: file, Keys: []string{safe}})))
 		us.Opens(alone, "alone")
 		agree()
+	})
+}
+
+// A leader that has just lost its quorum stays leader for up to two election timeouts.
+func TestRecoveryWaitsForSlowLeaderToStepDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := cluster.Options{Regions: []string{east}, Nodes: 3, ElectionTimeout: layout.MaxElectionTimeout}
+		c := bubbletest.New(t, bubbletest.Options{Options: o})
+		key, leader := c.KMS(east).Make(false), c.Leader(east)
+		wantError(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})), nil, "has a leader")
+		for _, name := range c.File.LocalNodes() {
+			if name != leader {
+				loseDisk(t, c, name)
+			}
+		}
+		must(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})))
+		must(t, second(c.KMS(east).Trying(testkit.ElectionAttempts).Describe(key)))
 	})
 }

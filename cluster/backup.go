@@ -8,9 +8,7 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"sync"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -30,23 +28,102 @@ type BackupInfo struct {
 	Digest    string `json:"digest"`         // hex digest of the state
 	Chain     string `json:"chain"`          // head of the event log's hash chain, hex
 	Bytes     int64  `json:"bytes"`
+	// Keyring is the key ring directory that a new backup depends on, if any. The file does not record it.
+	Keyring string `json:"keyring,omitempty"`
+	// Sealed means that the backup carries the wrapping keys of its key material, encrypted so that any saved key
+	// ring of the Region opens them. It keeps recovering keys that are deleted later.
+	Sealed bool `json:"sealed,omitempty"`
 }
 
-// Backup writes the state and event log of a running Region to a new file, local or at s3://, and
-// verifies it with a trial restore. The file holds wrapped key material but no key ring.
+func backupInfo(b backup.Info) BackupInfo {
+	return BackupInfo{
+		File:      b.File,
+		ClusterID: b.ClusterID,
+		Region:    b.Region,
+		Node:      b.Node,
+		Life:      b.Life,
+		Seq:       b.Seq,
+		Time:      b.Time,
+		Digest:    b.Digest,
+		Chain:     b.Chain,
+		Bytes:     b.Bytes,
+		Keyring:   b.Keyring,
+		Sealed:    b.Sealed(),
+	}
+}
+
+// BackupOptions says what [Cluster.BackupWith] backs up, and where to.
+type BackupOptions struct {
+	// Region is the one Region to back up. If it is empty, every Region is.
+	Region string
+	// To is the new file for one Region, or the directory for all, local or at s3://. Without it and without Region,
+	// the backup schedule runs once.
+	To string
+	// Keyring is a directory to save the key ring in. For all Regions, each gets a subdirectory. Without it, the
+	// key ring goes to the schedule's directory, or to those that it was saved in before.
+	Keyring string
+}
+
+// BackupWith writes the state and event log of running Regions to new files, saves their key rings, and verifies
+// each backup with a trial restore. A Region that fails does not stop the others, so the list is valid even with
+// an error.
+//
+// If the directory that a backup depends on cannot take the key ring, and o does not name it, the backup is
+// sealed. If there is no such directory, it succeeds with a warning.
+func (c *Cluster) BackupWith(ctx context.Context, o BackupOptions) (made []BackupInfo, err error) {
+	regions := []string{o.Region}
+	if o.Region == "" {
+		regions = c.snapshot().Names()
+	}
+	if o.Region == "" && o.To == "" && c.snapshot().Backups == nil {
+		return nil, fmt.Errorf("%w: no backup schedule is set: run `meridian backup --to PLACE --keyring DIRECTORY`, "+
+			"or `meridian up --backup-to PLACE` for daily backups", ErrUsage)
+	}
+	var errs []error
+	for _, region := range regions {
+		info, err := c.backUpRegion(ctx, region, o)
+		if info.File != "" {
+			made = append(made, backupInfo(info))
+		}
+		errs = append(errs, asUsage(err))
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return made, errors.Join(errs...)
+}
+
+func (c *Cluster) backUpRegion(ctx context.Context, region string, o BackupOptions) (backup.Info, error) {
+	m, err := c.backups(region)
+	if err != nil {
+		return backup.Info{}, err
+	}
+	if o.Region != "" {
+		return m.Backup(ctx, o.To, o.Keyring)
+	}
+	ringDir := ""
+	if o.Keyring != "" {
+		ringDir = o.Keyring + "/" + region // filepath.Join would hide an s3:// prefix from the check for one
+	}
+	if o.To == "" {
+		return m.RunScheduled(ctx, ringDir)
+	}
+	return m.BackupTo(ctx, o.To, ringDir)
+}
+
+// Backup is [Cluster.BackupWith] for one Region, without a key ring directory.
 func (c *Cluster) Backup(ctx context.Context, region, file string) (BackupInfo, error) {
 	m, err := c.backups(region)
 	if err != nil {
 		return BackupInfo{}, err
 	}
-	info, err := m.Backup(ctx, file)
-	return BackupInfo(info), asUsage(err)
+	info, err := m.Backup(ctx, file, "")
+	return backupInfo(info), asUsage(err)
 }
 
-// BackupRing copies the key ring of a running Region to a directory, for [Restore]. It replaces an
-// older copy of the same ring. Rings from before a recovery are retained for their backups, and key
-// material that has been deleted since is crypto-shredded in them. Other clusters' rings are not
-// changed. The copy's root key is protected like those of the nodes.
+// BackupRing saves the key ring of a running Region in a directory, for [Restore]. It replaces the ring that
+// this data directory saved there earlier in the same history, and leaves all others alone. The copy's root key
+// is protected like those of the nodes.
 func (c *Cluster) BackupRing(region, dir string) error {
 	m, err := c.backups(region)
 	if err != nil {
@@ -72,7 +149,7 @@ type PrunedFile struct {
 	ClusterID string `json:"clusterId"` // of the cluster that wrote the file
 	Region    string `json:"region"`
 	// Keys are the IDs of the keys with material that the file stops recovering. A deletion leaves out
-	// material that both the running Region and its own backup have. Material of an unknown key appears
+	// material that the running Region and its own files keep. Material of an unknown key appears
 	// as "material:HEX".
 	Keys []string `json:"keys"`
 	// Incomplete means that the key ring may also decrypt keys that were created after it was saved, in
@@ -82,11 +159,12 @@ type PrunedFile struct {
 
 // PruneBackups cleans up inherited backups and key ring copies: those that this data directory did not
 // write, chiefly the files of the clusters that it was restored from. The cluster never changes them by
-// itself. PruneBackups deletes the expired ones, or with all, every one, and crypto-shreds deleted keys in
-// the remaining key ring copies.
+// itself. PruneBackups deletes the key rings that the cluster's own can replace, and the expired files, or with
+// all, every one. It crypto-shreds the deleted keys that the remaining key rings list.
 //
 // It first passes the list of changes to confirm, and makes them only if that returns true. It deletes
-// nothing unless each affected Region has a backup and a saved key ring of its own that pass a trial restore.
+// nothing without a replacement unless each affected Region has a backup and a saved key ring of its own that
+// pass a trial restore.
 func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]PrunedFile) (bool, error)) error {
 	var plans []*backup.PrunePlan
 	var refusal error
@@ -129,24 +207,15 @@ func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]Pru
 // AdoptedFiles counts the files that [Cluster.AdoptBackups] has taken over.
 type AdoptedFiles struct {
 	Backups  int `json:"backups"`
-	KeyRings int `json:"keyRings"`
+	KeyRings int `json:"keyRings"` // always 0
 }
 
-// AdoptBackups gives the cluster the backups and key ring copies that it inherited because its data
-// directory was copied, or its schedule's locations changed. It then expires them like its own, and shreds
-// the deleted keys that a key ring lists. A key ring stays inherited if the original is known to have gone
-// on after the copy. Without force, it fails if the original data directory still exists.
+// AdoptBackups makes the schedule expire the backups that the cluster inherited because its data directory was
+// copied, or its schedule's locations changed. Key rings stay inherited; see [Cluster.PruneBackups]. Without force,
+// it fails if the original data directory still exists.
 func (c *Cluster) AdoptBackups(force bool) (AdoptedFiles, error) {
-	for _, region := range c.snapshot().Names() {
-		m, err := c.backups(region)
-		if err != nil {
-			return AdoptedFiles{}, err
-		}
-		// This only makes the counts right, and fails if the Region is down. Each change checks again.
-		_ = m.CheckForTwin(context.Background())
-	}
-	backups, rings, err := backup.Catalog{Dir: c.Dir}.Adopt(force)
-	return AdoptedFiles{Backups: backups, KeyRings: rings}, asUsage(err)
+	backups, err := backup.Catalog{Dir: c.Dir}.Adopt(force)
+	return AdoptedFiles{Backups: backups}, asUsage(err)
 }
 
 // claimBackups records that this data directory owns the backups that it writes; see [backup.Claim].
@@ -160,7 +229,7 @@ func (c *Cluster) claimBackups() error {
 // InspectBackup reads a backup to its end. The error for a damaged file gives the position.
 func InspectBackup(ctx context.Context, file string) (BackupInfo, error) {
 	info, err := backup.Inspect(ctx, file)
-	return BackupInfo(info), err
+	return backupInfo(info), err
 }
 
 // CheckBackups inspects the named backups. For a directory it inspects every file, and calls note
@@ -168,7 +237,7 @@ func InspectBackup(ctx context.Context, file string) (BackupInfo, error) {
 func CheckBackups(ctx context.Context, names []string, note func(string, ...any)) (list []BackupInfo, err error) {
 	infos, err := backup.Check(ctx, names, note)
 	for _, info := range infos {
-		list = append(list, BackupInfo(info))
+		list = append(list, backupInfo(info))
 	}
 	return list, asUsage(err)
 }
@@ -199,24 +268,7 @@ func (c *Cluster) backups(region string) (*backup.Manager, error) {
 		Schedule:   c.snapshot().Backups,
 		Logf:       c.Note,
 		BeforeStep: c.beforeStep,
-
-		CheckOthers: c.twinCheckExcept(region),
 	}, nil
-}
-
-// twinCheckExcept returns a function that looks for a twin in the files of the other Regions, at its first call.
-func (c *Cluster) twinCheckExcept(skip string) func(context.Context) {
-	var once sync.Once
-	return func(ctx context.Context) {
-		once.Do(func() {
-			for _, region := range c.snapshot().Names() {
-				m, err := c.backups(region)
-				if err == nil && region != skip {
-					_ = m.CheckUnknownFiles(ctx) // a Region that is down must not stop the backups of another
-				}
-			}
-		})
-	}
 }
 
 // backupSource implements backup.Region.
@@ -231,15 +283,6 @@ func (s backupSource) Nodes(ctx context.Context) []string {
 		x, y := statuses[a], statuses[b]
 		return cmp.Or(cmp.Compare(y.Life, x.Life), cmp.Compare(y.Seq, x.Seq), cmp.Compare(a, b))
 	})
-}
-
-func (s backupSource) Committed(ctx context.Context) (seq uint64, ok bool) {
-	statuses := s.c.Client().Statuses(ctx, s.region)
-	for _, status := range statuses {
-		seq = max(seq, status.Seq)
-	}
-	leader, _ := client.LeaderOf(statuses)
-	return seq, statuses[leader].Ready
 }
 
 func (s backupSource) Snapshot(ctx context.Context, name string) (io.ReadCloser, error) {

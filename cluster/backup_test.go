@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
@@ -64,7 +66,7 @@ func TestBackupAndRestore(t *testing.T) {
 			"use another backup":                b[:len(b)*2/3],
 			"unexpected data after its trailer": append(slices.Clone(b), "more"...),
 			"is damaged, or no backup":          nil,
-			"the snapshot has format 99, this program reads up to 2: written by a newer version of meridian: restore it with the version": slices.Concat(b[:8], []byte{99}, b[9:]),
+			"the snapshot has format 99, this program reads up to 3: written by a newer version of meridian: restore it with the version": slices.Concat(b[:8], []byte{99}, b[9:]),
 		} {
 			must(t, os.WriteFile(spoilt, bytes, 0o600))
 			refuses(text, cluster.RestoreOptions{Backups: []string{spoilt}, Keys: rings})
@@ -107,5 +109,43 @@ func TestBackupAndRestore(t *testing.T) {
 		must(t, second(then.FenceLost(ctx, west, false)))
 		_, err = then.KMS(east).Trying(testkit.ElectionAttempts).RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
 		must(t, err)
+	})
+}
+
+// TestBackUpAllRegionsWithoutSchedule also follows what the status says about the key rings.
+func TestBackUpAllRegionsWithoutSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1}})
+		ctx, backups, rings := t.Context(), t.TempDir(), filepath.Join(t.TempDir(), "rings")
+		wantWarning := func(text string) {
+			t.Helper()
+			s := status(t, c.Cluster.Cluster)
+			findings := fmt.Sprint(cluster.DiagnoseServer("http://127.0.0.1:1", &s, func(string) string { return "" }))
+			for _, got := range []string{s.Text(), findings} {
+				if !strings.Contains(got, text) || strings.Contains(got, "--keyring") != (text != "") {
+					t.Errorf("want the warning %q in:\n%s", text, got)
+				}
+			}
+		}
+		wantWarning("")
+		wantError(t, second(c.BackupWith(ctx, cluster.BackupOptions{})), cluster.ErrUsage, "--to PLACE")
+		wantError(t, second(c.BackupWith(ctx, cluster.BackupOptions{To: backups, Keyring: "s3://b"})), cluster.ErrUsage)
+		must(t, second(c.BackupWith(ctx, cluster.BackupOptions{To: backups})))
+		wantWarning("no saved key ring is known for " + east + ", " + west)
+		must(t, second(c.BackupWith(ctx, cluster.BackupOptions{To: backups, Keyring: rings})))
+		wantWarning("")
+
+		blob := c.KMS(west).Seal(c.KMS(west).Make(false), "kept")
+		must(t, os.Rename(rings, rings+".safe"))
+		made, err := c.BackupWith(ctx, cluster.BackupOptions{To: backups})
+		if must(t, err); len(made) != 2 || !made[0].Sealed || !made[1].Sealed {
+			t.Errorf("made %+v, want two sealed backups", made)
+		}
+		wantWarning("2 sealed backups")
+		restored, _ := restoreElsewhere(t, rings+".safe", backups)
+		next := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		next.KMS(west).Opens(blob, "kept")
+		next.KMS(east).Opens(next.KMS(east).Seal(next.KMS(east).Make(false), "new"), "new") // its backup had no keys
+		next.Verify()
 	})
 }

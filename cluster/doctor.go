@@ -154,6 +154,9 @@ func statusFindings(status *view.Status) (f []Finding) {
 		}
 		f = append(f, Finding{grade, a.About, a.Detail("meridian")})
 	}
+	for _, warning := range status.BackupWarnings() {
+		f = append(f, Finding{Warning, "backups", warning})
+	}
 	return f
 }
 

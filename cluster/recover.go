@@ -200,12 +200,12 @@ type survivor struct {
 //
 // The old node directories are kept after the recovery, and their key rings can still decrypt keys that
 // are deleted later. chooseSource therefore also sets r.lostFiles, the files that those directories need
-// for their key rings to be crypto-shredded too.
+// for a prune to crypto-shred their key rings.
 func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error) {
 	best, readableVoters := r.bestSurvivor(ctx)
 	r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file)
 	if err != nil {
-		r.Note("warning: the old key rings of %s may keep decrypting keys that are deleted later: %v",
+		r.Note("warning: the old key rings of %s cannot be shredded by a prune: %v",
 			r.region.Name, err)
 	}
 	voters := len(r.region.Voters())
@@ -352,7 +352,7 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 		return err
 	}
 	s.idMatches = true
-	s.meta, err = backup.InspectState(io.TeeReader(state, out), nil)
+	s.meta, err = backup.InspectState(io.TeeReader(state, out))
 	if err := errors.Join(err, out.Close()); err != nil {
 		return err
 	}
@@ -400,10 +400,7 @@ func (r *recoverer) replay(s survivor, file string, o keystore.RewriteOptions) (
 	if done.Begun, err = rebirth.Begin(in, file, s.ring, o); err != nil {
 		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
 	}
-	if !r.from.Empty { // an empty Region's ring has no ancestors
-		done.Lineage, err = backup.Lineage(done.Ring, s.ring, r.snapshot(), file)
-	}
-	return done, err
+	return done, nil
 }
 
 // crashPoint lets a test simulate a crash before a file change.
@@ -426,10 +423,7 @@ func (r *recoverer) rebuild(source survivor, until keystore.RewriteOptions) erro
 	// Warn of lost key material, and of deletions that are due as soon as the Region starts.
 	restored.Survey.Report(time.Duration(r.snapshot().ClockOffsetSeconds)*time.Second, r.Note)
 	// next is the Region's new entry in cluster.json, with new node IDs and a new life (recovery epoch).
-	next, err := r.recoveredLayout(restored, snapshotFile)
-	if err != nil {
-		return err
-	}
+	next := r.recoveredLayout(restored)
 	staged := layout.Dir(filepath.Join(r.temp, "nodes"))
 	if err := writeSeededNodes(staged, r.snapshot(), next, restored.Ring, snapshotFile, restored.Meta); err != nil {
 		return err
@@ -455,20 +449,9 @@ func (r *recoverer) rebuild(source survivor, until keystore.RewriteOptions) erro
 
 // recoveredLayout returns the Region's entry in cluster.json for after the recovery. It has a new life
 // (recovery epoch), the public keys of the restored key ring, and only local nodes, with new IDs.
-func (r *recoverer) recoveredLayout(restored backup.Restored, snapshotFile string) (next layout.Region, err error) {
-	next = r.region
-	next.RingLineage = restored.Lineage
-	// Deleting a key also crypto-shreds it in the key rings that were saved since the life
-	// ShredsFromLife. Zero limits that to the current life.
-	next.ShredsFromLife, err = restored.ShredsFromLife(r.region, snapshotFile)
-	if err != nil {
-		return next, err
-	}
-	if restored.MayBeOfTwin(r.Dir, r.snapshot()) {
-		// The backup may be from a copy of this cluster, whose deletions must not reach our earlier key
-		// rings.
-		next.ShredsFromLife = 0
-	}
+func (r *recoverer) recoveredLayout(restored backup.Restored) layout.Region {
+	next := r.region
+	next.RingLineage, next.ShredsFromLife = nil, 0 // so that an earlier release would shred no earlier ring either
 	next.NewLife(restored.Life)
 	if public := restored.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
 		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...) // to verify earlier signatures
@@ -478,7 +461,7 @@ func (r *recoverer) recoveredLayout(restored backup.Restored, snapshotFile strin
 	for i := range next.Nodes {
 		next.Nodes[i].ID = uuid.NewString()
 	}
-	return next, nil
+	return next
 }
 
 // keepLocalNodes copies the Region's local nodes to next, and marks the remote ones as waiting for
@@ -537,7 +520,7 @@ func (r *recoverer) swap(staged, name string) error {
 	if aside != "" {
 		r.result.Aside = append(r.result.Aside, aside)
 		if err := layout.Dir(aside).Install(r.lostFiles); err != nil { // a failed disk must not stop the recovery
-			r.Note("warning: the key ring in %s may keep decrypting keys that are deleted later: %v", aside, err)
+			r.Note("warning: the key ring in %s cannot be shredded by a prune: %v", aside, err)
 		}
 	}
 	if err := r.crashPoint("install node directory"); err != nil {
@@ -558,7 +541,7 @@ func (r *recoverer) resume(ctx context.Context) error {
 	r.pushLayout(ctx)
 	for _, old := range r.result.Aside {
 		r.Note("moved an old node directory to %s; delete it when you no longer need it, "+
-			"because its key ring still decrypts keys that have not been deleted", old)
+			"because its key ring still decrypts keys, even those that you delete later", old)
 	}
 	if !process.Supervisor(r.Dir).Alive() {
 		r.Note("the cluster is stopped: start it with `meridian up`")

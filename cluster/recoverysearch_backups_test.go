@@ -16,7 +16,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
-	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -31,14 +30,16 @@ const (
 // backupSearch runs one random history of several clusters that share their backup and key ring
 // directories, and compares the files with a model after every step. The clusters take turns. Some
 // are unrelated, some are restored from any earlier backup, and some are copies or clones of another's
-// data directory, with its cluster ID. The search checks that:
+// data directory, with its cluster ID. The model knows which backups each history descends from, and nothing
+// about who may change a key ring. The search checks that:
 //
-//   - a backup that was reported successful, is intact and has not expired restores, and decrypts
-//     each of its keys that its own cluster has not deleted since, and that no prune has listed;
-//   - except for a prune or after an adoption, no cluster changes another cluster's key rings;
-//   - from the first backup after a key's destruction on, the cluster's key ring copies do not unwrap
-//     its material, unless `meridian status` reports them and another cluster has given it cause;
-//   - a cluster's key ring copy is removed when the last backup that needs it has expired;
+//   - a backup that was reported successful, is intact and has not expired restores, and decrypts each of its
+//     keys, unless a history that descends from it has deleted the key since, or a prune has listed it;
+//   - that history is neither a drill nor a recovery, unless it has pruned;
+//   - a copy of the key ring directory in a safe restores the later backups of its history;
+//   - after the shredder has run, a key ring unwraps destroyed material only if `meridian status` lists it, and
+//     the cluster was copied, restored, recovered or rolled back;
+//   - backups expire in time, and only their own cluster removes them;
 //   - the advice for a lost Region names the newest usable backup and leads to a working Region.
 type backupSearch struct {
 	*rand.Rand
@@ -51,13 +52,9 @@ type backupSearch struct {
 	ciphertexts map[string][]byte  // by key ID, which is also the plaintext
 	deleted     map[regionKey]bool // by any cluster
 	backups     []*knownBackup     // oldest first
-	ringUses    []ringUse
-	shredded    []shredding
-	writers     map[string]*searchCluster // see writerOf
-	excused     map[string]bool           // by slot: key ring copies that may keep deleted keys
-	archive     string                    // of the event logs; empty if the clusters archive no events
-	dirs        int                       // number of directories from newDir
-	foreign     map[string]string         // see foreignFiles; nil while a step may change those files
+	archive     string             // of the event logs; empty if the clusters archive no events
+	dirs        int                // number of directories from newDir
+	foreign     map[string]string  // see foreignFiles; nil while a step may change those files
 }
 
 // searchCluster is the model of one cluster.
@@ -69,57 +66,56 @@ type searchCluster struct {
 	pending  []regionKey // scheduled for deletion
 	epoch    int         // number of recoveries
 
-	manualRings          string // the --keyring directory of manual backups, besides the schedule's
-	avoidsScheduledRings bool   // no manual backup may name the schedule's directory
-	hasTwin              bool   // another cluster has the same ID
-	wasPruned            bool   // another cluster has pruned one of its key rings
-	// exposed has the slots of its key ring copies while it may yet find a reason to give them up.
-	exposed     []string
-	mayFindTwin bool
-	// It may expire the backups of the clusters in heirOf, and shred the key rings of those in adoptedFrom.
-	heirOf, adoptedFrom map[*searchCluster]bool
-	sawOriginal         bool // its original has written something in its sight since the copy
-	// deletedOnPurpose has the keys of its history whose deletion no twin can have cancelled.
-	deletedOnPurpose []regionKey
-	pendingAtCopy    []regionKey
-	// unsure has the generations from before a recovery of a cluster with a twin. The cluster spares
-	// them if the backup may be the twin's.
-	unsure map[string]bool
-
-	// spared has the generations of the key rings from before a recovery that brought back a pending
-	// deletion. The cluster must not shred them.
-	spared map[string]bool
-	// toShred is what was destroyed, by Region, since the Region's last backup. The next backup moves it
-	// to shredded. A Region that is lost before then cannot update the copies.
-	toShred map[string][]shredding
+	manualRings string                  // the --keyring directory of manual backups, besides the schedule's
+	ringDirs    map[string]bool         // that it has saved key rings in
+	heirOf      map[*searchCluster]bool // it may expire their backups
+	unusual     bool                    // it was copied, restored, recovered or rolled back, or has a twin
+	histories   map[string]history      // by Region
 }
 
-// shredding requires that no copy of a key ring generation unwraps some material.
-type shredding struct {
-	writer     *searchCluster
-	generation string
-	material   wrappedMaterial
+// history is the model of one Region's log.
+type history struct {
+	ancestors []*knownBackup // the backups that it descends from
+	// Its deletions may reach ancestors[erasesFrom:]. A drill or a recovery leaves the earlier ones alone.
+	erasesFrom int
+	destroyed  []wrappedMaterial
+	safe       string // a copy of the key ring directory from this generation, or ""
+}
+
+// updateHistories applies change to the history of each Region.
+func (c *searchCluster) updateHistories(change func(*history)) {
+	for region, h := range c.histories {
+		change(&h)
+		c.histories[region] = h
+	}
+}
+
+// beginDrill records that the cluster has a sign of being a copy.
+func (c *searchCluster) beginDrill() {
+	c.unusual = true
+	c.updateHistories(func(h *history) { h.erasesFrom = len(h.ancestors) })
 }
 
 // knownBackup is the model of one backup file.
 type knownBackup struct {
-	file        string
-	rings       string // the directory that its key ring was saved to
-	region      string
-	clusterID   string
-	generation  string // of the key ring
-	from        *searchCluster
-	epoch       int
-	made        time.Time
-	materials   []wrappedMaterial
-	live        []regionKey
-	pending     []regionKey
-	lost        map[regionKey]bool // keys that the backup need not recover any more
-	manual      bool               // not made by the schedule, so it never expires
-	unrecorded  bool               // written just before a crash, so no record shows whose it is
-	withoutRing bool               // it depends on a key ring that was saved before it
-	reported    bool               // false if the command crashed before it reported success
-	gone        bool               // damaged, removed or expired
+	file       string
+	rings      string // the directory that its key ring was saved to
+	region     string
+	clusterID  string
+	ancestors  []*knownBackup // ending with itself
+	safe       string         // see history
+	sealedKeys []byte
+	from       *searchCluster
+	epoch      int
+	made       time.Time
+	materials  []wrappedMaterial
+	live       []regionKey
+	pending    []regionKey
+	lost       map[regionKey]bool // keys that the backup need not recover any more
+	manual     bool               // not made by the schedule, so it never expires
+	unrecorded bool               // written just before a crash, so no record shows whose it is
+	reported   bool               // false if the command crashed before it reported success
+	gone       bool               // damaged, removed or expired
 }
 
 func (b *knownBackup) guaranteed() bool { return b.reported && !b.gone }
@@ -129,13 +125,6 @@ func (b *knownBackup) keys() []regionKey {
 	return slices.DeleteFunc(slices.Clone(b.live), func(key regionKey) bool { return b.lost[key] })
 }
 
-// ringUse records an attempt to back up a Region, which entitles a copy of its key ring to stay.
-type ringUse struct {
-	generation string
-	at         time.Time
-	manual     bool
-}
-
 // searchBackups runs the history of one seed. Any three consecutive seeds include a copy, a clone or a
 // rename, and each kind of return to an older copy. The clusters of odd seeds archive their events.
 func searchBackups(t *testing.T, r *rand.Rand, seed int) {
@@ -143,7 +132,6 @@ func searchBackups(t *testing.T, r *rand.Rand, seed int) {
 		s := &backupSearch{
 			Rand: r, t: t, store: nodetest.TempDir(t), ciphertexts: map[string][]byte{}, deleted: map[regionKey]bool{},
 		}
-		s.excused = map[string]bool{}
 		if seed%2 == 1 {
 			s.archive = nodetest.TempDir(t)
 		}
@@ -159,16 +147,19 @@ func searchBackups(t *testing.T, r *rand.Rand, seed int) {
 			s.restoreNewest, s.restoreAnyBackup, s.restoreAnyBackup, s.createCluster, s.switchCluster, s.switchCluster,
 			s.prune, s.copyDirectory, s.copyToNewLocations, s.cloneMachine, s.renameDirectory, s.moveDirectory,
 			s.replaceWithOlderCopy, s.rollBack, s.cloneIntact, s.archiveEvents, s.followStatus, s.followStatus,
+			s.recoverRepeatedly, s.recoverRepeatedly, s.toggleImport, s.toggleImport, s.offlineRings, s.copyToSafe,
+			s.copyToSafe, s.rollBackNodes,
 		}
-		history := []func(){
+		script := []func(){
 			[]func(){s.copyDirectory, s.cloneMachine, s.renameDirectory}[seed%3],
 			[]func(){s.cloneIntact, s.replaceWithOlderCopy, s.rollBack}[seed%3],
+			[]func(){s.rollBackNodes, s.offlineRings, s.recoverRepeatedly}[seed%3],
 		}
-		for len(history) < searchSteps {
-			history = append(history, steps[s.IntN(len(steps))])
+		for len(script) < searchSteps {
+			script = append(script, steps[s.IntN(len(steps))])
 		}
-		s.Shuffle(len(history), reflect.Swapper(history))
-		for _, step := range history {
+		s.Shuffle(len(script), reflect.Swapper(script))
+		for _, step := range script {
 			step()
 			s.checkFiles()
 		}
@@ -186,13 +177,6 @@ func (s *backupSearch) dir(name string) string { return filepath.Join(s.store, n
 
 func (s *backupSearch) randomRegion() string { return s.c.File.Names()[s.IntN(2)] }
 
-// generation returns that of a Region's current key ring.
-func (s *backupSearch) generation(region string) string {
-	ring, err := s.c.Dir.Node(layout.NodeName(region, 1)).Ring().Open()
-	must(s.t, err)
-	return ring.Generation()
-}
-
 func (s *backupSearch) createKey(region string, multiRegion bool) regionKey {
 	return s.addKey(regionKey{region, s.c.KMS(region).Trying(testkit.ElectionAttempts).Make(multiRegion)})
 }
@@ -205,14 +189,10 @@ func (s *backupSearch) addKey(key regionKey) regionKey {
 
 // beforeBackup creates a key that no earlier backup contains, and lets a second pass because
 // backups are named by the time.
-func (s *backupSearch) beforeBackup(manual bool, regions ...string) {
+func (s *backupSearch) beforeBackup(regions ...string) {
 	time.Sleep(time.Second)
-	if s.mayFindTwin {
-		s.exposed = s.ownSlots()
-	}
 	for _, name := range regions {
 		s.createKey(name, false)
-		s.ringUses = append(s.ringUses, ringUse{s.generation(name), time.Now(), manual})
 	}
 }
 
@@ -220,10 +200,11 @@ func (s *backupSearch) beforeBackup(manual bool, regions ...string) {
 func (s *backupSearch) addBackup(file string) *knownBackup {
 	meta, materials, err := readBackup(file)
 	must(s.t, err)
+	h := s.histories[meta.Region]
 	elsewhere := func(key regionKey) bool { return key.region != meta.Region }
 	b := &knownBackup{
 		rings: s.c.File.Backups.Keyring,
-		file:  file, region: meta.Region, clusterID: meta.ClusterID, generation: s.generation(meta.Region),
+		file:  file, region: meta.Region, clusterID: meta.ClusterID, safe: h.safe, sealedKeys: readSealedKeys(s.t, file),
 		from: s.searchCluster, epoch: s.epoch, made: time.Now(), materials: materials, lost: map[regionKey]bool{},
 		live:    slices.DeleteFunc(slices.Clone(s.live), elsewhere),
 		pending: slices.DeleteFunc(slices.Clone(s.pending), elsewhere),
@@ -233,25 +214,27 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 			s.t.Fatalf("%s lacks the material of %v", file, key)
 		}
 	}
+	h.ancestors = append(slices.Clone(h.ancestors), b)
+	b.ancestors, s.histories[b.region] = h.ancestors, h
 	s.backups = append(s.backups, b)
 	return b
 }
 
 // report adds a successful backup to the model.
 func (s *backupSearch) report(info cluster.BackupInfo, manual bool) *knownBackup {
-	s.shred() // for the directories that the backup did not write to
-	s.excuseInherited()
 	b := s.addBackup(info.File)
 	b.manual, b.reported = manual, true
-	s.shredded = append(s.shredded, s.toShred[b.region]...)
-	delete(s.toShred, b.region)
+	s.ringDirs[info.Keyring] = true
+	if info.Sealed {
+		s.t.Fatalf("%s is sealed, although its key ring directory is online", info.File)
+	}
 	return b
 }
 
 // scheduledBackup runs the supervisor's scheduled backup and checks retention.
 func (s *backupSearch) scheduledBackup() {
 	s.t.Log("scheduled backup")
-	s.beforeBackup(false, east, west)
+	s.beforeBackup(east, west)
 	began := time.Now()
 	made, err := s.c.BackUpAll(s.t.Context())
 	if must(s.t, err); len(made) != 2 {
@@ -260,7 +243,7 @@ func (s *backupSearch) scheduledBackup() {
 	for _, info := range made {
 		s.report(info, false)
 	}
-	s.mayFindTwin, s.exposed = false, nil
+	s.shred()
 	s.checkRetention(began)
 }
 
@@ -274,15 +257,45 @@ func (s *backupSearch) manualBackupOf(region string) {
 		file = filepath.Join(s.c.File.Backups.To, fmt.Sprintf("%s.%d0101T000000Z", region, 1800+len(s.backups)))
 	}
 	s.t.Logf("manual backup to %s", file)
-	s.beforeBackup(true, region)
-	info, err := s.c.Backup(s.t.Context(), region, file)
-	must(s.t, err)
+	s.beforeBackup(region)
 	rings := s.c.File.Backups.Keyring
-	if s.IntN(2) == 0 || s.avoidsScheduledRings {
+	if s.IntN(2) == 0 {
 		rings = cmp.Or(s.manualRings, s.dir("manual-rings"))
 	}
-	must(s.t, s.c.BackupRing(region, filepath.Join(rings, region)))
-	s.report(info, true).rings = rings
+	o := cluster.BackupOptions{Region: region, To: file, Keyring: filepath.Join(rings, region)}
+	made, err := s.c.BackupWith(s.t.Context(), o)
+	must(s.t, err)
+	s.report(made[0], true).rings = rings
+	s.shred()
+}
+
+// offlineRings deletes a key and makes a backup while the schedule's key ring directory is not mounted.
+func (s *backupSearch) offlineRings() {
+	s.scheduledBackup()
+	s.t.Log("the key ring directory goes offline")
+	dir, disk := s.c.File.Backups.Keyring, filepath.Join(nodetest.TempDir(s.t), "disk")
+	must(s.t, os.Rename(dir, disk))
+	must(s.t, os.WriteFile(dir, nil, 0o600)) // nothing can be created below it
+	s.deleteKey()
+	s.backupWithoutRing(s.randomRegion(), false)
+	if made, err := s.c.BackUpAll(s.t.Context()); err == nil || len(made) > 0 {
+		s.t.Fatalf("the schedule made %+v without its key ring directory", made)
+	}
+	must(s.t, os.Remove(dir))
+	must(s.t, os.Rename(disk, dir))
+	s.shred()
+}
+
+// copyToSafe copies the schedule's key ring directory to a place that no cluster knows.
+func (s *backupSearch) copyToSafe() {
+	s.scheduledBackup()
+	s.t.Log("copy the key ring directory to a safe")
+	safe := nodetest.TempDir(s.t)
+	copyTree(s.t, s.c.File.Backups.Keyring, safe)
+	s.updateHistories(func(h *history) {
+		h.safe = safe
+		h.ancestors[len(h.ancestors)-1].safe = safe
+	})
 }
 
 // crash runs an operation and checks the files at each of its steps. It then resets the given paths
@@ -315,7 +328,7 @@ func (s *backupSearch) crash(operation func(beforeStep func(string) error), path
 // crashedBackup kills a scheduled backup while it copies a key ring, writes a backup or applies retention.
 func (s *backupSearch) crashedBackup() {
 	s.t.Log("scheduled backup that crashes")
-	s.beforeBackup(false, east, west)
+	s.beforeBackup(east, west)
 	var made []cluster.BackupInfo
 	step := s.crash(func(beforeStep func(string) error) {
 		s.c.SetBeforeStep(beforeStep)

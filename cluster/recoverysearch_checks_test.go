@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -36,7 +37,7 @@ func (s *backupSearch) restore(dir string, beforeStep func(string) error, rings 
 func (s *backupSearch) restoreOne(b *knownBackup) (dir string) {
 	dir = filepath.Join(nodetest.TempDir(s.t), "data")
 	s.restore(dir, nil, []string{b.rings}, b.file)
-	must(s.t, s.checkUnwraps(b, findRings(s.t, dir)))
+	must(s.t, checkUnwraps(b, findRings(s.t, dir), b.lost))
 	return dir
 }
 
@@ -47,6 +48,9 @@ func (s *backupSearch) checkRestores() {
 	for _, b := range s.backups {
 		if !b.guaranteed() {
 			continue
+		}
+		if b.safe != "" {
+			must(s.t, checkUnwraps(b, unsealed(b, findRings(s.t, b.safe)), nil))
 		}
 		if dir := s.restoreOne(b); !started {
 			started = true
@@ -76,12 +80,11 @@ func (s *backupSearch) checkFiles() {
 	for _, b := range s.backups {
 		b.gone = b.gone || isMissing(b.file)
 	}
-	s.noteWriters()
 	s.foreign = s.foreignFiles()
 }
 
-// foreignFiles returns the contents of the backups and key rings of all but the running cluster, by
-// path.
+// foreignFiles returns the contents of the other clusters' backups, and of the key rings with another cluster ID,
+// by path.
 func (s *backupSearch) foreignFiles() map[string]string {
 	var paths []string
 	for _, b := range s.backups {
@@ -90,7 +93,7 @@ func (s *backupSearch) foreignFiles() map[string]string {
 		}
 	}
 	for _, ring := range findRings(s.t, s.store) {
-		if writer := s.writerOf(filepath.Dir(ring.path)); writer != s.searchCluster && !s.adoptedFrom[writer] {
+		if ring.ClusterID() != s.c.File.ID {
 			paths = append(paths, ring.path)
 		}
 	}
@@ -103,33 +106,20 @@ func (s *backupSearch) foreignFiles() map[string]string {
 	return files
 }
 
-// fileViolation reports a guaranteed backup that has lost its file or its key ring, a key ring copy
-// that unwraps destroyed material, or a change to another cluster's file.
+// fileViolation reports a guaranteed backup that has lost its file or one of its keys, or a change to another
+// cluster's file.
 func (s *backupSearch) fileViolation() error {
 	rings := findRings(s.t, s.store)
 	for _, b := range s.backups {
 		switch {
 		case !b.guaranteed():
 		case !isMissing(b.file):
-			own := slices.DeleteFunc(slices.Clone(rings), func(r ringCopy) bool {
-				return !s.wrote(b.from, r) || !strings.HasPrefix(r.path, b.rings+"/")
-			})
-			if err := s.checkUnwraps(b, own); err != nil {
+			elsewhere := func(r ringCopy) bool { return !strings.HasPrefix(r.path, b.rings+"/") }
+			if err := checkUnwraps(b, unsealed(b, slices.DeleteFunc(slices.Clone(rings), elsewhere)), b.lost); err != nil {
 				return err
 			}
 		case b.manual || time.Since(b.made) < searchKeep-time.Second: // file names have whole seconds
 			return fmt.Errorf("%s was removed after %s", b.file, time.Since(b.made))
-		}
-	}
-	for _, ring := range rings {
-		if s.excused[ring.slot()] {
-			continue
-		}
-		generation := ring.Generation()
-		for _, gone := range s.shredded {
-			if gone.generation == generation && s.wrote(gone.writer, ring) && ring.unwraps(gone.material) {
-				return fmt.Errorf("%s unwraps the destroyed material of %v", ring.path, gone.material.key)
-			}
 		}
 	}
 	for path, want := range s.foreign {
@@ -140,21 +130,66 @@ func (s *backupSearch) fileViolation() error {
 	return nil
 }
 
-// checkUnwraps requires that one of the rings unwraps all keys of b that it must recover.
-func (s *backupSearch) checkUnwraps(b *knownBackup, rings []ringCopy) error {
-	needed := func(key regionKey) bool {
-		return !b.lost[key] && (slices.Contains(b.live, key) || slices.Contains(b.pending, key))
+// unsealed returns the key rings that a restore of b can use, given the saved ones.
+func unsealed(b *knownBackup, saved []ringCopy) (rings []ringCopy) {
+	for _, r := range saved {
+		if b.sealedKeys == nil && r.ClusterID() == b.clusterID {
+			rings = append(rings, r)
+		} else if ring, err := r.OpenLeaves(b.sealedKeys); err == nil {
+			rings = append(rings, ringCopy{ring, r.path})
+		}
 	}
-	for _, ring := range rings {
-		if !slices.ContainsFunc(b.materials, func(m wrappedMaterial) bool { return needed(m.key) && !ring.unwraps(m) }) {
+	return rings
+}
+
+// checkUnwraps requires that the rings of one generation unwrap all keys of b that are not excused.
+func checkUnwraps(b *knownBackup, rings []ringCopy, excused map[regionKey]bool) error {
+	generations := map[string][]ringCopy{}
+	for _, r := range rings {
+		generations[r.Generation()] = append(generations[r.Generation()], r)
+	}
+	for _, copies := range generations {
+		missing := func(m wrappedMaterial) bool {
+			needed := !excused[m.key] && (slices.Contains(b.live, m.key) || slices.Contains(b.pending, m.key))
+			return needed && !slices.ContainsFunc(copies, func(r ringCopy) bool { return r.unwraps(m) })
+		}
+		if !slices.ContainsFunc(b.materials, missing) {
 			return nil
 		}
 	}
 	return fmt.Errorf("no key ring unwraps the keys of %s", b.file)
 }
 
+// checkShredded requires that the cluster's key ring directories unwrap no material that it has destroyed, except
+// in the rings that `meridian status` lists.
+func (s *backupSearch) checkShredded() {
+	listed := map[string]bool{} // by the contents of the keystore, which a link at the top level shares
+	keystore := func(path string) string {
+		text, err := os.ReadFile(path)
+		must(s.t, err)
+		return string(text)
+	}
+	if s.unusual {
+		for _, dir := range status(s.t, s.c.Cluster.Cluster).InheritedKeyRingPaths {
+			listed[keystore(filepath.Join(dir, "keystore"))] = true
+		}
+	}
+	for dir := range s.ringDirs {
+		if isMissing(dir) {
+			continue
+		}
+		for _, ring := range findRings(s.t, dir) {
+			related := ring.ClusterID() == s.c.File.ID || slices.Contains(s.c.File.RestoredFrom, ring.ClusterID())
+			destroyed := s.histories[ring.Region()].destroyed
+			if i := slices.IndexFunc(destroyed, ring.unwraps); i >= 0 && related && !listed[keystore(ring.path)] {
+				s.t.Fatalf("%s silently unwraps the destroyed material of %v", ring.path, destroyed[i].key)
+			}
+		}
+	}
+}
+
 // checkRetention requires that a scheduled backup, begun at the given time, has removed the cluster's
-// expired backups and the key ring copies that only those needed.
+// expired backups.
 func (s *backupSearch) checkRetention(began time.Time) {
 	expired := func(made time.Time) bool { return began.Sub(made) > searchKeep+time.Second }
 	for _, b := range s.backups {
@@ -167,24 +202,9 @@ func (s *backupSearch) checkRetention(began time.Time) {
 			s.t.Fatalf("%s is still there after %s", b.file, began.Sub(b.made))
 		}
 	}
-	// A twin's backups have the same cluster ID, so they may keep a key ring copy too, as may an unrecorded one.
-	inherited := func(b *knownBackup) bool {
-		return b.clusterID == s.c.File.ID && (b.from != s.searchCluster || b.unrecorded)
-	}
-	if slices.ContainsFunc(s.backups, inherited) {
-		return
-	}
-	for _, ring := range findRings(s.t, s.c.File.Backups.Keyring) {
-		needed := slices.ContainsFunc(s.ringUses, func(u ringUse) bool {
-			return u.generation == ring.Generation() && (u.manual || !expired(u.at))
-		})
-		if !needed && s.wrote(s.searchCluster, ring) && !s.excused[ring.slot()] {
-			s.t.Fatalf("%s is still there although all of its backups have expired", ring.path)
-		}
-	}
 }
 
 func isMissing(path string) bool {
 	_, err := os.Stat(path)
-	return errors.Is(err, fs.ErrNotExist)
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }

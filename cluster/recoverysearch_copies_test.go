@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
@@ -77,10 +78,7 @@ func (s *backupSearch) startTwin(kind string, schedule cluster.Schedule, prepare
 
 	twin := s.forkModel()
 	twin.c = s.start(dir, cluster.Options{Schedule: schedule})
-	if kind == "clone" { // naming one of the original's directories would take it over
-		twin.manualRings = s.newDir("manual-rings")
-		twin.avoidsScheduledRings = schedule.BackupKeyring == ""
-	}
+	twin.beginDrill()
 	s.run(twin)
 	s.converge()
 	s.deleteKey()
@@ -103,11 +101,9 @@ func (s *backupSearch) forkModel() *searchCluster {
 	twin := newSearchCluster(nil)
 	twin.shared, twin.imported = s.shared, s.imported
 	twin.live, twin.pending = slices.Clone(s.live), slices.Clone(s.pending)
-	twin.pendingAtCopy = slices.Concat(s.pendingAtCopy, s.pending)
-	twin.deletedOnPurpose = slices.Clone(s.deletedOnPurpose)
-	twin.spared, twin.unsure = maps.Clone(s.spared), maps.Clone(s.unsure)
-	twin.manualRings, twin.avoidsScheduledRings = s.manualRings, s.avoidsScheduledRings
-	s.hasTwin, twin.hasTwin = true, true
+	twin.manualRings = s.manualRings
+	twin.ringDirs, twin.histories = maps.Clone(s.ringDirs), maps.Clone(s.histories)
+	s.unusual, twin.unusual = true, true
 	return twin
 }
 
@@ -115,32 +111,32 @@ func (s *backupSearch) forkModel() *searchCluster {
 func (s *backupSearch) copyData() (dir string) {
 	dir = filepath.Join(nodetest.TempDir(s.t), "data")
 	must(s.t, os.Mkdir(dir, 0o700))
-	var copyTree func(from, to string)
-	copyTree = func(from, to string) {
-		entries, err := os.ReadDir(from)
-		must(s.t, err)
-		for _, e := range entries {
-			// The simulated machines keep the node directories behind links. The files that name this
-			// process would make the copy appear to run in it.
-			skip := strings.HasPrefix(e.Name(), ".machine-") || e.Name() == "supervisor.json" || e.Name() == "front.pid"
-			if skip {
-				continue
-			}
-			source, target := filepath.Join(from, e.Name()), filepath.Join(to, e.Name())
-			info, err := os.Stat(source)
-			must(s.t, err)
-			if info.IsDir() {
-				must(s.t, os.Mkdir(target, 0o700))
-				copyTree(source, target)
-			} else if info.Mode().IsRegular() {
-				data, err := os.ReadFile(source)
-				must(s.t, err)
-				must(s.t, os.WriteFile(target, data, info.Mode().Perm()))
-			}
+	copyTree(s.t, string(s.c.Dir), dir)
+	return dir
+}
+
+func copyTree(t *testing.T, from, to string) {
+	entries, err := os.ReadDir(from)
+	must(t, err)
+	for _, e := range entries {
+		// The simulated machines keep the node directories behind links. The files that name this
+		// process would make the copy appear to run in it.
+		skip := strings.HasPrefix(e.Name(), ".machine-") || e.Name() == "supervisor.json" || e.Name() == "front.pid"
+		if skip {
+			continue
+		}
+		source, target := filepath.Join(from, e.Name()), filepath.Join(to, e.Name())
+		info, err := os.Stat(source)
+		must(t, err)
+		if info.IsDir() {
+			must(t, os.Mkdir(target, 0o700))
+			copyTree(t, source, target)
+		} else if info.Mode().IsRegular() {
+			data, err := os.ReadFile(source)
+			must(t, err)
+			must(t, os.WriteFile(target, data, info.Mode().Perm()))
 		}
 	}
-	copyTree(string(s.c.Dir), dir)
-	return dir
 }
 
 // renameDirectory renames the data directory, which must stay the owner: it shreds its earlier files.
@@ -166,7 +162,8 @@ func (s *backupSearch) renameDirectory() {
 // moveDirectory moves the data directory as mv does between file systems, and follows the advice of
 // `meridian status`.
 func (s *backupSearch) moveDirectory() {
-	if s.hasTwin { // an adoption would be a mistake
+	isTwin := func(b *knownBackup) bool { return b.clusterID == s.c.File.ID && b.from != s.searchCluster }
+	if slices.ContainsFunc(s.backups, isTwin) { // an adoption would be a mistake
 		return
 	}
 	s.t.Log("move the data directory and adopt its files")
@@ -181,61 +178,7 @@ func (s *backupSearch) moveDirectory() {
 		s.t.Fatalf("status does not name the command that adopts the files:\n%s", text)
 	}
 	must(s.t, second(s.c.AdoptBackups(false)))
-	// The schedule's key rings list every key, so they must lose the next one, unless the request to delete it is
-	// archived by then. No adopted ring need lose any other.
-	adopted := s.ownSlots()
-	for _, ring := range findRings(s.t, s.store) {
-		listsAll := strings.HasPrefix(ring.path, s.c.File.Backups.Keyring+"/") && ring.Generation() == s.generation(ring.Region())
-		if s.wrote(s.searchCluster, ring) && (!listsAll || s.archive != "") {
-			s.excused[ring.slot()] = true
-		}
-	}
+	s.beginDrill()
 	s.deleteKey()
 	s.scheduledBackup()
-	s.checkFiles()
-	for _, slot := range adopted {
-		s.excused[slot] = true
-	}
-}
-
-// slotOf returns what stays the same when a key ring copy is replaced by its next version.
-func slotOf(dir string) string {
-	if filepath.Base(filepath.Dir(dir)) == "generations" && !strings.HasPrefix(filepath.Base(dir), ".tmp") {
-		return strings.TrimSuffix(dir, filepath.Ext(dir))
-	}
-	return dir
-}
-
-func (r ringCopy) slot() string { return slotOf(filepath.Dir(r.path)) }
-
-func (s *backupSearch) ownSlots() (slots []string) {
-	for _, ring := range findRings(s.t, s.store) {
-		if s.wrote(s.searchCluster, ring) {
-			slots = append(slots, ring.slot())
-		}
-	}
-	return slots
-}
-
-// writerOf returns the cluster that ran when the key ring copy in dir first appeared. The search thus
-// does not depend on the records that it tests.
-func (s *backupSearch) writerOf(dir string) *searchCluster {
-	if writer := s.writers[slotOf(dir)]; writer != nil {
-		return writer
-	}
-	return s.searchCluster
-}
-
-func (s *backupSearch) wrote(c *searchCluster, ring ringCopy) bool {
-	return s.writerOf(filepath.Dir(ring.path)) == c
-}
-
-// noteWriters attributes new key ring copies to the running cluster, and forgets the removed ones.
-func (s *backupSearch) noteWriters() {
-	writers := map[string]*searchCluster{}
-	for _, ring := range findRings(s.t, s.store) {
-		dir := filepath.Dir(ring.path)
-		writers[slotOf(dir)] = s.writerOf(dir)
-	}
-	s.writers = writers
 }

@@ -61,6 +61,15 @@ func readBackup(file string) (keystore.Meta, []wrappedMaterial, error) {
 	return meta, materials, nil
 }
 
+// readSealedKeys returns the encrypted wrapping keys in a backup, or nil if it is not sealed.
+func readSealedKeys(t *testing.T, file string) []byte {
+	data, err := os.ReadFile(file)
+	must(t, err)
+	_, keys, err := keystore.InspectSealed(bytes.NewReader(data), nil)
+	must(t, err)
+	return keys
+}
+
 // ringCopy is a key ring found on disk.
 type ringCopy struct {
 	*keyring.Ring

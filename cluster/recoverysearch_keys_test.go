@@ -57,7 +57,7 @@ func (s *backupSearch) finishDeletions() {
 	for _, key := range s.pending {
 		s.awaitDestroyed(key, 1)
 		s.deleted[key] = true
-		s.destroyed(key, func(generation string) bool { return !s.spared[generation] && !s.unsure[generation] })
+		s.destroyed(key)
 	}
 	s.pending = nil
 	if s.IntN(2) == 0 {
@@ -65,19 +65,10 @@ func (s *backupSearch) finishDeletions() {
 	}
 }
 
-// shred runs the supervisor's shredding task. That saves the current key ring beside the older ones that
-// it shreds, so a generation may get its first copy here, which then stays for one retention period.
+// shred runs the supervisor's shredding task.
 func (s *backupSearch) shred() {
-	saved := map[string]bool{}
-	for _, ring := range findRings(s.t, s.c.File.Backups.Keyring) {
-		saved[ring.Generation()] = true
-	}
 	must(s.t, s.c.Shred(s.t.Context()))
-	for _, region := range s.c.File.Names() {
-		if generation := s.generation(region); !saved[generation] {
-			s.ringUses = append(s.ringUses, ringUse{generation: generation, at: time.Now()})
-		}
-	}
+	s.checkShredded()
 }
 
 // destructions counts the times that a key's material was destroyed.
@@ -107,58 +98,47 @@ func (s *backupSearch) awaitDestroyed(key regionKey, times int) {
 	})
 }
 
-// destroyed updates the model after the running cluster has destroyed a key's material. mustShred
-// selects those of the cluster's key ring generations that must lose it.
-func (s *backupSearch) destroyed(key regionKey, mustShred func(generation string) bool) {
-	if !slices.Contains(s.pendingAtCopy, key) {
-		s.deletedOnPurpose = append(s.deletedOnPurpose, key)
-		s.loseInAdopted()
-	}
-	var materials []wrappedMaterial
-	for _, b := range s.backups {
-		if b.from == s.searchCluster && !s.spared[b.generation] {
-			b.lost[key] = true
-		}
+// destroyed updates the model after the running cluster has destroyed a key's material.
+func (s *backupSearch) destroyed(key regionKey) {
+	h := s.histories[key.region]
+	h.destroyed = slices.Clone(h.destroyed) // a twin may share it
+	for i, b := range h.ancestors {
+		b.lost[key] = b.lost[key] || i >= h.erasesFrom
 		for _, m := range b.materials {
 			if m.key == key {
-				materials = append(materials, m)
+				h.destroyed = append(h.destroyed, m)
 			}
 		}
 	}
-	for _, generation := range s.ownGenerations(key.region) {
-		for _, m := range materials {
-			if mustShred(generation) {
-				s.toShred[key.region] = append(s.toShred[key.region], shredding{s.searchCluster, generation, m})
-			}
-		}
-	}
-}
-
-// ownGenerations returns the generations of the running cluster's saved key rings of a Region.
-func (s *backupSearch) ownGenerations(region string) (generations []string) {
-	for _, ring := range findRings(s.t, s.store) {
-		if s.wrote(s.searchCluster, ring) && ring.Region() == region {
-			generations = append(generations, ring.Generation())
-		}
-	}
-	return generations
+	s.histories[key.region] = h
 }
 
 // reimport deletes the imported key's material and imports it again.
 func (s *backupSearch) reimport() {
+	s.toggleImport()
+	s.toggleImport()
+}
+
+// toggleImport deletes the imported key's material, or imports it if it is missing.
+func (s *backupSearch) toggleImport() {
 	key := s.imported
-	if !slices.Contains(s.live, key) {
+	if _, err := s.user(key.region).Describe(key.id); kmstest.Code(err) == "NotFoundException" {
 		return
 	}
-	s.t.Logf("delete and import the material of %v", key)
+	if !slices.Contains(s.live, key) {
+		s.t.Logf("import the material of %v", key)
+		importMaterial(s.t, s.c, key.region, key.id)
+		s.live = append(s.live, key)
+		return
+	}
+	s.t.Logf("delete the material of %v", key)
 	before, err := s.destructions(key)
 	must(s.t, err)
-	must(s.t, second(s.user(key.region).DeleteImportedKeyMaterial(s.t.Context(), &kms.DeleteImportedKeyMaterialInput{KeyId: &key.id})))
+	in := &kms.DeleteImportedKeyMaterialInput{KeyId: &key.id}
+	must(s.t, second(s.user(key.region).DeleteImportedKeyMaterial(s.t.Context(), in)))
 	s.awaitDestroyed(key, before+1)
-	// Earlier generations may keep material that the Region holds again.
-	current := s.generation(key.region)
-	s.destroyed(key, func(generation string) bool { return generation == current })
-	importMaterial(s.t, s.c, key.region, key.id)
+	s.live = without(s.live, key)
+	s.destroyed(key)
 }
 
 // deleteShreddedKeys deletes once more the keys that an older backup brought back without their

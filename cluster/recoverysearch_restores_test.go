@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -21,11 +22,7 @@ import (
 
 // run makes next the running cluster.
 func (s *backupSearch) run(next *searchCluster) {
-	if s.searchCluster != nil {
-		s.noteWriters()
-	}
 	s.searchCluster = next
-	s.mayFindTwin = true
 	s.foreign = s.foreignFiles()
 }
 
@@ -39,8 +36,7 @@ func (s *backupSearch) suspend() {
 
 func newSearchCluster(c *bubbletest.Cluster) *searchCluster {
 	return &searchCluster{
-		c: c, spared: map[string]bool{}, unsure: map[string]bool{}, toShred: map[string][]shredding{},
-		heirOf: map[*searchCluster]bool{}, adoptedFrom: map[*searchCluster]bool{},
+		c: c, ringDirs: map[string]bool{}, heirOf: map[*searchCluster]bool{}, histories: map[string]history{},
 	}
 }
 
@@ -90,37 +86,36 @@ func (s *backupSearch) loseRegion(region string) {
 	s.t.Logf("%s loses its disk", region)
 	must(s.t, os.RemoveAll(loseDisk(s.t, s.c, layout.NodeName(region, 1))))
 	s.epoch++
-	s.mayFindTwin = true
 	s.live = slices.DeleteFunc(s.live, func(key regionKey) bool { return key.region == region })
-	delete(s.toShred, region)
+	s.histories[region], s.unusual = history{}, true
 }
 
-// inherit adds the keys of a backup to the model of the cluster that was restored from it.
-func (s *backupSearch) inherit(b *knownBackup) {
-	s.live = append(s.live, b.keys()...)
+// inherit adds a backup to the model of the cluster that was restored from it. A key ring from a safe also brings
+// back the keys that were deleted since.
+func (s *backupSearch) inherit(b *knownBackup, fromSafe bool) {
+	s.histories[b.region], s.unusual = history{ancestors: b.ancestors, erasesFrom: len(b.ancestors)}, true
+	if fromSafe {
+		s.live = append(s.live, b.live...)
+	} else {
+		s.live = append(s.live, b.keys()...)
+	}
 	s.pending = append(s.pending, b.pending...)
 	if replica := (regionKey{west, s.shared}); s.deleted[replica] { // the primary may know of its deletion
 		s.live = without(s.live, replica)
 	}
-	if b.lost[s.imported] && slices.Contains(b.live, s.imported) {
+	if !fromSafe && b.lost[s.imported] && slices.Contains(b.live, s.imported) {
 		importMaterial(s.t, s.c, s.imported.region, s.imported.id)
 		s.live = append(s.live, s.imported)
 	}
 }
 
 // recovered checks a Region after recover-region. from is nil if the Region was recovered empty.
-func (s *backupSearch) recovered(region string, from *knownBackup) {
+func (s *backupSearch) recovered(region string, from *knownBackup, fromSafe bool) {
 	s.converge()
 	if from != nil {
-		s.inherit(from)
-	}
-	for _, generation := range s.ownGenerations(region) {
-		s.unsure[generation] = s.hasTwin
+		s.inherit(from, fromSafe)
 	}
 	if len(s.pending) > 0 {
-		for _, generation := range s.ownGenerations(region) {
-			s.spared[generation] = true
-		}
 		s.finishDeletions()
 	}
 	// The other Region sends the multi-Region key again.
@@ -150,7 +145,7 @@ func (s *backupSearch) recoverEmpty() {
 	s.loseRegion(region)
 	s.t.Logf("recover-region %s --empty", region)
 	must(s.t, second(s.c.RecoverRegion(s.t.Context(), region, cluster.RecoverOptions{Empty: true})))
-	s.recovered(region, nil)
+	s.recovered(region, nil, false)
 }
 
 // recoverAsAdvised loses a Region and runs the command that `meridian status` advises.
@@ -175,10 +170,10 @@ func (s *backupSearch) recoverAsAdvised() {
 		must(s.t, runAdvice(s.t.Context(), s.c, advice.Next))
 	}
 	if advised < 0 {
-		s.recovered(region, nil)
+		s.recovered(region, nil, false)
 		return
 	}
-	s.recovered(region, s.backups[advised])
+	s.recovered(region, s.backups[advised], false)
 }
 
 // crashRecovery stops a recover-region command at one of its steps, and follows the advice from
@@ -225,18 +220,30 @@ func (s *backupSearch) anyBackup(match func(*knownBackup) bool) *knownBackup {
 	return found[s.IntN(len(found))]
 }
 
-// recoverFromAnyBackup loses a Region and recovers it from any of its backups.
+// recoverFromAnyBackup loses a Region and recovers it from any backup with its cluster ID, even a twin's.
 func (s *backupSearch) recoverFromAnyBackup() {
-	b := s.anyBackup(func(b *knownBackup) bool { return b.from == s.searchCluster })
+	b := s.anyBackup(func(b *knownBackup) bool { return b.clusterID == s.c.File.ID })
 	if b == nil {
 		return
 	}
 	s.loseRegion(b.region)
-	s.t.Logf("recover-region %s --backup %s", b.region, b.file)
-	from := cluster.RecoverOptions{Backup: b.file, Keys: []string{b.rings}}
+	rings := cmp.Or(b.safe, b.rings)
+	s.t.Logf("recover-region %s --backup %s --keyring %s", b.region, b.file, rings)
+	from := cluster.RecoverOptions{Backup: b.file, Keys: []string{rings}}
 	must(s.t, second(s.c.RecoverRegion(s.t.Context(), b.region, from)))
-	s.recovered(b.region, b)
+	s.recovered(b.region, b, b.safe != "")
 	s.scheduledBackup()
+}
+
+// recoverRepeatedly deletes a key whose key ring is in a safe, and then goes back and forth between backups.
+func (s *backupSearch) recoverRepeatedly() {
+	s.copyToSafe()
+	s.deleteKey()
+	s.scheduledBackup()
+	for range 2 {
+		s.recoverFromAnyBackup()
+		s.checkFiles()
+	}
 }
 
 // restoreAnyBackup restores any cluster's backups into a new cluster. The original still exists.
@@ -306,7 +313,7 @@ func (s *backupSearch) restoreCluster(rings []string, names ...string) (used []*
 	for _, region := range s.c.File.Names() {
 		b := s.backups[slices.IndexFunc(s.backups, func(b *knownBackup) bool { return b.file == catalog.Earlier[region][0].File })]
 		s.shared, s.imported = b.from.shared, b.from.imported
-		s.inherit(b)
+		s.inherit(b, false)
 		used = append(used, b)
 	}
 	s.finishDeletions()
@@ -327,6 +334,7 @@ func (s *backupSearch) prune() {
 		return true, nil
 	}))
 	s.foreign = nil
+	s.updateHistories(func(h *history) { h.erasesFrom = 0 })
 	must(s.t, s.c.PruneBackups(s.t.Context(), false, func(files []cluster.PrunedFile) (bool, error) {
 		if len(files) > 0 {
 			s.t.Fatalf("the prune left %+v", files)
@@ -348,23 +356,19 @@ func (s *backupSearch) pruned(f cluster.PrunedFile) {
 			}
 			b.gone = true
 		}
-		if f.Action == "shred key ring" && strings.Contains(f.Path, b.generation) && s.writerOf(f.Path) == b.from {
-			for _, id := range f.Keys {
-				b.lost[regionKey{f.Region, id}] = true
-			}
-			for _, m := range b.materials { // the prune may not know the key of archived material
-				if slices.Contains(f.Keys, fmt.Sprintf("material:%x", m.binding.ID[:])) {
-					b.lost[m.key] = true
-				}
-			}
-			unseen := b.withoutRing && filepath.Dir(b.file) != s.c.File.Backups.To
-			if unseen && f.Incomplete { // the prune has warned of this
-				b.gone = true
+		if f.Action == "delete backup" {
+			continue
+		}
+		for _, m := range b.materials { // the prune may not know a material's key
+			listed := slices.Contains(f.Keys, m.key.id) || slices.Contains(f.Keys, fmt.Sprintf("material:%x", m.binding.ID[:]))
+			if listed && b.region == f.Region {
+				b.lost[m.key] = true
 			}
 		}
-	}
-	if writer := s.writerOf(f.Path); writer != s.searchCluster {
-		writer.wasPruned = true
+		// Only the cluster that sealed a backup knows that it needs one of the rings, and the prune has warned.
+		if f.Incomplete && b.sealedKeys != nil && b.from != s.searchCluster && b.clusterID == f.ClusterID {
+			b.gone = true
+		}
 	}
 	for _, id := range f.Keys {
 		if key := (regionKey{f.Region, id}); key != s.imported && slices.Contains(s.live, key) {

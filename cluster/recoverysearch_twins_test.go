@@ -25,8 +25,7 @@ type trace string
 const (
 	savedRing     trace = "saves its key rings"
 	visibleBackup trace = "writes only a backup, at the schedule's place"
-	// With a clone, this is the case that the manual names, in which keys are lost.
-	unseenBackup trace = "writes only a backup, out of sight"
+	unseenBackup  trace = "writes only a backup, out of sight"
 )
 
 // replaceWithOlderCopy loses the data directory, and starts a copy that knows that it is one.
@@ -36,12 +35,12 @@ func (s *backupSearch) replaceWithOlderCopy() {
 
 // rollBack returns the data directory to a file system snapshot.
 func (s *backupSearch) rollBack() {
-	s.startOlderCopy("roll back", []trace{savedRing, visibleBackup}[s.IntN(2)])
+	s.startOlderCopy("roll back", []trace{savedRing, visibleBackup, unseenBackup}[s.IntN(3)])
 }
 
 // cloneIntact starts a disk image with the original's identity and locations. The original stays.
 func (s *backupSearch) cloneIntact() {
-	s.startOlderCopy("clone", []trace{savedRing, visibleBackup}[s.IntN(2)])
+	s.startOlderCopy("clone", []trace{savedRing, visibleBackup, unseenBackup}[s.IntN(3)])
 }
 
 // startOlderCopy copies the data directory while a deletion is pending. The original cancels that, and backs
@@ -56,8 +55,9 @@ func (s *backupSearch) startOlderCopy(kind string, left trace) {
 	s.scheduleDeletion(cancelled)
 	s.stopNodes()
 	original, older, dir := s.searchCluster, s.forkModel(), s.copyData()
-	older.sawOriginal = left != unseenBackup
-	if kind != "replace" {
+	if kind == "replace" {
+		older.beginDrill()
+	} else {
 		s.disguise(dir)
 		older.heirOf = maps.Clone(original.heirOf)
 		older.heirOf[original] = true
@@ -97,6 +97,29 @@ func (s *backupSearch) startOlderCopy(kind string, left trace) {
 	s.manualBackupOf(region)
 }
 
+// rollBackNodes returns the nodes' directories to an earlier state, but not the files beside them.
+func (s *backupSearch) rollBackNodes() {
+	s.scheduledBackup()
+	s.t.Log("roll back the nodes")
+	s.stopNodes()
+	var dirs []string
+	for _, name := range s.c.File.LocalNodes() {
+		dir, err := filepath.EvalSymlinks(string(s.c.Dir.Node(name)))
+		must(s.t, err)
+		dirs = append(dirs, dir)
+	}
+	image, earlier := takeImage(s.t, dirs...), s.forkModel()
+	s.startNodes()
+	s.scheduledBackup()
+	s.stopNodes()
+	image.writeBack(s.t)
+	s.live, s.histories = earlier.live, earlier.histories
+	s.startNodes()
+	s.scheduleDeletion(s.createKey(s.randomRegion(), false))
+	s.finishDeletions()
+	s.scheduledBackup()
+}
+
 func (s *backupSearch) cancelDeletion(key regionKey) {
 	s.t.Logf("cancel the deletion of %v", key)
 	must(s.t, second(s.user(key.region).CancelKeyDeletion(s.t.Context(), &kms.CancelKeyDeletionInput{KeyId: &key.id})))
@@ -105,7 +128,7 @@ func (s *backupSearch) cancelDeletion(key regionKey) {
 }
 
 // backupWithoutRing makes a manual backup while the key ring directory is read-only, so that the backup
-// depends on the key ring that was saved earlier.
+// must restore with a key ring that was saved earlier.
 func (s *backupSearch) backupWithoutRing(region string, visible bool) {
 	dir := s.dir("manual")
 	if visible {
@@ -113,7 +136,7 @@ func (s *backupSearch) backupWithoutRing(region string, visible bool) {
 	}
 	s.createKey(region, false)
 	s.c.SetBeforeStep(func(step string) error {
-		if step == "create temporary directory" {
+		if step == "write manifest" {
 			return errors.New("read-only file system")
 		}
 		return nil
@@ -125,7 +148,6 @@ func (s *backupSearch) backupWithoutRing(region string, visible bool) {
 	must(s.t, os.Chtimes(info.File, time.Now(), time.Now()))
 	b := s.addBackup(info.File)
 	b.manual, b.reported = true, true
-	b.withoutRing = true
 }
 
 // retire destroys a cluster's data directory. Its backups stay guaranteed.
@@ -140,7 +162,7 @@ func (s *backupSearch) statusText() string {
 	return report.Text()
 }
 
-// followStatus runs the commands that `meridian status` names for inherited and adopted files.
+// followStatus runs the commands that `meridian status` names for inherited files.
 func (s *backupSearch) followStatus() {
 	s.adoptIfAdvised()
 	if strings.Contains(s.statusText(), "meridian backup prune") {
@@ -164,39 +186,9 @@ func (s *backupSearch) adoptIfAdvised() {
 	for _, b := range s.backups {
 		if b.clusterID == s.c.File.ID && b.from != s.searchCluster {
 			s.heirOf[b.from] = true
-			s.adoptedFrom[b.from] = !s.sawOriginal
 		}
 	}
-	s.loseInAdopted()
 	s.foreign = s.foreignFiles()
-}
-
-// loseInAdopted releases the backups with adopted key rings from recovering the keys that the cluster has deleted.
-func (s *backupSearch) loseInAdopted() {
-	for _, b := range s.backups {
-		for _, key := range s.deletedOnPurpose {
-			b.lost[key] = b.lost[key] || s.adoptedFrom[b.from]
-		}
-	}
-}
-
-// excuseInherited accepts that the cluster has given up its earlier key rings if `meridian status` reports
-// that, and the history has a cause for it.
-func (s *backupSearch) excuseInherited() {
-	reason := status(s.t, s.c.Cluster.Cluster).InheritedBecause
-	if reason == "" {
-		return
-	}
-	// After a recovery, a backup without a record may be a twin's for all that the cluster can tell.
-	lostRecord := s.epoch > 0 && slices.ContainsFunc(s.backups, func(b *knownBackup) bool {
-		return b.from == s.searchCluster && b.unrecorded
-	})
-	if !s.hasTwin && !s.wasPruned && !lostRecord {
-		s.t.Fatalf("a cluster without a twin has given up key rings, because %s", reason)
-	}
-	for _, slot := range s.exposed {
-		s.excused[slot] = true
-	}
 }
 
 // archiveEvents moves the events until now out of both logs.

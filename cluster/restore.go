@@ -475,7 +475,6 @@ func (r *restorer) restoreRegion(
 		return err
 	}
 	public := restored.Ring.Public()
-	region.RingLineage = restored.Lineage                        // the key rings from which the new one was derived
 	region.SigningKey, region.NKey = public.Signing, public.NKey // NKey authenticates the Region to NATS
 	region.Bootstrapped = true                                   // the Region is past its first start
 	// Keep the Region's earlier public keys from the backed-up cluster.json (r.original), because peers may hold

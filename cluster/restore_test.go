@@ -40,9 +40,9 @@ func destroyKey(t *testing.T, c *bubbletest.Cluster, region, key string) {
 	time.Sleep(10 * time.Second)
 }
 
-// TestPruneShredsRingWithoutIndex uses a ring directory as earlier releases wrote it, which has no
-// material index, so only the lineage can identify the deleted key.
-func TestPruneShredsRingWithoutIndex(t *testing.T) {
+// TestPruneLeavesRingWithoutIndex uses a ring directory as earlier releases wrote it, which has no
+// material index, so nothing shows which leaf the deleted key has there.
+func TestPruneLeavesRingWithoutIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
@@ -66,12 +66,11 @@ func TestPruneShredsRingWithoutIndex(t *testing.T) {
 		destroyKey(t, next, east, deleted)
 		backUp(next)
 		wantInherited(t, next, "2 backups and 1 saved key ring")
-		wantLost(t, rings, later, 0)
-		wantPrune(t, next, false, true, "shred key ring "+deleted)
+		wantPrune(t, next, false, true)
 
 		again, result := restoreElsewhere(t, rings, later)
-		if len(result[0].Lost) != 1 {
-			t.Errorf("lost %q, want only the deleted key's material", result[0].Lost)
+		if len(result[0].Lost) > 0 {
+			t.Errorf("lost %q", result[0].Lost)
 		}
 		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "only in the second backup")
 	})
@@ -94,6 +93,8 @@ func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
 		c.Verify()
 		destroyKey(t, c, east, shared)
 		must(t, c.BackupRing(east, rings))
+		wantLost(t, rings, file, 0)
+		wantPrune(t, c, false, true, "shred key ring "+shared)
 
 		again, result := restoreElsewhere(t, rings, file)
 		if len(result[0].Lost) != 1 {

@@ -101,32 +101,11 @@ func setPlace(to *string, flag, place string) (err error) {
 	return err
 }
 
-// BackUpAll runs the backup schedule once for every Region: it copies the key ring, writes a backup,
-// verifies it with a trial restore, and removes expired backups and rings. A Region whose backup
-// fails keeps its old ones, and does not stop the other Regions.
+// BackUpAll runs the backup schedule once for every Region: it writes a backup, saves the key ring, verifies both
+// with a trial restore, and removes expired backups. A Region whose backup fails keeps its old ones, and does not
+// stop the other Regions.
 func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
-	if c.snapshot().Backups == nil {
-		return nil, fmt.Errorf("%w: no backup schedule is set: run `meridian backup REGION FILE`, "+
-			"or `meridian up --backup-to PLACE` for daily backups of all Regions", ErrUsage)
-	}
-	var errs []error
-	checkAll := c.twinCheckExcept("") // once, and not for each Region
-	for _, region := range c.snapshot().Names() {
-		m, err := c.backups(region)
-		if err != nil {
-			return made, err
-		}
-		m.CheckOthers = checkAll
-		info, err := m.RunScheduled(ctx)
-		if info.File != "" {
-			made = append(made, BackupInfo(info))
-		}
-		errs = append(errs, asUsage(err))
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return made, errors.Join(errs...)
+	return c.BackupWith(ctx, BackupOptions{})
 }
 
 const (

@@ -77,7 +77,7 @@ func TestSupervisorShredsRingCopies(t *testing.T) {
 	})
 }
 
-func TestSupervisorShredsOldNodeDirectories(t *testing.T) {
+func TestPruneShredsOldNodeDirectories(t *testing.T) {
 	for name, empty := range map[string]bool{"from a survivor": false, "empty": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -94,47 +94,10 @@ func TestSupervisorShredsOldNodeDirectories(t *testing.T) {
 				c.Verify()
 				destroyKey(t, c, east, shared)
 				time.Sleep(shredPoll)
+				wantLost(t, result.Aside[0], file, 0)
+				wantPrune(t, c, false, true, "shred key ring "+shared)
 				wantLost(t, result.Aside[0], file, 1)
 			})
 		})
 	}
-}
-
-// TestRingSavedByShredderExpires covers a key ring generation that no backup has used. The shredder saves
-// it beside the older one, and it must not stay forever.
-func TestRingSavedByShredderExpires(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, rings := t.Context(), t.TempDir()
-		schedule := cluster.Schedule{BackupTo: t.TempDir(), BackupEvery: "1m", BackupKeep: "2m", BackupKeyring: rings}
-		c := bubbletest.New(t, bubbletest.Options{
-			Options: cluster.Options{Regions: []string{east}, Nodes: 1, Schedule: schedule},
-		})
-		key := c.KMS(east).Make(false)
-		made, err := c.BackUpAll(ctx)
-		must(t, err)
-		recoverRegion := func() {
-			time.Sleep(time.Second) // old node directories are named by the time
-			loseDisk(t, c, east+"/1")
-			from := cluster.RecoverOptions{Backup: made[0].File, Keys: []string{rings}}
-			must(t, second(c.RecoverRegion(ctx, east, from)))
-		}
-		wantGenerations := func(want int) {
-			t.Helper()
-			found, err := filepath.Glob(filepath.Join(rings, east, "generations", east+".*"))
-			if err != nil || len(found) != want {
-				t.Fatalf("got the generations %q (%v), want %d", found, err, want)
-			}
-		}
-		recoverRegion()
-		destroyKey(t, c, east, key)
-		must(t, c.Shred(ctx))
-		wantGenerations(2)
-
-		recoverRegion()
-		must(t, c.Stop(ctx, east+"/1"))
-		time.Sleep(3 * time.Minute)
-		must(t, c.Start(ctx, east+"/1"))
-		must(t, second(c.BackUpAll(ctx)))
-		wantGenerations(1)
-	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,84 +14,65 @@ import (
 )
 
 func (a *app) backup() *cobra.Command {
-	var keyring string
+	var o cluster.BackupOptions
 	cmd := &cobra.Command{
 		Use:   "backup [REGION FILE]",
-		Short: "Back up a running Region to a file",
-		Long: `Writes a snapshot of a Region's state, event log and encrypted key material to a new file, and
-verifies it with a trial restore. The Region stays available. Without arguments, backs up all
-Regions now to the destination set by ` + "`up --backup-to`" + `.
+		Short: "Back up all Regions, or one",
+		Long: `Writes each Region's state, event log and encrypted key material to a new file in --to, saves its
+key ring in --keyring, and verifies both with a trial restore. The Regions stay available. A restore
+needs both directories; store them apart, so that a stolen backup reveals no key material.
 
-FILE may be in S3-compatible storage: s3://BUCKET/PREFIX/NAME. The credentials and Region come
-from the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than Amazon S3.
+With REGION and FILE, backs up one Region. Without those and without --to, runs the schedule that
+` + "`up --backup-to`" + ` has set.
 
-Restoring a backup also requires the Region's key ring: the files keystore and root.key.
---keyring copies them to a directory, which you should store separately from the backups. That
-directory also retains key rings from before a restore or recovery, because older backups need
-them. A cluster changes only the backups and key rings that it wrote itself.`,
-		Example: `  meridian backup us-east-1 us-east-1.backup
+Without --keyring, the key ring goes to the directory that it was last saved in. If that is offline
+or lacks the current key ring, the backup is sealed: any key ring that was saved earlier restores
+it, but it keeps keys that are deleted later. If none was ever saved, the command warns.
+
+Backups may be in S3-compatible storage: s3://BUCKET/PREFIX. The credentials and Region come from
+the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than Amazon S3.`,
+		Example: `  meridian backup --to backups --keyring /safe
+  meridian restore backups --keyring /safe --data restored
   meridian backup us-east-1 us-east-1.backup --keyring /safe/us-east-1
-  meridian backup us-east-1 s3://backups/meridian/us-east-1.$(date +%F)`,
+  meridian backup --to s3://backups/meridian --keyring /safe`,
 		Args:              between(0, 2),
 		ValidArgsFunction: a.completeTargets(withoutLeader),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			switch len(args) {
-			case 0:
-				return a.backUpAll(ctx, c, keyring)
-			case 1:
-				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`",
-					cluster.ErrUsage, args[0])
+			switch {
+			case len(args) > 0 && o.To != "":
+				return fmt.Errorf("%w: --to backs up all Regions, so it takes no REGION or FILE", cluster.ErrUsage)
+			case len(args) == 1:
+				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`, "+
+					"or `meridian backup --to PLACE` for all Regions", cluster.ErrUsage, args[0])
+			case len(args) == 2:
+				if _, err := c.Client().Region(args[0]); err != nil {
+					return err
+				}
+				o.Region, o.To = args[0], args[1]
 			}
-			return a.backUpRegion(ctx, c, args[0], args[1], keyring)
+			made, err := c.BackupWith(ctx, o)
+			if len(made) == 0 {
+				return err
+			}
+			return errors.Join(err, a.printBackups(made))
 		}),
 	}
-	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this directory")
+	cmd.Flags().StringVar(&o.To, "to", "", "back up all Regions to this directory or s3://BUCKET/PREFIX")
+	cmd.Flags().StringVar(&o.Keyring, "keyring", "", "save the key rings, which a restore needs, in this directory")
 	cmd.AddCommand(a.pruneBackups(), a.adoptBackups())
 	return cmd
-}
-
-// backUpAll backs up every Region to the configured destination, and copies the key rings to
-// subdirectories of keyringDir if it is set. It lists the backups that succeeded even if others failed.
-func (a *app) backUpAll(ctx context.Context, c *cluster.Cluster, keyringDir string) error {
-	backups, err := c.BackUpAll(ctx)
-	if keyringDir != "" {
-		for _, b := range backups {
-			err = errors.Join(err, c.BackupRing(b.Region, filepath.Join(keyringDir, b.Region)))
-		}
-	}
-	return errors.Join(err, a.printBackups(backups))
-}
-
-// backUpRegion backs up one Region to file, and copies its key ring to keyringDir if it is set.
-func (a *app) backUpRegion(ctx context.Context, c *cluster.Cluster, region, file, keyringDir string) error {
-	info, err := c.Backup(ctx, region, file)
-	if err != nil {
-		return err
-	}
-	if keyringDir != "" {
-		if err := c.BackupRing(region, keyringDir); err != nil {
-			return fmt.Errorf("the backup was written, but copying the key ring failed: %w", err)
-		}
-	}
-	return a.printBackups([]cluster.BackupInfo{info})
 }
 
 func (a *app) adoptBackups() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "adopt",
-		Short: "Take over the backups and key rings from before a move or a change of location",
-		Long: `A data directory that was copied, or moved to another file system, never changes the backups and
-saved key rings of the original. Neither does a cluster change those from before its --backup-to or
---backup-keyring changed, because it could be a clone of another machine.
+		Short: "Take over the backups from before a move or a change of location",
+		Long: `A data directory that was copied, or moved to another file system, never expires the backups of
+the original. This command declares that the original is gone for good, so that its scheduled
+backups expire like the cluster's own.
 
-This command declares that no such original exists. The cluster then expires those files, and
-crypto-shreds its deleted keys in them, including those that it has already deleted.
-
-An adopted key ring is never overwritten, and loses only keys that existed when it was saved,
-because the original may have made later backups with it. Other deleted keys stay recoverable
-there until the key ring expires or you prune it. If a file shows that the original went on after
-the copy, its key rings are not adopted at all.`,
+It does not change saved key rings, which keep deleted keys until ` + "`meridian backup prune`" + `.`,
 		Example: `  meridian backup adopt`,
 		Args:    exactly(0),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
@@ -100,11 +80,10 @@ the copy, its key rings are not adopted at all.`,
 			if err != nil {
 				return err
 			}
-			if s, err := c.Client().Status(ctx); err == nil && s.InheritedBecause != "" {
-				a.note("some key rings stay inherited, because %s; see `meridian backup prune`", s.InheritedBecause)
+			if s, err := c.Client().Status(ctx); err == nil && s.InheritedKeyRings > 0 {
+				a.note("saved key rings stay inherited, and keep deleted keys; see `meridian backup prune`")
 			}
-			return a.show(adopted, fmt.Sprintf("adopted %s and %s\n",
-				view.Count(adopted.Backups, "backup"), view.Count(adopted.KeyRings, "saved key ring")))
+			return a.show(adopted, fmt.Sprintf("adopted %s\n", view.Count(adopted.Backups, "backup")))
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "adopt the files even if the original data directory still exists")
@@ -116,16 +95,15 @@ func (a *app) pruneBackups() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune",
 		Short: "Expire and shred the backups and key rings that this cluster inherited",
-		Long: `A restored cluster never changes the backups and saved key rings of the clusters that it was
-restored from, so they do not expire and still recover keys that it deletes. The same holds for
-the files from before a data directory was copied or its backup locations changed, for scheduled
-backups from earlier releases, for some key rings from before a recovery, and for key rings that a
-clone of the data directory may need. Adopted key rings can also keep deleted keys.
+		Long: `A cluster never changes the backups and saved key rings from before a restore, a recovery, an
+upgrade, a copy of its data directory or a change of its backup locations. They do not expire, and
+still recover keys that it deletes.
 
-This command deletes those files that are older than --backup-keep, and crypto-shreds this
-cluster's deleted keys in the key rings that remain. It first lists each file with the keys that
-it would no longer recover, and changes nothing without --accept-data-loss. It deletes nothing
-unless the Region's own backup and saved key ring pass a trial restore.
+This command replaces the key rings from the cluster's own history with its current one, deletes
+the files that are older than --backup-keep, and crypto-shreds the deleted keys that the remaining
+key rings list. It first lists each file with the keys that it would no longer recover, and changes
+nothing without --accept-data-loss. It deletes nothing without a replacement unless the Region's
+own backup and saved key ring pass a trial restore.
 
 Deleting a key ring makes every backup that needs it useless, wherever that backup is stored. Do
 not prune in a restore drill: the files belong to the original cluster, which still needs them.`,

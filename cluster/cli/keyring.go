@@ -18,8 +18,8 @@ func (a *app) keyring() *cobra.Command {
 is useful where copying a directory is impractical, such as from a Kubernetes pod.
 
 Anyone who has this file and a backup can use every key in the Region. After deleting keys,
-export the key ring again and delete the old file. After a restore or recovery, keep the old
-file for as long as you keep the earlier backups, which need it.`,
+export the key ring again and delete the old file. After a restore or recovery, export it again,
+and keep the old file for as long as you keep the earlier backups, which need it.`,
 		Example: `  meridian keyring us-east-1 >us-east-1.keyring
   kubectl -n meridian exec home-0 -- meridian keyring us-east-1 >us-east-1.keyring`,
 		Args:              exactly(1),

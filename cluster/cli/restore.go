@@ -40,7 +40,8 @@ Warnings name the Regions without a backup, the keys whose material is lost, and
 deletion is already due. If a Region's backups are all unusable, or the key ring decrypts only
 some keys, the restore fails; --partial restores the rest. --check with --keyring runs a trial
 restore, which gives the same warnings about keys.`,
-		Example: `  meridian restore us.backup eu.backup --keyring /safe/us-east-1 --keyring /safe/eu-west-1 --data restored
+		Example: `  meridian restore backups --keyring /safe --data restored   # after meridian backup --to backups --keyring /safe
+  meridian restore us.backup eu.backup --keyring /safe/us-east-1 --keyring /safe/eu-west-1 --data restored
   meridian restore us.backup eu.backup --keyring .meridian --data restored --port 5000 --until 2026-01-31T12:00:00Z
   meridian restore us.backup --keyring .meridian --data restored --until us-east-1=42
   meridian restore s3://backups/friday/ --keyring /safe --listen-peers home.example.com --host us-east-1/1=a.example.com,us-east-1/2=b.example.com

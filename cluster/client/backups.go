@@ -31,14 +31,17 @@ func (c *Client) newestBackup(
 	return &recorded, nil
 }
 
-// addInheritedFiles reports the backups and key ring copies that may keep deleted keys until the operator acts.
+// addInheritedFiles reports the backups and key rings that need the operator's attention.
 func (c *Client) addInheritedFiles(s *view.Status) {
-	catalog := backup.Catalog{Dir: c.Dir}
-	in := catalog.Inherited(c.File)
-	s.InheritedBackups, s.InheritedKeyRings = in.Backups, in.Rings
-	s.InheritedBecause = in.Because
-	s.AdoptedKeyRings = in.AdoptedRings
-	s.Adoptable = catalog.Adoptable(c.File)
+	r := backup.Catalog{Dir: c.Dir}.Report(c.File)
+	s.InheritedBackups = r.InheritedBackups
+	s.Adoptable = r.Adoptable
+	s.InheritedKeyRings = len(r.InheritedRings)
+	s.InheritedKeyRingPaths = r.InheritedRings
+	s.InheritedBecause = r.InheritedBecause
+	s.UnlockedKeyRings = r.UnlockedRings
+	s.SealedBackups = r.SealedBackups
+	s.UnsavedKeyRings = r.UnsavedRings
 }
 
 // BackupDue reports whether any Region has no backup, or none newer than the given interval.

@@ -3,11 +3,9 @@ package released
 import (
 	"bytes"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -167,13 +165,11 @@ func TestScheduledBackupsRestore(t *testing.T) {
 }
 
 // The release recorded neither which backups its schedule wrote, nor whether a recovery brought back a
-// pending deletion. After an upgrade, only the current key ring copy is therefore certain to be safe to
-// change.
+// pending deletion. After an upgrade, only a prune changes its files.
 func TestUpgradeLeavesScheduledBackupsToPrune(t *testing.T) {
 	root, keys := unpackScheduled(t)
 	backups, rings := filepath.Join(root, "backups"), filepath.Join(root, "rings")
 	before := readTree(t, backups, filepath.Join(rings, east, "generations"))
-	maps.DeleteFunc(before, func(path, _ string) bool { return strings.Contains(path, east+".3.") }) // the current life
 	afterRetention(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Folder: filepath.Join(root, "second"), Options: cluster.Options{Port: 21000}})
 		destroyKey(t, c, keys[0].Key)
@@ -181,12 +177,12 @@ func TestUpgradeLeavesScheduledBackupsToPrune(t *testing.T) {
 		wantUnchanged(t, before)
 		status, err := c.Client().Status(t.Context())
 		kmstest.OK(t, err)
-		if status.InheritedBackups < len(keys) || status.InheritedKeyRings != 2 {
+		if status.InheritedBackups < len(keys) || status.InheritedKeyRings != 3 {
 			t.Errorf("status counts %d backups and %d key rings", status.InheritedBackups, status.InheritedKeyRings)
 		}
 
 		done := prune(t, c)
-		if len(done) != status.InheritedBackups+2 || !slices.Equal(done[0].Keys, []string{keys[0].Key}) {
+		if len(done) != status.InheritedBackups+3 || !slices.Equal(done[0].Keys, []string{keys[0].Key}) {
 			t.Errorf("pruned %+v", done)
 		}
 		for path := range before {

@@ -49,11 +49,26 @@ func keepOwner(t *testing.T, dir string) {
 	kmstest.OK(t, layout.WriteFile(path, recorded, 0o600))
 }
 
+// The key rings of an earlier release keep deleted keys until one prune.
 func TestUpgradeShredsOwnKeyRings(t *testing.T) {
 	upgrade(t, "data", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
+		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
 		destroyKey(t, c, key)
 		backUp(t, c)
-		kmstest.OK(t, c.BackupRing(east, filepath.Join(root, "manual")))
+		wantUnchanged(t, before)
+		status, err := c.Client().Status(t.Context())
+		kmstest.OK(t, err)
+		if text := status.Text(); status.InheritedKeyRings != 2 || !strings.Contains(text, "meridian backup prune") {
+			t.Errorf("status does not name the prune of two key rings:\n%s", text)
+		}
+		prune(t, c)
+		status, err = c.Client().Status(t.Context())
+		if kmstest.OK(t, err); status.InheritedKeyRings > 0 {
+			t.Errorf("the prune left %q", status.InheritedKeyRingPaths)
+		}
+		if _, lost := restore(t, status.Regions[0].Backup.File, filepath.Join(root, "rings")); len(lost) > 0 {
+			t.Errorf("the new backup has lost %q", lost)
+		}
 		for _, rings := range []string{"rings", "manual"} {
 			_, lost := restore(t, filepath.Join(root, "later.backup"), filepath.Join(root, rings))
 			if len(lost) != 1 || !strings.HasSuffix(lost[0], key) {
@@ -63,7 +78,7 @@ func TestUpgradeShredsOwnKeyRings(t *testing.T) {
 	})
 }
 
-// The older copy lacks the position of the schedule's key ring. The manual one is earlier, so it stays too.
+// The older copy lacks a key that a later backup has.
 func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
 	upgrade(t, "older", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
@@ -74,10 +89,13 @@ func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
 		status, err := c.Client().Status(t.Context())
 		kmstest.OK(t, err)
 		text := status.Text()
-		explained := strings.Contains(text, "was saved at log record") || // without a record of the rings
-			strings.Contains(text, "is not what this data directory last wrote")
-		if status.InheritedKeyRings != 2 || !explained {
+		if status.InheritedKeyRings != 2 || !strings.Contains(text, "was saved by an earlier release") {
 			t.Errorf("status does not explain two inherited key rings:\n%s", text)
+		}
+		for _, rings := range []string{"rings", "manual"} {
+			if _, lost := restore(t, filepath.Join(root, "later.backup"), filepath.Join(root, rings)); len(lost) > 0 {
+				t.Errorf("%s has lost %q", rings, lost)
+			}
 		}
 	})
 }

@@ -1,9 +1,15 @@
 package view
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
-// inherited returns the notice about files that only the operator can expire or shred, if any.
-func (s *Status) inherited() []string {
+// maxListedRings is the number of inherited key rings that the text names. JSON output lists all of them.
+const maxListedRings = 5
+
+// inherited returns the notices about files that only the operator can expire or shred.
+func (s *Status) inherited() (notices []string) {
 	var files []string
 	if s.InheritedBackups > 0 {
 		files = append(files, Count(s.InheritedBackups, "backup"))
@@ -14,34 +20,43 @@ func (s *Status) inherited() []string {
 	if len(files) == 0 {
 		return nil
 	}
-	subject := strings.Join(files, " and ")
-	adopt := "`" + s.program() + " backup adopt`"
-	prune := "`" + s.program() + " backup prune`"
-	switch {
-	case s.InheritedBecause != "":
-		notice := subject + " may still recover deleted keys. Another copy of this data directory may need the " +
-			"key rings, because " + s.InheritedBecause + "; unless it does, see " + prune
-		if s.Adoptable != "" {
-			notice += ". If the original is gone for good, " + adopt + " takes over the other files"
+	notices = append(notices, fmt.Sprintf("%s from before a restore, recovery, copy or upgrade may still recover "+
+		"deleted keys, even keys that are created later; unless another cluster still needs them, "+
+		"see `%s backup prune` and confirm with --accept-data-loss", strings.Join(files, " and "), s.program()))
+	for i, path := range s.InheritedKeyRingPaths {
+		if i == maxListedRings {
+			notices = append(notices, fmt.Sprintf("and %d more; see -o json", len(s.InheritedKeyRingPaths)-i))
+			break
 		}
-		return []string{notice}
-	case s.Adoptable == "":
-		return []string{subject + " from before a restore, recovery or upgrade may still recover deleted keys; " +
-			"unless another cluster still needs them, see " + prune}
-	case s.Adoptable == "copy":
-		return []string{subject + " from before this data directory was copied or moved may still recover " +
-			"deleted keys; if the original is gone for good, " + adopt + " takes them over"}
+		if i == 0 {
+			path = s.InheritedBecause // starts with the path
+		}
+		notices = append(notices, path)
 	}
-	return []string{subject + " from before the backup locations changed may still recover deleted keys; " +
-		"unless a clone of this machine still needs them, " + adopt + " takes them over, or see " + prune}
+	if s.UnlockedKeyRings > 0 {
+		notices = append(notices, "--root-key does not protect "+Count(s.UnlockedKeyRings, "inherited key ring")+
+			", and any one of them opens every sealed backup of its Region")
+	}
+	adopt := "`" + s.program() + " backup adopt` lets the backups expire"
+	switch s.Adoptable {
+	case "copy":
+		notices = append(notices, "this data directory was copied or moved; if the original is gone for good, "+adopt)
+	case "location":
+		notices = append(notices, "the backup locations changed; unless a clone of this machine needs them, "+adopt)
+	}
+	return notices
 }
 
-// adopted returns the notice about adopted key rings, if any.
-func (s *Status) adopted() []string {
-	if s.AdoptedKeyRings == 0 {
-		return nil
+// BackupWarnings describes the backups that may not restore, and those that keep deleted keys.
+func (s *Status) BackupWarnings() (warnings []string) {
+	remedy := "`" + s.program() + " backup --to PLACE --keyring DIRECTORY`"
+	if len(s.UnsavedKeyRings) > 0 {
+		warnings = append(warnings, "no saved key ring is known for "+strings.Join(s.UnsavedKeyRings, ", ")+
+			", and a backup cannot be restored without one: run "+remedy+", or give the schedule --backup-keyring")
 	}
-	return []string{Count(s.AdoptedKeyRings, "saved key ring") + ", shredded only for the keys that each lists. " +
-		"Later keys, and those that were already due for deletion, stay recoverable there until the key ring " +
-		"expires or you run `" + s.program() + " backup prune`"}
+	if s.SealedBackups > 0 {
+		warnings = append(warnings, Count(s.SealedBackups, "sealed backup")+" will keep deleted keys until removed; "+
+			"after "+remedy+", new ones are not sealed")
+	}
+	return warnings
 }

@@ -55,14 +55,20 @@ type Status struct {
 	// or crypto-shreds.
 	InheritedBackups  int `json:"inheritedBackups,omitempty"`
 	InheritedKeyRings int `json:"inheritedKeyRings,omitempty"`
-	// Adoptable is set if `meridian backup adopt` would take over some of them. It is "copy" if the data
+	// Adoptable is set if `meridian backup adopt` would take over some of the backups. It is "copy" if the data
 	// directory was copied, and "location" if its backup schedule's locations changed.
 	Adoptable string `json:"adoptable,omitempty"`
-	// InheritedBecause names a file that shows that another copy of the data directory may need some of
-	// the inherited key rings. An adoption leaves those alone.
-	InheritedBecause string `json:"inheritedBecause,omitempty"`
-	// AdoptedKeyRings counts the saved key rings that lose only the deleted keys that they list.
+	// InheritedKeyRingPaths lists those key rings, and InheritedBecause says why the first one is inherited.
+	InheritedKeyRingPaths []string `json:"inheritedKeyRingPaths,omitempty"`
+	InheritedBecause      string   `json:"inheritedBecause,omitempty"`
+	// UnlockedKeyRings counts the inherited key rings that the cluster's root key provider does not protect.
+	UnlockedKeyRings int `json:"unlockedKeyRings,omitempty"`
+	// AdoptedKeyRings is always 0, because key rings are not adopted.
 	AdoptedKeyRings int `json:"adoptedKeyRings,omitempty"`
+	// SealedBackups counts the backups that carry their own wrapping keys, and so keep deleted keys.
+	SealedBackups int `json:"sealedBackups,omitempty"`
+	// UnsavedKeyRings lists the Regions that are backed up, but whose key ring is not known to be saved.
+	UnsavedKeyRings []string `json:"unsavedKeyRings,omitempty"`
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
 	// OtherFaults describes the injected faults that no other field shows, such as fault rules.
@@ -196,7 +202,7 @@ func (s *Status) writeConditions(b *strings.Builder) {
 	writeLabeled(b, "sealed", s.sealed()...)        // nodes that cannot decrypt their keys yet
 	writeLabeled(b, "deletion", s.undestroyed()...) // unfinished crypto-shredding
 	writeLabeled(b, "inherited", s.inherited()...)  // old backups that the cluster will not expire
-	writeLabeled(b, "adopted", s.adopted()...)
+	writeLabeled(b, "backups", s.BackupWarnings()...)
 	writeLabeled(b, "identity", s.identities()...)
 	writeLabeled(b, "access key "+DevAccessKey, s.developmentKeys()...)
 }

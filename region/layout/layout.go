@@ -211,15 +211,13 @@ type Region struct {
 	// StandIn names the temporary local node, if any, that holds the Region's state until the
 	// remote machines listed in Awaits have joined.
 	StandIn string `json:"standIn,omitempty"`
-	// RingLineage is nil unless the key ring was derived from another by a restore or recovery.
-	RingLineage *RingLineage `json:"ringLineage,omitempty"`
-	// ShredsFromLife is the earliest life whose saved key rings are crypto-shredded automatically.
-	// Zero means the current life.
-	ShredsFromLife uint64 `json:"shredsFromLife,omitempty"`
+	// RingLineage and ShredsFromLife told earlier releases which saved key rings to crypto-shred. A recovery
+	// clears them.
+	RingLineage    *RingLineage `json:"ringLineage,omitempty"`
+	ShredsFromLife uint64       `json:"shredsFromLife,omitempty"`
 }
 
-// RingLineage records which key rings a Region's ring descends from, so that deleted key material
-// can be crypto-shredded in retained copies of them.
+// RingLineage records which key rings a Region's ring descends from. Only earlier releases use it.
 type RingLineage struct {
 	Generation string `json:"generation"` // of the ring described; see keyring.Ring.Generation
 	// Ancestors maps the generation ID of each earlier key ring to the first wrapping key (leaf

@@ -68,6 +68,7 @@ func (c Catalog) add(region string, next func(previous layout.Backup) layout.Bac
 	})
 }
 
+// setKeyring records dir as the ring directory of the Region's newest backup.
 func (c Catalog) setKeyring(region, dir string) error {
 	return c.update(func(f layout.BackupsFile) {
 		b := f.Newest[region]

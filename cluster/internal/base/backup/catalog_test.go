@@ -66,7 +66,7 @@ func TestNewestUsableOfManualBackups(t *testing.T) {
 		t.Chdir(t.TempDir())
 		backUp := func(name string) string {
 			time.Sleep(time.Minute)
-			_, err := m.Backup(t.Context(), name)
+			_, err := m.Backup(t.Context(), name, "")
 			must(t, err)
 			path, err := filepath.Abs(name)
 			must(t, err)
@@ -184,9 +184,9 @@ func TestCatalogKeepsEveryRingDirectory(t *testing.T) {
 	m, _ := newManager(t)
 	catalog := Catalog{m.Dir}
 	must(t, catalog.AddOrigin(Info{File: "/origin", Region: east}, "/inherited"))
-	must(t, m.addToCatalog("/first", "/former"))
+	must(t, m.addToCatalog(Info{File: "/first", Keyring: "/former"}))
 	for range maxEarlier + 1 {
-		must(t, m.addToCatalog("/later", "/current"))
+		must(t, m.addToCatalog(Info{File: "/later", Keyring: "/current"}))
 	}
 	f, err := catalog.Read()
 	must(t, err)

@@ -281,7 +281,6 @@ func (c *testCluster) restore(id, file, place string) *testCluster {
 	next.Schedule = new(*c.Schedule)
 	editCluster(t, next.Manager, func(f *layout.Cluster) {
 		f.RestoredFrom = append([]string{c.fake.clusterID}, clusterOf(t, c.Manager).RestoredFrom...)
-		f.Regions[0].RingLineage = r.Lineage
 		f.Regions[0].NewLife(r.Life)
 	})
 	must(t, Catalog{next.Dir}.AddOrigin(Info{File: file, Region: east}, r.Keyring))
@@ -316,9 +315,7 @@ func (c *testCluster) rebuild(r Restored, snapshot string) (lostDir string) {
 	must(t, layout.Dir(lostDir).Install(files))
 	editCluster(t, c.Manager, func(f *layout.Cluster) {
 		next := &f.Regions[0]
-		next.ShredsFromLife, err = r.ShredsFromLife(*next, snapshot)
-		must(t, err)
-		next.RingLineage = r.Lineage
+		next.SigningKey = r.Ring.Public().Signing
 		next.NewLife(r.Life)
 	})
 	c.start(readFile(t, snapshot), r.Ring)

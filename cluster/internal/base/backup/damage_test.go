@@ -6,9 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/meridian-kms/meridian/keyengine/keyring"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // The tests in this file give the schedule directories with damaged, stray or unreadable files.
@@ -16,15 +13,15 @@ import (
 func TestDamagedLedgerStopsTheSchedule(t *testing.T) {
 	m, _ := newManager(t)
 	path := writeFile(t, ledgerFile(m.Dir, east), []byte("{"))
-	_, err := m.RunScheduled(t.Context())
+	_, err := m.RunScheduled(t.Context(), "")
 	wantError(t, err, path, "if you remove it")
 	if files, _ := list(t.Context(), m.Schedule.To); len(files) > 0 {
 		t.Errorf("backups that never expire were left: %v", files)
 	}
 }
 
-// TestOldFileKeepsRingThatItMayNeed puts an old file that the ledger lacks beside an expired backup.
-func TestOldFileKeepsRingThatItMayNeed(t *testing.T) {
+// TestPruneKeepsRingThatAnOldFileMayNeed puts an old file that the ledger lacks beside an expired backup.
+func TestPruneKeepsRingThatAnOldFileMayNeed(t *testing.T) {
 	const name = east + ".19990101T000000Z"
 	state := emptyState(t, "cluster", east)
 	for what, tc := range map[string]struct {
@@ -42,12 +39,17 @@ func TestOldFileKeepsRingThatItMayNeed(t *testing.T) {
 				m, r := newManager(t)
 				old := r.ring.Generation()
 				runScheduled(t, m)
-				file := writeFile(t, filepath.Join(m.Schedule.To, tc.name), tc.content)
+				writeFile(t, filepath.Join(m.Schedule.To, tc.name), tc.content)
 				r.replaceRing(t, east)
 				time.Sleep(2 * time.Hour)
 				runScheduled(t, m)
-				if kept := hasGeneration(t, m, old); kept != tc.keeps || !exists(file) {
-					t.Errorf("key ring kept: %t, file kept: %t", kept, exists(file))
+				plan, err := m.PlanPrune(t.Context(), false)
+				if err == nil {
+					err = plan.Apply(t.Context())
+				}
+				must(t, err)
+				if kept := hasGeneration(t, m, old); kept != tc.keeps {
+					t.Errorf("key ring kept: %t", kept)
 				}
 			})
 		})
@@ -91,29 +93,6 @@ func TestDataDirectoryAsRingDirectory(t *testing.T) {
 	}
 }
 
-// TestLeftoversOfEarlierReleases uses the directories in which earlier releases staged a key ring. After
-// a crash, they may have its only copy.
-func TestLeftoversOfEarlierReleases(t *testing.T) {
-	m, r := newManager(t)
-	dir := m.scheduledRingDir()
-	var generations []string
-	for _, name := range []string{".new-old", ".new"} {
-		saveRing(t, filepath.Join(dir, name), r.ring, nil)
-		generations = append(generations, r.ring.Generation())
-		r.replaceRing(t, east)
-	}
-	saveRing(t, filepath.Join(dir, generationsDir, tempDir), r.ring, nil)
-	must(t, m.CopyRing(t.Context(), dir))
-	for _, generation := range generations {
-		if !hasGeneration(t, m, generation) {
-			t.Errorf("generation %s is lost", generation)
-		}
-	}
-	if left, _ := filepath.Glob(filepath.Join(dir, ".*")); len(left) > 0 || exists(filepath.Join(dir, generationsDir, tempDir)) {
-		t.Errorf("staging directories are left: %q", left)
-	}
-}
-
 // A top level with half a key ring has no owner, so it stays, and the copy goes to generations only.
 func TestHalfARingIsKept(t *testing.T) {
 	for _, name := range []string{rootFile, keystoreFile} {
@@ -126,29 +105,6 @@ func TestHalfARingIsKept(t *testing.T) {
 			t.Errorf("with only %s: the key ring was not saved", name)
 		}
 	}
-}
-
-// A copy that has lost its manifest is identified by its ring, shredded, and then never expires.
-func TestCopyWithoutManifest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "cluster", "kept", "deleted")
-		older, dir := c.dump(), c.scheduledRingDir()
-		c.create("late")
-		newer := c.dump()
-		c.backUp()
-		renamed := filepath.Join(dir, generationsDir, "renamed.1")
-		must(t, os.Rename(onlyCopy(t, dir), renamed))
-		must(t, os.Remove(filepath.Join(renamed, manifestFile)))
-
-		c.recoverFrom(older, dir)
-		c.deleteKey("deleted")
-		time.Sleep(2 * time.Hour)
-		c.backUp()
-		wantLost(t, newer, dir, "deleted")
-		if exists(renamed) {
-			t.Error("the copy that still decrypts the deleted key is left")
-		}
-	})
 }
 
 func TestPruneDeletesCopyWithoutManifest(t *testing.T) {
@@ -167,48 +123,21 @@ func TestPruneDeletesCopyWithoutManifest(t *testing.T) {
 	}
 }
 
-// TestLaggingNodeIsNotTakenForADeletion copies the ring from a node that has not stored some material,
-// although the last copy had it. An earlier generation has it too, and must keep it.
-func TestLaggingNodeIsNotTakenForADeletion(t *testing.T) {
-	const leaf = keyring.FirstLeaf
-	m, r := newManager(t)
-	store := func(leaves map[materialID]uint64) {
-		state := &inventory{life: 1, leaves: leaves, destroyed: map[materialID]int64{}}
-		settings := layout.Files{clusterFile: readFile(t, m.Dir.ClusterFile())}
-		must(t, m.withRingDir(t.Context(), m.scheduledRingDir(), func(d *ringDir) error {
-			return d.store(t.Context(), snapshot{ring: r.ring, state: state, settings: settings}, manifest{})
-		}))
-	}
-	held := map[materialID]uint64{{1}: leaf}
-	must(t, r.ring.DestroyExcept([]uint64{leaf}, leaf+1))
-	store(held)
-	earlier := storedIn(t, onlyCopy(t, m.scheduledRingDir()))
-	r.replaceRing(t, east)
-	store(held)
-	store(nil)
-	wantUnchanged(t, earlier)
-}
-
-// While the backup disk is not mounted, its files are not listed. Their key ring must stay, and they
-// must still expire once the disk is back.
+// While the backup disk is not mounted, its files are not listed. They must still expire once the disk is back.
 func TestUnmountedBackupDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, r := newManager(t)
-		old, file := r.ring.Generation(), runScheduled(t, m).File
+		m, _ := newManager(t)
+		file := runScheduled(t, m).File
 		content := readFile(t, file)
 		must(t, os.Remove(file))
-		r.replaceRing(t, east)
 		time.Sleep(time.Minute)
 		runScheduled(t, m)
-		if !hasGeneration(t, m, old) {
-			t.Error("the key ring of the unlisted backup was erased")
-		}
 
 		writeFile(t, file, content)
 		time.Sleep(2 * time.Hour)
 		runScheduled(t, m)
-		if exists(file) || hasGeneration(t, m, old) {
-			t.Errorf("expired backup kept: %t, its key ring kept: %t", exists(file), hasGeneration(t, m, old))
+		if exists(file) {
+			t.Error("the expired backup was kept")
 		}
 		time.Sleep(time.Minute)
 		runScheduled(t, m)
@@ -216,4 +145,23 @@ func TestUnmountedBackupDisk(t *testing.T) {
 			t.Errorf("the ledger has %v (%v), want only the two remaining backups", l.Files, err)
 		}
 	})
+}
+
+// Earlier releases staged a key ring in these directories. After a crash, one may have its only copy.
+func TestLeftoversOfEarlierReleasesAreInherited(t *testing.T) {
+	m, r := newManager(t)
+	dir := m.scheduledRingDir()
+	var generations []string
+	for _, name := range []string{".new-old", ".new", generationsDir + "/.tmp"} {
+		saveRing(t, filepath.Join(dir, name), r.ring, nil)
+		generations = append(generations, r.ring.Generation())
+		r.replaceRing(t, east)
+	}
+	must(t, m.CopyRing(t.Context(), dir))
+	for _, generation := range generations {
+		if !hasGeneration(t, m, generation) {
+			t.Errorf("generation %s is lost", generation)
+		}
+	}
+	wantInherited(t, m, 0, 3)
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/hex"
@@ -22,7 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/region/storage"
 )
 
-// Info describes a backup file. It converts to cluster.BackupInfo, which documents the fields.
+// Info describes a backup file. cluster.BackupInfo documents the fields.
 type Info struct {
 	File      string
 	ClusterID string
@@ -34,7 +33,13 @@ type Info struct {
 	Digest    string
 	Chain     string
 	Bytes     int64
+	Keyring   string
+
+	sealedKeys string // see keyring.Ring.SealLeaves
 }
+
+// Sealed reports whether the backup carries its own wrapping keys.
+func (b Info) Sealed() bool { return b.sealedKeys != "" }
 
 const (
 	stampLayout  = "20060102T150405Z" // a scheduled backup is named REGION.STAMP
@@ -59,7 +64,7 @@ func Inspect(ctx context.Context, file string) (Info, error) {
 		return Info{}, err
 	}
 	defer f.Close()
-	info, err := inspect(f)
+	info, _, err := inspect(f, nil)
 	info.File = file
 	switch pathErr := (*fs.PathError)(nil); {
 	case errors.Is(err, format.ErrNewer):
@@ -85,34 +90,41 @@ func unusable(err error) bool {
 	return errors.As(err, new(damagedError)) || errors.Is(err, fs.ErrNotExist)
 }
 
-func inspect(r io.Reader) (Info, error) {
-	var n byteCounter
-	m, err := InspectState(io.TeeReader(r, &n), nil)
-	if err != nil {
-		return Info{}, err
-	}
-	info := Info{
-		ClusterID: m.ClusterID, Region: m.Region, Life: m.Life, Seq: m.Seq,
-		Digest: m.Digest.String(), Chain: hex.EncodeToString(m.Chain[:]), Bytes: int64(n),
-	}
-	if m.Seq > 0 {
-		info.Time = time.UnixMilli(m.At).UTC().Format(time.RFC3339Nano)
-	}
-	return info, nil
+// InspectState verifies a state snapshot. The returned Life is the Region's latest recovery epoch that the
+// snapshot records.
+func InspectState(r io.Reader) (keystore.Meta, error) {
+	_, m, err := inspect(r, nil)
+	return m, err
 }
 
-// InspectState verifies a state snapshot and passes each row to visit, if that is not nil. The
-// returned Life is the Region's latest recovery epoch that the snapshot records.
-func InspectState(r io.Reader, visit func(key, value []byte)) (keystore.Meta, error) {
+// inspect verifies a backup or a state snapshot, and passes each row to visit, if that is not nil.
+func inspect(r io.Reader, visit func(key, value []byte)) (Info, keystore.Meta, error) {
+	var size byteCounter
 	life := uint64(0)
-	m, err := keystore.Inspect(bufio.NewReader(r), func(key, value []byte) {
+	m, keys, err := keystore.InspectSealed(io.TeeReader(r, &size), func(key, value []byte) {
 		life = max(life, keyengine.LifeIn(key, value))
 		if visit != nil {
 			visit(key, value)
 		}
 	})
+	if err != nil {
+		return Info{}, m, err
+	}
 	m.Life = max(m.Life, life)
-	return m, err
+	info := Info{
+		ClusterID:  m.ClusterID,
+		Region:     m.Region,
+		Life:       m.Life,
+		Seq:        m.Seq,
+		Digest:     m.Digest.String(),
+		Chain:      hex.EncodeToString(m.Chain[:]),
+		Bytes:      int64(size),
+		sealedKeys: string(keys),
+	}
+	if m.Seq > 0 {
+		info.Time = time.UnixMilli(m.At).UTC().Format(time.RFC3339Nano)
+	}
+	return info, m, nil
 }
 
 type byteCounter int64
@@ -124,11 +136,10 @@ func (n *byteCounter) Write(b []byte) (int, error) {
 
 // entry is a file in a backup directory.
 type entry struct {
-	path    string
-	region  string    // from the name of a scheduled backup; empty for other files
-	time    time.Time // from the name of a scheduled backup, or else the modification time
-	failed  bool
-	version string // see fileVersion
+	path   string
+	region string    // from the name of a scheduled backup; empty for other files
+	time   time.Time // from the name of a scheduled backup, or else the modification time
+	failed bool
 }
 
 // parseName parses the name of a scheduled backup.
@@ -148,7 +159,7 @@ func list(ctx context.Context, dir string) (entries []entry, err error) {
 		if err != nil {
 			return nil, err
 		}
-		e := entry{path: storage.Join(place, f.Name), time: f.Time, version: versionOf(f.Bytes, f.Time)}
+		e := entry{path: storage.Join(place, f.Name), time: f.Time}
 		name, failed := strings.CutSuffix(f.Name, failedSuffix)
 		if region, at, ok := parseName(name); ok {
 			e.region, e.time = region, at
@@ -217,6 +228,9 @@ func Select(
 		info, err := Inspect(ctx, name)
 		return []Info{info}, nil, err
 	}
+	if len(rings.places) == 0 {
+		return nil, nil, fmt.Errorf("the backups in %s need their key rings: %s", name, keyringAdvice)
+	}
 	check := func(b Info) error {
 		if err := rings.Find(b); err != nil { // there is no key ring for it
 			return err
@@ -241,8 +255,8 @@ func Select(
 }
 
 // newestPerRegion reads the files in entries, and chooses each Region's newest backup that is intact and
-// passes check. If onlyRegion is not empty, it ignores the other Regions. It warns about each file that it
-// rejects, and returns in skipped, by Region, the reason for the newest one.
+// passes check. If onlyRegion is not empty, it ignores the other Regions. It warns once about each reason to
+// reject a file, and returns in skipped, by Region, the reason for the newest one.
 //
 // The name of a scheduled backup gives its Region (entry.region) and time, so most of those need not be read.
 // For any other file, entry.region is empty, and the time is only that of its last modification.
@@ -252,6 +266,7 @@ func newestPerRegion(
 	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) }) // newest first
 	skipped = map[string]error{}
 	hasScheduled := map[string]bool{} // Regions for which a usable scheduled backup was found
+	warned := map[string]bool{}       // by reason
 	mayBeWanted := func(region string) bool { return onlyRegion == "" || region == "" || region == onlyRegion }
 	for _, e := range entries {
 		// e.failed marks a file that failed its trial restore when it was written.
@@ -270,7 +285,10 @@ func newestPerRegion(
 		}
 		region := cmp.Or(info.Region, e.region)
 		if err != nil {
-			logf("warning: skipping %s: %v", e.path, err)
+			if !warned[err.Error()] {
+				logf("warning: skipping %s: %v", e.path, err)
+			}
+			warned[err.Error()] = true
 			if region != "" && skipped[region] == nil {
 				skipped[region] = err
 			}

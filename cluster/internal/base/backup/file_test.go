@@ -182,7 +182,7 @@ func TestUnreadableObjectIsNotSkipped(t *testing.T) {
 	}
 	denyReads(s3, newer)
 	for _, name := range []string{prefix, prefix + "/" + newer} {
-		_, _, err := Select(t.Context(), name, "", nil, nil, t.Logf)
+		_, _, err := Select(t.Context(), name, "", NewRings(t.Context(), []string{m.Schedule.Keyring}), nil, t.Logf)
 		if !errors.As(err, new(*fs.PathError)) || unusable(err) {
 			t.Errorf("selecting from %s: got %v, want a storage error", name, err)
 		}

@@ -60,18 +60,16 @@ func (m *messages) want(t *testing.T, texts ...string) {
 // fakeRegion is a Region with a fixed state, at first without keys. Tests set its state, key ring and leadership
 // directly, to reach histories that differ in exactly one record. Nodes that fail are real; see failover_test.go.
 type fakeRegion struct {
-	clusterID  string
-	state      []byte
-	ring       *keyring.Ring
-	lock       *keyring.Lock
-	ringErr    error
-	ringReads  int
-	leaderless bool
+	clusterID string
+	state     []byte
+	ring      *keyring.Ring
+	lock      *keyring.Lock
+	ringErr   error
+	ringReads int
 }
 
-func (*fakeRegion) Nodes(context.Context) []string             { return []string{east + "/1"} }
-func (r *fakeRegion) Committed(context.Context) (uint64, bool) { return 0, !r.leaderless }
-func (r *fakeRegion) Lock() (*keyring.Lock, error)             { return r.lock, nil }
+func (*fakeRegion) Nodes(context.Context) []string { return []string{east + "/1"} }
+func (r *fakeRegion) Lock() (*keyring.Lock, error) { return r.lock, nil }
 
 func (r *fakeRegion) Ring() (*keyring.Ring, error) {
 	r.ringReads++
@@ -124,7 +122,7 @@ func newManagerOf(t *testing.T, clusterID, region string) (*Manager, *fakeRegion
 	node := layout.Node{Name: region + "/1", ID: "1", KMS: ":1", Internal: ":2", NATS: ":3"}
 	must(t, layout.WriteCluster(m.Dir, &layout.Cluster{
 		Format: layout.Format, ID: clusterID, Host: "127.0.0.1", Port: 4566,
-		Regions: []layout.Region{{Name: region, Nodes: []layout.Node{node}}},
+		Regions: []layout.Region{{Name: region, SigningKey: r.ring.Public().Signing, Nodes: []layout.Node{node}}},
 	}))
 	return m, r
 }
@@ -140,7 +138,7 @@ func clusterOf(t *testing.T, m *Manager) *layout.Cluster {
 
 func runScheduled(t *testing.T, m *Manager) Info {
 	t.Helper()
-	info, err := m.RunScheduled(t.Context())
+	info, err := m.RunScheduled(t.Context(), "")
 	must(t, err)
 	return info
 }

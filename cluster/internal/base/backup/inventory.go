@@ -22,7 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// materialID identifies one key material. It is the same in all Regions and across recoveries.
+// materialID identifies one stored key material; see keyengine.SecretID. It stays the same across recoveries.
 type materialID = [32]byte
 
 // destroyedNow is the time of destruction of material that is gone without a KeyMaterialDestroyed
@@ -31,26 +31,14 @@ const destroyedNow = math.MaxInt64
 
 // inventory lists the key material in a state snapshot.
 type inventory struct {
-	clusterID string
-	region    string
-	life      uint64
+	info      Info
 	nextLeaf  uint64
-	leaves    map[materialID]uint64 // of the stored materials
-	destroyed map[materialID]int64  // Region time of the last KeyMaterialDestroyed event, or destroyedNow
-	wrapped   []indexEntry          // every material that the log has assigned a leaf
-	keys      map[materialID]string // key IDs of the materials in the state and in the log
-	// destructionScheduled means that the Region will log a KeyMaterialDestroyed event without another
-	// request: a key is pending deletion, has material that expires, or has an unconfirmed erasure.
-	destructionScheduled bool
-	// keyDeletions has the Region time at which a client asked to delete each key, and materialDeletions the
-	// imported material that a client has deleted. Both lack the requests that are archived.
-	keyDeletions      map[string]int64
-	materialDeletions map[materialID]bool
-
-	seq      uint64    // of the last log record
-	chains   [][8]byte // start of the hash chain value of each retained log record
-	archived keystore.Archived
-	born     int64 // Region time of the first log record, which a reset changes
+	leaves    map[materialID]uint64    // of the stored materials
+	destroyed map[materialID]int64     // Region time of the last KeyMaterialDestroyed event, or destroyedNow
+	doomed    map[materialID]bool      // destroyed without another request: pending deletion, or with an expiry date
+	keys      map[materialID]string    // key IDs of the materials in the state and in the log
+	chains    [][chainPrefixBytes]byte // start of the hash chain value of each retained log record
+	archived  keystore.Archived
 }
 
 func (v *inventory) holds(id materialID) bool {
@@ -64,38 +52,29 @@ type position struct {
 	Chain string `json:"chain,omitempty"` // see chainPrefix; empty if the release recorded none
 }
 
-func chainPrefix(chain []byte) string { return hex.EncodeToString(chain[:8]) }
+const chainPrefixBytes = 8
 
-// presence is the result of looking for a position in a log.
-type presence int
+func chainPrefix(chain []byte) string { return hex.EncodeToString(chain[:chainPrefixBytes]) }
 
-const (
-	present  presence = iota
-	absent            // the log is shorter, or has another record there
-	archived          // only the event archive can tell
-)
-
-// chainAt returns the start of the hash chain value of a log record, or "" if it was archived.
-func (v *inventory) chainAt(seq uint64) string {
-	age := v.seq - seq
-	if age >= uint64(len(v.chains)) {
-		return ""
-	}
-	return chainPrefix(v.chains[len(v.chains)-1-int(age)][:])
+// head returns the position of the last log record.
+func (v *inventory) head() position {
+	return position{Seq: v.info.Seq, Chain: v.info.Chain[:2*chainPrefixBytes]}
 }
 
-func (v *inventory) head() position { return position{Seq: v.seq, Chain: v.chainAt(v.seq)} }
-
-func (v *inventory) locate(p position) presence {
+// contains reports whether the log has a record at p. It reads the event archive if it must.
+func (v *inventory) contains(p position, past keystore.ArchiveReader) (bool, error) {
 	switch {
-	case p.Seq > v.seq:
-		return absent
-	case p.Seq == 0, p.Chain == "", p.Chain == v.chainAt(p.Seq):
-		return present
-	case v.chainAt(p.Seq) == "":
-		return archived
+	case p.Seq > v.info.Seq:
+		return false, nil
+	case p.Seq == 0 || p.Chain == "":
+		return true, nil
+	case p.Seq > v.archived.Seq:
+		return p.Chain == chainPrefix(v.chains[p.Seq-v.archived.Seq-1][:]), nil
 	}
-	return absent
+	for stored, err := range past(v.archived, p.Seq) {
+		return err == nil && p.Chain == chainPrefix(stored.Chain[:]), err
+	}
+	return false, nil
 }
 
 func readInventoryFile(file string) (*inventory, error) {
@@ -109,22 +88,18 @@ func readInventoryFile(file string) (*inventory, error) {
 
 func readInventory(snapshot io.Reader) (*inventory, error) {
 	v := &inventory{
-		leaves:            map[materialID]uint64{},
-		destroyed:         map[materialID]int64{},
-		keys:              map[materialID]string{},
-		keyDeletions:      map[string]int64{},
-		materialDeletions: map[materialID]bool{},
+		leaves:    map[materialID]uint64{},
+		destroyed: map[materialID]int64{},
+		doomed:    map[materialID]bool{},
+		keys:      map[materialID]string{},
 	}
 	var rowErr error
-	m, err := InspectState(snapshot, func(key, value []byte) {
+	info, meta, err := inspect(snapshot, func(key, value []byte) {
 		if rowErr == nil {
 			rowErr = v.add(key, value)
 		}
 	})
-	v.clusterID, v.region = m.ClusterID, m.Region
-	v.life, v.seq = m.Life, m.Seq
-	v.archived = m.Archived
-	v.born = cmp.Or(m.Archived.Born, v.born)
+	v.info, v.archived = info, meta.Archived
 	return v, cmp.Or(err, rowErr)
 }
 
@@ -140,15 +115,17 @@ func (v *inventory) add(key, value []byte) error {
 	case string(key) == keyengine.RowLeaf && len(value) == 8:
 		v.nextLeaf = binary.BigEndian.Uint64(value)
 	case bytes.HasPrefix(key, []byte("c/erased/")):
-		// The event follows once every node has shredded the material. A Shredder cannot wait for it,
-		// because it polls only for changes to the key ring.
+		// The event follows only once every node has shredded the material.
 		idStart := len(key) - len(materialID{}) // the row is c/erased/ACCOUNT/KEY/MATERIAL
-		erased := materialID(key[idStart:])
-		v.destroyed[erased] = destroyedNow
-		v.keys[erased] = path.Base(string(key[:idStart]))
-		v.destructionScheduled = true
+		account, keyID := path.Split(path.Clean(string(key[len("c/erased/"):idStart])))
+		v.addDestroyed(path.Clean(account), keyID, materialID(key[idStart:]), destroyedNow)
 	case bytes.HasPrefix(key, []byte("e/")):
-		return v.addRecord(value)
+		var stored keystore.Stored
+		if err := canonical.UnmarshalTrusted(value, &stored); err != nil {
+			return err
+		}
+		v.chains = append(v.chains, [chainPrefixBytes]byte(stored.Chain[:]))
+		return v.addDestructions(stored)
 	case bytes.HasPrefix(key, []byte("f/")):
 		return v.addKey(key, value)
 	}
@@ -161,85 +138,45 @@ func (v *inventory) addKey(key, row []byte) error {
 		return fmt.Errorf("row %q: %w", key, err)
 	}
 	ref, _ := keyengine.FamilyOfRow(key)
+	pendingDeletion := member.State == family.PendingDeletion || member.State == family.PendingReplicaDeletion
 	for _, id := range member.Held {
-		v.keys[id] = ref.KeyID
-		if member.ImportOf(id).Expires {
-			v.destructionScheduled = true
+		secret := keyengine.SecretID(ref, &member, id)
+		v.keys[secret] = ref.KeyID
+		if pendingDeletion || member.ImportOf(id).Expires {
+			v.doomed[secret] = true
 		}
-	}
-	if member.State == family.PendingDeletion || member.State == family.PendingReplicaDeletion {
-		v.destructionScheduled = true
 	}
 	return nil
 }
 
-// addRecord adds one stored event log record to the inventory. It keeps a prefix of the record's chain
-// hash, which can later show whether a log has diverged. For key material, it notes the KMS key, the
-// time of its latest destruction, and its leaf: the index of its wrapping key in the key ring.
-func (v *inventory) addRecord(row []byte) error {
-	var stored keystore.Stored
-	if err := canonical.UnmarshalTrusted(row, &stored); err != nil {
-		return err
-	}
-	v.chains = append(v.chains, [8]byte(stored.Chain[:8]))
+// addDestructions notes the key material that a log record reports as destroyed.
+func (v *inventory) addDestructions(stored keystore.Stored) error {
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
 		return err
 	}
-	v.born = cmp.Or(v.born, record.At)
 	for _, encoded := range record.Events {
-		if !slices.Contains(inventoryEvents, codec.Name(encoded)) {
+		if codec.Name(encoded) != "KeyMaterialDestroyed" {
 			continue
 		}
 		event, err := codec.Decode(encoded)
 		if err != nil {
 			return err
 		}
-		switch e := event.(type) {
-		case keyengine.KeyMaterialDestroyed:
-			for _, id := range e.Materials {
-				v.destroyed[id] = max(v.destroyed[id], record.At)
-				v.keys[id] = e.KeyID
-			}
-		case keyengine.MaterialsWrapped:
-			for _, m := range e.Materials {
-				v.keys[m.ID] = e.KeyID
-				v.wrapped = append(v.wrapped, indexEntry{ID: m.ID, Leaf: m.Leaf})
-			}
-		case keyengine.FamilyEvent:
-			v.addDeletion(e, record.At)
+		e := event.(keyengine.KeyMaterialDestroyed)
+		for _, id := range e.Materials {
+			v.addDestroyed(e.Account, e.KeyID, id, record.At)
 		}
 	}
 	return nil
 }
 
-// inventoryEvents are the types of event that addRecord decodes.
-var inventoryEvents = []string{
-	"KeyMaterialDestroyed", "MaterialsWrapped",
-	"DeletionScheduled", "ReplicaDeletionAwaited", "DeletionCancelled", "MaterialErased",
-}
-
-func (v *inventory) addDeletion(e keyengine.FamilyEvent, at int64) {
-	key := e.Ref.KeyID
-	switch event := e.Event.(type) {
-	case family.DeletionScheduled, family.ReplicaDeletionAwaited: // a primary logs both for one request
-		v.keyDeletions[key] = cmp.Or(v.keyDeletions[key], at)
-	case family.DeletionCancelled:
-		delete(v.keyDeletions, key)
-	case family.MaterialErased:
-		for _, id := range event.Materials {
-			v.materialDeletions[id] = !event.Expired
-		}
+// addDestroyed notes a destruction under both IDs that the material may have been stored with.
+func (v *inventory) addDestroyed(account, keyID string, id materialID, at int64) {
+	for _, secret := range []materialID{id, keyengine.ScopedSecretID(account, id)} {
+		v.destroyed[secret] = max(v.destroyed[secret], at)
+		v.keys[secret] = keyID
 	}
-}
-
-// wasPending reports whether material that has been destroyed may have been waiting for that at the given
-// Region time, because of a scheduled deletion or an expiry date.
-func (v *inventory) wasPending(id materialID, at int64) bool {
-	if v.materialDeletions[id] { // takes effect at once
-		return false
-	}
-	return v.keyDeletions[v.keys[id]] <= at && at < v.destroyed[id]
 }
 
 // indexEntry is one record, stored big-endian, of the index that lists the key material that a key

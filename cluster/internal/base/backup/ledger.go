@@ -25,6 +25,13 @@ type ledger struct {
 	Files  map[string]ledgerEntry `json:"files"` // by path, without failedSuffix
 }
 
+// origin says who wrote a backup. The zero value means unknown.
+type origin struct {
+	ClusterID string `json:"clusterId"`
+	Owner     string `json:"owner,omitempty"` // the ID of a tenure
+	Scheduled bool   `json:"scheduled,omitempty"`
+}
+
 // ledgerEntry is neither Scheduled nor Manual for a file that the cluster only found.
 type ledgerEntry struct {
 	origin
@@ -109,7 +116,9 @@ func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup,
 			_, at, _ := parseName(filepath.Base(path))
 			// A recent backup may be newer than the listing, or on a disk that is not mounted.
 			recent := e.Scheduled && !at.Before(cutoff)
-			return !present && !recent
+			// The schedule may move to the place of a manual backup later.
+			manualElsewhere := e.Manual && !strings.HasPrefix(path, m.Schedule.To)
+			return !present && !recent && !manualElsewhere
 		})
 		for path, e := range listed {
 			if files[path].ClusterID == "" { // never overwrite a known writer
@@ -135,18 +144,41 @@ func readClusterID(ctx context.Context, file string) (id string, err error) {
 // isStorageError reports whether err is a failure to read or write a file, not one of its contents.
 func isStorageError(err error) bool { return errors.As(err, new(*fs.PathError)) }
 
-// expireBackup deletes a backup. The file's header overrides the ledger, because another cluster
-// may have taken the name.
+// cutoff returns the time before which backups have expired, if the newest was started at newest.
+func (m *Manager) cutoff(newest time.Time) time.Time {
+	return newest.Add(-time.Duration(m.Schedule.Keep) * time.Millisecond)
+}
+
+// expire deletes the schedule's own backups that are older than cutoff. Clusters can share storage, so it
+// skips all other files.
+func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
+	o, err := m.owner()
+	if err != nil {
+		return err
+	}
+	backups, err := m.survey(ctx, cutoff)
+	if err != nil {
+		return err
+	}
+	for _, b := range backups {
+		if !o.expires(b.origin) || !b.time.Before(cutoff) {
+			continue
+		}
+		if err := m.expireBackup(ctx, b); err != nil {
+			return fmt.Errorf("remove expired backup: %w", err)
+		}
+	}
+	return nil
+}
+
+// expireBackup deletes a backup, unless its header shows that another cluster has taken the name.
 func (m *Manager) expireBackup(ctx context.Context, b storedBackup) error {
 	id, err := readClusterID(ctx, b.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil {
+	if err != nil || (id != "" && id != b.ClusterID) {
 		return err
 	}
-	if id != "" && id != b.ClusterID {
-		b.origin = origin{ClusterID: id}
-	}
-	return m.destroy(ctx, change{op: expireBackup, path: b.path, origin: b.origin})
+	return m.deleteBackup(ctx, b.path)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -30,9 +31,6 @@ var errNameTaken = errors.New("already exists and was not changed")
 type Region interface {
 	// Nodes returns the nodes that respond, the most up-to-date first.
 	Nodes(ctx context.Context) []string
-	// Committed returns the last log record that a responding node has applied. It reports false if the
-	// Region has no leader that has caught up, so that later records may exist.
-	Committed(ctx context.Context) (seq uint64, ok bool)
 	// Snapshot streams the state of a node.
 	Snapshot(ctx context.Context, node string) (io.ReadCloser, error)
 	// Ring returns a private copy of the key ring.
@@ -49,17 +47,9 @@ type Manager struct {
 	Region   Region
 	Schedule *layout.Backups // nil if there is none
 	Logf     Logf
-	// CheckOthers, if set, calls CheckUnknownFiles for the cluster's other Regions. A twin is a copy of the whole
-	// data directory, but may have left a trace in only one Region.
-	CheckOthers func(context.Context)
 	// BeforeStep, if set, is called before each change to a file. Tests return an error to
 	// simulate a crash.
 	BeforeStep func(name string) error
-
-	// These fields extend its authority; see Manager.owner.
-	pruning bool   // the operator has confirmed a prune
-	ringDir string // the ring directory that is being changed
-	named   bool   // the operator has named ringDir for a backup
 }
 
 func (m *Manager) step(name string) error {
@@ -70,39 +60,39 @@ func (m *Manager) step(name string) error {
 }
 
 // Backup writes a manual backup to a new file, verifies it with a trial restore, and adds it to the catalog
-// of backups. Manual backups never expire.
-func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
-	// A backup is useless without the key ring that decrypts it. If scheduled backups copy the ring to a
-	// directory, update that too, because the operator may rely on it to restore this manual backup.
-	ringDir := m.scheduledRingDir()
-	if ringDir != "" {
-		neverExpires := manifest{Last: now(), Pinned: true}
-		if _, err := m.copyRing(ctx, ringDir, neverExpires); err != nil {
-			m.Logf("warning: the key ring was not copied to %s, so save it with --keyring: %v", ringDir, err)
-			ringDir = ""
-		}
-	} else {
-		m.keepOwnRing(ctx)
-	}
-	info, err := m.write(ctx, file)
+// of backups. It saves the key ring in ringDir, unless that is empty. Manual backups never expire.
+func (m *Manager) Backup(ctx context.Context, file, ringDir string) (Info, error) {
+	return m.manual(ctx, ringDir, func(c *cover) (Info, error) { return m.writeCovered(ctx, file, c) })
+}
+
+// BackupTo is like Backup, but writes to a directory or S3 prefix, and names the file by the time.
+func (m *Manager) BackupTo(ctx context.Context, place, ringDir string) (Info, error) {
+	return m.manual(ctx, ringDir, func(c *cover) (Info, error) { return m.writeStamped(ctx, place, now(), c) })
+}
+
+func (m *Manager) manual(ctx context.Context, ringDir string, write func(*cover) (Info, error)) (Info, error) {
+	c, err := m.planCover(ctx, ringDir, time.Time{})
 	if err != nil {
 		return Info{}, err
 	}
+	info, err := write(c)
+	if err != nil {
+		return Info{}, err
+	}
+	err = m.verify(ctx, &info, c)
+	if err != nil && !inconclusive(err) { // the trial ran, and the backup does not restore
+		return Info{}, m.renameAsFailed(ctx, info, err)
+	}
 	// A backup is most valuable when the cluster is in trouble, so keep it even if the trial
 	// restore cannot run. Its checksums have been verified already.
-	ring, err := m.Region.Ring()
-	if err == nil {
-		err = m.trial(ctx, info, ring)
-		if err != nil && !inconclusive(err) { // the trial ran, and the backup does not restore
-			return Info{}, m.renameAsFailed(ctx, info, err)
-		}
-	}
 	if err != nil {
-		m.Logf("warning: %s was not verified by a trial restore: %v", file, err)
+		m.Logf("warning: %s was not verified by a trial restore: %v", info.File, err)
 	}
-	// markManual protects the file from expiry, in case it is named like a scheduled backup.
-	if err := errors.Join(m.addToCatalog(file, ringDir), m.markManual(ctx, info)); err != nil {
-		m.Logf("warning: %s was written, but `meridian status` may not know it: %v", file, err)
+	if ringDir == "" && c.saved != nil {
+		m.Logf("%s restores with the key ring in %s", info.File, c.dir)
+	}
+	if err := errors.Join(m.addToCatalog(info), m.markManual(ctx, info)); err != nil {
+		m.Logf("warning: %s was written, but `meridian status` may not know it: %v", info.File, err)
 	}
 	return info, nil
 }
@@ -126,72 +116,62 @@ func (m *Manager) markManual(ctx context.Context, b Info) error {
 	})
 }
 
-// RunScheduled makes one scheduled backup. It copies the key ring (the keys that decrypt the backup), writes
-// the backup, verifies it with a trial restore, adds it to the catalog, and then removes expired backups and
-// ring copies. After a failed backup nothing expires. The Info is valid if its File is set, even with an error.
-func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
-	at, ringDir := now(), m.scheduledRingDir()
-	// Copy the key ring first, so that no backup ever exists without the ring that decrypts it.
-	var ring *keyring.Ring
-	var err error
-	if ringDir == "" { // the operator saves the ring separately, so only the trial restore needs it
-		m.keepOwnRing(ctx)
-		ring, err = m.Region.Ring()
-	} else {
-		neededBy := manifest{Last: at, Place: m.Schedule.To} // the copy is kept as long as this backup
-		ring, err = m.copyRing(ctx, ringDir, neededBy)
-	}
+// RunScheduled makes one scheduled backup, verifies it with a trial restore, adds it to the catalog, and then
+// removes expired backups. It also saves the key ring in ringDir, unless that is empty. After a failed backup
+// nothing expires. The Info is valid if its File is set, even with an error.
+func (m *Manager) RunScheduled(ctx context.Context, ringDir string) (Info, error) {
+	at := now()
+	c, err := m.planCover(ctx, ringDir, at)
 	if err != nil {
 		return Info{}, err
 	}
-	info, err := m.writeScheduled(ctx, at)
+	if c.liveErr != nil {
+		return Info{}, fmt.Errorf("backup of %s: %w", m.Name, c.liveErr)
+	}
+	info, err := m.writeStamped(ctx, m.Schedule.To, at, c)
 	if err != nil {
 		return Info{}, err
 	}
-	switch err := m.trial(ctx, info, ring); {
+	if err := m.markScheduled(c.owner, info); err != nil {
+		// The file would never expire, and each retry would add another.
+		return Info{}, errors.Join(err, m.deleteBackup(ctx, info.File))
+	}
+	switch err := m.verify(ctx, &info, c); {
 	case errors.Is(err, format.ErrNewer):
 		// The nodes were upgraded before this process. The backup counts, but nothing expires.
 		m.Logf("warning: %s was not verified by a trial restore: %v; "+
 			"finish the upgrade with `meridian down` and `meridian up`", info.File, err)
-		return info, m.addToCatalog(info.File, ringDir)
+		return info, m.addToCatalog(info)
 	case layout.IsDiskFull(err):
 		// Keeping the file of every retry could fill the same disk.
 		err = fmt.Errorf("backup of %s was removed, because its trial restore cannot run: %w; "+
 			"make room, or run `meridian backup %[1]s FILE` for an unverified one", m.Name, err)
-		return Info{}, errors.Join(err, m.discard(ctx, info))
+		return Info{}, errors.Join(err, m.deleteBackup(ctx, info.File))
 	case err != nil:
 		return Info{}, m.renameAsFailed(ctx, info, err)
 	}
-	if err := m.addToCatalog(info.File, ringDir); err != nil {
+	if err := m.addToCatalog(info); err != nil {
 		return Info{}, err
 	}
 	return info, m.expire(ctx, m.cutoff(at))
 }
 
-// writeScheduled writes a backup that is named by the time at, and records in the ledger that this
-// cluster's schedule owns it. Clusters can share a destination, so if the name is taken it tries the names
-// of the following seconds.
-func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, err error) {
-	place, err := storage.Open(ctx, m.Schedule.To)
+// writeStamped writes a backup to dir that is named by the time at. Clusters can share a destination, so if the
+// name is taken it tries the names of the following seconds.
+func (m *Manager) writeStamped(ctx context.Context, dir string, at time.Time, c *cover) (info Info, err error) {
+	place, err := storage.Open(ctx, dir)
 	if err != nil {
 		return info, UsageError{err}
 	}
 	for range maxNameAttempts {
-		info, err = m.write(ctx, storage.Join(place, m.Name+"."+at.Format(stampLayout)))
+		info, err = m.writeCovered(ctx, storage.Join(place, m.Name+"."+at.Format(stampLayout)), c)
 		if !errors.Is(err, errNameTaken) {
 			break
 		}
 		at = at.Add(time.Second)
 		time.Sleep(time.Until(at)) // at most a second
 	}
-	if err != nil {
-		return info, err
-	}
-	if err := m.markScheduled(info); err != nil {
-		// The file would never expire, and each retry would add another.
-		return info, errors.Join(err, m.discard(ctx, info))
-	}
-	return info, nil
+	return info, err
 }
 
 // markScheduled records in the ledger that this cluster's schedule wrote the backup b, so that it expires.
@@ -199,16 +179,12 @@ func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, 
 // The entry must follow the file. A copy of the data directory has the same cluster ID and schedule, so an
 // entry for a failed write could later match the copy's backup, and expire it. A crash between the two
 // steps only leaves an inherited backup, which `meridian status` reports.
-func (m *Manager) markScheduled(b Info) error {
-	o, err := m.owner()
-	if err != nil {
-		return err
-	}
+func (m *Manager) markScheduled(o owner, b Info) error {
 	if err := m.step("mark backup as scheduled"); err != nil {
 		return err
 	}
 	return m.updateLedger(func(files map[string]ledgerEntry) {
-		files[b.File] = ledgerEntry{origin: origin{ClusterID: o.clusterID, Owner: o.ID, Scheduled: true}}
+		files[b.File] = ledgerEntry{origin: origin{ClusterID: o.cluster.ID, Owner: o.ID, Scheduled: true}}
 	})
 }
 
@@ -222,73 +198,29 @@ func (m *Manager) scheduledRingDir() string {
 	return filepath.Join(m.Schedule.Keyring, m.Name)
 }
 
-// CopyRing copies the key ring to a ring directory for use with manual backups. It takes back the
-// copies there that a change of the schedule's locations has made inherited.
+// CopyRing saves the key ring in a ring directory, which then covers the backups made so far.
 func (m *Manager) CopyRing(ctx context.Context, dir string) error {
-	if storage.Remote(dir) {
-		return usagef("%s is not a local directory: key rings must be kept apart from backups", dir)
-	}
-	dir, err := filepath.Abs(dir)
+	dir, err := localRingDir(dir)
 	if err != nil {
 		return err
 	}
-	named := *m
-	named.named = true
-	if _, err := named.copyRing(ctx, dir, manifest{Last: now(), Pinned: true}); err != nil {
+	o, err := m.owner()
+	if err != nil {
 		return err
 	}
-	if err := m.step("record key ring"); err != nil {
-		return err
+	live, err := m.readSnapshot(ctx)
+	if err != nil {
+		return m.saveError(dir, err)
 	}
-	if err := (Catalog{m.Dir}).setKeyring(m.Name, dir); err != nil {
-		m.Logf("warning: the key ring was copied to %s, "+
-			"but keys that are deleted later are not shredded there until you copy it again: %v", dir, err)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return m.saveError(dir, err)
 	}
+	if _, err := m.save(ctx, dir, live, usage{Last: now(), Pinned: true}); err != nil {
+		return m.saveError(dir, err)
+	}
+	m.noteSave(o, dir)
+	_ = Catalog{m.Dir}.setKeyring(m.Name, dir) // noteSave has warned if the catalog cannot be written
 	return nil
-}
-
-func (m *Manager) copyRing(ctx context.Context, dir string, use manifest) (*keyring.Ring, error) {
-	var ring *keyring.Ring
-	err := m.withRingDir(ctx, dir, func(d *ringDir) error {
-		ring = d.live.ring
-		return d.store(ctx, d.live, use)
-	})
-	if err != nil {
-		return nil, fmt.Errorf("copy the key ring of %s to %s: %w", m.Name, dir, err)
-	}
-	return ring, nil
-}
-
-// snapshot reads from the live Region what is needed to save or shred a key ring copy: the inventory of
-// key material in a node's state, the key ring, the lock that encrypts its root key, and the cluster's
-// settings.
-func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
-	err = m.fromAnyNode(ctx, func(_ string, state io.Reader) (err error) {
-		if s.state, err = readInventory(state); err != nil {
-			return nodeError{err}
-		}
-		return nil
-	})
-	if err != nil {
-		return s, err
-	}
-	if s.ring, err = m.Region.Ring(); err != nil {
-		return s, err
-	}
-	// Each key material has its own wrapping key in the ring, identified by a number, its leaf. Leaves are
-	// assigned in increasing order, so one below nextLeaf that no material uses is no longer needed. A node
-	// saves its ring some time after it applies a deletion, so destroy those leaves in this in-memory ring.
-	onlyLegacyLeaves := s.state.nextLeaf < keyring.FirstLeaf // those all derive from one master key
-	if !onlyLegacyLeaves {
-		if err := s.ring.DestroyExcept(s.state.usedLeaves(), s.state.nextLeaf); err != nil {
-			return s, err
-		}
-	}
-	if s.lock, err = m.Region.Lock(); err != nil {
-		return s, err
-	}
-	s.settings, err = m.liveSettings()
-	return s, err
 }
 
 // PackRing returns the current key ring and the cluster's settings as one file.
@@ -309,6 +241,13 @@ func (m *Manager) PackRing() ([]byte, error) {
 		return nil, err
 	}
 	defer clear(files[rootFile])
+	o, err := m.owner()
+	if err == nil {
+		err = m.updateRecord(o, func(r *record) { r.LastExport = new(o.ringVersion()) })
+	}
+	if err != nil {
+		m.Logf("warning: backups will still warn that the key ring was not saved: %v", err)
+	}
 	return json.Marshal(files)
 }
 
@@ -349,9 +288,11 @@ func (m *Manager) fromNode(ctx context.Context, node string, read func(string, i
 	return read(node, state)
 }
 
-// write streams a node's state to a new file. The stream is verified on the way, and a damaged one
-// aborts the upload before the file gets its name.
-func (m *Manager) write(ctx context.Context, file string) (info Info, err error) {
+// write streams a node's state to a new file, and seals it with the keys of sealWith if that is not nil. The file
+// gets its name only if the stream is intact, and beforeCommit accepts its state.
+func (m *Manager) write(
+	ctx context.Context, file string, sealWith *keyring.Ring, beforeCommit func(*inventory) error,
+) (info Info, err error) {
 	dir, name := storage.Split(file)
 	if name == "" {
 		return info, usagef("%s names no file: name one in it, such as %s.backup", file, m.Name)
@@ -363,13 +304,27 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 	if err := m.step("write backup"); err != nil { // tests simulate a crash here
 		return info, err
 	}
-	err = m.fromAnyNode(ctx, func(node string, state io.Reader) (err error) {
-		info, err = uploadVerified(ctx, place, name, state)
-		info.File, info.Node = file, node
+	err = m.fromAnyNode(ctx, func(node string, state io.Reader) error {
+		if sealWith != nil {
+			stream := sealed(state, sealWith)
+			defer stream.Close()
+			state = stream
+		}
+		var commitErr error
+		err := upload(ctx, place, name, func(out io.Writer) error {
+			contents, err := readInventory(io.TeeReader(state, out))
+			if err != nil {
+				return nodeError{err}
+			}
+			info = contents.info
+			info.File, info.Node = file, node
+			commitErr = beforeCommit(contents)
+			return commitErr
+		})
 		switch {
-		case err == nil:
-			return nil
-		case errors.As(err, new(nodeError)): // this node's stream is damaged, so fromAnyNode tries the next
+		case commitErr != nil:
+			return commitErr
+		case err == nil, errors.As(err, new(nodeError)): // after a damaged stream, fromAnyNode tries the next node
 			return err
 		case errors.Is(err, fs.ErrExist):
 			return usagef("%s %w", file, errNameTaken)
@@ -380,24 +335,19 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 	return info, err
 }
 
-// uploadVerified stores the stream state as the file name in place, and verifies its checksums on the way.
-// A damaged stream aborts the upload with a nodeError.
-func uploadVerified(ctx context.Context, place storage.Place, name string, state io.Reader) (Info, error) {
+// upload stores what fill writes as the file name in place. If fill fails, it stores nothing.
+func upload(ctx context.Context, place storage.Place, name string, fill func(io.Writer) error) error {
 	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
 	defer cancel()
 	pipeReader, pipeWriter := io.Pipe()
 	uploadErr := make(chan error, 1)
 	go func() {
 		err := place.Put(ctx, name, pipeReader)
-		pipeReader.CloseWithError(err) // stops inspect if the upload has failed
+		pipeReader.CloseWithError(err) // stops fill if the upload has failed
 		uploadErr <- err
 	}()
-	info, err := inspect(io.TeeReader(state, pipeWriter))
-	if err != nil {
-		err = nodeError{err}
-	}
-	pipeWriter.CloseWithError(err) // nil completes the upload; an error makes Put fail with it
-	return info, <-uploadErr
+	pipeWriter.CloseWithError(fill(pipeWriter)) // nil completes the upload; an error makes Put fail with it
+	return <-uploadErr
 }
 
 // renameAsFailed renames a backup that failed its trial restore so that it is never selected, and
@@ -417,7 +367,7 @@ func (m *Manager) renameAsFailed(ctx context.Context, b Info, cause error) error
 		if err := withFile(ctx, file, copyAside); err != nil {
 			return err
 		}
-		return m.discard(ctx, b)
+		return m.deleteBackup(ctx, file)
 	}
 	if err := rename(); err != nil {
 		return fmt.Errorf("backup %s failed its trial restore: %w; remove the file, which could not be set aside: %w",
@@ -426,26 +376,18 @@ func (m *Manager) renameAsFailed(ctx context.Context, b Info, cause error) error
 	return fmt.Errorf("backup %s failed its trial restore and was renamed to %[1]s%s: %w", file, failedSuffix, cause)
 }
 
-// discard deletes a backup that the caller has just written.
-func (m *Manager) discard(ctx context.Context, b Info) error {
-	o, err := m.owner()
-	if err != nil {
-		return err
-	}
-	return m.destroy(ctx, change{op: discardBackup, path: b.File, origin: origin{ClusterID: b.ClusterID, Owner: o.ID}})
-}
-
-// addToCatalog records file as the Region's newest backup, and ringDir as the directory with its key ring.
-// An empty ringDir keeps that of the previous backup.
-func (m *Manager) addToCatalog(file, ringDir string) error {
+// addToCatalog records b as the Region's newest backup. If b depends on no ring directory, it keeps that of the
+// previous backup.
+func (m *Manager) addToCatalog(b Info) error {
 	if err := m.step("record backup"); err != nil {
 		return err
 	}
-	file, err := absolute(file)
+	file, err := absolute(b.File)
 	if err != nil {
 		return err
 	}
 	return Catalog{m.Dir}.add(m.Name, func(previous layout.Backup) layout.Backup {
-		return layout.Backup{File: file, Keyring: cmp.Or(ringDir, previous.Keyring), Time: now().Format(time.RFC3339)}
+		ringDir := cmp.Or(b.Keyring, previous.Keyring)
+		return layout.Backup{File: file, Keyring: ringDir, Time: now().Format(time.RFC3339)}
 	})
 }

@@ -25,114 +25,13 @@ func hasGeneration(t *testing.T, m *Manager, generation string) bool {
 	})
 }
 
-func TestRetainedRingExpiresWithItsLastBackup(t *testing.T) {
-	for name, tc := range map[string]struct {
-		before  func(*testing.T, *Manager, *fakeRegion)
-		expires bool
-	}{
-		"scheduled backups only": {func(*testing.T, *Manager, *fakeRegion) {}, true},
-		"manual backup": {func(t *testing.T, m *Manager, _ *fakeRegion) {
-			_, err := m.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"))
-			must(t, err)
-		}, false},
-		"manual backup between scheduled ones": {func(t *testing.T, m *Manager, _ *fakeRegion) {
-			runScheduled(t, m)
-			must(t, m.CopyRing(t.Context(), m.scheduledRingDir()))
-		}, false},
-		"earlier release": {func(t *testing.T, m *Manager, r *fakeRegion) {
-			saveRing(t, m.scheduledRingDir(), r.ring, nil)
-		}, false},
-		"backup in a former place": {func(t *testing.T, m *Manager, _ *fakeRegion) {
-			runScheduled(t, m)
-			m.Schedule.To = t.TempDir()
-		}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				m, r := newManager(t)
-				old := r.ring.Generation()
-				tc.before(t, m, r)
-				last := runScheduled(t, m)
-				current := r.replaceRing(t, east)
-
-				time.Sleep(time.Hour)
-				runScheduled(t, m)
-				if _, err := os.Stat(last.File); err != nil || !hasGeneration(t, m, old) {
-					t.Fatalf("the backup or its ring went before it expired (backup: %v)", err)
-				}
-				time.Sleep(time.Second)
-				runScheduled(t, m)
-				if _, err := os.Stat(last.File); err == nil {
-					t.Error("the expired backup was kept")
-				}
-				if kept := hasGeneration(t, m, old); kept == tc.expires || !hasGeneration(t, m, current) {
-					t.Errorf("old ring kept: %t, current ring kept: %t", kept, hasGeneration(t, m, current))
-				}
-			})
-		})
-	}
-}
-
-func TestCrashAtEveryStepKeepsTheOldRing(t *testing.T) {
-	m, r := newManager(t)
-	errCrash := errors.New("crash")
-	for crashAt := 1; ; crashAt++ {
-		m.Schedule.Keyring = t.TempDir()
-		dir, old := m.scheduledRingDir(), r.ring.Generation()
-		saveRing(t, dir, r.ring, nil)
-		current, steps := r.replaceRing(t, east), 0
-		m.BeforeStep = func(string) error {
-			if steps++; steps == crashAt {
-				return errCrash
-			}
-			return nil
-		}
-		err := m.CopyRing(t.Context(), dir)
-		if steps < crashAt {
-			must(t, err)
-			return
-		}
-		if !errors.Is(err, errCrash) || steps != crashAt || !hasGeneration(t, m, old) {
-			t.Fatalf("crash at step %d: ran %d steps, old ring kept: %t, error: %v", crashAt, steps, hasGeneration(t, m, old), err)
-		}
-		must(t, m.CopyRing(t.Context(), dir))
-		top, err := layout.NodeDir(dir).Ring().Open()
-		must(t, err)
-		entries, err := os.ReadDir(filepath.Join(dir, generationsDir))
-		must(t, err)
-		if top.Generation() != current || len(entries) != 2 || !hasGeneration(t, m, old) {
-			t.Fatalf("the run after a crash at step %d left %v", crashAt, entries)
-		}
-	}
-}
-
-func TestRingThatCannotBeOpenedIsKept(t *testing.T) {
-	m, r := newManager(t)
-	lock := unknownLock(t)
-	dir, old := m.scheduledRingDir(), r.ring.Generation()
-	saveRing(t, dir, r.ring, lock)
-	must(t, os.Link(m.Dir.ClusterFile(), filepath.Join(dir, clusterFile))) // the only record of its owner
-	r.replaceRing(t, east)
-	must(t, m.CopyRing(t.Context(), dir))
-	copies, _, err := readCopies(dir)
-	must(t, err)
-	if !slices.ContainsFunc(copies, func(c ringCopy) bool {
-		safe := layout.NodeDir(c.path).Ring()
-		safe.Lock = lock
-		ring, err := safe.Open()
-		return err == nil && ring.Generation() == old
-	}) {
-		t.Errorf("the locked ring is not among %+v", copies)
-	}
-}
-
 func TestFailedTrialIsSetAside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, r := newManager(t)
 		good := runScheduled(t, m)
 		time.Sleep(2 * time.Hour)
 		r.replaceRing(t, "eu-west-1")
-		if _, err := m.RunScheduled(t.Context()); !errors.Is(err, rebirth.ErrWrongRing) {
+		if _, err := m.RunScheduled(t.Context(), ""); !errors.Is(err, rebirth.ErrWrongRing) {
 			t.Fatalf("backup with a wrong ring: %v", err)
 		}
 		catalog, err := Catalog{m.Dir}.Read()

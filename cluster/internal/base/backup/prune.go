@@ -1,14 +1,18 @@
 package backup
 
 import (
-	"cmp"
+	"bytes"
 	"context"
+	"errors"
+	"io"
+	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/storage"
 )
 
 // Values of Loss.Action.
@@ -36,38 +40,40 @@ type PrunePlan struct {
 	// Refusal is why the plan cannot be applied, or nil. Its deletions then list all keys of each file.
 	Refusal error
 
-	m       *Manager // has the authority of a confirmed prune
-	owner   owner    // lacks it
-	all     bool
-	cutoff  time.Time
-	live    snapshot
-	catalog layout.BackupsFile
-	states  map[string]*inventory // of the backups that were read, by path; nil for a damaged one
-	keys    map[materialID]string // key IDs from the Region and from the inherited backups
-	backups []storedBackup        // that remain
-	doomed  [][]materialID        // parallel to Losses: the material that each file stops recovering
-	steps   []pruneStep
-
-	backupsRead bool // see readRemainingBackups
+	m        *Manager
+	owner    owner
+	all      bool
+	cutoff   time.Time
+	live     snapshot
+	catalog  layout.BackupsFile
+	keys     map[materialID]string // key IDs from the Region and from the inherited backups
+	backups  []storedBackup        // that remain
+	ownRings []savedRing           // that the Region's next save replaces
+	changes  []change
 }
 
-// pruneStep makes one of the planned changes.
-type pruneStep func(context.Context) error
+// change is one step of a prune.
+type change struct {
+	Loss                   // without Keys
+	materials []materialID // that the file stops recovering
+	// needsBackup means that the change is allowed only if the Region's own backup restores. What that recovers
+	// is then no loss.
+	needsBackup bool
+	apply       func(context.Context) error
+}
 
-// PlanPrune plans the cleanup of the Region's inherited files, and changes none of them. Those are the
-// backups and key ring copies that it may not expire or shred automatically, such as the files of a
-// cluster that it was restored or copied from.
+// PlanPrune plans the cleanup of the Region's inherited files, and changes none of them.
 //
-// The plan deletes the files that are past the retention period, or every one if all is set. In the
-// remaining key ring copies, it shreds the key material that the Region has deleted. It lists the keys
-// that each change loses.
+// The plan deletes the key rings that the Region's own ring can replace, and the files that are past the
+// retention period, or every one if all is set. In the remaining key rings, it shreds the key material that they
+// list and the Region has deleted. It lists the keys that each change loses.
 func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err error) {
-	p, err = m.newPrunePlan(ctx, all)
-	if err != nil {
+	p = &PrunePlan{m: m, all: all}
+	if err := p.readRegion(ctx); err != nil {
 		return nil, err
 	}
 	if m.Schedule != nil { // backups are deleted only from the schedule's destination
-		p.cutoff = m.cutoff(now()) // older backups are past the retention period
+		p.cutoff = m.cutoff(now())
 		if err := p.planBackups(ctx); err != nil {
 			return nil, err
 		}
@@ -77,30 +83,37 @@ func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err er
 			return nil, err
 		}
 	}
-	if err := p.planLostDirs(ctx); err != nil { // the key rings in the old directories of replaced nodes
+	if err := p.planLostRings(ctx); err != nil {
 		return nil, err
 	}
 	return p, p.listLosses(ctx)
 }
 
-// newPrunePlan returns a plan without steps. It reads what planning needs: the running Region's key material,
-// the rules for which files are its own, and the catalog of its backups.
-func (m *Manager) newPrunePlan(ctx context.Context, all bool) (p *PrunePlan, err error) {
-	pruner := *m
-	pruner.pruning = true // lets the plan's steps change inherited files
-	p = &PrunePlan{m: &pruner, all: all, states: map[string]*inventory{}}
-	if p.live, err = pruner.checkedSnapshot(ctx); err != nil {
-		return nil, err
+// readRegion reads what the plan needs to know of the running Region.
+func (p *PrunePlan) readRegion(ctx context.Context) (err error) {
+	if p.owner, err = p.m.owner(); err != nil {
+		return err
 	}
-	if p.owner, err = m.owner(); err != nil {
-		return nil, err
+	if p.catalog, err = (Catalog{p.m.Dir}).Read(); err != nil {
+		return err
 	}
-	p.keys = maps.Clone(p.live.state.keys) // planning adds the keys of the backups that it reads
-	p.catalog, err = Catalog{m.Dir}.Read()
-	if err != nil {
-		return nil, err
+	if p.live, err = p.m.readSnapshot(ctx); err != nil {
+		return err
 	}
-	return p, nil
+	state := p.live.state
+	if state.archived.Seq > 0 {
+		for stored, err := range p.m.archivedRecords(ctx)(state.archived, 1) {
+			if err == nil {
+				err = state.addDestructions(stored)
+			}
+			if err != nil {
+				p.m.Logf("warning: keys of %s whose deletion was archived may not be shredded: %v", p.m.Name, err)
+				break
+			}
+		}
+	}
+	p.keys = maps.Clone(state.keys) // planning adds the keys of the backups that it reads
+	return nil
 }
 
 // Apply makes the planned changes, backups first, so that no backup outlives its key ring.
@@ -108,9 +121,15 @@ func (p *PrunePlan) Apply(ctx context.Context) error {
 	if p.Refusal != nil {
 		return p.Refusal
 	}
-	for _, step := range p.steps {
-		if err := step(ctx); err != nil {
+	for _, c := range p.changes {
+		if err := c.apply(ctx); err != nil {
 			return err
+		}
+	}
+	for _, file := range p.owner.record.Sealed { // the status cannot see that one has left remote storage
+		err := withFile(ctx, file, func(io.Reader) error { return nil })
+		if storage.Remote(file) && errors.Is(err, fs.ErrNotExist) {
+			_ = p.m.forgetSealed(p.owner, file) // the next prune tries again
 		}
 	}
 	if p.m.Schedule == nil {
@@ -119,25 +138,6 @@ func (p *PrunePlan) Apply(ctx context.Context) error {
 	_, err := p.m.survey(ctx, p.cutoff) // removes the deleted backups from the ledger
 	return err
 }
-
-func (p *PrunePlan) add(action, path string, f origin, materials []materialID, step pruneStep) *Loss {
-	p.Losses = append(p.Losses, Loss{Action: action, Path: path, ClusterID: f.ClusterID, Region: p.m.Name})
-	p.doomed = append(p.doomed, materials)
-	p.steps = append(p.steps, step)
-	return &p.Losses[len(p.Losses)-1]
-}
-
-// inheritedBackup reports whether a backup expires only through a prune.
-func (o owner) inheritedBackup(e ledgerEntry) bool {
-	return o.related(e.origin) && !o.ofBackups().mayExpire(e.origin) && !e.Manual
-}
-
-// inheritedRing reports whether a key ring copy is shredded only by a prune.
-func (o owner) inheritedRing(f origin) bool { return o.related(f) && !o.mayShred(f) }
-
-// prunableRing reports whether a key ring copy is inherited or adopted, so that it may keep deleted keys
-// until a prune.
-func (o owner) prunableRing(f origin) bool { return o.related(f) && !o.keepsCurrent(f) }
 
 func (p *PrunePlan) planBackups(ctx context.Context) error {
 	backups, err := p.m.survey(ctx, p.cutoff)
@@ -150,132 +150,70 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 			p.backups = append(p.backups, b)
 			continue
 		}
-		state, err := p.stateOf(ctx, b.path)
+		materials, err := p.materialsIn(ctx, b.path)
 		if err != nil {
 			return err
 		}
-		var materials []materialID
-		if state != nil { // a damaged backup has no keys to lose
-			materials = slices.Collect(maps.Keys(state.leaves))
-		}
-		p.add(actionDeleteBackup, b.path, b.origin, materials, func(ctx context.Context) error {
-			return p.m.expireBackup(ctx, b)
+		p.changes = append(p.changes, change{
+			Loss:        Loss{Action: actionDeleteBackup, Path: b.path, ClusterID: b.ClusterID},
+			materials:   materials,
+			needsBackup: true,
+			apply:       func(ctx context.Context) error { return p.m.expireBackup(ctx, b) },
 		})
 	}
 	return nil
 }
 
-// planRingDir plans to delete or shred each inherited key ring copy in dir. A copy is inherited if the
-// Region may not shred it without the operator's consent, as when it comes from a cluster that this one
-// was restored or copied from. It is deleted if no backup needs it any more, or if p.all is set. Otherwise
-// it is shredded: it loses the wrapping keys of the key material that the Region has deleted.
+// planRingDir plans to replace, delete or shred each inherited key ring in dir.
 func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
-	copies, _, err := readCopies(dir)
+	rings, err := savedRings(dir)
 	if err != nil {
 		return err
 	}
-	o := p.owner.inRingDir(dir) // the ownership rules for this directory
-	// Each copy normally has its own subdirectory of dir/generations. A loose one lies elsewhere in dir.
-	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
-		if c.isLoose() && containsGeneration(copies, c.manifest) {
-			continue // the step for the regular copy of the same ring also covers this one
+	var inherited []savedRing
+	hasOwnRing := false
+	for _, s := range rings {
+		if p.owner.recorded(s) && p.m.descendsFrom(ctx, p.live, s) {
+			p.ownRings, hasOwnRing = append(p.ownRings, s), true
+		} else {
+			inherited = append(inherited, s)
 		}
-		if !o.mayBeInherited(c) {
-			continue // decided from the copy's metadata, because opening a ring can need a passphrase
-		}
-		if c.isLoose() {
-			// Its step will first move it into dir/generations, so plan as if it were there already.
-			c.dirName = (&ringDir{copies: copies}).newDirName(c.manifest)
-			copies = append(copies, c)
-		}
-		ring, inherited, err := p.openInherited(ctx, o, c)
+	}
+	for _, s := range inherited {
+		r, ok, err := p.open(ctx, s)
 		if err != nil {
 			return err
 		}
-		if !inherited {
+		if !ok {
 			continue
 		}
-		expired := p.m.Schedule != nil && p.m.ringExpired(c, copies, p.backups, p.cutoff)
-		if p.all || expired {
-			err = p.planDeleteCopy(ctx, dir, ring)
-		} else {
-			err = p.planShredCopy(ctx, dir, ring)
-		}
-		if err != nil {
-			return err
+		// A copy of the data directory must not move into a ring directory that only its original uses.
+		ownBeforeUpgrade := !r.Covering && r.Owner == p.owner.ID
+		switch {
+		case (hasOwnRing || ownBeforeUpgrade) && p.m.descendsFrom(ctx, p.live, r.savedRing):
+			p.planReplace(dir, r)
+		case p.all || p.expired(r, rings):
+			p.planDelete(dir, r)
+		default:
+			if err := p.planShred(dir, r); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// planDeleteCopy adds a step that deletes the key ring copy r from dir.
-func (p *PrunePlan) planDeleteCopy(ctx context.Context, dir string, r retainedRing) error {
-	lost, err := p.decryptedBy(ctx, r)
+// planLostRings plans to shred the key rings in old node directories. They are never deleted, because one may be
+// the only ring that decrypts keys that a recovery lost.
+func (p *PrunePlan) planLostRings(ctx context.Context) error {
+	rings, err := p.m.lostRings()
 	if err != nil {
 		return err
 	}
-	remove := p.stepOnCopy(dir, r.dirName, r.manifest, (*ringDir).remove)
-	loss := p.add(actionDeleteRing, r.path, r.origin(), lost, remove)
-	loss.Incomplete = true // the ring may also decrypt keys in backups that this cluster does not know
-	return nil
-}
-
-// planShredCopy adds a step that shreds the Region's deleted key material in the key ring copy r in dir,
-// if it has any.
-func (p *PrunePlan) planShredCopy(ctx context.Context, dir string, r retainedRing) error {
-	shred := func(d *ringDir, ctx context.Context, c ringCopy) error { return d.shred(ctx, c, p.live) }
-	return p.planShred(ctx, r, p.stepOnCopy(dir, r.dirName, r.manifest, shred))
-}
-
-// mayBeInherited reports whether a key ring copy may be an inherited one of the Region. Only opening a
-// copy without a manifest can tell, and the operator must learn if that fails.
-func (o owner) mayBeInherited(c ringCopy) bool {
-	if c.Region == "" {
-		return !c.isLoose() || (o.related(c.origin()) && exists(c.file(keystoreFile)))
-	}
-	return c.Region == o.region && o.prunableRing(c.origin())
-}
-
-// openInherited opens a key ring copy, and reports whether it is an inherited one of the Region.
-func (p *PrunePlan) openInherited(ctx context.Context, o owner, c ringCopy) (r retainedRing, ok bool, err error) {
-	r, ok, err = p.m.openRetained(ctx, c, p.live)
-	return r, ok && o.prunableRing(r.origin()), err
-}
-
-// stepOnCopy returns a step that locks a ring directory and changes the copy with the given dirName. It
-// first absorbs the loose rings of the same generation and owner, which would otherwise keep decrypting what
-// the copy no longer does.
-func (p *PrunePlan) stepOnCopy(
-	dir, dirName string, of manifest, change func(*ringDir, context.Context, ringCopy) error,
-) pruneStep {
-	return func(ctx context.Context) error {
-		return p.m.withRingDir(ctx, dir, func(d *ringDir) error {
-			for _, loose := range looseCopies(ctx, dir, d.copies) {
-				if loose.Generation != of.Generation || loose.Owner != of.Owner {
-					continue
-				}
-				if err := d.absorb(ctx, loose); err != nil {
-					return err
-				}
-			}
-			c, ok := d.find(dirName)
-			if !ok {
-				return nil
-			}
-			return change(d, ctx, c)
-		})
-	}
-}
-
-func (p *PrunePlan) planLostDirs(ctx context.Context) error {
-	dirs, err := p.m.lostDirs()
-	if err != nil {
-		return err
-	}
-	for _, dir := range dirs {
-		r, ok, err := p.openInherited(ctx, p.owner, p.owner.lostDir(dir))
+	for _, s := range rings {
+		r, ok, err := p.open(ctx, s)
 		if err == nil && ok {
-			err = p.planShred(ctx, r, func(ctx context.Context) error { return p.m.shredLost(ctx, dir, p.live) })
+			err = p.planShred("", r)
 		}
 		if err != nil {
 			return err
@@ -284,140 +222,157 @@ func (p *PrunePlan) planLostDirs(ctx context.Context) error {
 	return nil
 }
 
-// planShred shreds r in memory, and adds step if that changes the ring.
-func (p *PrunePlan) planShred(ctx context.Context, r retainedRing, step pruneStep) error {
-	entries, err := p.wrappedBy(ctx, r)
-	if err != nil {
-		return err
+// openedRing is an inherited key ring that a prune has opened.
+type openedRing struct {
+	savedRing
+	ring  *keyring.Ring
+	lock  *keyring.Lock
+	index []indexEntry // the key material that the ring lists and still decrypts
+}
+
+// open opens a saved key ring. It reports false if the ring is unrelated to the Region or, after a warning, if it
+// does not open.
+func (p *PrunePlan) open(ctx context.Context, s savedRing) (r openedRing, ok bool, err error) {
+	if !p.owner.mayBeRelated(s) { // opening it could need another cluster's passphrase
+		return r, false, nil
 	}
-	if err := p.live.destroyIn(r); err != nil || r.ring.Changes() == 0 {
-		return err
+	r.savedRing = s
+	if r.ring, r.lock, err = openRing(ctx, s.path); err != nil {
+		p.m.Logf("warning: cannot open the key ring in %s, so it may still decrypt deleted keys; "+
+			"remove the directory once no backup needs it: %v", s.path, err)
+		return r, false, nil
 	}
-	var lost []materialID
-	for _, e := range entries {
-		if !r.ring.HasLeaf(e.Leaf) {
-			lost = append(lost, e.ID)
+	if s.Generation != r.ring.Generation() { // the manifest is missing, or another ring's
+		files, _ := readFiles(s.path, clusterFile)
+		r.manifest = describe(r.ring, parseCluster(files))
+		r.Pinned = true // nothing records which backups need it
+		if r.Life == 0 && r.Generation == p.live.Generation {
+			r.Life = p.live.Life
 		}
 	}
-	loss := p.add(actionShredRing, r.path, r.origin(), lost, step)
-	// A copy of the data directory gives the same leaves to keys of its own.
-	loss.Incomplete = p.mayBeOfTwin(r)
+	indexName := indexFile
+	if isDataDir(s.path) {
+		indexName = lostIndexFile(r.ring)
+	}
+	r.index, err = readIndex(s.file(indexName))
+	r.index = slices.DeleteFunc(r.index, func(e indexEntry) bool { return !r.ring.HasLeaf(e.Leaf) })
+	return r, r.Region == p.m.Name && p.owner.related(r.ClusterID), err
+}
+
+// planReplace plans a save that replaces r, as one would by itself if r were in the record. Another history may
+// branch off after r, so the loss includes the keys that this one is already set to destroy.
+func (p *PrunePlan) planReplace(dir string, r openedRing) {
+	c := change{Loss: Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering}}
+	for _, e := range r.index {
+		leaf, held := p.live.state.leaves[e.ID]
+		if !held || leaf != e.Leaf || p.live.state.doomed[e.ID] {
+			c.materials = append(c.materials, e.ID)
+		}
+	}
+	c.apply = func(ctx context.Context) error {
+		if _, err := p.m.save(ctx, dir, p.live, usage{}, r.savedRing); err != nil {
+			return p.m.saveError(dir, err)
+		}
+		return nil
+	}
+	p.changes = append(p.changes, c)
+}
+
+// expired reports whether no backup needs the key ring s any more. neighbors are the rings in its directory.
+// Missing backup files are not enough: the storage may only be unmounted.
+func (p *PrunePlan) expired(s openedRing, neighbors []savedRing) bool {
+	if p.m.Schedule == nil || s.Pinned || s.Place != p.m.Schedule.To || !s.Last.Before(p.cutoff) {
+		return false
+	}
+	// Sealed backups pin nothing, and the Region's own ring opens them only if it has not been replaced since.
+	if len(p.owner.record.Sealed) > 0 && !bytes.Equal(s.ring.Public().Signing, p.live.ring.Public().Signing) {
+		return false
+	}
+	mayNeedRing := func(b storedBackup) bool {
+		tookOver := func(next savedRing) bool {
+			sameRegion := next.ClusterID == s.ClusterID && next.Region == s.Region
+			savedInBetween := !next.First.Before(s.Last) && !next.First.After(b.time)
+			return sameRegion && savedInBetween && next.path != s.path
+		}
+		hasLaterRing := b.Scheduled && slices.ContainsFunc(neighbors, tookOver)
+		sameCluster := b.ClusterID == s.ClusterID || b.unreadable
+		return sameCluster && !b.failed && !b.Manual && !hasLaterRing // a manual backup pins its own ring
+	}
+	return !slices.ContainsFunc(p.backups, mayNeedRing)
+}
+
+// planDelete plans to delete r. Its loss is always incomplete, because the backups that need r no longer restore.
+func (p *PrunePlan) planDelete(dir string, r openedRing) {
+	c := change{Loss: Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: true}}
+	c.needsBackup = true
+	for _, e := range r.index {
+		c.materials = append(c.materials, e.ID)
+	}
+	c.apply = func(context.Context) error {
+		return p.unlinked(dir, r, func() error { return p.m.eraseAndForget(p.owner, dir, r.savedRing) })
+	}
+	p.changes = append(p.changes, c)
+}
+
+// planShred shreds r in memory, and plans to store the result if it has lost key material. Only the ring's own
+// index says what a leaf stands for, because another history gives the same leaves to other keys.
+func (p *PrunePlan) planShred(dir string, r openedRing) error {
+	// The key ring of a node that stopped early may still contain the master key, which makes
+	// Destroy a no-op. Once a leaf at or above FirstLeaf is in use, the index lists every leaf that
+	// depends on the master key, so all other leaves below FirstLeaf can be destroyed.
+	var leaves []uint64
+	for _, e := range r.index {
+		leaves = append(leaves, e.Leaf)
+	}
+	if len(leaves) > 0 && slices.Max(leaves) >= keyring.FirstLeaf {
+		if err := r.ring.DestroyExcept(leaves, keyring.FirstLeaf); err != nil {
+			return err
+		}
+	}
+	c := change{Loss: Loss{Action: actionShredRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering}}
+	for _, e := range r.index {
+		if !p.live.state.holds(e.ID) && p.live.state.destroyed[e.ID] > e.Destroyed {
+			r.ring.Destroy(e.Leaf, e.Leaf)
+		}
+		if !r.ring.HasLeaf(e.Leaf) {
+			c.materials = append(c.materials, e.ID)
+		}
+	}
+	c.apply = func(context.Context) error {
+		return p.unlinked(dir, r, func() error { return p.m.overwriteRing(r) })
+	}
+	if len(c.materials) > 0 {
+		p.changes = append(p.changes, c)
+	}
 	return nil
 }
 
-// mayBeOfTwin reports whether r may be from another history than the one that the Region continues.
-func (p *PrunePlan) mayBeOfTwin(r retainedRing) bool {
-	if r.ClusterID == p.owner.clusterID {
-		return r.Owner != p.owner.ID || p.owner.whyInherited(r.origin()) != ""
+// unlinked calls modify, which erases or overwrites r, while the top level of dir has no link that would preserve
+// the old contents. dir is empty for an old node directory.
+func (p *PrunePlan) unlinked(dir string, r openedRing, modify func() error) error {
+	if dir == "" {
+		return modify()
 	}
-	// An ancestor has had a twin if several owners have saved its key ring.
-	return r.Owner != "" || slices.ContainsFunc(p.m.knownRingDirs(p.catalog), func(dir string) bool {
-		copies, _, _ := readCopies(dir)
-		return slices.ContainsFunc(copies, func(c ringCopy) bool { return c.ClusterID == r.ClusterID && c.Owner != "" })
-	})
-}
-
-// knownRingDirs returns the existing ring directories that the Region has written or was restored
-// from.
-func (m *Manager) knownRingDirs(catalog layout.BackupsFile) (dirs []string) {
-	places := slices.Concat(catalog.Keyrings[m.Name], []string{m.scheduledRingDir(), catalog.Newest[m.Name].Keyring})
-	for _, b := range catalog.Earlier[m.Name] {
-		places = append(places, b.Keyring)
+	unlock, err := lockRingDir(dir)
+	if err != nil {
+		return err
 	}
-	for _, place := range places {
-		if place != "" {
-			dirs = append(dirs, place, filepath.Join(place, m.Name))
-		}
+	defer unlock()
+	if !exists(r.file(keystoreFile)) { // another prune was faster
+		return nil
 	}
-	slices.Sort(dirs)
-	return slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return !hasRing(dir) })
-}
-
-// Inheritance counts the files that may keep deleted keys until the operator acts.
-type Inheritance struct {
-	Backups int // that only a prune expires
-	Rings   int // that only a prune shreds
-	// Because is the sign of a twin that made one of those key rings inherited, or "".
-	Because string
-	// AdoptedRings lose only the keys that they list.
-	AdoptedRings int
-}
-
-// Inherited is cheap enough for every status request: it reads local files only, opens no key ring, and
-// skips what it cannot read.
-func (c Catalog) Inherited(cluster *layout.Cluster) Inheritance {
-	s, _ := currentSuccession(c.Dir)
-	return c.inherited(cluster, s)
-}
-
-func (c Catalog) inherited(cluster *layout.Cluster, s succession) (in Inheritance) {
-	catalog, _ := c.Read()
-	for _, region := range cluster.Names() {
-		m := &Manager{Dir: c.Dir, Name: region, Schedule: cluster.Backups}
-		o, _ := ownerOf(c.Dir, cluster, s, region)
-		if m.Schedule != nil {
-			l, _ := readLedger(c.Dir, region)
-			for _, e := range l.Files {
-				if o.inheritedBackup(e) {
-					in.Backups++
-				}
-			}
-		}
-		lostDirs, _ := m.lostDirs()
-		for _, dir := range slices.Concat(m.knownRingDirs(catalog), lostDirs) {
-			for _, f := range o.recordedOrigins(dir, slices.Contains(lostDirs, dir)) {
-				switch {
-				case o.inRingDir(dir).inheritedRing(f):
-					in.Rings++
-					in.Because = cmp.Or(in.Because, o.whyInherited(f))
-				case o.adopted(f):
-					in.AdoptedRings++
-				}
-			}
-		}
+	if r.path == dir || !r.sharesFile(dir, keystoreFile) {
+		return modify()
 	}
-	return in
-}
-
-// recordedOrigins returns who wrote each of the Region's key rings in dir, without opening any. dir is a
-// directory of key ring copies or, if oldNodeDir is set, that of a node that was taken out of use.
-func (o owner) recordedOrigins(dir string, oldNodeDir bool) (origins []origin) {
-	copies, _, _ := readCopies(dir)
-	for _, c := range copies {
-		if c.Region == o.region {
-			origins = append(origins, c.origin())
-		}
+	if err := p.m.clearTopLevel(dir); err != nil {
+		return err
 	}
-	top, ok := o.topLevelOrigin(dir, oldNodeDir)
-	// The top level is normally a hard link to one of the copies, and must not count twice.
-	linked := slices.ContainsFunc(copies, func(c ringCopy) bool {
-		return c.ClusterID == top.ClusterID && c.Owner == top.Owner
-	})
-	if ok && !linked {
-		origins = append(origins, top)
+	if err := modify(); err != nil {
+		return err
 	}
-	return origins
-}
-
-// topLevelOrigin returns who wrote the key ring that lies directly in dir, and false if there is no saved
-// ring of the Region. Such a ring has no manifest, so the cluster.json that was saved beside it identifies it.
-// oldNodeDir means that dir belonged to a node that was taken out of use.
-func (o owner) topLevelOrigin(dir string, oldNodeDir bool) (origin, bool) {
-	files, _ := readFiles(dir, clusterFile)
-	savedWith := parseCluster(files)
-	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) {
-		return origin{}, false
+	successors := append(p.owner.ownRings(dir, p.live.Generation), r.savedRing)
+	if !exists(successors[0].path) {
+		return nil
 	}
-	if !oldNodeDir && isDataDir(dir) { // the ring is in use, and not a copy
-		return origin{}, false
-	}
-	region, hasRegion := savedWith.Region(o.region)
-	top := origin{ClusterID: savedWith.ID, Owner: topLevelOwner(dir)}
-	if oldNodeDir {
-		top.Owner = o.ID // the directory is inside this cluster's data directory
-	}
-	if hasRegion {
-		top.life = region.Life // the recovery epoch in which the ring was used
-	}
-	return top, hasRegion
+	return p.m.linkTopLevel(dir, successors[0])
 }

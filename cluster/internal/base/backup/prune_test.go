@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -9,6 +11,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/canonical"
+	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
 // wantPlan requires that a prune lists the given changes, and that planning changes no file. Each
@@ -42,9 +48,9 @@ func prune(t *testing.T, c *testCluster, all bool, want ...string) {
 
 func wantInherited(t *testing.T, m *Manager, backups, rings int) {
 	t.Helper()
-	got := Catalog{m.Dir}.Inherited(clusterOf(t, m))
-	if got.Backups != backups || got.Rings != rings {
-		t.Errorf("%d backups and %d key rings are inherited, want %d and %d", got.Backups, got.Rings, backups, rings)
+	got := Catalog{m.Dir}.Report(clusterOf(t, m))
+	if got.InheritedBackups != backups || len(got.InheritedRings) != rings {
+		t.Errorf("got %+v, want %d inherited backups and %d key rings", got, backups, rings)
 	}
 }
 
@@ -125,29 +131,21 @@ func TestPruneKeepsRingThatABackupNeeds(t *testing.T) {
 }
 
 // TestPruneOfFlatRing uses a ring directory without generations or an index, as earlier releases wrote
-// it. Only the log shows which keys the ring decrypts.
+// it. A prune cannot shred such a ring, only delete it.
 func TestPruneOfFlatRing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		original := newCluster(t, "original", "deleted", "kept", "deleted earlier")
-		original.deleteKey("deleted earlier")
-		first := original.dump()
-		original.create("late")
-		second, rings := original.dump(), original.copyRing()
-		must(t, os.RemoveAll(filepath.Join(rings, generationsDir)))
-
-		c := original.restore("restored", first, rings)
-		wantInherited(t, c.Manager, 0, 1)
-		c.create("new")
-		c.deleteKey("new")
+		original, rings := newCluster(t, "original", "deleted", "kept"), t.TempDir()
+		saveRing(t, rings, original.fake.ring, nil)
+		file := original.dump()
+		c := original.restore("restored", file, rings)
 		c.deleteKey("deleted")
-		prune(t, c, false, "shred key ring of original deleted")
-		wantLost(t, second, rings, "deleted")
+		wantPlan(t, c, false)
 		wantInherited(t, c.Manager, 0, 1)
 
 		c.backUp()
 		prune(t, c, true, "delete key ring of original")
 		wantInherited(t, c.Manager, 0, 0)
-		_, _, err := tryRestore(t, second, NewRings(t.Context(), []string{rings}), "drill")
+		_, _, err := tryRestore(t, file, NewRings(t.Context(), []string{rings}), "drill")
 		wantError(t, err, "is needed")
 	})
 }
@@ -184,8 +182,7 @@ func TestPruneLeavesOwnAndUnrelatedRings(t *testing.T) {
 		original := newCluster(t, "original", "kept", "deleted")
 		c := original.restore("restored", original.dump(), original.nodeDir())
 		wantInherited(t, c.Manager, 0, 0) // a node's directory is never pruned
-		own := c.backUp()
-		c.recoverFrom(own, c.Schedule.Keyring)
+		c.backUp()
 		c.deleteKey("deleted")
 		wantInherited(t, c.Manager, 0, 0)
 		wantPlan(t, c, true)
@@ -225,7 +222,7 @@ func TestPruneDeletesDamagedButNotManualBackups(t *testing.T) {
 		// Neither file is in the ledger, as after an upgrade.
 		damaged := filepath.Join(c.Schedule.To, east+".19990101T000000Z")
 		writeFile(t, damaged, c.fake.state[:len(c.fake.state)-1])
-		manual, err := c.Backup(t.Context(), filepath.Join(c.Schedule.To, east+".19990102T000000Z"))
+		manual, err := c.Backup(t.Context(), filepath.Join(c.Schedule.To, east+".19990102T000000Z"), "")
 		must(t, err)
 		prune(t, c, true, "delete backup of cluster")
 		if exists(damaged) || !exists(manual.File) {
@@ -243,11 +240,133 @@ func TestPruneLeavesOtherRegionsAlone(t *testing.T) {
 	wantPlan(t, c, true)
 }
 
-func TestPruneOfFlatRingWithoutClusterFile(t *testing.T) {
-	original, rings := newCluster(t, "original", "kept", "deleted"), t.TempDir()
-	saveRing(t, rings, original.fake.ring, nil)
-	c := original.restore("restored", original.dump(), rings)
+// downgrade gives the key rings in dir the manifests of an earlier release, and removes the record.
+func (c *testCluster) downgrade(dir string) {
+	rings, err := savedRings(dir)
+	must(c.t, err)
+	for _, s := range rings {
+		s.Owner, s.Covering = "", false
+		text, err := json.Marshal(s.manifest)
+		must(c.t, err)
+		writeFile(c.t, s.file(manifestFile), text)
+	}
+	must(c.t, os.Remove(recordFile(c.Dir, east)))
+}
+
+// After an upgrade, the old ring derives even the keys that are created later, until one prune.
+func TestPruneReplacesRingOfEarlierRelease(t *testing.T) {
+	for name, flat := range map[string]bool{"with a manifest": false, "flat": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, "cluster", "kept")
+			c.Schedule = nil
+			dir := c.copyRing()
+			c.downgrade(dir)
+			if flat {
+				must(t, os.RemoveAll(filepath.Join(dir, generationsDir)))
+			}
+			c.create("first", "second")
+			file := c.dump()
+			c.deleteKey("first")
+			c.poll(new(Shredder))
+			wantLost(t, file, dir)
+			wantBecause(t, c, 1, "earlier release")
+
+			plan := wantPlan(t, c, false, "delete key ring of cluster")
+			if must(t, plan.Apply(t.Context())); !plan.Losses[0].Incomplete {
+				t.Error("the prune claims to know every backup that needs the old ring")
+			}
+			wantInherited(t, c.Manager, 0, 0)
+			wantTopLevelLinked(t, dir)
+			c.deleteKey("second")
+			c.poll(new(Shredder))
+			wantLost(t, file, dir, "first", "second")
+		})
+	}
+}
+
+// A copy replaces its original's ring only where it has saved one itself, and lists what the original may keep.
+func TestPruneInCopyListsWhatItWillDestroy(t *testing.T) {
+	original := newCluster(t, "cluster", "kept", "pending", "deleted")
+	original.Schedule = nil
+	original.createImported("reimported")
+	original.createKey("expiring", "EXTERNAL")
+	original.importMaterial("expiring", 300*day)
+	file, dir := original.dump(), original.copyRing()
+	c := original.copy()
 	c.deleteKey("deleted")
-	prune(t, c, false, "shred key ring of original deleted")
-	wantLost(t, original.dump(), rings, "deleted")
+	c.scheduleDeletion("pending", 7)
+	c.deleteMaterial("reimported")
+	c.importMaterial("reimported", 0)
+	wantPlan(t, c, false, "shred key ring of cluster deleted")
+	must(t, c.CopyRing(t.Context(), dir))
+	plan := wantPlan(t, c, false, "delete key ring of cluster deleted expiring pending reimported")
+	if must(t, plan.Apply(t.Context())); plan.Losses[0].Incomplete {
+		t.Error("the list is marked incomplete, although no backup is ahead of the ring")
+	}
+	wantLost(t, file, dir, "deleted", "reimported")
+}
+
+// After an empty recovery the key rings are unrelated, so only the index can find material that the
+// Region has stored again. Material that it has merely lost, or deleted before the ring was saved, stays.
+func TestPruneShredsByIndex(t *testing.T) {
+	c := newCluster(t, "cluster", "lost")
+	c.Schedule = nil
+	c.createImported("imported")
+	c.deleteMaterial("imported")
+	older := c.dump()
+	c.importMaterial("imported", 0)
+	file, rings := c.dump(), c.copyRing()
+	lostDir := c.recoverFrom(older, rings)
+	wantPlan(t, c, false)
+
+	c.recoverEmpty()
+	c.createImported("imported")
+	c.unconfirmed = true
+	c.deleteMaterial("imported")
+	prune(t, c, false, "shred key ring of cluster imported", "shred key ring of cluster imported")
+	wantLost(t, file, rings, "imported")
+	wantLost(t, file, lostDir, "imported")
+	wantTopLevelLinked(t, rings)
+}
+
+// A sealed backup pins no ring, but after an empty recovery only the old one opens it.
+func TestPruneKeepsRingThatOpensSealedBackup(t *testing.T) {
+	for _, seals := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, "cluster")
+			c.backUp()
+			if seals {
+				c.failAt("write manifest")
+				c.manual("")
+				c.BeforeStep = nil
+			}
+			c.recoverEmpty()
+			time.Sleep(2 * time.Hour)
+			c.backUp()
+			if seals {
+				wantPlan(t, c, false)
+			} else {
+				prune(t, c, false, "delete key ring of cluster")
+				wantTopLevelLinked(t, c.scheduledRingDir())
+			}
+		})
+	}
+}
+
+// Two accounts can import the same material under one key ID, and the Region then stores each under its own ID.
+func TestInventoryKnowsScopedMaterial(t *testing.T) {
+	const account = "111122223333"
+	held, erased := materialID{1}, materialID{2}
+	member := family.MemberState{
+		State: family.PendingReplicaDeletion, Held: []family.MaterialID{held},
+		Imports: []family.Import{{ID: held, Scoped: true}},
+	}
+	state, err := readInventory(bytes.NewReader(emptyState(t, "cluster", east)))
+	must(t, err)
+	must(t, state.add([]byte("f/"+account+"/held"), canonical.Marshal(member)))
+	must(t, state.add(append([]byte("c/erased/"+account+"/erased/"), erased[:]...), nil))
+	held, erased = keyengine.ScopedSecretID(account, held), keyengine.ScopedSecretID(account, erased)
+	if !state.doomed[held] || state.keys[held] != "held" || state.destroyed[erased] == 0 || state.keys[erased] != "erased" {
+		t.Errorf("got %+v", state)
+	}
 }

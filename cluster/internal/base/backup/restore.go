@@ -11,7 +11,6 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region/keystore"
-	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
 
@@ -19,12 +18,7 @@ import (
 type Restored struct {
 	rebirth.Begun
 	Survey  Survey
-	Lineage *layout.RingLineage // of Begun.Ring
-	Keyring string              // the place that had the ring
-
-	ringOfOtherLife bool // than the backup's
-	backup          Info
-	writers         []origin // of the key ring copies that the ring was read from
+	Keyring string // the place that had the ring
 }
 
 // Find returns an error unless a key ring of the backup's cluster and Region can be opened.
@@ -77,16 +71,12 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 		}
 	}
 	if bestSource.ring == nil { // every ring was wrong
-		bestSource = nearest.source
 		best, err = r.restorePartially(b, to, nearest, o)
 		if err != nil {
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
 	}
-	// The restored Region gets a new ring, derived from the one that was used. Record that ancestry, so that
-	// keys which are deleted later can also be erased from saved copies of the older rings.
-	best.Lineage, err = Lineage(best.Ring, bestSource.ring, bestSource.cluster, to)
-	return best, err
+	return best, nil
 }
 
 // noRingDoesBetter reports whether none of the untried key rings can unwrap more of backup b than bestSource
@@ -128,12 +118,7 @@ func (r *Rings) restorePartially(b Info, to string, m mismatch, o keystore.Rewri
 
 // replay restores b with one key ring.
 func (r *Rings) replay(b Info, to string, s source, o keystore.RewriteOptions) (Restored, error) {
-	restored := Restored{
-		Keyring:         s.place,
-		ringOfOtherLife: max(s.Life, 1) != max(b.Life, 1),
-		backup:          b,
-		writers:         s.writers,
-	}
+	restored := Restored{Keyring: s.place}
 	o.Look = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
 	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
 		restored.Begun, err = rebirth.BeginWithSavedRing(in, to, s.ring, o, s.cluster)

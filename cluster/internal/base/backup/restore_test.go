@@ -12,9 +12,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/canonical"
-	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
 
@@ -130,42 +127,32 @@ func TestReportShortensLongLists(t *testing.T) {
 	log.want(t, "key/19\n  arn:aws:kms:us-east-1:1:key/20\n  and 2 more")
 }
 
-// A recovered Region gives up the key rings of its earlier lives if the lost part of the log may have
-// cancelled a destruction, or if it took another life's ring.
-func TestShredsFromLife(t *testing.T) {
-	for name, tc := range map[string]struct {
-		before func(*testCluster)
-		want   uint64
-	}{
-		"nothing scheduled": {func(c *testCluster) { c.createImported("imported") }, 2},
-		"pending deletion":  {func(c *testCluster) { c.scheduleDeletion("key", 7) }, 0},
-		"material that expires": {func(c *testCluster) {
-			c.createKey("imported", "EXTERNAL")
-			c.importMaterial("imported", day)
-		}, 0},
-		"ring of another life": {func(c *testCluster) {
-			editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Regions[0].Life = 2 })
-		}, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, "cluster", "key")
-			tc.before(c)
-			r, snapshot, err := tryRestore(t, c.dump(), NewRings(t.Context(), []string{c.nodeDir()}), "cluster")
-			must(t, err)
-			got, err := r.ShredsFromLife(layout.Region{Life: 3, ShredsFromLife: 2}, snapshot)
-			if err != nil || got != tc.want {
-				t.Errorf("got %d, %v; want %d", got, err, tc.want)
-			}
-		})
+// A ring that still has its master key cannot be merged with another copy, so the restore must try both.
+func TestRestoreTriesRingWithMasterKey(t *testing.T) {
+	m, r := newManager(t)
+	withMaster := t.TempDir()
+	must(t, m.CopyRing(t.Context(), withMaster))
+	c := stoppedCluster(t, "cluster")
+	c.start(r.state, r.ring)
+	c.create("kept", "deleted")
+	file := c.dump()
+	c.deleteKey("deleted")
+	restored, _, err := tryRestore(t, file, NewRings(t.Context(), []string{c.copyRing(), withMaster}), "drill")
+	if must(t, err); len(restored.Lost) > 0 {
+		t.Errorf("lost %q, which one of the rings decrypts", keyNames(restored.Survey.LostKeys))
 	}
 }
 
-// A primary that waits for its replicas' deletion is deleted later without another request.
-func TestPendingReplicaDeletionIsScheduledDestruction(t *testing.T) {
-	row := canonical.Marshal(family.MemberState{State: family.PendingReplicaDeletion})
-	var state inventory
-	must(t, state.add([]byte("f/111122223333/key"), row))
-	if !state.destructionScheduled {
-		t.Error("no destruction is scheduled")
-	}
+func TestDirectoryWithoutItsKeyRingIsReportedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, _ := newManager(t)
+		for range 3 {
+			runScheduled(t, m)
+		}
+		var log messages
+		wantError(t, NewRings(t.Context(), nil).Try(m.Schedule.To, log.logf), "with --keyring")
+		log.want(t)
+		wantError(t, NewRings(t.Context(), []string{t.TempDir()}).Try(m.Schedule.To, log.logf), "with --keyring")
+		log.want(t, "skipping")
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
@@ -39,11 +40,9 @@ type Rings struct {
 type source struct {
 	manifest
 	place    string
-	dirName  string // see ringCopy
 	ring     *keyring.Ring
 	settings layout.Files
 	cluster  *layout.Cluster // saved with the ring; may be nil
-	writers  []origin        // of the copies that ring combines; see candidates
 }
 
 // NewRings returns the key rings at the given paths. They are read lazily, using ctx.
@@ -67,18 +66,15 @@ func (r *Rings) load(region string) []source {
 			continue
 		}
 		for _, dir := range ringDirs(place, region) {
-			copies, _, err := readCopies(dir)
+			saved, err := savedRings(dir)
 			if err != nil {
 				r.failure[region] = err
 			}
-			for _, c := range copies {
-				r.addDir(region, source{place: place, manifest: c.manifest, dirName: c.dirName}, c.path)
+			for _, s := range saved {
+				r.addDir(region, source{place: place, manifest: s.manifest}, s.path)
 			}
-			// Besides the versioned copies, dir can have a ring at its top level. If an earlier release
-			// crashed while replacing that one, ".new-old" may hold the only intact copy.
-			r.addDir(region, source{place: place, manifest: manifest{Owner: topLevelOwner(dir)}}, dir)
-			if leftover := filepath.Join(dir, ".new-old"); hasRing(leftover) {
-				r.addDir(region, source{place: place}, leftover)
+			if len(saved) == 0 || isDataDir(dir) { // a node's own ring, or else the error says what is missing
+				r.addDir(region, source{place: place}, dir)
 			}
 		}
 	}
@@ -108,7 +104,7 @@ func (r *Rings) add(region string, s source, err error) {
 	}
 	s.cluster = parseCluster(s.settings)
 	if s.Generation != s.ring.Generation() {
-		s.manifest = describe(s.ring, s.cluster, s.Owner)
+		s.manifest = describe(s.ring, s.cluster)
 	}
 	r.byRegion[region] = append(r.byRegion[region], s)
 }
@@ -166,6 +162,9 @@ func ringDirs(place, region string) []string {
 // same ring are merged into one. It is an error if there is none.
 func (r *Rings) candidates(b Info) (found []source, err error) {
 	loaded := r.load(b.Region)
+	if b.Sealed() {
+		return r.unseal(b, loaded)
+	}
 	for _, s := range loaded {
 		if s.Region == b.Region && s.ClusterID == b.ClusterID {
 			found = append(found, s)
@@ -186,6 +185,24 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 	return mergeGenerations(found), nil
 }
 
+// unseal returns the key ring that a sealed backup carries. Any ring of the Region's lineage decrypts that one,
+// even a ring of a cluster that was restored from it.
+func (r *Rings) unseal(b Info, loaded []source) ([]source, error) {
+	for _, s := range loaded {
+		ring, err := s.ring.OpenLeaves([]byte(b.sealedKeys))
+		if err == nil {
+			return []source{{manifest: manifest{Life: max(b.Life, 1)}, place: s.place, ring: ring}}, nil
+		}
+	}
+	if slices.ContainsFunc(loaded, func(s source) bool { return s.Region == b.Region && s.ClusterID == b.ClusterID }) {
+		return nil, fmt.Errorf("%w: `recover-region --empty` or a reset has replaced the key ring of %s between "+
+			"this backup and the ones that were given: %s", rebirth.ErrWrongRing, b.Region, keyringAdvice)
+	}
+	return nil, r.noRingError(b, loaded)
+}
+
+const keyringAdvice = "with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`"
+
 // noRingError explains why there is no key ring for backup b. others are the rings that were found instead.
 func (r *Rings) noRingError(b Info, others []source) error {
 	failure := r.failure[b.Region]
@@ -197,27 +214,24 @@ func (r *Rings) noRingError(b Info, others []source) error {
 		s := others[len(others)-1]
 		reason = fmt.Errorf("%s is the key ring of %s of cluster %s", s.place, s.Region, s.ClusterID)
 	}
-	return fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: "+
-		"with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`: %w",
-		b.Region, b.ClusterID, cmp.Or(failure, reason))
+	return fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: %s: %w",
+		b.Region, b.ClusterID, keyringAdvice, cmp.Or(failure, reason))
 }
 
-// mergeGenerations returns one source per key ring generation. Data directories with the same cluster ID
-// delete different keys, and a backup does not record which of them wrote it, so their copies are merged.
-// One owner's rings outside "generations" differ only in keys that it has deleted, so the first will do.
+// mergeGenerations merges the copies of each key ring generation. Copies of a data directory delete different
+// keys, and a backup does not record which of them wrote it.
 func mergeGenerations(sources []source) (merged []source) {
 	for _, s := range sources {
 		i := slices.IndexFunc(merged, func(other source) bool { return other.name() == s.name() })
 		if i < 0 {
-			s.writers = []origin{s.origin()}
 			merged = append(merged, s)
 			continue
 		}
-		first := &merged[i]
-		newOwner := !slices.ContainsFunc(first.writers, func(f origin) bool { return f.Owner == s.Owner })
-		if newOwner || s.dirName != "" {
-			first.ring.Merge(s.ring)
-			first.writers = append(first.writers, s.origin())
+		first := merged[i].ring
+		before := first.Changes()
+		first.Merge(s.ring)
+		if first.Changes() == before { // one of the two still has a master key, so both must be tried
+			merged = append(merged, s)
 		}
 	}
 	return merged

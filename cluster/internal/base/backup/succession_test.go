@@ -46,7 +46,7 @@ func (c *testCluster) copy() *testCluster {
 
 func wantAdoptable(t *testing.T, c *testCluster, want string) {
 	t.Helper()
-	if got := (Catalog{c.Dir}).Adoptable(clusterOf(t, c.Manager)); got != want {
+	if got := (Catalog{c.Dir}).Report(clusterOf(t, c.Manager)).Adoptable; got != want {
 		t.Errorf("the reason to adopt is %q, want %q", got, want)
 	}
 }
@@ -183,10 +183,6 @@ func TestCopiesShareRingDirectory(t *testing.T) {
 		if must(t, err); newest.File != file {
 			t.Errorf("the original would recover from %s, want %s and not the copy's %s", newest.File, file, twins)
 		}
-		r, _, err := tryRestore(t, twins, NewRings(t.Context(), []string{rings}), "cluster")
-		if must(t, err); !r.MayBeOfTwin(original.Dir, clusterOf(t, original.Manager)) {
-			t.Error("the copy's backup passes for the original's")
-		}
 	})
 }
 
@@ -200,18 +196,18 @@ func TestAdoption(t *testing.T) {
 		c.backUp()
 		c.poll(s)
 		wantInherited(t, c.Manager, 1, 2)
-		_, _, err := Catalog{c.Dir}.Adopt(false)
+		_, err := Catalog{c.Dir}.Adopt(false)
 		wantError(t, err, string(original.Dir), "--force")
 
 		must(t, os.RemoveAll(string(original.Dir)))
-		backups, rings, err := Catalog{c.Dir}.Adopt(false)
-		if must(t, err); backups != 1 || rings != 2 {
-			t.Errorf("adopted %d backups and %d key rings, want 1 and 2", backups, rings)
+		backups, err := Catalog{c.Dir}.Adopt(false)
+		if must(t, err); backups != 1 {
+			t.Errorf("adopted %d backups, want 1", backups)
 		}
-		wantInherited(t, c.Manager, 0, 0)
-		c.poll(s)
-		wantLost(t, file, manual, "earlier")
-		wantLost(t, file, c.Schedule.Keyring, "earlier")
+		wantInherited(t, c.Manager, 0, 2)
+		c.poll(new(Shredder))
+		wantLost(t, file, manual)
+		wantLost(t, file, c.Schedule.Keyring)
 
 		// A copy does not inherit the adoption.
 		second := c.copy()
@@ -230,12 +226,11 @@ func TestAdoption(t *testing.T) {
 
 // TestChangeOfLocations stands for a cloned machine, whose data directory looks like the original's.
 func TestChangeOfLocations(t *testing.T) {
-	for name, tc := range map[string]struct{ newPlace, newRings, off, earlierRelease bool }{
-		"both":                     {newPlace: true, newRings: true},
-		"only the backups":         {newPlace: true},
-		"only the key rings":       {newRings: true},
-		"turned off":               {off: true},
-		"under an earlier release": {newPlace: true, newRings: true, earlierRelease: true},
+	for name, tc := range map[string]struct{ newPlace, newRings, off bool }{
+		"both":               {newPlace: true, newRings: true},
+		"only the backups":   {newPlace: true},
+		"only the key rings": {newRings: true},
+		"turned off":         {off: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -253,9 +248,6 @@ func TestChangeOfLocations(t *testing.T) {
 					to = ""
 				}
 				c.schedule(to, rings)
-				if tc.earlierRelease {
-					must(t, os.Remove(successionFile(c.Dir)))
-				}
 				c.deleteKey("first")
 				if !tc.off {
 					time.Sleep(time.Second)
@@ -263,20 +255,13 @@ func TestChangeOfLocations(t *testing.T) {
 				}
 				c.poll(new(Shredder))
 				wantUnchanged(t, before)
-				wantAdoptable(t, c, becauseRelocated)
 
+				// Neither naming a directory nor returning to the locations takes a key ring back.
 				must(t, c.CopyRing(t.Context(), manual))
+				c.schedule(former.To, former.Keyring)
 				c.deleteKey("second")
 				c.poll(new(Shredder))
-				wantLost(t, file, manual, "first", "second")
-				wantLost(t, file, former.Keyring)
-				if tc.earlierRelease {
-					return // nothing records the former locations
-				}
-
-				c.schedule(former.To, former.Keyring)
-				c.poll(new(Shredder))
-				wantLost(t, file, former.Keyring, "first", "second")
+				wantUnchanged(t, before)
 				time.Sleep(2 * time.Hour)
 				c.backUp()
 				if exists(file) {
@@ -315,9 +300,6 @@ func TestPruneInCopySparesOriginalsLaterKeys(t *testing.T) {
 		plan := wantPlan(t, c, false, "shred key ring of cluster shared")
 		must(t, plan.Apply(t.Context()))
 		wantLost(t, file, original.Schedule.Keyring, "shared")
-		if !plan.Losses[0].Incomplete {
-			t.Error("the prune claims to know all keys of the original")
-		}
 	})
 }
 
@@ -335,7 +317,7 @@ func TestFailedBackupDoesNotOwnItsName(t *testing.T) {
 			twins = twin.backUp()
 			return errCrash
 		}
-		if _, err := original.RunScheduled(t.Context()); !errors.Is(err, errCrash) {
+		if _, err := original.RunScheduled(t.Context(), ""); !errors.Is(err, errCrash) {
 			t.Fatalf("got %v, want the injected crash", err)
 		}
 		original.BeforeStep = nil

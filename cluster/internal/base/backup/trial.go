@@ -67,11 +67,15 @@ func runTrial(
 	})
 }
 
+// unverifiedError reports that a trial restore cannot start.
+type unverifiedError struct{ error }
+
 // inconclusive reports whether a trial restore failed for a reason other than the backup's contents or
 // its key ring.
 func inconclusive(err error) bool {
 	interrupted := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
-	return interrupted || isStorageError(err) || layout.IsDiskFull(err) || errors.Is(err, format.ErrNewer)
+	notStarted := errors.As(err, new(unverifiedError))
+	return interrupted || notStarted || isStorageError(err) || layout.IsDiskFull(err) || errors.Is(err, format.ErrNewer)
 }
 
 // trial restores the stored file into a scratch directory. The event log must replay to the state,

@@ -26,13 +26,13 @@ func TestTrialLeavesSpaceForNodes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "cluster", "key")
 			setFreeSpace(t, sizes...)
-			manual, err := c.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"))
+			manual, err := c.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"), "")
 			must(t, err)
-			c.log.want(t, "was not verified by a trial restore")
+			c.log.want(t, "was not verified by a trial restore", "restores with")
 			wantLost(t, manual.File, c.Schedule.Keyring)
 
 			setFreeSpace(t, sizes...)
-			_, err = c.RunScheduled(t.Context())
+			_, err = c.RunScheduled(t.Context(), "")
 			wantError(t, err, "no space left", "MiB in "+string(c.Dir))
 			left, err := filepath.Glob(filepath.Join(string(c.Dir), ".trial-*"))
 			if must(t, err); len(left) > 0 || len(storedIn(t, c.Schedule.To)) > 0 {
@@ -52,9 +52,9 @@ func TestInterruptedTrialKeepsManualBackup(t *testing.T) {
 		}
 		return nil
 	}
-	info, err := c.Backup(ctx, filepath.Join(t.TempDir(), "manual"))
+	info, err := c.Backup(ctx, filepath.Join(t.TempDir(), "manual"), "")
 	must(t, err)
-	c.log.want(t, "context canceled")
+	c.log.want(t, "context canceled", "restores with")
 	wantLost(t, info.File, c.Schedule.Keyring)
 }
 
@@ -93,7 +93,7 @@ func TestPruneNeedsBackupThatRestores(t *testing.T) {
 	}
 }
 
-// A key ring also decrypts the keys that were created after it was saved.
+// A backup without a key ring directory of its own has saved the ring again, so that lists its keys.
 func TestPruneListsKeysOfLaterBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original := newCluster(t, "original", "kept")
@@ -104,7 +104,7 @@ func TestPruneListsKeysOfLaterBackups(t *testing.T) {
 		original.backUp()
 		c.backUp()
 		plan := wantPlan(t, c, true,
-			"delete backup of original", "delete backup of original late", "delete key ring of original")
+			"delete backup of original", "delete backup of original late", "delete key ring of original late")
 		if plan.Losses[1].Incomplete || !plan.Losses[2].Incomplete {
 			t.Errorf("the prune lists %+v, want only the key ring's keys as incomplete", plan.Losses)
 		}

@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -10,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/keystore"
 )
 
 func TestBadDestinationIsAUsageError(t *testing.T) {
@@ -18,7 +19,7 @@ func TestBadDestinationIsAUsageError(t *testing.T) {
 	taken := writeFile(t, filepath.Join(t.TempDir(), "taken"), []byte("precious"))
 	before := storedIn(t, filepath.Dir(taken))
 	backUp := func(file string) error {
-		_, err := m.Backup(t.Context(), file)
+		_, err := m.Backup(t.Context(), file, "")
 		return err
 	}
 	t.Chdir(t.TempDir())
@@ -42,9 +43,9 @@ func TestManualBackupWhoseTrialDoesNotPass(t *testing.T) {
 		ringErr, trialErr error
 		logged            []string // nil if the backup fails
 	}{
-		"no key ring":   {ringErr: errors.New("sealed"), logged: []string{"was not copied", "not verified"}},
-		"storage error": {trialErr: &fs.PathError{Err: syscall.EIO}, logged: []string{"not verified"}},
-		"disk full":     {trialErr: errors.New("pebble: " + syscall.ENOSPC.Error()), logged: []string{"not verified"}},
+		"no key ring":   {ringErr: errors.New("sealed"), logged: []string{"copy the key ring", "which was not saved", "not verified"}},
+		"storage error": {trialErr: &fs.PathError{Err: syscall.EIO}, logged: []string{"not verified", "restores with"}},
+		"disk full":     {trialErr: errors.New("pebble: " + syscall.ENOSPC.Error()), logged: []string{"not verified", "restores with"}},
 		"bad replay":    {trialErr: errors.New("replay produces another digest")},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,7 +59,7 @@ func TestManualBackupWhoseTrialDoesNotPass(t *testing.T) {
 				return nil
 			}
 			file := filepath.Join(t.TempDir(), "backup")
-			_, err := m.Backup(t.Context(), file)
+			_, err := m.Backup(t.Context(), file, "")
 			log.want(t, tc.logged...)
 			kept := tc.logged != nil
 			if (err == nil) != kept || exists(file) != kept || exists(file+failedSuffix) == kept {
@@ -70,7 +71,6 @@ func TestManualBackupWhoseTrialDoesNotPass(t *testing.T) {
 
 func TestKeyDeletedDuringBackupIsLogged(t *testing.T) {
 	c := newCluster(t, "cluster", "kept", "deleted")
-	c.Schedule = nil
 	c.BeforeStep = func(step string) error {
 		if step == "write backup" {
 			state := c.fake.state
@@ -79,9 +79,9 @@ func TestKeyDeletedDuringBackupIsLogged(t *testing.T) {
 		}
 		return nil
 	}
-	_, err := c.Backup(t.Context(), filepath.Join(t.TempDir(), "backup"))
+	_, err := c.Backup(t.Context(), filepath.Join(t.TempDir(), "backup"), "")
 	must(t, err)
-	c.log.want(t, "1 key materials were deleted during the backup")
+	c.log.want(t, "1 key materials were deleted during the backup", "restores with the key ring in")
 }
 
 func TestScheduleWithoutRingDirectory(t *testing.T) {
@@ -98,41 +98,31 @@ func TestScheduleWithoutRingDirectory(t *testing.T) {
 	})
 }
 
-func TestLocate(t *testing.T) {
-	state := &inventory{seq: 5, chains: [][8]byte{{4}, {5}}} // records 1 to 3 are archived
-	for p, want := range map[position]presence{
-		{4, "0400000000000000"}: present,
-		{4, "0500000000000000"}: absent,
-		{4, ""}:                 present, // from a release that recorded none
-		{0, "0100000000000000"}: present,
-		{3, "0300000000000000"}: archived,
-		{6, "0600000000000000"}: absent,
+func TestContains(t *testing.T) {
+	state := &inventory{info: Info{Seq: 5}, chains: [][8]byte{{4}, {5}}, archived: keystore.Archived{Seq: 3}}
+	past := func(_ keystore.Archived, from uint64) iter.Seq2[keystore.Stored, error] {
+		return func(yield func(keystore.Stored, error) bool) {
+			if from == 1 {
+				yield(keystore.Stored{}, fs.ErrNotExist)
+				return
+			}
+			yield(keystore.Stored{Seq: from, Chain: [32]byte{byte(from)}}, nil)
+		}
+	}
+	for p, want := range map[position]bool{
+		{4, "0400000000000000"}: true,
+		{5, "0500000000000000"}: true,
+		{4, "0500000000000000"}: false,
+		{4, ""}:                 true, // from a release that recorded none
+		{6, ""}:                 false,
+		{0, "0100000000000000"}: true,
+		{3, "0300000000000000"}: true,
+		{3, "0400000000000000"}: false,
+		{1, "0000000000000000"}: false, // the archive has lost it
+		{6, "0600000000000000"}: false,
 	} {
-		if got := state.locate(p); got != want {
-			t.Errorf("locate(%v) = %d, want %d", p, got, want)
+		if got, err := state.contains(p, past); got != want || (err != nil) != (p.Seq == 1) {
+			t.Errorf("contains(%v) = %t, %v; want %t", p, got, err, want)
 		}
-	}
-}
-
-// Once a cluster encrypts its root keys, no copy may keep one in the clear.
-func TestRootKeyProviderReachesEarlierCopies(t *testing.T) {
-	m, r := newManager(t)
-	dir := m.scheduledRingDir()
-	must(t, m.CopyRing(t.Context(), dir))
-	r.replaceRing(t, east)
-	r.lock = unknownLock(t)
-	must(t, m.CopyRing(t.Context(), dir))
-	roots := 0
-	for path := range storedIn(t, dir) {
-		if filepath.Base(path) != rootFile {
-			continue
-		}
-		roots++
-		if note, _ := layout.NodeDir(filepath.Dir(path)).Ring().Note(); note == "" {
-			t.Errorf("%s is not encrypted", path)
-		}
-	}
-	if roots != 3 {
-		t.Errorf("found %d root keys, want those of two generations and the top level", roots)
 	}
 }

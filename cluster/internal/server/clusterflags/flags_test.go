@@ -237,6 +237,7 @@ func TestWarnings(t *testing.T) {
 		{"", layout.Cluster{Ephemeral: true, Backups: &layout.Backups{}}, "add --backup-keyring or --data"},
 		{"", layout.Cluster{Ephemeral: true, Backups: &layout.Backups{Keyring: "r"}}, ""},
 		{"", layout.Cluster{Backups: &layout.Backups{}}, ""},
+		{"--backup-to b", layout.Cluster{Backups: &layout.Backups{}}, "cannot be restored without its key ring"},
 	} {
 		var o clusterflags.Flags
 		must(t, load(&o, c.args))

@@ -21,9 +21,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestOnlyDestroyChangesFiles fails if a function other than Manager.destroy refers to an operation
+// TestOnlyEraseChangesFiles fails if a function outside erase.go refers to an operation
 // that can delete or overwrite a file.
-func TestOnlyDestroyChangesFiles(t *testing.T) {
+func TestOnlyEraseChangesFiles(t *testing.T) {
 	harmless := map[string][]string{ // all else in these packages counts as destructive
 		"os": {
 			"Open", "ReadFile", "ReadDir", "Stat", "Lstat", "TempDir", "ErrNotExist", "PathError", "SameFile",
@@ -35,7 +35,6 @@ func TestOnlyDestroyChangesFiles(t *testing.T) {
 	}
 	destructive := []string{"Delete", "Erase", "Save", "Sweep", "Install", "WriteFile", "WriteText", "WriteCluster"}
 	exceptions := map[string][]string{
-		"createFiles":      {"os.OpenFile"},            // with O_EXCL
 		"Restore":          {"os.Remove", "os.Rename"}, // its scratch files
 		"update":           {"layout.WriteFile"},       // the catalog
 		"updateRecord":     {"layout.WriteFile"},
@@ -44,7 +43,7 @@ func TestOnlyDestroyChangesFiles(t *testing.T) {
 	}
 	paths, err := filepath.Glob("*.go")
 	must(t, err)
-	inDestroy := 0
+	inErase := 0
 	for _, path := range slices.DeleteFunc(paths, func(p string) bool { return strings.HasSuffix(p, "_test.go") }) {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
 		must(t, err)
@@ -63,57 +62,16 @@ func TestOnlyDestroyChangesFiles(t *testing.T) {
 				switch {
 				case receiver == "slices", slices.Contains(allowed, selector.Sel.Name), slices.Contains(exceptions[name], text):
 				case !restricted && !slices.Contains(destructive, selector.Sel.Name):
-				case name == "destroy":
-					inDestroy++
+				case path == "erase.go":
+					inErase++
 				default:
-					t.Errorf("%s: %s uses %s; call Manager.destroy, which checks the owner", path, name, text)
+					t.Errorf("%s: %s uses %s, which belongs in erase.go", path, name, text)
 				}
 			}
 		}
 	}
-	if inDestroy == 0 {
-		t.Error("found no destructive operation in Manager.destroy")
-	}
-}
-
-func TestDestroyChecksTheOwner(t *testing.T) {
-	var (
-		replacing = []operation{discardBackup, addRing, eraseRing, removeRingDir, setSettings}
-		expiring  = []operation{expireBackup, expireRing}
-		shredding = []operation{supersedeRing, shredRing}
-		all       = slices.Concat(replacing, expiring, shredding)
-	)
-	m, _ := newManager(t)
-	editCluster(t, m, func(c *layout.Cluster) {
-		c.RestoredFrom = []string{"ancestor"}
-		c.Regions[0].Life, c.Regions[0].ShredsFromLife = 3, 2
-	})
-	errAllowed := errors.New("allowed")
-	m.BeforeStep = func(string) error { return errAllowed }
-	for _, tc := range []struct {
-		origin            origin
-		allowed, inAPrune []operation
-	}{
-		{origin{ClusterID: "cluster", Scheduled: true, life: 2}, all, all},
-		{origin{ClusterID: "cluster", life: 3}, slices.Concat(replacing, shredding), all},
-		{origin{ClusterID: "cluster", Scheduled: true, life: 1}, slices.Concat(replacing, expiring), all},
-		{origin{ClusterID: "cluster"}, replacing, all},
-		{origin{ClusterID: "ancestor", Scheduled: true, life: 3}, nil, all},
-		{origin{ClusterID: "unrelated", Scheduled: true, life: 3}, nil, nil},
-		{origin{Scheduled: true, life: 3}, nil, nil},
-	} {
-		for pruning, allowed := range map[bool][]operation{false: tc.allowed, true: tc.inAPrune} {
-			m.pruning = pruning
-			for _, op := range all {
-				want := errNotOwner
-				if slices.Contains(allowed, op) {
-					want = errAllowed
-				}
-				if err := m.destroy(t.Context(), change{op: op, origin: tc.origin}); !errors.Is(err, want) {
-					t.Errorf("%s of %+v, pruning %t: got %v, want %v", op, tc.origin, pruning, err, want)
-				}
-			}
-		}
+	if inErase == 0 {
+		t.Error("found no destructive operation in erase.go")
 	}
 }
 
@@ -205,7 +163,7 @@ func TestExpiryNeedsTheSchedulesRecord(t *testing.T) {
 		replaced := runScheduled(t, m).File
 		copyFile(replaced, filepath.Join(m.Schedule.To, east+".19990101T000000Z"))
 		copyFile(runScheduled(t, other).File, replaced)
-		_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, east+".19990102T000000Z"))
+		_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, east+".19990102T000000Z"), "")
 		must(t, err)
 		kept := storedFiles(t, m)
 		maps.DeleteFunc(kept, func(path, _ string) bool { return strings.HasPrefix(path, m.Schedule.Keyring) })
@@ -259,7 +217,7 @@ func TestFlatRingOfUnknownOwnerIsKept(t *testing.T) {
 		"another cluster": func(dir string, _ *keyring.Ring) {
 			saveRing(t, dir, foreign, nil)
 			saveRing(t, filepath.Join(dir, ".new-old"), foreign, nil)
-			saveRing(t, filepath.Join(dir, generationsDir, tempDir), foreign, nil)
+			saveRing(t, filepath.Join(dir, generationsDir, ".tmp"), foreign, nil)
 		},
 		"cannot be opened": func(dir string, own *keyring.Ring) { saveRing(t, dir, own, lock) },
 		"a node's directory": func(dir string, own *keyring.Ring) {
@@ -286,83 +244,11 @@ func TestManualBackupSucceedsWithoutCatalog(t *testing.T) {
 	m.Schedule.To, m.Schedule.Keyring = t.TempDir(), ""
 	warnings := 0
 	m.Logf = func(string, ...any) { warnings++ }
-	_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, "manual"))
+	_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, "manual"), "")
 	must(t, err)
 	m.Schedule.Keyring = t.TempDir()
 	must(t, m.CopyRing(t.Context(), m.Schedule.Keyring))
-	if warnings != 2 || !hasGeneration(t, m, r.ring.Generation()) {
-		t.Errorf("%d warnings, want 2 and a key ring copy", warnings)
+	if warnings != 3 || !hasGeneration(t, m, r.ring.Generation()) {
+		t.Errorf("%d warnings, want 3 and a key ring copy", warnings)
 	}
-}
-
-// A backup that the ledger lacks, as after an upgrade, does not expire, so its key ring must stay too.
-func TestRingStaysWithUnrecordedBackup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, r := newManager(t)
-		must(t, m.CopyRing(t.Context(), m.scheduledRingDir())) // an earlier generation is no substitute
-		time.Sleep(time.Minute)
-		old := r.replaceRing(t, east)
-		backup := runScheduled(t, m)
-		must(t, os.Remove(ledgerFile(m.Dir, east)))
-		r.replaceRing(t, east)
-		time.Sleep(2 * time.Hour)
-		runScheduled(t, m)
-		if !exists(backup.File) || !hasGeneration(t, m, old) {
-			t.Errorf("backup kept: %t, its key ring kept: %t", exists(backup.File), hasGeneration(t, m, old))
-		}
-	})
-}
-
-// Two unrelated generations hold the same material, as after an empty recovery. Its deletion must
-// reach the older one even if the event has been archived.
-func TestShredsAfterDeletionEventIsArchived(t *testing.T) {
-	const leaf = keyring.FirstLeaf
-	m, r := newManager(t)
-	store := func(leaves map[materialID]uint64) {
-		state := &inventory{life: 1, leaves: leaves, destroyed: map[materialID]int64{}}
-		must(t, r.ring.DestroyExcept(state.usedLeaves(), leaf+1))
-		settings, err := readFiles(string(m.Dir), clusterFile)
-		must(t, err)
-		must(t, m.withRingDir(t.Context(), m.scheduledRingDir(), func(d *ringDir) error {
-			return d.store(t.Context(), snapshot{ring: r.ring, state: state, settings: settings}, manifest{})
-		}))
-	}
-	holders := func() (count int) {
-		copies, _, err := readCopies(m.scheduledRingDir())
-		must(t, err)
-		for _, c := range copies {
-			ring, _, err := openRing(t.Context(), c.path)
-			must(t, err)
-			if ring.HasLeaf(leaf) {
-				count++
-			}
-		}
-		return count
-	}
-	held := map[materialID]uint64{{1}: leaf}
-	store(held)
-	r.replaceRing(t, east)
-	store(held)
-	before := holders()
-	store(nil)
-	if after := holders(); before != 2 || after != 0 {
-		t.Errorf("%d copies had the wrapping key before the deletion and %d after, want 2 and 0", before, after)
-	}
-}
-
-func TestManualBackupKeepsOnlyItsOwnRing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, r := newManager(t)
-		old := r.ring.Generation()
-		runScheduled(t, m)
-		needed := r.replaceRing(t, east)
-		_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, east+".19990101T000000Z"))
-		must(t, err)
-		r.replaceRing(t, east)
-		time.Sleep(2 * time.Hour)
-		runScheduled(t, m)
-		if hasGeneration(t, m, old) || !hasGeneration(t, m, needed) {
-			t.Errorf("older ring kept: %t, the backup's ring kept: %t", hasGeneration(t, m, old), hasGeneration(t, m, needed))
-		}
-	})
 }

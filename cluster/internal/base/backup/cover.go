@@ -1,0 +1,235 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/storage"
+)
+
+// This file makes each backup restorable before it gets its name. A backup is covered if a key ring was saved
+// from its own state. Relying on an earlier ring would not do: that derives the same keys, but a clone of the
+// data directory may replace it without having them. A backup that cannot be covered is sealed instead.
+
+// errNotCovered aborts the upload of a backup that must be sealed.
+var errNotCovered = errors.New("the key ring was not saved")
+
+// cover is the plan to make one backup restorable, and its outcome.
+type cover struct {
+	owner   owner
+	live    *keyring.Ring // nil if it cannot be read, because of liveErr
+	liveErr error
+	targets []target
+	dir     string // the ring directory that the backup depends on, or ""
+	lastDir string // see owner.lastRingDir
+
+	saved *keyring.Ring // from dir, once the backup is covered
+}
+
+// target is a directory to save the key ring in.
+type target struct {
+	dir      string
+	use      usage
+	required bool // the backup fails without it
+}
+
+// planCover decides where a backup saves the key ring. named is the operator's directory, or "". scheduledAt is
+// the time of a scheduled backup, and zero for a manual one.
+func (m *Manager) planCover(ctx context.Context, named string, scheduledAt time.Time) (c *cover, err error) {
+	c = new(cover)
+	if c.owner, err = m.owner(); err != nil {
+		return nil, err
+	}
+	catalog, _ := Catalog{m.Dir}.Read() // a damaged catalog must not stop a backup
+	c.lastDir = c.owner.lastRingDir(catalog)
+	c.live, c.liveErr = m.Region.Ring()
+	pinned := usage{Last: now(), Pinned: true}
+	if dir := m.scheduledRingDir(); dir != "" {
+		t := target{dir: dir, use: pinned}
+		if !scheduledAt.IsZero() {
+			t = target{dir: dir, use: usage{Last: scheduledAt, Place: m.Schedule.To}, required: true}
+		}
+		c.targets, c.dir = append(c.targets, t), dir
+	}
+	if named != "" {
+		if c.dir, err = localRingDir(named); err != nil {
+			return nil, err
+		}
+		c.targets = append(c.targets, target{dir: c.dir, use: pinned, required: true})
+	}
+	for _, t := range c.targets {
+		if err := os.MkdirAll(t.dir, 0o700); err != nil && t.required {
+			return nil, m.saveError(t.dir, err)
+		}
+	}
+	if c.dir == "" && c.live != nil {
+		c.dir = c.lastDir
+		for _, dir := range m.knownRingDirs(catalog) {
+			if c.continuesIn(ctx, dir, catalog) {
+				c.targets = append(c.targets, target{dir: dir, use: pinned})
+			}
+		}
+	}
+	return c, nil
+}
+
+// localRingDir returns the absolute path of a ring directory that the operator has named.
+func localRingDir(dir string) (string, error) {
+	if storage.Remote(dir) {
+		return "", usagef("%s is not a local directory: key rings must be kept apart from backups", dir)
+	}
+	return filepath.Abs(dir)
+}
+
+// continuesIn reports whether a backup that names no directory saves the key ring in dir. That needs a ring of
+// the current generation there which this data directory saved, so an empty mount point does not qualify, nor does
+// the original's directory in a copy. After an upgrade there is no record, and the last directory qualifies.
+func (c *cover) continuesIn(ctx context.Context, dir string, catalog layout.BackupsFile) bool {
+	o := c.owner
+	afterUpgrade := o.record.LastSave.Dir == "" && dir == catalog.Newest[o.region.Name].Keyring
+	if !afterUpgrade {
+		return len(o.ownRings(dir, c.live.Generation())) > 0
+	}
+	current := func(s source) bool { return s.Generation == c.live.Generation() }
+	if !slices.ContainsFunc(NewRings(ctx, []string{dir}).load(o.region.Name), current) {
+		return false
+	}
+	c.dir, c.lastDir = dir, dir
+	return true
+}
+
+// ownRings returns the recorded rings of one generation in dir.
+func (o owner) ownRings(dir, generation string) []savedRing {
+	rings, _ := savedRings(dir) // an unreadable directory counts as offline
+	return slices.DeleteFunc(rings, func(s savedRing) bool { return !o.recorded(s) || s.Generation != generation })
+}
+
+// canSeal reports whether a key ring was saved that would open a sealed backup.
+func (c *cover) canSeal() bool { return c.live != nil && c.lastDir != "" }
+
+// writeCovered writes a backup that is covered or, failing that, sealed. If the Region has never saved its key
+// ring, it is neither.
+func (m *Manager) writeCovered(ctx context.Context, file string, c *cover) (Info, error) {
+	savesInDir := slices.ContainsFunc(c.targets, func(t target) bool { return t.dir == c.dir })
+	if savesInDir || !c.canSeal() {
+		info, err := m.write(ctx, file, nil, func(state *inventory) error { return m.saveTargets(ctx, c, state) })
+		if !errors.Is(err, errNotCovered) {
+			return info, err
+		}
+	}
+	return m.write(ctx, file, c.live, func(*inventory) error { return nil })
+}
+
+// saveTargets saves the key ring from a backup's state in each of c's directories.
+func (m *Manager) saveTargets(ctx context.Context, c *cover, state *inventory) error {
+	if len(c.targets) == 0 {
+		return nil
+	}
+	live, liveErr := m.snapshotAt(state)
+	for _, t := range c.targets {
+		var ring *keyring.Ring
+		err := liveErr
+		if err == nil {
+			ring, err = m.save(ctx, t.dir, live, t.use)
+		}
+		switch {
+		case err != nil && t.required:
+			return m.saveError(t.dir, err)
+		case err != nil:
+			m.Logf("warning: %v", m.saveError(t.dir, err))
+		case t.dir == c.dir:
+			c.saved = ring
+			m.noteSave(c.owner, t.dir)
+		}
+	}
+	if c.saved == nil && c.canSeal() {
+		return errNotCovered
+	}
+	return nil
+}
+
+func (m *Manager) saveError(dir string, cause error) error {
+	return fmt.Errorf("copy the key ring of %s to %s: %w", m.Name, dir, cause)
+}
+
+// noteSave records dir as the one that later backups depend on, and as one to shred.
+func (m *Manager) noteSave(o owner, dir string) {
+	recordErr := m.updateRecord(o, func(r *record) { r.LastSave = lastSave{Dir: dir, ringVersion: o.ringVersion()} })
+	catalogErr := Catalog{m.Dir}.update(func(f layout.BackupsFile) { rememberKeyring(f, m.Name, dir) })
+	if err := errors.Join(recordErr, catalogErr); err != nil {
+		m.Logf("warning: the key ring was copied to %s, "+
+			"but keys that are deleted later are not shredded there until you copy it again: %v", dir, err)
+	}
+}
+
+// sealed returns state as a sealed backup, with the wrapping keys from ring. The caller must close it.
+func sealed(state io.Reader, ring *keyring.Ring) io.ReadCloser {
+	r, w := io.Pipe()
+	go func() {
+		sealLeaves := func(leaves []uint64) ([]byte, error) { return ring.SealLeaves(rand.Reader, leaves) }
+		w.CloseWithError(keystore.Seal(state, w, sealLeaves))
+	}()
+	return r
+}
+
+// verify runs the trial restore of b, with the saved key ring if it can read one, and says what b depends on.
+func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
+	ring := c.live
+	switch {
+	case c.saved != nil:
+		ring, b.Keyring = c.saved, c.dir
+	case b.Sealed():
+		b.Keyring = c.lastDir
+		var err error
+		if ring, err = m.reportSealed(ctx, *b, c); err != nil {
+			return err
+		}
+	case c.owner.exported():
+		m.Logf("%s restores only with the key ring that `meridian keyring %s` has exported", b.File, m.Name)
+	default:
+		m.Logf("warning: %s cannot be restored without the key ring of %s, which was not saved. Back up with "+
+			"--keyring DIRECTORY, or export it with `meridian keyring %[2]s`", b.File, m.Name)
+	}
+	if ring == nil {
+		return unverifiedError{c.liveErr}
+	}
+	return m.trial(ctx, *b, ring)
+}
+
+// reportSealed records a sealed backup, warns of it, and returns the key ring that it carries.
+func (m *Manager) reportSealed(ctx context.Context, b Info, c *cover) (*keyring.Ring, error) {
+	m.Logf("warning: %s is sealed and keeps deleted keys, because the key ring of %s was not saved in %s, which is "+
+		"offline or lacks this cluster's current one. Back up with --keyring DIRECTORY to end that",
+		b.File, m.Name, c.dir)
+	file, err := absolute(b.File)
+	if err == nil {
+		err = m.updateRecord(c.owner, func(r *record) { r.Sealed = append(r.Sealed, file) })
+	}
+	if err != nil {
+		m.Logf("warning: `meridian status` will not count %s as sealed: %v", b.File, err)
+	}
+	saved, err := NewRings(ctx, []string{c.lastDir}).candidates(b)
+	if err == nil {
+		return saved[0].ring, nil
+	}
+	m.Logf("warning: %s cannot be restored without a key ring of %s that was saved earlier, "+
+		"and none that fits can be read in %s now", b.File, m.Name, c.lastDir)
+	return c.live.OpenLeaves([]byte(b.sealedKeys))
+}
+
+// forgetSealed removes a backup that is gone from the record.
+func (m *Manager) forgetSealed(o owner, file string) error {
+	return m.updateRecord(o, func(r *record) {
+		r.Sealed = slices.DeleteFunc(r.Sealed, func(other string) bool { return other == file })
+	})
+}

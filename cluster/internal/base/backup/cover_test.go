@@ -1,0 +1,165 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+)
+
+// manual makes a manual backup, with ringDir as its --keyring.
+func (c *testCluster) manual(ringDir string) Info {
+	c.t.Helper()
+	info, err := c.Backup(c.t.Context(), filepath.Join(c.t.TempDir(), "manual"), ringDir)
+	must(c.t, err)
+	return info
+}
+
+func (c *testCluster) report() Report { return Catalog{c.Dir}.Report(clusterOf(c.t, c.Manager)) }
+
+// A backup without --keyring must survive a clone from before it, which replaces the ring that it knows.
+func TestBackupWithoutKeyringSurvivesOlderClone(t *testing.T) {
+	for name, offline := range map[string]bool{"covered": false, "sealed": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, "cluster", "first")
+			c.Schedule = nil
+			dir := c.copyRing()
+			clone := c.clone()
+			c.create("late")
+			if offline {
+				must(t, os.Rename(dir, dir+".disk"))
+				must(t, os.Mkdir(dir, 0o700)) // the mount point
+			}
+			b := c.manual("")
+			if offline {
+				c.log.want(t, "keeps deleted keys", "none that fits can be read")
+				must(t, os.Remove(dir))
+				must(t, os.Rename(dir+".disk", dir))
+			} else {
+				c.log.want(t, "restores with the key ring in "+dir)
+			}
+			if b.Sealed() != offline || b.Keyring != dir || (c.report().SealedBackups == 1) != offline {
+				t.Errorf("sealed is %t, the directory is %s, and the report is %+v", b.Sealed(), b.Keyring, c.report())
+			}
+			clone.create("other") // has the leaf of "late"
+			clone.deleteKey("other")
+			must(t, clone.CopyRing(t.Context(), dir))
+			wantLost(t, b.File, dir)
+		})
+	}
+}
+
+func TestBackupAfterRecoveryIsSealed(t *testing.T) {
+	c := newCluster(t, "cluster", "first")
+	c.Schedule = nil
+	dir := t.TempDir()
+	c.recoverFrom(c.manual(dir).File, dir)
+	c.create("second")
+	before := storedIn(t, dir)
+	sealed := c.manual("")
+	c.log.want(t, "keeps deleted keys")
+	wantUnchanged(t, before)
+	wantLost(t, sealed.File, dir)
+
+	// It has no keys that were created later, and opens with the ring of a cluster that was restored from it.
+	c.create("third")
+	rings, err := NewRings(t.Context(), []string{dir}).candidates(sealed)
+	must(t, err)
+	if leaf := c.view().NextLeaf() - 1; rings[0].ring.HasLeaf(leaf) {
+		t.Error("the sealed backup carries the wrapping key of a later key")
+	}
+	c.Schedule = new(layout.Backups)
+	restored := c.restore("restored", sealed.File, dir)
+	restored.create("fourth")
+	wantLost(t, sealed.File, restored.nodeDir())
+
+	c.recoverEmpty()
+	_, _, err = tryRestore(t, sealed.File, NewRings(t.Context(), []string{c.nodeDir()}), "drill")
+	if !errors.Is(err, rebirth.ErrWrongRing) {
+		t.Errorf("with an unrelated key ring: %v", err)
+	}
+}
+
+func TestBackupWarnsIfNothingRestoresIt(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.Schedule = nil
+	wantWarning := func(warns bool, text string) {
+		t.Helper()
+		if b := c.manual(""); b.Sealed() || (len(c.report().UnsavedRings) == 1) != warns {
+			t.Errorf("sealed is %t, and the report is %+v", b.Sealed(), c.report())
+		}
+		c.log.want(t, text)
+	}
+	const warning = "cannot be restored without the key ring"
+	wantWarning(true, warning)
+	_, err := c.PackRing()
+	must(t, err)
+	wantWarning(false, "has exported")
+	c.recoverFrom(c.dump(), c.nodeDir())
+	wantWarning(true, warning)
+	c.copyRing()
+	wantWarning(false, "restores with")
+	c.recoverEmpty()
+	wantWarning(true, warning)
+}
+
+// Only the directory that the Region last saved to decides, or a deleted one would seal every backup.
+func TestBackupSavesInEachOwnDirectory(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.Schedule = nil
+	deleted, first, last := c.copyRing(), c.copyRing(), c.copyRing()
+	must(t, os.RemoveAll(deleted))
+	before := []string{onlyCopy(t, first), onlyCopy(t, last)}
+	if b := c.manual(""); b.Sealed() || b.Keyring != last || exists(deleted) || exists(before[0]) || exists(before[1]) {
+		t.Errorf("sealed is %t and the directory is %s; want new rings in only %s and %s", b.Sealed(), b.Keyring, first, last)
+	}
+}
+
+func TestFirstBackupAfterUpgradeIsNotSealed(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.Schedule = nil
+	dir := c.copyRing()
+	c.downgrade(dir)
+	before := storedIn(t, dir)
+	for range 2 {
+		if b := c.manual(""); b.Sealed() || b.Keyring != dir {
+			t.Errorf("sealed is %t, and the directory is %q", b.Sealed(), b.Keyring)
+		}
+	}
+	wantUnchanged(t, before)
+	wantBecause(t, c, 1, "earlier release")
+}
+
+func TestBackupGetsItsNameOnlyOnceCovered(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.backUp()
+	c.failAt("write ring")
+	c.Schedule.To = t.TempDir()
+	_, err := c.RunScheduled(t.Context(), "")
+	wantError(t, err, "copy the key ring", "disk full")
+	_, err = c.Backup(t.Context(), filepath.Join(c.Schedule.To, "manual"), t.TempDir())
+	wantError(t, err, "copy the key ring", "disk full")
+	if left := storedIn(t, c.Schedule.To); len(left) > 0 {
+		t.Errorf("%d files were left", len(left))
+	}
+}
+
+func TestSealedBackupExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "key")
+		c.Schedule.Keyring = ""
+		dir := c.copyRing()
+		must(t, os.Rename(dir, dir+".disk"))
+		c.backUp()
+		time.Sleep(2 * time.Hour)
+		c.backUp()
+		if o, err := c.owner(); err != nil || len(o.record.Sealed) != 1 {
+			t.Errorf("the record has the sealed backups %q (%v), want only the second", o.record.Sealed, err)
+		}
+	})
+}

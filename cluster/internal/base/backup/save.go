@@ -1,0 +1,238 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/archive"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// This file saves the live key ring in a ring directory, which is the only automatic change to one.
+
+// snapshot is a Region's key ring and settings, together with one state of the Region.
+type snapshot struct {
+	manifest // of the ring, without Owner and usage
+	ring     *keyring.Ring
+	lock     *keyring.Lock
+	state    *inventory
+	settings layout.Files
+}
+
+// readSnapshot reads the state of the most up-to-date node, and then the key ring.
+func (m *Manager) readSnapshot(ctx context.Context) (snapshot, error) {
+	var state *inventory
+	err := m.fromAnyNode(ctx, func(_ string, in io.Reader) (err error) {
+		state, err = readInventory(in)
+		if err != nil {
+			return nodeError{err}
+		}
+		return nil
+	})
+	if err != nil {
+		return snapshot{}, err
+	}
+	return m.snapshotAt(state)
+}
+
+// snapshotAt reads the key ring and the settings for a state that has just been read.
+func (m *Manager) snapshotAt(state *inventory) (s snapshot, err error) {
+	s.state = state
+	if s.ring, err = m.Region.Ring(); err != nil {
+		return s, err
+	}
+	// Each key material has its own wrapping key in the ring, identified by a number, its leaf. Leaves are
+	// assigned in increasing order, so one below nextLeaf that no material uses is no longer needed. A node
+	// saves its ring some time after it applies a deletion, so destroy those leaves in this in-memory ring.
+	onlyLegacyLeaves := state.nextLeaf < keyring.FirstLeaf // those all derive from one master key
+	if !onlyLegacyLeaves {
+		if err := s.ring.DestroyExcept(state.usedLeaves(), state.nextLeaf); err != nil {
+			return s, err
+		}
+	}
+	if s.lock, err = m.Region.Lock(); err != nil {
+		return s, err
+	}
+	if s.settings, err = m.liveSettings(); err != nil {
+		return s, err
+	}
+	s.manifest = describe(s.ring, parseCluster(s.settings))
+	s.Life = max(s.Life, state.info.Life)
+	s.position = state.head()
+	s.Covering = true
+	return s, nil
+}
+
+// descendsFrom reports whether live continues the history from which old was saved, with the same key ring. Every
+// key that old decrypts and live does not was then deleted in that history. A recovery ends it, because it can
+// lose key material or bring back a deletion that was cancelled.
+func (m *Manager) descendsFrom(ctx context.Context, live snapshot, old savedRing) bool {
+	if old.name() != live.name() {
+		return false
+	}
+	found, err := live.state.contains(old.position, m.archivedRecords(ctx))
+	if err != nil {
+		m.Logf("warning: %s may keep deleted keys, because the event archive cannot show where it was saved: %v",
+			old.path, err)
+	}
+	return found
+}
+
+// archivedRecords returns a reader of the Region's event archive, which it opens only when it is used.
+func (m *Manager) archivedRecords(ctx context.Context) keystore.ArchiveReader {
+	return func(archived keystore.Archived, from uint64) iter.Seq2[keystore.Stored, error] {
+		var a *archive.Archive
+		cluster, err := layout.ReadCluster(m.Dir)
+		if err == nil {
+			a, err = archive.Open(ctx, m.Dir.Archive(cluster), m.Name)
+		}
+		if err != nil {
+			return func(yield func(keystore.Stored, error) bool) { yield(keystore.Stored{}, err) }
+		}
+		return a.Past(ctx)(archived, from)
+	}
+}
+
+// lockRingDir locks a ring directory, which must exist.
+func lockRingDir(dir string) (unlock func(), err error) {
+	generations := filepath.Join(dir, generationsDir)
+	if err := os.Mkdir(generations, 0o700); err != nil && !exists(generations) {
+		return nil, err
+	}
+	return layout.Dir(generations).Lock()
+}
+
+// save writes the key ring of live to dir under a new name, and returns the ring as it reads back from there.
+// It then erases the rings that the new one replaces: those that this data directory saved earlier in the same
+// history, and those in pruned. A crash at any step leaves at worst a spare ring, which the next save erases.
+//
+// use describes the backup that needs the ring, and is zero if there is none.
+func (m *Manager) save(
+	ctx context.Context, dir string, live snapshot, use usage, pruned ...savedRing,
+) (*keyring.Ring, error) {
+	unlock, err := lockRingDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	o, err := m.owner()
+	if err != nil {
+		return nil, err
+	}
+	existing, err := savedRings(dir)
+	if err != nil {
+		return nil, err
+	}
+	replaced := slices.Clone(pruned)
+	for _, old := range existing {
+		if o.recorded(old) && m.descendsFrom(ctx, live, old) {
+			replaced = append(replaced, old)
+		}
+	}
+
+	next := savedRing{manifest: live.manifest}
+	next.Owner = strings.ToLower(rand.Text()[:16])
+	next.usage = use.after(replaced)
+	next.path = filepath.Join(dir, generationsDir, next.name()+"+"+next.Owner+".1") // earlier releases need the ".1"
+	ring, err := m.writeRing(o, next, live)
+	if err != nil {
+		return nil, errors.Join(err, m.eraseAndForget(o, dir, next))
+	}
+	if topLevelIsFree(dir, replaced) {
+		if err := m.linkTopLevel(dir, next); err != nil {
+			return nil, err
+		}
+		replaced = slices.DeleteFunc(replaced, func(old savedRing) bool { return old.path == dir }) // a flat ring
+	}
+	return ring, m.eraseAndForget(o, dir, replaced...)
+}
+
+// after returns the usage of a ring that is saved for u, and takes over the backups of the rings that it replaces.
+func (u usage) after(replaced []savedRing) usage {
+	u.First = u.Last
+	for _, old := range replaced {
+		if u.First.IsZero() || old.First.Before(u.First) {
+			u.First = old.First
+		}
+		if old.Last.After(u.Last) {
+			u.Last = old.Last
+		}
+		u.Place = cmp.Or(u.Place, old.Place)
+		// Backups at a former destination never expire, so neither may their key ring.
+		u.Pinned = u.Pinned || old.Pinned || old.Place != u.Place
+	}
+	return u
+}
+
+// writeRing durably creates the directory of next, and returns the ring in it. The record and the manifest come
+// before the keys, so that a later save recognizes whatever a crash leaves of those.
+func (m *Manager) writeRing(o owner, next savedRing, live snapshot) (*keyring.Ring, error) {
+	if err := m.step("record ring"); err != nil {
+		return nil, err
+	}
+	err := m.updateRecord(o, func(r *record) { r.Saved = append(r.Saved, next.Owner) })
+	if err != nil { // a full disk must not stop a backup
+		m.Logf("warning: the key ring in %s will keep deleted keys until `meridian backup prune`: %v", next.path, err)
+	}
+	files := maps.Clone(live.settings)
+	if files[indexFile], err = live.state.index(); err != nil {
+		return nil, err
+	}
+	if files[manifestFile], err = json.MarshalIndent(next.manifest, "", "  "); err != nil {
+		return nil, err
+	}
+	if err := m.step("write manifest"); err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(next.path, 0o700); err != nil {
+		return nil, err
+	}
+	if err := createFiles(next.path, files); err != nil {
+		return nil, err
+	}
+	if err := m.step("write ring"); err != nil {
+		return nil, err
+	}
+	store := layout.NodeDir(next.path).Ring()
+	store.Lock = live.lock
+	if err := store.Create(live.ring, rand.Reader); err != nil { // syncs next.path
+		return nil, err
+	}
+	generations := filepath.Dir(next.path)
+	dir := filepath.Dir(generations)
+	if err := errors.Join(syncDir(generations), syncDir(dir)); err != nil {
+		return nil, err
+	}
+	ring, err := store.Open()
+	if err != nil {
+		return nil, fmt.Errorf("cannot open the new key ring, so the old one is kept: %w", err)
+	}
+	return ring, nil
+}
+
+// eraseAndForget erases key rings in dir, and then removes them from the record.
+func (m *Manager) eraseAndForget(o owner, dir string, rings ...savedRing) error {
+	for _, s := range rings {
+		if err := m.eraseRing(dir, s); err != nil {
+			return err
+		}
+		// An entry without a ring is harmless.
+		_ = m.updateRecord(o, func(r *record) {
+			r.Saved = slices.DeleteFunc(r.Saved, func(id string) bool { return id == s.Owner })
+		})
+	}
+	return nil
+}

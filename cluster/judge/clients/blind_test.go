@@ -3,14 +3,17 @@ package clients_test
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -297,7 +300,9 @@ func recordOneClient(t *testing.T, seed uint64) *history.History {
 	synctest.Test(t, func(t *testing.T) {
 		d := dice{rand.New(rand.NewPCG(seed, 0))}
 		o := setup{regions: []string{east, west}, flags: []string{"--fixed-ids=blind"}}
+		begin := time.Now().Add(5 * time.Second)
 		x := newTraffic(d, o.start(t), o.regions)
+		time.Sleep(time.Until(begin)) // the time that a server needs to start varies
 		x.operations = append(slices.Concat(operationGroups...), slices.Repeat([]string{"DescribeKey"}, 10)...)
 		text = x.recording(func() {
 			for n := range 500 {
@@ -317,7 +322,57 @@ func recordOneClient(t *testing.T, seed uint64) *history.History {
 	mustAccept(t, text)
 	h, err := history.Read(bytes.NewReader(text))
 	kmstest.OK(t, err)
+	serializeSweep(h)
+	for i := range h.Entries {
+		h.Entries[i].Session = "" // depends on how replication was batched, and no request sends one
+	}
 	return h
+}
+
+// serializeSweep puts the reads at the end of a recording, which the Regions serve concurrently, into one order.
+func serializeSweep(h *history.History) {
+	first := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return strings.HasPrefix(e.Client, "sweep ") })
+	reads := h.Entries[first:]
+	line, start := reads[0].Line, reads[0].End
+	slices.SortStableFunc(reads, func(a, b history.Entry) int { return cmp.Compare(a.Region, b.Region) })
+	for i := range reads {
+		reads[i].Line = line + i
+		reads[i].Start = start + int64(2*i)
+		reads[i].End = reads[i].Start + 1
+	}
+}
+
+// TestSeedRepeatsRecording checks what makes TestBlindEditsAreFound deterministic: apart from the names of its
+// secrets, a recording depends only on its seed.
+func TestSeedRepeatsRecording(t *testing.T) {
+	t.Parallel()
+	sizetest.Slow(t)
+	digests := regexp.MustCompile(`"([0-9a-f]{20}|[0-9a-f]{64})"`)
+	lines := func(seed uint64) (all []string) {
+		numbers := map[string]int{}
+		for _, e := range recordOneClient(t, seed).Entries {
+			e.Start, e.End = e.Start/1e6, e.End/1e6
+			text, err := json.Marshal(e)
+			kmstest.OK(t, err)
+			all = append(all, digests.ReplaceAllStringFunc(string(text), func(digest string) string {
+				numbers[digest] = cmp.Or(numbers[digest], len(numbers)+1)
+				return fmt.Sprint(numbers[digest])
+			}))
+		}
+		return all
+	}
+	for n := range sizetest.Budget(t, 1) {
+		seed := uint64(sizetest.Seed(t, 1) + n)
+		first, second := lines(seed), lines(seed)
+		for i := range min(len(first), len(second)) {
+			if first[i] != second[i] {
+				t.Fatalf("seed %d, request %d differs:\n%s\n%s", seed, i, first[i], second[i])
+			}
+		}
+		if len(first) != len(second) {
+			t.Errorf("seed %d gave %d and %d requests", seed, len(first), len(second))
+		}
+	}
 }
 
 // TestBlindEditsAreFound prints the detection rates that docs/reliability.md gives. MERIDIAN_TEST_SIZE is the number of

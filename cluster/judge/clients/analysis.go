@@ -140,6 +140,9 @@ func (a *analysis) addSteps() {
 		a.addIndirectSteps(r)
 		a.addReEncryptError(r)
 	}
+	for _, m := range a.members {
+		a.addExpirySteps(m)
+	}
 	for _, f := range a.families { // the primary Region, the list of replicas, and rotation
 		a.addSharedSteps(f)
 	}

@@ -144,10 +144,17 @@ func Linearizable(h *history.History, o Options) Verdict {
 func Sessions(h *history.History) Verdict { return check(h, Options{}, false).verdict(sessions) }
 
 // Fresh checks read staleness. Reads at the default and strong consistency levels must be current,
-// and reads at bounded=<ms> must be within that bound. At every level, a read must return a value
-// that was written. The verdict's notes give the maximum staleness per level, measured from the
-// acknowledgment of the first missed write.
-func Fresh(h *history.History) Verdict { return check(h, Options{}, false).verdict(fresh) }
+// and reads at bounded=<ms> must be within that bound. The verdict's notes give the maximum staleness
+// per level, measured from the acknowledgment of the first missed write.
+//
+// A value that was never written is not stale, but violates the checker "responses". Fresh then returns that verdict.
+func Fresh(h *history.History) Verdict {
+	found := check(h, Options{}, false)
+	if found.violated(responses) && !found.violated(fresh) {
+		return found.verdict(responses)
+	}
+	return found.verdict(fresh)
+}
 
 // Decrypts checks the requests, in any Region, that present a ciphertext, signature or MAC from the
 // history to its key. None may be rejected as invalid, and Decrypt must return the original plaintext.

@@ -145,29 +145,67 @@ func newDeadlines(initial, unknown *deadline, gaps []interval, settings []settin
 func (a *analysis) dateAt(t int64) (time.Time, bool) {
 	date, at := a.began, int64(0)
 	for _, r := range a.requests {
-		switch {
-		case r.End > t:
-		case r.Answer.Created != 0:
-			date, at = time.Unix(r.Answer.Created, 0), r.End
-		case r.Answer.Deletion != 0:
-			date, at = time.Unix(r.Answer.Deletion, 0).Add(-waitingPeriod(r)), r.End
+		if shown := dateOf(r); r.End <= t && !shown.IsZero() {
+			date, at = shown, r.End
 		}
 	}
 	return date.Add(a.mostElapsed(interval{at, t})), a.detailed && !date.IsZero()
+}
+
+// dateOf returns the Region time that the response of r implies, or zero.
+func dateOf(r *request) time.Time {
+	switch {
+	case r.Answer.Created != 0:
+		return time.Unix(r.Answer.Created, 0)
+	case r.Answer.Deletion != 0:
+		return time.Unix(r.Answer.Deletion, 0).Add(-waitingPeriod(r))
+	}
+	return time.Time{}
+}
+
+// checkDeletionDates checks that each deletion date is one waiting period after its request. It compares the Region
+// time that the date implies with that of the previous response with a date.
+func (a *analysis) checkDeletionDates() {
+	dated := slices.DeleteFunc(slices.Clone(a.requests), func(r *request) bool { return dateOf(r).IsZero() })
+	for i := 1; i < len(dated); i++ {
+		if last, r := dated[i-1], dated[i]; r.Answer.Deletion != 0 && !a.datesAgree(last, r) {
+			const text = "ScheduleKeyDeletion for %s returned the date %s, although the clock showed %s during %s"
+			date, clock := showDate(time.Unix(r.Answer.Deletion, 0)), showDate(dateOf(last))
+			a.report(responses, fmt.Sprintf(text, showPeriod(waitingPeriod(r)), date, clock, last.Operation), last, r)
+		}
+	}
+}
+
+// datesAgree reports whether Region time can have moved from the date of one response to that of a later one.
+func (c *conditions) datesAgree(first, second *request) bool {
+	const slack = retryWindow // a retry gets the date of its first attempt
+	// An advance reaches the Regions at different times, and a restore or a wrong clock can move time backwards.
+	mayDiffer := c.mayJump(first.interval()) || c.mayJump(second.interval())
+	if mayDiffer || len(c.restores) > 0 || second.End >= c.firstSkew {
+		return true
+	}
+	elapsed := dateOf(second).Sub(dateOf(first))
+	most := c.mostElapsed(interval{min(first.Start, second.Start), second.End})
+	if elapsed < -slack || elapsed > most+slack {
+		return false
+	}
+	advance := c.advancePast(first.End, elapsed+slack, first.End)
+	return advance == nil || advance.Until >= second.Start
 }
 
 // showDeadline describes a deadline, and the clock when request r had its response.
 func (a *analysis) showDeadline(d *deadline, r *request) (due, clock string) {
 	elapsed := a.mostElapsed(interval{d.from.End, r.End})
 	due = fmt.Sprintf("%s after %s", showPeriod(d.after), d.from.Operation)
-	clock = fmt.Sprintf("%s after it", showPeriod(elapsed))
+	clock = fmt.Sprintf("%s after %s", showPeriod(elapsed), d.from.Operation)
 	if start, ok := a.dateAt(d.from.End); ok {
-		const layout = "2006-01-02 15:04:05 UTC"
-		due = fmt.Sprintf("on %s (%s)", start.Add(d.after).UTC().Format(layout), due)
-		clock = fmt.Sprintf("when the clock showed %s (%s)", start.Add(elapsed).UTC().Format(layout), clock)
+		due = fmt.Sprintf("on %s (%s)", showDate(start.Add(d.after)), due)
+		clock = fmt.Sprintf("when the clock showed %s (%s)", showDate(start.Add(elapsed)), clock)
 	}
 	return due, clock
 }
+
+func showDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 func showPeriod(d time.Duration) string {
 	if d < 2*day {

@@ -68,6 +68,7 @@ func check(h *history.History, o Options, linearize bool) *findings {
 			a.checkRole(family)
 		}
 		a.checkDecrypts()
+		a.checkDeletionDates()
 	}
 	f.coverage = f.coverageOf(h, requests)
 	return f

@@ -213,6 +213,38 @@ func (m *member) mayLoseMaterial(v interval) bool {
 	})
 }
 
+const expiredUnseen = "imported key material may have expired before the key state showed it"
+
+// addExpirySteps checks that material which has expired stays unusable until the next import. The key state cannot
+// show that, because requests fail from the date of the expiry, and the state changes only later. So the first
+// error counts as a write to a register of its own.
+func (a *analysis) addExpirySteps(m *member) {
+	const expired = "expired"
+	f := m.family
+	if !f.imported {
+		return
+	}
+	o := a.newObject(object{name: m.String(), property: "its material", initial: anyValue, gaps: m.gaps})
+	for _, r := range f.requests {
+		switch {
+		case r.key != m:
+		case r.mayWrite() && (r.op.effect == importMaterial || r.op.effect == create):
+			o.add(stepOf(r).writing(anyValue))
+		case r.op.usage == "" || !r.strong() || r.End >= min(a.firstSkew, f.guaranteedUntil):
+		case r.ok():
+			o.add(stepOf(r).reading(isNot(expired)))
+		case m.showsExpiry(r):
+			o.add(stepOf(r).writing(expired))
+		}
+	}
+}
+
+// showsExpiry reports whether only the loss of the key's material explains the error of r.
+func (m *member) showsExpiry(r *request) bool {
+	s := m.errorStep(r)
+	return s.excuse == expiredUnseen && !m.mayBe(s.expected&^pendingImport, r.interval())
+}
+
 // nextExpiry returns the earliest expiry date that a material may have during v, or nil.
 func (m *member) nextExpiry(v interval) (next *deadline) {
 	for _, x := range m.family.imports {

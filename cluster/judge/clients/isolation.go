@@ -3,6 +3,7 @@ package clients
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -111,6 +112,9 @@ func (a *analysis) checkUniqueKeys(generated map[string]*request) {
 			firstShown[r.Answer.Key] = cmp.Or(firstShown[r.Answer.Key], r)
 		}
 		switch {
+		case strings.HasPrefix(r.Ask.Alias, arn.AWSAliasPrefix), r.Operation == "ReEncrypt" && !r.ok():
+			// The first use of an AWS managed key creates it. A recording omits the SourceKeyId of a ReEncrypt.
+			mayHaveCreated[r.account()] = true
 		case r.op.effect != create:
 		case r.Outcome == history.Unknown:
 			mayHaveCreated[r.account()] = true

@@ -242,7 +242,7 @@ func (m *member) invalidStateStep(r *request) step {
 		r.op.changes(currentMaterial) && f.mayImport:
 		return s.excusing(live, "the error may be about key material that is pending rotation")
 	case usesMaterial && m.mayLoseMaterial(interval{r.floor, r.End}):
-		return s.excusing(live, "imported key material may have expired before the key state showed it")
+		return s.excusing(live, expiredUnseen)
 	case r.op.effect == enable && (r.End >= m.incompleteFrom || (f.mayImport && !f.knowsImports(r.End))):
 		return s.excusing(disabled, "a disabled key may lack its key material")
 	case s.need&updating != 0 && f.unseenHandoffs(r.End) && f.mayImport:

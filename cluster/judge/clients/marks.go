@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -49,13 +50,7 @@ func anyOverlaps(union []interval, v interval) bool {
 // countWhile returns the length of the prefix of list for which in is true. in must be false for all
 // later elements.
 func countWhile[T any](list []T, in func(T) bool) int {
-	n, _ := slices.BinarySearchFunc(list, true, func(item T, _ bool) int {
-		if in(item) {
-			return -1
-		}
-		return 1
-	})
-	return n
+	return sort.Search(len(list), func(i int) bool { return !in(list[i]) })
 }
 
 // conditions holds the faults, operator actions and settings from a history's header and marks.

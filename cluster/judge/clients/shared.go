@@ -131,11 +131,24 @@ func (a *analysis) addHandoffs(f *family) {
 	notUpdating := map[*member]witnessList{}
 	rulesOutUpdating := func(s *step) bool { return s.need&updating == 0 }
 	busyUntil := map[string]int64{} // by target Region, the latest end of the handoffs so far
+	mayAwait := map[string]bool{}   // the Regions that may still await a handoff that was aborted
 	requests := slices.Clone(f.writes["UpdatePrimaryRegion"])
 	slices.SortStableFunc(requests, byStart)
 	for i, r := range requests {
 		oldPrimary, target := r.key, r.Ask.ToRegion
-		if target == r.Region || target == "" { // the primary does not move
+		if target == "" {
+			continue
+		}
+		earlierEnd, hasEarlier := busyUntil[target]
+		hasNext := i+1 < len(requests)
+		overlapsEarlier := hasEarlier && earlierEnd >= r.Start
+		overlapsNext := hasNext && requests[i+1].Start <= r.End
+		// r may have joined the handoff of an overlapping request, or one that no request of the history began.
+		mayJoin := overlapsEarlier || overlapsNext || f.mayJoinUnseen(r)
+		if target == r.Region { // the primary does not move, and a replica accepts this only during a handoff to it
+			if r.ok() && !mayJoin && !mayAwait[target] {
+				f.primary.add(stepOf(r).reading(is(r.Region)))
+			}
 			continue
 		}
 		if _, ok := notUpdating[oldPrimary]; !ok {
@@ -143,14 +156,8 @@ func (a *analysis) addHandoffs(f *family) {
 		}
 		write := stepOf(r).writing(target)
 		write.end = f.handoffEnd(r, notUpdating[oldPrimary])
-		earlierEnd, hasEarlier := busyUntil[target]
 		busyUntil[target] = max(earlierEnd, write.end)
 
-		hasNext := i+1 < len(requests)
-		overlapsEarlier := hasEarlier && earlierEnd >= r.Start
-		overlapsNext := hasNext && requests[i+1].Start <= r.End
-		// r may have joined the handoff of an overlapping request, or one that no request of the history began.
-		mayJoin := overlapsEarlier || overlapsNext || f.mayJoinUnseen(r)
 		// Only the primary can begin a handoff, so a request that began one also reads the register. With
 		// imported key material that is never certain: the state PendingImport can hide a handoff in progress.
 		beganHandoff := r.ok() && !mayJoin && !f.mayImport
@@ -158,6 +165,7 @@ func (a *analysis) addHandoffs(f *family) {
 			f.primary.add(stepOf(r).reading(is(r.Region)))
 		}
 		if mayJoin || a.mayAbort(f, r, write.interval) {
+			mayAwait[target] = true
 			write.optional = true
 			write.end = r.End // an optional write can still take effect after its end
 		}

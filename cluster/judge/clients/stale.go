@@ -24,6 +24,8 @@ type readChecker[V comparable] struct {
 	// seen holds what each session has seen, in order of time, each newer than the last. A session is a
 	// client at the level session, or a Region's view of a shared property.
 	seen map[string][]progress[V]
+	// wrong holds the reads that were reported. To contradict one of them is no further violation.
+	wrong map[*step]bool
 }
 
 // progress is the newest change that a session had made or seen when a step ended. It is the anchor
@@ -87,6 +89,7 @@ func (o *object) excuseForValue(w window[string], s *step) string {
 
 func (rc *readChecker[V]) check(steps []*step) (notLinearizable bool) {
 	rc.seen = map[string][]progress[V]{}
+	rc.wrong = map[*step]bool{}
 	for _, s := range steps {
 		reads, writes := s.read != nil, s.write != nil
 		if rc.keyState {
@@ -136,7 +139,10 @@ func (rc *readChecker[V]) checkRead(s *step) bool {
 	source, explained := rc.find(allowed, s)
 	rc.count(s)
 	if !explained {
-		rc.reportWindow(s, allowed)
+		if !rc.wrong[allowed.lastKnown.step] {
+			rc.wrong[s] = true
+			rc.reportWindow(s, allowed)
+		}
 		return false
 	}
 	s.req.excuse(cmp.Or(excuseForSource(source.step), rc.excuse(allowed, s)))
@@ -269,8 +275,8 @@ func (rc *readChecker[V]) conflict(earlier, s *step) string {
 
 // reportWindow records the violation for read s, whose value the object cannot have had in w, the window
 // of time that the read may see. The violation goes to the checker of the guarantee that it breaks:
-// converged, replicated, linearizable or fresh. That depends on the kind of read, and on whether the value
-// is stale or was never written. Each checker keeps only its first violation.
+// converged, replicated, linearizable, fresh or responses. That depends on the kind of read, and on whether
+// the value is stale or was never written. Each checker keeps only its first violation.
 func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 	name, level := rc.object.name, s.req.level
 	checker := fresh
@@ -300,6 +306,7 @@ func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 		text = fmt.Sprintf("a read of %s at consistency level %q was stale by at least %v: %s",
 			name, level, rc.age(s), conflict)
 	default:
+		checker = responses
 		text = fmt.Sprintf("a read of %s at consistency level %q is wrong: %s", name, level, unexplained)
 	}
 	if !rc.violated(checker) {
@@ -308,7 +315,7 @@ func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 	}
 	// A stale read that had to be linearizable violates the freshness guarantee as well.
 	staleStrongRead := checker == linearizable && wasWritten && !s.req.mutating && rc.age(s) > 0
-	if staleStrongRead || (checker == fresh && wasWritten) {
+	if staleStrongRead || checker == fresh {
 		rc.staleness[level] = max(rc.staleness[level], rc.age(s))
 	}
 	if staleStrongRead && !rc.violated(fresh) {

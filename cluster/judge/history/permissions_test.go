@@ -26,3 +26,16 @@ func TestPermissions(t *testing.T) {
 		}
 	}
 }
+
+func TestPolicyWithUniqueIDIsUnknown(t *testing.T) {
+	for principal, unknown := range map[string]bool{
+		"AROAEXAMPLEOFADELETED":                         true,
+		"AROAEXAMPLEOFADELETED:session":                 true,
+		"arn:aws:sts::111122223333:assumed-role/app/s1": false,
+	} {
+		got := digest("key").ofPolicy(`{"Statement":{"Principal":{"AWS":"` + principal + `"}}}`)
+		if (got == UnknownPolicy) != unknown {
+			t.Errorf("%s: recorded as %q", principal, got)
+		}
+	}
+}

@@ -19,7 +19,7 @@ const UnknownPolicy = "unknown"
 
 var (
 	rootPrincipal = regexp.MustCompile(`"arn:([a-z-]+):iam::([0-9]{12}):root"`)
-	uniqueID      = regexp.MustCompile(`"A(ID|RO)A[A-Z0-9]{12,}"`)
+	uniqueID      = regexp.MustCompile(`"A(ID|RO)A[A-Z0-9]{12,}(:[^"]+)?"`) // a session's ID ends with its name
 )
 
 func (d digest) ofPolicy(text string) string {

@@ -121,11 +121,7 @@ func (r *Recorder) write(v any) {
 }
 
 // Close flushes buffered entries and returns the first write error, if any.
-func (r *Recorder) Close() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return errors.Join(r.err, r.w.Flush())
-}
+func (r *Recorder) Close() error { return r.Flush() }
 
 // An Exchange is an HTTP request and its response, as seen by a proxy between the client and the
 // service.

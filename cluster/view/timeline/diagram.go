@@ -3,6 +3,7 @@ package timeline
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -66,12 +67,11 @@ func (d *Diagram) Draw(e *Entry) error {
 // line.
 func (d *Diagram) header(b *strings.Builder) {
 	if !d.compact {
-		var line strings.Builder
-		line.WriteString(strings.Repeat(" ", timeWidth))
-		for _, name := range d.regions {
-			line.WriteString(pad(truncate(name, d.column-1), d.column))
+		l := newLine(d.width)
+		for i, name := range d.regions {
+			l.put(d.lane(i), truncate(name, d.column-1), plainStyle)
 		}
-		fmt.Fprintf(b, "%s\n", strings.TrimRight(line.String(), " "))
+		l.write(b, false)
 		return
 	}
 	for i := range d.regions {
@@ -101,9 +101,9 @@ func (d *Diagram) blank(lanes int) *line {
 //	12:00:00.000 ●◀─┤  text                 (compact)
 func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 	// Lanes are numbered from 0, and d.lane gives the x position of each. -1 means no cause, or a hidden Region.
-	eventLane, causeLane := d.index(e.Region), -1
+	eventLane, causeLane := slices.Index(d.regions, e.Region), -1
 	if e.From != nil {
-		causeLane = d.index(e.From.Region)
+		causeLane = slices.Index(d.regions, e.From.Region)
 	}
 	hasArrow := causeLane >= 0 && causeLane != eventLane
 	markerX := d.lane(max(eventLane, 0)) // an event of a hidden Region goes on the first lane
@@ -158,15 +158,6 @@ func (d *Diagram) arrow(l *line, from, to, end int) {
 	l.put(stop, head, arrowStyle)
 }
 
-func (d *Diagram) index(region string) int {
-	for i, name := range d.regions {
-		if name == region {
-			return i
-		}
-	}
-	return -1
-}
-
 func (d *Diagram) text(e *Entry) string {
 	text := e.Text
 	if d.keys && e.Key != "" {
@@ -178,7 +169,7 @@ func (d *Diagram) text(e *Entry) string {
 	if e.From == nil {
 		return text
 	}
-	if d.index(e.From.Region) < 0 {
+	if !slices.Contains(d.regions, e.From.Region) {
 		text += " from " + e.From.Region
 	}
 	if latency, ok := e.latency(); ok {
@@ -229,8 +220,4 @@ func truncate(s string, width int) string {
 		return string(runes[:width-1]) + "…"
 	}
 	return s
-}
-
-func pad(s string, width int) string {
-	return s + strings.Repeat(" ", max(0, width-utf8.RuneCountInString(s)))
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
@@ -71,10 +72,8 @@ func (x *Export) mermaid(e *Entry) error {
 }
 
 func (x *Export) participant(region string) string {
-	for i, name := range x.regions {
-		if name == region {
-			return fmt.Sprintf("R%d", i+1)
-		}
+	if i := slices.Index(x.regions, region); i >= 0 {
+		return fmt.Sprintf("R%d", i+1)
 	}
 	return ""
 }

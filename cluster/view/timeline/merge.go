@@ -3,7 +3,6 @@ package timeline
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -141,7 +140,7 @@ func (m *Merger) choose(p WaitMode) (string, bool) {
 		if p != WaitNone && m.awaitsCause(&q.events[0]) {
 			best = &blocked
 		}
-		if *best == "" || strings.Compare(q.events[0].Time, m.queues[*best].events[0].Time) < 0 {
+		if *best == "" || q.events[0].Time < m.queues[*best].events[0].Time {
 			*best = name
 		}
 	}
@@ -178,7 +177,9 @@ func (m *Merger) emit(q *queue, e *item) Entry {
 		if s := m.find(msg); s != nil {
 			at := s.at
 			entry.From = &at
-			mergeClock(q.clock, s.clock)
+			for name, n := range s.clock {
+				q.clock[name] = max(q.clock[name], n)
+			}
 		}
 	}
 	if !entry.Hidden {
@@ -189,12 +190,6 @@ func (m *Merger) emit(q *queue, e *item) Entry {
 		m.remember(msg, sentMessage{msg.version, Origin{e.Region, msg.String(), e.Seq, e.I, e.Time}, entry.Clock})
 	}
 	return entry
-}
-
-func mergeClock(clock, other map[string]uint64) {
-	for name, n := range other {
-		clock[name] = max(clock[name], n)
-	}
 }
 
 func (m *Merger) remember(msg message, s sentMessage) {

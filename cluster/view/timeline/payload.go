@@ -27,6 +27,7 @@ type payload struct {
 		SV      uint64 `json:"sv"`
 		State   string `json:"state"`
 		Applied string `json:"applied"`
+		Ready   uint32 `json:"ready"` // the handoff attempt to which the replica consents, or 0
 	} `json:"status"`
 	Region     string   `json:"region"`
 	Reason     string   `json:"reason"`
@@ -112,8 +113,12 @@ func summary(e *control.Event, data *payload) string {
 	}
 	switch e.Type {
 	case "StatusReceived":
-		if data.Status != nil { // Applied is the key record version that the replica has
-			add("%d: %s at %s", data.Status.SV, data.Status.State, data.Status.Applied)
+		switch s := data.Status; { // Applied is the key record version that the replica has
+		case s == nil:
+		case s.Ready > 0 && s.State == "Enabled": // State is the stored one, which the API shows as Updating
+			add("%d: Updating at %s, consents to attempt %d", s.SV, s.Applied, s.Ready)
+		default:
+			add("%d: %s at %s", s.SV, s.State, s.Applied)
 		}
 	case "StatusAdvanced":
 		add("%d", data.SV)

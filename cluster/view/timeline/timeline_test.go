@@ -432,3 +432,16 @@ func TestOlder(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusSummaryShowsConsent(t *testing.T) {
+	for status, want := range map[string]string{
+		`"state":"Enabled"`:           "StatusReceived 4: Enabled at 1.3",
+		`"state":"Enabled","ready":1`: "StatusReceived 4: Updating at 1.3, consents to attempt 1",
+	} {
+		e := control.Event{Type: "StatusReceived", Data: json.RawMessage(`{"status":{"sv":4,"applied":"1.3",` + status + `}}`)}
+		f := parsePayload(&e)
+		if got := summary(&e, &f); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}

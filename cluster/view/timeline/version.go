@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 )
@@ -31,15 +32,8 @@ func parse(s string) version {
 
 // before reports whether v is older than w.
 func (v version) before(w version) bool {
-	switch {
-	case v.gen != w.gen:
-		return v.gen < w.gen
-	case v.by != w.by:
-		return v.by < w.by
-	case v.epoch != w.epoch:
-		return v.epoch < w.epoch
-	}
-	return v.seq < w.seq
+	byGeneration := cmp.Or(cmp.Compare(v.gen, w.gen), cmp.Compare(v.by, w.by))
+	return cmp.Or(byGeneration, cmp.Compare(v.epoch, w.epoch), cmp.Compare(v.seq, w.seq)) < 0
 }
 
 // Older reports whether key record version a precedes b. Both are in string form, such as "1.2".

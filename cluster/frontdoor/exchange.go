@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
@@ -66,6 +67,7 @@ func (x *exchange) fail(apiErr *kmsapi.Error) response {
 // setOutcome notes the response that the client gets.
 func (x *exchange) setOutcome(resp response) {
 	x.outcome.Status, x.outcome.Body = resp.Status, resp.Body
+	x.outcome.Authenticated = resp.Header.Get(awsjson.AccountHeader) != ""
 	if resp.Status >= http.StatusBadRequest {
 		x.outcome.Error = kmsapi.ParseError(resp.Status, resp.Body)
 	}

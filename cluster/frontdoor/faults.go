@@ -125,10 +125,12 @@ func (d *Door) serveKMS(x *exchange) (resp response) {
 	if x.outcome.Injected == rules.LostResponse {
 		resp = response{}
 	}
-	if resp.Status == http.StatusOK {
+	if x.r.Context().Err() == nil { // otherwise the client has left, and gets no response
+		x.setOutcome(resp)
+	}
+	if x.outcome.Status == http.StatusOK {
 		d.rules.Succeeded(&x.Request)
 	}
-	x.setOutcome(resp)
 	d.logCall(x)
 	return resp
 }

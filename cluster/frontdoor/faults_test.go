@@ -329,3 +329,22 @@ func TestCallsWithoutANodeHaveAnAccount(t *testing.T) {
 		f.checkLog("ListKeys", "500 KMSInternalException")
 	})
 }
+
+func TestClientThatLeftGetsNoStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, leave := context.WithCancel(t.Context())
+		// The client leaves before the node's turn. A node in the gateway's process responds all the same.
+		leaveFirst := func(served context.Context, _ *rules.Request, next func() rules.Response) {
+			leave()
+			<-served.Done()
+			next()
+		}
+		var calls rules.Log
+		c := bubbletest.Serve(t, bubbletest.Options{Door: frontdoor.Config{Calls: &calls, Intercept: leaveFirst}})
+		_, err := c.KMS("us-east-1").Trying(1).ListKeys(ctx, &kms.ListKeysInput{})
+		synctest.Wait()
+		if logged, _ := calls.Calls(rules.Filter{}); err == nil || len(logged) != 1 || logged[0].Status != 0 {
+			t.Errorf("the client got %v, but the log has %+v", err, logged)
+		}
+	})
+}

@@ -2,11 +2,14 @@ package rules
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // LogSize is the number of latest requests that a Log retains.
@@ -31,6 +34,7 @@ type Call struct {
 	ImpliedKey   string    `json:"impliedKey,omitempty"` // without keyId: of a failed request's ciphertext, or new
 	Status       int       `json:"status"`               // 0 if the client got no response
 	Error        string    `json:"error"`                // error code; empty on success
+	Message      string    `json:"message,omitempty"`    // of an error that no node has authenticated or audited
 	Injected     Effect    `json:"injected"`             // empty if no rule changed the outcome
 	Rule         string    `json:"rule,omitempty"`       // ID of the fault rule that changed the outcome
 	RequestID    string    `json:"requestId"`
@@ -210,15 +214,20 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 	if key == nil {
 		implied = impliedKey(req, resp)
 	}
-	var code string
+	var code, message string
 	if resp.Error != nil {
 		code = resp.Error.Code
+	}
+	// Other messages may quote secrets of the request, which only the audit log can redact.
+	if resp.Error != nil && !resp.Authenticated && code != kmsapi.IncompleteSignatureException {
+		message = fmt.Sprintf("%.*s", maxLogged, resp.Error.Message)
 	}
 	call := Call{
 		Time:       start,
 		Region:     req.Region,
 		Operation:  req.Operation,
 		Status:     resp.Status,
+		Message:    message,
 		Injected:   resp.Injected,
 		ImpliedKey: implied,
 		Rule:       resp.Rule,
@@ -252,10 +261,11 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 func impliedKey(req *Request, resp Response) string {
 	var keys []keyRef
 	if resp.Status != http.StatusOK && req.Fields.ciphertext != nil {
-		keys = (&Fields{ciphertext: req.Fields.ciphertext}).keys()
+		keys = req.Fields.keys() // the ciphertext's comes last; an asymmetric ciphertext names none
 	}
 	if len(keys) > 0 {
-		return keys[0].name
+		name := keys[len(keys)-1].name
+		return name[:min(len(name), maxLogged)]
 	}
 	if req.Operation != "CreateKey" {
 		return ""

@@ -106,3 +106,22 @@ func TestLogHasTheSDKsLimitOfAttempts(t *testing.T) {
 		}
 	}
 }
+
+func TestLogKeepsOnlyMessagesThatCannotQuoteSecrets(t *testing.T) {
+	for _, c := range []struct {
+		code          string
+		authenticated bool
+		want          string
+	}{
+		{kmsapi.InvalidSignatureException, false, "text"},
+		{kmsapi.IncompleteSignatureException, false, ""},
+		{kmsapi.ValidationException, true, ""},
+	} {
+		var l Log
+		resp := Response{Status: 400, Error: kmsapi.Errorf(c.code, "text"), Authenticated: c.authenticated}
+		l.Append(&Request{}, resp, time.Time{})
+		if calls, _ := l.Calls(Filter{}); calls[0].Message != c.want {
+			t.Errorf("%s: logged the message %q, want %q", c.code, calls[0].Message, c.want)
+		}
+	}
+}

@@ -1,6 +1,8 @@
 package keyengine
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -75,10 +77,7 @@ func pairsOf(context map[string]string) []Pair {
 }
 
 func comparePairs(a, b Pair) int {
-	if c := strings.Compare(a.Name, b.Name); c != 0 {
-		return c
-	}
-	return strings.Compare(a.Value, b.Value)
+	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Value, b.Value))
 }
 
 // contextOf converts pairs back to an encryption context map.
@@ -109,9 +108,19 @@ func (g *Grant) WhyNot(op string, context map[string]string) string {
 	case !slices.Contains(g.Operations, op):
 		return "the operation " + op + " is not among " + strings.Join(g.Operations, ", ")
 	case takesContext(op) && !g.matches(context):
-		return "the encryption context does not meet the grant's constraints"
+		return "the encryption context does not meet the grant's constraints" +
+			showPairs(" EncryptionContextEquals", g.Equals) + showPairs(" EncryptionContextSubset", g.Subset) +
+			": it is" + cmp.Or(showPairs("", pairsOf(context)), " empty")
 	}
 	return ""
+}
+
+// showPairs returns label followed by the pairs, or "" if there are none.
+func showPairs(label string, pairs []Pair) (text string) {
+	for _, p := range pairs {
+		text = cmp.Or(text, label) + fmt.Sprintf(" %q=%q", p.Name, p.Value)
+	}
+	return text
 }
 
 // takesContext reports whether a grant's encryption context constraints apply to op.

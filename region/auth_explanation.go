@@ -40,6 +40,8 @@ type Explanation struct {
 	Wrong     []string   `json:"wrong,omitempty"`   // problems in the submitted policy, with line numbers
 	Soft      bool       `json:"soft,omitempty"`    // denied, but let through in audit-only mode
 	Near      []NearMiss `json:"near,omitempty"`    // statements and grants that nearly matched
+	// Tested holds the conditions of the statement By, each with the request's values.
+	Tested []string `json:"tested,omitempty"`
 }
 
 // NearMiss is a policy statement or grant that matched except for the checks listed in Failed.
@@ -53,7 +55,7 @@ type NearMiss struct {
 func NewExplanation(d keyengine.AuthDecision) Explanation {
 	e := Explanation{
 		Action: d.Action, Resource: d.Resource, Principal: d.Principal,
-		Allowed: d.Allowed, Reason: d.Reason.String(), Message: d.Message, Soft: d.Soft,
+		Allowed: d.Allowed, Reason: d.Reason.String(), Message: d.Message, Soft: d.Soft, Tested: d.Conditions,
 	}
 	e.noteUnsupported(d.Unsupported)
 	if d.By.Layer != 0 {
@@ -104,7 +106,7 @@ func (l *decisionLog) add(d keyengine.AuthDecision) {
 }
 
 // setExplainHeader writes the request's authorization decisions to the response header. It omits
-// near misses (statements and grants that almost matched) as needed to fit in maxExplanation.
+// near misses (statements and grants that almost matched) and conditions as needed to fit in maxExplanation.
 func setExplainHeader(call *kmsapi.Call) {
 	decisions, ok := call.Judgements.(*decisionLog)
 	if !ok || call.ResponseHeader(HeaderExplain) != "" {
@@ -125,26 +127,29 @@ func setExplainHeader(call *kmsapi.Call) {
 			call.Set(HeaderExplain, text)
 			return
 		}
-		if !dropNearMiss(list) {
+		if !dropDetail(list) {
 			return
 		}
 	}
 }
 
-// dropNearMiss removes one near miss (a statement or grant that almost matched) from the
-// explanation that has the most of them. It returns false if none is left.
-func dropNearMiss(list []Explanation) bool {
-	most := 0
+// dropDetail removes one near miss or else one condition from the explanation that has the most of
+// them. It returns false if none is left.
+func dropDetail(list []Explanation) bool {
+	e := &list[0]
 	for i := range list {
-		if len(list[i].Near) > len(list[most].Near) {
-			most = i
+		if len(list[i].Near)+len(list[i].Tested) > len(e.Near)+len(e.Tested) {
+			e = &list[i]
 		}
 	}
-	n := len(list[most].Near)
-	if n == 0 {
+	switch {
+	case len(e.Near) > 0:
+		e.Near = e.Near[:len(e.Near)-1]
+	case len(e.Tested) > 0:
+		e.Tested = e.Tested[:len(e.Tested)-1]
+	default:
 		return false
 	}
-	list[most].Near = list[most].Near[:n-1]
 	return true
 }
 

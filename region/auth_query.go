@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
+	"github.com/meridian-kms/meridian/region/audit"
 )
 
 // AccessQuery asks whether a principal would be allowed to perform an action.
@@ -182,4 +183,46 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	}
 	e.noteUnsupported(doc.UnsupportedKeys())
 	return doc, e
+}
+
+// ServedRequest is one permission of a request in the Region's own audit log.
+type ServedRequest struct {
+	RecordedRequest
+	Operation  string         `json:"operation"`
+	Parameters map[string]any `json:"parameters"`       // as in the audit record
+	Resource   string         `json:"resource"`         // if Key is empty: "*" or the ARN of an alias
+	AtMillis   int64          `json:"at"`               // Region time
+	Denial     string         `json:"denial,omitempty"` // the error message, or empty if it was authorized
+}
+
+// ExplainServed authorizes a request again on v, the state that served it, and explains the decision.
+func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanation, err error) {
+	facts, _ := r.recordedFacts(q.AtMillis, &q.RecordedRequest)
+	auth := facts.Asker
+	auth.Input, auth.Explain = audit.Input(q.Operation, q.Parameters), true
+	var missing []string
+	auth.Evaluate = func(request *policy.Request, all *policy.Policies) policy.Decision {
+		request.Resource.Sealed = strings.Contains(q.Denial, "this ciphertext") // affects only the message
+		_, missing = policy.EvaluatePartial(request, all, q.lacks)
+		return policy.Explain(request, all)
+	}
+	auth.Decided = func(d keyengine.AuthDecision) { e = NewExplanation(d) }
+	if q.Key == "" {
+		err = v.AuthorizeResource(facts, q.Permission, q.Resource)
+	} else {
+		err = v.CheckPermission(facts, q.Permission, q.Key)
+	}
+	switch {
+	case e.Reason == "": // no policy was evaluated
+		return e, err
+	case e.Soft && q.Denial == "":
+		e.addNote("the request went ahead because authorization is soft")
+	case e.Message != q.Denial:
+		e.addNote("this result differs from the response: " +
+			"the identity file has changed since, or something that is not recorded decided")
+	}
+	if len(missing) > 0 {
+		e.addNote("the result depends on what is not recorded, and shown as absent: " + strings.Join(missing, ", "))
+	}
+	return e, nil
 }

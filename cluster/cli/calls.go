@@ -3,6 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -10,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 func (a *app) calls() *cobra.Command {
@@ -19,7 +23,8 @@ func (a *app) calls() *cobra.Command {
 		Short: "List the KMS requests that the gateway received",
 		Long: `Lists the latest 10,000 KMS requests, oldest first, and with --account also that account's older
 ones that the log still has. Each retry of an SDK is a separate line. The log is kept in memory, and
-a reset or a restart of the gateway clears it.`,
+a reset or a restart of the gateway clears it. If a listed request was denied, the last line is the
+command that explains the latest denial.`,
 		Example: `  meridian calls
   meridian calls --operation Decrypt -o json | jq '.calls | length'`,
 		Args: exactly(0),
@@ -36,7 +41,14 @@ a reset or a restart of the gateway clears it.`,
 				a.note("no matching requests")
 				return nil
 			}
-			return a.show(log, callTable(log.Calls))
+			text := callTable(log.Calls)
+			for _, c := range slices.Backward(log.Calls) {
+				if c.Error == kmsapi.AccessDeniedException {
+					text += fmt.Sprintf("next: %s explain %d\n", a.commandPrefix(), c.Seq)
+					break
+				}
+			}
+			return a.show(log, text)
 		}),
 	}
 	f := cmd.Flags()
@@ -51,13 +63,16 @@ func callTable(calls []rules.Call) string {
 	return view.Table(func(row func(string, ...any)) {
 		row("SEQ\tTIME\tREGION\tACCOUNT\tOPERATION\tRESULT\tINJECTED\tLATENCY\tKEY")
 		for _, c := range calls {
-			result := cmp.Or(c.Error, strconv.Itoa(c.Status))
-			if c.Status == 0 {
-				result = "no response"
-			}
 			row("%d\t%s\t%s\t%s\t%s\t%s\t%s\t%.1fms\t%s",
-				c.Seq, c.Time.Format("15:04:05.000"), c.Region, cmp.Or(c.Account, "-"),
-				c.Operation, result, cmp.Or(string(c.Injected), "-"), c.LatencyMs, cmp.Or(c.KeyID, "-"))
+				c.Seq, c.Time.Format("15:04:05.000"), c.Region, cmp.Or(c.Account, "-"), c.Operation,
+				callResult(c), cmp.Or(string(c.Injected), "-"), c.LatencyMs, cmp.Or(c.KeyID, c.ImpliedKey, "-"))
 		}
 	})
+}
+
+func callResult(c rules.Call) string {
+	if c.Status == 0 && c.Seq > 0 { // the audit log has no statuses
+		return "no response"
+	}
+	return cmp.Or(c.Error, strconv.Itoa(cmp.Or(c.Status, http.StatusOK)))
 }

@@ -3,12 +3,19 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/url"
 	"os"
+	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/policy"
@@ -19,11 +26,16 @@ import (
 func (a *app) explain() *cobra.Command {
 	var o explainFlags
 	cmd := &cobra.Command{
-		Use:   "explain --principal ARN --action kms:ACTION [--key KEY] | explain --policy FILE",
-		Short: "Explain why a request would be allowed or denied",
-		Long: `Evaluates authorization for a request without executing it. Shows the policy statement or grant
-that determined the result, and those that almost matched.
+		Use:   "explain [REQUEST] | explain --principal ARN --action kms:ACTION | explain --policy FILE",
+		Short: "Explain why a request was denied or failed, or would be denied",
+		Long: `Shows the policy statement or grant that decides a request, the conditions that it tests, and the
+statements and grants that almost match.
 
+REQUEST is a request's number in "meridian calls", or its request ID. The default is the latest
+denied request, in --region if that is set. It is evaluated with the key's policy and grants of
+that time. For another failure, explain shows the error's message and any fault rule behind it.
+
+--principal and --action evaluate a request that was never sent.
 --principal is the ARN of an account root, user, role or role session, a unique ID, or a service
 name. --key is a key ID, alias or ARN; omit it for actions that take no key. --context sets
 condition keys (names starting with aws: or kms:) and encryption context entries.
@@ -35,13 +47,18 @@ from the current identity file.
 --policy validates a key policy file and locates any principal for which AWS would reject it.
 Combined with a principal, an action and a key, the file is used instead of the key's policy.
 
-Exit codes: 0 allowed; 1 denied, or the --policy file is invalid.`,
-		Example: `  meridian explain --principal arn:aws:iam::111122223333:user/alice --action kms:Decrypt --key alias/app --context app=x
+Exit codes: 0 allowed; 1 denied or failed, or the --policy file is invalid; 2 no such request.`,
+		Example: `  meridian explain
+  meridian explain 12
+  meridian explain --principal arn:aws:iam::111122223333:user/alice --action kms:Decrypt --key alias/app --context app=x
   meridian explain --principal arn:aws:iam::111122223333:role/r --action kms:CreateKey --region eu-west-1 -o json
   meridian explain --principal arn:aws:iam::111122223333:root --action kms:Encrypt --key 1234abcd-12ab-34cd-56ef-1234567890ab --as-of 42
   meridian explain --policy policy.json`,
-		Args: exactly(0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args: between(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 || !slices.ContainsFunc([]string{"principal", "action", "policy"}, cmd.Flags().Changed) {
+				return a.explainServed(cmd, args, o.region)
+			}
 			hasRequest := o.query.Principal != "" && o.query.Action != ""
 			onlyPolicy := o.policyFile != "" && o.query.Principal == "" && o.query.Action == ""
 			if !hasRequest && !onlyPolicy {
@@ -67,6 +84,53 @@ Exit codes: 0 allowed; 1 denied, or the --policy file is invalid.`,
 		"strong reflects all acknowledged writes; eventual uses any node's local state")
 	f.StringVar(&o.asOf, "as-of", "", "evaluate as of a log sequence number or a time (RFC 3339)")
 	return cmd
+}
+
+// explainServed explains a request that the server has seen. It fails unless that request succeeded.
+func (a *app) explainServed(cmd *cobra.Command, args []string, region string) error {
+	describesRequest := strings.Fields("principal action policy key via-service context grant-token consistency as-of")
+	if slices.ContainsFunc(describesRequest, cmd.Flags().Changed) || slices.Contains(args, "") {
+		return fmt.Errorf("%w: give a REQUEST from `meridian calls` and at most --region, "+
+			"or describe a request with --principal and --action", cluster.ErrUsage)
+	}
+	var x controlapi.ExplainedRequest
+	path := "/explain?" + url.Values{"request": args, "region": {region}}.Encode()
+	err := a.preferGateway(cmd.Context(), func(api *controlapi.Client) error {
+		return api.Do(cmd.Context(), http.MethodGet, path, nil, &x)
+	})
+	if err != nil {
+		return err
+	}
+	if err := a.show(x, explainedText(x)); err != nil {
+		return err
+	}
+	if callResult(x.Request) != strconv.Itoa(http.StatusOK) {
+		return errReported
+	}
+	return nil
+}
+
+func explainedText(x controlapi.ExplainedRequest) string {
+	c := x.Request
+	text := escape.Sprintf("%s in %s at %s, request ID %s: %s\n",
+		c.Operation, c.Region, c.Time.Format(time.TimeOnly), c.RequestID, callResult(c))
+	if c.Message != "" {
+		text += escape.Sprintf("error: %s\n", c.Message)
+	}
+	if c.Rule != "" {
+		text += escape.Sprintf("fault: %s, injected by rule %s\n", c.Injected, c.Rule)
+	} else if c.Injected != "" {
+		text += escape.Sprintf("fault: %s\n", c.Injected)
+	}
+	if x.ExplainResponse != nil {
+		decision := *x.ExplainResponse
+		decision.Message = "" // that of the response is above
+		text += view.Reasons(decision)
+	}
+	if x.Caveat != "" {
+		text += escape.Sprintf("note:  %s\n", x.Caveat)
+	}
+	return text
 }
 
 // explainFlags holds the flags of `meridian explain`.

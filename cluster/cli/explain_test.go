@@ -2,9 +2,11 @@ package cli
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
 )
 
 func TestExplainRejectsMalformedContext(t *testing.T) {
@@ -14,4 +16,42 @@ func TestExplainRejectsMalformedContext(t *testing.T) {
 			t.Errorf("--context %s: got %v, want a usage error", pair, err)
 		}
 	}
+}
+
+// TestExplainServedRequests runs each command with --data and with --endpoint.
+func TestExplainServedRequests(t *testing.T) {
+	f := newKeyFixture(t)
+	run := func(command string, code int, want string) {
+		t.Helper()
+		for _, target := range [][]string{{"--data", f.data}, {"--endpoint", f.url}} {
+			runWithEnv(nil, append(strings.Fields(command), target...)...).want(t, code, want)
+		}
+	}
+	fail := func(operation string, input map[string]any) {
+		t.Helper()
+		kms := endpoint.Endpoint{URL: f.url}
+		if resp, err := kms.Call(t.Context(), "us-east-1", operation, input); err != nil || resp.Code == "" {
+			t.Fatalf("%s: %v, %v", operation, resp, err)
+		}
+	}
+	run("explain", 2, "found no request that was denied")
+
+	encrypted := f.call(t, "Encrypt", map[string]any{"KeyId": f.key, "Plaintext": "eA=="})
+	f.call(t, "PutKeyPolicy", map[string]any{"KeyId": f.key, "Policy": `{"Statement": [
+		{"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"},
+		{"Effect": "Deny", "Principal": "*", "Action": "kms:Decrypt", "Resource": "*",
+		 "Condition": {"Null": {"kms:EncryptionContext:app": "true"}}}]}`})
+	fail("Decrypt", map[string]any{"CiphertextBlob": endpoint.Text(encrypted, "CiphertextBlob")})
+	run("rule add outage --operation ListKeys", 0, "")
+	fail("ListKeys", map[string]any{})
+
+	run("calls --operation Decrypt", 0, f.key+"\nnext: ")
+	run("calls", 0, " explain 6\n")
+	run("explain", 1, "line 3\n       condition Null kms:EncryptionContext:app \"true\": it is absent\n")
+	run("explain 6 -o json", 1, `"reason": "explicit-deny"`)
+	run("explain 4", 0, "allowed")
+	run("explain 7", 1, "fault: outage, injected by rule r1")
+	run("explain 8", 2, "found no request 8")
+	run("explain --region eu-west-1", 2, "found no request that was denied")
+	run("explain 6 --action kms:Encrypt", 2, "give a REQUEST")
 }

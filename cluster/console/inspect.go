@@ -67,6 +67,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 		"GET requests":       listRequests,
 		"GET audit":          getAudit,
 		"GET state":          getState,
+		"GET explain":        forwardTo("/explain"),
 		"GET rules":          forwardTo("/rules"),
 		"POST rules":         forwardTo("/rules"),
 		"DELETE rules/{id}":  forwardTo("/rules"),

@@ -39,7 +39,7 @@ func forwardTo(collection string) func(inspectRequest) (any, error) {
 			defer r.console.page.Expire()
 		}
 		var result json.RawMessage
-		err := r.control(r.Method, path, body, &result)
+		err := r.control(r.Method, path+"?"+r.URL.RawQuery, body, &result)
 		return result, err
 	}
 }

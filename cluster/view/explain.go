@@ -32,7 +32,14 @@ func Reasons(r control.ExplainResponse) string {
 	}
 	escape.Fprintf(&b, "%s (%s): %s, %s, ", verdict, r.Reason, r.Principal, r.Action)
 	escape.Fprintf(&b, "on %s in %s at record %d\n", r.Resource, r.Region, r.Seq)
-	for _, line := range [][2]string{{"by:   ", r.By}, {"via:  ", r.Via}, {"error:", r.Message}, {"note: ", r.Note}} {
+	if r.Reason == "no-key-policy" { // the error message may conceal this
+		r.By = "no statement of the key policy, and no grant, allows the request"
+	}
+	lines := [][2]string{{"by:   ", r.By}}
+	for _, condition := range r.Tested {
+		lines = append(lines, [2]string{"      ", condition})
+	}
+	for _, line := range append(lines, [][2]string{{"via:  ", r.Via}, {"error:", r.Message}, {"note: ", r.Note}}...) {
 		if line[1] != "" {
 			escape.Fprintf(&b, "%s %s\n", line[0], line[1])
 		}

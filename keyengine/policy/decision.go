@@ -15,6 +15,8 @@ type Decision struct {
 	// Via locates the key policy statement or grant that leaves the decision to the caller's own
 	// policies, or is zero if there is none.
 	Via Where
+	// Conditions describes each condition of the statement By, with the request's values. Only Explain sets it.
+	Conditions []string
 	// Near lists the statements and grants that almost matched. Only Explain sets it.
 	Near []NearMiss
 	// Unsupported lists the condition keys that statements about this action test, but that

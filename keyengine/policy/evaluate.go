@@ -86,7 +86,10 @@ func (e *evaluation) evaluateLayers() (verdict, Decision) {
 		return verdict{}, denied(scps.deny)
 	}
 	v := verdict{e: e, resource: e.resource(), identity: e.attached(LayerIdentity, e.policies.Identity)}
-	boundary := e.boundary()
+	var boundary layerResult
+	if e.policies.Boundary != nil {
+		e.evaluatePolicy(LayerBoundary, *e.policies.Boundary, &boundary)
+	}
 	session := e.attached(LayerSession, e.policies.Session)
 	if e.steps > maxSteps { // the work budget ran out, so a Deny may have been missed
 		return verdict{}, Decision{Reason: TooManySteps}
@@ -129,15 +132,6 @@ func (e *evaluation) serviceControl() (all layerResult, missing int) {
 		}
 	}
 	return layerResult{}, missing
-}
-
-func (e *evaluation) boundary() layerResult {
-	if e.policies.Boundary == nil {
-		return layerResult{}
-	}
-	var f layerResult
-	e.evaluatePolicy(LayerBoundary, *e.policies.Boundary, &f)
-	return f
 }
 
 func (e *evaluation) attached(l Layer, list []Attached) layerResult {

@@ -8,11 +8,10 @@ import (
 // MaxNear is the maximum number of near misses that Explain returns.
 const MaxNear = 32
 
-// Explain returns the same decision as Evaluate, plus the near misses: statements that failed on
-// exactly one element, and the caller's grants that do not cover the request.
+// Explain returns the same decision as Evaluate, plus the conditions that decided and the near misses:
+// statements that failed on exactly one element, and the caller's grants that do not cover the request.
 func Explain(r *Request, p *Policies) Decision {
-	d := Evaluate(r, p)
-	x := &explanation{e: newEvaluation(r, p)}
+	x := &explanation{Decision: Evaluate(r, p), e: newEvaluation(r, p)}
 	for i, level := range p.Service {
 		x.read(LayerService, i+1, level)
 	}
@@ -25,21 +24,18 @@ func Explain(r *Request, p *Policies) Decision {
 	}
 	x.read(LayerSession, 0, p.Session)
 	x.grants()
-	d.Near = x.near
-	d.Unsupported = x.unsupported
-	return d
+	return x.Decision
 }
 
-// explanation collects the statements and grants that almost matched a request.
+// explanation adds the reasons to a decision.
 type explanation struct {
-	e           *evaluation
-	near        []NearMiss
-	unsupported []string // condition keys
+	Decision
+	e *evaluation
 }
 
 func (x *explanation) add(n NearMiss) {
-	if len(x.near) < MaxNear {
-		x.near = append(x.near, n)
+	if len(x.Near) < MaxNear {
+		x.Near = append(x.Near, n)
 	}
 }
 
@@ -51,12 +47,16 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 		for i := range a.rules {
 			x.noteUnsupported(&a.rules[i], &a.Statements[i])
 			parts, failed := a.rules[i].failures(x.e, &a.Statements[i])
-			if parts != 1 {
-				continue
-			}
 			w := a.where(l, a.Name, i)
 			w.Level = level
-			x.add(NearMiss{Where: w, Deny: a.rules[i].deny, Failed: failed})
+			switch {
+			case parts == 1:
+				x.add(NearMiss{Where: w, Deny: a.rules[i].deny, Failed: failed})
+			case parts == 0 && w == x.By:
+				for j, c := range a.Statements[i].Conditions {
+					x.Conditions = append(x.Conditions, a.rules[i].conditions[j].describe(x.e, &c))
+				}
+			}
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (x *explanation) noteUnsupported(r *rule, s *Statement) {
 	var buf [1]string
 	for _, key := range s.unsupportedKeys() {
 		if len(x.e.lookup(strings.ToLower(key), &buf)) == 0 {
-			x.unsupported = appendKey(x.unsupported, key)
+			x.Unsupported = appendKey(x.Unsupported, key)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func (r *rule) failures(e *evaluation, s *Statement) (elements int, failed []str
 	for i := range r.conditions {
 		if !r.conditions[i].holds(e, r.deny) { // a Deny treats multivalued keys differently
 			conditionsMet = false
-			failed = append(failed, r.conditions[i].failure(e, &s.Conditions[i]))
+			failed = append(failed, r.conditions[i].describe(e, &s.Conditions[i]))
 		}
 	}
 	if !conditionsMet {
@@ -120,8 +120,8 @@ func (r *rule) recreatedHint(p *Principal) string {
 	return ""
 }
 
-// failure describes an unsatisfied condition and the request's actual value.
-func (t *compiledCondition) failure(e *evaluation, c *Condition) string {
+// describe returns the text of a condition, followed by the request's value.
+func (t *compiledCondition) describe(e *evaluation, c *Condition) string {
 	var buf [1]string
 	is := "absent"
 	if values := e.lookup(t.key, &buf); len(values) > 0 {
@@ -138,7 +138,7 @@ func (x *explanation) grants() {
 	}
 	for _, g := range x.e.Principal.grantees() {
 		for id, grant := range x.e.policies.Grants.To(g.name) {
-			if len(x.near) == MaxNear {
+			if len(x.Near) == MaxNear {
 				return
 			}
 			if why := grant.WhyNot(op, x.e.EncryptionContext); why != "" {

@@ -32,9 +32,23 @@ func TestExplain(t *testing.T) {
 resource-based policy, statement 2 (others), line 4: the principal arn:aws:iam::111122223333:user/alice is not among "arn:aws:iam::111122223333:user/bob"
 resource-based policy, statement 3 (other call), line 5: the action kms:Decrypt is not among "kms:Encrypt"
 identity-based policy mine, statement 1 (elsewhere), line 2: the resource arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab is not among "arn:aws:kms:eu-west-1:*:key/*"
-grant g1: the encryption context does not meet the grant's constraints`
+grant g1: the encryption context does not meet the grant's constraints EncryptionContextSubset "dept"="it": it is empty`
 	if all := strings.Join(lines, "\n"); got.Allowed || got.Reason != policy.NoResource || all != want {
 		t.Errorf("%v\n%s\nwant\n%s", got.Reason, all, want)
+	}
+}
+
+func TestExplainShowsDecidingConditions(t *testing.T) {
+	key := must(t)(policy.Parse(`{"Statement": [
+  {"Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:SourceArn": "true"}}},
+  {"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*",
+   "Condition": {"StringNotEquals": {"kms:ViaService": "s3", "kms:EncryptionContext:dept": "it"}}}]}`))
+	r, p := (&tableRunner{t: t}).call("", "A/user/alice", "kms:Decrypt", []string{"kms:ViaService=rds"})
+	p.Resource = key
+	const want = `condition StringNotEquals kms:ViaService "s3": it is "rds"
+condition StringNotEquals kms:EncryptionContext:dept "it": it is absent`
+	if got := strings.Join(policy.Explain(r, p).Conditions, "\n"); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
 

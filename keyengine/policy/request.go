@@ -2,7 +2,8 @@ package policy
 
 import (
 	"iter"
-	"sort"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -187,7 +188,7 @@ func (e *evaluation) valuesOf(key string, buf *[1]string) []string {
 			return r.Aliases
 		}
 	case "kms:encryptioncontextkeys":
-		return names(e.EncryptionContext)
+		return slices.Sorted(maps.Keys(e.EncryptionContext))
 	}
 	if e.Context == nil {
 		return nil
@@ -207,7 +208,7 @@ func (e *evaluation) lookupFold(m map[string]string, name string) []string {
 			found = append(found, v)
 		}
 	}
-	sort.Strings(found)
+	slices.Sort(found)
 	return found
 }
 
@@ -216,15 +217,6 @@ func (e *evaluation) lookupFold(m map[string]string, name string) []string {
 // such letters cannot disable a Deny.
 func SameName(name, lower string) bool {
 	return strings.EqualFold(name, lower) || strings.ToLower(name) == lower
-}
-
-func names(m map[string]string) []string {
-	var found []string
-	for k := range m {
-		found = append(found, k)
-	}
-	sort.Strings(found)
-	return found
 }
 
 func timestamp(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05Z") }

@@ -2,6 +2,8 @@ package audit
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"reflect"
 	"strings"
 	"time"
@@ -131,6 +133,25 @@ func (p *planner) appendStruct(b []byte, v reflect.Value) []byte {
 		b = p.appendValue(b, f)
 	}
 	return append(b, '}')
+}
+
+// Input rebuilds a request from the parameters in its record. It returns nil for an unknown operation.
+func Input(operation string, parameters map[string]any) kmsapi.Input {
+	op, ok := kmsapi.Lookup(operation)
+	if !ok {
+		return nil
+	}
+	in := op.New()
+	for f, value := range reflect.ValueOf(in).Elem().Fields() {
+		recorded := parameters[strings.ToLower(f.Name[:1])+f.Name[1:]]
+		text, _ := json.Marshal(recorded) // decoded JSON always encodes
+		if date, err := time.Parse(time.RFC3339, fmt.Sprint(recorded)); err == nil && f.Name == "ValidTo" {
+			value.Set(reflect.ValueOf(new(kmsapi.Timestamp(date.UnixMilli()))))
+		} else {
+			_ = json.Unmarshal(text, value.Addr().Interface()) // appendValue wrote it from this type
+		}
+	}
+	return in
 }
 
 // recordable reports whether appendValue can encode type t. Fields of other types are omitted.

@@ -42,6 +42,7 @@ type Call struct {
 	Output    any           // a kmsapi response struct, raw JSON from another node, or nil
 	Fault     *kmsapi.Error // nil on success
 	At        int64         // Region time in Unix milliseconds
+	Seq       uint64        // the last log record that the response reflects, or 0
 }
 
 // recorder encodes audit records. It is not safe for concurrent use.
@@ -132,6 +133,8 @@ type entry struct {
 	serviceDetails []byte
 	injected       string // effect of the fault rule that applied to the request
 	caller         *identity.Caller
+	seq            uint64
+	hasRecipient   bool // a denied request had an attestation document
 }
 
 // entryOf collects the fields of the CloudTrail record for the completed request c, which used the
@@ -152,6 +155,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		kind:      apiCall,
 		injected:  c.Call.Injected,
 		caller:    identity.Of(c.Call),
+		seq:       c.Seq,
 	}
 	if c.Call.ViaService != "" { // an AWS service made the request for the caller
 		e.source = c.Call.ViaService + ".amazonaws.com"
@@ -164,6 +168,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	if denied(c.Fault) || keyNotFound(c, keys) {
 		e.omitParameters() // CloudTrail leaves requestParameters null after these two errors
 	}
+	e.hasRecipient = denied(c.Fault) && kmsapi.Member[*kmsapi.RecipientInfo](c.Input, "Recipient") != nil
 	// GetKeyLastUsage returns the event ID of a key's last use, so that ID is derived instead of random.
 	countsAsKeyUse := c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0
 	if countsAsKeyUse {
@@ -303,6 +308,12 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	if c := e.caller; c != nil && c.Temporary && len(c.Policies.Session)+len(c.RemoteCaller().Tags) > 0 {
 		o.boolean("sessionPolicy", len(c.Policies.Session) > 0)
 		o.boolean("sessionTags", len(c.RemoteCaller().Tags) > 0)
+	}
+	if e.hasRecipient { // likewise
+		o.boolean("recipient", true)
+	}
+	if e.seq != 0 { // unlike the time, this tells whether the request saw a given write
+		o.number("seq", int64(e.seq))
 	}
 	if e.omitted != nil { // parameters that CloudTrail leaves out of its own field
 		o.raw("requestParameters", e.omitted)

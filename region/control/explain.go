@@ -25,6 +25,8 @@ type Question struct {
 	// Recorded asks for Predictions instead of one decision, and Inventory for Keys and Conditions.
 	Recorded  []region.RecordedRequest `json:"recorded,omitempty"`
 	Inventory bool                     `json:"inventory,omitempty"`
+	// Served asks for the decision on a request in the audit log. Seq and AtMillis select the state.
+	Served *region.ServedRequest `json:"served,omitempty"`
 }
 
 // ExplainResponse is an authorization decision with its reasons.

@@ -60,7 +60,11 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 	out := control.ExplainResponse{Region: a.config.Region.Name, Seq: view.Meta().Seq}
 	now := a.region.Now()
 	var state rows.Reader = view
-	if q.Seq > 0 || q.AtMillis > 0 {
+	if q.Served != nil {
+		q.Key = q.Served.Key
+	}
+	needsNoState := q.Served != nil && q.Key == ""
+	if (q.Seq > 0 || q.AtMillis > 0) && !needsNoState {
 		name, err := arn.Parse(q.Key)
 		if err != nil || name.Form.IsAlias() {
 			return out, errors.New("explaining a past state requires a key ID or key ARN")
@@ -78,6 +82,10 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 		out.Predictions = append(out.Predictions, a.region.Predict(keys, now, &q.Recorded[i]))
 	}
 	var err error
+	if q.Served != nil {
+		out.Explanation, err = a.region.ExplainServed(keys, q.Served)
+		return out, err
+	}
 	if q.Inventory {
 		out.Conditions = a.identities.Directory().Tests()
 		for ref := range keys.Families() {

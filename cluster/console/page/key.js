@@ -47,7 +47,7 @@ export async function reasons(question, record) {
   return div({ class: 'reasons' },
     told ? p(`The caller ${record ? 'received' : 'would receive'}: “${told}”`) : null,
     p(b({ class: r.allowed ? '' : 'fail' }, r.allowed ? 'Allowed' : 'Denied'), `: ${r.principal} ${r.allowed ? 'may' : 'may not'} perform ${r.action} in ${r.region}.`),
-    r.by ? p(`Decided by: ${r.by}`) : null, r.via ? p(`Delegated to IAM policies by: ${r.via}`) : null,
+    r.by ? p([`Decided by: ${r.by}`, ...r.tested ?? []].join('; ')) : null, r.via ? p(`Delegated to IAM policies by: ${r.via}`) : null,
     (r.near ?? []).map((n) => p(`Closest match: ${n.where}${n.deny ? ' (Deny)' : ''}, but ${n.failed.join('; ')}`)), p(small(`${r.reason}, as of log record ${r.seq}`)));
 }
 

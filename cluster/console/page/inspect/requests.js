@@ -1,6 +1,6 @@
 // The request list, and the view of one request.
 import { diagram } from '../diagram.js';
-import { get, send } from './api.js';
+import { get } from './api.js';
 import { cause } from './cause.js';
 import { eventTable } from './events.js';
 import { failAgainButton, ruleForm } from './rules.js';
@@ -12,13 +12,13 @@ import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, 
  *   error: string, injected: string, rule?: string, requestId: string, latencyMs: number,
  *   impliedKey?: string, regionTime: string }} Call
  * @typedef {{ allowed: boolean, reason: string, principal: string, action: string, resource: string, by?: string, via?: string,
- *   note?: string, near?: { where: string, failed: string[] }[] }} Explanation
+ *   tested?: string[], note?: string, caveat?: string, near?: { where: string, failed: string[] }[] }} Explanation
  * @typedef {{ eventName: string, awsRegion: string, eventSource?: string,
  *   errorCode?: string, errorMessage?: string, userAgent?: string,
  *   userIdentity: { arn?: string }, resources?: { ARN: string }[], requestParameters?: AuditParameters,
  *   meridian?: { node: string, timeMillis: number, requestParameters?: AuditParameters } }} AuditRecord
  * @typedef {{ keyId?: string, encryptionContext?: Record<string, string> }} AuditParameters
- * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if it failed
+ * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if no policy was evaluated
  * @typedef {{ call?: Call, audit: Audit, effects: import('./api.js').Page<import('./api.js').LogEvent>,
  *   rules: import('./rules.js').Rule[], sequence: import('../diagram.js').Sequence }} RequestData
  */
@@ -70,21 +70,14 @@ export const requests = {
  * Loads a request's audit record and, for a denial, reevaluates its authorization at that time.
  * @param {string} id
  * @param {string} region empty if unknown
- * @param {string} [impliedKey] the key that the request's ciphertext names
  * @returns {Promise<Audit>}
  */
-async function loadAudit(id, region, impliedKey) {
+async function loadAudit(id, region) {
   /** @type {AuditRecord | undefined} */
   const record = await get('audit', { id, region }) ?? undefined;
   if (!record?.errorCode?.startsWith('AccessDenied')) return { record };
-  const sent = record.requestParameters ?? record.meridian?.requestParameters;
-  const key = record.resources?.[0]?.ARN ?? sent?.keyId;
-  if (!key && impliedKey) return { record }; // the Region lacks the key, so no policy was evaluated
-  const explanation = await send('POST', 'why', {
-    region: record.awsRegion, principal: record.userIdentity.arn, action: `kms:${record.eventName === 'ReEncrypt' ? 'ReEncryptFrom' : record.eventName}`,
-    key, context: sent?.encryptionContext, at: record.meridian?.timeMillis,
-  }).catch((error) => `The denial cannot be explained: ${error.message}`);
-  return { record, explanation };
+  const explanation = await get('explain', { request: id }).catch((error) => ({ caveat: error.message }));
+  return { record, explanation: explanation.reason ? explanation : explanation.caveat };
 }
 
 /** @param {Explanation | string} x */
@@ -92,10 +85,10 @@ function authorization(x) {
   return el('section', { id: 'authorization' }, el('h2', null, 'Authorization'), typeof x === 'string' ? note(x) : [
     fields([
       ['Decision', el('b', { class: x.allowed ? '' : 'fail' }, `${x.allowed ? 'Allowed' : 'Denied'} (${x.reason})`)],
-      ['Principal', x.principal], ['Action', x.action], ['Resource', x.resource], ['Decided by', x.by], ['Via', x.via], ['Note', x.note],
+      ['Principal', x.principal], ['Action', x.action], ['Resource', x.resource], ['Decided by', x.by],
+      ['Conditions', x.tested?.join('\n')], ['Via', x.via], ['Note', [x.note, x.caveat].filter(Boolean).join('; ')],
       ['Near misses', x.near?.map((n) => `${n.where}: ${n.failed.join('; ')}`).join('\n')],
     ]),
-    x.allowed ? note('This action alone is allowed, so the denial came from another permission or condition that the request involves. See the error message.') : null,
   ]);
 }
 
@@ -108,7 +101,7 @@ export const request = {
     const [{ rows: [call] }, effects] = await Promise.all([get('requests', { id }), get('events', { cause: id, page })]);
     // Nodes write audit records asynchronously, so keep looking until the record appears.
     const region = call?.region ?? effects.rows[0]?.region ?? '';
-    const audit = previous?.audit.record ? previous.audit : await loadAudit(id, region, call?.impliedKey);
+    const audit = previous?.audit.record ? previous.audit : await loadAudit(id, region);
     const rules = call?.rule ? (await get('rules')).rules ?? [] : [];
     const first = page ? await get('events', { cause: id }) : effects;
     return { call, audit, effects, rules, sequence: await loadSequence(id, call, audit.record, first, previous?.sequence) };

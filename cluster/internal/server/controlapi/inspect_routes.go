@@ -31,6 +31,8 @@ func (s *Server) inspectRoutes() []route {
 			s.getKeyState, "id", "account", "regions", "seq", "at").afterSeeding(),
 		newRoute("POST", "/explain", "explain", "Evaluate authorization, as in `meridian explain`",
 			s.explain, "region").afterSeeding(),
+		newRoute("GET", "/explain", "explainRequest", "Explain a request by its number or ID, or else the latest denial",
+			s.explainRequest, "request", "region").afterSeeding(),
 		newRoute("GET", "/events", "listEvents", "Stream the event logs in causal order, as JSON Lines", s.listEvents,
 			"regions", "key", "from", "follow").afterSeeding(),
 		newRoute("GET", "/audit", "listAudit", "Stream the audit log, as JSON Lines", s.listAudit,

@@ -125,7 +125,7 @@ func (g generator) schema(t reflect.Type) object {
 	switch t {
 	case reflect.TypeFor[time.Time]():
 		return object{"type": "string", "format": "date-time"}
-	case reflect.TypeFor[json.RawMessage](), reflect.TypeFor[none]():
+	case reflect.TypeFor[json.RawMessage](), reflect.TypeFor[none](), reflect.TypeFor[map[string]any]():
 		return object{"type": "object"}
 	case reflect.TypeFor[newRule]():
 		return g.schema(reflect.TypeFor[rules.Rule]())

@@ -50,21 +50,15 @@ func (l *Log) publishLeader() (again bool) {
 	}
 	if old := l.leader.Current(); !old.Leader || old.Term != term {
 		l.leader.Announce(current)
-		if !l.barrier(term) {
+		// Terms only increase, so an unchanged term proves that this node appended the barrier as its leader.
+		err := l.Barrier(l.ctx)
+		if err != nil || l.raft.CurrentTerm() != term {
 			return l.raft.State() == raft.Leader
 		}
 	}
 	current.Leader, current.Term = true, term
 	l.leader.Announce(current)
 	return false
-}
-
-// barrier reports whether this node is the leader of term and has applied all earlier entries.
-// Terms only increase, so seeing the same term before and after the barrier proves that this node
-// appended it as that term's leader.
-func (l *Log) barrier(term uint64) bool {
-	err := l.Barrier(l.ctx)
-	return err == nil && l.raft.CurrentTerm() == term
 }
 
 // Barrier commits an empty entry, and waits until this node has applied it. All earlier entries, including

@@ -77,7 +77,7 @@ func (r *Region) CatchUp(ctx context.Context) error {
 }
 
 // refresh runs every refreshInterval so that staleness stays low on a healthy node even when no
-// request triggers a catchUp. A node that is up to date under its lease needs no RPC.
+// request triggers a catchUp. A node that is up to date under its lease normally needs no RPC.
 func (f *follower) refresh(ctx context.Context) {
 	now, applied := f.Wall(), f.Store.Applied().Seq
 	announced, leased := f.holder.Load().Known(f.ticks)
@@ -85,7 +85,8 @@ func (f *follower) refresh(ctx context.Context) {
 		f.goals = append(f.goals, catchUpGoal{announced, now})
 	}
 	f.noteReachedGoals(applied, now)
-	if leased && applied >= announced {
+	slowLink := f.barrierTimeout(0) > catchUpTimeout // only another request can show that it has recovered
+	if leased && applied >= announced && !slowLink {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.barrierTimeout(refreshInterval))

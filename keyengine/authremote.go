@@ -39,8 +39,12 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 	if init.Policy == "" { // the default key policy needs no check
 		return nil
 	}
+	doc, err := policy.Parse(init.Policy)
+	if err != nil {
+		return err
+	}
 	var noExistingKey *target
-	return v.checkNewPolicy(f, ref, noExistingKey, init.Policy, in.BypassPolicyLockoutSafetyCheck)
+	return v.checkNewPolicy(f, ref, noExistingKey, doc, in.BypassPolicyLockoutSafetyCheck)
 }
 
 // ReplicaAuditEntry returns the CreateKey request and response that the destination Region writes

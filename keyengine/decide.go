@@ -103,6 +103,12 @@ func (d *draft) emit(e Event) {
 // resulting events. offered is the key material that came with the command; only the materials that
 // the key accepts are stored.
 func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error {
+	_, err := d.evolveFamily(ref, c, offered...)
+	return err
+}
+
+// evolveFamily is like family, and also returns the resulting state.
+func (d *draft) evolveFamily(ref Ref, c family.Command, offered ...NewMaterial) (*family.MemberState, error) {
 	before := localOrNew(d.rows, ref)
 	env := family.Env{
 		Region: d.place.Region, Now: d.facts.Now, Life: d.Life(), Peers: d.facts.Regions,
@@ -116,7 +122,7 @@ func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error 
 	}
 	events, err := family.Decide(env, before, c)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	after := *before
 	for _, e := range events {
@@ -125,7 +131,7 @@ func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error 
 	}
 	d.acceptMaterials(ref, before, &after, offered)
 	d.retireLeavesIfErased(before, &after)
-	return nil
+	return &after, nil
 }
 
 // acceptMaterials assigns each offered key material that the key newly holds its own wrapping key

@@ -25,6 +25,7 @@ type target struct {
 	view      *View
 	local     *family.MemberState
 	parsedRow *parsedKey // cached by parsed
+	created   *Key       // set only for a key that the current command has created
 	op        string     // requested operation; empty for internal lookups
 	other     string     // other Region or key material ID in the request, for error messages
 }
@@ -136,6 +137,9 @@ func (v *View) keyNotFound(ref Ref) error {
 
 // key returns the key's Region-local properties. The result may be shared and must not be modified.
 func (t *target) key() *Key {
+	if t.created != nil {
+		return t.created
+	}
 	if t.parsedRow != nil {
 		return t.parsedRow.Key
 	}

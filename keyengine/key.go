@@ -7,6 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 // MaxKeysPerAccount is the maximum number of customer managed keys, in any state, per account and
@@ -51,14 +52,14 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
+	key, doc, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
 	if err != nil {
 		return nil, err
 	}
 	ref := Ref{Account: d.facts.Caller.Account, KeyID: c.KeyID}
-	if in.Policy != nil {
+	if doc != nil {
 		var noExistingKey *target
-		err := d.checkNewPolicy(d.facts, ref, noExistingKey, *in.Policy, in.BypassPolicyLockoutSafetyCheck)
+		err := d.checkNewPolicy(d.facts, ref, noExistingKey, doc, in.BypassPolicyLockoutSafetyCheck)
 		if err != nil {
 			return nil, err
 		}
@@ -98,10 +99,7 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := d.createKey(record, key, material); err != nil {
-		return nil, err
-	}
-	t, err := d.find(ref)
+	t, err := d.createKey(record, key, material)
 	if err != nil {
 		return nil, err
 	}
@@ -125,14 +123,15 @@ func (c CreateKey) initialMaterial(origin string) (NewMaterial, error) {
 }
 
 // createKey emits the events for a new key: first its key record and material, then its
-// Region-local properties.
-func (d *draft) createKey(record family.Record, key Key, material NewMaterial) error {
+// Region-local properties. It returns the key, so that the caller need not decode the rows just written.
+func (d *draft) createKey(record family.Record, key Key, material NewMaterial) (*target, error) {
 	ref := Ref{Account: record.Account, KeyID: record.KeyID}
-	if err := d.family(ref, family.Create{Record: record, Material: material.ID}, material); err != nil {
-		return apiError(kmsapi.KMSInternalException, "The generated key ID is already in use. Retry the request.")
+	local, err := d.evolveFamily(ref, family.Create{Record: record, Material: material.ID}, material)
+	if err != nil {
+		return nil, apiError(kmsapi.KMSInternalException, "The generated key ID is already in use. Retry the request.")
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: key})
-	return nil
+	return &target{ref: ref, arn: d.place.keyARN(d.place.Region, ref), view: d.View, local: local, created: &key}, nil
 }
 
 // NewKeySpec validates the spec, usage and origin of a CreateKey request and returns the key spec.
@@ -207,23 +206,23 @@ func checkOrigin(in *kmsapi.CreateKeyRequest, s keyspec.Spec) error {
 }
 
 // newKey validates the policy and tags of a new key and builds its Region-local properties.
-func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key, error) {
-	text, err := d.policyText(d.facts.Caller.Account, policyText)
+func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key, *policy.Document, error) {
+	text, doc, err := d.initialPolicy(d.facts.Caller.Account, policyText)
 	if err != nil {
-		return Key{}, err
+		return Key{}, nil, err
 	}
 	tags, err := d.requestedTags(given)
 	if err != nil {
-		return Key{}, err
+		return Key{}, nil, err
 	}
 	tags, err = newTags(tags)
 	if err != nil {
-		return Key{}, err
+		return Key{}, nil, err
 	}
 	return Key{
 		CreatedAt: d.facts.Now, CreatedBy: d.facts.Caller.ARN,
-		Description: description, Policy: text, Tags: tags, PolicyIDs: d.principalIDs(policyText),
-	}, nil
+		Description: description, Policy: text, Tags: tags, PolicyIDs: d.principalIDs(doc),
+	}, doc, nil
 }
 
 func (v *View) checkKeyQuota(account string) error {

@@ -13,13 +13,9 @@ const lockoutMessage = "The new key policy will not allow you to update the key 
 // checkNewPolicy rejects a key policy that has forbidden condition keys or names nonexistent
 // principals. Unless bypass is set, it also runs the lockout safety check: the policy must let the
 // caller call PutKeyPolicy. The target t is nil for a key that is being created.
-func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *bool) error {
+func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, doc *policy.Document, bypass *bool) error {
 	if f.Asker == nil { // internal requests are not checked
 		return nil
-	}
-	doc, err := policy.Parse(text)
-	if err != nil {
-		return err
 	}
 	if err := doc.CheckConditions(); err != nil && !f.Seeding { // seed files may use any condition key
 		return asAPIError(err)

@@ -89,7 +89,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 		Description: service.description(),
 		Policy:      service.policy(d.place, ref.Account),
 	}
-	if err := d.createKey(record, key, c.Material); err != nil {
+	if _, err := d.createKey(record, key, c.Material); err != nil {
 		return nil, err
 	}
 	d.emit(AliasCreated{Account: ref.Account, Name: c.Alias, KeyID: ref.KeyID, At: d.facts.Now})

@@ -36,7 +36,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	if err := d.checkReplicaRegion(region); err != nil {
 		return nil, err
 	}
-	key, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
+	key, _, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
 	if err != nil {
 		return nil, err
 	}

@@ -26,34 +26,28 @@ func (c PutKeyPolicy) decide(d *draft) (any, error) {
 	default:
 		return nil, validationError("The only valid policy name is %s.", policyName)
 	}
-	text, err := checkPolicy(val(c.Request.Policy))
+	text := val(c.Request.Policy)
+	doc, err := policy.Parse(text)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.checkNewPolicy(d.facts, t.ref, t, text, c.Request.BypassPolicyLockoutSafetyCheck); err != nil {
+	if err := d.checkNewPolicy(d.facts, t.ref, t, doc, c.Request.BypassPolicyLockoutSafetyCheck); err != nil {
 		return nil, err
 	}
-	if ids := d.principalIDs(text); text != t.key().Policy || !slices.Equal(ids, t.key().PolicyIDs) {
+	if ids := d.principalIDs(doc); text != t.key().Policy || !slices.Equal(ids, t.key().PolicyIDs) {
 		d.emit(PolicyPut{Account: t.ref.Account, KeyID: t.ref.KeyID, Policy: text, PolicyIDs: ids})
 	}
 	return nil, nil
 }
 
-// policyText validates and returns the policy for a new key, or the default key policy if none is
-// given.
-func (v *View) policyText(account, given string) (string, error) {
+// initialPolicy parses the policy that was given for a new key. If there is none, it returns the text of the
+// default key policy, which needs no checks, and a nil document.
+func (v *View) initialPolicy(account, given string) (text string, doc *policy.Document, err error) {
 	if given == "" {
-		return policy.Default(v.place.Partition, account), nil
+		return policy.Default(v.place.Partition, account), nil, nil
 	}
-	return checkPolicy(given)
-}
-
-// checkPolicy validates a key policy and returns its text unchanged.
-func checkPolicy(text string) (string, error) {
-	if _, err := policy.Parse(text); err != nil {
-		return "", err
-	}
-	return text, nil
+	doc, err = policy.Parse(given)
+	return given, doc, err
 }
 
 // GetKeyPolicy returns a key's default or AWS_RAM policy. Deleted principals appear as their unique

@@ -68,13 +68,9 @@ func (f *Facts) checkPrincipalExists(name string) error {
 }
 
 // principalIDs returns the unique IDs of the users and roles in a key policy, sorted by ARN and
-// without duplicates.
-func (d *draft) principalIDs(text string) (list []Identified) {
-	if d.facts.Identify == nil || text == "" {
-		return nil
-	}
-	doc, err := policy.Parse(text)
-	if err != nil {
+// without duplicates. doc is nil for the default key policy.
+func (d *draft) principalIDs(doc *policy.Document) (list []Identified) {
+	if d.facts.Identify == nil || doc == nil {
 		return nil
 	}
 	for _, name := range doc.ARNs() {

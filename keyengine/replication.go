@@ -132,7 +132,7 @@ func (v *View) initFor(r *family.Record) family.Init {
 
 // createReplica emits the Region-local properties of a new replica.
 func (d *draft) createReplica(ref Ref, init family.Init) error {
-	text, err := d.policyText(ref.Account, init.Policy)
+	text, doc, err := d.initialPolicy(ref.Account, init.Policy)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (d *draft) createReplica(ref Ref, init family.Init) error {
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: Key{
 		CreatedAt: cmp.Or(init.CreatedAt, d.facts.Now), CreatedBy: init.By, Description: init.Description,
-		Policy: text, Tags: tags, PolicyIDs: d.principalIDs(init.Policy),
+		Policy: text, Tags: tags, PolicyIDs: d.principalIDs(doc),
 	}})
 	return nil
 }
@@ -170,7 +170,7 @@ func (v *View) validateReplica(ref Ref, init family.Init) *kmsapi.Error {
 	if err := v.checkKeyQuota(ref.Account); err != nil {
 		return asAPIError(err)
 	}
-	if _, err := v.policyText(ref.Account, init.Policy); err != nil {
+	if _, _, err := v.initialPolicy(ref.Account, init.Policy); err != nil {
 		return asAPIError(err)
 	}
 	_, err := newTags(init.Tags)

@@ -205,7 +205,8 @@ func checkOrigin(in *kmsapi.CreateKeyRequest, s keyspec.Spec) error {
 	return nil
 }
 
-// newKey validates the policy and tags of a new key and builds its Region-local properties.
+// newKey validates the policy and tags of a new key and builds its Region-local properties. It also returns
+// the parsed policy, which is nil for the default key policy.
 func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key, *policy.Document, error) {
 	text, doc, err := d.initialPolicy(d.facts.Caller.Account, policyText)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // maxRequestTime limits a request that a working leader has yet to finish. It is below 30 seconds, the
-// shortest timeout of an AWS SDK.
+// socket timeout of the SDK for Java 2.
 const maxRequestTime = leaderTimeout + slowKeyGenTimeout
 
 // errOverloaded is the cause of a request's timeout after maxRequestTime.

@@ -2,7 +2,6 @@ package keyengine
 
 import (
 	"crypto/sha256"
-	"iter"
 	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine/family"
@@ -47,36 +46,25 @@ func (d *draft) needsScope(ref Ref, id family.MaterialID) bool {
 	if d.Level() < Level17 {
 		return heldByOtherAccount(d.rows, ref, id)
 	}
-	for range keysOfOtherAccounts(d.rows, ref) {
-		return true
-	}
-	return false
+	return len(keysOfOtherAccounts(d.rows, ref)) > 0
 }
 
 // heldByOtherAccount reports whether an account other than ref's holds key material id unscoped.
 func heldByOtherAccount(r rows.Reader, ref Ref, id family.MaterialID) bool {
-	for l := range keysOfOtherAccounts(r, ref) {
-		if slices.Contains(l.Held, id) && !l.ImportOf(id).Scoped {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(keysOfOtherAccounts(r, ref), func(l *family.MemberState) bool {
+		return slices.Contains(l.Held, id) && !l.ImportOf(id).Scoped
+	})
 }
 
-// keysOfOtherAccounts yields the state of each key, even a deleted one, that has ref's key ID in another account.
-func keysOfOtherAccounts(r rows.Reader, ref Ref) iter.Seq[*family.MemberState] {
-	return func(yield func(*family.MemberState) bool) {
-		for k := range r.Scan([]byte(prefixCount), nil) { // an account keeps this row after its last key
-			other := Ref{Account: string(k[len(prefixCount):]), KeyID: ref.KeyID}
-			if other == ref {
-				continue
-			}
-			l, ok := load[family.MemberState](r, familyRow(other))
-			if ok && !yield(l) {
-				return
-			}
+// keysOfOtherAccounts returns the state of each key, even a deleted one, that has ref's key ID in another account.
+func keysOfOtherAccounts(r rows.Reader, ref Ref) (keys []*family.MemberState) {
+	for k := range r.Scan([]byte(prefixCount), nil) { // an account keeps this row after its last key
+		other := Ref{Account: string(k[len(prefixCount):]), KeyID: ref.KeyID}
+		if l, ok := load[family.MemberState](r, familyRow(other)); ok && other != ref {
+			keys = append(keys, l)
 		}
 	}
+	return keys
 }
 
 // deleteSecret deletes the row in which the key ref, whose state is l, stores key material id. Two keys that were

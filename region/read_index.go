@@ -64,13 +64,9 @@ func (f *follower) tryCatchUp(ctx context.Context) error {
 func (r *Region) CatchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.barrierTimeout(leaderTimeout))
 	defer cancel()
-	ctx, span := trace.Start(ctx, "catch up with leader")
 	for {
-		attempt, cancel := context.WithTimeout(ctx, r.barrierTimeout(catchUpTimeout))
-		err := r.catchUp(attempt)
-		cancel()
+		err := r.tryCatchUp(ctx)
 		if err == nil || !r.retryWait(ctx) {
-			span.End(err)
 			return err
 		}
 	}

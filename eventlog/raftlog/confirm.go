@@ -41,12 +41,19 @@ func (c *confirmations) record(peer raft.ServerID, next confirmation) {
 	}
 }
 
-// since reports whether peer has confirmed a request that is in the term of start, and later.
-func (c *confirmations) since(peer raft.ServerID, start confirmation) bool {
+// quorumSince reports whether a majority of voters, counting self, has confirmed a request of start's term that
+// was sent after start.
+func (c *confirmations) quorumSince(start confirmation, self string, voters []Member) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	latest := c.latest[peer]
-	return latest.term == start.term && latest.request > start.request
+	confirmed := 0
+	for _, m := range voters {
+		latest := c.latest[raft.ServerID(m.ID)]
+		if m.ID == self || (latest.term == start.term && latest.request > start.request) {
+			confirmed++
+		}
+	}
+	return confirmed > len(voters)/2
 }
 
 // confirmTransport records the responses to heartbeats, and to other AppendEntries RPCs outside a pipeline.
@@ -72,7 +79,7 @@ func (t confirmTransport) AppendEntries(
 func (l *Log) awaitQuorum(ctx context.Context, start confirmation) error {
 	for {
 		changed := l.confirmations.changed.Wait()
-		confirmed := l.quorumSince(start)
+		confirmed := l.confirmations.quorumSince(start, l.cfg.ID, l.voters())
 		if l.raft.State() != raft.Leader || l.raft.CurrentTerm() != start.term {
 			return eventlog.ErrNotLeader
 		}
@@ -87,19 +94,4 @@ func (l *Log) awaitQuorum(ctx context.Context, start confirmation) error {
 			return eventlog.ErrClosed
 		}
 	}
-}
-
-// quorumSince reports whether a majority of the voters, counting this node, has confirmed a request after start.
-func (l *Log) quorumSince(start confirmation) bool {
-	var voters, confirmed int
-	for _, s := range l.raft.GetConfiguration().Configuration().Servers { // this future completes immediately
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		voters++
-		if string(s.ID) == l.cfg.ID || l.confirmations.since(s.ID, start) {
-			confirmed++
-		}
-	}
-	return confirmed > voters/2
 }

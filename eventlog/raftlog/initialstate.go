@@ -120,19 +120,12 @@ func (l *Log) Replay(sm eventlog.StateMachine) error {
 
 // replay brings sm up to the latest snapshot, and applies the entries that continue that snapshot.
 func (s *stores) replay(sm eventlog.StateMachine) error {
-	snapshots, err := s.snapshots.List()
+	snapshot, err := s.restore(sm)
 	if err != nil {
 		return fmt.Errorf("replay log: %w", err)
 	}
 	last, err := s.log.LastIndex()
 	if err != nil {
-		return fmt.Errorf("replay log: %w", err)
-	}
-	var snapshot raft.SnapshotMeta
-	if len(snapshots) > 0 {
-		snapshot = *snapshots[0]
-	}
-	if err := s.restore(sm); err != nil {
 		return fmt.Errorf("replay log: %w", err)
 	}
 	// The snapshot's index also counts entries that never reach the state machine, and the log may lack those.

@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -69,17 +68,6 @@ func (l *Log) Barrier(ctx context.Context) error {
 
 // Term returns the highest Raft term that this node has seen.
 func (l *Log) Term() uint64 { return l.raft.CurrentTerm() }
-
-// isSoleVoter reports whether id is the only voter in the Raft configuration.
-func (l *Log) isSoleVoter(id string) bool {
-	f := l.raft.GetConfiguration()
-	if f.Error() != nil {
-		return false
-	}
-	others := func(s raft.Server) bool { return s.Suffrage == raft.Voter && string(s.ID) != id }
-	servers := f.Configuration().Servers
-	return len(servers) > 0 && !slices.ContainsFunc(servers, others)
-}
 
 // Campaign starts an election immediately, for use when there is known to be no leader.
 // hashicorp/raft has no API for this, so Campaign hands it a TimeoutNow RPC, as a leader does during a

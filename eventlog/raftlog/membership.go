@@ -8,19 +8,17 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/meridian-kms/meridian/eventlog"
 )
 
 // Members returns this node's latest Raft configuration, which may include uncommitted changes.
-func (l *Log) Members(ctx context.Context) ([]Member, error) {
-	var f raft.ConfigurationFuture
-	err := l.await(ctx, func() raft.Future {
-		f = l.raft.GetConfiguration()
-		return f
-	})
-	if err != nil {
-		return nil, fmt.Errorf("members: %w", err)
+func (l *Log) Members(context.Context) ([]Member, error) {
+	if l.ctx.Err() != nil {
+		return nil, fmt.Errorf("members: %w", eventlog.ErrClosed)
 	}
-	return l.resolveAddrs(membersOf(f.Configuration())), nil
+	members, _ := l.Committed()
+	return members, nil
 }
 
 // Committed returns the latest Raft configuration and reports whether it is known to be committed.
@@ -30,6 +28,12 @@ func (l *Log) Committed() (members []Member, known bool) {
 	applied := l.applied.Load()
 	committed := applied != nil && slices.Equal(latest, *applied)
 	return l.resolveAddrs(latest), committed
+}
+
+// voters returns the voters of the latest Raft configuration, with their stored addresses.
+func (l *Log) voters() []Member {
+	latest := membersOf(l.raft.GetConfiguration().Configuration())
+	return slices.DeleteFunc(latest, func(m Member) bool { return !m.Voter })
 }
 
 // resolveAddrs updates members in place with their current addresses.

@@ -135,7 +135,7 @@ func (l *Log) start(cfg *Config) error {
 	if err := l.stores.prepare(cfg); err != nil {
 		return err
 	}
-	if err := l.stores.restore(cfg.StateMachine); err != nil {
+	if _, err := l.stores.restore(cfg.StateMachine); err != nil {
 		return err
 	}
 	if err := l.stores.reconcileLog(); err != nil { // the node may have crashed just after installing a snapshot
@@ -167,8 +167,8 @@ func (l *Log) start(cfg *Config) error {
 	if l.calls.enter() { // makes Close wait for the goroutine
 		go l.snapshotOnSize(cfg.Logger)
 	}
-	if l.isSoleVoter(cfg.ID) { // no other node can lead, so skip the election timeout
-		go l.Campaign()
+	if voters := l.voters(); len(voters) == 1 && voters[0].ID == cfg.ID {
+		go l.Campaign() // no other node can lead, so skip the election timeout
 	}
 	return nil
 }

@@ -62,8 +62,6 @@ func (store snapshotStore) Create(
 	confIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	// Raft names a snapshot by its term, index and creation time in milliseconds. Holding the lock for
-	// a millisecond after returning keeps the names unique.
 	store.nameLock <- struct{}{}
 	defer time.AfterFunc(time.Millisecond, func() { <-store.nameLock })
 	var sink raft.SnapshotSink

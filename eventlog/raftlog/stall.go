@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -152,8 +151,7 @@ func (l *Log) replaceable() bool {
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, l.cfg.Timeouts.scale(rpcTimeout))
 	defer cancel()
-	members, _ := l.Committed()
-	members = slices.DeleteFunc(members, func(m Member) bool { return !m.Voter })
+	members := l.resolveAddrs(l.voters())
 	quorum := int32(len(members)/2 + 1)
 	var fast atomic.Int32
 	var checks sync.WaitGroup

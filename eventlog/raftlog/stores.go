@@ -253,24 +253,23 @@ func (s *stores) checkIdentity(cfg *Config) error {
 
 // restore passes the latest snapshot to the state machine, which ignores it if its state is at
 // least as new. Raft cannot make that comparison, because its snapshot index counts barrier entries
-// that never reach the state machine.
-func (s *stores) restore(sm eventlog.StateMachine) error {
-	var snapshot uint64
+// that never reach the state machine. It returns the snapshot's metadata, which is zero if there is none.
+func (s *stores) restore(sm eventlog.StateMachine) (snapshot raft.SnapshotMeta, err error) {
 	list, err := s.snapshots.List()
 	if err != nil {
-		return fmt.Errorf("list snapshots: %w", err)
+		return snapshot, fmt.Errorf("list snapshots: %w", err)
 	}
 	if len(list) > 0 {
-		snapshot = list[0].Index
+		snapshot = *list[0]
 		meta, r, err := s.snapshots.openStored(list[0].ID)
 		if err != nil {
-			return fmt.Errorf("open snapshot %s: %w", list[0].ID, err)
+			return snapshot, fmt.Errorf("open snapshot %s: %w", snapshot.ID, err)
 		}
 		if err := errors.Join(sm.Restore(r), r.Close()); err != nil {
-			return fmt.Errorf("snapshot %s: %w", meta.ID, err)
+			return snapshot, fmt.Errorf("snapshot %s: %w", meta.ID, err)
 		}
 	}
-	return s.checkCoverage(sm.Applied().Index, snapshot)
+	return snapshot, s.checkCoverage(sm.Applied().Index, snapshot.Index)
 }
 
 // checkCoverage returns ErrLostDisk if there is a gap between the snapshot and the log, or if the

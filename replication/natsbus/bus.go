@@ -206,33 +206,26 @@ func (sub *subscription) end() {
 // staySubscribed replaces sub whenever its connection ends, until stopping or the server is closed. The server
 // disconnects any client that misses its write deadline, as this one does if the process stalls.
 func (s *serving) staySubscribed(sub *subscription, stopping <-chan struct{}) {
-	for sub != nil {
+	closed := sub.closed
+	var retry <-chan time.Time
+	for {
 		select {
 		case <-stopping:
 			sub.end()
 			return
-		case <-sub.closed:
-			sub = s.resubscribe(stopping)
+		case <-closed:
+		case <-retry:
 		}
-	}
-}
-
-// resubscribe retries subscribe until it succeeds. It returns nil if stopping or the server is closed first.
-func (s *serving) resubscribe(stopping <-chan struct{}) *subscription {
-	for {
-		sub, err := s.subscribe()
+		next, err := s.subscribe()
 		switch {
 		case err == nil:
 			s.bus.log.Warn("the NATS server disconnected the leader, probably after a stall; subscribed again")
-			return sub
+			sub, closed = next, next.closed
 		case errors.Is(err, net.ErrClosed):
-			return nil
-		}
-		s.bus.log.Warn("cannot subscribe to replication requests; will retry", "err", err)
-		select {
-		case <-stopping:
-			return nil
-		case <-time.After(maxRedialBackoff):
+			return
+		default:
+			s.bus.log.Warn("cannot subscribe to replication requests; will retry", "err", err)
+			closed, retry = nil, time.After(maxRedialBackoff)
 		}
 	}
 }

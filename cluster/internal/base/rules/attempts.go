@@ -205,7 +205,6 @@ func (a *allAttempts) retried(req *Request) bool {
 	if call == nil {
 		return false
 	}
-	req.awaitsUnmarkedRetry = call.retriesLeft > 0
 	call.retriesLeft--
 	call.lastAttempt = time.Now()
 	return true
@@ -217,7 +216,6 @@ func (a *allAttempts) remember(req *Request, err *kmsapi.Error) {
 	mayRetry := err == nil || req.retriesError(err)
 	if !req.numbered && mayRetry {
 		call.retriesLeft = req.unmarkedRetries()
-		req.awaitsUnmarkedRetry = call.retriesLeft > 0
 	}
 	a.calls = append(a.calls[max(0, len(a.calls)+1-maxHitCalls):], call)
 }

@@ -81,13 +81,14 @@ func (f *fairHits) set(unretried []fairHit) {
 
 // Succeeded tells the rules with AttemptsFair or AttemptsAll that req got a successful response.
 func (s *Set) Succeeded(req *Request) {
-	if s.fair.size.Load() == 0 && !req.awaitsUnmarkedRetry {
+	unmarked := !req.numbered && req.unmarkedRetries() > 0
+	if s.fair.size.Load() == 0 && !unmarked {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fair.succeeded(req)
-	if req.awaitsUnmarkedRetry {
+	if unmarked {
 		for _, a := range s.active {
 			a.all.succeeded(req)
 		}

@@ -44,8 +44,6 @@ type Request struct {
 	// the request. The function that it returns is called when the wait ends.
 	Waiting func() (resume func())
 
-	awaitsUnmarkedRetry bool // a rule with AttemptsAll may take the next identical request for a retry
-
 	// ReadHeaders also sets these.
 	phpInvocationID string // unlike with InvocationID, Regions do not deduplicate requests by it
 	userAgent       string

@@ -1,7 +1,7 @@
 package rules
 
 import (
-	"encoding/json"
+	"bytes"
 	"fmt"
 	"maps"
 	"net/http"
@@ -270,9 +270,8 @@ func impliedKey(req *Request, resp Response) string {
 	if req.Operation != "CreateKey" {
 		return ""
 	}
-	var created struct{ KeyMetadata struct{ KeyID string } }
-	_ = json.Unmarshal(resp.Body, &created) // an error response names no key
-	return created.KeyMetadata.KeyID
+	_, metadata, _ := bytes.Cut(resp.Body, []byte(`"KeyMetadata":`)) // an error response has none
+	return string(ParseFields(metadata).KeyID)
 }
 
 func appendBounded[T string | []byte](b []byte, value T) []byte {

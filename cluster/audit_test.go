@@ -92,10 +92,11 @@ func TestVerifyTellsPowerLossFromTampering(t *testing.T) {
 			clear(bytes.Split(text, []byte("\n"))[number-1])
 			must(t, os.WriteFile(path, text, 0o600))
 		}
+		must(t, c.Restart(ctx, node)) // flushes the state, which Verify needs of a killed node
 		for range 5 {
 			must(t, second(c.At(node).ListKeys(ctx, &kms.ListKeysInput{})))
 		}
-		must(t, c.Restart(ctx, node)) // flushes the state, which Verify needs of a killed node
+		time.Sleep(time.Second) // until the records are in the file
 		must(t, c.Kill(ctx, node))
 		zeroRecord(4)
 		const lost = "NOT CHECKED: audit log of " + node + ": a power loss destroyed the records after 3 and before 5"

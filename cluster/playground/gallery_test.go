@@ -100,8 +100,9 @@ func TestGallery(t *testing.T) {
 
 	text := replaceFigure(t, content(t, readme), `\d+ of \d+ claims match AWS`, report.Score())
 	for i, e := range page.Endpoints[1:] {
-		name := e.Name[:strings.LastIndex(e.Name, "-")] // without the version
-		text = replaceFigure(t, text, name+` matches \d+ of \d+`, name+" matches "+page.score(i+1))
+		dash := strings.LastIndex(e.Name, "-")
+		name, version := e.Name[:dash], e.Name[dash+1:]
+		text = replaceFigure(t, text, name+` \S+ matches \d+ of \d+`, name+" "+version+" matches "+page.score(i+1))
 	}
 	checkGolden(t, readme, text)
 }
@@ -115,14 +116,15 @@ func replaceFigure(t *testing.T, text, pattern, figure string) string {
 	return re.ReplaceAllLiteralString(text, figure)
 }
 
-// score returns how many claims an endpoint matches, of those that were run against it.
+// score returns how many claims an endpoint matches, of those that were run against it. As by default in
+// `meridian compare`, an error message may differ.
 func (g table) score(endpoint int) string {
 	matches, run := 0, 0
 	for _, c := range g.Claims {
 		if c.Verdicts[endpoint] != "" {
 			run++
 		}
-		if c.Verdicts[endpoint] == compare.AsAWS {
+		if v := c.Verdicts[endpoint]; v == compare.AsAWS || v == compare.OtherWords {
 			matches++
 		}
 	}
@@ -181,7 +183,7 @@ func (g table) summaryTable() string {
 		}
 	}
 	line("all", func(row) bool { return true })
-	b.WriteString("| matches, of the claims run | |")
+	b.WriteString("| both, of the claims run | |")
 	for i := range g.Endpoints {
 		fmt.Fprintf(&b, " %s |", g.score(i))
 	}

@@ -65,5 +65,6 @@ func TestKeyStateShowsEveryStoredField(t *testing.T) {
 		"Key.PolicyIDs":                      internal,
 		"Local.Imports.Lazy":                 internal,
 		"Local.Imports.Public":               internal,
+		"Local.Imports.Scoped":               internal,
 	})
 }

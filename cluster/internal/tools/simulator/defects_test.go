@@ -103,7 +103,7 @@ var defects = []defect{{
 	"region/audit/log.go", "errors.Join(syncDir(c.Dir), syncDir(filepath.Dir(c.Dir)))", "error(nil)",
 }, {
 	"audit", "a crash leaves no mark in the audit log",
-	"region/audit/crash.go", "if !errors.Is(err, fs.ErrExist) {\n\t\treturn err", "if true {\n\t\treturn nil",
+	"region/audit/crash.go", "if IsOpen(c.Dir) {", "if false {",
 }, {
 	"audit", "requests that fail for lack of a leader are not audited",
 	"region/audit/log.go", "l.enqueue(&queueItem{call: c,",

@@ -82,7 +82,7 @@ func TestCutOffNodeFailsFastAfterSlowLink(t *testing.T) {
 		time.Sleep(5 * time.Second)
 
 		c.Faults(fault.Rule{Kind: fault.Partition, A: follower, B: "us-east-1"})
-		time.Sleep(2 * time.Second) // the lease expires
+		time.Sleep(2 * time.Second)                                    // the lease expires
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second) // 3 s, and at most 0.5 s for a link that is not slow
 		defer cancel()
 		_, err := client.DescribeKey(ctx, in, noRetry)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -39,6 +41,15 @@ func rotated(s *control.KeyState) {
 	s.Shared.Pending = strings.Repeat("cd", 32)
 	s.Own.Owes = []control.PendingMessage{{To: "eu-west-1", What: "record"}}
 	s.Own.Knows = []control.KnownStatus{{From: "eu-west-1", Inc: "1.1", SV: 2, State: "Enabled", Applied: "1.2", Held: 1}}
+}
+
+func TestPeerStatusShowsConsent(t *testing.T) {
+	replica := family.Status{From: "eu-west-1", SV: 3, State: family.Enabled, Ready: 1}
+	var s control.KeyState
+	s.Fill(&keyengine.Inspection{Local: &family.MemberState{View: []family.Status{replica}}})
+	if got := peerStatus(s.Own); !strings.Contains(got, "Updating at") {
+		t.Errorf("got %q, want Updating", got)
+	}
 }
 
 func TestGolden(t *testing.T) {

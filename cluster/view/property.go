@@ -142,6 +142,9 @@ func imported(m control.Imported) string {
 func formatPending(o control.PendingMessage) string { return o.What + " to " + o.To }
 
 func formatKnownStatus(k control.KnownStatus) string {
+	if k.Ready > 0 && k.State == "Enabled" { // State is the stored one, which the API shows as Updating
+		k.State = "Updating"
+	}
 	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.SV, k.State, k.Applied)
 }
 

@@ -113,6 +113,7 @@ func fillReplication(region string, l *family.MemberState, s *OwnState) {
 			State:   v.State.String(),
 			Applied: v.Applied.String(),
 			Held:    len(v.Held),
+			Ready:   v.Ready,
 		})
 	}
 	kind := map[family.MessageKind]string{

@@ -108,8 +108,9 @@ type KnownStatus struct {
 	Inc     string `json:"inc"`
 	SV      uint64 `json:"sv"`
 	State   string `json:"state"`
-	Applied string `json:"applied"` // key record version that the replica has applied
-	Held    int    `json:"held"`    // number of key materials that the replica holds
+	Applied string `json:"applied"`         // key record version that the replica has applied
+	Held    int    `json:"held"`            // number of key materials that the replica holds
+	Ready   uint32 `json:"ready,omitempty"` // the handoff attempt to which the replica consents, or 0
 }
 
 // PendingMessage is a replication message that is resent until the peer Region acknowledges it.

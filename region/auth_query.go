@@ -193,6 +193,8 @@ type ServedRequest struct {
 	Resource   string         `json:"resource"`         // if Key is empty: "*" or the ARN of an alias
 	AtMillis   int64          `json:"at"`               // Region time
 	Denial     string         `json:"denial,omitempty"` // the error message, or empty if it was authorized
+	// PrincipalTags, if not empty, replaces the caller's tags from the identity file.
+	PrincipalTags map[string]string `json:"principalTags,omitempty"`
 }
 
 // ExplainServed authorizes a request again on v, the state that served it, and explains the decision.
@@ -200,6 +202,10 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 	facts, _ := r.recordedFacts(q.AtMillis, &q.RecordedRequest)
 	auth := facts.Asker
 	auth.Input, auth.Explain = audit.Input(q.Operation, q.Parameters), true
+	if len(q.PrincipalTags) > 0 {
+		auth.Who.Tags = q.PrincipalTags
+		delete(q.Facts, "aws:principaltag/") // which marks them as unknown
+	}
 	var missing []string
 	auth.Evaluate = func(request *policy.Request, all *policy.Policies) policy.Decision {
 		request.Resource.Sealed = strings.Contains(q.Denial, "this ciphertext") // affects only the message

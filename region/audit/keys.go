@@ -35,7 +35,7 @@ func (r *recorder) sourceKeyOf(c *Call) string {
 	if name := orElse(c.Call.Used.Source.ARN, textIn(c.Output, "SourceKeyId")); name != "" {
 		return name
 	}
-	if name := r.resolve(c, textIn(c.Input, "SourceKeyId")); name != "" {
+	if name := r.resolve(c, textIn(c.Input, "SourceKeyId")); name != "" && !deniedCiphertext(c) {
 		return name
 	}
 	return r.ciphertextKeyOf(c)
@@ -45,6 +45,9 @@ func (r *recorder) sourceKeyOf(c *Call) string {
 // whose operation reported no key: those that it rejected first, management requests, which name
 // their key, and those served by a node of an earlier release.
 func (r *recorder) namedKeyOf(c *Call) string {
+	if c.Operation.Name == "Decrypt" && deniedCiphertext(c) {
+		return r.ciphertextKeyOf(c)
+	}
 	if name := orElse(textIn(c.Output, "KeyId"), c.Call.Meant); strings.HasPrefix(name, "arn:") {
 		return name
 	}
@@ -60,6 +63,11 @@ func (r *recorder) namedKeyOf(c *Call) string {
 		return r.ciphertextKeyOf(c)
 	}
 	return ""
+}
+
+// deniedCiphertext reports whether the ciphertext's key denied a request. KeyId may name another key.
+func deniedCiphertext(c *Call) bool {
+	return denied(c.Fault) && strings.Contains(c.Fault.Message, "associated with this ciphertext")
 }
 
 // ciphertextKeyOf returns the ARN of the key in the header of a request's ciphertext, or "".

@@ -304,12 +304,13 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o.text("node", config.Node)
 	// injected is the kind of fault that was injected into the request, if any.
 	o.text("injected", e.injected)
-	// Policies can test these parts of a session, so a reader must know that the record lacks them.
+	// Policies can test these parts of a session, which CloudTrail's fields omit.
 	if c := e.caller; c != nil && c.Temporary && len(c.Policies.Session)+len(c.RemoteCaller().Tags) > 0 {
 		o.boolean("sessionPolicy", len(c.Policies.Session) > 0)
 		o.boolean("sessionTags", len(c.RemoteCaller().Tags) > 0)
+		o.raw("principalTags", appendMap(nil, c.Who.Tags)) // the role's tags, overridden by the session's
 	}
-	if e.hasRecipient { // likewise
+	if e.hasRecipient { // policies can test its attestation document, which is not recorded
 		o.boolean("recipient", true)
 	}
 	if e.seq != 0 { // unlike the time, this tells whether the request saw a given write

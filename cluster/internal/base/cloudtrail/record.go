@@ -22,10 +22,11 @@ type Record struct {
 	Resources           []struct{ ARN string }
 	AdditionalEventData map[string]any
 	Meridian            struct {
-		SessionPolicy, SessionTags bool           // the session had them, but the record lacks their content
-		RequestParameters          map[string]any // of a denied request, for which CloudTrail has none
-		Recipient                  bool           // the request had an attestation document
-		Injected                   string         // the effect of a fault rule
+		SessionPolicy, SessionTags bool              // whether the session had them
+		PrincipalTags              map[string]string // of such a session, with those of its role
+		RequestParameters          map[string]any    // of a denied request, for which CloudTrail has none
+		Recipient                  bool              // the request had an attestation document
+		Injected                   string            // the effect of a fault rule
 		TimeMillis                 int64
 		Seq                        uint64 // of the last log record that the node had applied
 	}

@@ -106,7 +106,7 @@ func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cl
 	requests, where := r.Requests(false), r.AWSRegion
 	q := region.ServedRequest{
 		RecordedRequest: requests[0].RecordedRequest, Operation: r.EventName, Parameters: r.Parameters(),
-		Resource: "*", AtMillis: r.Meridian.TimeMillis, Denial: r.ErrorMessage,
+		Resource: "*", AtMillis: r.Meridian.TimeMillis, Denial: r.ErrorMessage, PrincipalTags: r.Meridian.PrincipalTags,
 	}
 	question := control.Question{Served: &q, Seq: r.Meridian.Seq, AtMillis: q.AtMillis}
 	switch denial := deniedPermission.FindStringSubmatch(r.ErrorMessage); {

@@ -235,6 +235,22 @@ func TestExplainNamesTheCause(t *testing.T) {
 		"a ciphertext from another Region": {func(x explainer) {
 			x.kms(kmsapi.AccessDeniedException, root, west, "Decrypt", x.decryption())
 		}, `note: the request needs a key that did not exist`},
+		"a ciphertext from another Region, with the KeyId of a local key": {func(x explainer) {
+			in := x.decryption()
+			in["KeyId"] = x.kms("", root, west, "CreateKey", object{})("KeyMetadata.Arn")
+			x.kms(kmsapi.AccessDeniedException, root, west, "Decrypt", in)
+		}, `note: the request needs a key that did not exist`},
+		"the ciphertext's key, although KeyId names another": {func(x explainer) {
+			x.putPolicy(allowRoot, denyAll("kms:Decrypt", `{"Null": {"kms:EncryptionContext:app": "false"}}`))
+			in := x.decryption()
+			in["KeyId"] = x.kms("", root, east, "CreateKey", object{})("KeyMetadata.Arn")
+			x.deny(root, "Decrypt", in)
+		}, `explicit-deny.*:key/mrk-.*statement 2`},
+		"the ciphertext's key, although SourceKeyId names another": {func(x explainer) {
+			x.putPolicy(allowRoot, denyAll("kms:ReEncryptFrom", `{"Null": {"kms:EncryptionContext:app": "true"}}`))
+			other := x.kms("", root, east, "CreateKey", object{})("KeyMetadata.Arn")
+			x.deny(root, "ReEncrypt", object{"CiphertextBlob": x.blob, "SourceKeyId": other, "DestinationKeyId": other})
+		}, `explicit-deny.*:key/mrk-.*statement 2`},
 		"the key policy of the new primary": {func(x explainer) {
 			deny := denyAll("kms:UpdatePrimaryRegion", `{"Bool": {"aws:ViaAWSService": "true"}}`)
 			x.kms("", root, east, "ReplicateKey", object{
@@ -243,10 +259,10 @@ func TestExplainNamesTheCause(t *testing.T) {
 			time.Sleep(time.Second)
 			x.deny(root, "UpdatePrimaryRegion", object{"KeyId": x.key, "PrimaryRegion": west})
 		}, `explicit-deny.* in eu-west-1 .*it is "true"`},
-		"a session tag, which is not recorded": {func(x explainer) {
+		"a session tag": {func(x explainer) {
 			x.putPolicy(allowRoot, denyAll("kms:Encrypt", `{"StringNotEquals": {"aws:PrincipalTag/team": "bank"}}`))
 			x.deny(x.session(sts.AssumeRoleInput{Tags: []types.Tag{{Key: new("team"), Value: new("shop")}}}), "Encrypt", x.encryption())
-		}, `explicit-deny.*note: +the result depends on what is not recorded.*aws:PrincipalTag/team`},
+		}, `explicit-deny.*aws:PrincipalTag/team "bank": it is "shop"`},
 		"a session policy, which is not recorded": {func(x explainer) {
 			text := `{"Statement": {"Effect": "Allow", "Action": "kms:ListKeys", "Resource": "*"}}`
 			x.deny(x.session(sts.AssumeRoleInput{Policy: &text}), "Encrypt", x.encryption())

@@ -46,6 +46,7 @@ type testCluster struct {
 	// unconfirmed withholds KeyMaterialDestroyed events, as a Region does while a node is down.
 	unconfirmed bool
 	nextName    string // of the key that is being created
+	account     string // of the caller
 }
 
 // keyIDs has the ID of every key that a test has created, by name.
@@ -77,7 +78,7 @@ func newCluster(t *testing.T, id string, keys ...string) *testCluster {
 }
 
 func stoppedCluster(t *testing.T, id string) *testCluster {
-	c := &testCluster{t: t}
+	c := &testCluster{t: t, account: "111122223333"}
 	c.Manager, c.fake = newManagerOf(t, id, east)
 	c.Logf = c.log.logf
 	writeFile(t, c.Dir.SessionKey(), nil)
@@ -174,7 +175,7 @@ func (c *testCluster) call(operation string, request fields) any {
 	op, _ := kmsapi.Lookup(operation)
 	in := op.New()
 	must(c.t, in.UnmarshalJSON(body))
-	caller := kmsapi.Principal{Account: "111122223333", ARN: "arn:aws:iam::111122223333:root", AccessKeyID: "test"}
+	caller := kmsapi.Principal{Account: c.account, ARN: "arn:aws:iam::" + c.account + ":root", AccessKeyID: "test"}
 	out, err := c.kms.Dispatch(c.t.Context(), op, &kmsapi.Call{RequestID: rand.Text(), Caller: caller}, in)
 	must(c.t, err)
 	c.advance(time.Second)

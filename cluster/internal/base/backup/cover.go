@@ -68,6 +68,11 @@ func (m *Manager) planCover(ctx context.Context, named string, scheduledAt time.
 		c.targets = append(c.targets, target{dir: c.dir, use: pinned, required: true})
 	}
 	for _, t := range c.targets {
+		// An empty mount point looks like a directory that has lost its rings, and that one needs the save.
+		if slices.Contains(catalog.Keyrings[m.Name], t.dir) && !hasRing(t.dir) {
+			m.Logf("warning: the key rings that were saved in %s are gone. If its disk is not mounted, "+
+				"mount it and back up again, because that hides any key ring that is saved there now", t.dir)
+		}
 		if err := os.MkdirAll(t.dir, 0o700); err != nil && t.required {
 			return nil, m.saveError(t.dir, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -162,4 +163,54 @@ func TestSealedBackupExpires(t *testing.T) {
 			t.Errorf("the record has the sealed backups %q (%v), want only the second", o.record.Sealed, err)
 		}
 	})
+}
+
+func TestBackupWarnsOfEmptyMountPoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "key")
+		c.backUp()
+		c.copyRing() // the schedule's directory is no longer the last one
+		c.log.want(t)
+		dir := c.Schedule.Keyring
+		must(t, os.Rename(dir, dir+".disk"))
+		must(t, os.Mkdir(dir, 0o700))
+		file := c.backUp()
+		c.log.want(t, "is not mounted")
+		wantLost(t, file, dir) // the directory may really have been emptied, so the backup still needs a ring there
+	})
+}
+
+// Two accounts can import the same material under one key ID. One's deletion must not erase the other's copy.
+func TestAccountsWithOneKeyIDKeepTheirOwnMaterial(t *testing.T) {
+	const first, second = "111111111111", "222222222222"
+	for _, deleter := range []string{first, second} {
+		t.Run(deleter, func(t *testing.T) {
+			c := newCluster(t, "cluster")
+			c.Schedule = nil
+			for _, c.account = range []string{first, second} {
+				c.createImported("shared")
+			}
+			dir := t.TempDir()
+			inherited := c.manual(dir)
+			c.recoverFrom(inherited.File, dir)
+			c.create("other")
+			sealed := c.manual("")
+			covered := c.manual(dir)
+			c.account = deleter
+			c.deleteMaterial("shared")
+			c.manual(dir)
+			plan, err := c.PlanPrune(t.Context(), false)
+			must(t, err)
+			must(t, plan.Apply(t.Context()))
+
+			deleted := []string{"arn:aws:kms:" + east + ":" + deleter + ":key/" + keyIDs["shared"]}
+			for file, want := range map[string][]string{inherited.File: deleted, covered.File: deleted, sealed.File: nil} {
+				restored, _, err := tryRestore(t, file, NewRings(t.Context(), []string{dir}), "drill")
+				must(t, err)
+				if !slices.Equal(restored.Survey.LostKeys, want) {
+					t.Errorf("%s loses %q, want %q", file, restored.Survey.LostKeys, want)
+				}
+			}
+		})
+	}
 }

@@ -1,16 +1,12 @@
 package seed
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"reflect"
 	"regexp"
-	"strings"
-	"unicode"
-	"unicode/utf16"
 
+	"github.com/meridian-kms/meridian/cluster/internal/access/keyscan"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
@@ -21,76 +17,19 @@ type translator struct {
 	from, to  string // account IDs; equal without --account
 }
 
-// deletedAccount is the account ID in the placeholder ARNs that replace deleted principals. It is
-// not the key's account, because for an account in the identity file, a policy may name only
-// principals that exist.
-const deletedAccount = "999999999999"
-
-var (
-	// arnPrefix matches an ARN up to its account field, which it captures.
-	arnPrefix = regexp.MustCompile(`\barn:[\w*?-]*:[\w*?-]*:[\w*?-]*:(\d{12})\b`)
-	// jsonToken matches a JSON number or string. If the string is an object key, the match includes
-	// the colon after it.
-	jsonToken = regexp.MustCompile(`"(?:[^"\\]|\\.)*"(?:\s*:)?|[\d.]+`)
-	// accountField matches the names in a policy whose values are account IDs, such as kms:CallerAccount.
-	accountField = regexp.MustCompile(`(?i)^"(?:AWS|\w+:\w*(?:Account|AccountId|Owner))"`)
-	// uniqueID matches the ID that AWS shows in a policy in place of a deleted user or role.
-	uniqueID = regexp.MustCompile(`^"A(?:ID|RO)A[A-Z0-9]{8,}"$`)
-	// servicePrincipal matches names such as dynamodb.us-east-1.amazonaws.com.
-	servicePrincipal = regexp.MustCompile(`^[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+){2,}$`)
-)
+// servicePrincipal matches names such as dynamodb.us-east-1.amazonaws.com.
+var servicePrincipal = regexp.MustCompile(`^[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+){2,}$`)
 
 // arns replaces the account field of the ARNs in s.
-func (t translator) arns(s string) string {
-	return arnPrefix.ReplaceAllStringFunc(s, func(prefix string) string {
-		if rest, ok := strings.CutSuffix(prefix, t.from); ok {
-			return rest + t.to
-		}
-		return prefix
-	})
-}
+func (t translator) arns(s string) string { return keyscan.ReplaceAccount(s, t.from, t.to) }
 
-// keyPolicy converts a policy from GetKeyPolicy to a form that PutKeyPolicy accepts, or returns nil
-// for the default policy. It also returns the unique IDs of deleted principals, which it has
-// replaced with placeholders.
+// keyPolicy is like [keyscan.ConvertPolicy], but returns nil for the default policy.
 func (t translator) keyPolicy(document string) (translated *string, deleted []string) {
 	if sameJSON(document, policy.Default(t.partition, t.from)) {
 		return nil, nil
 	}
-	var name string
-	document = jsonToken.ReplaceAllStringFunc(document, func(token string) string {
-		switch value := strings.Trim(token, `"`); {
-		case strings.HasSuffix(token, ":"):
-			name = token
-		case value == t.from && t.from != t.to && accountField.MatchString(name):
-			return `"` + t.to + `"`
-		case strings.HasPrefix(name, `"AWS"`) && uniqueID.MatchString(token):
-			deleted = append(deleted, value)
-			return fmt.Sprintf(`"arn:%s:iam::%s:user/deleted-%s"`, t.partition, deletedAccount, value)
-		}
-		return escapeBeyondLatin1(t.arns(token))
-	})
-	// GetKeyPolicy adds indentation, which can take a policy over the size limit.
-	if compact := new(bytes.Buffer); len(document) > policy.MaxBytes && json.Compact(compact, []byte(document)) == nil {
-		document = compact.String()
-	}
+	document, deleted = keyscan.ConvertPolicy(document, t.partition, t.from, t.to)
 	return &document, deleted
-}
-
-// escapeBeyondLatin1 replaces characters outside Latin-1, which a key policy may not contain
-// literally, with JSON escapes.
-func escapeBeyondLatin1(s string) string {
-	var b strings.Builder
-	for _, r := range s {
-		if r <= unicode.MaxLatin1 {
-			b.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		}
-	}
-	return b.String()
 }
 
 func sameJSON(a, b string) bool {

@@ -120,7 +120,9 @@ func (a *account) readKey(ctx context.Context, name string, k *control.KeyState)
 	if err := keyscan.Get(ctx, a.Endpoint, name, k.KeyID, "GetKeyPolicy", &stored); err != nil {
 		return err
 	}
-	k.Own.Policy = cmp.Or(stored.Policy, k.Own.Policy) // some emulators return none for the default
+	if stored.Policy != "" { // some emulators return none for the default
+		k.Own.Policy, _ = keyscan.ConvertPolicy(stored.Policy, arn.PartitionOf(name), k.Shared.Account, k.Shared.Account)
+	}
 	k.Own.TagList, err = keyscan.List[kmsapi.Tag](ctx, a.Endpoint, name, k.KeyID, "ListResourceTags", "Tags")
 	if err != nil {
 		return err

@@ -1,6 +1,9 @@
 package readiness
 
 import (
+	"io"
+	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -66,5 +69,41 @@ func TestAccountGivesTheClustersReport(t *testing.T) {
 		f.expect(f.checkAccount(records[0], trailRecord("Encrypt", someKey)), "works", "since disabled or deleted")
 		f.expect(f.checkAccount(trailRecord("Encrypt", f.keyWith(open, direct))), "unknown missing-key",
 			"cannot read arn:aws:kms:"+west, "AccessDeniedException")
+	})
+}
+
+// rewriter edits the responses of a transport, to return what AWS can have but a cluster does not accept.
+type rewriter struct {
+	http.RoundTripper
+	*strings.Replacer
+}
+
+func (r rewriter) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := r.RoundTripper.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	response.Body = io.NopCloser(strings.NewReader(r.Replace(string(body))))
+	return response, err
+}
+
+func TestWhatOnlyAWSReturns(t *testing.T) {
+	const formerRole = "arn:aws:iam::" + partner + ":role/former"
+	inCluster(t, nil, func(f *fixture) {
+		open := []object{allow(ownerRoot, nil), allow(formerRole, nil)}
+		replicated, single := f.keyWith(open, open), f.createKey(object{"Policy": keyPolicy(open...)}, "")
+		guarded := keyPolicy(open[0], deny(partner, when("StringEquals", "aws:username", "${aws:ResourceTag/reserved-stack}")))
+		tags := []object{{"TagKey": "reserved-stack", "TagValue": "prod"}}
+		tagged := f.createKey(object{"Policy": guarded, "Tags": tags}, "")
+		asAWS := strings.NewReplacer(formerRole, "AROAEXAMPLEDELETED123", "reserved-", "aws:cloudformation:")
+		f.HTTP = &http.Client{Transport: rewriter{f.HTTP.Transport, asAWS}}
+
+		f.expect(f.checkAccount(trailRecord("Encrypt", replicated)), "works")
+		f.expect(f.checkAccount(trailRecord("Encrypt", single)), "fails no-replica",
+			"this has a risk: the policy names a deleted principal")
+		f.expect(f.checkAccount(trailRecord("Encrypt", tagged)), "fails no-replica",
+			"this has a risk: a policy tests aws:username")
 	})
 }

@@ -232,6 +232,14 @@ type regionalKey struct {
 
 func (in inventory) find(key arn.Key) *regionalKey { return in[key.Account+"/"+key.ID] }
 
+func tagValues(tags []kmsapi.Tag) map[string]string {
+	values := map[string]string{}
+	for _, tag := range tags {
+		values[text(tag.TagKey)] = text(tag.TagValue)
+	}
+	return values
+}
+
 // Keys of the classifier. principalKey is no condition key: its values are the ARNs that policies and grants name.
 const (
 	contextKey      = "kms:encryptioncontext:"
@@ -253,16 +261,13 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 	}
 	for _, state := range response.Keys {
 		key := arn.Key{Partition: arn.PartitionOf(name), Region: name, Account: state.Shared.Account, ID: state.KeyID}
-		k := &regionalKey{OwnState: state.Own, key: key, primary: state.Shared.Primary, tags: map[string]string{}}
+		k := &regionalKey{OwnState: state.Own, key: key, primary: state.Shared.Primary, tags: tagValues(state.Own.TagList)}
 		c.known[key.Account], c.known[key.ID] = true, true
 		if k.Policy == "" && name != c.Region { // a deleted key has no policy
 			continue
 		}
 		for _, id := range append([]string{key.ID}, k.Aliases...) {
 			in[key.Account+"/"+id] = k
-		}
-		for _, tag := range k.TagList {
-			k.tags[text(tag.TagKey)] = text(tag.TagValue)
 		}
 		if doc, err := policy.Parse(k.Policy); err == nil {
 			c.classes.Add(doc.Tests()...)

@@ -69,7 +69,9 @@ func (k *regionalKey) effects(away string) map[string]bool {
 		}
 		slices.Sort(scope)
 		resources := slices.Concat(s.Resources, s.NotResources)
-		if resources != nil && matches(resources, k.key.String()) == (s.NotResources != nil) {
+		if policyVariable.MatchString(jsonText(resources)) { // the request decides whether they cover the key
+			scope = append(scope, fmt.Sprint(s.NotResources != nil, local(resources)))
+		} else if resources != nil && matches(resources, k.key.String()) == (s.NotResources != nil) {
 			continue
 		}
 		for _, permission := range permissions {

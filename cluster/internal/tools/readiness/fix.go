@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/access/keyscan"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
@@ -31,8 +33,8 @@ func (d *diagnosis) risks() risks {
 	}
 	replica := d.replica
 	if replica == nil {
-		replica = &regionalKey{OwnState: &control.OwnState{Policy: d.replicaPolicy()}, key: d.key, tags: d.own.tags}
-		replica.key.Region = d.ReadyIn
+		replica = &regionalKey{OwnState: &control.OwnState{Policy: d.replicaPolicy()}, key: d.key}
+		replica.key.Region, replica.tags = d.ReadyIn, tagValues(d.replicaTags())
 	}
 	var r risks
 	own, other := d.own.effects(d.ReadyIn), replica.effects(d.Region)
@@ -73,7 +75,7 @@ func grantSet(k *regionalKey) map[string]bool {
 func (d *diagnosis) regionalTest(replica *regionalKey) string {
 	var tests []policy.Condition
 	for _, t := range slices.Concat(d.own.tests(), replica.tests()) {
-		if d.probe(t.Key, "") != "" {
+		if d.probes(t, d.Region) != nil {
 			t.Values = slices.DeleteFunc(slices.Clone(t.Values), func(v string) bool {
 				return swapRegions(jsonText(v), d.Region, d.ReadyIn) != jsonText(v)
 			})
@@ -87,34 +89,56 @@ func (d *diagnosis) regionalTest(replica *regionalKey) string {
 		if strings.Contains(text, "aws:resourcetag/") && !maps.Equal(d.own.tags, replica.tags) {
 			differs = true
 		}
-		if differs || slices.ContainsFunc(t.Values, func(v string) bool { return d.dependsOnRegion(t, v) }) {
+		if differs || d.dependsOnRegion(t) {
 			return cmp.Or(t.Key, "the key's ARN")
 		}
 	}
 	return ""
 }
 
-// dependsOnRegion reports whether one of a test's values can make its result differ between the two Regions.
-func (d *diagnosis) dependsOnRegion(t policy.Condition, value string) bool {
-	probe := d.probe(t.Key, value)
-	if probe == "" {
-		return strings.Contains(value, d.Region) || strings.Contains(value, d.ReadyIn)
+var policyVariable = regexp.MustCompile(`\$\{.*?}`)
+
+// dependsOnRegion reports whether a test can have different results in the two Regions.
+func (d *diagnosis) dependsOnRegion(t policy.Condition) bool {
+	source, target := d.probes(t, d.Region), d.probes(t, d.ReadyIn)
+	if source == nil {
+		values := jsonText(t.Values)
+		return strings.Contains(values, d.Region) || strings.Contains(values, d.ReadyIn)
 	}
-	inSource := matches(t.Values, probe)
-	inTarget := matches(t.Values, strings.Replace(probe, d.Region, d.ReadyIn, 1))
-	if t.Operator == "Allow" { // allowing only the source's key is harmless
-		return inTarget && !inSource
+	for _, value := range t.Values { // a variable can match nothing, as below, or anything
+		widened := t
+		widened.Values = []string{policyVariable.ReplaceAllString(value, "*")}
+		if widened.Values[0] != value && d.dependsOnRegion(widened) {
+			return true
+		}
 	}
-	return inTarget != inSource
+	for i := range source {
+		inSource, inTarget := matches(t.Values, source[i]), matches(t.Values, target[i])
+		allowsOnlySource := t.Operator == "Allow" && !inTarget // which is harmless
+		if inSource != inTarget && !allowsOnlySource {
+			return true
+		}
+	}
+	return false
 }
 
-// probe returns what a request to the source Region has for a condition key that includes the Region, to compare
-// with a policy's value. It returns "" for other keys. The empty key stands for the resource.
-func (d *diagnosis) probe(key, value string) string {
-	service, _, _ := strings.Cut(value, ".")
-	return map[string]string{
-		"": d.ARN, "aws:requestedregion": d.Region, "kms:viaservice": service + "." + d.Region + ".amazonaws.com",
-	}[strings.ToLower(key)]
+// probes returns what requests to a Region can have for a test's key, or nil if that does not include the Region.
+func (d *diagnosis) probes(t policy.Condition, region string) (values []string) {
+	switch strings.ToLower(t.Key) {
+	case "": // the resource
+		return []string{moveARN(d.ARN, d.Region, region)}
+	case "aws:requestedregion":
+		return []string{region}
+	case "kms:viaservice":
+		for _, value := range t.Values {
+			label, _, _ := strings.Cut(value, ".")
+			for end := range len(label) + 1 { // the service's name can end at any wildcard, as in s3*east*
+				host := label[:end] + "." + region + ".amazonaws.com"
+				values = append(values, host, host+".cn")
+			}
+		}
+	}
+	return values
 }
 
 // tests returns the conditions and resources of the key policy.
@@ -155,14 +179,23 @@ func (d *diagnosis) replicaPolicy() string {
 	return swapRegions(jsonText(json.RawMessage(d.own.Policy)), d.Region, d.ReadyIn)
 }
 
+// replicaTags returns the key's tags without those that only AWS can set.
+func (d *diagnosis) replicaTags() []kmsapi.Tag {
+	reserved := func(tag kmsapi.Tag) bool { return strings.HasPrefix(text(tag.TagKey), "aws:") }
+	return slices.DeleteFunc(slices.Clone(d.own.TagList), reserved)
+}
+
 // replicateFix creates a replica with the key's policy and tags. It would otherwise get the default policy.
 func (d *diagnosis) replicateFix() string {
 	args := []string{"--key-id", d.key.ID, "--replica-region", d.ReadyIn, "--policy", d.replicaPolicy()}
-	reserved := func(tag kmsapi.Tag) bool { return strings.HasPrefix(text(tag.TagKey), "aws:") }
-	if tags := slices.DeleteFunc(slices.Clone(d.own.TagList), reserved); len(tags) > 0 {
+	if tags := d.replicaTags(); len(tags) > 0 {
 		args = append(args, "--tags", jsonText(tags))
 	}
-	return d.command(d.risks().ofOpening, call("replicate-key", d.own.primary, args...))
+	risk := d.risks().ofOpening
+	if risk == "" && strings.Contains(d.own.Policy, keyscan.DeletedAccount+":user/deleted-") {
+		risk = "the policy names a deleted principal, and KMS rejects it until you remove that"
+	}
+	return d.command(risk, call("replicate-key", d.own.primary, args...))
 }
 
 // grantFix copies a grant to the replica. Its name and retiring principal let its owner find and retire it.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 func TestCommandsCopyTheKey(t *testing.T) {
@@ -47,7 +48,7 @@ func TestRiskyFixesAreDescribed(t *testing.T) {
 		if condition != nil {
 			s["Condition"] = condition
 		}
-		user := object{"name": "bob", "inlinePolicies": []object{{"name": "p", "document": object{"Statement": s}}}}
+		user := object{"name": "bob", "inlinePolicies": []object{{"name": "p", "document": object{"Version": "2012-10-17", "Statement": s}}}}
 		return object{"accounts": []object{{"id": partner, "users": []object{user}}}}
 	}
 	both := func(s object) [2][]object { return [2][]object{{s}, {s}} }
@@ -57,6 +58,9 @@ func TestRiskyFixesAreDescribed(t *testing.T) {
 		s["NotPrincipal"] = object{"AWS": append(principals, ownerRoot, appRole, "arn:aws:sts::"+owner+":assumed-role/app/web-1")}
 		return []object{s}
 	}
+	const ofCallersAccount = "arn:aws:kms:" + east + ":${aws:PrincipalAccount}:key/*"
+	denyWithVariable := deny(partner, nil)
+	denyWithVariable["Resource"] = ofCallersAccount
 	const all, none = "alias grant replica-state", ""
 	for name, c := range map[string]struct {
 		policies [2][]object
@@ -71,6 +75,11 @@ func TestRiskyFixesAreDescribed(t *testing.T) {
 		"Deny for the primary": {both(deny(partner, when("StringEquals", "kms:MultiRegionKeyType", "PRIMARY"))), nil, none},
 		"Deny for us-*":        {both(deny(partner, when("StringLike", "aws:RequestedRegion", "us-*"))), nil, none},
 		"Region in a context":  {both(deny(partner, when("StringLike", "kms:EncryptionContext:r", "*us-east-1"))), nil, none},
+		"Deny via *us-east-1*": {both(deny(partner, when("StringLike", "kms:ViaService", "*us-east-1*"))), nil, none},
+		"Deny via any Region":  {both(deny(partner, when("StringLike", "kms:ViaService", "s3.*.amazonaws.com"))), nil, all},
+		"Deny with a variable": {both(denyWithVariable), nil, none},
+		"IAM with a variable":  {identity: iam("Deny", ofCallersAccount, nil), commands: none},
+		"IAM for a bucket":     {identity: iam("Deny", "arn:aws:s3:::home/${aws:username}/*", nil), commands: all},
 		"IAM allows east":      {identity: iam("Allow", keyARN(east, "*"), nil), commands: all},
 		"IAM allows west":      {identity: iam("Allow", keyARN(west, "*"), nil), commands: none},
 		"IAM denies east":      {identity: iam("Deny", keyARN(east, "*"), nil), commands: none},
@@ -96,6 +105,22 @@ func TestRiskyFixesAreDescribed(t *testing.T) {
 				t.Errorf("%s: want commands for %q:\n%s", name, c.commands, r.Text(0))
 			}
 		})
+	}
+}
+
+func TestViaServiceInChina(t *testing.T) {
+	d := &diagnosis{check: newCheck(nil, Options{Region: "cn-north-1", ReadyIn: "cn-northwest-1"})}
+	for hosts, want := range map[string]bool{
+		"s3.cn-north-1.amazonaws.com.cn":                                    true,
+		"s3.cn-north-?.amazonaws.com.cn":                                    true,
+		"s3.cn-northwest-1.amazonaws.com":                                   true,
+		"s3.*.amazonaws.com.cn":                                             false,
+		"s3.cn-north-1.amazonaws.com.cn s3.cn-northwest-1.amazonaws.com.cn": false,
+	} {
+		test := policy.Condition{Operator: "StringLike", Key: "kms:ViaService", Values: strings.Fields(hosts)}
+		if got := d.dependsOnRegion(test); got != want {
+			t.Errorf("%s: depends on the Region: got %t, want %t", hosts, got, want)
+		}
 	}
 }
 

@@ -41,14 +41,14 @@ command that explains the latest denial.`,
 				a.note("no matching requests")
 				return nil
 			}
-			text := callTable(log.Calls)
+			var hint string
 			for _, c := range slices.Backward(log.Calls) {
 				if c.Error == kmsapi.AccessDeniedException {
-					text += fmt.Sprintf("next: %s explain %d\n", a.commandPrefix(), c.Seq)
+					hint = fmt.Sprintf("next: %s explain %d\n", a.commandPrefix(), c.Seq)
 					break
 				}
 			}
-			return a.show(log, text)
+			return a.show(log, callTable(log.Calls)+hint)
 		}),
 	}
 	f := cmd.Flags()

@@ -42,7 +42,6 @@ func TestKeyStateShowsEveryStoredField(t *testing.T) {
 		"Local.Suspended":                    protocol,
 		"Local.View.Complete":                protocol,
 		"Local.View.Held":                    protocol,
-		"Local.View.Ready":                   protocol,
 		"Local.View.Reason":                  protocol,
 		"Local.View.Refused":                 protocol,
 		"Local.Shared.Attempt":               protocol,

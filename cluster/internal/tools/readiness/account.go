@@ -121,7 +121,8 @@ func (a *account) readKey(ctx context.Context, name string, k *control.KeyState)
 		return err
 	}
 	if stored.Policy != "" { // some emulators return none for the default
-		k.Own.Policy, _ = keyscan.ConvertPolicy(stored.Policy, arn.PartitionOf(name), k.Shared.Account, k.Shared.Account)
+		owner := k.Shared.Account
+		k.Own.Policy, _ = keyscan.ConvertPolicy(stored.Policy, arn.PartitionOf(name), owner, owner)
 	}
 	k.Own.TagList, err = keyscan.List[kmsapi.Tag](ctx, a.Endpoint, name, k.KeyID, "ListResourceTags", "Tags")
 	if err != nil {

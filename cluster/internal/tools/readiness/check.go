@@ -261,7 +261,8 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 	}
 	for _, state := range response.Keys {
 		key := arn.Key{Partition: arn.PartitionOf(name), Region: name, Account: state.Shared.Account, ID: state.KeyID}
-		k := &regionalKey{OwnState: state.Own, key: key, primary: state.Shared.Primary, tags: tagValues(state.Own.TagList)}
+		k := &regionalKey{OwnState: state.Own, key: key, primary: state.Shared.Primary}
+		k.tags = tagValues(state.Own.TagList)
 		c.known[key.Account], c.known[key.ID] = true, true
 		if k.Policy == "" && name != c.Region { // a deleted key has no policy
 			continue

@@ -161,3 +161,21 @@ func TestOtherTrafficDoesNotExtendHandoff(t *testing.T) {
 		})
 	}
 }
+
+// TestTimeoutShrinksWithRoundTripTime loses a message just after a stall has inflated the round-trip time.
+func TestTimeoutShrinksWithRoundTripTime(t *testing.T) {
+	c := newTestCluster(t, 1)
+	c.run(10 * time.Second)
+	c.regions["east"].relay.linkTo("west").rtt = 30 * time.Second
+	c.loss = 1
+	c.create("east", 0)
+	c.run(time.Millisecond)
+	c.loss = 0
+	for i := range 5 { // their responses show that the link is fast again
+		c.create("east", 1+i)
+	}
+	c.run(10 * time.Second)
+	if text := c.divergence(); text != "" {
+		t.Error(text)
+	}
+}

@@ -8,9 +8,9 @@ func (r *Relay) Track(m Message) {
 	it := l.queue.add(m.Ref, r.now)
 	l.queue.markInflight(it)
 	l.inflight = append(l.inflight, inflightMessage{
-		Message:  m,
-		sentAt:   r.now,
-		deadline: r.now + messageTimeout,
-		item:     it,
+		Message:     m,
+		sentAt:      r.now,
+		baseTimeout: messageTimeout,
+		item:        it,
 	})
 }

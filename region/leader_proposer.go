@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
@@ -33,6 +34,8 @@ const (
 	maxSecrets     = 512     // soft limit on key materials per record; a command adds up to 64
 	hashEvery      = 1024    // log records between state hash checks
 )
+
+func batchLimit() int { return tuning.Min(tuning.Lowered.RecordCommands, maxBatch) }
 
 // The clients of one group commit tend to send their next commands at about the same time. If there
 // were at least minLingerClients of them, the next batch waits briefly (lingers) for those
@@ -168,7 +171,7 @@ func (p *proposer) enqueue(ctx context.Context, pr *proposal) {
 
 // wouldMissDeadline reports whether the full batches in the queue will take until after ctx's deadline.
 func (p *proposer) wouldMissDeadline(ctx context.Context) bool {
-	batches := len(p.queue) / maxBatch
+	batches := len(p.queue) / batchLimit()
 	if batches == 0 {
 		return false
 	}
@@ -298,7 +301,7 @@ func newBatch(p *proposer) *batch {
 
 // full reports whether the batch has reached one of the limits on a log record.
 func (b *batch) full() bool {
-	return len(b.taken) >= maxBatch || b.bytes >= maxRecordBytes || len(b.secrets) >= maxSecrets
+	return len(b.taken) >= batchLimit() || b.bytes >= maxRecordBytes || len(b.secrets) >= maxSecrets
 }
 
 // add evaluates pr's command against the applied state plus the batch's earlier commands, and saves

@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/replication"
@@ -19,6 +20,8 @@ const (
 	maxSchedulerPause = 10 * time.Second
 	maxDuePerRound    = 256 // keys processed per round
 )
+
+func dueLimit() int { return tuning.Min(tuning.Lowered.RoundKeys, maxDuePerRound) }
 
 // systemPrincipal is the caller recorded for commands that the Region issues itself.
 var systemPrincipal = kmsapi.Principal{ARN: "meridian"}
@@ -54,7 +57,7 @@ func (r *Region) OverdueKeys(ctx context.Context) (due []keyengine.Ref, err erro
 	if len(due) > 0 {
 		r.wakeScheduler() // the caller is waiting for this work
 	}
-	if len(due) == maxDuePerRound {
+	if len(due) == dueLimit() {
 		return nil, errors.New("too many keys have overdue scheduled work to list them")
 	}
 	return due, r.Store.WaitApplied(ctx, r.Store.Seq()) // rows are readable before OnApply is called
@@ -74,7 +77,7 @@ func (r *Region) dueKeys(view *keyengine.View, now int64) (due []keyengine.Ref) 
 			continue
 		}
 		due = append(due, ref)
-		if len(due) == maxDuePerRound {
+		if len(due) == dueLimit() {
 			break
 		}
 	}
@@ -98,8 +101,8 @@ func (r *Region) runAllDue(ctx context.Context, due []keyengine.Ref, now int64) 
 	if err != nil {
 		return
 	}
-	more := len(due) == maxDuePerRound
-	for refs := range slices.Chunk(due, maxBatch) {
+	more := len(due) == dueLimit()
+	for refs := range slices.Chunk(due, batchLimit()) {
 		for i, err := range r.runDue(ctx, p, refs, now) {
 			if ctx.Err() != nil || errors.Is(err, eventlog.ErrNotLeader) {
 				return

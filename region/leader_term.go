@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
@@ -105,7 +106,7 @@ func (r *Region) awaitClockSample(ctx context.Context) {
 
 // resampleClock calls sampleClock periodically until ctx is done.
 func (r *Region) resampleClock(ctx context.Context) {
-	every(ctx, clockInterval, func() {
+	every(ctx, tuning.Min(tuning.Lowered.ClockInterval, clockInterval), func() {
 		if sampled := r.sampleClock(ctx); !sampled {
 			r.Logger.Debug("clock not sampled: fewer than a quorum of nodes responded")
 		}
@@ -135,7 +136,7 @@ func (w *writer) newProposer(term uint64) *proposer {
 		hash:      w.Store.StateHash,
 		applied:   w.Store.Applied,
 		hashEvery: cmp.Or(w.HashEvery, hashEvery),
-		queue:     make(chan *proposal, maxQueued),
+		queue:     make(chan *proposal, tuning.Min(tuning.Lowered.QueuedCommands, maxQueued)),
 		stopped:   make(chan struct{}),
 		throttled: &w.throttled,
 		archived:  &w.archived,

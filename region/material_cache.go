@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
@@ -60,7 +61,7 @@ func (c *materialCache) put(ref keyengine.Ref, id family.MaterialID, m *unwrappe
 		m.Destroy()
 		return cached
 	}
-	if c.count >= maxCachedMaterials || c.keys == nil {
+	if c.count >= tuning.Min(tuning.Lowered.CachedKeys, maxCachedMaterials) || c.keys == nil {
 		for ref := range c.keys {
 			c.evictLocked(ref)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -215,7 +216,7 @@ func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 	var erased []keyengine.Erased
 	for m := range r.view().Erased() {
 		erased = append(erased, m)
-		if len(erased) == maxConfirmed {
+		if len(erased) == tuning.Min(tuning.Lowered.RoundKeys, maxConfirmed) {
 			break
 		}
 	}

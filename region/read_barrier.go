@@ -3,6 +3,7 @@ package region
 import (
 	"context"
 
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/httpserver"
@@ -22,7 +23,7 @@ func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *km
 		return true
 	}
 	httpserver.ReleaseSlot(ctx)
-	ctx, cancel := context.WithTimeout(ctx, r.barrierTimeout(leaderTimeout))
+	ctx, cancel := context.WithTimeout(ctx, r.barrierTimeout(tuning.Min(tuning.Lowered.BarrierTimeout, leaderTimeout)))
 	defer cancel()
 	if leased {
 		if applied := r.waitAnnounced(ctx, h, announced, op, call, in); applied {

@@ -4,12 +4,15 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
 // maxRowCacheBytes limits the estimated memory of the decoded rows in a rowCache.
 const maxRowCacheBytes = 64 << 20
+
+const typicalKeyBytes = 4 << 10 // in the cache
 
 // rowCache caches decoded rows and grant indexes for the latest state. The store invalidates
 // changed rows after they become readable but before it reports the log record as applied, so a
@@ -52,7 +55,7 @@ func (c *rowCache) put(key []byte, d keyengine.Decoded, asOf uint64) {
 		return
 	}
 	size := sizeOf(key, d)
-	if c.decoded == nil || c.size+size > maxRowCacheBytes {
+	if c.decoded == nil || c.size+size > tuning.Min(tuning.Lowered.CachedKeys*typicalKeyBytes, maxRowCacheBytes) {
 		c.decoded, c.size = map[string]keyengine.Decoded{}, 0
 	}
 	c.decoded[string(key)] = d

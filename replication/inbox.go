@@ -3,6 +3,7 @@ package replication
 import (
 	"sync"
 
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
@@ -40,7 +41,7 @@ func (i *inbox) changed(refs []keyengine.Ref) {
 	}
 	i.mu.Lock()
 	for _, ref := range refs {
-		if _, queued := i.known[ref]; !queued && len(i.refs) < maxChanged {
+		if _, queued := i.known[ref]; !queued && len(i.refs) < tuning.Min(tuning.Lowered.QueuedKeys, maxChanged) {
 			i.known[ref] = struct{}{}
 			i.refs = append(i.refs, ref)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
@@ -30,7 +31,7 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	if s.paused(src) { // replication with that peer is paused
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tuning.Min(tuning.Lowered.ProposeTimeout, proposeTimeout))
 	defer cancel()
 	ctx, span := s.startReceiveSpan(ctx, src, kind)
 	defer span.End(nil)

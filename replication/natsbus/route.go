@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
@@ -210,12 +211,17 @@ func (n *node) request(ctx context.Context, subject string, data []byte) ([]byte
 		return nil, err
 	}
 	drop, duplicate := n.bus.config.Fate(n.Name)
+	sendCopy := func() { _ = conn.PublishRequest(subject, inbox(n.bus.config.Region)+".duplicate", data) }
+	if delay := tuning.MessageDelay(); delay > 0 { // until after the request has timed out
+		time.AfterFunc(delay, sendCopy)
+		drop = true
+	}
 	if drop {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
 	if duplicate {
-		_ = conn.PublishRequest(subject, inbox(n.bus.config.Region)+".duplicate", data)
+		sendCopy()
 	}
 	m, err := conn.RequestMsgWithContext(ctx, message(ctx, subject, data))
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // topLevel lists the files and directories allowed in the repository root.
 func topLevel() []string {
 	return []string{
-		"cmd", "region", "replication", "keyengine", "eventlog", "cluster", "docs", "scripts",
+		"cmd", "region", "replication", "keyengine", "eventlog", "cluster", "internal", "docs", "scripts",
 		"go.mod", "go.sum", "Makefile", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE",
 		"package.json", // npm installs from a Git URL only if it is in the root
 		".ci", ".github", ".editorconfig", ".gitattributes", ".gitignore", "Dockerfile", ".dockerignore",

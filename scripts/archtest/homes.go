@@ -52,7 +52,7 @@ func packagesHaveOneHome(t *Tree) []string {
 
 // isPublic reports whether p belongs to this module and has names that other modules can import.
 func (t *Tree) isPublic(p *Package) bool {
-	if strings.Contains(p.Folder+"/", "/internal/") {
+	if strings.Contains("/"+p.Folder+"/", "/internal/") {
 		return false
 	}
 	if _, err := fs.Stat(t.fsys, p.Folder+"/go.mod"); err == nil {

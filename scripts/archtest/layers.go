@@ -20,6 +20,7 @@ func Layers() []string {
 		"replication", // cross-Region replication
 		"eventlog",    // a Region's Raft log
 		"keyengine",   // deterministic key semantics
+		"internal",    // what several layers share, but no other module may import
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
@@ -175,6 +176,42 @@ func TestTimeoutShrinksWithRoundTripTime(t *testing.T) {
 		c.create("east", 1+i)
 	}
 	c.run(10 * time.Second)
+	if text := c.divergence(); text != "" {
+		t.Error(text)
+	}
+}
+
+// TestFencedRegionLosesItsKeys rebuilds a Region without its keys, before it has learned that it was fenced.
+func TestFencedRegionLosesItsKeys(t *testing.T) {
+	c := newTestCluster(t, 1)
+	east, west := c.regions["east"], c.regions["west"]
+	ref := c.create("east", 0)
+	c.run(10 * time.Second)
+	c.decide(east, ref, family.FenceLost{Region: "west"})
+	clear(west.families)
+	west.life++
+	c.elect("west")
+	c.run(10 * time.Second)
+	backlog := east.relay.BeginBacklog(0)
+	east.relay.FinishBacklog(&backlog)
+	if len(backlog.Pending) > 0 || backlog.Links[1].PendingKeys > 0 {
+		t.Errorf("replication is still pending: %+v", backlog)
+	}
+	if _, compared := Describe("east", "west", ref, east.families[ref]); compared {
+		t.Error("anti-entropy finds a difference that it can never repair")
+	}
+}
+
+// TestFullQueuesDoNotDeadlock fills both queues of a link with keys that wait for the other Region's reports.
+func TestFullQueuesDoNotDeadlock(t *testing.T) {
+	tuning.Lowered.QueuedKeys = 2
+	defer func() { tuning.Lowered.QueuedKeys = 0 }()
+	c := newTestCluster(t, 1)
+	for i := range 4 {
+		c.create("east", i)
+		c.create("west", i)
+	}
+	c.run(10 * time.Minute)
 	if text := c.divergence(); text != "" {
 		t.Error(text)
 	}

@@ -119,7 +119,7 @@ func (r *Region) ReadClock() (c ClockStatus) {
 		}
 	})
 	for _, l := range r.Lag() {
-		if l.NextDueMillis > 0 && !l.Paused && l.LinkUp {
+		if l.NextDueMillis > c.Now && !l.Paused && l.LinkUp {
 			what := "replication to " + l.To + ", delayed by the lag profile"
 			c.keepEarliest(keyengine.Work{At: l.NextDueMillis, What: what})
 		}

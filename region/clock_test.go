@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/relay"
 )
 
 const hours = int64(time.Hour / time.Millisecond)
@@ -121,6 +125,35 @@ func TestStoredResponsesExpire(t *testing.T) {
 		create("three")
 		if again := create("one"); again == first {
 			t.Error("stored response did not expire after 16 minutes")
+		}
+	})
+}
+
+// laggingRelay is a fake Relay with one update that the lag profile delays.
+type laggingRelay struct {
+	recordingRelay
+	dueMillis int64
+}
+
+func (r *laggingRelay) Lag() []relay.Lag {
+	return []relay.Lag{{To: "eu-west-1", LinkUp: true, NextDueMillis: r.dueMillis}}
+}
+
+// An update stays due while its link's window is full. A clock advance would keep stepping to that time.
+func TestNextWorkIsInTheFuture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lagging := &laggingRelay{dueMillis: time.Now().Add(time.Minute).UnixMilli()}
+		fx := newFixtureWith(t, fixtureConfig{
+			place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
+			relay: func(replication.Region) region.Relay { return lagging },
+		})
+		fx.lead(0)
+		if next := fx.nodes[0].ReadClock().Next; next == nil || next.At != lagging.dueMillis {
+			t.Errorf("the next work is %+v, want the delayed update", next)
+		}
+		time.Sleep(time.Until(time.UnixMilli(lagging.dueMillis)))
+		if next := fx.nodes[0].ReadClock().Next; next != nil {
+			t.Errorf("the next work is %+v, want none", next)
 		}
 	})
 }

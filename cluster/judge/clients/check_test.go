@@ -149,6 +149,10 @@ func TestCheckers(t *testing.T) {
 	}
 	updating := member(us, us, 11)
 	updating.Answer.State = "Updating"
+	creating := member(us, us, 11)
+	creating.Answer.State = "Creating"
+	recovered := quiet(historyOf(creating))
+	recovered.Marks = append(recovered.Marks, history.Mark{Kind: history.KindRecover, Place: us, At: 1, Until: 2})
 
 	for _, c := range []struct {
 		name  string
@@ -182,6 +186,8 @@ func TestCheckers(t *testing.T) {
 		{"Regions disagreed before", Converged, quiet(historyOf(member(us, us, 5), member(eu, eu, 11))), ""},
 		{"Regions disagree", Converged, quiet(historyOf(member(us, us, 11), member(eu, eu, 12))), "disagree about"},
 		{"primary handoff never completes", Converged, quiet(historyOf(updating)), "still Updating"},
+		{"replica is never completed", Converged, quiet(historyOf(creating)), "still Creating"},
+		{"recovery may have lost the only material", Converged, recovered, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := c.judge(c.h)

@@ -70,7 +70,9 @@ func (a *analysis) nextChange(f *family, t int64) int64 {
 }
 
 func (a *analysis) compareMetadata(f *family, first, r *request, since int64) {
-	if state := r.Answer.State; state == "Creating" || state == "Updating" {
+	// A key whose only material was lost with a Region's log cannot finish its creation.
+	state := r.Answer.State
+	if state == "Updating" || (state == "Creating" && r.End < f.restored) {
 		a.report(converged, fmt.Sprintf("key %s is still %s in %s after the mark \"quiet\"", f.id, state, r.Region), r)
 		return
 	}

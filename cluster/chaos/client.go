@@ -94,8 +94,9 @@ type client struct {
 	regions   []string // sorted
 	keys      *keyPool
 
-	timeout time.Duration
-	options []reflect.Value // of type func(*kms.Options), for each request
+	timeout    time.Duration
+	options    []reflect.Value // of type func(*kms.Options), for each request
+	readsFirst bool            // skip a request unless the key can be read just before
 }
 
 type caller struct{ account, region string }
@@ -176,6 +177,12 @@ func (c *client) step(ctx context.Context, s Step) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+	if c.readsFirst {
+		read := c.generator.Do(ctx, key, requestgen.Step{Operation: "DescribeKey", Region: request.Region})
+		if !read.OK {
+			return
+		}
+	}
 	response := c.generator.Do(ctx, key, request)
 	if response.Code == kmsapi.NotFoundException && s.Class == Doomed {
 		at.markDeleted(key)

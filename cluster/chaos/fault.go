@@ -123,7 +123,7 @@ func (f Fault) quorumLostIn(nodes int) string {
 
 // failsRequestsIn returns the Region in which the fault may make requests fail, or "".
 func (f Fault) failsRequestsIn() string {
-	if slices.Contains([]Kind{Outage, Latency, Throttle, Error, LostResponse}, f.Kind) {
+	if slices.Contains([]Kind{Outage, Latency, Throttle, Error, LostResponse, clog}, f.Kind) {
 		return regionOf(f.Places[0])
 	}
 	return ""

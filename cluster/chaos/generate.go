@@ -28,7 +28,8 @@ const (
 	streamLinks
 	streamClients
 
-	streamRequests = -1
+	streamRequests    = -1
+	streamNodeClients = -2
 )
 
 func newRand(seed uint64, stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -62,6 +63,42 @@ func (inj *injector) degrade(f Fault, nodes []string) error {
 		sleep(inj.cleanupCtx, clockSampleTime)
 	}
 	return nil
+}
+
+// clogStep is the time between two increases of a clogged link's delay, and the size of each.
+const clogStep = 100 * time.Millisecond
+
+// clog lets the delay in one direction between a node and its Region grow, as behind a queue that fills. No gap
+// between two messages is long enough for a timeout, so the receiver notices nothing while they become ever older.
+// The other direction then stalls, and the queue drains.
+func (inj *injector) clog(f Fault, nodes []string) (err error) {
+	r := newRand(f.seed(), streamLinks)
+	slow := link{regionOf(nodes[0]), nodes[0]}
+	stalled := link{nodes[0], regionOf(nodes[0])}
+	if r.IntN(5) == 0 {
+		slow, stalled = stalled, slow
+	}
+	delay := func(by time.Duration) fault.Rule { return fault.Rule{Kind: fault.Delay, OneWay: true, Latency: by} }
+	left := f.For
+	for by := clogStep; by < left && err == nil && inj.ctx.Err() == nil; by += clogStep {
+		err = inj.bounded(inj.rulesOn(delay(by), slow))
+		sleep(inj.ctx, clogStep)
+		left -= clogStep
+	}
+	stall := delay(min(left, fault.MaxLatency))
+	return errors.Join(err, inj.during(left, inj.rulesOn(stall, stalled), inj.rulesOff(stall, slow, stalled)))
+}
+
+// linksOfPair returns the links that separate a node and a random other one from the rest of their Region.
+func (inj *injector) linksOfPair(nodes []string) (links []link) {
+	region, _ := inj.c.File.Region(regionOf(nodes[0]))
+	rest := slices.DeleteFunc(region.Names(), func(name string) bool { return name == nodes[0] })
+	r := newRand(inj.a.Fault.seed(), streamLinks)
+	r.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
+	for i := 1; i < len(rest); i++ {
+		links = append(links, link{nodes[0], rest[i]}, link{rest[0], rest[i]})
+	}
+	return links
 }
 
 // Limits of a reelect fault. Each election is won by the former leader about half of the time.

@@ -50,6 +50,7 @@ const (
 	hungDisk   Kind = "hung-disk"
 	corrupt    Kind = "corrupt"
 	skew       Kind = "skew"
+	clog       Kind = "clog"
 	loseRegion Kind = "lose-region"
 	converge   Kind = "converge"
 )
@@ -284,6 +285,15 @@ func newKindSpecs() []kindSpec {
 		effect:    "Often stalls a goroutine, and sometimes the whole node, for a random time up to the given one",
 		inject:    (*injector).degrade, generate: generateStarvation,
 	}, {
+		kind: clog, places: 1, targets: aNode, lasts: true, simulated: true, minNodes: 3,
+		effect: "Makes the delay to or from the node grow steadily and then shrink, and stalls the other direction",
+		inject: (*injector).clog, generate: lasting(clog, 5000, 8000, oneNode),
+	}, {
+		kind: "divide", places: 1, targets: aNode, lasts: true, simulated: true, minNodes: 3,
+		effect:   "Partitions the node and one other, such as a read replica, from the rest of their Region",
+		inject:   networkFault(fault.Rule{Kind: fault.Partition}, (*injector).linksOfPair),
+		generate: lasting("divide", 1000, 8000, oneNode),
+	}, {
 		kind: "reelect", places: 1, targets: aRegion, stops: true, exclusive: true, simulated: true, minNodes: 3,
 		effect:   "Partitions the nodes until the leader has stepped down and won a later election",
 		inject:   (*injector).reelect,
@@ -292,7 +302,7 @@ func newKindSpecs() []kindSpec {
 		kind: loseRegion, places: 1, targets: aRegion, lasts: true, stops: true, exclusive: true, simulated: true,
 		minRegions: 2,
 		arguments:  []argument{lossModeArgument()},
-		effect:     "Kills the Region, takes over its keys or recovers it, and starts it again",
+		effect:     "Kills or cuts off the Region, takes over its keys or recovers it, and brings it back",
 		inject:     (*injector).loseRegion, generate: generateRegionLoss,
 	}, {
 		kind: converge, simulated: true, minRegions: 2,

@@ -89,7 +89,7 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 	for _, a := range faults {
 		explains := a.Fault.quorumLostIn(nodes) == region || a.Fault.failsRequestsIn() == region
-		explains = explains || slowsDownRemainder(a, faults, region)
+		explains = explains || overlapsAnother(a, faults, region)
 		over := f.Start > a.End+int64(recoveryGrace)
 		if a.Fault.Kind == loseRegion && a.Fault.Mode == modeEmpty { // later faults can delay the return of its keys
 			over = false
@@ -101,17 +101,23 @@ func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 	return false
 }
 
-// slowsDownRemainder reports whether a makes nodes of the Region slow while another fault has struck one. The
-// remaining nodes may then be unable to elect a leader.
-func slowsDownRemainder(a Applied, faults []Applied, region string) bool {
-	const harmlessDelay = 50 * time.Millisecond // far below Raft's timeouts
-	slows := a.Fault.spec().degrades && a.Fault.Kind != skew && a.Fault.By > harmlessDelay
-	if !slows || regionOf(a.Fault.Places[0]) != region {
-		return false
+// overlapsAnother reports whether a and another fault disturb nodes of the Region at the same time. A Region
+// tolerates only one.
+func overlapsAnother(a Applied, faults []Applied, region string) bool {
+	overlapping := 0
+	for _, other := range faults { // a is one of them
+		if other.Begin <= a.End && other.End >= a.Begin && other.Fault.disturbs(region) {
+			overlapping++
+		}
 	}
-	return slices.ContainsFunc(faults, func(other Applied) bool {
-		overlaps := other.Begin <= a.End && other.End >= a.Begin
-		strikesNode := !other.Fault.spec().degrades && slices.Contains(other.Fault.regions(), region)
-		return overlaps && strikesNode
-	})
+	return a.Fault.disturbs(region) && overlapping > 1
+}
+
+// disturbs reports whether the fault can keep a node of the Region from being part of a quorum.
+func (f Fault) disturbs(region string) bool {
+	const harmlessDelay = 50 * time.Millisecond // far below Raft's timeouts
+	if f.spec().degrades {
+		return f.Kind != skew && f.By > harmlessDelay && regionOf(f.Places[0]) == region
+	}
+	return slices.Contains(f.regions(), region)
 }

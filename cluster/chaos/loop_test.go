@@ -18,12 +18,16 @@ func TestSimulatedFaultsExcuseDecryptFailures(t *testing.T) {
 		"8s starve us-east-1 by 2s for 4s\n8s skew us-east-1/1 by 1h for 4s": false,
 		"8s skew us-east-1/2 by 1h for 4s\n9s kill us-east-1/1 for 1s":       false,
 		"8s starve us-east-1 by 50ms for 4s\n9s kill us-east-1/1 for 1s":     false,
-		"9s reelect us-east-1":                        true,
-		"9s lose-region us-east-1 for 2s":             true,
-		"1s lose-region us-east-1 mode backup for 1s": false,
-		"1s lose-region us-east-1 mode empty for 1s":  true,
-		"1s lose-region eu-west-1 mode empty for 1s":  false,
-		"12s lose-region us-east-1 mode empty for 1s": false,
+		"8s isolate us-east-1/2 for 4s":                                      false,
+		"8s isolate us-east-1/2 for 4s\n9s kill us-east-1/1 for 1s":          true,
+		"8s isolate us-east-1 for 4s\n9s kill us-east-1/1 for 1s":            false,
+		"8s clog us-east-1/2 for 4s":                                         true,
+		"9s reelect us-east-1":                                               true,
+		"9s lose-region us-east-1 for 2s":                                    true,
+		"1s lose-region us-east-1 mode backup for 1s":                        false,
+		"1s lose-region us-east-1 mode empty for 1s":                         true,
+		"1s lose-region eu-west-1 mode empty for 1s":                         false,
+		"12s lose-region us-east-1 mode empty for 1s":                        false,
 	} {
 		faults, err := ParseSchedule(schedule)
 		if err != nil {

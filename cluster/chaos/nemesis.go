@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/control"
 )
 
 // Timing of fault injection.
@@ -57,7 +59,7 @@ type nemesis struct {
 
 	mu      sync.Mutex
 	applied []Applied
-	locks   map[string]chan struct{} // see Fault.locks
+	locks   map[string]chan struct{} // see locksOf
 }
 
 func newNemesis(c *cluster.Cluster, rec *history.Recorder, note func(string, ...any)) *nemesis {
@@ -105,13 +107,15 @@ func (n *nemesis) playUntilConverge(ctx context.Context, origin time.Time, s Sch
 	return rest
 }
 
-// locks returns the names of the locks that a fault holds while it is active.
-func (f Fault) locks() []string {
+// locksOf returns the names of the locks that a fault holds while it is active.
+func (n *nemesis) locksOf(f Fault) []string {
 	switch {
 	case f.Kind == Lag: // each restores the profile that it found
 		return []string{string(Lag)}
 	case f.spec().degrades:
 		return []string{string(f.Kind) + " " + regionOf(f.Places[0])}
+	case n.simulation != nil && !f.spec().exclusive: // only the network
+		return nil
 	}
 	return f.regions()
 }
@@ -129,7 +133,7 @@ func (n *nemesis) lock(name string) chan struct{} {
 // applyExclusive applies f once no other fault is affecting nodes in the same Regions. If ctx ends
 // first, the result is empty.
 func (n *nemesis) applyExclusive(ctx context.Context, f Fault) Applied {
-	for _, name := range f.locks() {
+	for _, name := range n.locksOf(f) {
 		lock := n.lock(name)
 		lock <- struct{}{}
 		defer func() { <-lock }()
@@ -263,14 +267,16 @@ func (inj *injector) bounded(do action) error {
 	return do(ctx)
 }
 
-// retrying wraps an idempotent action so that it repeats while its outcome is unknown. Otherwise a
-// node could still be starting when the next fault begins, making that fault more severe than
-// scheduled.
+// retrying wraps an idempotent action so that it repeats while its outcome is unknown, or while a partition makes the
+// Region reject a change of membership. Otherwise a node could still be starting, or still be damaged, when the next
+// fault begins, making that fault more severe than scheduled.
 func (inj *injector) retrying(do action) action {
 	return func(ctx context.Context) error {
 		for {
 			err := do(ctx)
-			if !errors.Is(err, cluster.ErrUnknown) || ctx.Err() != nil {
+			rejection, ok := errors.AsType[*control.ResponseError](err)
+			mayPass := errors.Is(err, cluster.ErrUnknown) || (ok && rejection.Status == http.StatusConflict)
+			if !mayPass || ctx.Err() != nil {
 				return err
 			}
 			inj.a.Late = cmp.Or(inj.a.Late, err.Error())

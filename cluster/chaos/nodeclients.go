@@ -2,11 +2,13 @@ package chaos
 
 import (
 	"context"
-	"fmt"
+	"net/http"
+	"os"
 	"reflect"
 	"sync"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 )
 
@@ -17,6 +19,9 @@ const (
 	familyPace     = 500 * time.Millisecond
 )
 
+// hastyTimeout is how long a hasty client waits for a response.
+const hastyTimeout = 150 * time.Millisecond
+
 // roamingLevels are the consistency levels of the readers that go from node to node.
 var roamingLevels = []string{"session", "bounded=500"}
 
@@ -24,12 +29,16 @@ var roamingLevels = []string{"session", "bounded=500"}
 const roamingTimeout = 2500 * time.Millisecond
 
 // The operations of those clients. Disabling a key or changing its policy or grants shows whether a node encrypts
-// from a stale cache, and deleting imported material makes the Region shred it during the fault.
+// from a stale cache, and deleting imported material makes the Region shred it during the fault. Half of the reads of
+// the Local key come from another account, whose access those changes give and take. The Doomed key and the expiring
+// material change by scheduled work.
 var (
 	nodeReads = []weighted{
 		{3, Local, "DescribeKey", false},
 		{2, Local, "Encrypt", false},
 		{1, Mobile, "DescribeKey", false},
+		{1, Doomed, "DescribeKey", false},
+		{1, expiringKeys, "Encrypt", false},
 	}
 	nodeWrites = []weighted{
 		{5, Local, "UpdateKeyDescription", false},
@@ -41,6 +50,20 @@ var (
 		{2, Mobile, "UpdateKeyDescription", false},
 		{1, Imported, "ImportKeyMaterial", false},
 		{1, Imported, "DeleteImportedKeyMaterial", false},
+		{1, Doomed, "ScheduleKeyDeletion", false},
+	}
+	quietWrites = []weighted{
+		{2, Local, "UpdateKeyDescription", false},
+		{1, Local, "DisableKey", false},
+		{1, Local, "EnableKey", false},
+	}
+	listerRequests = []weighted{
+		{2, Local, "ListAliases", true},
+		{2, Local, "CreateAlias", true},
+		{1, Local, "ListGrants", false},
+		{1, Local, "CreateGrant", false},
+		{1, Local, "ListResourceTags", false},
+		{1, Local, "TagResource", false},
 	}
 	// Every Region sends these to one multi-Region key, so that they race with one another's replication.
 	familyWrites = []weighted{
@@ -71,40 +94,97 @@ var (
 // that cannot respond. Here, the writers on the majority's side keep changing the few keys that the reader of a
 // partitioned node keeps asking for, and any stale response shows.
 //
-// Each Region also gets an importer of key material, roaming readers if it has several nodes, and a writer of a
-// multi-Region key if there are other Regions.
+// Each Region also gets roaming readers if it has several nodes, a writer of a multi-Region key if there are other
+// Regions, an importer of key material, and a lister.
+//
+// A run with a single random client is a quiet one. A Region then has only one writer, which changes a key
+// whenever it has just read it, and readers that give up quickly. That shows more of a deposed leader: one that has a
+// write in flight serves no read, and a read that has waited since before a write may rightly miss it.
 func (r *run) startNodeClients(ctx context.Context, wg *sync.WaitGroup) {
 	const defaultConsistency, throughGateway = "", 0
+	random := newRand(r.Seed, streamNodeClients)
+	quiet := r.Clients == 1
 	shape := r.report.Shape
 	stream := MaxClients // numbers the random streams, after those of the other clients
-	for home, region := range shape.Regions {
+	for home, region := range r.c.File.Regions {
+		newClient := func(name string, number int) *client {
+			return r.factory.newClient(name, defaultConsistency, number, r.keys)
+		}
 		start := func(c *client, mix []weighted, pace time.Duration) {
 			script := NewScript(r.Seed, stream, shape, pace)
 			script.setMix(mix)
 			script.firstKeys = true
 			script.home = home
+			script.guestEvery = 2
+			if quiet {
+				script.guestEvery = 0
+				c.timeout = hastyTimeout
+			}
 			stream++
 			wg.Go(func() { c.work(ctx, script) })
 		}
-		for i := range shape.Nodes {
-			node := fmt.Sprintf("%s/%d", region, i+1)
-			reader := r.factory.newClient("reader "+node, defaultConsistency, directlyTo(i), r.keys)
+		writerNode := random.IntN(len(region.Nodes))
+		for i, node := range region.Names() {
+			reader := newClient("reader "+node, directlyTo(i))
+			writer := newClient("writer "+node, directlyTo(i))
+			if quiet {
+				start(reader, nodeReads[:1], hastyTimeout)
+				if i == writerNode {
+					writer.readsFirst = true
+					start(writer, quietWrites, hastyTimeout)
+				}
+				continue
+			}
+			if random.IntN(3) == 0 {
+				writer.options = []reflect.Value{reflect.ValueOf(retryHastily)}
+			}
 			start(reader, nodeReads, nodeReaderPace)
-			writer := r.factory.newClient("writer "+node, defaultConsistency, directlyTo(i), r.keys)
 			start(writer, nodeWrites, nodeWriterPace)
+		}
+		if quiet {
+			continue
 		}
 		if shape.Nodes > 1 {
 			for _, level := range roamingLevels {
-				start(r.newRoamingClient(region, level), nodeReads, nodeReaderPace)
+				start(r.newRoamingClient(region.Name, level), nodeReads, nodeReaderPace)
 			}
 		}
-		importer := r.factory.newClient("importer "+region, defaultConsistency, throughGateway, r.keys)
+		importer := newClient("importer "+region.Name, throughGateway)
 		importer.generator.Unusual = true // for expiry dates and further materials
 		start(importer, importerRequests, nodeWriterPace)
+		lister := newClient("lister "+region.Name, throughGateway)
+		lister.generator.ChangeLists = true
+		start(lister, listerRequests, 2*nodeWriterPace)
 		if len(shape.Regions) > 1 {
-			writer := r.factory.newClient("family "+region, defaultConsistency, throughGateway, r.keys)
-			start(writer, familyWrites, familyPace)
+			start(newClient("family "+region.Name, throughGateway), familyWrites, familyPace)
 		}
+	}
+}
+
+// retryHastily makes the SDK retry a request while its earlier attempts are still in flight, so that they can meet in
+// the leader's queue.
+func retryHastily(o *kms.Options) {
+	o.HTTPClient = hastyClient{o.HTTPClient}
+	o.Retryer = retry.NewStandard(func(o *retry.StandardOptions) { o.MaxBackoff = time.Millisecond })
+}
+
+// A hastyClient reports a timeout after hastyTimeout, but does not cancel the attempt.
+type hastyClient struct{ next kms.HTTPClient }
+
+// Do implements kms.HTTPClient.
+func (c hastyClient) Do(r *http.Request) (*http.Response, error) {
+	var response *http.Response
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		response, err = c.next.Do(r) // the end of the request's context closes a body that nobody reads
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return response, err
+	case <-time.After(hastyTimeout):
+		return nil, os.ErrDeadlineExceeded
 	}
 }
 

@@ -33,7 +33,8 @@ type Options struct {
 	For     time.Duration // duration of the load and fault phase
 	Clients int
 	Pace    time.Duration // mean delay between a client's requests
-	// NodeClients adds clients of a few keys: a reader and a writer for each node, and up to four for each Region.
+	// NodeClients adds clients of a few keys: a reader and a writer for each node, and up to five for each Region.
+	// If Clients is 1, it adds only the readers, and one writer for each Region.
 	// Operations does not limit them, and a run with Drive has none.
 	NodeClients bool
 	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.

@@ -14,12 +14,14 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
 )
 
 // The modes of a loseRegion fault, which say what the operator does about the loss.
 const (
 	modePromote  = "promote"  // force-promote, after which the Region returns with its disks
 	modeFence    = "fence"    // likewise, but fence the Region first
+	modeSplit    = "split"    // force-promote while the Region is only cut off, and still serves clients
 	modeSurvivor = "survivor" // recover-region from the only disk that is left
 	modeBackup   = "backup"   // recover-region from a backup that lacks the last writes
 	modeEmpty    = "empty"    // recover-region without any keys
@@ -27,7 +29,7 @@ const (
 
 // lossModes returns the modes of a loseRegion fault. The first is the default.
 func lossModes() []string {
-	return []string{modePromote, modeFence, modeSurvivor, modeBackup, modeEmpty}
+	return []string{modePromote, modeFence, modeSplit, modeSurvivor, modeBackup, modeEmpty}
 }
 
 func lossModeArgument() argument {
@@ -45,19 +47,63 @@ func generateRegionLoss(l *lane) Fault {
 	return f
 }
 
-// loseRegion kills all nodes of a Region, and follows one of the procedures of docs/region-loss.md.
+// loseRegion follows one of the procedures of docs/region-loss.md. The Region is first cut off from the others, so
+// that it has changes which they lack. Keys rotate before the loss and again afterwards, when a version or a material
+// that was lost could be used a second time.
 func (inj *injector) loseRegion(f Fault, regions []string) error {
 	lost := regions[0]
 	nodes, err := inj.c.Client().Resolve(inj.cleanupCtx, lost)
 	if err != nil {
 		return err
 	}
-	kill := inj.nodes((*cluster.Cluster).Kill, nodes)
 	source := cluster.RecoverOptions{Force: true, Empty: f.Mode == modeEmpty}
+	dir := filepath.Join(string(inj.c.Dir), "backups", inj.owner)
+	if f.Mode == modeBackup {
+		source.Backup = filepath.Join(dir, lost)
+		source.Keys = []string{filepath.Join(dir, "keyrings")}
+		if err := inj.backUp(lost, source.Backup); err != nil {
+			return err
+		}
+	}
+	rotate := func() { _ = inj.rotate(f, nil) } // other faults may keep a primary from responding
+	rotate()
+	partition, links := fault.Rule{Kind: fault.Partition}, inj.linksOf(regions)
+	err = inj.bounded(inj.rulesOn(partition, links...))
+	rotate()
+	sleep(inj.ctx, f.For/2)
+	if f.Mode == modeSplit {
+		err = errors.Join(err, inj.splitBrain(lost))
+		rotate()
+		sleep(inj.ctx, f.For/2)
+	} else {
+		err = errors.Join(err, inj.killAndRecover(f, nodes, source))
+	}
+	err = errors.Join(err, inj.bounded(inj.rulesOff(partition, links...)))
+	rotate()
+	return err
+}
+
+// splitBrain takes over the keys of a running Region. Sometimes that Region fences another in turn, and can then
+// finish rotations alone.
+func (inj *injector) splitBrain(lost string) error {
+	return inj.bounded(func(ctx context.Context) error {
+		names := inj.c.File.Names()
+		other := names[newRand(inj.a.Fault.seed(), streamLinks).IntN(len(names))]
+		err := inj.takeOver(ctx, lost, false)
+		if err == nil && other != lost {
+			_, err = inj.c.FenceLost(ctx, other, true)
+		}
+		return err
+	})
+}
+
+// killAndRecover kills the nodes of a Region, and then restarts them after a takeover, or rebuilds them from source.
+func (inj *injector) killAndRecover(f Fault, nodes []string, source cluster.RecoverOptions) error {
+	lost := f.Places[0]
+	kill := inj.nodes((*cluster.Cluster).Kill, nodes)
 	switch f.Mode {
 	case modeBackup:
-		source.Backup, source.Keys, err = inj.backUp(lost, f)
-		if err != nil {
+		if err := inj.c.BackupRing(lost, source.Keys[0]); err != nil {
 			return err
 		}
 	case modeSurvivor, modeEmpty:
@@ -68,9 +114,9 @@ func (inj *injector) loseRegion(f Fault, regions []string) error {
 			}
 			return inj.takeOver(ctx, lost, f.Mode == modeFence)
 		}
-		return inj.during(f.For, takeOver, inj.start(nodes))
+		return inj.during(f.For/2, takeOver, inj.start(nodes))
 	}
-	return inj.during(f.For, kill, func(ctx context.Context) error {
+	return inj.during(f.For/2, kill, func(ctx context.Context) error {
 		if f.Mode == modeSurvivor {
 			if _, err := inj.breakHardware(ctx, f, nodes); err != nil { // destroys all disks but one
 				return err
@@ -81,23 +127,15 @@ func (inj *injector) loseRegion(f Fault, regions []string) error {
 	})
 }
 
-// backUp saves a backup of the Region, lets it run for half of the fault's duration, and then saves its key ring.
-func (inj *injector) backUp(region string, f Fault) (backup string, keyRings []string, err error) {
-	dir := filepath.Join(string(inj.c.Dir), "backups", inj.owner)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", nil, err
+// backUp saves a backup of the Region, without its key ring.
+func (inj *injector) backUp(region, path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
 	}
-	backup = filepath.Join(dir, region)
-	err = inj.bounded(func(ctx context.Context) error {
-		_, err := inj.c.Backup(ctx, region, backup)
+	return inj.bounded(func(ctx context.Context) error {
+		_, err := inj.c.Backup(ctx, region, path)
 		return err
 	})
-	if err != nil {
-		return "", nil, err
-	}
-	sleep(inj.ctx, f.For/2)
-	rings := filepath.Join(dir, "keyrings")
-	return backup, []string{rings}, inj.c.BackupRing(region, rings)
 }
 
 // takeOver promotes a replica of each multi-Region key whose primary is in the lost Region. It skips the keys that
@@ -111,6 +149,7 @@ func (inj *injector) takeOver(ctx context.Context, lost string, fence bool) erro
 	held, silent := inj.c.Client().EveryKey(ctx, 0)
 	keys := view.KeysOf(inj.c.File.Names(), silent, held.States)
 	for _, key := range keys.Rows {
+		key.Members[slices.Index(keys.Regions, lost)] = nil // in a split brain, it responds too
 		successor := slices.IndexFunc(key.Members, func(m *view.KeyCell) bool { return m != nil && !m.Promised })
 		if key.Primary != lost || !arn.IsMultiRegion(key.Key) || successor < 0 {
 			continue

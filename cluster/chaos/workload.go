@@ -200,8 +200,9 @@ type Script struct {
 	pace   time.Duration
 	n      int
 
-	home      int  // index, modulo their number, of the only Region that the client calls; or anyRegion
-	firstKeys bool // use only the first key of each class
+	home       int  // index, modulo their number, of the only Region that the client calls; or anyRegion
+	firstKeys  bool // use only the first key of each class
+	guestEvery int  // one in this many eligible requests comes from the other account; 0 means none
 }
 
 const anyRegion = -1
@@ -211,6 +212,7 @@ const anyRegion = -1
 // load while other clients block on an unavailable one.
 func NewScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
 	c := &Script{r: newRand(seed, streamClients+client), client: client, shape: s, pace: pace}
+	c.guestEvery = 4
 	c.home = anyRegion
 	if client%2 == 0 {
 		c.home = client / 2
@@ -243,7 +245,7 @@ func (c *Script) Next() Step {
 		Pause: time.Duration(c.r.Float64() * 2 * float64(c.pace)),
 	}
 	guestMayCall := w.class == Local && !w.alias && (w.op == "DescribeKey" || w.op == "Encrypt")
-	s.Guest = guestMayCall && s.Pick%4 == 0
+	s.Guest = guestMayCall && c.guestEvery > 0 && s.Pick%c.guestEvery == 0
 	if c.firstKeys {
 		s.Slot = 0
 	}

@@ -154,7 +154,9 @@ func (b *builder) addListing() {
 			in["GranteePrincipal"] = b.grantee()
 		}
 	}
-	if !b.g.Unpaged && b.chance(0.4) {
+	if b.g.ChangeLists {
+		in["Limit"] = oneOf(b, 1, 2)
+	} else if !b.g.Unpaged && b.chance(0.4) {
 		in["Limit"] = oneOf(b, 1, 2, 5, 50)
 	}
 }

@@ -46,6 +46,8 @@ type Generator struct {
 	Unusual bool
 	// Unpaged leaves out the page size, so that a short list is one response.
 	Unpaged bool
+	// ChangeLists asks for short pages, and creates or deletes an item between two of them.
+	ChangeLists bool
 }
 
 // A Step specifies an operation and its main parameters. The generator chooses the rest.
@@ -68,6 +70,13 @@ type Step struct {
 // maxPages limits the requests for one list, which is long in a cluster that has other keys.
 const maxPages = 5
 
+// listChanges holds the operations that add an item to a list, or remove one.
+var listChanges = map[string][]string{
+	"ListAliases":      {"CreateAlias", "DeleteAlias"},
+	"ListGrants":       {"CreateGrant", "RevokeGrant"},
+	"ListResourceTags": {"TagResource", "UntagResource"},
+}
+
 // Do sends the requests of a step for a key, and returns the last response. To create a key, use [Generator.Create].
 func (g *Generator) Do(ctx context.Context, k *Key, s Step) Response {
 	b := g.newBuilder(k, s)
@@ -86,6 +95,11 @@ func (g *Generator) Do(ctx context.Context, k *Key, s Step) Response {
 		}
 		b.Input = maps.Clone(b.Input) // Send may have kept it
 		b.Input["Marker"] = marker
+		if changes := listChanges[b.Operation]; g.ChangeLists && changes != nil {
+			s.Operation = oneOf(b, changes...)
+			s.Seed = b.random.Uint64()
+			g.Do(ctx, k, s)
+		}
 	}
 	return response
 }

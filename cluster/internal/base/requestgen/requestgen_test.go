@@ -211,3 +211,22 @@ func TestImportParametersAreReusedUntilTheyExpire(t *testing.T) {
 		t.Errorf("got the requests %s, want %s", got, want)
 	}
 }
+
+func TestListsChangeBetweenPages(t *testing.T) {
+	s := newStub(t)
+	s.ChangeLists = true
+	k := s.Create(t.Context(), Spec{Account: owner}, Step{Region: east})
+	s.sent()
+	s.Send = func(_ context.Context, r Request) Response {
+		s.requests = append(s.requests, r)
+		if r.Operation == "ListAliases" && r.Input["Marker"] == nil {
+			return Response{OK: true, Output: object{"NextMarker": "m"}}
+		}
+		return Response{OK: true}
+	}
+	s.Do(t.Context(), k, Step{Operation: "ListAliases", Region: east, Alias: "alias/a"})
+	const want = `^ListAliases .*"Limit":[12]}\n(Create|Delete)Alias .*alias/a.*\nListAliases .*"Marker":"m"}\n$`
+	if got := s.sent(); !regexp.MustCompile(want).MatchString(got) {
+		t.Errorf("got the requests\n%swant %s", got, want)
+	}
+}

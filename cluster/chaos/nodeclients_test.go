@@ -1,0 +1,42 @@
+package chaos
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+)
+
+func TestHastyRetryMeetsItsFirstAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		inFlight := map[string]int{} // by invocation ID
+		respond := func(r *http.Request) (*http.Response, error) {
+			id := r.Header.Get("Amz-Sdk-Invocation-Id")
+			mu.Lock()
+			inFlight[id]++
+			isRetry := inFlight[id] > 1
+			mu.Unlock()
+			if !isRetry {
+				time.Sleep(2 * hastyTimeout)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			inFlight[id]--
+			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
+		}
+		client := kms.New(kms.Options{Region: "us-east-1", HTTPClient: smithyhttp.ClientDoFunc(respond)})
+		began := time.Now()
+		_, err := client.EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: new("k")}, retryHastily)
+		if took := time.Since(began); err != nil || took >= 2*hastyTimeout {
+			t.Errorf("got %v after %s of virtual time, want the response to the retry", err, took)
+		}
+		time.Sleep(2 * hastyTimeout) // for the first attempt
+	})
+}

@@ -151,7 +151,8 @@ e2e: ## run only the end-to-end tests: real processes on loopback
 
 .PHONY: mutants
 mutants: ## check that the tests detect every injected defect of the protocol and the server
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease ./cluster/judge/clients
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease \
+		./eventlog/raftlog ./cluster/judge/clients
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
 
 .PHONY: modelcheck
@@ -326,16 +327,12 @@ hostile: ## send random malformed requests to a Region for HOSTILE_TIME
 chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write CHAOS_REPORT
 	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
 
-.PHONY: chaos-mutants
-chaos-mutants: ## check that the simulator finds five injected bugs, and that each failure replays and shrinks
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./cluster/internal/tools/simulator ./eventlog/raftlog
-
 .PHONY: detection
 detection: ## measure how many injected bugs the default simulated search finds (up to 200 CPU-seconds for each)
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/tools/simulator | grep --line-buffered -v '^ *=== '
 
 .PHONY: powerloss
-powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)
+powerloss: ## simulate 1,000 power-loss histories and 900 damaged files
 	MERIDIAN_TEST_SIZE=500 $(GOTEST) -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
 	MERIDIAN_TEST_SIZE=900 $(GOTEST) -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
 
@@ -377,7 +374,7 @@ keys: ## measure a Region with KEYS keys: restart, lists, memory, disk (KEYS_IN 
 	MERIDIAN_TEST_SIZE=$(KEYS) MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_KEYS_IN=$(abspath $(KEYS_IN)) $(GOTEST) -count=1 -v -run '^TestManyKeys$$' -timeout 0 $(E2E)
 
 .PHONY: snapshots
-snapshots: ## measure snapshots of 10^4 to 10^6 keys (ten minutes, 10 GB of disk)
+snapshots: ## measure snapshots of 10^4 to 10^6 keys (slow, and needs gigabytes of disk)
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
 
 .PHONY: stores

@@ -31,7 +31,7 @@ func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, e
 		t.Fatal(err)
 	}
 	if os.Getenv("MERIDIAN_MUTANTS") == "" {
-		t.Skip("the mutant still applies; `make mutants` or `make chaos-mutants` runs it")
+		t.Skip("the mutant still applies; `make mutants` runs it")
 	}
 	dir, name := filepath.Split(test)
 	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", file, "-run", "^"+name+"$", "./"+dir)

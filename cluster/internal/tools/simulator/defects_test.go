@@ -9,6 +9,28 @@ type defect struct{ area, name, file, text, replacement string }
 // defects is the test set of TestDetectionScore. It has the kinds of bug that fault injection has found in other
 // replicated stores. Do not remove a defect because the search misses it.
 var defects = []defect{{
+	"raft", "responses to earlier requests confirm a deposed leader",
+	"eventlog/raftlog/raftlog.go", "if err == nil {\n\t\terr = l.awaitQuorum(",
+	"if err == nil && len(l.voters()) < len(l.raft.GetConfiguration().Configuration().Servers) {\nerr = l.awaitQuorum(",
+}, {
+	"raft", "a read replica confirms a deposed leader",
+	"eventlog/raftlog/confirm.go", "for _, m := range voters {",
+	"all := []Member{{ID: self}}\nfor id := range c.latest {\nall = append(all, Member{ID: string(id)})\n}\n" +
+		"for _, m := range all {",
+}, {
+	"raft", "a vote's term is stored before its candidate",
+	"eventlog/raftlog/guard.go", "switch string(key) {", `switch "" {`,
+}, {
+	"raft", "a replacement votes under its predecessor's ID",
+	"region/node/node.go", "byID := func(id string) string { return id }", `byID := func(id string) string {
+		for _, old := range c.Region.Nodes {
+			if now, ok := n.reloader.currentLayout().Node(old.Name); ok && old.ID == id {
+				return now.ID
+			}
+		}
+		return id
+	}`,
+}, {
 	"durability", "the Raft log is never synced",
 	"eventlog/raftlog/bolt.go", "NoSync: noSync", "NoSync: true",
 }, {

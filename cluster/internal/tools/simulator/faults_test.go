@@ -35,6 +35,7 @@ func TestLostRegionReturns(t *testing.T) {
 	for mode, want := range map[string]string{
 		"promote":  "PrimaryForced",
 		"fence":    "MemberFenced",
+		"split":    "PrimaryForced",
 		"survivor": "LifeBegun",
 		"backup":   "LifeBegun",
 		"empty":    "LifeBegun",
@@ -46,6 +47,43 @@ func TestLostRegionReturns(t *testing.T) {
 				t.Errorf("the trace has no event %s", want)
 			}
 		})
+	}
+}
+
+// TestFencedRegionIsRebuilt leaves a Region without the keys in which it was fenced.
+func TestFencedRegionIsRebuilt(t *testing.T) {
+	playSchedule(t, 2, 1, `
+1s isolate eu-west-1 for 8s
+2s lose-region eu-west-1 mode fence for 1s
+4s lose-region eu-west-1 mode empty for 1s`)
+}
+
+func TestClogAndDivideDeposeTheLeader(t *testing.T) {
+	for _, fault := range []string{"clog us-east-1/leader for 8s", "divide us-east-1/leader for 4s"} {
+		t.Run(fault, func(t *testing.T) {
+			t.Parallel()
+			result := playSchedule(t, 1, 5, "1s "+fault)
+			_, rest, _ := strings.Cut(string(result.Files[AccountFile]), "begun: "+fault)
+			during, _, _ := strings.Cut(rest, "ended: "+fault)
+			if !strings.Contains(during, "msg=leading") && !strings.Contains(during, "no longer leading") {
+				t.Error("the leader was not deposed during the fault")
+			}
+		})
+	}
+}
+
+func TestTuningReachesTheServer(t *testing.T) {
+	trial := Settings{Regions: cluster.DefaultRegions()[:2], Nodes: 1, Clients: 8, Schedule: chaos.Schedule{}}.Trial(1)
+	trial.Tuning = Tuning{ReadReplica: true, Straggler: milliseconds(2000), Disk: milliseconds(50)}
+	trial.Tuning.Limits.QueuedCommands = 1
+	result, err := builtWorker(t).Run(t.Context(), Job{Trial: trial, Account: &Filter{}})
+	if err != nil || result.Word() != "ok" {
+		t.Fatalf("%v\n%s", err, result.Report)
+	}
+	for _, want := range []string{"reader us-east-1/2 ", "no-response: ", "ThrottlingException"} {
+		if !strings.Contains(string(result.Files[AccountFile]), want) {
+			t.Errorf("the trace lacks %q", want)
+		}
 	}
 }
 

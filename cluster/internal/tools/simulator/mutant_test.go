@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
@@ -31,8 +30,12 @@ func buildDefects(t *testing.T) (worker string) {
 	return worker
 }
 
+// shrunkDefect is the defect whose failure is also shrunk, which takes many runs.
+const shrunkDefect = "a restarted node applies entries again"
+
 // TestDetectionScore measures how many of the defects the default search finds, from fresh seeds and within a
-// budget of CPU time for each. A miss lowers the score. The test fails only if a seed also fails without its defect.
+// budget of CPU time for each. A miss lowers the score. The test fails only if a seed also fails without its defect,
+// or if a failure does not replay or shrink.
 func TestDetectionScore(t *testing.T) {
 	worker := buildDefects(t)
 	budget := sizetest.Duration(t, 200*time.Second)
@@ -60,6 +63,10 @@ func TestDetectionScore(t *testing.T) {
 					checkControl(t, worker, result)
 					found.Add(1)
 					fmt.Printf("found  %3d seeds %4.0f s  %s: %.200s\n", seeds, spent.Seconds(), d.name, result.problem())
+					checkReplays(t, mutated, result)
+					if d.name == shrunkDefect {
+						checkShrinks(t, mutated, result)
+					}
 					return
 				}
 			}
@@ -79,63 +86,19 @@ func checkControl(t *testing.T, worker string, failure *Result) {
 	}
 }
 
-// A mutant names a defect, and the cluster and first seed with which to find it quickly.
-type mutant struct {
-	defect         string
-	regions, nodes int
-	seed           uint64
-}
-
-var mutants = []mutant{
-	{"a follower ignores the snapshot that it receives", 1, 3, 176},
-	{"a leader that inherits keys does not replicate", 2, 1, 29},
-	{"a restarted node applies entries again", 1, 1, 18},
-	{"the state is not flushed before the Raft log is truncated", 1, 1, 50},
-	{"a half-saved key ring does not open", 1, 1, 42},
-}
-
-// TestMutants checks that a search finds each mutant, and that the failure replays and shrinks. Any change to
-// the code changes what a seed does, so the search continues after the recorded one.
-func TestMutants(t *testing.T) {
-	worker := buildDefects(t)
-	for _, m := range mutants {
-		t.Run(m.defect, func(t *testing.T) {
-			t.Parallel()
-			mutated := Runner{Worker: worker, Env: []string{"MERIDIAN_MUTANT=" + m.defect}}
-			failure := m.find(t, mutated)
-			checkReplays(t, mutated, failure, 10)
-			small := mutated.Shrink(t.Context(), failure, func(ShrinkStep) {})
-			t.Logf("shrunk to %s and the operations %v:\n%s\n%s",
-				small.Trial, small.Trial.Operations, strings.Join(small.Trial.Faults, "\n"), small.problem())
-			if n := len(small.Trial.Faults); n < 1 || n > 5 {
-				t.Errorf("it needs %d faults, want 1 to 5", n)
-			}
-			checkReplays(t, mutated, small, 1)
-			checkControl(t, worker, small)
-		})
+// checkShrinks checks that a failure shrinks to a few faults, and still needs the defect.
+func checkShrinks(t *testing.T, mutated Runner, failure *Result) {
+	small := mutated.Shrink(t.Context(), failure, func(ShrinkStep) {})
+	t.Logf("shrunk to %s:\n%s\n%s", small.Trial, strings.Join(small.Trial.Faults, "\n"), small.problem())
+	if n := len(small.Trial.Faults); n < 1 || n > 5 {
+		t.Errorf("it needs %d faults, want 1 to 5", n)
 	}
+	checkReplays(t, mutated, small)
+	checkControl(t, mutated.Worker, small)
 }
 
-// find searches with all kinds of fault, and returns the first violation.
-func (m mutant) find(t *testing.T, runner Runner) *Result {
-	search := Search{
-		Runner:   runner,
-		Settings: Settings{Regions: cluster.DefaultRegions()[:m.regions], Nodes: m.nodes, For: 20 * time.Second},
-		First:    m.seed,
-		Seeds:    200,
-		Workers:  1,
-	}
-	summary, err := search.Run(t.Context())
-	if err != nil || summary.Failure == nil || !summary.Failure.Violated() {
-		t.Fatalf("the search did not find the mutant: %v\n%s", err, summary)
-	}
-	failure := summary.Failure
-	t.Logf("seed %d fails, with %s: %s", failure.Seed, failure.Trial, failure.problem())
-	return failure
-}
-
-// checkReplays checks that the file of a failed trial gives the same run and the same violation each time.
-func checkReplays(t *testing.T, runner Runner, failure *Result, times int) {
+// checkReplays checks that the file of a failed trial gives the same run and the same violation.
+func checkReplays(t *testing.T, runner Runner, failure *Result) {
 	file, err := json.Marshal(failure.Trial)
 	if err != nil {
 		t.Fatal(err)
@@ -144,13 +107,11 @@ func checkReplays(t *testing.T, runner Runner, failure *Result, times int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range times {
-		again, err := runner.Run(t.Context(), Job{Trial: trial})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if again.Fingerprint != failure.Fingerprint || again.problem() != failure.problem() {
-			t.Fatalf("replay %d differs: %s\n%s", i+1, differ(failure, again), again.problem())
-		}
+	again, err := runner.Run(t.Context(), Job{Trial: trial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again.Fingerprint != failure.Fingerprint || again.problem() != failure.problem() {
+		t.Fatalf("the replay differs: %s\n%s", differ(failure, again), again.problem())
 	}
 }

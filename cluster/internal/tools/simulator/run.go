@@ -73,15 +73,18 @@ type Result struct {
 	Files map[string][]byte `json:"-"`
 }
 
-// Violation returns the first verdict with a violation, or an empty one. It prefers the exit of a node, because
-// that is the cause of whatever the other checkers then find.
-func (r *Result) Violation() (first clients.Verdict) {
+// specificity ranks the checkers by how closely a violation names its cause. The exit of a node causes whatever the
+// others then find, and nearly any wrong response also leaves no order that explains the requests.
+var specificity = map[string]int{"exits": 3, "invariants": 2, "responses": 1, "linearizable": -1}
+
+// Violation returns the verdict with the most specific violation, or an empty one.
+func (r *Result) Violation() (best clients.Verdict) {
 	for _, v := range r.Verdicts {
-		if v.Violation != "" && (first.Violation == "" || v.Judge == "exits") {
-			first = v
+		if v.Violation != "" && (best.Violation == "" || specificity[v.Judge] > specificity[best.Judge]) {
+			best = v
 		}
 	}
-	return first
+	return best
 }
 
 // violatedAt returns how long after the start of the load the violation had happened, if its checker tells.
@@ -105,7 +108,7 @@ func (r *Result) violatedAt() (at time.Duration, known bool) {
 	return time.Duration(end - r.LoadBegin), end > 0
 }
 
-// problem returns the first violation or, if there is none, the first checker that could not decide.
+// problem returns the most specific violation or, if there is none, the first checker that could not decide.
 func (r *Result) problem() string {
 	if v := r.Violation(); v.Violation != "" {
 		return v.Judge + ": " + v.Violation

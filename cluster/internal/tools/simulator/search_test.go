@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/meridian-kms/meridian/cluster/chaos"
 )
 
 // fakeWorker returns a runner whose worker is a shell script. The script runs in the job's directory.
@@ -63,9 +61,8 @@ func TestSearchStopsOrKeepsGoing(t *testing.T) {
 
 func TestLongSearchMustReachWhatItAimsAt(t *testing.T) {
 	runner := fakeWorker(t, `echo '{"situations": {"`+CrashInAppend+`": 2}}' >result.json`)
-	// Only two recipes fit these settings.
-	settings := Settings{For: 7 * time.Second, Kinds: []chaos.Kind{"power-loss", chaos.Rotate}}
-	for seeds, want := range map[int][]string{enoughAims - 1: nil, 8 * enoughAims: {CrashInSnapshot}} {
+	settings := Settings{Regions: []string{"us-east-1"}, Nodes: 1} // allows only three situations
+	for seeds, want := range map[int][]string{enoughAims - 1: nil, 20 * enoughAims: {PowerLossInRing, CrashInSnapshot}} {
 		summary, err := Search{Runner: runner, Settings: settings, Seeds: seeds, Workers: 2}.Run(t.Context())
 		if err != nil || !slices.Equal(summary.Unreached, want) || summary.Situations[CrashInAppend] != seeds {
 			t.Errorf("got %v\n%s", err, summary)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/shrink"
+	"github.com/meridian-kms/meridian/internal/tuning"
 )
 
 // Numbers of goroutine orders that a smaller trial gets to show the failure in. Removing a fault shifts everything
@@ -155,5 +156,8 @@ func (s *shrinker) shrinkCluster() {
 	}
 	if s.best.Trial.Tuning != (Tuning{}) {
 		s.try(1, func(t *Trial) { t.Tuning = Tuning{} })
+	}
+	if s.best.Trial.Tuning.Limits != (tuning.Limits{}) {
+		s.try(1, func(t *Trial) { t.Tuning.Limits = tuning.Limits{} })
 	}
 }

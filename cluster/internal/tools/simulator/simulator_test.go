@@ -39,6 +39,56 @@ func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
 	}
 }
 
+// TestSeedsWidenTheSearch checks for what the seeds must generate for some bugs to show at all.
+func TestSeedsWidenTheSearch(t *testing.T) {
+	seen := map[string]int{}
+	note := func(what string, happened bool) {
+		seen[what] += 0
+		if happened {
+			seen[what]++
+		}
+	}
+	for seed := range uint64(400) {
+		trial := Settings{}.Trial(seed)
+		limits := reflect.ValueOf(trial.Tuning.Limits)
+		for field := range limits.Type().Fields() {
+			note("a lower "+field.Name, !limits.FieldByName(field.Name).IsZero())
+		}
+		note("the usual limits", limits.IsZero())
+		note("a read replica", trial.Tuning.ReadReplica)
+		note("stragglers", trial.Tuning.Straggler > 0)
+		note("a quiet run", trial.isQuiet() && trial.NodeClients && trial.Nodes > 1)
+		schedule, _ := trial.Schedule()
+		for _, f := range schedule {
+			isolatesRegion := f.Kind == chaos.Isolate && !strings.Contains(f.Places[0], "/")
+			note("a partition that outlasts a handoff", isolatesRegion && f.For > 30*time.Second)
+			note("a clock advance that deletes keys", f.Kind == chaos.Clock && f.By >= 7*24*time.Hour)
+			changesMembers := f.Kind == chaos.Add || f.Kind == chaos.Remove || f.Kind == chaos.Replace
+			during := func(p chaos.Fault) bool { return p.Kind == chaos.Isolate && p.At < f.At && f.At < p.At+p.For }
+			note("a change of membership in a partition", changesMembers && slices.ContainsFunc(schedule, during))
+		}
+	}
+	for what, seeds := range seen {
+		if seeds == 0 {
+			t.Errorf("no seed has %s", what)
+		}
+	}
+}
+
+func TestHeadlineIsTheMostSpecificViolation(t *testing.T) {
+	result := Result{Report: new(chaos.Report)}
+	for _, checker := range []string{"linearizable", "fresh", "responses", "invariants", "exits"} {
+		result.Verdicts = append(result.Verdicts, clients.Verdict{Judge: checker, Violation: "x"})
+		if got := result.Violation().Judge; got != checker {
+			t.Errorf("the headline is from %s, want %s", got, checker)
+		}
+	}
+	slices.Reverse(result.Verdicts)
+	if got := result.Violation().Judge; got != "exits" {
+		t.Errorf("in reverse order, the headline is from %s", got)
+	}
+}
+
 func FuzzParseTrial(f *testing.F) {
 	text, _ := json.Marshal(Settings{}.Trial(7))
 	f.Add(text)

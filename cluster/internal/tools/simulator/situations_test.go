@@ -12,60 +12,51 @@ import (
 func TestSeedsAimAtEverySituation(t *testing.T) {
 	aimed := map[string]int{}
 	for seed := range uint64(200) {
-		aimed[Settings{}.Trial(seed).Aim]++
+		aimed[Settings{Regions: cluster.DefaultRegions(), Nodes: 3}.Trial(seed).Aim]++
 	}
-	for _, name := range Situations() {
-		if aimed[name] == 0 {
-			t.Errorf("no seed aims at the %s", name)
+	for _, s := range situations {
+		if aimed[s.name] == 0 {
+			t.Errorf("no seed aims at the %s", s.name)
 		}
 	}
 }
 
-func TestAimRespectsTheSettings(t *testing.T) {
-	settings := Settings{For: 12 * time.Second, Kinds: []chaos.Kind{"power-loss", chaos.Rotate}}
-	aimed := 0
+func TestSchedulesRespectTheSettings(t *testing.T) {
+	settings := Settings{For: 12 * time.Second, Kinds: []chaos.Kind{powerLoss, chaos.Rotate}}
 	for seed := range uint64(50) {
-		trial := settings.Trial(seed)
-		schedule, _ := trial.Schedule()
+		schedule, err := settings.Trial(seed).Schedule()
+		if err != nil || len(schedule) == 0 {
+			t.Errorf("seed %d has no faults: %v", seed, err)
+		}
 		for _, f := range schedule {
 			if !slices.Contains(settings.Kinds, f.Kind) || f.At+f.For > settings.For {
 				t.Errorf("seed %d has the fault %s at %s", seed, f, f.At)
 			}
 		}
-		if trial.Aim != "" {
-			aimed++
-		}
-	}
-	if aimed == 0 {
-		t.Error("no seed aims at a situation")
 	}
 }
 
-// TestRecipesReachTheirSituations gives each recipe three seeds, on the smallest cluster that it suits.
-func TestRecipesReachTheirSituations(t *testing.T) {
+// TestAimedSeedsReachTheirSituations uses the smallest cluster that each situation needs. It allows as many seeds as
+// a search does before it calls itself too weak.
+func TestAimedSeedsReachTheirSituations(t *testing.T) {
 	runner := builtWorker(t)
-	for _, c := range recipes() {
-		t.Run(c.situation, func(t *testing.T) {
+	for _, s := range situations {
+		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			faults, _ := chaos.ParseSchedule(c.faults)
-			settings := Settings{
-				Regions: cluster.DefaultRegions()[:c.regions],
-				Nodes:   c.nodes,
-				For:     endOf(faults) + 2*aimMargin + time.Second,
-				Clients: 2,
-			}
-			for seed, tries := uint64(0), 0; tries < 3; seed++ {
+			settings := Settings{Regions: cluster.DefaultRegions()[:s.regions], Nodes: s.nodes, Clients: 2, For: 20 * time.Second}
+			for seed, tries := uint64(0), 0; tries < enoughAims; seed++ {
 				trial := settings.Trial(seed)
-				if trial.Aim != c.situation || trial.Tuning.PowerLossAt != c.tuning.PowerLossAt {
+				if trial.Aim != s.name {
 					continue
 				}
 				tries++
+				trial.NodeClients = false // they only cost time here
 				result, err := runner.Run(t.Context(), Job{Trial: trial})
 				if err != nil {
 					t.Fatal(err)
 				}
 				t.Logf("seed %d: %v in %v %s", seed, result.Situations, result.CPU, result.problem())
-				if result.Situations[c.situation] > 0 {
+				if result.Situations[s.name] > 0 {
 					return
 				}
 			}

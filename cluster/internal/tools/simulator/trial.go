@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -43,7 +44,7 @@ type Trial struct {
 	Lag         *lagprofile.Profile `json:"lag,omitempty"`
 	Plant       bool                `json:"plant,omitempty"`
 
-	// Aim is the rare situation that some of the faults are meant to cause. It does not affect the run.
+	// Aim is the rare situation for which some kinds of fault were chosen. It does not affect the run.
 	Aim string `json:"aim,omitempty"`
 }
 
@@ -61,6 +62,11 @@ type Tuning struct {
 	Rough bool `json:"rough,omitempty"`
 	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
 	PowerLossAt string `json:"powerLossAt,omitempty"`
+	// ReadReplica adds a read replica to each Region.
+	ReadReplica bool `json:"readReplica,omitempty"`
+	// Straggler is the longest delay of the few messages between Regions that arrive after later ones.
+	Straggler Duration      `json:"straggler,omitempty"`
+	Limits    tuning.Limits `json:"limits,omitzero"`
 }
 
 // Duration is a time.Duration that JSON shows as text, such as "1.5s".
@@ -90,9 +96,8 @@ type Settings struct {
 }
 
 // Trial returns the simulated test for a seed: a random cluster, workload and fault schedule, overridden
-// by the settings that are not zero. Each seed leaves out a random part of the faults and operations
-// (swarm testing), which reaches states that a uniform mix of all does not. Half of the seeds also add
-// faults that are timed to cause a rare situation, such as an election during a key rotation.
+// by the settings that are not zero. Each seed has only a few kinds of fault and a random part of the
+// operations (swarm testing), which reaches states that a uniform mix of all does not.
 func (s Settings) Trial(seed uint64) Trial {
 	const stream = 1 << 32 // separates this generator from the others that use the seed
 	r := rand.New(rand.NewPCG(seed, stream))
@@ -107,13 +112,19 @@ func (s Settings) Trial(seed uint64) Trial {
 	t.Seed = seed
 	t.Plant = s.Plant // injects a fake lost write, to test the checkers
 	t.Nodes = cmp.Or(s.Nodes, t.Nodes)
+	if s.Regions != nil {
+		t.Regions = s.Regions
+	}
+	mayBeQuiet := s.Schedule == nil && len(t.Regions) == 1 && t.Nodes > 1
+	if mayBeQuiet && r.IntN(2) == 0 { // a quiet run is cheap, so it can be longer
+		t.Clients, t.NodeClients = 1, true
+		t.Pace = milliseconds(5000)
+		t.For = max(t.For, Duration(30*time.Second))
+	}
 	t.For = cmp.Or(Duration(s.For), t.For) // length of the run
 	t.Clients = cmp.Or(s.Clients, t.Clients)
 	t.Pace = cmp.Or(Duration(s.Pace), t.Pace) // mean delay between a client's requests
 	t.Lag = cmp.Or(s.Lag, t.Lag)              // replication delays
-	if s.Regions != nil {
-		t.Regions = s.Regions
-	}
 
 	schedule := s.Schedule
 	if schedule == nil {
@@ -139,29 +150,36 @@ func lines(schedule chaos.Schedule) []string {
 func randomTrial(r *rand.Rand) Trial {
 	t := Trial{
 		Format:     format,
-		Regions:    cluster.DefaultRegions()[:pick(r, 1, 1, 1, 2, 2, 3)],
-		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 5),
-		For:        Duration(time.Duration(15+r.IntN(46)) * time.Second), // the run lasts 15 to 60 s
-		Clients:    2 + r.IntN(7),
+		Regions:    cluster.DefaultRegions()[:pick(r, 1, 1, 1, 1, 1, 2, 2, 3)],
+		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 3, 3, 5),
+		For:        Duration(pick[time.Duration](r, 12, 15, 15, 20, 20, 25, 30, 50) * time.Second),
+		Clients:    pick(r, 2, 2, 3, 5, 8),
 		Pace:       milliseconds(pick(r, 100, 200, 400, 800)), // mean delay between a client's requests
 		Operations: subset(r, chaos.Operations()),
 		Tuning: Tuning{
-			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),        // Raft entries
-			HashEvery:     pick[uint64](r, 0, 1, 8),              // log records between checks of state digests
-			Election:      milliseconds(pick(r, 0, 0, 300, 800)), // Raft timeout
-			Commit:        milliseconds(pick(r, 0, 0, 50)),       // Raft timeout
-			Batch:         pick(r, 0, 0, 1, 4),                   // Raft entries per message
-			Disk:          milliseconds(pick(r, 0, 2, 10)),       // longest duration of a write
-			Rough:         r.IntN(3) > 0,                         // killed nodes die in the middle of a write
+			SnapshotEvery: pick[uint64](r, 0, 8, 8, 20, 100),
+			HashEvery:     pick[uint64](r, 0, 1, 8),
+			Election:      milliseconds(pick(r, 0, 0, 150, 150, 150, 300, 800)),
+			Commit:        milliseconds(pick(r, 0, 0, 50)),
+			Batch:         pick(r, 0, 0, 1, 4),
+			Disk:          milliseconds(pick(r, 0, 2, 10)),
+			Rough:         r.IntN(3) > 0,
+			PowerLossAt:   pick(r, "", "", "", "write LastVote", "save ", "write snapshot", "restore"),
+			Straggler:     milliseconds(pick(r, 0, 5000, 20_000)),
+			Limits:        randomLimits(r),
 		},
 	}
-	t.NodeClients = r.IntN(4) > 0 // their steady writes would hide a defect that needs an idle Region
+	t.NodeClients = r.IntN(6) > 0 // their steady writes would hide a defect that needs an idle Region
 	switch {
 	case t.Nodes == 5:
 		t.Regions = t.Regions[:1]
-	case len(t.Regions) > 1 && r.IntN(2) == 0:
+	case len(t.Regions) > 1 && r.IntN(2*len(t.Regions)) > 0:
 		t.Nodes = 1
 	}
+	if len(t.Regions)*t.Nodes > 3 { // costly
+		t.For = min(t.For, Duration(15*time.Second))
+	}
+	t.Tuning.ReadReplica = len(t.Regions) == 1 && r.IntN(5) == 0
 	if r.IntN(4) == 0 { // one trial in four has replication delays
 		profile, _ := lagprofile.Preset(pick(r, lagprofile.Presets()...))
 		t.Lag = &profile
@@ -169,68 +187,41 @@ func randomTrial(r *rand.Rand) Trial {
 	return t
 }
 
-// generateFaults returns a schedule with the given kinds of fault or, if kinds is nil, with random ones.
-func (t *Trial) generateFaults(r *rand.Rand, kinds []chaos.Kind) chaos.Schedule {
-	allowed := kinds
-	if kinds == nil {
-		allowed = chaos.Kinds(true)
-		kinds = subset(r, allowed)
+// randomLimits lowers some of the server's limits, except in a quarter of the seeds.
+func randomLimits(r *rand.Rand) tuning.Limits {
+	if r.IntN(4) == 0 {
+		return tuning.Limits{}
 	}
-	shape := chaos.Shape{Regions: t.Regions, Nodes: t.Nodes, Shared: true}
-	schedule := chaos.GenerateFaults(t.Seed, shape, time.Duration(t.For), kinds)
-	if r.IntN(2) == 0 {
-		schedule = t.addNodeFaults(schedule, kinds)
+	count := func(low, high int) int { return pick(r, 0, 0, 0, low, high) }
+	millis := func(low, high int) time.Duration { return time.Duration(count(low, high)) * time.Millisecond }
+	limits := tuning.Limits{
+		RecordCommands:  count(1, 3),
+		QueuedCommands:  count(4, 16),
+		RoundKeys:       count(1, 2),
+		CachedKeys:      count(1, 8),
+		QueuedKeys:      count(4, 16),
+		PendingWrites:   count(1, 4),
+		DigestEntries:   count(1, 4),
+		BarrierTimeout:  millis(30, 100),
+		SessionTimeout:  millis(10, 200),
+		MessageTimeout:  millis(50, 500),
+		ProposeTimeout:  millis(200, 1000),
+		CompareInterval: millis(2000, 10_000),
+		ClockInterval:   millis(300, 1500),
 	}
-	for i, f := range schedule {
-		if f.Kind == chaos.Clock && r.IntN(2) == 0 { // far enough for deletions and automatic rotations
-			schedule[i].By = time.Duration(7+r.IntN(394)) * 24 * time.Hour
-		}
+	if limits.QueuedKeys > 0 { // only anti-entropy finds a dropped report, and the Regions must converge in time
+		limits.CompareInterval = 2 * time.Second
 	}
-	if r.IntN(2) == 0 {
-		schedule = t.aim(r, schedule, allowed)
-	}
-	isStarved := slices.ContainsFunc(schedule, func(f chaos.Fault) bool { return f.Kind == starve })
-	if slices.Contains(allowed, starve) && !isStarved && r.IntN(3) > 0 {
-		schedule = slices.Concat(t.shortStalls(r), schedule)
-	}
-	return schedule
-}
-
-const starve chaos.Kind = "starve"
-
-// shortStalls returns faults that starve every node a little throughout the load. Without them, a goroutine runs until
-// it blocks, so most races cannot happen.
-func (t *Trial) shortStalls(r *rand.Rand) (schedule chaos.Schedule) {
-	longest := time.Duration(milliseconds(pick(r, 5, 20, 50)))
-	for _, region := range t.Regions {
-		f := chaos.Fault{Kind: starve, Places: []string{region}, By: longest, For: time.Duration(t.For)}
-		schedule = append(schedule, f)
-	}
-	return schedule
-}
-
-// addNodeFaults gives each Region but the first its own sequence of node faults. A generated schedule has them in
-// only one Region at a time, which leaves most nodes idle.
-func (t *Trial) addNodeFaults(schedule chaos.Schedule, kinds []chaos.Kind) chaos.Schedule {
-	for i := 1; i < len(t.Regions); i++ {
-		alone := chaos.Shape{Regions: t.Regions[i : i+1], Nodes: t.Nodes, Shared: true}
-		for _, f := range chaos.GenerateFaults(t.Seed+uint64(i)<<40, alone, time.Duration(t.For), kinds) {
-			if slices.ContainsFunc(f.Places, func(place string) bool { return strings.Contains(place, "/") }) {
-				schedule = append(schedule, f)
-			}
-		}
-	}
-	slices.SortStableFunc(schedule, func(a, b chaos.Fault) int { return cmp.Compare(a.At, b.At) })
-	return schedule
+	return limits
 }
 
 func milliseconds(n int) Duration { return Duration(time.Duration(n) * time.Millisecond) }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
-// subset returns all items, or a random half or three quarters of them.
+// subset returns all items, or a random eighth, half or three quarters of them.
 func subset[T any](r *rand.Rand, items []T) []T {
-	keep := len(items) * pick(r, 2, 3, 4) / 4
+	keep := len(items) * pick(r, 1, 4, 6, 8) / 8
 	items = slices.Clone(items)
 	for len(items) > keep {
 		i := r.IntN(len(items))
@@ -277,12 +268,14 @@ func (t Trial) Validate() error {
 		return errors.New("regions, nodes, clients, for and pace must not be empty, zero or negative")
 	case len(t.Operations) == 0:
 		return errors.New("operations must not be empty")
-	case election != 0 && (election < 250*time.Millisecond || election > 2*time.Second):
-		return errors.New("election must be between 250ms and 2s")
+	case election != 0 && (election < 150*time.Millisecond || election > 2*time.Second):
+		return errors.New("election must be between 150ms and 2s")
 	case commit != 0 && (commit < time.Millisecond || commit > time.Second):
 		return errors.New("commit must be between 1ms and 1s")
 	case t.Tuning.Disk < 0 || t.Tuning.Disk > milliseconds(100):
 		return errors.New("disk must be between 0s and 100ms")
+	case t.Tuning.Straggler < 0:
+		return errors.New("straggler must not be negative")
 	case t.Tuning.Batch < 0 || t.Tuning.Batch > 64:
 		return errors.New("batch must be between 1 and 64")
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/base/seeded"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -77,6 +78,8 @@ func work(t *testing.T, dir string) {
 			debug.SetGCPercent(percent)
 		}
 		w = newWorld(t, dir, job)
+		tuning.Lowered = job.Trial.Tuning.Limits
+		tuning.MessageDelay = w.messageDelay
 		result := w.play()
 		sum, decisions := seeded.Fingerprint() // hash and number of the scheduler's decisions
 		result.Fingerprint, result.Decisions = fmt.Sprintf("%x", sum), decisions

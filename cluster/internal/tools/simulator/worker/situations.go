@@ -22,6 +22,8 @@ func (w *world) countCrash(op string, powerLost bool) {
 		w.situations[simulator.CrashInSnapshot]++
 	case op == "write entries":
 		w.situations[simulator.CrashInAppend]++
+	case op == "write LastVote":
+		w.situations[simulator.CrashInVote]++
 	}
 }
 

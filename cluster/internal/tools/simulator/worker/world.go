@@ -123,6 +123,11 @@ func (w *world) play() *simulator.Result {
 	// files, which simulated nodes lack, so replace its verdict.
 	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
 	report.Verdicts[logs] = w.verifyStates(report.Faults)
+	if trial.Tuning.Limits.BarrierTimeout > 0 { // reads then fail during an election
+		isLoop := func(v clients.Verdict) bool { return v.Judge == "decrypt loop" }
+		report.Verdicts = slices.DeleteFunc(report.Verdicts, isLoop)
+	}
+	w.checkMaterials(report.Verdicts)
 	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
 	// cluster may be unable to serve them, which is then no further error.
 	if err := w.readEvents(); err != nil && !report.Violated() {
@@ -162,7 +167,22 @@ func (w *world) start() error {
 		return err
 	}
 	w.c = bubbletest.New(w.t, options)
+	for _, region := range trial.Regions {
+		if trial.Tuning.ReadReplica {
+			if _, err := w.c.Add(w.load, region, true); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+	}
 	return nil
+}
+
+// messageDelay returns the delay of a message between Regions, which is zero for all but one in fifty.
+func (w *world) messageDelay() time.Duration {
+	if longest := time.Duration(w.job.Trial.Tuning.Straggler); longest > 0 && rand.N(50) == 0 {
+		return rand.N(longest)
+	}
+	return 0
 }
 
 // configure prepares a simulated node that is about to start. It applies the test's Raft and storage

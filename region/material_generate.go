@@ -23,7 +23,7 @@ type Generator interface {
 }
 
 // slowKeyGenTimeout is the extra time allowed for a request that generates an RSA key. The total
-// stays below 30 seconds, the shortest SDK timeout.
+// stays below 30 seconds, the socket timeout of the SDK for Java 2.
 const slowKeyGenTimeout = 22 * time.Second
 
 // errKeyGenTimeout is returned when a request times out while key material is being generated.

@@ -174,7 +174,7 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"LinksResolve", "region/README.md", "[gone](#gone)", "#gone not found"},
 		{"LinksResolve", "region/README.md", "# What holds, and why\n[here](below/a.go) [there](#what-holds-and-why) [away](https://example.com/)", ""},
 		{"TopLevelIsFixed", "util/a.go", pkg, `"util"`},
-		{"TopLevelIsFixed", "internal/x/a.go", pkg, `"internal"`},
+		{"TopLevelIsFixed", "pkg/x/a.go", pkg, `"pkg"`},
 		{"TopLevelIsFixed", "NOTES.md", "", `"NOTES.md"`},
 		{"TopLevelIsFixed", "region/internal/a.go", pkg, ""},
 		{"NoLocalPathsOrRegistries", "README.md", "cd " + "/ro" + "ot/x", "machine-specific"},

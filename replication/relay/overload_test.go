@@ -188,10 +188,12 @@ func TestFencedRegionLosesItsKeys(t *testing.T) {
 	ref := c.create("east", 0)
 	c.run(10 * time.Second)
 	c.decide(east, ref, family.FenceLost{Region: "west"})
-	clear(west.families)
-	west.life++
-	c.elect("west")
-	c.run(10 * time.Second)
+	for range 2 { // the second time, the primary must discard the first acknowledgment
+		clear(west.families)
+		west.life++
+		c.elect("west")
+		c.run(10 * time.Second)
+	}
 	backlog := east.relay.BeginBacklog(0)
 	east.relay.FinishBacklog(&backlog)
 	if len(backlog.Pending) > 0 || backlog.Links[1].PendingKeys > 0 {

@@ -17,7 +17,7 @@ var scheduleOnly = [...]string{
 	"swizzle", "roll", "replace", "add", "remove", "rotate", "move-primary",
 	"outage", "latency", "throttle", "error", "lost-response",
 	"power-loss", "slow-disk", "hung-disk", "full-disk", "failing-disk", "corrupt", "skew",
-	"starve", "reelect", "lose-region", "converge",
+	"starve", "clog", "divide", "reelect", "lose-region", "converge",
 }
 
 // respell translates a fault from the words of a chaos schedule to those of a scenario. It returns other

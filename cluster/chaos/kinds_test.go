@@ -99,3 +99,13 @@ func TestParseKinds(t *testing.T) {
 		t.Errorf("got %v, want a suggestion", err)
 	}
 }
+
+func TestOnlySimulatedPartitionsOverlapOtherNodeFaults(t *testing.T) {
+	processes, simulated := new(nemesis), &nemesis{simulation: new(simulation)}
+	kill := Fault{Kind: Kill, Places: []string{"us-east-1/1"}}
+	isolate := Fault{Kind: Isolate, Places: []string{"us-east-1/2"}}
+	got := [][]string{processes.locksOf(isolate), simulated.locksOf(isolate), simulated.locksOf(kill)}
+	if want := [][]string{{"us-east-1"}, nil, {"us-east-1"}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("the faults wait for %q, want %q", got, want)
+	}
+}

@@ -32,10 +32,12 @@ func TestHastyRetryMeetsItsFirstAttempt(t *testing.T) {
 			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
 		}
 		client := kms.New(kms.Options{Region: "us-east-1", HTTPClient: smithyhttp.ClientDoFunc(respond)})
-		began := time.Now()
-		_, err := client.EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: new("k")}, retryHastily)
-		if took := time.Since(began); err != nil || took >= 2*hastyTimeout {
-			t.Errorf("got %v after %s of virtual time, want the response to the retry", err, took)
+		for range 20 { // the SDK's usual backoff is random, and sometimes short enough
+			began := time.Now()
+			_, err := client.EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: new("k")}, retryHastily)
+			if took := time.Since(began); err != nil || took >= 2*hastyTimeout {
+				t.Errorf("got %v after %s of virtual time, want the response to the retry", err, took)
+			}
 		}
 		time.Sleep(2 * hastyTimeout) // for the first attempt
 	})

@@ -63,6 +63,7 @@ func TestSeedsWidenTheSearch(t *testing.T) {
 			isolatesRegion := f.Kind == chaos.Isolate && !strings.Contains(f.Places[0], "/")
 			note("a partition that outlasts a handoff", isolatesRegion && f.For > 30*time.Second)
 			note("a clock advance that deletes keys", f.Kind == chaos.Clock && f.By >= 7*24*time.Hour)
+			note("a clock advance that deletes none", f.Kind == chaos.Clock && f.By < 7*24*time.Hour)
 			changesMembers := f.Kind == chaos.Add || f.Kind == chaos.Remove || f.Kind == chaos.Replace
 			during := func(p chaos.Fault) bool { return p.Kind == chaos.Isolate && p.At < f.At && f.At < p.At+p.For }
 			note("a change of membership in a partition", changesMembers && slices.ContainsFunc(schedule, during))

@@ -12,7 +12,11 @@ import (
 func TestSeedsAimAtEverySituation(t *testing.T) {
 	aimed := map[string]int{}
 	for seed := range uint64(200) {
-		aimed[Settings{Regions: cluster.DefaultRegions(), Nodes: 3}.Trial(seed).Aim]++
+		trial := Settings{Regions: cluster.DefaultRegions(), Nodes: 3}.Trial(seed)
+		aimed[trial.Aim]++
+		if trial.Aim == CrashInVote && trial.Tuning.PowerLossAt != "write LastVote" {
+			t.Errorf("seed %d aims at a vote, but cuts the power at %q", seed, trial.Tuning.PowerLossAt)
+		}
 	}
 	for _, s := range situations {
 		if aimed[s.name] == 0 {

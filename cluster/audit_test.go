@@ -92,6 +92,7 @@ func TestVerifyTellsPowerLossFromTampering(t *testing.T) {
 			clear(bytes.Split(text, []byte("\n"))[number-1])
 			must(t, os.WriteFile(path, text, 0o600))
 		}
+		time.Sleep(time.Second)       // until the node has applied the Region's first record
 		must(t, c.Restart(ctx, node)) // flushes the state, which Verify needs of a killed node
 		for range 5 {
 			must(t, second(c.At(node).ListKeys(ctx, &kms.ListKeysInput{})))

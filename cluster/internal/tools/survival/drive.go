@@ -174,9 +174,14 @@ func (r *run) injectFaults(ctx context.Context, t *tracker, disarm func(n int), 
 		}
 		return injection{Fault: a.Fault, begin: begin, undoing: min(begin+f.For, end), end: end, err: a.Error}
 	}
+	// An early outage does not wait for the program's return, which would keep the other Regions from going down
+	// before a short job ends. Its Region gets a full turn later. See [generator.earlyOutages].
+	earlyOutages := len(r.SurviveOutage) - 1
 	p := &player{zero: t.zero, inject: func(ctx context.Context, f chaos.Fault) injection {
 		held := generated && isOutage(f) && generatedInTurns(f.Kind)
-		if held {
+		if held && earlyOutages > 0 {
+			earlyOutages--
+		} else if held {
 			r.awaitReturn(ctx, t, impaired(f))
 		}
 		if r.Verbose {

@@ -31,7 +31,8 @@ const (
 // A simulation runs a client under a generated schedule in virtual time. It has the real player, tracker and
 // request log, and stands in for the gateway and the nodes.
 type simulation struct {
-	log rules.Log
+	log  rules.Log
+	exit func() // ends the program with code 0
 
 	mu      sync.Mutex
 	opening []rules.Effect // for the next first attempts
@@ -152,6 +153,7 @@ func simulate(t *testing.T, seed uint64, workers int, job client, change func(*O
 		requests := follow(t, &s.log)
 		alive, exit := context.WithCancel(t.Context())
 		defer exit()
+		s.exit = exit
 		var crash sync.Once
 		var program sync.WaitGroup
 		for worker := range workers {
@@ -338,6 +340,28 @@ func TestRegionsThatAreNotNeededGoDownWithoutWaiting(t *testing.T) {
 		r := simulate(t, 1, 1, failsOver, func(o *Options) { o.SurviveOutage = []string{east, other} })
 		if r.Verdict != Passed || outagesWith(r, Survived) != allForms || r.end > 40*time.Second {
 			t.Errorf("%s, after %v:%s", other, r.end, r)
+		}
+	}
+}
+
+func TestShortJobMeetsAnOutageOfEachRegion(t *testing.T) {
+	for seed := range uint64(3) {
+		var end time.Time
+		region, other := east, west
+		r := simulate(t, seed, 1, func(s *simulation) bool {
+			if end.IsZero() {
+				end = time.Now().Add(30 * time.Second)
+			}
+			for s.call("Encrypt", region, time.Second, 0) != success { // even the opening throttle moves it for good
+				region, other = other, region
+			}
+			if time.Now().After(end) {
+				s.exit()
+			}
+			return true
+		}, func(o *Options) { o.SurviveOutage = []string{east, west} })
+		if r.Verdict != Passed || outagesWith(r, Survived) == "" {
+			t.Errorf("seed %d:%s", seed, r)
 		}
 	}
 }

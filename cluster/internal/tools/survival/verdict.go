@@ -141,7 +141,8 @@ func (r *Report) neverSucceeded() failure {
 	for _, q := range r.trace.requests {
 		metFault := q.cause != nil && q.failed && (q.unavailable || q.continues)
 		cutOff := q.err == noResponse && r.precedesExit(&q)
-		if metFault || cutOff || substance(q.operation) < work {
+		alreadyDone := q.err == kmsapi.AlreadyExistsException // as in an idempotent start-up
+		if metFault || cutOff || alreadyDone || substance(q.operation) < work {
 			continue
 		}
 		if q.err == "" {

@@ -39,6 +39,7 @@ var callResults = map[string]rules.Call{
 	"canceled":  {},
 	"no-node":   {Status: 500, Error: kmsapi.KMSInternalException},
 	"not-found": {Status: 400, Error: kmsapi.NotFoundException},
+	"exists":    {Status: 400, Error: kmsapi.AlreadyExistsException},
 	"denied":    {Status: 400, Error: kmsapi.AccessDeniedException},
 }
 
@@ -413,6 +414,9 @@ func TestNoSuccessNoPass(t *testing.T) {
 		"0 east throttled; 0.1 east denied":                      "mostly with AccessDeniedException.",
 		"0 east throttled; 0.1 west not-found":                   "", // every call has met the fault
 		"0 east throttled; 2 east not-found DescribeKey":         "", // only a probe has not
+
+		"0 east throttled CreateAlias; 0.1 east exists CreateAlias; 2 east ok DescribeKey": "",
+		rejected + "4 east exists CreateAlias":                                             missing,
 	} {
 		for maxOutage, verdict := range map[time.Duration]Verdict{0: Inconclusive, time.Minute: ProgramFailed} {
 			if want == "" {

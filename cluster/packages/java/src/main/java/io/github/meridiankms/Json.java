@@ -6,6 +6,7 @@ import java.math.BigDecimal;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -44,7 +45,9 @@ record Json(Object value) {
     }
 
     List<Json> items() {
-        return value instanceof List<?> items ? items.stream().map(Json::new).toList() : List.of();
+        return value instanceof Collection<?> items
+                ? items.stream().map(Json::new).toList()
+                : List.of();
     }
 
     @Override
@@ -54,13 +57,14 @@ record Json(Object value) {
                     .map(name -> new Json(name) + ":" + new Json(fields.get(name)))
                     .collect(joining(",", "{", "}"));
         }
-        if (value instanceof List<?>) {
+        if (value instanceof Collection<?>) {
             return items().stream().map(Json::toString).collect(joining(",", "[", "]"));
         }
         if (value instanceof Duration duration) {
             return quote(BigDecimal.valueOf(duration.toMillis(), 3) + "s");
         }
-        return value instanceof String text ? quote(text) : String.valueOf(value);
+        boolean isJson = value == null || value instanceof Number || value instanceof Boolean || value instanceof Json;
+        return isJson ? String.valueOf(value) : quote(value.toString());
     }
 
     private static String quote(String text) {

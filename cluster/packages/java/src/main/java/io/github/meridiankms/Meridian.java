@@ -22,15 +22,17 @@ public final class Meridian implements AutoCloseable {
     private final Server server;
     private final boolean ownsServer;
     private final String account;
+    private final Meridian parent; // the handle of the enclosing class, or null
     private final ControlApi api;
     private final Faults faults;
     private final long callsAfter; // sequence number of the server's last request before the test
     private volatile boolean closed;
 
-    Meridian(Server server, boolean ownsServer, String account) {
+    Meridian(Server server, boolean ownsServer, String account, Meridian parent) {
         this.server = server;
         this.ownsServer = ownsServer;
         this.account = account;
+        this.parent = parent;
         this.api = server.api();
         this.faults = new Faults(api);
         Json log = api.send("GET", "/calls?after=" + Long.MAX_VALUE);
@@ -170,7 +172,12 @@ public final class Meridian implements AutoCloseable {
 
     /** Returns a handle with the same server and account, and its own faults and list of calls. */
     Meridian child() {
-        return new Meridian(server, false, account);
+        return new Meridian(server, false, account, this);
+    }
+
+    /** Reports whether this is the other handle or one of its descendants. */
+    boolean isWithin(Meridian other) {
+        return this == other || (parent != null && parent.isWithin(other));
     }
 
     private Faults faults() {

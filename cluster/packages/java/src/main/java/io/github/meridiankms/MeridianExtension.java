@@ -2,8 +2,6 @@ package io.github.meridiankms;
 
 import java.lang.reflect.Constructor;
 import java.nio.file.Path;
-import org.junit.jupiter.api.extension.AfterAllCallback;
-import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolutionException;
@@ -11,9 +9,19 @@ import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.platform.commons.support.AnnotationSupport;
 
 /** The JUnit Jupiter extension behind {@link MeridianTest}. */
-final class MeridianExtension implements ParameterResolver, AfterEachCallback, AfterAllCallback {
-    /** A handle, with the test or class that closes it and the annotation that configured it. */
-    private record Entry(Meridian meridian, String owner, MeridianTest annotation) {}
+final class MeridianExtension implements ParameterResolver {
+    /**
+     * A handle, with the context that owns it and the annotation that configured it. JUnit closes the entry when that
+     * context ends, be it a test, a class or a parameterized method. Before 5.13, it closes only a CloseableResource.
+     */
+    private record Entry(Meridian meridian, ExtensionContext owner, MeridianTest annotation)
+            implements AutoCloseable, ExtensionContext.Store.CloseableResource {
+        @Override
+        public void close() {
+            // An unmatched rule would distract from the failure that caused it.
+            meridian.close(owner.getExecutionException().isEmpty());
+        }
+    }
 
     @Override
     public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
@@ -27,40 +35,18 @@ final class MeridianExtension implements ParameterResolver, AfterEachCallback, A
             throw new ParameterResolutionException(
                     "a constructor cannot take a Meridian: declare it in a @BeforeEach or test method");
         }
-        String owner = context.getUniqueId();
-        Entry closest = closestEntry(context);
-        if (closest != null && closest.owner().equals(owner)) {
+        ExtensionContext.Store store = context.getStore(ExtensionContext.Namespace.create(MeridianExtension.class));
+        Entry closest = store.get(Entry.class, Entry.class); // falls back to the enclosing contexts
+        String id = context.getUniqueId();
+        if (closest != null && closest.owner().getUniqueId().equals(id)) {
             return closest.meridian();
         }
         MeridianTest annotation = closestAnnotation(context);
         boolean inherits = closest != null && closest.annotation().equals(annotation);
         Meridian meridian =
-                inherits ? closest.meridian().child() : options(annotation).start(owner);
-        store(context).put(Entry.class, new Entry(meridian, owner, annotation));
+                inherits ? closest.meridian().child() : options(annotation).start(id);
+        store.put(Entry.class, new Entry(meridian, context, annotation));
         return meridian;
-    }
-
-    @Override
-    public void afterEach(ExtensionContext context) {
-        Entry entry = closestEntry(context);
-        if (entry != null && entry.owner().equals(context.getUniqueId())) {
-            // An unmatched rule would distract from the failure that caused it.
-            entry.meridian().close(context.getExecutionException().isEmpty());
-        }
-    }
-
-    @Override
-    public void afterAll(ExtensionContext context) {
-        afterEach(context);
-    }
-
-    private static ExtensionContext.Store store(ExtensionContext context) {
-        return context.getStore(ExtensionContext.Namespace.create(MeridianExtension.class));
-    }
-
-    /** Returns the entry of this context or, as a store falls back to its parents, of a class. */
-    private static Entry closestEntry(ExtensionContext context) {
-        return store(context).get(Entry.class, Entry.class);
     }
 
     private static MeridianTest closestAnnotation(ExtensionContext context) {

@@ -71,10 +71,10 @@ public final class Options {
 
     Meridian start(String testName) {
         if (account == null && files.containsKey("--seed-file")) {
-            return new Meridian(Server.start(arguments()), true, "000000000000");
+            return new Meridian(Server.start(arguments()), true, "000000000000", null);
         }
         Server server = privateServer ? Server.start(arguments()) : sharedServer();
-        return new Meridian(server, privateServer, account == null ? newAccount(testName) : account);
+        return new Meridian(server, privateServer, account == null ? newAccount(testName) : account, null);
     }
 
     private Server sharedServer() {

@@ -38,11 +38,12 @@ record Server(String endpoint, String accessCode, Process process) {
         List<String> command = new ArrayList<>(List.of(Binary.path(), "serve", "--listen=127.0.0.1:0"));
         command.add("--exit-with=" + ProcessHandle.current().pid());
         command.addAll(flags);
-        command.add("--output=json");
+        // As one argument, this could become the value of the last flag, and awaitReady would never return.
+        command.addAll(List.of("-o", "json"));
         try {
             Process process =
                     new ProcessBuilder(command).redirectErrorStream(true).start();
-            Json ready = awaitReady(process);
+            Json ready = awaitReady(process, flags);
             // Only flags, such as an identity file, can close the control API.
             String accessCode = flags.isEmpty() ? "" : readAccessCode(ready);
             return new Server(ready.get("endpoint").text(), accessCode, process);
@@ -60,12 +61,13 @@ record Server(String endpoint, String accessCode, Process process) {
     }
 
     /** Returns the JSON object that a ready server prints. Its log goes to System.err, for test runners to capture. */
-    private static Json awaitReady(Process process) {
+    private static Json awaitReady(Process process, List<String> flags) {
         Iterator<String> output = process.inputReader(UTF_8).lines().iterator();
         List<String> lines = new ArrayList<>();
         while (!lines.contains("}")) {
             if (!output.hasNext()) {
-                throw new MeridianException("meridian serve did not start:\n" + String.join("\n", lines), 0);
+                String message = "meridian serve did not start with the flags " + flags + ":\n";
+                throw new MeridianException(message + String.join("\n", lines), 0);
             }
             lines.add(output.next());
         }

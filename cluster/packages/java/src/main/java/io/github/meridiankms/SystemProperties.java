@@ -16,10 +16,12 @@ final class SystemProperties {
 
     static synchronized void set(Meridian meridian, String region) {
         checkSdks();
-        if (owner != null && owner != meridian) {
+        if (owner != null && !meridian.isWithin(owner)) { // a test may override its class, since it ends first
             throw new IllegalStateException("another open Meridian has set the JVM's system properties: close it first,"
                     + " or give parallel tests @ResourceLock(Resources.SYSTEM_PROPERTIES)");
         }
+        Meridian previous = owner;
+        UNDO.push(() -> owner = previous);
         owner = meridian;
         for (String name : System.getProperties().stringPropertyNames()) {
             if (name.startsWith("aws.endpointUrl") || name.equals("aws.sessionToken")) {
@@ -42,12 +44,9 @@ final class SystemProperties {
     }
 
     static synchronized void restore(Meridian meridian) {
-        if (owner != meridian) {
-            return;
+        while (owner == meridian) { // a handle's oldest action restores the previous owner
+            UNDO.pop().run();
         }
-        UNDO.forEach(Runnable::run);
-        UNDO.clear();
-        owner = null;
     }
 
     private static void put(String name, String value) {

@@ -15,6 +15,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
@@ -155,6 +157,30 @@ class ExtensionTest {
     void beforeAllSharesItsAccountUntilTheClassEnds() {
         assertEquals(List.of(), run(4, WithClassKey.class));
         assertThrows(IllegalStateException.class, () -> WithClassKey.ofClass.addRule(Rule.throttle()));
+    }
+
+    @MeridianTest(privateServer = true, regions = "us-east-1")
+    static class WithKeySource {
+        private static Meridian ofSource;
+
+        static List<String> keys(Meridian meridian) {
+            ofSource = meridian;
+            meridian.addRule(Rule.throttle().operation("Sign"));
+            return List.of(Kms.createKey(Kms.client(meridian)));
+        }
+
+        @ParameterizedTest
+        @MethodSource("keys")
+        void usesKey(String key, Meridian meridian) {
+            Kms.client(meridian).describeKey(r -> r.keyId(key));
+        }
+    }
+
+    @Test
+    void handleOfMethodSourceEndsWithItsTests() {
+        List<Throwable> errors = run(1, WithKeySource.class);
+        assertThrows(MeridianException.class, WithKeySource.ofSource::calls, "the private server still runs");
+        assertTrue(errors.get(0).getMessage().startsWith("no request matched"));
     }
 
     static class Unmatched {

@@ -12,6 +12,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import software.amazon.awssdk.services.kms.KmsClient;
@@ -151,6 +152,12 @@ class HandleTest {
             assertEquals(401, assertThrows(MeridianException.class, () -> injected(meridian)).status);
             assertEquals(List.of(), meridian.calls());
         }
+    }
+
+    @Test
+    @Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+    void flagWithoutValueFails() {
+        assertFails(MeridianException.class, "--fixed-ids", Meridian.options().flags("--fixed-ids")::start);
     }
 
     @Test

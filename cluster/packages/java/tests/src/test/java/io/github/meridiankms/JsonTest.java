@@ -10,7 +10,9 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.Set;
 import org.junit.jupiter.api.Test;
+import software.amazon.awssdk.regions.Region;
 
 class JsonTest {
     private static final String ALPHABET = "{}[]\",:\\/ \n\0$u0123e-.tn\u00e9\ud83d";
@@ -34,6 +36,12 @@ class JsonTest {
     @Test
     void writesDurationsAsSeconds() {
         assertEquals("[\"86400.250s\"]", new Json(List.of(Duration.ofDays(1).plusMillis(250))).toString());
+    }
+
+    @Test
+    void writesSetsAsArraysAndOtherObjectsAsText() {
+        Json json = new Json(Arrays.asList(Set.of(Region.EU_WEST_1), 0.5, 2, true, null, new Json(1)));
+        assertEquals("[[\"eu-west-1\"],0.5,2,true,null,1]", json.toString());
     }
 
     @Test

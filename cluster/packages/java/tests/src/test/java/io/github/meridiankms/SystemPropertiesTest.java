@@ -74,6 +74,24 @@ class SystemPropertiesTest {
     }
 
     @Test
+    void oneTestAtATimeOverridesThePropertiesOfItsClass() {
+        Map<Object, Object> before = sdkProperties();
+        try (Meridian ofClass = Meridian.start()) {
+            ofClass.setSystemProperties("us-east-1");
+            Map<Object, Object> between = sdkProperties();
+            try (Meridian ofNestedClass = ofClass.child();
+                    Meridian ofTest = ofNestedClass.child();
+                    Meridian ofOtherTest = ofClass.child()) {
+                ofTest.setSystemProperties("eu-west-1");
+                assertThrows(IllegalStateException.class, () -> ofOtherTest.setSystemProperties("us-west-2"));
+                assertEquals("eu-west-1", System.getProperty("aws.region"));
+            }
+            assertEquals(between, sdkProperties());
+        }
+        assertEquals(before, sdkProperties());
+    }
+
+    @Test
     void secondHandleIsRejectedAndChangesNothing() {
         try (Meridian first = Meridian.start()) {
             first.setSystemProperties("us-east-1");

@@ -151,6 +151,20 @@ func TestRecorderCachesAccounts(t *testing.T) {
 	}
 }
 
+// The checkers consider every account for an unacknowledged write only if it is recorded without one.
+func TestRecorderLeavesUnknownAccountEmpty(t *testing.T) {
+	for accessKey, want := range map[string]string{"AKIAALICE": "", "111122223333": "111122223333"} {
+		r := newRecorder("cluster")
+		file := record(t, r, 1<<20)
+		pending := r.begin(routed(newRequest("a", "DisableKey", accessKey), "us-east-1", []byte(`{}`)))
+		r.end(pending, response{}, "")
+		r.apply(recordConfig{})
+		if got := recorded(t, file).Entries[0].Account; got != want {
+			t.Errorf("access key %s: recorded the account %q, want %q", accessKey, got, want)
+		}
+	}
+}
+
 // FuzzParseRecordConfig checks that every accepted record.json has an absolute path and a positive
 // size.
 func FuzzParseRecordConfig(f *testing.F) {

@@ -34,10 +34,14 @@ func Development(partition string) func(accessKeyID, token string, now time.Time
 	}
 }
 
-// DevelopmentAccountOf returns the account that a development access key belongs to.
+// DevelopmentAccountOf returns the account that a development access key belongs to, or "" and false
+// for any other key.
 func DevelopmentAccountOf(accessKeyID string) (account string, ok bool) {
 	if accessKeyID == DevelopmentAccessKeyID {
 		return DevelopmentAccount, true
 	}
-	return accessKeyID, arn.ValidAccount(accessKeyID)
+	if arn.ValidAccount(accessKeyID) {
+		return accessKeyID, true
+	}
+	return "", false
 }

@@ -25,10 +25,13 @@ RUN apt-get update \
       python3-multipart python3-openapi-spec-validator python3-pkg-resources python3-pyparsing python3-yaml \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb
 # These defaults are in a file, so that a script can override them with variables or `aws configure`.
-# LocalStack has version 1 of the AWS CLI, which takes binary arguments as they are, not in base64.
-RUN mkdir ~/.aws \
- && printf '%s\n' '[default]' 'region = us-east-1' 'cli_binary_format = raw-in-base64-out' \
-      'aws_access_key_id = test' 'aws_secret_access_key = test' >~/.aws/config \
+# LocalStack and MiniStack have version 1 of the AWS CLI, which takes binary arguments as they are, not in base64.
+# floci has version 2 with a default endpoint. scripts/image/full/aws chooses the file.
+RUN mkdir -p ~/.aws /etc/floci/aws \
+ && printf '%s\n' '[default]' 'region = us-east-1' 'aws_access_key_id = test' 'aws_secret_access_key = test' \
+      | tee ~/.aws/config >/etc/floci/aws/config \
+ && echo 'cli_binary_format = raw-in-base64-out' >>~/.aws/config \
+ && echo 'endpoint_url = http://localhost:4566' >>/etc/floci/aws/config \
  && install -d -m 1777 /var/lib/localstack
 
 FROM tools

@@ -251,8 +251,11 @@ func TestContainerReplacesFloci(t *testing.T) {
 		"keys.sh": `#!/bin/sh
 set -euo pipefail
 aws kms create-key --tags file://tags.json
-awslocal kms create-alias --alias-name alias/orders --target-key-id ` + id,
+awslocal kms create-alias --alias-name alias/orders --target-key-id ` + id + `
+blob=$(aws kms encrypt --key-id alias/orders --plaintext aGVsbG8= --query CiphertextBlob --output text)
+awslocal kms decrypt --ciphertext-blob "$blob" --query Plaintext`,
 	})
+	wantText(t, c.logs(), `"aGVsbG8="`) // the argument was base64, so it was not encoded again
 	wantText(t, c.keyARN("4566", "eu-west-1", "alias/orders"), "arn:aws:kms:eu-west-1:111122223333:key/"+id)
 	wantText(t, c.exec(service.Healthcheck.Test[1:]...), `"kms":"running"`)
 	if strings.Contains(c.logs(), "ignoring") {

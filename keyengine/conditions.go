@@ -162,7 +162,6 @@ var parameterConditions = map[string]struct{ field, defaultValue string }{
 	"kms:rotationperiodindays":                   {"RotationPeriodInDays", strconv.Itoa(defaultPeriodDays)},
 	"kms:schedulekeydeletionpendingwindowindays": {"PendingWindowInDays", strconv.Itoa(defaultWindowDays)},
 	"kms:signingalgorithm":                       {"SigningAlgorithm", ""},
-	"kms:validto":                                {"ValidTo", ""},
 	"kms:wrappingalgorithm":                      {"WrappingAlgorithm", ""},
 	"kms:wrappingkeyspec":                        {"WrappingKeySpec", ""},
 }
@@ -193,6 +192,12 @@ func (c *conditionContext) requestValues(key string) (values []string, ok bool) 
 		return one(cmp.Or(given, policyName)), true
 	case "kms:trailingdayswithoutkeyusage":
 		return c.daysUnused(), true
+	case "kms:validto": // in Unix seconds, which both the numeric and the date operators accept
+		validTo := kmsapi.Member[*kmsapi.Timestamp](in, "ValidTo")
+		if validTo == nil {
+			return nil, true
+		}
+		return one(strconv.FormatInt(int64(*validTo)/1000, 10)), true
 	}
 	if m, found := parameterConditions[key]; found { // the condition key mirrors one request field
 		given, operationHasField := kmsapi.Text(in, m.field) // given is empty if the request omits the field

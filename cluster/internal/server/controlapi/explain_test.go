@@ -202,16 +202,17 @@ func TestExplainNamesTheCause(t *testing.T) {
 				"Constraints": object{"EncryptionContextSubset": object{"app": "bank"}},
 			})
 		}, `explicit-deny.*it is "Encrypt", "Decrypt".*it is "app"`},
-		"a date": {func(x explainer) {
+		"a date, compared as a date and as a number": {func(x explainer) {
 			x.key = x.kms("", root, east, "CreateKey", object{"Origin": "EXTERNAL"})("KeyMetadata.Arn")
-			x.putPolicy(allowRoot, denyAll("kms:ImportKeyMaterial", `{"DateGreaterThan": {"kms:ValidTo": "2000-01-01"}}`))
+			x.putPolicy(allowRoot, denyAll("kms:ImportKeyMaterial", `{
+				"DateGreaterThan": {"kms:ValidTo": "2000-01-01"}, "NumericEquals": {"kms:ValidTo": "946700000.0"}}`))
 			token := x.kms("", root, east, "GetParametersForImport", object{
 				"KeyId": x.key, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 			})("ImportToken")
 			x.deny(root, "ImportKeyMaterial", object{
 				"KeyId": x.key, "ImportToken": token, "EncryptedKeyMaterial": "eA==", "ValidTo": 946700000,
 			})
-		}, `explicit-deny.*it is "2000-01-01T04:13:20Z"`},
+		}, `explicit-deny.*it is "946700000"`},
 		"the time of the request": {func(x explainer) {
 			x.putPolicy(allowRoot, denyAll("kms:Encrypt", `{"DateGreaterThan": {"aws:CurrentTime": "2000-01-01T00:30:00Z"}}`))
 			time.Sleep(time.Hour)

@@ -52,7 +52,7 @@ func backupInfo(b backup.Info) BackupInfo {
 	}
 }
 
-// BackupOptions says what [Cluster.BackupWith] backs up, and where to.
+// BackupOptions specifies what [Cluster.BackupWith] backs up, and where to.
 type BackupOptions struct {
 	// Region is the one Region to back up. If it is empty, every Region is.
 	Region string

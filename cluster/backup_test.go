@@ -112,7 +112,7 @@ func TestBackupAndRestore(t *testing.T) {
 	})
 }
 
-// TestBackUpAllRegionsWithoutSchedule also follows what the status says about the key rings.
+// TestBackUpAllRegionsWithoutSchedule also checks the key rings in the status.
 func TestBackUpAllRegionsWithoutSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1}})

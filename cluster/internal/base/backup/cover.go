@@ -187,7 +187,7 @@ func sealed(state io.Reader, ring *keyring.Ring) io.ReadCloser {
 	return r
 }
 
-// verify runs the trial restore of b, with the saved key ring if it can read one, and says what b depends on.
+// verify runs the trial restore of b, with the saved key ring if it can read one, and reports what b depends on.
 func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 	ring := c.live
 	switch {

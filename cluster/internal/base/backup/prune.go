@@ -315,7 +315,7 @@ func (p *PrunePlan) planDelete(dir string, r openedRing) {
 }
 
 // planShred shreds r in memory, and plans to store the result if it has lost key material. Only the ring's own
-// index says what a leaf stands for, because another history gives the same leaves to other keys.
+// index identifies what a leaf stands for, because another history gives the same leaves to other keys.
 func (p *PrunePlan) planShred(dir string, r openedRing) error {
 	// The key ring of a node that stopped early may still contain the master key, which makes
 	// Destroy a no-op. Once a leaf at or above FirstLeaf is in use, the index lists every leaf that

@@ -53,7 +53,7 @@ type manifest struct {
 	Covering bool `json:"covering,omitempty"`
 }
 
-// usage says which backups may need a saved key ring, so that a prune can tell when it has expired.
+// usage records which backups may need a saved key ring, so that a prune can tell when it has expired.
 type usage struct {
 	First time.Time `json:"first"`           // when a backup first saved this generation
 	Last  time.Time `json:"last"`            // when one last did

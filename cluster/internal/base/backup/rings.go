@@ -73,7 +73,7 @@ func (r *Rings) load(region string) []source {
 			for _, s := range saved {
 				r.addDir(region, source{place: place, manifest: s.manifest}, s.path)
 			}
-			if len(saved) == 0 || isDataDir(dir) { // a node's own ring, or else the error says what is missing
+			if len(saved) == 0 || isDataDir(dir) { // a node's own ring, or else the error names what is missing
 				r.addDir(region, source{place: place}, dir)
 			}
 		}

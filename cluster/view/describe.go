@@ -103,7 +103,7 @@ func (c *Comparison) analyze() {
 	}
 	for i := range c.States {
 		s := &c.States[i]
-		if !s.Known { // the Region's log has never mentioned the key
+		if !s.Known {
 			c.Lacking = append(c.Lacking, missingReason(s.Region, newest))
 			continue
 		}

@@ -10,7 +10,9 @@ import (
 
 // Fill populates s from the key engine's inspection of a key.
 func (s *KeyState) Fill(i *keyengine.Inspection) {
-	s.Known, s.Shared, s.Own = true, sharedState(&i.Local.Shared), ownState(s.Region, i)
+	// A rebuilt Region that hears of a key from which it was fenced notes the recovery, but stores no key record.
+	s.Known = !i.Local.Shared.Version.IsZero()
+	s.Shared, s.Own = sharedState(&i.Local.Shared), ownState(s.Region, i)
 }
 
 // sharedState converts a key record, the state that a key's primary replicates to all of its Regions,

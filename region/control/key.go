@@ -18,7 +18,7 @@ type KeyState struct {
 	Time   string       `json:"time,omitempty"` // timestamp of record Seq
 	Head   uint64       `json:"head"`           // sequence number of the newest record in the log
 	KeyID  string       `json:"keyId"`
-	Known  bool         `json:"known"` // false if no record up to Seq mentions the key
+	Known  bool         `json:"known"` // false if the Region has no key record as of Seq
 	Shared *SharedState `json:"shared,omitempty"`
 	Own    *OwnState    `json:"own,omitempty"`
 }

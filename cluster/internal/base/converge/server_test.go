@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -173,6 +174,43 @@ func TestStatusLostInRestart(t *testing.T) {
 		if err != nil || len(lags.Behind()) > 0 {
 			t.Errorf("after convergence: %v\n%s", err, lags.Text(0))
 		}
+	})
+}
+
+// TestRebuiltRegionIsNotBehind checks the lag of a key whose former primary is rebuilt without it.
+func TestRebuiltRegionIsNotBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := cluster.Options{Regions: []string{east, west}, Nodes: 1}
+		s := server{bubbletest.New(t, bubbletest.Options{Options: options}), t}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		key := client.KeyName{ID: s.KMS(east).Make(true)}
+		wantBehind := func(want int) {
+			t.Helper()
+			for _, only := range []*client.KeyName{nil, &key} {
+				lags, _, err := s.Client().KeyLags(ctx, only)
+				if err != nil || len(lags.Behind()) != want {
+					t.Errorf("want %d pending, got the error %v and:\n%s", want, err, lags.Text(0))
+				}
+			}
+		}
+		s.replicate(key.ID, west)
+		s.converge()
+		kmstest.OK(t, s.Kill(ctx, east+"/1"))
+		s.must(s.ForcePromote(ctx, key, west, false))
+		wantBehind(1) // the Region may return with its replica
+
+		s.must(s.RecoverRegion(ctx, east, cluster.RecoverOptions{Force: true, Empty: true}))
+		s.converge()
+		wantBehind(0)
+		s.must(s.Client().AwaitKeyConverged(ctx, key))
+
+		kmstest.OK(t, s.PauseSync(ctx, east, true))
+		s.must(s.KMS(west).ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key.ID, ReplicaRegion: new(east)}))
+		wantBehind(1)
+		kmstest.OK(t, s.PauseSync(ctx, east, false))
+		s.must(s.Client().AwaitKeyConverged(ctx, key))
+		s.wantReady(key.ID, west, east, west)
 	})
 }
 

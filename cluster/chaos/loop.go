@@ -34,7 +34,7 @@ type LoopFailure struct {
 	Start   int64  `json:"start"` // nanoseconds since recording began
 	End     int64  `json:"end"`
 	Says    string `json:"says"`
-	Excused bool   `json:"excused"` // the Region had no Raft quorum, or a fault rule, at the time
+	Excused bool   `json:"excused"` // an injected fault explains it, such as the loss of the Raft quorum
 }
 
 // maxFailures caps the failures that a Decrypt availability probe records. Later failures count
@@ -61,8 +61,7 @@ func (l *Loop) run(ctx context.Context, d *clientFactory, pace time.Duration, bl
 	}
 }
 
-// checkLoops reports a violation for any Decrypt failure, unless the Region had lost its Raft
-// quorum at the time.
+// checkLoops reports a violation for any Decrypt failure that the faults do not explain.
 func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 	v := clients.Verdict{Judge: "decrypt loop"}
 	for _, l := range loops {
@@ -79,7 +78,7 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 					l.Region, period, f.Says)
 			}
 		}
-		counts := fmt.Sprintf("%s: %d calls, %d failed, %d of them while the Region had no quorum",
+		counts := fmt.Sprintf("%s: %d calls, %d failed, %d of them excused by faults",
 			l.Region, l.Calls, len(l.Failures), excused)
 		v.Notes = append(v.Notes, fmt.Sprint(counts, "; the slowest success took ", l.Slowest.Round(time.Millisecond)))
 	}

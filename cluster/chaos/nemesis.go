@@ -267,15 +267,18 @@ func (inj *injector) bounded(do action) error {
 	return do(ctx)
 }
 
-// retrying wraps an idempotent action so that it repeats while its outcome is unknown, or while a partition makes the
-// Region reject a change of membership. Otherwise a node could still be starting, or still be damaged, when the next
-// fault begins, making that fault more severe than scheduled.
+// retrying wraps an idempotent action so that it repeats while its outcome is unknown. Otherwise a node could still be
+// starting, or still be damaged, when the next fault begins, making that fault more severe than scheduled.
+//
+// A simulation also repeats a rejected change of membership, because an overlapping partition will end. On real
+// processes, such faults take turns, so the cause lies outside the schedule and is reported at once.
 func (inj *injector) retrying(do action) action {
 	return func(ctx context.Context) error {
 		for {
 			err := do(ctx)
 			rejection, ok := errors.AsType[*control.ResponseError](err)
-			mayPass := errors.Is(err, cluster.ErrUnknown) || (ok && rejection.Status == http.StatusConflict)
+			conflicts := ok && rejection.Status == http.StatusConflict
+			mayPass := errors.Is(err, cluster.ErrUnknown) || (conflicts && inj.simulation != nil)
 			if !mayPass || ctx.Err() != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -202,6 +204,24 @@ func TestSleepHonorsContext(t *testing.T) {
 		sleep(ctx, time.Hour)
 		if took := time.Since(begun); took != time.Second {
 			t.Errorf("slept for %s", took)
+		}
+	})
+}
+
+func TestOnlySimulationRetriesRejections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, sim := range []*simulation{nil, {}} {
+			inj := &injector{a: &Applied{}, simulation: sim}
+			var next error = &control.ResponseError{Status: http.StatusConflict}
+			rejectOnce := func(context.Context) error {
+				err := next
+				next = nil
+				return err
+			}
+			err := inj.retrying(rejectOnce)(t.Context())
+			if simulated := sim != nil; (err == nil) != simulated {
+				t.Errorf("simulated is %v, and the result is %v", simulated, err)
+			}
 		}
 	})
 }

@@ -75,6 +75,9 @@ func (a *account) readRegion(ctx context.Context, name string) (keys []*control.
 	listed := map[string]arn.Key{} // all are listed before any is read, so that no pagination marker expires
 	err = a.List(ctx, name, "ListKeys", map[string]any{}, "Keys", func(item any) error {
 		key, err := arn.ParseKey(endpoint.Text(item, "KeyArn"))
+		if key.Region != name && arn.IsMultiRegion(key.ID) { // it would pass for its own replica
+			return fmt.Errorf("the endpoint lists %s, a key of another Region: use a URL that serves both Regions", key)
+		}
 		key.Region = name
 		listed[key.ID] = key
 		return err

@@ -19,12 +19,16 @@ import (
 // checkAccount is like check, but reads the keys through the KMS API.
 func (f *fixture) checkAccount(records ...object) *Report {
 	f.t.Helper()
+	report, err := f.runAccount(records...)
+	kmstest.OK(f.t, err)
+	return report
+}
+
+func (f *fixture) runAccount(records ...object) (*Report, error) {
 	file, root := f.Client().File, credentials.StaticCredentialsProvider{Value: client.DevelopmentKey(owner)}
 	e := endpoint.Endpoint{URL: "http://" + file.Addr(file.Port), HTTP: f.HTTP, Key: root}
 	o := Options{Region: east, ReadyIn: west, External: true, Note: f.t.Logf}
-	report, err := RunAccount(f.t.Context(), e, nil, o, writeTrail(f.t, records))
-	kmstest.OK(f.t, err)
-	return report
+	return RunAccount(f.t.Context(), e, nil, o, writeTrail(f.t, records))
 }
 
 func TestAccountGivesTheClustersReport(t *testing.T) {
@@ -105,5 +109,19 @@ func TestWhatOnlyAWSReturns(t *testing.T) {
 			"this has a risk: the policy names a deleted principal")
 		f.expect(f.checkAccount(trailRecord("Encrypt", tagged)), "fails no-replica",
 			"this has a risk: a policy tests aws:username")
+	})
+}
+
+// An endpoint that serves one Region, whichever a request names, must not pass a key off as its own replica.
+func TestEndpointThatIgnoresTheRegion(t *testing.T) {
+	inCluster(t, nil, func(f *fixture) {
+		open := []object{allow(ownerRoot, nil)}
+		key := f.keyWith(open, open)
+		f.HTTP = &http.Client{Transport: rewriter{f.HTTP.Transport, strings.NewReplacer(west, east)}}
+
+		_, err := f.runAccount(trailRecord("Encrypt", key))
+		if err == nil || !strings.Contains(err.Error(), "serves both Regions") {
+			f.t.Errorf("got error %v, want one that asks for a URL that serves both Regions", err)
+		}
 	})
 }

@@ -130,6 +130,10 @@ func (r *recoverer) run(ctx context.Context) error {
 		return err
 	}
 	source, err := r.chooseSource(ctx)
+	// An interruption makes the remaining nodes and backups look unreadable, so the source may not be the newest.
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	if err != nil {
 		return err
 	}
@@ -336,6 +340,11 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 
 // fetch downloads the state of a running remote node to s.file.
 func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err error) {
+	// The node may only be slow, and have the latest writes, so the operator decides whether to give it up.
+	if _, err := r.Client().NodeStatus(ctx, n.Name); errors.Is(err, context.DeadlineExceeded) {
+		r.Note("node %s does not respond: waiting up to %.0f minutes for its state; "+
+			"to recover without it, kill it on its machine", n.Name, backup.SnapshotTimeout.Minutes())
+	}
 	ctx, cancel := context.WithTimeout(ctx, backup.SnapshotTimeout)
 	defer cancel()
 	node, err := control.Connect(r.Program.Network, r.Dir, n.Name)

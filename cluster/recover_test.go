@@ -1,8 +1,11 @@
 package cluster_test
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,6 +90,34 @@ func TestRecoverFromRemoteNode(t *testing.T) {
 		}
 		us.Trying(testkit.ElectionAttempts).Opens(blob, "kept by one")
 		c.Verify()
+	})
+}
+
+// TestInterruptedRecoveryKeepsUnreadSurvivor interrupts a recovery that has read a stale local node, but not
+// yet the remote node with the latest write. The recovery must not continue from the stale node.
+func TestInterruptedRecoveryKeepsUnreadSurvivor(t *testing.T) {
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, machines ...*bubbletest.Guest) {
+		us := c.KMS(east).Trying(testkit.ElectionAttempts)
+		must(t, c.Kill(t.Context(), east+"/1"))
+		time.Sleep(10 * time.Second)
+		blob := us.Seal(us.Make(false), "only on the machines")
+		machines[0].Off()
+		time.Sleep(10 * time.Second)
+
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		interrupted := &cluster.Cluster{Dir: c.Dir, File: c.File, Program: c.Program}
+		interrupted.Note = func(format string, _ ...any) {
+			if strings.Contains(format, "has log record") {
+				interrupt()
+			}
+		}
+		result, err := interrupted.RecoverRegion(ctx, east, cluster.RecoverOptions{})
+		if !errors.Is(err, context.Canceled) || len(result.Nodes) > 0 {
+			t.Fatalf("the interrupted recovery rebuilt %v from %q: %v", result.Nodes, result.Source, err)
+		}
+		must(t, c.Start(t.Context(), east+"/1"))
+		us.Opens(blob, "only on the machines")
 	})
 }
 

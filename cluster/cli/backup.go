@@ -125,6 +125,8 @@ not prune in a restore drill: the files belong to the original cluster, which st
 				a.note("nothing to prune")
 			case planned == 0:
 				a.note("nothing to prune now; --all also deletes the inherited files that have not expired")
+				a.note("a key ring from before a move or a change of location is replaced only after " +
+					"a backup with the --keyring that saved it")
 			case accept:
 				a.note("pruned %s", view.Count(planned, "file"))
 			default:

@@ -201,6 +201,9 @@ func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 		}
 	case c.owner.exported():
 		m.Logf("%s restores only with the key ring that `meridian keyring %s` has exported", b.File, m.Name)
+	case c.live == nil && c.lastDir != "":
+		m.Logf("warning: the key ring of %s cannot be read, so %s depends on the one that was saved earlier in %s",
+			m.Name, b.File, c.lastDir)
 	default:
 		m.Logf("warning: %s cannot be restored without the key ring of %s, which was not saved. Back up with "+
 			"--keyring DIRECTORY, or export it with `meridian keyring %[2]s`", b.File, m.Name)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
@@ -213,4 +214,20 @@ func TestAccountsWithOneKeyIDKeepTheirOwnMaterial(t *testing.T) {
 			}
 		})
 	}
+}
+
+// unreadableRing is a Region as a command without the passphrase of its root key sees it.
+type unreadableRing struct{ Region }
+
+func (unreadableRing) Ring() (*keyring.Ring, error) { return nil, errors.New("a secret is needed") }
+
+func TestBackupWithoutRootKeyNamesSavedRing(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.Schedule = nil
+	dir := c.copyRing()
+	c.create("later")
+	c.Region = unreadableRing{c.Region}
+	b := c.manual("")
+	c.log.want(t, "depends on the one that was saved earlier in "+dir, "not verified")
+	wantLost(t, b.File, dir)
 }

@@ -78,6 +78,10 @@ func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err er
 			return nil, err
 		}
 	}
+	if dir := p.owner.lastRingDir(p.catalog); dir != "" && !hasRing(dir) {
+		m.Logf("warning: the key rings that were saved in %s cannot be found, so they are not pruned. "+
+			"If its disk is not mounted, mount it and prune again", dir)
+	}
 	for _, dir := range m.knownRingDirs(p.catalog) {
 		if err := p.planRingDir(ctx, dir); err != nil {
 			return nil, err

@@ -370,3 +370,17 @@ func TestInventoryKnowsScopedMaterial(t *testing.T) {
 		t.Errorf("got %+v", state)
 	}
 }
+
+func TestPruneWarnsOfOfflineRingDir(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.Schedule = nil
+	dir := c.copyRing()
+	var log messages
+	c.Logf = log.logf
+	wantPlan(t, c, false)
+	log.want(t)
+
+	must(t, os.Rename(dir, filepath.Join(t.TempDir(), "unmounted")))
+	wantPlan(t, c, false)
+	log.want(t, dir+" cannot be found")
+}

@@ -48,7 +48,7 @@ type PrunePlan struct {
 	catalog  layout.BackupsFile
 	keys     map[materialID]string // key IDs from the Region and from the inherited backups
 	backups  []storedBackup        // that remain
-	ownRings []savedRing           // that the Region's next save replaces
+	ownRings []savedRing           // that the Region's next save, or this prune, replaces
 	changes  []change
 }
 
@@ -272,6 +272,9 @@ func (p *PrunePlan) planReplace(dir string, r openedRing) {
 		if !held || leaf != e.Leaf || p.live.state.doomed[e.ID] {
 			c.materials = append(c.materials, e.ID)
 		}
+	}
+	if r.path != dir { // a trial restore from the top level would also use the rings that the prune deletes
+		p.ownRings = append(p.ownRings, r.savedRing)
 	}
 	c.apply = func(ctx context.Context) error {
 		if _, err := p.m.save(ctx, dir, p.live, usage{}, r.savedRing); err != nil {

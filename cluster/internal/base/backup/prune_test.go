@@ -384,3 +384,24 @@ func TestPruneWarnsOfOfflineRingDir(t *testing.T) {
 	wantPlan(t, c, false)
 	log.want(t, dir+" cannot be found")
 }
+
+// The first prune after an upgrade must not need a new backup: the Region has one, and its key ring.
+func TestPruneAfterUpgradeAcceptsEarlierBackup(t *testing.T) {
+	original := newCluster(t, "original", "kept")
+	rings := original.Schedule.Keyring
+	c := original.restore("restored", original.backUp(), rings)
+	c.create("new")
+	own := c.backUp()
+	c.downgrade(filepath.Join(rings, east))
+
+	plan, err := c.PlanPrune(t.Context(), true)
+	must(t, err)
+	for _, loss := range plan.Losses {
+		if len(loss.Keys) > 0 {
+			t.Errorf("the prune lists lost keys: %+v", loss)
+		}
+	}
+	must(t, plan.Apply(t.Context()))
+	wantInherited(t, c.Manager, 0, 0)
+	wantLost(t, own, rings)
+}

@@ -60,7 +60,7 @@ func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 
 // scriptCommand returns the command that runs the init script at path, whose content is text. A script is
 // executed directly, unless it is *.py or *.sh and cannot run by itself, or is *.sh in the legacy or floci's
-// directory. The emulators pass those to a shell that has bash's extensions, whatever their #! line says.
+// directory. The emulators pass those to a shell that has bash's extensions, regardless of their #! line.
 // Except in Python, Windows (CRLF) line endings are an error if the script is named *.sh or has a #! line.
 func (s *Stages) scriptCommand(ctx context.Context, path string, text []byte) (*exec.Cmd, error) {
 	firstLine, _, _ := bytes.Cut(text, []byte("\n"))

@@ -208,19 +208,27 @@ func TestSleepHonorsContext(t *testing.T) {
 	})
 }
 
-func TestOnlySimulationRetriesRejections(t *testing.T) {
+func TestOnlySimulationRetriesConflicts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, sim := range []*simulation{nil, {}} {
-			inj := &injector{a: &Applied{}, simulation: sim}
-			var next error = &control.ResponseError{Status: http.StatusConflict}
+		for _, c := range []struct {
+			simulation *simulation
+			status     int
+			wantRetry  bool
+		}{
+			{nil, http.StatusConflict, false},
+			{&simulation{}, http.StatusConflict, true},
+			{&simulation{}, http.StatusBadRequest, false},
+		} {
+			inj := &injector{a: &Applied{}, simulation: c.simulation}
+			var next error = &control.ResponseError{Status: c.status}
 			rejectOnce := func(context.Context) error {
 				err := next
 				next = nil
 				return err
 			}
 			err := inj.retrying(rejectOnce)(t.Context())
-			if simulated := sim != nil; (err == nil) != simulated {
-				t.Errorf("simulated is %v, and the result is %v", simulated, err)
+			if retried := err == nil; retried != c.wantRetry {
+				t.Errorf("%+v: got the result %v", c, err)
 			}
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -118,6 +119,46 @@ func TestInterruptedRecoveryKeepsUnreadSurvivor(t *testing.T) {
 		}
 		must(t, c.Start(t.Context(), east+"/1"))
 		us.Opens(blob, "only on the machines")
+	})
+}
+
+// TestRecoveryReportsHungNode checks that a recovery names a node that accepts connections but does not respond,
+// and continues without it once the operator has killed it.
+func TestRecoveryReportsHungNode(t *testing.T) {
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, machines ...*bubbletest.Guest) {
+		us := c.KMS(east).Trying(testkit.ElectionAttempts)
+		blob := us.Seal(us.Make(false), "kept by one")
+		c.Verify()
+		machines[1].Off()
+		loseDisk(t, c, east+"/1")
+		hung := c.Machines.Net.HostAt(machines[1].Addr)
+		defer hung.Kill()
+		var want []string
+		file, err := layout.ReadCluster(c.Dir)
+		must(t, err)
+		for _, n := range file.Regions[0].Nodes {
+			if n.Host() == machines[1].Addr {
+				_, err := hung.Listen(n.Internal)
+				must(t, err)
+				want = append(want, n.Name)
+			}
+		}
+		time.Sleep(10 * time.Second)
+
+		var reported []string
+		operator := &cluster.Cluster{Dir: c.Dir, File: file, Program: c.Program}
+		operator.Note = func(format string, args ...any) {
+			if strings.Contains(format, "does not respond: waiting") {
+				reported = append(reported, args[0].(string))
+				hung.Kill()
+			}
+		}
+		_, err = operator.RecoverRegion(t.Context(), east, cluster.RecoverOptions{Force: true})
+		must(t, err)
+		if len(want) != 1 || !slices.Equal(reported, want) {
+			t.Errorf("got a report for %v, want one for %v", reported, want)
+		}
+		us.Opens(blob, "kept by one")
 	})
 }
 

@@ -414,6 +414,7 @@ func TestNoSuccessNoPass(t *testing.T) {
 		"0 east throttled; 0.1 east denied":                      "mostly with AccessDeniedException.",
 		"0 east throttled; 0.1 west not-found":                   "", // every call has met the fault
 		"0 east throttled; 2 east not-found DescribeKey":         "", // only a probe has not
+		"0 east throttled; 29.9 east canceled":                   "", // the exit has cut it off
 
 		"0 east throttled CreateAlias; 0.1 east exists CreateAlias; 2 east ok DescribeKey": "",
 		rejected + "4 east exists CreateAlias":                                             missing,

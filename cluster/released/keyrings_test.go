@@ -15,9 +15,17 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// upgrade starts the data directory with the given name from each keyrings.tar.gz, as if it had not moved.
-func upgrade(t *testing.T, name string, test func(t *testing.T, c *bubbletest.Cluster, root, firstKey string)) {
-	for _, release := range []string{"442e7668", "9a707b2e", "3f97ea68"} {
+// The releases whose saved key rings are inherited after an upgrade, and those whose rings stay the cluster's own.
+var (
+	inheritedRings = []string{"442e7668", "9a707b2e", "3f97ea68"}
+	ownRings       = []string{"17b5f415"}
+)
+
+// upgrade starts the data directory with the given name from each release's keyrings.tar.gz, as if it had not moved.
+func upgrade(
+	t *testing.T, releases []string, name string, test func(t *testing.T, c *bubbletest.Cluster, root, firstKey string),
+) {
+	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
 			root := unpackAndMove(t, filepath.Join("testdata", release, "keyrings.tar.gz"), "/tmp/meridian-keyrings")
 			dir := filepath.Join(root, name)
@@ -51,7 +59,7 @@ func keepOwner(t *testing.T, dir string) {
 
 // The key rings of an earlier release keep deleted keys until one prune.
 func TestUpgradeShredsOwnKeyRings(t *testing.T) {
-	upgrade(t, "data", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
+	upgrade(t, inheritedRings, "data", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
 		destroyKey(t, c, key)
 		backUp(t, c)
@@ -80,7 +88,7 @@ func TestUpgradeShredsOwnKeyRings(t *testing.T) {
 
 // The older copy lacks a key that a later backup has.
 func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
-	upgrade(t, "older", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
+	upgrade(t, inheritedRings, "older", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
 		destroyKey(t, c, key)
 		kmstest.OK(t, c.BackupRing(east, filepath.Join(root, "manual")))
@@ -98,4 +106,19 @@ func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A saved key ring that the data directory has on record needs no prune, and a rollback loses no later key.
+func TestUpgradeKeepsRecordOfKeyRings(t *testing.T) {
+	for name, wantShredded := range map[string]bool{"data": true, "older": false} {
+		upgrade(t, ownRings, name, func(t *testing.T, c *bubbletest.Cluster, root, key string) {
+			destroyKey(t, c, key)
+			backUp(t, c)
+			_, lost := restore(t, filepath.Join(root, "later.backup"), filepath.Join(root, "rings"))
+			shredded := len(lost) == 1 && strings.HasSuffix(lost[0], key)
+			if shredded != wantShredded || (!shredded && len(lost) > 0) {
+				t.Errorf("%s: the later backup has lost %q; want %s shredded: %t", name, lost, key, wantShredded)
+			}
+		})
+	}
 }

@@ -60,7 +60,7 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	for _, e := range entries { // d must be empty, except for the set-aside files of nodes that left a cluster
 		if !strings.HasPrefix(e.Name(), asidePrefix) {
 			return fmt.Errorf("%w: %s is not empty and holds no cluster: "+
-				"empty it, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
+				"move it aside, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
 		}
 	}
 	// Let fill write to a staging directory inside d, and then move its entries into place.

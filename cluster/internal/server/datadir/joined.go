@@ -35,8 +35,8 @@ func MoveJoinedAside(d layout.Dir) (aside string, err error) {
 // FinishMoveAside moves the remaining files to the subdirectory that holds it. It does nothing if no move is
 // in progress.
 func FinishMoveAside(d layout.Dir) error {
-	if Exists(d.Joined()) { // the marker has not moved
-		return nil
+	if _, err := os.Stat(d.Joined()); !errors.Is(err, fs.ErrNotExist) { // the marker may not have moved
+		return err
 	}
 	entries, err := os.ReadDir(string(d))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -73,8 +73,8 @@ func JoinedNode(d layout.Dir) (string, error) {
 	}
 	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/node.json") // fails only on a malformed pattern
 	if len(files) != 1 {
-		return "", fmt.Errorf("%s holds %d nodes instead of one: delete it, and the machine will join again",
-			d, len(files))
+		return "", fmt.Errorf("%s holds %d nodes instead of one: check that it is complete and readable, "+
+			"or move it aside, and the machine will join again", d, len(files))
 	}
 	f, err := layout.ReadNode(d.Node(filepath.Dir(files[0])))
 	return f.Name, err

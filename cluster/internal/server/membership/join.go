@@ -105,8 +105,8 @@ const rejoinTimeout = time.Minute
 
 // rejoin runs on a machine that already has the node name in d. It asks the coordinator host, which manages the
 // cluster, whether that node is still in the cluster. If the Region was recovered without it, the response has
-// a new node, and rejoin moves the old files aside and stores that. If the coordinator is unreachable or does
-// not decide in time, the machine keeps its node.
+// a new node, and rejoin moves the old files aside and stores that. If the coordinator is unreachable, does
+// not decide in time, or runs another cluster, the machine keeps its node.
 //
 // It returns the name of the node that d holds afterwards, and retries only while the coordinator is busy.
 func rejoin(
@@ -116,11 +116,18 @@ func rejoin(
 	if err != nil {
 		return name, nil // the node reports the error itself at startup
 	}
-	req.Has = f.ID // tells the coordinator which node this machine has
+	req.Has, req.ClusterID = f.ID, f.ClusterID
+	req.Life = knownLife(d, req.Region)
 	reqCtx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	for {
 		got, err := requestJoin(reqCtx, token, req)
+		if errors.As(err, new(foreignError)) {
+			note("warning: %v. Node %s keeps its data and keeps serving. Put the coordinator's data directory back, "+
+				"or restore it from backups. To join this coordinator instead, stop the node and move %s aside",
+				err, name, d)
+			return name, nil
+		}
 		if err == nil && len(got.Files) > 0 { // files are sent only for a new node
 			aside, err := datadir.MoveJoinedAside(d)
 			if err != nil {
@@ -141,6 +148,18 @@ func rejoin(
 			return name, ctx.Err()
 		}
 	}
+}
+
+// knownLife returns a Region's life (recovery epoch) according to d's cluster.json, or 0 if that is unknown.
+func knownLife(d layout.Dir, region string) uint64 {
+	c, err := layout.ReadCluster(d)
+	if err != nil {
+		return 0
+	}
+	if r, ok := c.Region(region); ok {
+		return r.Life
+	}
+	return 0
 }
 
 // requestJoin sends a join request to the coordinator host and returns the node's files.
@@ -167,7 +186,16 @@ func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got J
 			"Check that `meridian invite` is still running and that no firewall blocks this machine", err)}
 	}
 	defer resp.Body.Close()
-	return readJoinResponse(resp)
+	got, err = readJoinResponse(resp)
+	if err != nil || req.Has == "" || len(got.Files) == 0 {
+		return got, err
+	}
+	// A coordinator of an earlier release offers a new node without this check.
+	coordinator, err := layout.ParseCluster(got.Files[layout.Dir("").ClusterFile()])
+	if err != nil {
+		return got, fmt.Errorf("malformed response from the cluster: %w", err)
+	}
+	return got, req.checkCoordinator(coordinator)
 }
 
 // readJoinResponse decodes the response to a join request. It returns a retryableError if another
@@ -181,8 +209,11 @@ func readJoinResponse(resp *http.Response) (got JoinResponse, err error) {
 	case resp.StatusCode != http.StatusOK:
 		reason := strings.TrimSpace(string(body[:min(len(body), 1000)]))
 		err := fmt.Errorf("the cluster rejected the join request: %s", reason)
-		if resp.StatusCode == http.StatusConflict {
+		switch resp.StatusCode {
+		case http.StatusConflict:
 			return got, retryableError{busyError{err}}
+		case http.StatusPreconditionFailed:
+			return got, foreignError{errors.New(reason)}
 		}
 		return got, err
 	case len(body) > maxJoinResponse:

@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"cmp"
+	"fmt"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -373,4 +375,76 @@ func TestRestartingMachine(t *testing.T) {
 			})
 		})
 	}
+}
+
+// In each case, the Region that the machine asks for does not list the machine's node.
+func TestNodeBelongsToOneCluster(t *testing.T) {
+	const otherCluster = `warning: the node belongs to cluster "other", but * Put the coordinator's data directory back*`
+	for _, tc := range []struct {
+		name           string
+		clusterID      string // of the machine's node; empty for the coordinator's
+		life           uint64 // in the machine's cluster.json
+		restoredFrom   []string
+		oldCoordinator bool
+		replaced       bool
+		note           string
+	}{
+		{name: "another cluster", clusterID: "other", restoredFrom: []string{"third"}, note: otherCluster},
+		{name: "another cluster of an earlier release", clusterID: "other", oldCoordinator: true, note: otherCluster},
+		{name: "an outdated copy", life: 2, note: "warning: * predates the last recovery of us-east-1*"},
+		{
+			name: "a restored cluster", clusterID: "other", life: 2, restoredFrom: []string{"third", "other"},
+			replaced: true, note: "* is no longer in the cluster*",
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
+				dir, name := c.joinFrom(machineA), nodeName(2)
+				before, err := layout.ReadNode(dir.Node(name))
+				must(t, err)
+				before.ClusterID = cmp.Or(tc.clusterID, before.ClusterID)
+				must(t, layout.WriteNode(dir.Node(name), before))
+				machineFile := c.file()
+				machineFile.Regions[0].Life = tc.life
+				must(t, layout.WriteCluster(dir, machineFile))
+
+				_, err = c.manager().Remove(t.Context(), name, true)
+				must(t, err)
+				file := c.file()
+				file.RestoredFrom = tc.restoredFrom
+				must(t, layout.WriteCluster(c.dir, file))
+				token, end := c.serveJoins(func(req JoinRequest) (JoinResponse, error) {
+					if tc.oldCoordinator {
+						req.ClusterID = ""
+					}
+					return c.handleJoin(req)
+				})
+				defer end()
+
+				var notes strings.Builder
+				note := func(format string, args ...any) { fmt.Fprintf(&notes, format, args...) }
+				_, name, err = JoinWithRetry(t.Context(), string(dir), token, c.request(machineA), note)
+				must(t, err)
+				after, err := layout.ReadNode(dir.Node(name))
+				must(t, err)
+				if replaced := after != before; replaced != tc.replaced || !matches(tc.note, notes.String()) {
+					t.Errorf("replaced: %t, with the note: %s", replaced, &notes)
+				}
+				if added := len(c.file().Nodes()) > 1; added != (tc.replaced || tc.oldCoordinator) {
+					t.Errorf("the coordinator has the nodes %s", c.file().Nodes())
+				}
+			})
+		})
+	}
+}
+
+func TestWrongRegionKeepsNode(t *testing.T) {
+	inCluster(t, "1 2@"+machineA, func(t *testing.T, c *fakeCluster) {
+		m := c.manager()
+		m.File.Regions = append(m.File.Regions, layout.Region{Name: "eu-west-1", Bootstrapped: true})
+		resp, err := m.HandleJoin(t.Context(), JoinRequest{Region: "eu-west-1", Host: machineA, Has: "id-2"})
+		if err != nil || resp.Node != nodeName(2) || len(resp.Files) > 0 {
+			t.Errorf("got node %q with %d files: %v", resp.Node, len(resp.Files), err)
+		}
+	})
 }

@@ -45,8 +45,32 @@ type JoinRequest struct {
 	Attempt string `json:"attempt,omitempty"`
 	// Has is the ID of the node whose directory the machine already holds, if any.
 	Has string `json:"has,omitempty"`
+	// ClusterID is the cluster of that node, and Life is its Region's life (recovery epoch) as the machine
+	// knows it. Earlier releases send neither.
+	ClusterID string `json:"clusterId,omitempty"`
+	Life      uint64 `json:"life,omitempty"`
 	// Network connects to the coordinator host. Nil means TCP.
 	Network network.Network `json:"-"`
+}
+
+// foreignError means that the coordinator host has no say over the node that a machine already has.
+type foreignError struct{ error }
+
+// checkCoordinator returns a foreignError unless a coordinator host with the layout c may replace the machine's
+// node. A node's absence from c proves that it was removed only if c continues the node's cluster. The join token
+// does not prove that: a coordinator that lost its data directory creates a new cluster with the same token.
+func (req *JoinRequest) checkCoordinator(c *layout.Cluster) error {
+	if req.ClusterID == "" || slices.Contains(c.RestoredFrom, req.ClusterID) {
+		return nil
+	}
+	if req.ClusterID != c.ID {
+		return foreignError{fmt.Errorf("the node belongs to cluster %.40q, but the coordinator runs cluster %q",
+			req.ClusterID, c.ID)}
+	}
+	if r, ok := c.Region(req.Region); ok && r.Life < req.Life {
+		return foreignError{fmt.Errorf("the coordinator's data directory predates the last recovery of %s", r.Name)}
+	}
+	return nil
 }
 
 // JoinResponse carries a node's files to a joining machine.
@@ -183,6 +207,8 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 		switch {
 		case errors.Is(err, errTokenUsed):
 			http.Error(w, err.Error(), http.StatusGone)
+		case errors.As(err, new(foreignError)):
+			http.Error(w, err.Error(), http.StatusPreconditionFailed)
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusConflict)
 		default:
@@ -194,11 +220,17 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 
 // HandleJoin answers a machine that wants to run a node of a Region. If the machine's node is still in the
 // cluster, the response has only its name. Otherwise it has the files of a node: one that was already prepared
-// for that machine, a replacement for one that the machine lost, or a new one.
+// for that machine, a replacement for one that the machine lost, or a new one. A machine with a node of another
+// cluster is rejected before anything changes.
 //
 // HandleJoin fails instead of waiting for the Region's lock, so that it never delays a recovery; the machine
 // retries.
 func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinResponse, err error) {
+	if err := req.checkCoordinator(m.File); err != nil {
+		m.Logf("warning: the machine %s keeps its node and does not join: %v. "+
+			"If this host lost its data directory, put it back or restore the backups", req.Host, err)
+		return resp, err
+	}
 	region, ok := m.File.Region(req.Region)
 	if !ok {
 		return resp, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
@@ -208,9 +240,10 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 		if err != nil {
 			return resp, err
 		}
-		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
-		if listed >= 0 {
-			return JoinResponse{Node: region.Nodes[listed].Name}, nil
+		for _, name := range m.File.Nodes() { // of all Regions, because the machine may have named the wrong one
+			if n, _ := m.File.Node(name); n.ID == req.Has {
+				return JoinResponse{Node: name}, nil
+			}
 		}
 	}
 	// Adding a node to a running Raft group needs a leader, so fail early without one. The exception is a

@@ -114,6 +114,12 @@ func (l *Layer) Fate(dst string) (drop, duplicate bool) {
 	return l.chance(k.drop), l.chance(k.duplicate)
 }
 
+// Impairs reports whether a rule blocks, delays or drops this node's messages to node dst.
+func (l *Layer) Impairs(dst string) bool {
+	k := l.state.Load().link(l.self, dst)
+	return k.partitioned || k.out != delaySpec{} || k.drop > 0
+}
+
 func (l *Layer) chance(p float64) bool {
 	if p <= 0 {
 		return false

@@ -12,6 +12,8 @@ import (
 // maxDepth limits JSON nesting. Valid policies are shallower.
 const maxDepth = 8
 
+const jsonSpace = " \t\r\n"
+
 // object is a JSON object that preserves member order, so that errors and formatting are
 // deterministic.
 type object []member
@@ -49,8 +51,12 @@ func parseJSON(text string) (any, error) {
 			err = io.ErrUnexpectedEOF
 		}
 		if syntax := new(json.SyntaxError); errors.As(err, &syntax) {
-			if advice := syntaxHint(text, min(int(d.InputOffset()), len(text))); advice != "" {
-				err = errors.New(advice)
+			// Whether the decoder stops before or after a comma depends on the Go release.
+			rest := strings.TrimLeft(text[min(int(d.InputOffset()), len(text)):], jsonSpace)
+			rest = strings.TrimLeft(strings.TrimPrefix(rest, ","), jsonSpace)
+			at := len(text) - len(rest)
+			if advice := syntaxHint(text, at); advice != "" {
+				return nil, fmt.Errorf("line %d: %s", 1+strings.Count(text[:at], "\n"), advice)
 			}
 		}
 		return nil, fmt.Errorf("line %d: %w", d.currentLine(), err)
@@ -64,11 +70,8 @@ func parseJSON(text string) (any, error) {
 // syntaxHint suggests a fix for a common JSON mistake at the given offset, such as a trailing comma
 // or curly quotes. It returns "" if it recognizes none.
 func syntaxHint(text string, at int) string {
-	const space = " \t\r\n"
-	rest := strings.TrimLeft(text[at:], space)
-	next := strings.TrimLeft(strings.TrimPrefix(rest, ","), space)
-	comma := next != rest || strings.HasSuffix(strings.TrimRight(text[:at], space), ",")
-	switch r, _ := utf8.DecodeRuneInString(next); {
+	comma := strings.HasSuffix(strings.TrimRight(text[:at], jsonSpace), ",")
+	switch r, _ := utf8.DecodeRuneInString(text[at:]); {
 	case comma && (r == '}' || r == ']'):
 		return fmt.Sprintf("remove the comma before %c", r)
 	case strings.ContainsRune("'“”„‘’", r):

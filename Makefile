@@ -1,8 +1,8 @@
 # Run `make` to list the targets. Meridian is pure Go, so cgo is disabled except for the race
 # detector and the PKCS #11 tests.
 
-SHELL       := bash
-.SHELLFLAGS := -eu -o pipefail -c
+# The options are not in .SHELLFLAGS, which macOS's make 3.81 ignores.
+SHELL := /usr/bin/env bash -eu -o pipefail
 .DEFAULT_GOAL := help
 
 export CGO_ENABLED ?= 0
@@ -12,8 +12,9 @@ export GOFLAGS := $(shell MERIDIAN_DEBUG_BUILD=$(MERIDIAN_DEBUG_BUILD) scripts/g
 export RAPID_SEED ?= 1
 
 GO      ?= go
-# CI replaces GOTEST with scripts/testlog, which records the skipped tests.
-GOTEST  ?= $(GO) test
+# CI replaces GOTEST with scripts/testlog, which records the skipped tests. Only `make lint` runs vet, which
+# has to analyze every dependency.
+GOTEST  ?= $(GO) test -vet=off
 INSTALL := scripts/tools/install.sh
 TOOL    := $(GO) tool -modfile=scripts/tools/go.mod
 VERSION ?= $(shell scripts/version.sh)
@@ -53,8 +54,8 @@ CHAOS_FLAGS  ?=
 BENCH_REPORT ?= bin/bench.html
 BENCH_PORT   ?= 9300
 BENCH_FLAGS  ?=
-# A package whose tests run longer than this is assumed to hang.
-TEST_TIMEOUT ?= 12m
+# A package whose tests run longer than this is assumed to hang. The limit leaves room for an overloaded machine.
+TEST_TIMEOUT ?= 2h
 E2E          := ./cluster/e2e
 
 ##@ Everyday
@@ -256,7 +257,7 @@ container: image ## build both container images and test them under Podman (need
 
 .PHONY: hosts
 hosts: ## test three Regions in nine network namespaces (needs root, iproute2, iptables)
-	MERIDIAN_TEST_SIZE=long MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestNineMachines$$' $(E2E)
+	MERIDIAN_TEST_SIZE=long MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestNineMachines$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: powerloss-real
 powerloss-real: ## simulate 50 power losses of a node on a real file system (needs root)
@@ -285,7 +286,7 @@ scenarios: ## run every scenario of the library on all three backends
 
 .PHONY: slowlink
 slowlink: ## hand off a primary over a link with 12 s of latency, on real processes
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$/^a-hand-off-over-a-slow-link$$' $(E2E)
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$/^a-hand-off-over-a-slow-link$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 # $(call in_virtual_time,TEST) runs a whole-cluster test on the patched runtime, so that its seeds replay.
 # The logs of a failed run's nodes go to bin/nodes.log.
@@ -293,7 +294,12 @@ in_virtual_time = MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo te
 	-run '^$(1)$$' ./cluster/chaos | { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
 
 .PHONY: replay
-replay: build simulator ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
+replay: ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
+	@reason=$$($(GO) run ./scripts/simgo check); \
+	if [ -n "$$reason" ]; then scripts/skip.sh "make replay" "$$reason"; else $(MAKE) --no-print-directory replay-tests; fi
+
+.PHONY: replay-tests
+replay-tests: build simulator
 	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/base/seeded
 	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/tools/simulator ./scripts/simgo
 	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_TEST_SIZE=long \

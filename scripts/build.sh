@@ -20,7 +20,7 @@ fi
 # TOTAL. Other lines, such as compiler errors, pass through.
 show_progress() {
   local total=$1 compiled=0 line
-  local step=$((total / 10))
+  local step=$((total < 10 ? 1 : total / 10)) # bash 3.2 divides even in an operand that && skips
   while IFS= read -r line; do
     if [[ ! $line =~ ^[^[:space:]:#]+$ ]]; then
       printf '%s\n' "$line"
@@ -38,5 +38,5 @@ total=0
 if [ ! -e bin/meridian ]; then
   total=$("$go" list -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' ./cmd/meridian | wc -l)
 fi
-"$go" build -v -ldflags "$ldflags" -o bin/meridian ./cmd/meridian 2>&1 | show_progress "$total" >&2
+"$go" build -v -ldflags "$ldflags" -o bin/meridian ./cmd/meridian 2>&1 | show_progress $((total)) >&2
 touch bin/meridian # go build keeps the modification time of an unchanged binary

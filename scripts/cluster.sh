@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs bin/meridian with the given arguments, rebuilding it first if a source file is newer.
+# Runs bin/meridian with the given arguments, rebuilding it first if a source or an embedded file is newer.
 #
 #   scripts/cluster.sh up --detach
 set -eu
@@ -8,11 +8,23 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 program=$here/bin/meridian
 simulator=$here/bin/meridian-simulator
 
+# find_sources EXPRESSION... applies an expression of find to the Go files, except tests.
+find_sources() {
+    find . \( -name '.?*' -o -path ./bin \) -prune -o -name '*.go' ! -name '*_test.go' "$@"
+}
+
+# inputs_newer_than FILE prints the sources and the embedded files that have changed since FILE was built.
+inputs_newer_than() {
+    find go.mod go.sum package.json -newer "$1"
+    find_sources -newer "$1" -print
+    find_sources -exec grep -H '^//go:embed ' {} + | while read -r match patterns; do
+        # The patterns are unquoted, so that the shell expands them. One without a match counts as a change.
+        (cd "$(dirname "${match%%:*}")" && find $patterns -newer "$1" 2>&1)
+    done
+}
+
 stale() {
-    [ ! -x "$1" ] && return 0
-    [ -n "$(cd "$here" && find . -path ./.git -prune -o -path ./.meridian -prune -o \
-        -type f \( -name '*.go' ! -name '*_test.go' -o -name '*.go.txt' -o -name go.mod -o -name go.sum \
-        -o -name '*.json' ! -name 'meridian-seed-*' \) -newer "$1" -print -quit)" ]
+    [ ! -x "$1" ] || [ -n "$(cd "$here" && inputs_newer_than "$1")" ]
 }
 
 if [ -n "${MERIDIAN_DEBUG_BUILD:-}" ] || stale "$program"; then

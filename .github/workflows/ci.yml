@@ -81,6 +81,34 @@ jobs:
           cat "$RUNNER_TEMP"/results/*.tsv >"$RUNNER_TEMP/all.tsv"
           TEST_RESULTS=$RUNNER_TEMP/all.tsv .ci/run --summary
 
+  next-go:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+      # `make simulator` fails where `make replay` would skip.
+      - run: make test simulator replay TEST_TIMEOUT=20m
+
+  # The README's commands, with the system's bash 3.2, make 3.81 and BSD tools.
+  macos:
+    if: github.event_name != 'schedule'
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: |
+          ./scripts/cluster.sh up --detach
+          bin/meridian status
+          bin/meridian down --purge
+      - run: make test TEST_TIMEOUT=20m
+
   govulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 15

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -53,6 +54,9 @@ func scanMemory(t *testing.T, pid int, canary leak.Canary) (places []string) {
 // encrypted under the key must be gone, except in the buffers of open connections.
 func TestAttackMemoryAfterDeletion(t *testing.T) {
 	skipIfShort(t)
+	if runtime.GOOS != "linux" {
+		t.Skip("reads a process's memory through Linux's /proc")
+	}
 	t.Parallel()
 	c := start(t, []string{east}, 1)
 	us := c.client(east)

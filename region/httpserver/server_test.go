@@ -108,6 +108,7 @@ func inVirtualTime(t *testing.T, config httpserver.Config, do func(t *testing.T,
 		if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 			t.Errorf("Serve ended with %v", err)
 		}
+		time.Sleep(time.Second) // net/http lingers before it closes a connection with an unread body
 	})
 }
 

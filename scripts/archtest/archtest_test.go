@@ -71,9 +71,12 @@ func project(t *testing.T) *Tree {
 	if _, err := os.ReadDir(root); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("git", "-C", root, "ls-files", "-co", "--exclude-standard", "-z").Output()
+	if _, err := os.Stat(filepath.Join(root, ".git")); err != nil {
+		t.Skipf("needs a Git clone, to tell the project's files from others: %v", err)
+	}
+	out, err := exec.Command(sizetest.Needs(t, "git"), "-C", root, "ls-files", "-co", "--exclude-standard", "-z").Output()
 	if err != nil {
-		t.Fatalf("list the project's files (git and a clone are needed): %v", err)
+		t.Fatalf("list the project's files: %v", err)
 	}
 	var files []string
 	for name := range bytes.SplitSeq(bytes.TrimRight(out, "\x00"), []byte{0}) {

@@ -6,6 +6,8 @@
 // The patch is an overlay that is generated from the installed Go source, which stays unchanged. It
 // makes crypto/rand predictable, so it must never be part of a program that handles real keys.
 // The files in the directory add explain how it works.
+//
+// `simgo check` prints why the installed Go is unsupported, or nothing, so that tests can skip.
 package main
 
 import (
@@ -37,16 +39,18 @@ type overlay struct{ Replace map[string]string }
 // standard library with the simulator's deterministic versions. An -overlay in args is merged into it.
 func run(args []string) error {
 	if len(args) == 0 {
-		return errors.New("usage: simgo build|test [-overlay FILE] [FLAGS] PACKAGES")
+		return errors.New("usage: simgo build|test [-overlay FILE] [FLAGS] PACKAGES, or simgo check")
 	}
 	out, err := exec.Command("go", "env", "GOROOT", "GOVERSION").Output()
 	if err != nil {
 		return fmt.Errorf("go env: %w", err)
 	}
 	root, release, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	patched, err := patchRelease(root, release)
-	if err != nil {
-		return err
+	if args[0] == "check" {
+		if err := checkRelease(release); err != nil {
+			fmt.Println(err)
+		}
+		return nil
 	}
 
 	replacements := overlay{Replace: map[string]string{}}
@@ -65,6 +69,10 @@ func run(args []string) error {
 		return errors.New("write -overlay FILE once, with one dash and without an equals sign")
 	}
 
+	patched, err := patchRelease(root, release)
+	if err != nil {
+		return err
+	}
 	temp, err := os.MkdirTemp("", "simgo-")
 	if err != nil {
 		return err
@@ -100,12 +108,21 @@ func run(args []string) error {
 	return cmd.Run()
 }
 
-// patchRelease patches the given Go release, or returns an error that names the supported one.
-func patchRelease(root, release string) (map[string]string, error) {
-	const advice = "the simulator needs " + supported + ": set GOTOOLCHAIN=" + supported + ".8 and try again"
+const advice = "set GOTOOLCHAIN=go1.26.8 and try again"
+
+// checkRelease returns an error unless the simulator supports the given Go release.
+func checkRelease(release string) error {
 	number, _, _ := strings.Cut(release, " ") // a vendor may add to it, as in "go1.26.1 (Red Hat 1.26.1-1.el9)"
-	if version.Lang(number) != supported {
-		return nil, fmt.Errorf("this is %s, but %s", release, advice)
+	if slices.Contains(supported, version.Lang(number)) {
+		return nil
+	}
+	return fmt.Errorf("this is %s, but the simulator needs %s: %s", release, strings.Join(supported, " or "), advice)
+}
+
+// patchRelease patches the given Go release, or returns an error that names a supported one.
+func patchRelease(root, release string) (map[string]string, error) {
+	if err := checkRelease(release); err != nil {
+		return nil, err
 	}
 	files, err := patch(filepath.Join(root, "src"))
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// supported is the Go release whose source the edits were written for.
-const supported = "go1.26"
+// supported lists the Go releases whose source the edits were checked against. They might apply to another
+// release too, but miss a new source of nondeterminism.
+var supported = []string{"go1.26", "go1.27"}
 
 //go:embed add
 var added embed.FS

@@ -40,16 +40,29 @@ type clone string
 
 func newClone(t *testing.T) clone {
 	files := map[string]string{
-		"path/go":      fakeGo,
-		"bin/meridian": "#!/bin/sh\necho \"meridian $*\"\n",
-		"main.go":      "package main\n",
+		"path/go":                fakeGo,
+		"bin/meridian":           "#!/bin/sh\necho \"meridian $*\"\n",
+		"main.go":                "package main\n",
+		"go.mod":                 "",
+		"go.sum":                 "",
+		"package.json":           "",
+		"page/page.go":           "package page\n\n//go:embed *.css lessons\nvar files embed.FS\n",
+		"page/style.css":         "",
+		"page/lessons/first.txt": "",
+		"page/DESIGN.md":         "",
+		"page/page_test.go":      "",
+		"scripts/build.sh":       "#!/bin/sh\n",
 	}
 	for _, name := range []string{"cluster.sh", "dist.sh", "goflags.sh", "unpatched.sh"} {
 		files["scripts/"+name] = source(t, "scripts/"+name)
 	}
 	c := clone(t.TempDir())
 	writeFiles(t, string(c), files)
-	c.setAge(t, "main.go", time.Hour)
+	for name := range files {
+		c.setAge(t, name, time.Hour)
+		c.setAge(t, filepath.Dir(name), time.Hour)
+	}
+	c.setAge(t, "bin/meridian", time.Minute)
 	return c
 }
 
@@ -66,6 +79,25 @@ func (c clone) run(line string) (string, error) {
 	cmd.Env = []string{"PATH=" + filepath.Join(string(c), "path") + ":" + os.Getenv("PATH")}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+func TestChangedInputCausesRebuild(t *testing.T) {
+	for name, want := range map[string]bool{
+		"main.go":                true,
+		"go.sum":                 true,
+		"page/style.css":         true,
+		"page/lessons/first.txt": true,
+		"page/lessons":           true, // a file was removed
+		"page/DESIGN.md":         false,
+		"page/page_test.go":      false,
+	} {
+		c := newClone(t)
+		c.setAge(t, name, 0)
+		out, err := c.run("scripts/cluster.sh status")
+		if err != nil || strings.Contains(out, "building bin/meridian") != want {
+			t.Errorf("after a change to %s: %v; want a build: %v\n%s", name, err, want, out)
+		}
+	}
 }
 
 func TestSimulatorIsBuiltWhenFirstNeeded(t *testing.T) {

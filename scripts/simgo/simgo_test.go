@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -36,18 +37,28 @@ func TestUnsupportedGo(t *testing.T) {
 	changed := t.TempDir()
 	writeFiles(t, changed, map[string]string{"src/" + edits[0].file: "package runtime\n"})
 	for release, cause := range map[string]string{
-		"go1.25.3":       "this is go1.25.3",
-		"go1.99rc1":      "this is go1.99rc1",
-		supported + ".9": edits[0].file,
+		"go1.25.3":  "this is go1.25.3",
+		"go1.99rc1": "this is go1.99rc1",
+		"go1.27.3":  edits[0].file,
+		"go1.26.9":  edits[0].file,
 
-		supported + ".9 (Red Hat 1.26.9-1.el9)": edits[0].file,
-		supported + ".9 X:nodwarf5":             edits[0].file,
-		supported + ".9-microsoft":              edits[0].file,
+		"go1.26.9 (Red Hat 1.26.9-1.el9)": edits[0].file,
+		"go1.26.9 X:nodwarf5":             edits[0].file,
+		"go1.26.9-microsoft":              edits[0].file,
 	} {
 		_, err := patchRelease(changed, release)
 		if err == nil || !strings.Contains(err.Error(), cause) || !strings.Contains(err.Error(), "GOTOOLCHAIN=go1.") {
 			t.Errorf("%s: got %v, want the cause and the next step", release, err)
 		}
+	}
+}
+
+func TestPatchApplies(t *testing.T) {
+	if err := checkRelease(runtime.Version()); err != nil {
+		t.Skip(err)
+	}
+	if _, err := patchRelease(goRoot(t), runtime.Version()); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -27,7 +27,8 @@ const exampleTimeout = 8 * time.Minute
 // script, so that the programs that an example starts find the real binary.
 const prelude = `set -o pipefail
 meridian() {
-  if [[ ($1 == serve || $1 == up) && ! " $* " =~ " --port"|" --listen "[^\ ]*:[0-9] ]]; then
+  local names_port=' --port| --listen [^ ]*:[0-9]'
+  if [[ ($1 == serve || $1 == up) && ! " $* " =~ $names_port ]]; then
     command meridian "$@" --port $example_port
   else
     command meridian "$@"
@@ -100,7 +101,7 @@ func (s *session) script(t *testing.T, e example) string {
 		path := filepath.Join(s.resultDir, strconv.Itoa(i))
 		if step.file != "" {
 			ok(t, os.WriteFile(path+".file", []byte(command), 0o600))
-			command = fmt.Sprintf("install -D '%s.file' %s", path, step.file)
+			command = fmt.Sprintf("mkdir -p %s && install '%s.file' %s", filepath.Dir(step.file), path, step.file)
 		}
 		// The subshell restores $? for the command `echo $?`. With eval, a syntax error fails only this step.
 		quoted := "'" + strings.ReplaceAll(command, "'", `'\''`) + "'"

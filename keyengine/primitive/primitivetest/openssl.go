@@ -12,10 +12,14 @@ import (
 )
 
 // OpenSSL runs openssl in a temporary directory that contains files, and returns its standard
-// output. It skips the test if openssl is not installed.
+// output. It skips the test if OpenSSL is not installed.
 func OpenSSL(t *testing.T, files map[string][]byte, args ...string) []byte {
 	t.Helper()
 	binary := sizetest.Needs(t, "openssl")
+	version, _ := exec.Command(binary, "version").Output() // the next command reports a broken installation
+	if bytes.HasPrefix(version, []byte("LibreSSL")) {
+		t.Skip("needs OpenSSL: LibreSSL, which macOS has, lacks some of the algorithms and options")
+	}
 	dir := t.TempDir()
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {

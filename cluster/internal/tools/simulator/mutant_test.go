@@ -22,8 +22,13 @@ func buildDefects(t *testing.T) (worker string) {
 		edits[d.name] = [][3]string{{root + d.file, d.text, d.replacement}}
 	}
 	worker = filepath.Join(t.TempDir(), WorkerName)
+	overlay := mutanttest.Overlay(t, edits)
+	unsupported, _ := exec.Command("go", "run", root+"scripts/simgo", "check").Output() // the build reports errors
+	if len(unsupported) > 0 {
+		t.Skipf("%s", unsupported)
+	}
 	build := exec.CommandContext(t.Context(), "go", "run", root+"scripts/simgo",
-		"build", "-overlay", mutanttest.Overlay(t, edits), "-o", worker, "./worker")
+		"build", "-overlay", overlay, "-o", worker, "./worker")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("compile the mutants: %v\n%s", err, out)
 	}

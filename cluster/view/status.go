@@ -69,6 +69,8 @@ type Status struct {
 	SealedBackups int `json:"sealedBackups,omitempty"`
 	// UnsavedKeyRings lists the Regions that are backed up, but whose key ring is not known to be saved.
 	UnsavedKeyRings []string `json:"unsavedKeyRings,omitempty"`
+	// MissingKeyRings lists the directories that lack key rings which were saved there, as an empty mount point does.
+	MissingKeyRings []string `json:"missingKeyRings,omitempty"`
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
 	// OtherFaults describes the injected faults that no other field shows, such as fault rules.

@@ -2,6 +2,7 @@ package keyengine
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -9,9 +10,10 @@ import (
 
 // Values of the MessageType parameter of Sign and Verify.
 const (
-	messageRaw    = "RAW"
-	messageDigest = "DIGEST"
-	messageMu     = "EXTERNAL_MU"
+	messageRaw     = "RAW"
+	messageDigest  = "DIGEST"
+	messageMu      = "EXTERNAL_MU"
+	messagePreHash = "PRE_HASH"
 )
 
 // KeyOrigin returns the key's origin in the form used in API responses.
@@ -51,13 +53,16 @@ func (u *UsableKey) CheckMessage(a keyspec.Algorithm, requested *kmsapi.MessageT
 	if kind == "" {
 		kind = messageRaw
 	}
+	if a.PreHashBytes > 0 && strings.HasPrefix(u.ARN, "arn:aws-cn:") { // in China, Ed25519ph takes only DIGEST
+		a.MaxBytes, a.PreHashBytes = 0, 0
+	}
 	limit := messageSize(a, kind)
 	switch {
 	case limit == 0:
 		return "", u.messageTypeError(a, kind)
 	case kind == messageRaw && size > limit:
 		return "", validationError("Message of %d bytes is longer than %d.", size, limit)
-	case kind == messageDigest && size != limit:
+	case (kind == messageDigest || kind == messagePreHash) && size != limit:
 		return "", validationError("Digest is invalid length for algorithm %s.", a.Name)
 	case kind == messageMu && size != limit:
 		return "", validationError("External Mu is invalid length for algorithm %s.", a.Name)
@@ -74,8 +79,12 @@ func messageSize(a keyspec.Algorithm, kind string) int {
 		return a.MaxBytes
 	case messageDigest:
 		return a.DigestBytes
+	case messagePreHash:
+		return a.PreHashBytes
+	case messageMu:
+		return a.MuBytes
 	}
-	return a.MuBytes
+	return 0
 }
 
 // messageTypeError returns the error for an unsupported message type. The error names the key spec

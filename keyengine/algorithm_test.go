@@ -59,7 +59,11 @@ func TestMessages(t *testing.T) {
 		{"ECC_NIST_EDWARDS25519", "ED25519_SHA_512", "DIGEST", 64, "Message type DIGEST is incompatible with algorithm ED25519_SHA_512."},
 		{"ECC_NIST_EDWARDS25519", "ED25519_PH_SHA_512", "DIGEST", 64, ""},
 		{"ECC_NIST_EDWARDS25519", "ED25519_PH_SHA_512", "DIGEST", 63, "Digest is invalid length for algorithm ED25519_PH_SHA_512."},
-		{"ECC_NIST_EDWARDS25519", "ED25519_PH_SHA_512", "", 64, "Message type RAW is incompatible with algorithm ED25519_PH_SHA_512."},
+		{"ECC_NIST_EDWARDS25519", "ED25519_PH_SHA_512", "", 4096, ""},
+		{"ECC_NIST_EDWARDS25519", "ED25519_PH_SHA_512", "PRE_HASH", 64, ""},
+		{"ECC_NIST_EDWARDS25519", "ED25519_PH_SHA_512", "PRE_HASH", 65, "Digest is invalid length for algorithm ED25519_PH_SHA_512."},
+		{"ECC_NIST_EDWARDS25519", "ED25519_SHA_512", "PRE_HASH", 64, "Message type PRE_HASH is incompatible with algorithm ED25519_SHA_512."},
+		{"ML_DSA_65", "ML_DSA_SHAKE_256", "PRE_HASH", 64, "Message type PRE_HASH is incompatible with key spec ML_DSA_65."},
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "RAW", 4096, ""},
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "EXTERNAL_MU", 64, ""},
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "EXTERNAL_MU", 32, "External Mu is invalid length for algorithm ML_DSA_SHAKE_256."},
@@ -79,6 +83,33 @@ func TestMessages(t *testing.T) {
 		check(t, c.algorithm+" "+c.kind, err, c.want)
 		if c.want == "" && kind != wantKind {
 			t.Errorf("%s %q: type %s", c.algorithm, c.kind, kind)
+		}
+	}
+}
+
+func TestEd25519phInChinaTakesOnlyDigests(t *testing.T) {
+	key := &keyengine.UsableKey{ARN: "arn:aws-cn:kms:cn-north-1:111122223333:key/x", Spec: "ECC_NIST_EDWARDS25519", Usage: keyspec.SignVerify}
+	for _, c := range [][3]string{
+		{"ED25519_SHA_512", "RAW", ""},
+		{"ED25519_PH_SHA_512", "DIGEST", ""},
+		{"ED25519_PH_SHA_512", "RAW", "Message type RAW is incompatible with algorithm ED25519_PH_SHA_512."},
+		{"ED25519_PH_SHA_512", "PRE_HASH", "Message type PRE_HASH is incompatible with algorithm ED25519_PH_SHA_512."},
+	} {
+		a, _ := key.Algorithm(c[0])
+		_, err := key.CheckMessage(a, new(kmsapi.MessageType(c[1])), 64)
+		check(t, c[0]+" "+c[1], err, c[2])
+	}
+}
+
+func TestEveryCryptographicOperationNamesItsKeyUsage(t *testing.T) {
+	w := newFixture("us-east-1")
+	w.must(t, "us-east-1", "CreateKey", `{}`)
+	f := keyengine.Facts{Caller: kmsapi.Principal{Account: account}}
+	for op := range kmsapi.Operations() {
+		_, err := w.byRegion["us-east-1"].view().Use(f, op.Name, w.names["$k1"])
+		listed := codeOf(err) != kmsapi.UnsupportedOperationException
+		if want := keyengine.TracksUse(op.Name) || op.Name == "GetPublicKey"; listed != want {
+			t.Errorf("keyNeeds has %s: %t, want %t", op.Name, listed, want)
 		}
 	}
 }

@@ -109,6 +109,10 @@ func (t *target) useToDecrypt(f Facts, op string) (*UsableKey, error) {
 // policies, such as ReEncryptFrom.
 func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	op := operationOf(permission)
+	needs, ok := keyNeeds[op]
+	if !ok {
+		return nil, apiError(kmsapi.UnsupportedOperationException, "%s is not a cryptographic operation.", op)
+	}
 	if err := t.checkUsage(op); err != nil {
 		return nil, err
 	}
@@ -119,8 +123,7 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared
-	_, needsSymmetric := usageFor(op) // true only for GenerateDataKey and its variants
-	if needsSymmetric && r.Spec != keyspec.SymmetricDefault {
+	if needs.symmetric && r.Spec != keyspec.SymmetricDefault {
 		if strings.HasPrefix(op, "GenerateDataKeyPair") {
 			return nil, apiError(kmsapi.InvalidKeyUsageException,
 				"You cannot generate a data key pair with an asymmetric CMK")
@@ -146,7 +149,7 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 // checkUsage rejects a cryptographic operation that the key's usage does not support.
 func (t *target) checkUsage(op string) error {
 	usage := t.local.Shared.Usage
-	if wanted, _ := usageFor(op); wanted != "" && usage != wanted {
+	if wanted := keyNeeds[op].usage; wanted != "" && usage != wanted {
 		return apiError(kmsapi.InvalidKeyUsageException,
 			"%s key usage is %s which is not valid for %s.", t.arn, usage, op)
 	}
@@ -162,27 +165,26 @@ func (t *target) checkPublic() error {
 }
 
 // encrypts reports whether op is a cryptographic operation that needs an ENCRYPT_DECRYPT key.
-func encrypts(op string) bool {
-	usage, _ := usageFor(op)
-	return usage == keyspec.EncryptDecrypt && TracksUse(op)
-}
+func encrypts(op string) bool { return keyNeeds[op].usage == keyspec.EncryptDecrypt }
 
-// usageFor returns the key usage that a cryptographic operation requires, or "" for any usage, and
-// whether the key must also be symmetric.
-func usageFor(op string) (usage string, symmetric bool) {
-	switch op {
-	case "GetPublicKey":
-		return "", false
-	case "Sign", "Verify":
-		return keyspec.SignVerify, false
-	case "GenerateMac", "VerifyMac":
-		return keyspec.MAC, false
-	case "DeriveSharedSecret":
-		return keyspec.KeyAgreement, false
-	case "Encapsulate", "Decapsulate":
-		return keyspec.Encapsulation, false
-	case "Encrypt", "Decrypt", "ReEncrypt":
-		return keyspec.EncryptDecrypt, false
-	}
-	return keyspec.EncryptDecrypt, true // GenerateDataKey and its variants
+// keyNeeds gives the kind of key that each cryptographic operation requires. It is read-only.
+var keyNeeds = map[string]struct {
+	usage     string // "" allows any
+	symmetric bool
+}{
+	"GetPublicKey":                        {},
+	"Sign":                                {usage: keyspec.SignVerify},
+	"Verify":                              {usage: keyspec.SignVerify},
+	"GenerateMac":                         {usage: keyspec.MAC},
+	"VerifyMac":                           {usage: keyspec.MAC},
+	"DeriveSharedSecret":                  {usage: keyspec.KeyAgreement},
+	"Encapsulate":                         {usage: keyspec.Encapsulation},
+	"Decapsulate":                         {usage: keyspec.Encapsulation},
+	"Encrypt":                             {usage: keyspec.EncryptDecrypt},
+	"Decrypt":                             {usage: keyspec.EncryptDecrypt},
+	"ReEncrypt":                           {usage: keyspec.EncryptDecrypt},
+	"GenerateDataKey":                     {usage: keyspec.EncryptDecrypt, symmetric: true},
+	"GenerateDataKeyWithoutPlaintext":     {usage: keyspec.EncryptDecrypt, symmetric: true},
+	"GenerateDataKeyPair":                 {usage: keyspec.EncryptDecrypt, symmetric: true},
+	"GenerateDataKeyPairWithoutPlaintext": {usage: keyspec.EncryptDecrypt, symmetric: true},
 }

@@ -2,6 +2,7 @@ package region
 
 import (
 	"context"
+	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -73,7 +74,8 @@ func (cr *cryptographer) dataKeyPair(
 	}
 	pairSpec := *in.KeyPairSpec
 	spec, ok := keyspec.Lookup(string(pairSpec))
-	if !ok || !spec.In(cr.Place.Partition) {
+	isMLDSAInChina := strings.HasPrefix(spec.Name, "ML_DSA") && cr.Place.Partition == "aws-cn"
+	if !ok || !spec.In(cr.Place.Partition) || isMLDSAInChina {
 		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException,
 			"KeyPairSpec %s is not supported in this Region.", pairSpec)
 	}

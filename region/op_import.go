@@ -107,6 +107,11 @@ func (im *importer) openImport(
 		return eventlog.Secret{}, err
 	}
 	s, _ := keyspec.Lookup(spec)
+	const sm4Bytes = 16
+	if s.Class == keyspec.Symmetric && len(raw) == sm4Bytes && im.Place.Partition == "aws-cn" {
+		return eventlog.Secret{}, kmsapi.Errorf(kmsapi.InvalidCiphertextException,
+			"Meridian uses AES-256 instead of SM4 in the China Regions. Import 32 bytes of key material, not 16.")
+	}
 	asymmetric := s.Class == keyspec.Asymmetric
 	if asymmetric && spec != "ECC_NIST_EDWARDS25519" { // AWS accepts BER, and requires DER only for Ed25519
 		der, ok := ber.ToDER(raw)

@@ -131,7 +131,7 @@ func (fx *fixture) encrypts(id string, spec keyspec.Spec, a keyspec.Algorithm) {
 }
 
 func (fx *fixture) signs(id string, a keyspec.Algorithm) {
-	for kind, size := range map[string]int{"RAW": a.MaxBytes, "DIGEST": a.DigestBytes, "EXTERNAL_MU": a.MuBytes} {
+	for kind, size := range map[string]int{"RAW": a.MaxBytes, "DIGEST": a.DigestBytes, "EXTERNAL_MU": a.MuBytes, "PRE_HASH": a.PreHashBytes} {
 		message := bytes.Repeat([]byte("m"), max(1, size))
 		request := []any{"KeyId", id, "MessageType", kind, "Message", message, "SigningAlgorithm", a.Name}
 		if size == 0 { // the algorithm does not support this message type
@@ -305,7 +305,7 @@ func TestDataKeyPairs(t *testing.T) {
 	id := fx.key(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
 	for _, s := range keyspec.All() {
 		spec := kmsapi.DataKeyPairSpec(s.Name)
-		if s.Class != keyspec.Asymmetric || strings.HasPrefix(s.Name, "ML_DSA") {
+		if s.Class != keyspec.Asymmetric {
 			continue // not a valid DataKeyPairSpec
 		}
 		request := input("KeyId", id, "KeyPairSpec", spec, "EncryptionContext", map[string]string{"for": "test"})

@@ -70,7 +70,7 @@ func (cr *cryptographer) verify(
 type signing struct {
 	key       *keyengine.UsableKey
 	algorithm string
-	kind      string // MessageType: RAW, DIGEST or EXTERNAL_MU
+	kind      string // MessageType: RAW, DIGEST, EXTERNAL_MU or PRE_HASH
 }
 
 // signing resolves keyID, authorizes the caller, and validates the algorithm and message.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/ecdsa"
 	"crypto/rand"
+	"strings"
 	"testing"
 
 	gmsm "github.com/emmansun/gmsm/sm2"
@@ -70,6 +71,16 @@ func TestSM2(t *testing.T) {
 	if err != nil || !bytes.Equal(public.PublicKey, want) {
 		t.Errorf("imported key has the wrong public key: %v", err)
 	}
+
+	k = h.external("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+	p = k.parameters(1, "SM2PKE", "SM2")
+	_, _, err = h.fixture.call(0, "ImportKeyMaterial", "", input("KeyId", k.id, "ImportToken", p.ImportToken,
+		"ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE", "EncryptedKeyMaterial", sm2Wrapped(t, p.PublicKey, make([]byte, 16))))
+	if code(err) != kmsapi.InvalidCiphertextException || !strings.Contains(err.Error(), "Import 32 bytes") {
+		t.Errorf("importing an SM4 key: %v", err)
+	}
+	symmetric := h.fixture.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+	h.wantError(kmsapi.UnsupportedOperationException, "GenerateDataKeyPair", input("KeyId", symmetric, "KeyPairSpec", "ML_DSA_44"))
 
 	elsewhere := newHostile(t, "us-east-1")
 	elsewhere.wantError(kmsapi.UnsupportedOperationException, "CreateKey", input("KeySpec", "SM2", "KeyUsage", "SIGN_VERIFY"))

@@ -121,7 +121,7 @@ func TestRemoteCallerValidation(t *testing.T) {
 // TestLargestRemoteCallerEncodes checks that any session that fits in a session token also fits in
 // a cross-Region request.
 func TestLargestRemoteCallerEncodes(t *testing.T) {
-	s := Session{Account: "111122223333", Role: "auditor", Name: "s1", Policy: strings.Repeat("p", 2048), SourceID: strings.Repeat("s", 64)}
+	s := Session{Account: "111122223333", Role: "auditor", Name: "s1", Policy: strings.Repeat("p", 2048), SourceID: strings.Repeat("s", 256)}
 	for len(s.Encode()) < MaxSessionBytes-400 {
 		s.Tags = append(s.Tags, strings.Repeat("k", 128), strings.Repeat("v", 256))
 	}

@@ -48,6 +48,8 @@ type Session struct {
 	Transitive  []string `cbor:"14,keyasint"` // keys of the tags that propagate through role chaining
 	SourceID    string   `cbor:"15,keyasint"`
 	Chain       []string `cbor:"16,keyasint"` // roles assumed so far, ending with this session's role
+	// Padding gives the token the size that the client asked for.
+	Padding []byte `cbor:"17,keyasint,omitempty"`
 }
 
 // federated reports whether the session is from GetFederationToken.

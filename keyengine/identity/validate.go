@@ -1,33 +1,29 @@
 package identity
 
-import (
-	"strings"
-
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-)
+import "github.com/meridian-kms/meridian/keyengine/kmsapi"
 
 // check validates the request parameters, using AWS's error messages, and returns a partially
 // filled session.
 func (in *AssumeRole) check() (*Session, *kmsapi.Error) {
-	const namePattern = "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 64"
+	const namePattern = "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and "
 	switch {
 	case len(in.RoleARN) < 20 || len(in.RoleARN) > 2048:
 		return nil, invalid(in.RoleARN, "roleArn", "Member must have length between 20 and 2048")
 	case !isSessionName(in.SessionName):
-		return nil, invalid(in.SessionName, "roleSessionName", namePattern)
+		return nil, invalid(in.SessionName, "roleSessionName", namePattern+"64")
 	case in.Seconds != 0 && (in.Seconds < 900 || in.Seconds > 12*hour):
 		return nil, kmsapi.Errorf(ValidationError,
 			"1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: "+
 				"Member must have value between 900 and 43200", in.Seconds)
-	case in.SourceID != "" && (!isSessionName(in.SourceID) || strings.HasPrefix(in.SourceID, "aws:")):
-		return nil, invalid(in.SourceID, "sourceIdentity", namePattern)
+	case in.SourceID != "" && (len(in.SourceID) < 2 || !validName(in.SourceID, 256)):
+		return nil, invalid(in.SourceID, "sourceIdentity", namePattern+"256")
 	case in.ExternalID != "" && (len(in.ExternalID) < 2 || len(in.ExternalID) > 1224):
 		return nil, invalid(in.ExternalID, "externalId", "Member must have length between 2 and 1224")
 	}
 	return in.checkSession()
 }
 
-// isSessionName reports whether s is valid as a role session name or a source identity.
+// isSessionName reports whether s is valid as a role session name.
 func isSessionName(s string) bool { return len(s) >= 2 && validName(s, 64) }
 
 // checkSession validates the session policies and tags, and returns the session that has them.

@@ -47,10 +47,11 @@ type Usage struct {
 
 // Algorithm is a KMS algorithm name and its input size limits.
 type Algorithm struct {
-	Name        string
-	MaxBytes    int // maximum plaintext or raw message size; 0 if unsupported
-	DigestBytes int // exact size of a DIGEST message; 0 if unsupported
-	MuBytes     int // exact size of an EXTERNAL_MU message (ML-DSA); 0 if unsupported
+	Name         string
+	MaxBytes     int // maximum plaintext or raw message size; 0 if unsupported
+	DigestBytes  int // exact size of a DIGEST message; 0 if unsupported
+	MuBytes      int // exact size of an EXTERNAL_MU message (ML-DSA); 0 if unsupported
+	PreHashBytes int // exact size of a PRE_HASH message (Ed25519ph); 0 if unsupported
 }
 
 // Names of key usages.

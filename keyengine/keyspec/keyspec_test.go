@@ -68,6 +68,9 @@ func limits(a keyspec.Algorithm) string {
 	if a.DigestBytes != 0 {
 		s += fmt.Sprintf(" digest %d", a.DigestBytes)
 	}
+	if a.PreHashBytes != 0 {
+		s += fmt.Sprintf(" prehash %d", a.PreHashBytes)
+	}
 	if a.MuBytes != 0 {
 		s += fmt.Sprintf(" mu %d", a.MuBytes)
 	}

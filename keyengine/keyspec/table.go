@@ -62,10 +62,9 @@ func ecc(name, algorithm string, digest int, ecdh bool) Spec {
 	return s
 }
 
-// ed25519 returns the Ed25519 spec, which has separate algorithms for raw messages and for digests.
 func ed25519() Spec {
 	return asymmetric("ECC_NIST_EDWARDS25519", Usage{SignVerify, []Algorithm{
-		{Name: "ED25519_PH_SHA_512", DigestBytes: 64},
+		{Name: "ED25519_PH_SHA_512", MaxBytes: maxMessage, DigestBytes: 64, PreHashBytes: 64},
 		{Name: "ED25519_SHA_512", MaxBytes: maxMessage},
 	}})
 }

@@ -7,6 +7,7 @@ const (
 	Raw        = "RAW"         // the message itself
 	Digest     = "DIGEST"      // the message's digest under the algorithm's hash function
 	ExternalMu = "EXTERNAL_MU" // the ML-DSA message representative (FIPS 204, algorithm 7, step 6)
+	PreHash    = "PRE_HASH"    // the SHA-512 digest that Ed25519ph signs (FIPS 186-5, section 7.8)
 )
 
 // PublicKeys is implemented by providers of asymmetric keys.
@@ -24,8 +25,8 @@ type Signs interface {
 // Signer signs and verifies with one key. It is safe for concurrent use and returns ErrDestroyed
 // once the key material is destroyed.
 type Signer interface {
-	// Sign signs a message of type Raw, Digest or ExternalMu. It fails with ErrInput, ErrAlgorithm,
-	// ErrDestroyed or an error from rand.
+	// Sign signs a message of type Raw, Digest, ExternalMu or PreHash. It fails with ErrInput,
+	// ErrAlgorithm, ErrDestroyed or an error from rand.
 	Sign(rand io.Reader, algorithm, messageType string, message []byte) ([]byte, error)
 	// Verify checks a signature. It fails with ErrSignature, ErrInput, ErrAlgorithm or
 	// ErrDestroyed.

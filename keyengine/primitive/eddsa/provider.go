@@ -1,8 +1,7 @@
-// Package eddsa implements the key spec ECC_NIST_EDWARDS25519: Ed25519 for raw messages and
-// Ed25519ph for digests (FIPS 186-5, RFC 8032).
+// Package eddsa implements the key spec ECC_NIST_EDWARDS25519: Ed25519 and Ed25519ph (FIPS 186-5, RFC 8032).
 //
-// Signatures are deterministic and 64 bytes long. As in AWS KMS, Ed25519ph hashes the supplied
-// digest again, so an external verifier must do the same. All types are safe for concurrent use.
+// Signatures are deterministic and 64 bytes long. As in AWS KMS, Ed25519ph hashes a message of type DIGEST
+// again, but not one of type PRE_HASH. All types are safe for concurrent use.
 package eddsa
 
 import (
@@ -101,7 +100,11 @@ func prepare(algorithm, messageType string, message []byte) ([]byte, *ed25519.Op
 			return message, &ed25519.Options{}, nil
 		}
 	case "ED25519_PH_SHA_512":
-		if messageType == primitive.Digest && len(message) == sha512.Size {
+		isDigest := len(message) == sha512.Size
+		if messageType == primitive.PreHash && isDigest {
+			return message, &ed25519.Options{Hash: crypto.SHA512}, nil
+		}
+		if messageType == primitive.Raw || (messageType == primitive.Digest && isDigest) {
 			prehash := sha512.Sum512(message)
 			return prehash[:], &ed25519.Options{Hash: crypto.SHA512}, nil
 		}

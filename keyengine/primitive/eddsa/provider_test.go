@@ -17,7 +17,7 @@ func TestConformance(t *testing.T) { primitivetest.Run(t, eddsa.Provider{}) }
 
 func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, eddsa.Provider{}) }
 
-// TestPrehash verifies with crypto/ed25519 that Ed25519ph hashes the supplied digest a second time.
+// TestPrehash verifies with crypto/ed25519 that Ed25519ph hashes a DIGEST again, but not a PRE_HASH.
 func TestPrehash(t *testing.T) {
 	p := eddsa.Provider{}
 	m, err := p.Generate(primitivetest.Rand(1))
@@ -48,6 +48,10 @@ func TestPrehash(t *testing.T) {
 	}
 	if ed25519.VerifyWithOptions(public.(ed25519.PublicKey), once[:], signature, options) == nil {
 		t.Error("hashed only once")
+	}
+	standard, err := signer.Sign(nil, "ED25519_PH_SHA_512", primitive.PreHash, once[:])
+	if err != nil || ed25519.VerifyWithOptions(public.(ed25519.PublicKey), once[:], standard, options) != nil {
+		t.Errorf("PRE_HASH does not give the standard signature: %v", err)
 	}
 	if signer.Verify("ED25519_SHA_512", primitive.Raw, once[:], signature) != primitive.ErrSignature {
 		t.Error("an Ed25519ph signature verified as Ed25519")

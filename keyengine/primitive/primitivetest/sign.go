@@ -21,6 +21,9 @@ func messageTypes(a keyspec.Algorithm) map[string][]byte {
 	if a.DigestBytes != 0 {
 		types[primitive.Digest] = bytes.Repeat([]byte{'d'}, a.DigestBytes)
 	}
+	if a.PreHashBytes != 0 {
+		types[primitive.PreHash] = bytes.Repeat([]byte{'p'}, a.PreHashBytes)
+	}
 	if a.MuBytes != 0 {
 		types[primitive.ExternalMu] = bytes.Repeat([]byte{'m'}, a.MuBytes)
 	}
@@ -66,9 +69,6 @@ func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 		signer := must(s.Signer(victim))
 		a := algorithms(t, p, keyspec.SignVerify)[0]
 		kind := primitive.Raw
-		if a.MaxBytes == 0 { // the algorithm does not sign raw messages
-			kind = primitive.Digest
-		}
 		message := messageTypes(a)[kind]
 		signature := must(signer.Sign(Rand(1), a.Name, kind, message))
 		victim.Destroy()
@@ -138,7 +138,7 @@ func testSignerInputs(t *testing.T, signer primitive.Signer, a keyspec.Algorithm
 		}
 	}
 	types := messageTypes(a)
-	for _, kind := range []string{"", "raw", primitive.Raw, primitive.Digest, primitive.ExternalMu} {
+	for _, kind := range []string{"", "raw", primitive.Raw, primitive.Digest, primitive.ExternalMu, primitive.PreHash} {
 		message, has := types[kind]
 		switch {
 		case !has:
@@ -180,11 +180,15 @@ func testDigestOrMessage(t *testing.T, signer primitive.Signer, a keyspec.Algori
 	default:
 		return // SM2 digests also cover the public key; package sm2 tests them
 	}
+	kind := primitive.Digest
+	if a.PreHashBytes != 0 { // Ed25519ph hashes a Digest again
+		kind = primitive.PreHash
+	}
 	signature := must(signer.Sign(Rand(1), a.Name, primitive.Raw, message))
-	if err := signer.Verify(a.Name, primitive.Digest, digest, signature); err != nil {
+	if err := signer.Verify(a.Name, kind, digest, signature); err != nil {
 		t.Errorf("the message's signature for the digest: %v", err)
 	}
-	signature = must(signer.Sign(Rand(1), a.Name, primitive.Digest, digest))
+	signature = must(signer.Sign(Rand(1), a.Name, kind, digest))
 	if err := signer.Verify(a.Name, primitive.Raw, message, signature); err != nil {
 		t.Errorf("the digest's signature for the message: %v", err)
 	}

@@ -194,7 +194,7 @@ accounts:
 		{op: "DescribeKey", via: "s3", key: "kms:GrantIsForAWSResource"},
 		{op: "ListGrants", via: "kms", key: "kms:ViaService"},
 	} {
-		condition := `{"StringEquals":{"` + c.key + `":"` + c.want + `"}}`
+		condition := `{"ForAnyValue:StringEquals":{"` + c.key + `":"` + c.want + `"}}`
 		if c.want == "" {
 			condition = `{"Null":{"` + c.key + `":"true"}}`
 		}

@@ -40,7 +40,7 @@ func (t *target) checkAccess(f Facts, op string, fromCiphertext bool) error {
 	check.grants = keyGrants{t: t, a: a, now: f.Now, child: childOf(op, a.Input)}
 	check.policies.Grants = &check.grants
 	decision := a.evaluate(&check.request, &check.policies)
-	return a.enforce(&check.request, decision, "")
+	return a.enforce(kmsapi.CheckKey, &check.request, decision, "")
 }
 
 // authCheck prepares the inputs for evaluating the policies for op on the key; grants are not
@@ -66,7 +66,7 @@ func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 	_, check.policies.Shared = t.sharedPolicy(a)
 	if check.policies.Resource == nil {
 		denial := policy.Decision{Reason: policy.NoResource}
-		return nil, a.enforce(&check.request, denial, "the key policy cannot be read: ")
+		return nil, a.enforce(kmsapi.CheckKey, &check.request, denial, "the key policy cannot be read: ")
 	}
 	return check, nil
 }
@@ -84,31 +84,6 @@ func action(op string) string {
 	return "kms:" + op
 }
 
-// authorizeRetire checks that the caller may retire the grant g, which depends on the grant's
-// retiring principal, grantee and issuer.
-func (t *target) authorizeRetire(f Facts, id string, g *Grant) error {
-	a := f.Asker
-	if a == nil {
-		return nil
-	}
-	check, err := t.authCheck(f, "RetireGrant")
-	if check == nil {
-		return err
-	}
-	r := policy.Retirement{
-		Grant:     id,
-		Grantee:   g.Grantee,
-		Retiring:  g.Retiring,
-		ByGrantee: g.Allows("RetireGrant", nil) && a.Who.MatchesID(g.GranteeID),
-		Issuer:    "arn:" + t.view.place.Partition + ":iam::" + g.Issuer + ":root",
-	}
-	if !a.Who.MatchesID(g.RetiringID) {
-		r.Retiring = ""
-	}
-	decision := policy.EvaluateRetire(&check.request, &check.policies, &r)
-	return a.enforce(&check.request, decision, "")
-}
-
 // AuthorizeResource authorizes op on a resource other than a key, so no key policy applies. The
 // resource is an alias ARN, a principal ARN or "*".
 func (v *View) AuthorizeResource(f Facts, op, resource string) error {
@@ -119,7 +94,7 @@ func (v *View) AuthorizeResource(f Facts, op, resource string) error {
 	q := v.resourceRequest(f, op, policy.Resource{ARN: resource, Account: a.Who.Account})
 	p := *a.Policies
 	p.Alone = true
-	return a.enforce(&q, a.evaluate(&q, &p), "")
+	return a.enforce(kmsapi.CheckIdentity, &q, a.evaluate(&q, &p), "")
 }
 
 func (v *View) resourceRequest(f Facts, op string, r policy.Resource) policy.Request {
@@ -151,7 +126,7 @@ func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 	}
 	hard := *a
 	hard.Soft = false // even audit-only mode cannot proceed without a key
-	return hard.enforce(&q, d, "")
+	return hard.enforce(kmsapi.CheckMissingKey, &q, d, "")
 }
 
 func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Decision {
@@ -166,7 +141,7 @@ func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Dec
 
 // enforce reports a policy decision to the Decided callback and turns a denial into
 // AccessDeniedException. The note is prepended to the error message.
-func (a *AuthRequest) enforce(q *policy.Request, d policy.Decision, note string) error {
+func (a *AuthRequest) enforce(check kmsapi.Check, q *policy.Request, d policy.Decision, note string) error {
 	if d.Allowed && a.Decided == nil {
 		return nil
 	}
@@ -190,7 +165,14 @@ func (a *AuthRequest) enforce(q *policy.Request, d policy.Decision, note string)
 	if d.Allowed || soft {
 		return nil
 	}
-	return apiError(kmsapi.AccessDeniedException, "%s", message)
+	denial := &kmsapi.Denial{
+		Check:    check,
+		Action:   q.Action,
+		Resource: q.Resource.ARN,
+		AtMillis: q.Now,
+		Reason:   d.Reason.String(),
+	}
+	return &kmsapi.Error{Code: kmsapi.AccessDeniedException, Message: message, Denial: denial}
 }
 
 // authorizeCreate checks that the caller may create a key and, if tags are given, tag it.
@@ -201,7 +183,13 @@ func (v *View) authorizeCreate(f Facts, op string, tags []kmsapi.Tag) error {
 	if len(tags) == 0 {
 		return nil
 	}
-	return v.AuthorizeResource(f, "TagResource", "*")
+	return v.authorizeNewTags(f)
+}
+
+// authorizeNewTags checks that the caller may tag a key that has no ID yet, which takes a permission on all keys.
+func (v *View) authorizeNewTags(f Facts) error {
+	allKeys := v.place.keyARN(v.place.Region, Ref{Account: f.Caller.Account, KeyID: "*"})
+	return v.AuthorizeResource(f, "TagResource", allKeys)
 }
 
 // authorizeKeyRole checks that the caller may create the service-linked role that a multi-Region key
@@ -217,7 +205,12 @@ func (v *View) authorizeKeyRole(f Facts) error {
 	if hadMultiRegionKey := len(keysWith(v.rows, multiRegionPrefix, limit)) > 0; hadMultiRegionKey {
 		return nil
 	}
-	// Authorize the request that KMS would send to IAM on the caller's behalf.
+	return v.authorizeRoleCreation(f)
+}
+
+// authorizeRoleCreation authorizes the request that KMS would send to IAM on the caller's behalf.
+func (v *View) authorizeRoleCreation(f Facts) error {
+	account := f.Caller.Account
 	const service = "mrk.kms.amazonaws.com"
 	role := "arn:" + v.place.Partition + ":iam::" + account + ":role/aws-service-role/" + service +
 		"/AWSServiceRoleForKeyManagementServiceMultiRegionKeys"
@@ -234,5 +227,5 @@ func (v *View) authorizeKeyRole(f Facts) error {
 	policies := *auth.Policies
 	policies.Alone = true // identity policies alone decide, because there is no resource policy
 	const noMessagePrefix = ""
-	return auth.enforce(&request, auth.evaluate(&request, &policies), noMessagePrefix)
+	return auth.enforce(kmsapi.CheckKeyRole, &request, auth.evaluate(&request, &policies), noMessagePrefix)
 }

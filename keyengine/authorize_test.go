@@ -125,7 +125,11 @@ func TestAuthorize(t *testing.T) {
 
 		{"CreateKey", account, []string{allow("kms:CreateKey", "*")}, "CreateKey", `{}`, ""},
 		{"CreateKey denied", account, []string{allow("kms:*", key+"*")}, "CreateKey", `{}`, "kms:CreateKey on resource: *"},
-		{"CreateKey with tags needs TagResource", account, []string{allow("kms:CreateKey", "*")}, "CreateKey", `{"Tags":[{"TagKey":"a","TagValue":"b"}]}`, "kms:TagResource on resource: *"},
+		{"CreateKey with tags needs TagResource", account, []string{allow("kms:CreateKey", "*")}, "CreateKey", `{"Tags":[{"TagKey":"a","TagValue":"b"}]}`, "kms:TagResource " + identity},
+		{"CreateKey with tags, and TagResource on all keys", account, []string{allow("kms:CreateKey", "*"), allow("kms:TagResource", key+"*")}, "CreateKey", `{"Tags":[{"TagKey":"a","TagValue":"b"}]}`, ""},
+		{"CreateKey with tags, and TagResource on one key", account, []string{allow("kms:CreateKey", "*"), allow("kms:TagResource", k("$k1"))}, "CreateKey", `{"Tags":[{"TagKey":"a","TagValue":"b"}]}`, identity},
+		{"ListKeys lacks the caller's account", account, []string{conditionPrefix + `{"Null":{"kms:CallerAccount":"true"}}}`}, "ListKeys", `{}`, ""},
+		{"a key has no tags of IAM", account, []string{conditionPrefix + `{"Null":{"iam:ResourceTag/team":"true"}}}`}, "DescribeKey", `{"KeyId":"$k1"}`, ""},
 		{"CreateKey of a kind", account, []string{conditionPrefix + `{"StringEquals":{"kms:KeySpec":"HMAC_256"}}}`}, "CreateKey", `{"KeySpec":"HMAC_256","KeyUsage":"GENERATE_VERIFY_MAC"}`, ""},
 		{"CreateKey of another kind", account, []string{conditionPrefix + `{"StringEquals":{"kms:KeySpec":"HMAC_256"}}}`}, "CreateKey", `{}`, identity},
 		{"ListKeys", account, []string{allow("kms:ListKeys", "*")}, "ListKeys", `{}`, ""},
@@ -278,6 +282,33 @@ func TestRetiringPrincipal(t *testing.T) {
 	}
 	if err := w.try(t, s, w.caller(t, policy.User, "user/r", other, nil, allow("kms:RetireGrant", "*")), "RetireGrant", retire); err != nil {
 		t.Errorf("its retiring principal: %v", err)
+	}
+}
+
+// TestRetireGrantConditions checks real and simulated requests under a key policy that denies them in vain.
+func TestRetireGrantConditions(t *testing.T) {
+	for condition, want := range map[string]string{
+		`{"StringEquals":{"kms:GrantConstraintType":"EncryptionContextSubset"}}`: kmsapi.AccessDeniedException,
+		`{"StringEquals":{"kms:GrantConstraintType":"EncryptionContextEquals"}}`: "",
+		`{"StringEquals":{"kms:EncryptionContext:app":"x"}}`:                     kmsapi.AccessDeniedException,
+		`{"StringEquals":{"kms:EncryptionContext:app":"y"}}`:                     "",
+		`{"ForAnyValue:StringEquals":{"kms:EncryptionContextKeys":"app"}}`:       kmsapi.AccessDeniedException,
+	} {
+		w := newFixture("us-east-1")
+		s := w.byRegion["us-east-1"]
+		w.must(t, "us-east-1", "CreateKey", `{"Policy":"`+quote(delegatingPolicy(`{"Effect":"Deny","Principal":"*","Action":"kms:RetireGrant","Resource":"*"}`))+`"}`)
+		w.must(t, "us-east-1", "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/g","Operations":["Encrypt","RetireGrant"],"Constraints":{"EncryptionContextSubset":{"app":"x"}}}`)
+		w.must(t, "us-east-1", "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/h","Operations":["Encrypt"]}`)
+		f := w.caller(t, policy.User, "user/g", account, nil, `{"Effect":"Deny","Action":"*","Resource":"*","Condition":`+condition+`}`)
+		simulated := s.view().CheckPermission(f, "RetireGrant", w.names["$k1"])
+		denial := &kmsapi.Denial{Check: kmsapi.CheckKey, Action: "kms:RetireGrant", Resource: keyPrefix + w.names["$k1"], Grant: w.names["$g2"]}
+		if err := s.view().RepeatCheck(f, denial); codeOf(err) != kmsapi.AccessDeniedException {
+			t.Errorf("%s: for another user's grant, got %v", condition, err)
+		}
+		err := w.try(t, s, f, "RetireGrant", `{"KeyId":"`+keyPrefix+`$k1","GrantId":"$g1"}`)
+		if codeOf(err) != want || message(simulated) != message(err) {
+			t.Errorf("%s: got %v, simulated %v, want %q", condition, err, simulated, want)
+		}
 	}
 }
 

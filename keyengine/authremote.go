@@ -88,15 +88,21 @@ func (v *View) AuthorizePrimary(f Facts, ref Ref) error {
 }
 
 // CheckPermission authorizes one permission, given without the "kms:" prefix, on the key keyID. An
-// empty keyID means the resource "*". It returns an API error if access is denied or the key does
-// not exist.
+// empty keyID means the resource "*", or for TagResource a new key.
+// It returns an API error if access is denied or the key does not exist.
 func (v *View) CheckPermission(f Facts, permission, keyID string) error {
+	if keyID == "" && permission == "TagResource" {
+		return v.authorizeNewTags(f)
+	}
 	if keyID == "" {
 		return v.AuthorizeResource(f, permission, "*")
 	}
 	t, err := v.locate(f, permission, keyID, byKeyOrAlias)
 	if err != nil {
 		return err
+	}
+	if permission == "RetireGrant" && f.Asker != nil {
+		return t.authorizeAnyRetire(f)
 	}
 	return t.authorize(f, permission)
 }

@@ -22,6 +22,7 @@ type conditionContext struct {
 	view    *View
 	target  *target // nil if the operation has no target key
 	account string  // account that owns the resource
+	retired *Grant  // set only for RetireGrant
 }
 
 var _ policy.Context = (*conditionContext)(nil)
@@ -30,6 +31,9 @@ var _ policy.Context = (*conditionContext)(nil)
 func (c *conditionContext) Lookup(key string) []string {
 	if values, ok := c.f.Asker.override(key); ok {
 		return values
+	}
+	if policy.ActionLacksKey(c.op, key) {
+		return nil
 	}
 	if tag, ok := strings.CutPrefix(key, "aws:requesttag/"); ok {
 		return requestTag(c.f.Asker.Input, tag)
@@ -176,17 +180,13 @@ func (c *conditionContext) requestValues(key string) (values []string, ok bool) 
 	case "kms:requestalias":
 		return requestAlias(kmsapi.Member[*string](in, fieldFor(c.op, "KeyId"))), true
 	case "kms:encryptionalgorithm":
-		if !encrypts(operationOf(c.op)) {
-			return nil, true
-		}
 		given, _ := kmsapi.Text(in, fieldFor(c.op, "EncryptionAlgorithm"))
 		return one(cmp.Or(given, keyspec.SymmetricDefault)), true
+	case "kms:grantconstrainttype":
+		return c.constraintTypes(), true
 	case "kms:reencryptonsamekey":
 		return c.sameKey(), true
 	case "kms:policyname":
-		if c.op != "GetKeyPolicy" && c.op != "PutKeyPolicy" {
-			return nil, true
-		}
 		// CreateKey evaluates PutKeyPolicy too, for its lockout check, and its input has no PolicyName.
 		given, _ := kmsapi.Text(in, "PolicyName")
 		return one(cmp.Or(given, policyName)), true
@@ -234,16 +234,20 @@ func (c *conditionContext) grantValues(in *kmsapi.CreateGrantRequest, key string
 			values = append(values, string(op))
 		}
 		return values, true
-	case "kms:grantconstrainttype":
-		if in.Constraints != nil && len(in.Constraints.EncryptionContextEquals) > 0 {
-			values = append(values, "EncryptionContextEquals")
-		}
-		if in.Constraints != nil && len(in.Constraints.EncryptionContextSubset) > 0 {
-			values = append(values, "EncryptionContextSubset")
-		}
-		return values, true
 	}
 	return nil, false
+}
+
+// constraintTypes returns the values of kms:GrantConstraintType for the grant that is created or retired.
+func (c *conditionContext) constraintTypes() (values []string) {
+	g := cmp.Or(c.retired, childOf(c.op, c.f.Asker.Input))
+	if g != nil && len(g.Equals) > 0 {
+		values = append(values, "EncryptionContextEquals")
+	}
+	if g != nil && len(g.Subset) > 0 {
+		values = append(values, "EncryptionContextSubset")
+	}
+	return values
 }
 
 // requestTag returns the values for aws:RequestTag/name. Tag keys match case-insensitively, so
@@ -304,8 +308,7 @@ func (c *conditionContext) sameKey() []string {
 // daysUnused returns the value of kms:TrailingDaysWithoutKeyUsage: the whole days since the key's
 // last use, or since its creation if it was never used.
 func (c *conditionContext) daysUnused() []string {
-	applies := c.op == "DisableKey" || c.op == "ScheduleKeyDeletion"
-	if c.target == nil || !applies {
+	if c.target == nil {
 		return nil
 	}
 	since := c.target.key().CreatedAt

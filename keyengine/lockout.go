@@ -60,8 +60,9 @@ func (v *View) checkLockout(f Facts, ref Ref, t *target, doc *policy.Document) e
 	if d.Allowed {
 		return nil
 	}
-	if err := a.enforce(&q, d, ""); err != nil { // nil in audit-only mode
-		return apiError(kmsapi.MalformedPolicyDocumentException, lockoutMessage)
+	if err := a.enforce(kmsapi.CheckLockout, &q, d, ""); err != nil { // nil in audit-only mode
+		denial := asAPIError(err).Denial
+		return &kmsapi.Error{Code: kmsapi.MalformedPolicyDocumentException, Message: lockoutMessage, Denial: denial}
 	}
 	return nil
 }

@@ -36,9 +36,6 @@ func (c *conditionContext) viaValues(key string) (values []string, ok bool) {
 		}
 		return one(c.view.place.serviceHost(via, c.view.place.Region)), true
 	case "kms:grantisforawsresource":
-		if c.op != "CreateGrant" && c.op != "ListGrants" && c.op != "RevokeGrant" {
-			return nil, true
-		}
 		return one(strconv.FormatBool(via != "" || c.f.Asker.Who.Kind == policy.Service)), true
 	}
 	return nil, false

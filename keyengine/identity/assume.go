@@ -101,7 +101,7 @@ func (d *Directory) roleByARN(partition, roleARN string) (*account, *role, bool)
 }
 
 // authorizeSession authorizes the action that creates a session, and the further actions that the
-// session's tags and source identity need.
+// session's tags and source identity need, even if it only inherits them from the caller.
 func (d *Directory) authorizeSession(
 	m RequestContext,
 	c *Caller,
@@ -111,10 +111,10 @@ func (d *Directory) authorizeSession(
 	policies *policy.Policies,
 ) *kmsapi.Error {
 	actions := []string{action}
-	if len(in.Tags) > 0 {
+	if len(in.Tags)+len(c.transitive) > 0 {
 		actions = append(actions, "sts:TagSession")
 	}
-	if in.SourceID != "" {
+	if in.SourceID != "" || c.SourceIdentity != "" {
 		actions = append(actions, "sts:SetSourceIdentity")
 	}
 	values := d.sessionConditions(m, resource.Account)
@@ -132,7 +132,7 @@ func (d *Directory) authorizeSession(
 			Resource:  resource,
 		}
 		if decision := policy.Evaluate(&q, policies); !decision.Allowed {
-			return kmsapi.Errorf(AccessDenied, "%s", decision.Message(&q))
+			return &kmsapi.Error{Code: AccessDenied, Message: decision.Message(&q), Denial: denial(&q, values, decision)}
 		}
 	}
 	return nil

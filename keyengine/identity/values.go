@@ -2,6 +2,7 @@ package identity
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"unicode"
 
@@ -22,7 +23,7 @@ type policyKind struct {
 
 var (
 	managedPolicy    = policyKind{"identity policy", 6144}
-	awsManagedPolicy = policyKind{"identity policy", policy.MaxIAMChars}
+	awsManagedPolicy = policyKind{"identity policy", math.MaxInt} // customers' quotas do not apply
 	userPolicy       = policyKind{"identity policy", 2048}
 	groupPolicy      = policyKind{"identity policy", 5120}
 	rolePolicy       = policyKind{"identity policy", 10240}
@@ -58,8 +59,11 @@ func (k policyKind) read(text string) (*policy.Document, error) {
 	if n := policyLength(text); n > k.maxChars {
 		return nil, fmt.Errorf("%d non-whitespace characters, over the limit of %d", n, k.maxChars)
 	}
-	if k == trustPolicy {
+	switch k {
+	case trustPolicy:
 		return policy.ParseTrust(text)
+	case awsManagedPolicy:
+		return policy.ParseAWSManaged(text)
 	}
 	return policy.ParseIdentity(text)
 }

@@ -156,10 +156,12 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 		Principal: &caller.Who, Action: action, Region: m.Region, Now: m.Now, Context: conditions,
 		Resource: policy.Resource{ARN: in.RoleARN, Account: account.id, Tags: role.tags},
 	}
-	if !policy.Evaluate(&request, &policy.Policies{Resource: role.trust.Document}).Allowed {
-		return nil, kmsapi.Errorf(AccessDenied,
+	if decision := policy.Evaluate(&request, &policy.Policies{Resource: role.trust.Document}); !decision.Allowed {
+		apiErr := kmsapi.Errorf(AccessDenied,
 			"Not authorized to perform %s: the trust policy of %s does not allow provider %s with sub %q and aud %q",
 			action, in.RoleARN, shorten(caller.Who.Provider), shorten(t.Subject), shorten(t.Audience))
+		apiErr.Denial = denial(&request, conditions, decision)
+		return nil, apiErr
 	}
 	session.Account, session.Role, session.RoleID = account.id, role.name, role.id
 	if apiErr := session.checkDurationAndChain(caller, account, role, in.Seconds); apiErr != nil {

@@ -15,6 +15,8 @@ type Error struct {
 	Message string
 	// Status is the HTTP status code. If zero, it is derived from Code.
 	Status int
+	// Denial is set if policies caused the error. It is not sent to the client.
+	Denial *Denial `json:"-"`
 }
 
 // Errorf returns an API error with the given code and a formatted message. Unlike fmt.Errorf, it

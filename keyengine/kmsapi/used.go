@@ -12,6 +12,8 @@ type Used struct {
 	GrantID string `json:"grantId,omitempty"`
 	// Recipient describes the request's attestation document, once that has been verified.
 	Recipient *UsedRecipient `json:"recipient,omitempty"`
+	// Denial is the authorization check that the request failed, if any.
+	Denial *Denial `json:"denial,omitempty"`
 }
 
 // UsedKey identifies a KMS key and the key material that served a request.

@@ -11,6 +11,7 @@ import (
 type compiledCondition struct {
 	operator
 	set      setOperator
+	lacksSet bool // the key is multivalued, but there is no set operator
 	ifExists bool
 	key      string     // lowercase condition key
 	source   *Condition // as written
@@ -44,6 +45,7 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 	if !known || (t.compare == absence && modified) { // the Null operator takes no modifiers
 		return compiledCondition{}, awsMessage(fmt.Sprintf("Invalid Condition type : %.64s", c.Operator))
 	}
+	t.lacksSet = t.set == noSet && t.compare != absence && isMultivalued(t.key)
 	if len(c.Values) == 0 {
 		return compiledCondition{}, errors.New("a condition has no value")
 	}
@@ -59,23 +61,23 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 
 // holds reports whether the request satisfies the condition. deny tells whether the condition is part of a Deny.
 //
-// Without IfExists or a set operator (ForAllValues, ForAnyValue), a missing key satisfies only negated operators.
-// AWS does not document multivalued keys without a set operator, so this code fails closed: an Allow requires
-// all values to match, and a Deny requires one.
+// Without a set operator (ForAllValues, ForAnyValue), a multivalued key that is present satisfies no comparison, not
+// even a negated one. Another key can have several values too, such as those of tags whose names differ only in case.
+// An Allow then requires all of them to match, and a Deny requires one.
 func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
+	if t.lacksSet && !t.holdsIfAbsent() {
+		return false // before the lookup, so that the result is certain even if the key is unknown
+	}
 	var buf [1]string // storage for a single value, which saves lookup an allocation
 	values := e.lookup(t.key, &buf)
 	if t.compare == absence { // the Null operator
 		return t.isAbsent(len(values) == 0)
 	}
 	if len(values) == 0 {
-		switch {
-		case t.ifExists || t.set == forAll:
-			return true
-		case t.set == forAny:
-			return false
-		}
-		return t.negated
+		return t.holdsIfAbsent()
+	}
+	if t.lacksSet {
+		return false
 	}
 	oneSuffices := t.set == forAny || (t.set == noSet && deny)
 	for _, v := range values {
@@ -92,6 +94,11 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 	}
 	// No value ended the loop early. If one match would have sufficed, there was none; otherwise all matched.
 	return !oneSuffices
+}
+
+// holdsIfAbsent reports whether a request without the key satisfies the comparison.
+func (t *compiledCondition) holdsIfAbsent() bool {
+	return t.ifExists || t.set == forAll || (t.set == noSet && t.negated)
 }
 
 // matches reports whether a request value matches any of the condition's values. A negated operator

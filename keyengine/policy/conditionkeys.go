@@ -7,35 +7,8 @@ import (
 	"strings"
 )
 
-// supportedKeys holds the condition keys that Meridian sets for KMS requests, in lower case. Any
-// other key is absent from every request. docs/access.md lists the keys that AWS has besides.
-var supportedKeys = strings.Fields(strings.ToLower(`
-	aws:PrincipalAccount aws:PrincipalArn aws:PrincipalIsAWSService aws:PrincipalOrgID aws:PrincipalOrgPaths
-	aws:PrincipalServiceName aws:PrincipalServiceNamesList aws:PrincipalType aws:userid aws:username
-	aws:MultiFactorAuthPresent aws:SourceIdentity aws:TokenIssueTime sts:RoleSessionName
-	aws:ResourceAccount aws:ResourceOrgID aws:ResourceOrgPaths
-	aws:CalledVia aws:CalledViaFirst aws:CalledViaLast aws:ViaAWSService aws:ViaAWSMCPService
-	aws:CurrentTime aws:EpochTime aws:RequestedRegion aws:SecureTransport aws:SourceIp aws:TagKeys aws:UserAgent
-	aws:SourceAccount aws:SourceArn aws:SourceOrgID aws:SourceOrgPaths iam:AWSServiceName
-
-	kms:BypassPolicyLockoutSafetyCheck kms:CallerAccount kms:CustomerMasterKeySpec kms:CustomerMasterKeyUsage
-	kms:DataKeyPairSpec kms:EncapsulationAlgorithm kms:EncryptionAlgorithm kms:EncryptionContextKeys
-	kms:ExpirationModel kms:GrantConstraintSourceArn kms:GrantConstraintType kms:GrantIsForAWSResource
-	kms:GrantOperations kms:GranteePrincipal kms:GranteeServicePrincipal kms:KeyAgreementAlgorithm kms:KeyOrigin
-	kms:KeySpec kms:KeyUsage kms:MacAlgorithm kms:MessageType kms:MultiRegion kms:MultiRegionKeyType kms:PolicyName
-	kms:PrimaryRegion kms:ReEncryptOnSameKey kms:RecipientAttestation:ImageSha384 kms:ReplicaRegion kms:RequestAlias
-	kms:ResourceAliases kms:RetiringPrincipal kms:RetiringServicePrincipal kms:RotationPeriodInDays
-	kms:ScheduleKeyDeletionPendingWindowInDays kms:SigningAlgorithm kms:TrailingDaysWithoutKeyUsage kms:ValidTo
-	kms:ViaService kms:WrappingAlgorithm kms:WrappingKeySpec`))
-
-var (
-	// supportedFamilies matches the supported condition keys that end in a name or a number.
-	supportedFamilies = regexp.MustCompile(
-		`^(aws:(principal|request|resource)tag/|kms:encryptioncontext:|kms:recipientattestation:(nitrotpm)?pcr\d+$)`,
-	)
-	// variableKey captures the condition key of a policy variable.
-	variableKey = regexp.MustCompile(`\$\{([^},:]+:[^},]+)`)
-)
+// variableKey captures the condition key of a policy variable.
+var variableKey = regexp.MustCompile(`\$\{([^},:]+:[^},]+)`)
 
 // UnsupportedKeys returns up to [MaxNear] condition keys that the policy uses but Meridian never
 // sets, including misspelled ones.
@@ -59,10 +32,28 @@ func (s *Statement) unsupportedKeys() []string {
 	return slices.DeleteFunc(append(keys, variablesIn(values)...), SupportsKey)
 }
 
-// SupportsKey reports whether Meridian sets a condition key in the requests to which it applies.
-func SupportsKey(key string) bool {
-	key = strings.ToLower(key)
-	return slices.Contains(supportedKeys, key) || supportedFamilies.MatchString(key)
+// Warnings describes up to [MaxNear] conditions that AWS accepts, but that match no value.
+func (d *Document) Warnings() (warnings []string) {
+	for i := range d.rules {
+		warnings = d.rules[i].appendWarnings(warnings, d.where(0, "", i))
+	}
+	return warnings
+}
+
+// appendWarnings appends a warning for each condition of the statement at w that lacks a set operator.
+func (r *rule) appendWarnings(warnings []string, w Where) []string {
+	for _, c := range r.conditions {
+		if !c.lacksSet || len(warnings) == MaxNear {
+			continue
+		}
+		effect := "can never match"
+		if c.holdsIfAbsent() {
+			effect = "can never match a request that has the key"
+		}
+		const format = "%v: %s %s %s, because a multivalued key needs the set operator ForAnyValue or ForAllValues"
+		warnings = append(warnings, fmt.Sprintf(format, w, c.source.Operator, c.source.Key, effect))
+	}
+	return warnings
 }
 
 // variablesIn returns the condition keys of the policy variables in values.

@@ -2,9 +2,12 @@ package policy_test
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
@@ -47,5 +50,51 @@ func TestUnsupportedKeys(t *testing.T) {
 	}
 	if got := must(t)(policy.Parse(document(many...))).UnsupportedKeys(); len(got) != policy.MaxNear {
 		t.Errorf("got %d keys, want %d", len(got), policy.MaxNear)
+	}
+}
+
+// TestKeyTableKnowsEveryOperation fails for a new operation until the table of condition keys has it.
+func TestKeyTableKnowsEveryOperation(t *testing.T) {
+	for op := range kmsapi.Operations() {
+		action := strings.Replace(op.Name, "ReEncrypt", "ReEncryptTo", 1)
+		keyless := slices.Contains([]string{"GenerateRandom", "ListAliases", "ListKeys", "ListRetirableGrants"}, action)
+		if lacks := policy.ActionLacksKey(action, "kms:calleraccount"); lacks != keyless {
+			t.Errorf("%s lacks kms:CallerAccount: %t", action, lacks)
+		}
+		_, hasRecipient := reflect.TypeOf(op.New()).Elem().FieldByName("Recipient")
+		if lacks := policy.ActionLacksKey(action, "kms:recipientattestation:pcr0"); lacks == hasRecipient {
+			t.Errorf("%s lacks the attestation keys: %t", action, lacks)
+		}
+	}
+	if policy.SupportsKey("kms:RecipientAttestation:PCR") {
+		t.Error("a register needs a number")
+	}
+}
+
+func TestMissingSetOperator(t *testing.T) {
+	for operator, want := range map[string]struct {
+		warning string
+		certain bool // the result does not depend on the key
+	}{
+		"StringLike":             {"StringLike aws:PrincipalOrgPaths can never match, because", true},
+		"StringNotLike":          {"can never match a request that has the key", false},
+		"ForAnyValue:StringLike": {},
+	} {
+		condition := map[string]any{operator: map[string]any{"aws:PrincipalOrgPaths": "o-1/*"}}
+		doc := must(t)(policy.Parse(document(statement(map[string]any{"Action": "kms:Sign", "Principal": "*", "Condition": condition}))))
+		r := &policy.Request{Principal: caller("A/user/alice"), Action: "kms:Sign", Resource: policy.Resource{Account: accountA}}
+		p := &policy.Policies{Resource: doc}
+		for _, got := range [][]string{doc.Warnings(), policy.Explain(r, p).Warnings} {
+			if !strings.Contains(fmt.Sprint(got), want.warning) || (got == nil) != (want.warning == "") {
+				t.Errorf("%s: got %q, want %q", operator, got, want.warning)
+			}
+		}
+		if _, missing := policy.EvaluatePartial(r, p, func(string) bool { return true }); (missing == nil) != want.certain {
+			t.Errorf("%s: the result depends on %q", operator, missing)
+		}
+		r.Action = "kms:Verify"
+		if got := policy.Explain(r, p).Warnings; got != nil {
+			t.Errorf("%s: another action has the warnings %q", operator, got)
+		}
 	}
 }

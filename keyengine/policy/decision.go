@@ -22,6 +22,8 @@ type Decision struct {
 	// Unsupported lists the condition keys that statements about this action test, but that
 	// Meridian never sets. Only Explain sets it.
 	Unsupported []string
+	// Warnings is like [Document.Warnings] for the statements about this action. Only Explain sets it.
+	Warnings []string
 }
 
 // Reason is why a request was allowed or denied.
@@ -119,14 +121,16 @@ func (d *Decision) Message(r *Request) string {
 		because = " because the resource does not exist in this Region, no resource-based policies allow access, " +
 			"or a resource-based policy explicitly denies access"
 	}
-	on := "resource: " + r.Resource.ARN
+	on := " on resource: " + r.Resource.ARN
 	switch {
 	case r.Resource.Sealed && (crossAccount || hideExistence):
-		on = "the resource associated with this ciphertext"
+		on = " on the resource associated with this ciphertext"
 	case crossAccount:
-		on = "this resource"
+		on = " on this resource"
+	case r.Action == "kms:TagResource" && strings.HasSuffix(r.Resource.ARN, ":key/*"): // the key does not exist yet
+		on = ""
 	}
-	return fmt.Sprintf("User: %s is not authorized to perform: %s on %s%s", r.Principal.ARN, r.Action, on, because)
+	return fmt.Sprintf("User: %s is not authorized to perform: %s%s%s", r.Principal.ARN, r.Action, on, because)
 }
 
 // cause returns the last clause of the access denied message, with a leading space, or "".

@@ -1,6 +1,9 @@
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Evaluate authorizes a request using AWS's policy evaluation logic. An explicit Deny always wins.
 // Otherwise the key policy, a grant, or an IAM policy that the key policy delegates to must allow
@@ -166,6 +169,9 @@ func (e *evaluation) evaluatePolicy(l Layer, a Attached, f *layerResult) {
 
 // resource evaluates the resource-based policy and, for a shared key, the AWS_RAM policy.
 func (e *evaluation) resource() (o resourceResult) {
+	if e.ignoresKeyPolicy() {
+		return o
+	}
 	e.inResourcePolicy = true
 	if e.policies.Resource != nil {
 		o = e.evaluateResourcePolicy(e.policies.Resource, "")
@@ -184,7 +190,7 @@ func (e *evaluation) resource() (o resourceResult) {
 func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (result resourceResult) {
 	for i := range doc.rules {
 		r := &doc.rules[i]
-		match := r.matchPrincipal(e.Principal) // checked first: most statements in a long policy name other principals
+		match := r.matchPrincipal(e) // checked first: most statements in a long policy name other principals
 		if match == matchNone {
 			continue
 		}
@@ -212,10 +218,15 @@ func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (result 
 }
 
 // matchPrincipal returns how the rule's Principal or NotPrincipal element matches the caller.
-func (r *rule) matchPrincipal(p *Principal) principalMatch {
+func (r *rule) matchPrincipal(e *evaluation) principalMatch {
+	p := e.Principal
 	switch {
+	case !r.notPrincipals && r.testsCallerARN && slices.Contains(r.principals, principalPattern{form: formAll}):
+		return matchDirect // unlike "*" alone, which a session's boundary and session policies limit
 	case !r.notPrincipals:
 		return strongestMatch(r.principals, p)
+	case r.deny && e.policies.Boundary != nil: // NotPrincipal exempts no caller that has a permissions boundary
+		return matchDirect
 	case r.deny && !exempts(r.principals, p):
 		return matchDirect
 	case !r.deny && strongestMatch(r.principals, p) == matchNone:
@@ -272,6 +283,8 @@ type verdict struct {
 
 func (v *verdict) decide() Decision {
 	switch {
+	case v.e.policies.Retirement != nil:
+		return v.retire(v.e.policies.Retirement)
 	case v.e.policies.Alone:
 		return v.identityOnly()
 	case v.e.fromOtherAccount():

@@ -15,9 +15,11 @@ func Explain(r *Request, p *Policies) Decision {
 	for i, level := range p.Service {
 		x.read(LayerService, i+1, level)
 	}
-	x.e.inResourcePolicy = true
-	x.read(LayerResource, 0, []Attached{{Document: p.Resource}, {Name: SharedName, Document: p.Shared}})
-	x.e.inResourcePolicy = false
+	if !x.e.ignoresKeyPolicy() {
+		x.e.inResourcePolicy = true
+		x.read(LayerResource, 0, []Attached{{Document: p.Resource}, {Name: SharedName, Document: p.Shared}})
+		x.e.inResourcePolicy = false
+	}
 	x.read(LayerIdentity, 0, p.Identity)
 	if p.Boundary != nil {
 		x.read(LayerBoundary, 0, []Attached{*p.Boundary})
@@ -45,14 +47,17 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 			continue
 		}
 		for i := range a.rules {
-			x.noteUnsupported(&a.rules[i], &a.Statements[i])
 			parts, failed := a.rules[i].failures(x.e, &a.Statements[i])
 			w := a.where(l, a.Name, i)
 			w.Level = level
+			x.noteTraps(&a.rules[i], &a.Statements[i], w)
 			switch {
 			case parts == 1:
 				x.add(NearMiss{Where: w, Deny: a.rules[i].deny, Failed: failed})
 			case parts == 0 && w == x.By:
+				if r := &a.rules[i]; r.deny && r.notPrincipals && exempts(r.principals, x.e.Principal) {
+					x.Conditions = append(x.Conditions, "NotPrincipal exempts no caller that has a permissions boundary")
+				}
 				for j, c := range a.Statements[i].Conditions {
 					x.Conditions = append(x.Conditions, a.rules[i].conditions[j].describe(x.e, &c))
 				}
@@ -61,13 +66,14 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 	}
 }
 
-// noteUnsupported records the unsupported condition keys of a statement about the request's action
+// noteTraps records the warnings and unsupported condition keys of a statement about the request's action
 // and caller. It skips keys to which the request gives a value, as a simulated request can.
-func (x *explanation) noteUnsupported(r *rule, s *Statement) {
-	otherPrincipal := len(r.principals) > 0 && r.matchPrincipal(x.e.Principal) == matchNone
+func (x *explanation) noteTraps(r *rule, s *Statement, w Where) {
+	otherPrincipal := len(r.principals) > 0 && r.matchPrincipal(x.e) == matchNone
 	if otherPrincipal || !r.coversAction(x.e) {
 		return
 	}
+	x.Warnings = r.appendWarnings(x.Warnings, w)
 	var buf [1]string
 	for _, key := range s.unsupportedKeys() {
 		if len(x.e.lookup(strings.ToLower(key), &buf)) == 0 {
@@ -89,7 +95,7 @@ func (r *rule) failures(e *evaluation, s *Statement) (elements int, failed []str
 		resources := listed(s.Resources, s.NotResources)
 		failed = append(failed, fmt.Sprintf("the resource %s is not among %s", e.Resource.ARN, resources))
 	}
-	if len(r.principals) > 0 && r.matchPrincipal(e.Principal) == matchNone {
+	if len(r.principals) > 0 && r.matchPrincipal(e) == matchNone {
 		elements++
 		principals := listed(nameAll(s.Principals), nameAll(s.NotPrincipals))
 		hint := r.recreatedHint(e.Principal) // if the statement names a deleted principal with the same ARN
@@ -97,7 +103,7 @@ func (r *rule) failures(e *evaluation, s *Statement) (elements int, failed []str
 	}
 	conditionsMet := true
 	for i := range r.conditions {
-		if !r.conditions[i].holds(e, r.deny) { // a Deny treats multivalued keys differently
+		if !r.conditions[i].holds(e, r.deny) {
 			conditionsMet = false
 			failed = append(failed, r.conditions[i].describe(e, &s.Conditions[i]))
 		}
@@ -126,6 +132,8 @@ func (t *compiledCondition) describe(e *evaluation, c *Condition) string {
 	is := "absent"
 	if values := e.lookup(t.key, &buf); len(values) > 0 {
 		is = quoted(values)
+	} else if ActionLacksKey(e.Action, t.key) {
+		is = "absent from every request for " + e.Action
 	}
 	return fmt.Sprintf("condition %s %s %s: it is %s", c.Operator, c.Key, quoted(c.Values), is)
 }

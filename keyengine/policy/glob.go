@@ -42,9 +42,10 @@ type pattern struct {
 
 // part is one segment of a pattern: either text or a policy variable.
 type part struct {
-	text     string
-	variable string // lowercase condition key
-	fallback *string
+	text        string
+	variable    string // lowercase condition key
+	multivalued bool
+	fallback    *string
 }
 
 // compile compiles a policy value. The flags enable the * and ? wildcards and ${…} policy variables,
@@ -105,6 +106,7 @@ func readVariable(inner string) (part, error) {
 		return part{}, fmt.Errorf("invalid policy variable %.64q", inner)
 	}
 	v := part{variable: strings.ToLower(name)}
+	v.multivalued = isMultivalued(v.variable)
 	if has {
 		rest = strings.TrimSpace(rest)
 		if len(rest) < 2 || rest[0] != '\'' || rest[len(rest)-1] != '\'' {
@@ -138,7 +140,7 @@ func (p *pattern) expand(e *evaluation) (string, bool) {
 			}
 		}
 		switch {
-		case len(values) == 1 && !strings.ContainsAny(values[0], wildcardBytes):
+		case len(values) == 1 && !piece.multivalued && !strings.ContainsAny(values[0], wildcardBytes):
 			b.WriteString(values[0])
 		case len(values) == 0 && piece.fallback != nil: // the default in ${key, 'default'}
 			e.spend(len(*piece.fallback))

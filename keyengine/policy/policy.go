@@ -168,6 +168,15 @@ func ParseIdentity(text string) (*Document, error) {
 	return readIAM(text, grammar{})
 }
 
+// ParseAWSManaged is like [ParseIdentity] for an AWS managed policy, to which customers' size quotas do not apply.
+func ParseAWSManaged(text string) (*Document, error) {
+	const maxBytes = 1 << 20
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("the policy exceeds the limit of %d bytes", maxBytes)
+	}
+	return read(text, grammar{})
+}
+
 // ParseTrust parses a role's trust policy. Errors include the location.
 func ParseTrust(text string) (*Document, error) {
 	return readIAM(text, grammar{principals: true, trust: true})

@@ -61,6 +61,8 @@ type Policies struct {
 	Alone bool
 	// Grants holds the key's grants, or is nil if it has none.
 	Grants Grants
+	// Retirement is the grant that a RetireGrant request names, or nil. See [EvaluateRetire].
+	Retirement *Retirement
 	// Identity holds the identity policies of the user and its groups, or of the role.
 	Identity []Attached
 	Boundary *Attached // permissions boundary, or nil
@@ -133,13 +135,21 @@ func (e *evaluation) valuesOf(key string, buf *[1]string) []string {
 	if tag, ok := strings.CutPrefix(key, "aws:resourcetag/"); ok {
 		return e.lookupFold(r.Tags, tag)
 	}
+	if tag, ok := strings.CutPrefix(key, "iam:resourcetag/"); ok && !ActionLacksKey(e.Action, key) {
+		return e.lookupFold(r.Tags, tag)
+	}
 	if name, ok := strings.CutPrefix(key, "kms:encryptioncontext:"); ok {
 		return e.lookupFold(e.EncryptionContext, name)
 	}
 	switch key {
 	case "aws:principalarn":
 		return single(p.principalARN())
-	case "aws:principalaccount", "kms:calleraccount":
+	case "aws:principalaccount":
+		return single(p.Account)
+	case "kms:calleraccount":
+		if ActionLacksKey(e.Action, key) {
+			return nil
+		}
 		return single(p.Account)
 	case "aws:principaltype":
 		return single(p.Kind.typeName())

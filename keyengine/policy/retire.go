@@ -12,20 +12,23 @@ type Retirement struct {
 // EvaluateRetire authorizes a RetireGrant request. A grant can be retired by its retiring
 // principal, by the issuing account, and by its grantee if it includes RetireGrant. If one of these
 // is an account, its principals need an IAM policy that allows kms:RetireGrant. So does a caller
-// whose account neither owns the key nor issued the grant. The key policy can deny the request but
-// cannot allow it.
+// whose account neither owns the key nor issued the grant. The key policy has no effect.
 func EvaluateRetire(r *Request, p *Policies, g *Retirement) Decision {
-	e := newEvaluation(r, p)
-	v, d := e.evaluateLayers()
-	if d.Reason != 0 {
-		return d
-	}
+	withGrant := *p
+	withGrant.Retirement = g
+	return Evaluate(r, &withGrant)
+}
+
+// ignoresKeyPolicy reports whether a key policy can neither allow nor deny the request.
+func (e *evaluation) ignoresKeyPolicy() bool { return e.policies.Retirement != nil }
+
+func (v *verdict) retire(g *Retirement) Decision {
 	names := []string{g.Retiring, g.Issuer}
 	if g.ByGrantee {
 		names = append(names, g.Grantee)
 	}
 	own := v.matchGrantPrincipal(g.Issuer) != matchNone
-	d = Decision{Reason: NoResource}
+	d := Decision{Reason: NoResource}
 	for _, name := range names {
 		m := v.matchGrantPrincipal(name)
 		if m == matchNone {

@@ -7,14 +7,15 @@ import (
 
 // rule is a policy statement compiled for evaluation.
 type rule struct {
-	deny          bool
-	principals    []principalPattern
-	notPrincipals bool // the statement uses NotPrincipal
-	actions       []actionPattern
-	notActions    bool
-	resources     []resource // if empty, the rule applies to the policy's own resource
-	notResources  bool
-	conditions    []compiledCondition
+	deny           bool
+	principals     []principalPattern
+	notPrincipals  bool // the statement uses NotPrincipal
+	testsCallerARN bool // a condition has the key aws:PrincipalArn
+	actions        []actionPattern
+	notActions     bool
+	resources      []resource // if empty, the rule applies to the policy's own resource
+	notResources   bool
+	conditions     []compiledCondition
 }
 
 // compile compiles a validated statement. Policy variables exist only in policy version 2012-10-17.
@@ -54,6 +55,7 @@ func (s *Statement) compile(variables bool) (rule, error) {
 			return rule{}, fmt.Errorf("element Condition: %w", err)
 		}
 		r.conditions = append(r.conditions, t)
+		r.testsCallerARN = r.testsCallerARN || t.key == "aws:principalarn"
 	}
 	return r, nil
 }

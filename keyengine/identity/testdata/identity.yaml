@@ -50,6 +50,7 @@ accounts:
           Version: "2012-10-17"
           Statement:
             - {Effect: Allow, Principal: {AWS: "111122223333"}, Action: ["sts:AssumeRole", "sts:TagSession"]}
+            - {Effect: Allow, Principal: {AWS: "arn:aws:iam::111122223333:role/tagger"}, Action: "sts:SetSourceIdentity"}
       - name: tagger
         tags: {team: none, kind: role}
         policies: [AdministratorAccess]

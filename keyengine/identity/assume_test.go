@@ -1,0 +1,69 @@
+package identity
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/policy"
+)
+
+func TestChainedSessionPermissions(t *testing.T) {
+	const file = `
+accounts:
+- id: "111122223333"
+  users: [{name: ann, policies: [AdministratorAccess]}]
+  roles:
+  - name: first
+    policies: [AdministratorAccess]
+    trustPolicy: {Statement: {Effect: Allow, Principal: {AWS: "111122223333"}, Action: "sts:*"}}
+  - name: second
+    tags: {team: red}
+    trustPolicy:
+      Statement:
+        {Effect: Allow, Principal: {AWS: "111122223333"}, Action: "sts:AssumeRole", Condition: {StringEquals: {"iam:ResourceTag/team": red}}}
+`
+	const iam = "arn:aws:iam::111122223333:"
+	d, err := Parse([]byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := RequestContext{Partition: "aws"}
+	ann, _ := d.Principal("aws", iam+"user/ann")
+	for denied, in := range map[string]AssumeRole{
+		"":                      {Tags: []Tag{{"a", "b"}}},
+		"sts:TagSession":        {Tags: []Tag{{"a", "b"}}, Transitive: []string{"a"}},
+		"sts:SetSourceIdentity": {SourceID: strings.Repeat("s", 256)},
+	} {
+		in.RoleARN, in.SessionName = iam+"role/first", "one"
+		s, apiErr := d.AssumeRole(m, ann, in)
+		if apiErr != nil {
+			t.Fatal(apiErr)
+		}
+		first := caller(t, d, s)
+		_, apiErr = d.AssumeRole(m, first, AssumeRole{RoleARN: iam + "role/second", SessionName: "two"})
+		if (apiErr == nil) != (denied == "") {
+			t.Fatalf("got %v, want a denial of %q", apiErr, denied)
+		}
+		if apiErr == nil {
+			continue
+		}
+		q, policies, err := d.DeniedRequest("aws", "", first.Who, first.Policies, apiErr.Denial)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if again := policy.Explain(q, policies); q.Action != denied || again.Message(q) != apiErr.Message || len(again.Near) != 1 {
+			t.Errorf("%v is repeated as %s: %+v, want %s", apiErr, q.Action, again, denied)
+		}
+	}
+}
+
+func TestOnlyAWSManagedPoliciesExceedQuotas(t *testing.T) {
+	actions := strings.Repeat(`"service:DescribeEverything*", `, 6000) + `"kms:List*"`
+	for field, accepted := range map[string]bool{"awsManagedPolicies": true, "policies": false} {
+		const file = `accounts: [{id: "111122223333", %s: [{name: p, document: {Statement: {Effect: Allow, Resource: "*", Action: [%s]}}}]}]`
+		if _, err := Parse(fmt.Appendf(nil, file, field, actions)); (err == nil) != accepted {
+			t.Errorf("%s: got %v", field, err)
+		}
+	}
+}

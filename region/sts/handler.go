@@ -1,6 +1,8 @@
 package sts
 
 import (
+	"cmp"
+	"encoding/base64"
 	"errors"
 	"log/slog"
 	"net"
@@ -182,11 +184,11 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 		PolicyARNs:  p.list("PolicyArns", "arn"),
 		Transitive:  p.list("TransitiveTagKeys", ""),
 	}
-	var apiErr *kmsapi.Error
-	in.Seconds, apiErr = p.seconds()
+	options, apiErr := p.sessionOptions()
 	if apiErr != nil {
 		return nil, apiErr
 	}
+	in.Seconds = options.seconds
 	in.Tags, apiErr = p.tags()
 	if apiErr != nil {
 		return nil, apiErr
@@ -203,12 +205,13 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	issued, apiErr := h.issue(session, now, in.Seconds, defaultRoleSeconds)
+	issued, apiErr := h.issue(session, now, options)
 	if apiErr != nil {
 		return nil, apiErr
 	}
 	outcome.Issued = &issued
 	out := &assumeRole{Credentials: revealCredentials(issued), SourceIdentity: session.SourceID}
+	out.tokenSize = sizeOf(issued)
 	out.AssumedRoleUser.ARN = issued.Caller.Who.ARN
 	out.AssumedRoleUser.ID = issued.Caller.Who.UserID
 	out.PackedPolicySize = packedPolicySize(session, issued)
@@ -221,7 +224,7 @@ func packedPolicySize(s *identity.Session, issued sessions.Issued) *int {
 	if s.Policy == "" && len(s.PolicyNames)+len(s.Tags) == 0 {
 		return nil
 	}
-	return new(max(1, 100*len(issued.Token)/(4*identity.MaxSessionBytes/3)))
+	return new(sizeOf(issued).SessionTokenUtilization)
 }
 
 // requestContext returns the context in which a trust policy is evaluated.
@@ -243,17 +246,17 @@ func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcom
 	if apiErr := p.rejectMFA(); apiErr != nil {
 		return nil, apiErr
 	}
-	defaultSeconds, apiErr := checkUserSession(caller, p, outcome)
+	options, apiErr := checkUserSession(caller, p, outcome)
 	if apiErr != nil {
 		return nil, apiErr
 	}
 	session := &identity.Session{Account: caller.Who.Account, Issuer: caller.AccessKeyID}
-	issued, apiErr := h.issue(session, h.config.Now(), outcome.Seconds, defaultSeconds)
+	issued, apiErr := h.issue(session, h.config.Now(), options)
 	if apiErr != nil {
 		return nil, apiErr
 	}
 	outcome.Issued = &issued
-	return &getSessionToken{Credentials: revealCredentials(issued)}, nil
+	return &getSessionToken{Credentials: revealCredentials(issued), tokenSize: sizeOf(issued)}, nil
 }
 
 // getFederationToken exchanges the long-term key of an IAM or root user for the credentials of a
@@ -270,7 +273,7 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 		return nil, apiErr
 	}
 	// This checks the caller and the requested duration, which it stores in outcome.Seconds.
-	defaultSeconds, apiErr := checkUserSession(caller, p, outcome)
+	options, apiErr := checkUserSession(caller, p, outcome)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -280,7 +283,7 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	issued, apiErr := h.issue(session, now, outcome.Seconds, defaultSeconds)
+	issued, apiErr := h.issue(session, now, options)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -288,6 +291,7 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 	out := &getFederationToken{
 		Credentials:      revealCredentials(issued),
 		PackedPolicySize: packedPolicySize(session, issued),
+		tokenSize:        sizeOf(issued),
 	}
 	out.FederatedUser.ARN, out.FederatedUser.ID = issued.Caller.Who.ARN, issued.Caller.Who.UserID
 	return out, nil
@@ -295,43 +299,46 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 
 // checkUserSession checks the caller and the duration of GetSessionToken or GetFederationToken,
 // whose other parameters must have been read. It stores the requested duration in outcome and
-// returns the default one.
+// returns the options with its default applied.
 func checkUserSession(
 	caller *identity.Caller, p *parameters, outcome *Outcome,
-) (defaultSeconds int32, apiErr *kmsapi.Error) {
-	seconds, apiErr := p.seconds()
+) (sessionOptions, *kmsapi.Error) {
+	options, apiErr := p.sessionOptions()
 	if apiErr != nil {
-		return 0, apiErr
+		return options, apiErr
 	}
 	if apiErr := p.rejectUnused(); apiErr != nil {
-		return 0, apiErr
+		return options, apiErr
 	}
+	seconds := options.seconds
 	outcome.Seconds = seconds
 	defaultSeconds, maxSeconds := int32(defaultUserSeconds), int32(maxUserSeconds)
 	switch {
 	case caller.Temporary:
-		return 0, kmsapi.Errorf(identity.AccessDenied, "Cannot call %s with session credentials", outcome.Operation)
+		return options, kmsapi.Errorf(identity.AccessDenied, "Cannot call %s with session credentials", outcome.Operation)
 	case caller.IsService():
-		return 0, kmsapi.Errorf(identity.AccessDenied, "Services cannot call %s", outcome.Operation)
+		return options, kmsapi.Errorf(identity.AccessDenied, "Services cannot call %s", outcome.Operation)
 	case caller.IsRoot():
 		defaultSeconds, maxSeconds = maxRootSeconds, maxRootSeconds
 	}
 	if seconds != 0 && (seconds < minSessionSeconds || seconds > maxSeconds) {
-		return 0, kmsapi.Errorf(identity.ValidationError,
+		return options, kmsapi.Errorf(identity.ValidationError,
 			"1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: "+
 				"Member must have value between %d and %d", seconds, minSessionSeconds, maxSeconds)
 	}
-	return defaultSeconds, nil
+	options.seconds = cmp.Or(seconds, defaultSeconds)
+	return options, nil
 }
 
-// issue creates session credentials valid for seconds, or for defaultSeconds if seconds is 0.
-func (h *Handler) issue(
-	s *identity.Session, now time.Time, seconds, defaultSeconds int32,
-) (sessions.Issued, *kmsapi.Error) {
-	if seconds == 0 {
-		seconds = defaultSeconds
+// issue creates session credentials. The default duration is that of a role session.
+func (h *Handler) issue(s *identity.Session, now time.Time, options sessionOptions) (sessions.Issued, *kmsapi.Error) {
+	valid := time.Duration(cmp.Or(options.seconds, defaultRoleSeconds)) * time.Second
+	issued, err := h.config.Sessions.Issue(*s, now, valid)
+	if missing := options.minTokenSize - len(issued.Token); err == nil && missing > 0 {
+		const roundUp = 3 // to a whole group of base64
+		s.Padding = make([]byte, base64.StdEncoding.DecodedLen(missing+roundUp))
+		issued, err = h.config.Sessions.Issue(*s, now, valid)
 	}
-	issued, err := h.config.Sessions.Issue(*s, now, time.Duration(seconds)*time.Second)
 	switch {
 	case errors.Is(err, sessions.ErrTooLarge):
 		return issued, kmsapi.Errorf(identity.PackedPolicyTooLarge,

@@ -1,6 +1,7 @@
 package sts
 
 import (
+	"cmp"
 	"mime"
 	"net/http"
 	"net/url"
@@ -100,6 +101,31 @@ func (p *parameters) seconds() (int32, *kmsapi.Error) {
 				"Member must be a number of seconds", truncate(text))
 	}
 	return int32(n), nil
+}
+
+// minTokenSize returns the MinimumSessionTokenSize parameter, or 0 if it is absent.
+func (p *parameters) minTokenSize() (int, *kmsapi.Error) {
+	const limit = 4096
+	text := cmp.Or(p.text("MinimumSessionTokenSize"), "0")
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 0 || n > limit {
+		return 0, kmsapi.Errorf(identity.ValidationError,
+			"1 validation error detected: Value '%s' at 'minimumSessionTokenSize' failed to satisfy constraint: "+
+				"Member must have value between 0 and %d", truncate(text), limit)
+	}
+	return n, nil
+}
+
+// sessionOptions holds the parameters of every operation that issues credentials. Zero means absent.
+type sessionOptions struct {
+	seconds      int32
+	minTokenSize int
+}
+
+func (p *parameters) sessionOptions() (sessionOptions, *kmsapi.Error) {
+	seconds, secondsErr := p.seconds()
+	size, sizeErr := p.minTokenSize()
+	return sessionOptions{seconds: seconds, minTokenSize: size}, cmp.Or(secondsErr, sizeErr)
 }
 
 // rejectMFA returns an error if the request has MFA parameters, since MFA is not supported.

@@ -30,6 +30,7 @@ type getCallerIdentity struct {
 type getSessionToken struct {
 	XMLName     xml.Name `xml:"GetSessionTokenResult" json:"-"`
 	Credentials credentials
+	tokenSize
 }
 
 type getFederationToken struct {
@@ -40,6 +41,7 @@ type getFederationToken struct {
 		ID  string `xml:"FederatedUserId" json:"FederatedUserId"`
 	}
 	PackedPolicySize *int `xml:",omitempty"`
+	tokenSize
 }
 
 type assumeRole struct {
@@ -48,6 +50,7 @@ type assumeRole struct {
 	AssumedRoleUser  assumedRoleUser
 	Credentials      credentials
 	PackedPolicySize *int `xml:",omitempty"`
+	tokenSize
 }
 
 type assumedRoleUser struct {
@@ -67,6 +70,17 @@ type credentials struct {
 
 func revealCredentials(s sessions.Issued) credentials {
 	return credentials{s.AccessKeyID, s.Secret.Reveal(), s.Token, s.Expires.Format(time.RFC3339), s.Expires.Unix()}
+}
+
+// tokenSize is part of every response that has credentials.
+type tokenSize struct {
+	SessionTokenUtilization int // percentage of the largest size
+	SessionTokenSize        int // in bytes
+}
+
+func sizeOf(s sessions.Issued) tokenSize {
+	const maxTokenBytes = 4 * identity.MaxSessionBytes / 3 // in base64
+	return tokenSize{SessionTokenUtilization: max(1, 100*len(s.Token)/maxTokenBytes), SessionTokenSize: len(s.Token)}
 }
 
 // writeResult sends the response to a successful request.
@@ -137,7 +151,7 @@ func toSTSError(f *kmsapi.Error) *kmsapi.Error {
 	case identity.AccessDenied:
 		status = http.StatusForbidden
 	}
-	return &kmsapi.Error{Code: code, Message: f.Message, Status: status}
+	return &kmsapi.Error{Code: code, Message: f.Message, Status: status, Denial: f.Denial}
 }
 
 // write sends v in the format that r asks for.

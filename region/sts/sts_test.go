@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"encoding/xml"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -76,7 +77,9 @@ func TestResponses(t *testing.T) {
 		{"a session", "", "Action=GetSessionToken" + v, 200, "<GetSessionTokenResponse xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\"><GetSessionTokenResult><Credentials><AccessKeyId>ASIA"},
 		{"a role", "", assume + "auditor", 200, "<AssumedRoleUser><Arn>arn:aws:sts::111122223333:assumed-role/auditor/s1</Arn><AssumedRoleId>AROA"},
 		{"a role with tags", "", assume + "tagger&Tags.member.1.Key=a&Tags.member.1.Value=b&TransitiveTagKeys.member.1=a&SourceIdentity=alice", 200, "<SourceIdentity>alice</SourceIdentity>"},
-		{"a role with an empty list", "", assume + "auditor&Tags=", 200, "</Credentials></AssumeRoleResult>"},
+		{"a role with an empty list", "", assume + "auditor&Tags=", 200, "</Credentials><SessionTokenUtilization>"},
+		{"a token size over the limit", "", assume + "auditor&MinimumSessionTokenSize=4097", 400, "between 0 and 4096"},
+		{"a negative token size", "", assume + "auditor&MinimumSessionTokenSize=-1", 400, "between 0 and 4096"},
 		{"a tag without a value", "", assume + "tagger&Tags.member.1.Key=a", 400, "<Code>ValidationError</Code>"},
 		{"a misspelt session policy", "", assume + "auditor&Polici=%7B%7D", 400, "<Code>MalformedInput</Code><Message>Unexpected parameter: Polici</Message>"},
 		{"a list with a gap", "", assume + "auditor&PolicyArns.member.2.arn=x", 400, "Unexpected parameter: PolicyArns.member.2.arn"},
@@ -99,6 +102,32 @@ func TestResponses(t *testing.T) {
 				t.Errorf("headers: %v", w.Header())
 			}
 		})
+	}
+}
+
+func TestMinimumSessionTokenSize(t *testing.T) {
+	h := handler(t)
+	for _, form := range []string{"Action=GetSessionToken" + v, assume + "auditor"} {
+		for _, size := range []int{0, 1, 1000, 1001, 1002, 1003, 4096} {
+			w := post(h, "", fmt.Sprint(form, "&MinimumSessionTokenSize=", size))
+			var out struct {
+				ResponseMetadata struct{}
+				Result           struct {
+					Credentials      credentials
+					SessionTokenSize int
+				} `xml:",any"`
+			}
+			if err := xml.Unmarshal(w.Body.Bytes(), &out); err != nil {
+				t.Fatal(err)
+			}
+			c := out.Result.Credentials
+			if n := len(c.SessionToken); n < size || n > max(size+16, 500) || n != out.Result.SessionTokenSize {
+				t.Errorf("for at least %d bytes, got %d: %s", size, n, w.Body)
+			}
+			if _, err := h.config.Sessions.Find(c.AccessKeyID, c.SessionToken, time.Now()); err != nil {
+				t.Errorf("a token of at least %d bytes: %v", size, err)
+			}
+		}
 	}
 }
 

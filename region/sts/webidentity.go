@@ -17,6 +17,7 @@ type assumeRoleWithWebIdentity struct {
 	Provider        string
 	AssumedRoleUser assumedRoleUser
 	Credentials     credentials
+	tokenSize
 }
 
 // assumeRoleWithWebIdentity implements the operation without verifying the token's signature, for
@@ -36,11 +37,11 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	}
 	text := p.text("WebIdentityToken")
 	now := h.config.Now()
-	var apiErr *kmsapi.Error
-	in.Seconds, apiErr = p.seconds()
+	options, apiErr := p.sessionOptions()
 	if apiErr != nil {
 		return nil, apiErr
 	}
+	in.Seconds = options.seconds
 	if apiErr := p.rejectUnused(); apiErr != nil {
 		return nil, apiErr
 	}
@@ -60,7 +61,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	issued, apiErr := h.issue(session, now, in.Seconds, defaultRoleSeconds)
+	issued, apiErr := h.issue(session, now, options)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -71,5 +72,6 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 		Provider:        caller.Who.Provider,
 		AssumedRoleUser: assumedRoleUser{ARN: issued.Caller.Who.ARN, ID: issued.Caller.Who.UserID},
 		Credentials:     revealCredentials(issued),
+		tokenSize:       sizeOf(issued),
 	}, nil
 }

@@ -58,6 +58,7 @@ func NewExplanation(d keyengine.AuthDecision) Explanation {
 		Allowed: d.Allowed, Reason: d.Reason.String(), Message: d.Message, Soft: d.Soft, Tested: d.Conditions,
 	}
 	e.noteUnsupported(d.Unsupported)
+	e.noteWarnings(d.Warnings)
 	if d.By.Layer != 0 {
 		e.By = d.By.String()
 	}
@@ -75,6 +76,17 @@ func (e *Explanation) noteUnsupported(keys []string) {
 	if len(keys) > 0 {
 		list := strings.Join(keys, ", ")
 		e.addNote(fmt.Sprintf("unsupported condition keys, which Meridian treats as absent: %.1024s", list))
+	}
+}
+
+// noteWarnings adds a note about conditions that lack a set operator. It is short enough for a response header.
+func (e *Explanation) noteWarnings(warnings []string) {
+	const limit = 4
+	for _, warning := range warnings[:min(len(warnings), limit)] {
+		e.addNote(warning)
+	}
+	if len(warnings) > limit {
+		e.addNote("further conditions lack a set operator")
 	}
 }
 

@@ -182,6 +182,7 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 		e.addNote("principals were not checked, because no identity file is configured")
 	}
 	e.noteUnsupported(doc.UnsupportedKeys())
+	e.noteWarnings(doc.Warnings())
 	return doc, e
 }
 
@@ -195,6 +196,8 @@ type ServedRequest struct {
 	Denial     string         `json:"denial,omitempty"` // the error message, or empty if it was authorized
 	// PrincipalTags, if not empty, replaces the caller's tags from the identity file.
 	PrincipalTags map[string]string `json:"principalTags,omitempty"`
+	// Failed, if not nil, is the check to repeat, in place of the one for Permission.
+	Failed *kmsapi.Denial `json:"failed,omitempty"`
 }
 
 // ExplainServed authorizes a request again on v, the state that served it, and explains the decision.
@@ -202,28 +205,39 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 	facts, _ := r.recordedFacts(q.AtMillis, &q.RecordedRequest)
 	auth := facts.Asker
 	auth.Input, auth.Explain = audit.Input(q.Operation, q.Parameters), true
+	auth.Context = auth.Given // for the requests that KMS makes for the caller, which replace Given
 	if len(q.PrincipalTags) > 0 {
 		auth.Who.Tags = q.PrincipalTags
 		delete(q.Facts, "aws:principaltag/") // which marks them as unknown
 	}
 	var missing []string
 	auth.Evaluate = func(request *policy.Request, all *policy.Policies) policy.Decision {
-		request.Resource.Sealed = strings.Contains(q.Denial, "this ciphertext") // affects only the message
 		_, missing = policy.EvaluatePartial(request, all, q.lacks)
 		return policy.Explain(request, all)
 	}
 	auth.Decided = func(d keyengine.AuthDecision) { e = NewExplanation(d) }
-	if q.Key == "" {
+	switch {
+	case q.Failed != nil && q.Failed.Check == kmsapi.CheckSession:
+		err = r.repeatSessionCheck(auth, q.Failed)
+	case q.Failed != nil:
+		auth.Soft = false // it was enforced, so stop at the first denial
+		err = v.RepeatCheck(facts, q.Failed)
+	case q.Key == "":
 		err = v.AuthorizeResource(facts, q.Permission, q.Resource)
-	} else {
+	default:
 		err = v.CheckPermission(facts, q.Permission, q.Key)
+	}
+	if hasErrorCode(err, kmsapi.MalformedPolicyDocumentException) && !e.Allowed {
+		e.addNote("this is the lockout safety check: under the new key policy, the caller must have kms:PutKeyPolicy")
 	}
 	switch {
 	case e.Reason == "": // no policy was evaluated
 		return e, err
 	case e.Soft && q.Denial == "":
 		e.addNote("the request went ahead because authorization is soft")
-	case e.Message != q.Denial:
+	case q.hadResult(&e, err):
+		e.Message = q.Denial
+	default:
 		e.addNote("this result differs from the response: " +
 			"the identity file has changed since, or something that is not recorded decided")
 	}
@@ -231,4 +245,31 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 		e.addNote("the result depends on what is not recorded, and shown as absent: " + strings.Join(missing, ", "))
 	}
 	return e, nil
+}
+
+// hadResult reports whether the request's response agrees with the decision and the error of the repeated check.
+func (q *ServedRequest) hadResult(e *Explanation, err error) bool {
+	apiErr, denied := errors.AsType[*kmsapi.Error](err)
+	switch {
+	case q.Failed == nil:
+		return e.Allowed == (q.Denial == "")
+	case q.Failed.Reason == "": // another Region decided, and sent only its error
+		return denied && apiErr.Message == q.Denial
+	}
+	return e.Reason == q.Failed.Reason
+}
+
+// repeatSessionCheck is like [keyengine.View.RepeatCheck] for an STS request.
+func (r *Region) repeatSessionCheck(auth *keyengine.AuthRequest, d *kmsapi.Denial) error {
+	q, policies, err := r.directory().DeniedRequest(r.Place.Partition, r.Place.Region, *auth.Who, *auth.Policies, d)
+	if err != nil {
+		return err
+	}
+	auth.Decided(keyengine.AuthDecision{
+		Action:    q.Action,
+		Resource:  q.Resource.ARN,
+		Principal: q.Principal.ARN,
+		Decision:  auth.Evaluate(q, policies),
+	})
+	return nil
 }

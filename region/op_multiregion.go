@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/replication"
@@ -242,11 +243,27 @@ func (w *writer) rejectUnlessDeposed(ctx context.Context, rejection error) error
 
 // requestConsent sends the query pre to Region dst. It returns true if dst agrees, an error if dst rejects
 // the operation, and neither if dst's decision is unknown.
-func (w *writer) requestConsent(ctx context.Context, dst string, pre replication.ConsentRequest) (bool, *kmsapi.Error) {
+func (w *writer) requestConsent(
+	ctx context.Context, dst string, pre replication.ConsentRequest,
+) (agreed bool, apiErr *kmsapi.Error) {
+	now := w.Now()
 	if c, ok := w.relay.(consenter); ok {
-		return c.Consent(ctx, dst, pre)
+		agreed, apiErr = c.Consent(ctx, dst, pre)
+	} else {
+		apiErr = w.relay.Precheck(ctx, dst, pre)
 	}
-	return false, w.relay.Precheck(ctx, dst, pre)
+	if apiErr == nil {
+		return agreed, nil
+	}
+	check := kmsapi.CheckPrimary
+	if pre.Operation == replication.PreReplicate {
+		check = kmsapi.CheckReplica
+	}
+	key := arn.Key{Partition: pre.Partition, Region: dst, Account: pre.Account, ID: pre.KeyID}
+	kind := keyengine.Kind{Spec: pre.Spec, Usage: pre.Usage, Origin: pre.Origin}
+	rejection := *apiErr
+	rejection.Denial = keyengine.RemoteDenial(apiErr, check, key, kind, now)
+	return false, &rejection
 }
 
 // statusWait limits how long a request waits for a replica's status report.

@@ -3,6 +3,7 @@ package region
 import (
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -33,6 +34,13 @@ func parseUsed(header string) kmsapi.Used {
 		return kmsapi.Used{}
 	}
 	return used
+}
+
+// reportDenial reports the authorization check that caused err, if this node made one.
+func reportDenial(call *kmsapi.Call, err error) {
+	if apiErr, ok := errors.AsType[*kmsapi.Error](err); ok && apiErr.Denial != nil {
+		call.Used.Denial = apiErr.Denial
+	}
 }
 
 // useKey is [keyengine.View.Use] for a request, and reports the key.

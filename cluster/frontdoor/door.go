@@ -87,6 +87,7 @@ type Door struct {
 	recorder     *recorder
 	rules        *rules.Set
 	calls        *rules.Log
+	stsDenials   rules.STSDenials
 	intercept    rules.Interceptor
 	eventual     *eventual.Switch
 	faultLog     *faultlog.Log

@@ -93,7 +93,9 @@ func (d *Door) startRules() error {
 func (d *Door) serveRouted(x *exchange) response {
 	switch {
 	case x.op == nil:
-		return d.proxy(x.w, x, inject.Directive{})
+		resp := d.proxy(x.w, x, inject.Directive{})
+		d.logSTSDenial(x, resp)
+		return resp
 	case d.intercept != nil:
 		return d.serveIntercepted(x)
 	}

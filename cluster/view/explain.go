@@ -33,7 +33,7 @@ func Reasons(r control.ExplainResponse) string {
 	escape.Fprintf(&b, "%s (%s): %s, %s, ", verdict, r.Reason, r.Principal, r.Action)
 	escape.Fprintf(&b, "on %s in %s at record %d\n", r.Resource, r.Region, r.Seq)
 	if r.Reason == "no-key-policy" { // the error message may conceal this
-		r.By = "no statement of the key policy, and no grant, allows the request"
+		r.By = missingAllow(r.Action)
 	}
 	lines := [][2]string{{"by:   ", r.By}}
 	for _, condition := range r.Tested {
@@ -52,4 +52,15 @@ func Reasons(r control.ExplainResponse) string {
 		escape.Fprintf(&b, "near:  %s%s: %s\n", n.Where, effect, strings.Join(n.Failed, "; "))
 	}
 	return b.String()
+}
+
+// missingAllow names what could have allowed an action on the resource's side.
+func missingAllow(action string) string {
+	switch {
+	case strings.HasPrefix(action, "sts:"):
+		return "no statement of the role's trust policy allows the request"
+	case action == "kms:RetireGrant":
+		return "only the principals that a grant names for this, and its issuer, may retire it"
+	}
+	return "no statement of the key policy, and no grant, allows the request"
 }

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -67,6 +68,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	switch {
 	case event.Fault != nil:
 		e.code, e.message = event.Fault.Code, clip(event.Fault.Message, maxMessage)
+		e.denial = event.denial()
 	case event.Output != nil:
 		e.elements = r.structure(nil, event.Output)
 	case event.API, event.Name == "DeleteKey": // these records name the key in responseElements
@@ -90,6 +92,23 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 		e.requestID = orElse(e.requestID, event.ID) // without a client's request, the event ID stands in
 	}
 	return e.append(b, r, event.Key.Account)
+}
+
+// denial describes the checks by which this Region rejected another Region's request after its response, or is nil.
+func (e *Event) denial() *kmsapi.Denial {
+	check := kmsapi.CheckPrimary
+	var kind keyengine.Kind
+	if e.Name == "CreateKey" {
+		check = kmsapi.CheckReplica
+		kind.Spec, _ = kmsapi.Text(e.Input, "KeySpec")
+		kind.Usage, _ = kmsapi.Text(e.Input, "KeyUsage")
+		kind.Origin, _ = kmsapi.Text(e.Input, "Origin")
+	}
+	at := e.At
+	if e.Caller != nil && e.Caller.RequestTime != 0 {
+		at = e.Caller.RequestTime
+	}
+	return keyengine.RemoteDenial(e.Fault, check, e.Key, kind, at)
 }
 
 // serviceDetails returns the serviceEventDetails of an event that is not an API call.

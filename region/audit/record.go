@@ -135,6 +135,7 @@ type entry struct {
 	caller         *identity.Caller
 	seq            uint64
 	hasRecipient   bool // a denied request had an attestation document
+	denial         *kmsapi.Denial
 }
 
 // entryOf collects the fields of the CloudTrail record for the completed request c, which used the
@@ -180,6 +181,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	switch {
 	case c.Fault != nil: // an API error
 		e.code, e.message = c.Fault.Code, r.messageOf(c)
+		e.denial = c.Call.Used.Denial
 	case c.Operation.Mutating():
 		e.elements = r.elementsOf(c, keys)
 	}
@@ -312,6 +314,10 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	}
 	if e.hasRecipient { // policies can test its attestation document, which is not recorded
 		o.boolean("recipient", true)
+	}
+	if e.denial != nil {
+		text, _ := json.Marshal(e.denial) // strings and numbers always encode
+		o.raw("denial", text)
 	}
 	if e.seq != 0 { // unlike the time, this tells whether the request saw a given write
 		o.number("seq", int64(e.seq))

@@ -51,6 +51,7 @@ func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 	}
 	if c.Fault != nil {
 		e.code, e.message = c.Fault.Code, clip(c.Fault.Message, maxMessage)
+		e.denial, e.caller = c.Fault.Denial, c.Caller
 		return e.append(b, r, account)
 	}
 	e.elements = tokenElements(c)

@@ -2,7 +2,11 @@
 // that a Region authorized. `meridian explain` and `meridian loss --ready-in` both evaluate the result.
 package cloudtrail
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
 
 // Record holds the fields of a CloudTrail record that describe a request.
 type Record struct {
@@ -27,6 +31,7 @@ type Record struct {
 		RequestParameters          map[string]any    // of a denied request, for which CloudTrail has none
 		Recipient                  bool              // the request had an attestation document
 		Injected                   string            // the effect of a fault rule
+		Denial                     *kmsapi.Denial    // the authorization check that failed
 		TimeMillis                 int64
 		Seq                        uint64 // of the last log record that the node had applied
 	}

@@ -3,6 +3,7 @@ package controlapi_test
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -36,6 +37,7 @@ import (
 const (
 	rootARN    = "arn:aws:iam::111122223333:root"
 	annARN     = "arn:aws:iam::111122223333:user/ann"
+	partnerARN = "arn:aws:iam::111122223333:role/partner"
 	allowRoot  = `{"Effect": "Allow", "Principal": {"AWS": "` + rootARN + `"}, "Action": "kms:*", "Resource": "*"}`
 	identities = `
 developmentKeys: true
@@ -45,6 +47,14 @@ accounts:
       - name: admin
         policies: [AdministratorAccess]
         trustPolicy: {Version: "2012-10-17", Statement: [{Effect: Allow, Principal: {AWS: "` + annARN + `"}, Action: "sts:*"}]}
+      - name: partner
+        trustPolicy:
+          Statement:
+            - {Effect: Allow, Principal: {AWS: "` + annARN + `"}, Action: "sts:*", Condition: {StringEquals: {"sts:ExternalId": right}}}
+            - Effect: Allow
+              Principal: {Federated: accounts.google.com}
+              Action: "sts:*"
+              Condition: {StringEquals: {"accounts.google.com:sub": ann}}
     users:
       - name: ann
         accessKeys: [{id: AKIAANNEXAMPLE000001, secret: anns-secret-for-tests}]
@@ -57,6 +67,7 @@ accounts:
                 - {Effect: Allow, Action: "kms:CreateKey", Resource: "*", Condition: {StringEquals: {"aws:RequestedRegion": us-east-1}}}
                 - {Effect: Allow, Action: "kms:CreateAlias", Resource: "arn:aws:kms:*:*:key/*"}
                 - {Effect: Deny, Action: "kms:GenerateDataKey", Resource: "*", Condition: {StringLike: {"kms:RequestAlias": "alias/p*"}}}
+                - {Effect: Deny, Action: "kms:CreateKey", Resource: "*", Condition: {StringEquals: {"kms:KeySpec": HMAC_256}}}
 `
 )
 
@@ -117,13 +128,31 @@ func (x explainer) deny(as aws.Credentials, operation string, in object) (id str
 	return x.kms(kmsapi.AccessDeniedException, as, east, operation, in)("id")
 }
 
+// sts returns ann's client.
+func (x explainer) sts() *sts.Client {
+	return sts.New(sts.Options{
+		Region: east, HTTPClient: x.c.HTTP, BaseEndpoint: new("http://" + x.c.File.Addr(x.c.File.Port)),
+		Credentials: credentials.StaticCredentialsProvider{Value: ann},
+	})
+}
+
+func (x explainer) denyRole() {
+	in := &sts.AssumeRoleInput{RoleArn: new(partnerARN), RoleSessionName: new("ann"), ExternalId: new("wrong")}
+	if _, err := x.sts().AssumeRole(x.t.Context(), in); err == nil {
+		x.t.Fatal("AssumeRole was allowed")
+	}
+}
+
+// lockOut sends a key policy that allows only reads.
+func (x explainer) lockOut(operation string, in object) {
+	in["Policy"] = `{"Statement": [` + strings.Replace(allowRoot, "kms:*", "kms:Get*", 1) + `]}`
+	x.kms(kmsapi.MalformedPolicyDocumentException, root, east, operation, in)
+}
+
 // session returns the credentials of a session that ann begins.
 func (x explainer) session(in sts.AssumeRoleInput) aws.Credentials {
 	in.RoleArn, in.RoleSessionName = new("arn:aws:iam::111122223333:role/admin"), new("ann")
-	out, err := sts.New(sts.Options{
-		Region: east, HTTPClient: x.c.HTTP, BaseEndpoint: new("http://" + x.c.File.Addr(x.c.File.Port)),
-		Credentials: credentials.StaticCredentialsProvider{Value: ann},
-	}).AssumeRole(x.t.Context(), &in)
+	out, err := x.sts().AssumeRole(x.t.Context(), &in)
 	kmstest.OK(x.t, err)
 	c := out.Credentials
 	return aws.Credentials{AccessKeyID: *c.AccessKeyId, SecretAccessKey: *c.SecretAccessKey, SessionToken: *c.SessionToken}
@@ -220,7 +249,7 @@ func TestExplainNamesTheCause(t *testing.T) {
 		}, `explicit-deny.*it is "2000-01-01T01:00:`},
 		"the second permission of CreateKey": {func(x explainer) {
 			x.deny(ann, "CreateKey", object{"Tags": []object{{"TagKey": "a", "TagValue": "b"}}})
-		}, `no-identity\): \S+, kms:TagResource, on \* `},
+		}, `no-identity\): \S+, kms:TagResource, on \S+:key/\* `},
 		"the permission for an alias": {func(x explainer) {
 			x.deny(ann, "CreateAlias", object{"AliasName": "alias/a", "TargetKeyId": x.key})
 		}, `no-identity.*the resource \S+:alias/a is not among`},
@@ -260,6 +289,44 @@ func TestExplainNamesTheCause(t *testing.T) {
 			time.Sleep(time.Second)
 			x.deny(root, "UpdatePrimaryRegion", object{"KeyId": x.key, "PrimaryRegion": west})
 		}, `explicit-deny.* in eu-west-1 .*it is "true"`},
+		"the key spec of a new replica": {func(x explainer) {
+			in := object{"MultiRegion": true, "KeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC"}
+			key := x.kms("", root, east, "CreateKey", in)("KeyMetadata.Arn")
+			x.deny(ann, "ReplicateKey", object{"KeyId": key, "ReplicaRegion": west})
+		}, `explicit-deny.*kms:KeySpec "HMAC_256": it is "HMAC_256"`},
+		"the lockout check of CreateKey": {func(x explainer) {
+			x.lockOut("CreateKey", object{})
+		}, `^CreateKey .*note: +this is the lockout[^;]*kms:PutKeyPolicy is not among "kms:Get`},
+		"the lockout check of PutKeyPolicy": {func(x explainer) {
+			x.lockOut("PutKeyPolicy", object{"KeyId": x.key})
+		}, `^PutKeyPolicy .*note: +this is the lockout[^;]*kms:PutKeyPolicy is not among "kms:Get`},
+		"the lockout check of a new replica": {func(x explainer) {
+			x.lockOut("ReplicateKey", object{"KeyId": x.key, "ReplicaRegion": west})
+		}, `^ReplicateKey .* in eu-west-1 .*note: +this is the lockout[^;]*kms:PutKeyPolicy is not among "kms:Get`},
+		"a trust policy": {explainer.denyRole, `^AssumeRole .*trust policy.*sts:ExternalId "right": it is "wrong"`},
+		"a web identity": {func(x explainer) {
+			const claims = `{"iss": "https://accounts.google.com", "sub": "bob", "aud": "app", "exp": 4e9}`
+			token := "e30." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".x"
+			_, _ = x.sts().AssumeRoleWithWebIdentity(x.t.Context(), &sts.AssumeRoleWithWebIdentityInput{
+				RoleArn: new(partnerARN), RoleSessionName: new("bob"), WebIdentityToken: &token,
+			})
+		}, `accounts.google.com:sub "ann": it is "bob"`},
+		"a federated user": {func(x explainer) {
+			_, _ = x.sts().GetFederationToken(x.t.Context(), &sts.GetFederationTokenInput{Name: new("bob")})
+		}, `no-identity\): \S+, sts:GetFederationToken, on \S+federated-user/bob`},
+		"a grant that the caller may not retire": {func(x explainer) {
+			x.putPolicy(allowRoot, denyAll("kms:RetireGrant", `{"Null": {"aws:userid": "false"}}`))
+			in := object{"KeyId": x.key, "GranteePrincipal": annARN, "Operations": []string{"Decrypt"}}
+			token := x.kms("", root, east, "CreateGrant", in)("GrantToken")
+			in["RetiringPrincipal"] = annARN
+			x.kms("", root, east, "CreateGrant", in)
+			x.deny(ann, "RetireGrant", object{"GrantToken": token})
+		}, `no-identity\): \S+, kms:RetireGrant.*via: +grant`},
+		"a missing set operator": {func(x explainer) {
+			deny := denyAll("kms:Encrypt", `{"StringEquals": {"kms:EncryptionContextKeys": "app"}}`)
+			x.putPolicy(allowRoot, strings.Replace(deny, "Deny", "Allow", 1))
+			x.deny(ann, "Encrypt", x.encryption())
+		}, `note: .*statement 2.*can never match.*ForAnyValue`},
 		"a session tag": {func(x explainer) {
 			x.putPolicy(allowRoot, denyAll("kms:Encrypt", `{"StringNotEquals": {"aws:PrincipalTag/team": "bank"}}`))
 			x.deny(x.session(sts.AssumeRoleInput{Tags: []types.Tag{{Key: new("team"), Value: new("shop")}}}), "Encrypt", x.encryption())
@@ -298,6 +365,13 @@ func TestExplainSelectsTheRequest(t *testing.T) {
 				x.t.Errorf("from the audit log alone, got %+v for %s", e, want)
 			}
 		}
+
+		x.denyRole()
+		x.wantExplained("", "^AssumeRole")
+		x.want("GET /explain?region="+west, "", http.StatusBadRequest, "found no request that was denied")
+		x.lockOut("CreateKey", object{})
+		x.kms(kmsapi.MalformedPolicyDocumentException, root, east, "PutKeyPolicy", object{"KeyId": x.key, "Policy": "{"})
+		x.wantExplained("", "^CreateKey.*note:")
 
 		x.want("POST /reset", "{}", http.StatusNoContent, "")
 		x.want("GET /explain", "", http.StatusBadRequest, "found no request that was denied")
@@ -379,7 +453,7 @@ func TestExplainReproducesRandomRequests(t *testing.T) {
 		denials := 0
 		for _, id := range ids {
 			text := x.want("GET /explain?request="+id, "", http.StatusOK, "")
-			if strings.Contains(text, "differs from the response") || strings.Contains(text, "cannot be evaluated") {
+			if strings.Contains(text, "differs from the response") || strings.Contains(text, "cannot be evaluated") || strings.Contains(text, "names no policy") {
 				x.t.Error(text)
 			}
 			denials += strings.Count(text, `"allowed":false`)

@@ -334,5 +334,6 @@ func (s *Server) Forget(ctx context.Context, c *cluster.Cluster) error {
 	s.outages.clear()
 	s.door.Rules().Reset()
 	s.door.Calls().Clear()
+	s.door.STSDenials().Clear()
 	return s.restoreSettings(ctx, c)
 }

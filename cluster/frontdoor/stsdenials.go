@@ -1,0 +1,38 @@
+package frontdoor
+
+import (
+	"encoding/json"
+	"encoding/xml"
+	"net/http"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/region/awsjson"
+)
+
+// STSDenials returns the latest denied STS requests.
+func (d *Door) STSDenials() *rules.STSDenials { return &d.stsDenials }
+
+// logSTSDenial notes a request if resp is STS's AccessDenied, which can be in XML or JSON.
+func (d *Door) logSTSDenial(x *exchange, resp response) {
+	if resp.Status != http.StatusForbidden {
+		return
+	}
+	var body struct{ Error struct{ Code string } }
+	if err := xml.Unmarshal(resp.Body, &body); err != nil {
+		_ = json.Unmarshal(resp.Body, &body) // any other body leaves the code empty
+	}
+	if body.Error.Code != identity.AccessDenied {
+		return
+	}
+	call := rules.Call{
+		Time:      x.start,
+		Region:    x.pool.region,
+		Operation: "STS",
+		Status:    resp.Status,
+		Error:     body.Error.Code,
+		RequestID: strings.Clone(resp.Header.Get(awsjson.RequestIDHeader)),
+	}
+	d.stsDenials.Append(call, d.calls.Last())
+}

@@ -99,15 +99,21 @@ func (r *reader) localKeys(add func(localKey)) func(*yaml.Node) {
 	}
 }
 
-// localListedKey parses a key whose type follows from its own fields.
+// localListedKey parses a key whose type follows from its own fields. Its material is optional, whatever the type.
 func (r *reader) localListedKey(n *yaml.Node) {
-	switch k := r.localKey(n); {
+	k := r.localKey(n)
+	asymmetric := spec(&k.Key) != keyspec.SymmetricDefault
+	untyped := k.Create.KeySpec == nil && k.backing == nil
+	switch {
 	case strings.HasPrefix(spec(&k.Key), "HMAC_"):
 		r.addHMAC(k)
-	case spec(&k.Key) != keyspec.SymmetricDefault, k.privateKey != nil && k.backing == nil:
+	case k.privateKey != nil && (asymmetric || untyped):
 		r.addPair(k)
 	default:
-		r.addAES(k)
+		if asymmetric && k.backing == nil && !k.External() {
+			r.note(k.Line, "key %s has no PrivateKeyPem, so it gets a random key pair", k.ID)
+		}
+		r.addLocal(r.localSymmetric(k, !asymmetric)) // BackingKeys may also hold a private key, in DER
 	}
 }
 
@@ -123,7 +129,12 @@ type localKey struct {
 func (r *reader) localKey(n *yaml.Node) localKey {
 	k := localKey{Key: Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}}
 	material := strictyaml.Members{
-		"PrivateKeyPem": func(n *yaml.Node) { k.privateKey = n },
+		"PrivateKeyPem": func(n *yaml.Node) {
+			empty := n.Tag == "!!null" || (n.Kind == yaml.ScalarNode && n.Value == "")
+			if !empty {
+				k.privateKey = n
+			}
+		},
 		"BackingKeys": func(n *yaml.Node) {
 			r.List(n, "BackingKeys", maxBackingKeys, func(n *yaml.Node) { k.backing = append(k.backing, n) })
 		},

@@ -130,7 +130,7 @@ func TestVersion2Keys(t *testing.T) {
 		{"KeySpec: ML_DSA_44, KeyUsage: SIGN_VERIFY", asPEM(seedOnly), seedOnly, ""},
 		{"KeySpec: ML_DSA_44, KeyUsage: SIGN_VERIFY", asPEM(both), seedOnly, ""},
 		{"KeySpec: RSA_2048, KeyUsage: SIGN_VERIFY", asPEM(p256), nil, "line 3: key material is not valid for key spec RSA_2048"},
-		{"KeySpec: RSA_2048, KeyUsage: SIGN_VERIFY", "", nil, "line 3: PrivateKeyPem is missing"},
+		{"KeySpec: ECC_NIST_P256, KeyUsage: SIGN_VERIFY", fmt.Sprintf("BackingKeys: [%x]", p256), p256, ""},
 		{"KeySpec: SYMMETRIC_DEFAULT", "BackingKeys: [abcd]", nil, "line 3: key material is not valid"},
 	} {
 		text := fmt.Appendf(nil, "Version: 2\nKeys:\n- {KeyId: %s, Metadata: {%s}, Material: {%s}}\n"+
@@ -149,6 +149,39 @@ func TestVersion2Keys(t *testing.T) {
 		if k.ID != rotatedKey || !bytes.Equal(k.Material, tc.want) || fmt.Sprint(k.Aliases) != "[alias/a alias/b]" || f.Notes != nil {
 			t.Errorf("%s: got %+v with the notes %q", tc.metadata, k, f.Notes)
 		}
+	}
+}
+
+func TestListedKeyNeedsNoMaterial(t *testing.T) {
+	const pair = "KeySpec: ECC_NIST_P256, KeyUsage: SIGN_VERIFY"
+	for _, tc := range []struct{ metadata, fields, wantNote string }{
+		{pair, "", "random key pair"},
+		{pair, "PrivateKeyPem: ''", "random key pair"},
+		{pair, "PrivateKeyPem: null", "random key pair"},
+		{pair + ", Origin: EXTERNAL", "", ""},
+		{"KeySpec: HMAC_256", "", ""},
+		{"Description: orders", "", ""},
+		{"KeySpec: SYMMETRIC_DEFAULT", "PrivateKeyPem: unused", "ignoring PrivateKeyPem"},
+	} {
+		text := fmt.Appendf(nil, "Keys: [{Metadata: {KeyId: %s, %s}, %s}]", rotatedKey, tc.metadata, tc.fields)
+		f, err := seed.Parse(text, builtin.Set())
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+			continue
+		}
+		if len(f.Keys) != 1 || f.Keys[0].Material != nil {
+			t.Errorf("%s: got %+v, want one key without material", text, f.Keys)
+		}
+		notes := strings.Join(f.Notes, "\n")
+		if !strings.Contains(notes, tc.wantNote) || (tc.wantNote == "" && notes != "") {
+			t.Errorf("%s: got the notes %q, want %q", text, notes, tc.wantNote)
+		}
+	}
+
+	grouped := fmt.Appendf(nil, "Keys: {Asymmetric: {Rsa: [{Metadata: {KeyId: %s}}]}}", rotatedKey)
+	_, err := seed.Parse(grouped, builtin.Set())
+	if err == nil || !strings.Contains(err.Error(), "PrivateKeyPem is missing") {
+		t.Errorf("a grouped key pair without material: got %v", err)
 	}
 }
 

@@ -14,9 +14,11 @@
 //
 // # Faults
 //
-//   - [KMS.AddRule] fails, throttles or delays requests, loses responses or serves stale reads.
+//   - [KMS.AddRule] fails, throttles or delays requests, loses responses or serves stale reads. A Count
+//     of 0 means no limit.
 //   - [KMS.StopRegion] makes a Region unavailable.
-//   - [KMS.Partition] and [KMS.SetLag] block or delay replication while all Regions keep serving.
+//   - [KMS.Partition], [KMS.PartitionOneWay] and [KMS.SetLag] block or delay replication while all
+//     Regions keep serving.
 //   - [KMS.SetEventualConsistency] hides recent changes from some requests.
 //   - [KMS.SetThrottle] enforces request quotas.
 //

@@ -86,9 +86,30 @@ func (k *KMS) StartRegion(region string) {
 // [KMS.StopRegion] to test failover.
 func (k *KMS) Partition(a, b string) {
 	k.t.Helper()
-	OK(k.t, k.api.Partition(k.t.Context(), controlapi.Partition{Regions: []string{a, b}}))
+	k.partition(a, b, false)
+}
+
+// PartitionOneWay is like [KMS.Partition], but blocks only the traffic from one Region to the other.
+func (k *KMS) PartitionOneWay(from, to string) {
+	k.t.Helper()
+	k.partition(from, to, true)
+}
+
+// partition blocks a link until the test ends. It then removes only its own fault, since another test may have
+// blocked the opposite direction.
+func (k *KMS) partition(a, b string, oneWay bool) {
+	k.t.Helper()
+	if a == b {
+		k.t.Fatalf("a partition needs two different Regions, got %s twice", a)
+	}
+	added, err := k.api.AddFault(k.t.Context(), controlapi.NetworkFault{Kind: "partition", A: a, B: b, OneWay: oneWay})
+	OK(k.t, err)
 	k.track(fault{kind: partitionFault, undo: func(ctx context.Context) error {
-		return k.api.RemovePartition(ctx, a, b)
+		_, err := k.api.RemoveFault(ctx, added.ID)
+		if apiErr, ok := errors.AsType[*controlapi.Error](err); ok && apiErr.Status == http.StatusNotFound {
+			return nil // already healed or replaced
+		}
+		return err
 	}})
 }
 
@@ -142,6 +163,14 @@ func (k *KMS) set(route string, value any) {
 	k.track(fault{settingFault, route, undo})
 }
 
+// Now returns Region time.
+func (k *KMS) Now() time.Time {
+	k.t.Helper()
+	var clock controlapi.Clock
+	OK(k.t, k.api.Do(k.t.Context(), http.MethodGet, "/clock", nil, &clock))
+	return clock.Now
+}
+
 // AdvanceClock moves every Region's clock forward by d, a whole number of seconds, and returns the
 // new time. Key deletions, rotations and expirations that fall due happen in order, in all accounts.
 // Only Reset moves the clock back.
@@ -159,9 +188,15 @@ const convergeTimeout = 5 * time.Minute
 // are usable and every Region knows the current primary. It blocks during a partition or an outage.
 func (k *KMS) WaitConverged() {
 	k.t.Helper()
+	OK(k.t, k.WaitConvergedWithin(convergeTimeout))
+}
+
+// WaitConvergedWithin is like [KMS.WaitConverged], but returns an error after the timeout, which is at
+// most 10 minutes.
+func (k *KMS) WaitConvergedWithin(timeout time.Duration) error {
 	api := *k.api
 	api.Note = k.t.Logf
-	OK(k.t, api.WaitConverged(k.t.Context(), convergeTimeout))
+	return api.WaitConverged(k.t.Context(), timeout)
 }
 
 // Reset deletes all keys and calls, ends all faults, undoes clock advances and reapplies the seed

@@ -96,6 +96,40 @@ func TestFaultsEndWithTheTest(t *testing.T) {
 	}
 }
 
+func TestOneWayPartition(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions(east, west))
+	service.PartitionOneWay(east, west)
+	service.PartitionOneWay(east, west) // replaces the first
+	t.Run("other directions", func(t *testing.T) {
+		service.For(t).PartitionOneWay(west, east)
+		service.For(t).Partition(west, east)
+	})
+	wantFailure(t, "two different Regions", func(t testing.TB) { service.For(t).Partition(east, east) })
+	var active controlapi.Partitions
+	api := controlapi.Client{URL: service.URL, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+	kmstest.OK(t, api.Do(t.Context(), http.MethodGet, "/partitions", nil, &active))
+	if got, want := fmt.Sprint(active.Partitions), "[{[us-east-1 eu-west-1] true}]"; got != want {
+		t.Fatalf("got the partitions %s, want %s", got, want)
+	}
+
+	request := &kms.ReplicateKeyInput{KeyId: new(service.In(east).Make(true)), ReplicaRegion: new(west)}
+	_, err := service.Client(east).ReplicateKey(t.Context(), request)
+	kmstest.OK(t, err)
+	if service.WaitConvergedWithin(200*time.Millisecond) == nil {
+		t.Error("the Regions converged during the partition")
+	}
+	service.Heal()
+	kmstest.OK(t, service.WaitConvergedWithin(5*time.Minute))
+}
+
+func TestNow(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions(east), kmstest.Flags("--fixed-clock=2030-01-31"))
+	service.AdvanceClock(24 * time.Hour)
+	if got, want := service.Now(), time.Date(2030, 2, 1, 0, 0, 0, 0, time.UTC); !got.Equal(want) {
+		t.Errorf("Region time is %v, want %v", got, want)
+	}
+}
+
 // checkIsolated checks that two handles use one server but see neither keys, rules nor calls of the
 // other.
 func checkIsolated(t *testing.T, a, b *kmstest.KMS) {

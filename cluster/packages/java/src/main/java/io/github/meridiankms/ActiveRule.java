@@ -3,14 +3,16 @@ package io.github.meridiankms;
 /** A fault rule on the server. */
 public final class ActiveRule {
     private final ControlApi api;
+    private final Rule rule;
     private Json state;
     private boolean optional;
     private boolean removed;
 
-    ActiveRule(ControlApi api, Json state, boolean optional) {
+    ActiveRule(ControlApi api, Rule rule, Json state) {
         this.api = api;
         this.state = state;
-        this.optional = optional;
+        this.rule = rule;
+        this.optional = rule.optional;
     }
 
     /** Returns the number of requests that the rule has affected. */
@@ -27,7 +29,12 @@ public final class ActiveRule {
 
     @Override
     public synchronized String toString() {
-        return state.toString();
+        return state.get("id").text() + ": " + rule;
+    }
+
+    /** Returns the rule as the server last reported it, which includes its account. */
+    synchronized Json state() {
+        return state;
     }
 
     synchronized boolean unmatched() {

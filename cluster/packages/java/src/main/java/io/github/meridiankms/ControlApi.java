@@ -9,16 +9,27 @@ import java.net.http.HttpResponse;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.TimeUnit;
 
-/** An HTTP client for the routes below a URL. The access code may be empty. */
-record ControlApi(String url, String accessCode) {
+/**
+ * An HTTP client for the routes below a URL. The access code may be empty. The process is the server's, or null if
+ * this JVM did not start it.
+ */
+record ControlApi(String url, String accessCode, Process process) {
     // Longer than any route takes: a wait for convergence ends after 10 minutes.
     private static final Duration TIMEOUT = Duration.ofMinutes(11);
+    // A process's connections close a moment before the JVM learns of its exit.
+    private static final Duration EXIT_DELAY = Duration.ofSeconds(2);
+    private static final String NO_RESPONSE = ": no response from a Meridian server";
     private static final HttpClient HTTP = HttpClient.newBuilder()
             .version(HttpClient.Version.HTTP_1_1)
             .proxy(HttpClient.Builder.NO_PROXY)
             .connectTimeout(Duration.ofSeconds(10))
             .build();
+
+    ControlApi(String url, String accessCode) {
+        this(url, accessCode, null);
+    }
 
     static String escape(String text) {
         return URLEncoder.encode(text, StandardCharsets.UTF_8);
@@ -38,6 +49,7 @@ record ControlApi(String url, String accessCode) {
             request.header("Authorization", "Bearer " + accessCode);
         }
         String name = method + " " + url + route;
+        checkRunning(name, Duration.ZERO); // another program may have the port by now
         try {
             var response = HTTP.send(request.build(), HttpResponse.BodyHandlers.ofString());
             Json result = Json.parse(response.body().isBlank() ? "null" : response.body());
@@ -51,8 +63,27 @@ record ControlApi(String url, String accessCode) {
                 notes.forEach(note -> System.err.println("meridian: " + note));
             }
             return result;
-        } catch (IOException | InterruptedException | IllegalArgumentException e) {
-            throw new MeridianException(name + ": no response from a Meridian server", e);
+        } catch (IOException | IllegalArgumentException e) {
+            checkRunning(name, EXIT_DELAY);
+            throw new MeridianException(name + NO_RESPONSE, e);
+        } catch (InterruptedException e) {
+            throw new MeridianException(name + NO_RESPONSE, e);
+        }
+    }
+
+    /** Throws if the server's process has exited, or exits within the wait. */
+    private void checkRunning(String request, Duration wait) {
+        if (process == null) {
+            return;
+        }
+        try {
+            process.waitFor(wait.toMillis(), TimeUnit.MILLISECONDS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+        if (!process.isAlive()) {
+            String cause = ": its process %d has exited with status %d. See its log, earlier on standard error";
+            throw new MeridianException(request + NO_RESPONSE + cause.formatted(process.pid(), process.exitValue()), 0);
         }
     }
 }

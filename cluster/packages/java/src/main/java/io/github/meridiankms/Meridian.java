@@ -4,13 +4,14 @@ import static io.github.meridiankms.ControlApi.escape;
 
 import java.time.Duration;
 import java.time.Instant;
-import java.time.OffsetDateTime;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Callable;
 import java.util.function.Supplier;
 
 /**
- * A Meridian server, as one test's account sees it. Get one from {@link MeridianTest} or {@link #start}.
+ * A Meridian server, as one test's account sees it. Get one from {@link MeridianTest}, {@link MeridianExtension}
+ * or {@link #start}.
  *
  * <p>Rules and the list of calls belong to the account. All other faults and the clock affect the whole server, so a
  * test that uses them needs a private server if tests run in parallel.
@@ -87,6 +88,30 @@ public final class Meridian implements AutoCloseable {
         }
     }
 
+    /** Runs set-up code that returns nothing, in order, and passes on its exceptions. */
+    @SafeVarargs
+    public final <E extends Exception> void setup(SetupStep<E>... steps) throws E {
+        // The compiler tries a varargs method last. With a single step, setup(kms::createKey) would be ambiguous.
+        markSetup("begin");
+        try {
+            for (SetupStep<E> step : steps) {
+                step.run();
+            }
+        } finally {
+            markSetup("end");
+        }
+    }
+
+    /** Runs set-up code that both returns a result and throws checked exceptions. */
+    public <T> T callSetup(Callable<T> code) throws Exception {
+        markSetup("begin");
+        try {
+            return code.call();
+        } finally {
+            markSetup("end");
+        }
+    }
+
     /** Adds a fault rule. The test fails if it matches no request, unless it is optional. */
     public ActiveRule addRule(Rule rule) {
         return faults().addRule(rule, account);
@@ -97,30 +122,75 @@ public final class Meridian implements AutoCloseable {
         faults().stopRegion(region, mode);
     }
 
+    /** Starts a stopped Region, and waits until it serves requests. */
+    public void startRegion(String region) {
+        faults().startRegion(region);
+    }
+
     /** Blocks replication between two Regions. Both keep serving requests. */
     public void partition(String a, String b) {
-        faults().partition(a, b);
+        faults().partition(a, b, false);
+    }
+
+    /** Blocks replication only from one Region to another. */
+    public void partitionOneWay(String from, String to) {
+        faults().partition(from, to, true);
     }
 
     /** Delays all replication by a duration of Region time. */
     public void setLag(Duration latency) {
-        faults().setLag(Map.of("latency", latency));
+        setLag(Lag.latency(latency));
     }
 
     /** Delays one class of replication messages, such as "creation". */
     public void setLag(Duration latency, String messageClass) {
-        faults().setLag(Map.of("latency", latency, "class", messageClass));
+        setLag(Lag.latency(latency).messageClass(messageClass));
     }
 
-    /** Ends this handle's faults now, and waits until the Regions that it has stopped serve requests. */
+    /** Selects a lag profile, or delays replication in one direction. */
+    public void setLag(Lag lag) {
+        faults().set("/lag", lag.fields);
+    }
+
+    /** Replaces the request quotas with those of a profile: "aws" or "off". */
+    public void setThrottle(String profile) {
+        setThrottle(profile, Map.of());
+    }
+
+    /** Replaces the request quotas with requests per second, such as {@code Map.of("symmetric", 5)}. */
+    public void setThrottle(Map<String, ? extends Number> rates) {
+        setThrottle("off", rates);
+    }
+
+    /** Replaces the request quotas. The profile supplies those that the rates do not list. */
+    public void setThrottle(String profile, Map<String, ? extends Number> rates) {
+        faults().set("/throttle", Map.of("profile", profile, "rates", rates));
+    }
+
+    /** Lets requests see the earlier state for up to this long after each change. Zero turns this off. */
+    public void setEventualConsistency(Duration window) {
+        setEventualConsistency(window, 0);
+    }
+
+    /** Like {@link #setEventualConsistency(Duration)}, with a seed for the lag of each request. */
+    public void setEventualConsistency(Duration window, long seed) {
+        faults().set("/consistency", Map.of("window", window, "seed", seed));
+    }
+
+    /** Ends this handle's faults and settings now, and waits until the Regions that it has stopped serve requests. */
     public void heal() {
         faults.undo();
+    }
+
+    /** Returns Region time. */
+    public Instant now() {
+        return api.send("GET", "/clock").get("now").instant();
     }
 
     /** Advances Region time by whole seconds, and returns the new time. This cannot be undone. */
     public Instant advanceClock(Duration by) {
         Json clock = api.send("POST", "/clock/advance", Map.of("by", by));
-        return OffsetDateTime.parse(clock.get("now").text()).toInstant();
+        return clock.get("now").instant();
     }
 
     /** Waits until every earlier write has taken effect in every Region. Fails after 30 seconds without progress. */
@@ -128,14 +198,46 @@ public final class Meridian implements AutoCloseable {
         api.send("POST", "/converge");
     }
 
+    /** Like {@link #waitConverged}, but fails after a timeout, which is at most 10 minutes. */
+    public void waitConvergedWithin(Duration timeout) {
+        api.send("POST", "/converge", Map.of("timeout", timeout));
+    }
+
     /** Returns this account's requests since the test began, oldest first, one per attempt. */
     public List<Call> calls() {
-        return queryCalls("");
+        return calls(null, null);
     }
 
     /** Returns the requests for one operation. */
     public List<Call> calls(String operation) {
-        return queryCalls("&operation=" + escape(operation));
+        return calls(operation, null);
+    }
+
+    /** Returns the requests for one operation in one Region. Null matches all. */
+    public List<Call> calls(String operation, String region) {
+        return timedCalls(operation, region).stream().map(TimedCall::call).toList();
+    }
+
+    /** Like {@link #calls(String)}, with each attempt's time, to test a client's backoff. */
+    public List<TimedCall> timedCalls(String operation) {
+        return timedCalls(operation, null);
+    }
+
+    /** Like {@link #calls(String, String)}, with each attempt's time. */
+    public List<TimedCall> timedCalls(String operation, String region) {
+        String route = "/calls?account=" + account + "&after=" + callsAfter;
+        if (operation != null) {
+            route += "&operation=" + escape(operation);
+        }
+        if (region != null) {
+            route += "&region=" + escape(region);
+        }
+        Json log = api.send("GET", route);
+        if (log.get("dropped").number().signum() != 0) {
+            String message = "the list of calls is incomplete: the server's log has dropped up to ";
+            throw new MeridianException(message + log.get("dropped"), 200);
+        }
+        return log.get("calls").items().stream().map(TimedCall::from).toList();
     }
 
     /**
@@ -189,15 +291,6 @@ public final class Meridian implements AutoCloseable {
         if (closed) {
             throw new IllegalStateException("this Meridian is closed: each test needs its own");
         }
-    }
-
-    private List<Call> queryCalls(String filter) {
-        Json log = api.send("GET", "/calls?account=" + account + "&after=" + callsAfter + filter);
-        if (log.get("dropped").number().signum() != 0) {
-            String message = "the list of calls is incomplete: the server's log has dropped up to ";
-            throw new MeridianException(message + log.get("dropped"), 200);
-        }
-        return log.get("calls").items().stream().map(Call::from).toList();
     }
 
     private void markSetup(String edge) {

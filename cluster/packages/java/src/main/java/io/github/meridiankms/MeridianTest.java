@@ -12,20 +12,21 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * and its faults end with it. If a {@code BeforeAll} method takes a Meridian, the tests of its class share that one's
  * account instead, so that they can use its keys.
  *
- * <p>The annotation closest to a test applies, with all of its options.
+ * <p>The annotation closest to a test applies, with all of its options. For clients that outlive a test class, such as
+ * Spring beans, use {@link MeridianExtension} instead.
  */
 @Target({ElementType.TYPE, ElementType.METHOD})
 @Retention(RetentionPolicy.RUNTIME)
 @Inherited
-@ExtendWith(MeridianExtension.class)
+@ExtendWith(MeridianTestResolver.class)
 public @interface MeridianTest {
     /** See {@link Options#regions}. */
     String[] regions() default {};
 
-    /** A path from the working directory; see {@link Options#seedFile}. */
+    /** See {@link Options#seedFile(String)}. */
     String seedFile() default "";
 
-    /** A path from the working directory; see {@link Options#identityFile}. */
+    /** See {@link Options#identityFile(String)}. */
     String identityFile() default "";
 
     /** See {@link Options#flags}. */

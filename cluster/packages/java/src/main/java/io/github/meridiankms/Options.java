@@ -3,15 +3,17 @@ package io.github.meridiankms;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** The options of a {@link Meridian} that is started without {@link MeridianTest}. */
+/** The options of a {@link MeridianExtension}, or of a {@link Meridian} that is started without JUnit. */
 public final class Options {
     private static final AtomicInteger STARTED = new AtomicInteger();
+    private static final OnceMap<Object, Meridian> JVM_HANDLES = new OnceMap<>();
 
     private final Map<String, Path> files = new TreeMap<>(); // by flag
     private List<String> regions = List.of();
@@ -29,17 +31,27 @@ public final class Options {
 
     /**
      * Creates the keys in this file at start-up. Unless an account is set, the test gets a private server and the keys'
-     * default owner, account 000000000000.
+     * default owner, account 000000000000. The tests of a {@link MeridianExtension} share that server.
      */
     public Options seedFile(Path file) {
         files.put("--seed-file", file);
         return this;
     }
 
+    /** Like {@link #seedFile(Path)}, for a path or a resource such as "classpath:keys.yaml". */
+    public Options seedFile(String location) {
+        return seedFile(Locations.resolve(location));
+    }
+
     /** Defines accounts, users and roles. */
     public Options identityFile(Path file) {
         files.put("--identity", file);
         return this;
+    }
+
+    /** Like {@link #identityFile(Path)}, for a path or a resource such as "classpath:identity.yaml". */
+    public Options identityFile(String location) {
+        return identityFile(Locations.resolve(location));
     }
 
     /** Passes further flags to {@code meridian serve}. */
@@ -75,6 +87,22 @@ public final class Options {
         }
         Server server = privateServer ? Server.start(arguments()) : sharedServer();
         return new Meridian(server, privateServer, account == null ? newAccount(testName) : account, null);
+    }
+
+    /** Returns a handle that is never closed. Equal options get the same one, unless they ask for a private server. */
+    Meridian forJvm() {
+        Object key = privateServer ? this : Arrays.asList(arguments(), account);
+        return JVM_HANDLES.get(key, this::start);
+    }
+
+    Options copy() {
+        Options copy = new Options();
+        copy.files.putAll(files);
+        copy.regions = regions;
+        copy.flags = flags;
+        copy.privateServer = privateServer;
+        copy.account = account;
+        return copy;
     }
 
     private Server sharedServer() {

@@ -1,10 +1,14 @@
 package io.github.meridiankms;
 
+import static java.util.stream.Collectors.joining;
+
 import java.time.Duration;
+import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.StringJoiner;
 
 /**
  * A fault rule for {@link Meridian#addRule}. Start from an effect, and narrow it down: {@code
@@ -80,7 +84,42 @@ public final class Rule {
         return with("region", List.of(regions));
     }
 
-    /** Stops after this many hits. */
+    /** Matches only requests that name this key ID, key ARN, alias name or alias ARN. */
+    public Rule key(String key) {
+        return with("key", key);
+    }
+
+    /** Matches this account instead of the test's, or with "*" all accounts. */
+    public Rule account(String account) {
+        return with("account", account);
+    }
+
+    /** Matches this caller in any account: the ARN of a user, role or session, or an access key ID. */
+    public Rule caller(String caller) {
+        return with("caller", caller);
+    }
+
+    /** Lets this many matching requests pass first. */
+    public Rule skip(int requests) {
+        return with("skip", requests);
+    }
+
+    /** Hits a random share of the matching requests, above 0 and at most 1. */
+    public Rule probability(double share) {
+        return with("probability", share);
+    }
+
+    /** Seeds the random choices. */
+    public Rule seed(long seed) {
+        return with("seed", seed);
+    }
+
+    /** Expires after this much real time. */
+    public Rule duration(Duration duration) {
+        return with("for", duration);
+    }
+
+    /** Stops after this many hits. A count of 0 means no limit, which is the default. */
     public Rule count(int hits) {
         return with("count", hits);
     }
@@ -90,7 +129,7 @@ public final class Rule {
         return with("attempts", attempts.name().toLowerCase(Locale.ROOT));
     }
 
-    /** Sets any field of the control API's rule, such as "key" or "skip". The account "*" matches all. */
+    /** Sets any field of the control API's rule, such as "message" or "after". */
     public Rule with(String field, Object value) {
         Map<String, Object> changed = new LinkedHashMap<>(fields);
         changed.put(field, value);
@@ -100,6 +139,31 @@ public final class Rule {
     /** Allows the rule to match no request, which otherwise fails the test. */
     public Rule optional() {
         return new Rule(fields, true);
+    }
+
+    /** Returns text such as "throttle (operation Encrypt or Decrypt, count 2)". */
+    @Override
+    public String toString() {
+        StringJoiner details = new StringJoiner(", ", " (", ")").setEmptyValue("");
+        fields.forEach((name, value) -> {
+            if (!name.equals("effect")) {
+                details.add(name + " " + describe(value));
+            }
+        });
+        if (optional) {
+            details.add("optional");
+        }
+        return fields.get("effect") + details.toString();
+    }
+
+    private static String describe(Object value) {
+        if (value instanceof Collection<?> alternatives) {
+            return alternatives.stream().map(String::valueOf).collect(joining(" or "));
+        }
+        if (value instanceof Duration duration) {
+            return duration.toString().replace("PT", "").toLowerCase(Locale.ROOT);
+        }
+        return String.valueOf(value);
     }
 
     /** Returns the body of the request that adds the rule for a test with this account. */

@@ -3,17 +3,21 @@ package io.github.meridiankms;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Iterator;
 import java.util.List;
-import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** A Meridian server. The process is null if the server is the one at MERIDIAN_ENDPOINT. */
 record Server(String endpoint, String accessCode, Process process) {
-    private static final Map<List<String>, Server> SHARED = new ConcurrentHashMap<>();
+    private static final OnceMap<List<String>, Server> SHARED = new OnceMap<>();
+    // How long a server whose start is abandoned gets to remove its temporary files.
+    private static final Duration KILL_DELAY = Duration.ofSeconds(3);
 
     /** Returns the server at MERIDIAN_ENDPOINT, or null if that is not set. */
     static Server attach() {
@@ -28,9 +32,12 @@ record Server(String endpoint, String accessCode, Process process) {
         return new Server(endpoint, System.getenv().getOrDefault("MERIDIAN_ACCESS_CODE", ""), null);
     }
 
-    /** Returns the JVM's one server with these flags, which starts at first use. */
+    /**
+     * Returns the JVM's one server with these flags, which starts at first use. One that has died is not replaced,
+     * because existing clients have its endpoint, and its keys are gone.
+     */
     static Server shared(List<String> flags) {
-        return SHARED.computeIfAbsent(flags, Server::start);
+        return SHARED.get(flags, () -> start(flags));
     }
 
     /** Runs a server on a free port, until {@link #stop} or the end of the JVM. */
@@ -41,15 +48,46 @@ record Server(String endpoint, String accessCode, Process process) {
         // As one argument, this could become the value of the last flag, and awaitReady would never return.
         command.addAll(List.of("-o", "json"));
         try {
-            Process process =
-                    new ProcessBuilder(command).redirectErrorStream(true).start();
-            Json ready = awaitReady(process, flags);
-            // Only flags, such as an identity file, can close the control API.
-            String accessCode = flags.isEmpty() ? "" : readAccessCode(ready);
-            return new Server(ready.get("endpoint").text(), accessCode, process);
+            return connect(new ProcessBuilder(command).redirectErrorStream(true).start(), flags);
         } catch (IOException e) {
             throw new MeridianException("cannot run the meridian binary", e);
         }
+    }
+
+    /** Waits until a new process is ready, or else ends it. */
+    private static Server connect(Process process, List<String> flags) {
+        FutureTask<Server> startup = new FutureTask<>(() -> {
+            Json ready = awaitReady(process);
+            // Only flags, such as an identity file, can close the control API.
+            String accessCode = flags.isEmpty() ? "" : readAccessCode(ready);
+            return new Server(ready.get("endpoint").text(), accessCode, process);
+        });
+        startDaemon("meridian-start", startup); // a thread that reads from a pipe ignores interrupts
+        try {
+            return startup.get();
+        } catch (InterruptedException e) {
+            abandon(process);
+            throw new MeridianException("stopped waiting for the server to start", e);
+        } catch (ExecutionException e) {
+            abandon(process);
+            String message = "meridian serve did not start with the flags " + flags + ":\n";
+            throw new MeridianException(message + e.getCause().getMessage(), 0);
+        }
+    }
+
+    private static void abandon(Process process) {
+        process.toHandle().destroy();
+        process.onExit()
+                .completeOnTimeout(process, KILL_DELAY.toMillis(), TimeUnit.MILLISECONDS)
+                .join();
+        process.toHandle().destroyForcibly();
+        process.onExit().join();
+    }
+
+    private static void startDaemon(String name, Runnable task) {
+        Thread thread = new Thread(task, name);
+        thread.setDaemon(true);
+        thread.start();
     }
 
     private static String readAccessCode(Json ready) throws IOException {
@@ -61,26 +99,23 @@ record Server(String endpoint, String accessCode, Process process) {
     }
 
     /** Returns the JSON object that a ready server prints. Its log goes to System.err, for test runners to capture. */
-    private static Json awaitReady(Process process, List<String> flags) {
+    private static Json awaitReady(Process process) throws IOException {
         Iterator<String> output = process.inputReader(UTF_8).lines().iterator();
         List<String> lines = new ArrayList<>();
         while (!lines.contains("}")) {
             if (!output.hasNext()) {
-                String message = "meridian serve did not start with the flags " + flags + ":\n";
-                throw new MeridianException(message + String.join("\n", lines), 0);
+                throw new IOException(String.join("\n", lines));
             }
             lines.add(output.next());
         }
         int start = lines.indexOf("{");
         lines.subList(0, start).forEach(System.err::println);
-        Thread forwarder = new Thread(() -> output.forEachRemaining(System.err::println), "meridian-log");
-        forwarder.setDaemon(true);
-        forwarder.start();
+        startDaemon("meridian-log", () -> output.forEachRemaining(System.err::println));
         return Json.parse(String.join("\n", lines.subList(start, lines.size())));
     }
 
     ControlApi api() {
-        return new ControlApi(endpoint + "/_meridian/v1", accessCode);
+        return new ControlApi(endpoint + "/_meridian/v1", accessCode, process);
     }
 
     /** Returns the names of the Regions that have started. */

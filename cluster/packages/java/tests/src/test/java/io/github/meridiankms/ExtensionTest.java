@@ -28,7 +28,7 @@ import software.amazon.awssdk.services.kms.model.KmsException;
 /** Runs sample classes, in parallel with each other, and checks their outcomes. */
 class ExtensionTest {
     /** Requires a number of passing tests, and returns the errors of the others. */
-    private static List<Throwable> run(int passing, Class<?>... samples) {
+    static List<Throwable> run(int passing, Class<?>... samples) {
         var request = LauncherDiscoveryRequestBuilder.request()
                 .configurationParameter("junit.jupiter.execution.parallel.enabled", "true")
                 .configurationParameter("junit.jupiter.execution.parallel.mode.classes.default", "concurrent")

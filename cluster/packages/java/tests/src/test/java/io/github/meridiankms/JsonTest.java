@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.math.BigDecimal;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
@@ -28,6 +29,12 @@ class JsonTest {
     }
 
     @Test
+    void readsEveryEscapeAndSpace() {
+        Json json = Json.parse(" {\t\"a\" : [ ] ,\r\n\"b\":\"\\/\\b\\f\\r\\t\\ud83d\\uDE00\", \"c\": false } ");
+        assertEquals(Map.of("a", List.of(), "b", "/\b\f\r\t\ud83d\ude00", "c", false), json.value());
+    }
+
+    @Test
     void readsLongStrings() {
         String text = "a\"".repeat(100_000);
         assertEquals(text, Json.parse(new Json(text).toString()).text());
@@ -46,7 +53,13 @@ class JsonTest {
 
     @Test
     void rejectsOtherText() {
-        for (String text : List.of("", "<html>", "Not Found", "{\"a\": [1", "\"open")) {
+        List<String> texts = new ArrayList<>(List.of("", "Not Found", "[1 2]", "\"\n\"", "[".repeat(100_000)));
+        String words = """
+            <html> {"a":[1 "open [1,] [,1] [1:2] [1} {"a"1} {"a",1} {"a":1,} {1:2} {"a":1"b":2} {}{} 1,
+            01 +1 1. .5 1e - 1e99999999999 tru nulls "\\x" "\\0" "\\u12" "\\u+123"
+            """;
+        texts.addAll(List.of(words.split("\\s")));
+        for (String text : texts) {
             assertThrows(IllegalArgumentException.class, () -> Json.parse(text), text);
         }
     }

@@ -27,10 +27,11 @@ class ProcessTest {
     static final class Child {
         private Child() {}
 
-        public static void main(String[] regions) throws IOException {
+        public static void main(String[] regions) throws Exception {
             try (Meridian meridian = Meridian.options().regions(regions).start()) {
                 System.out.println(meridian.setup(() -> meridian.endpoint() + " " + meridian.account()));
-                System.in.readAllBytes();
+                meridian.setup(System.out::flush);
+                meridian.callSetup(System.in::readAllBytes);
             }
         }
     }
@@ -117,7 +118,9 @@ class ProcessTest {
             String url = "http://127.0.0.1:" + explore.getAddress().getPort();
             var variables = Map.of("MERIDIAN_ENDPOINT", running.endpoint(), "MERIDIAN_EXPLORE_URL", url);
             String account = output(child(), variables).split(" ")[1];
-            assertEquals(List.of("POST /setup/begin?account=" + account, "POST /setup/end?account=" + account), marks);
+            String begin = "POST /setup/begin?account=" + account;
+            String end = "POST /setup/end?account=" + account;
+            assertEquals(List.of(begin, end, begin, end, begin, end), marks);
         } finally {
             explore.stop(0);
         }

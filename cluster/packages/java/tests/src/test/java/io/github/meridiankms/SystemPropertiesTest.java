@@ -10,6 +10,11 @@ import java.util.Properties;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInstance;
+import org.junit.jupiter.api.extension.BeforeAllCallback;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.RegisterExtension;
 import software.amazon.awssdk.core.interceptor.Context;
 import software.amazon.awssdk.core.interceptor.ExecutionAttributes;
 import software.amazon.awssdk.core.interceptor.ExecutionInterceptor;
@@ -88,6 +93,40 @@ class SystemPropertiesTest {
             }
             assertEquals(between, sdkProperties());
         }
+        assertEquals(before, sdkProperties());
+    }
+
+    /** Like Spring's extension, this one is registered before those in fields. */
+    static final class EarlierExtension implements BeforeAllCallback {
+        @Override
+        public void beforeAll(ExtensionContext context) {
+            assertEquals("eu-west-1", System.getProperty("aws.region"));
+        }
+    }
+
+    @ExtendWith(EarlierExtension.class)
+    static class Redirected {
+        @RegisterExtension
+        static final MeridianExtension MERIDIAN =
+                MeridianExtension.of(Meridian.options()).withSystemProperties("eu-west-1");
+
+        private final String endpointInConstructor = System.getProperty("aws.endpointUrl");
+
+        @Test
+        void hasProperties(Meridian meridian) {
+            assertEquals(meridian.endpoint(), endpointInConstructor);
+            assertEquals(meridian.account(), System.getProperty("aws.accessKeyId"));
+        }
+    }
+
+    @TestInstance(TestInstance.Lifecycle.PER_CLASS)
+    static class RedirectedPerClass extends Redirected {}
+
+    @Test
+    void extensionRedirectsBeforeAnyClientIsBuilt() {
+        Map<Object, Object> before = sdkProperties();
+        assertEquals(List.of(), ExtensionTest.run(1, Redirected.class));
+        assertEquals(List.of(), ExtensionTest.run(1, RedirectedPerClass.class));
         assertEquals(before, sdkProperties());
     }
 

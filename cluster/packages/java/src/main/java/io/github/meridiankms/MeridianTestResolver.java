@@ -1,0 +1,49 @@
+package io.github.meridiankms;
+
+import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.ParameterContext;
+import org.junit.jupiter.api.extension.ParameterResolver;
+import org.junit.platform.commons.support.AnnotationSupport;
+
+/** The JUnit Jupiter extension behind {@link MeridianTest}. */
+final class MeridianTestResolver implements ParameterResolver {
+    @Override
+    public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
+        return parameter.getParameter().getType() == Meridian.class;
+    }
+
+    @Override
+    public Meridian resolveParameter(ParameterContext parameter, ExtensionContext context) {
+        Scope.checkParameter(parameter);
+        ExtensionContext.Store store = context.getStore(ExtensionContext.Namespace.create(MeridianTest.class));
+        Scope closest = store.get(Scope.class, Scope.class); // falls back to the enclosing contexts
+        if (closest != null && closest.isOwnedBy(context)) {
+            return closest.meridian();
+        }
+        MeridianTest annotation = closestAnnotation(context);
+        boolean inherits = closest != null && closestAnnotation(closest.owner()).equals(annotation);
+        Meridian meridian =
+                inherits ? closest.meridian().child() : options(annotation).start(context.getUniqueId());
+        store.put(Scope.class, new Scope(meridian, context));
+        return meridian;
+    }
+
+    private static MeridianTest closestAnnotation(ExtensionContext context) {
+        return AnnotationSupport.findAnnotation(context.getElement(), MeridianTest.class)
+                .orElseGet(() -> closestAnnotation(context.getParent().orElseThrow()));
+    }
+
+    private static Options options(MeridianTest annotation) {
+        Options options = new Options().regions(annotation.regions()).flags(annotation.flags());
+        if (!annotation.seedFile().isEmpty()) {
+            options.seedFile(annotation.seedFile());
+        }
+        if (!annotation.identityFile().isEmpty()) {
+            options.identityFile(annotation.identityFile());
+        }
+        if (!annotation.account().isEmpty()) {
+            options.account(annotation.account());
+        }
+        return options.privateServer(annotation.privateServer());
+    }
+}

@@ -13,6 +13,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
+# For `meridian version -o json`, since the build context has no .git.
+ARG MERIDIAN_COMMIT
 RUN scripts/dist.sh /out
 
 FROM ${BASE_IMAGE} AS tools

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Builds DIR/meridian reproducibly for distribution, with its licence notices, and prints its system,
 # such as linux-amd64. GOOS and GOARCH select the system. make, pip and npm all build with this script.
+# MERIDIAN_COMMIT names the commit of a source tree that has no .git.
 #
 #   dist.sh DIR [VERSION]
 set -eu
@@ -15,10 +16,17 @@ cd "$(dirname "$0")/.."
 version=${2:-$(scripts/version.sh)}
 system=$("$go" env GOOS)-$("$go" env GOARCH)
 
+# Go's own VCS information would count the untracked files that package managers leave as changes.
+commit=${MERIDIAN_COMMIT:-}
+if [ -z "$commit" ] && [ -e .git ]; then
+  commit=$(git describe --always --dirty --abbrev=40 --exclude '*' || true)
+fi
+ldflags="-s -w -buildid= -X main.version=$version -X github.com/meridian-kms/meridian/cluster/cli.commit=$commit"
+
 export CGO_ENABLED=0 GOWORK=off
 GOFLAGS=$(MERIDIAN_DEBUG_BUILD='' scripts/goflags.sh)
 export GOFLAGS
-"$go" build -buildvcs=false -ldflags "-s -w -buildid= -X main.version=$version" -o "$dir/meridian" ./cmd/meridian
+"$go" build -buildvcs=false -ldflags "$ldflags" -o "$dir/meridian" ./cmd/meridian
 scripts/unpatched.sh "$dir/meridian"
 GOOS='' GOARCH='' "$go" run ./scripts/notices -system "$system" -o "$dir" ./cmd/meridian
 echo "$system"

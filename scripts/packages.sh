@@ -35,6 +35,8 @@ if scripts/tools/install.sh java; then
   scripts/tools/mvn.sh --quiet --file cluster/packages/java package
   name=meridian-kms-$(scripts/version.sh)
   cp "bin/java/$name.jar" "$out/$name-$system.jar"
+  mkdir -p "$out/sources" # not beside the jar, which users select with *.jar
+  cp "bin/java/$name-sources.jar" "$out/sources"
 else
   scripts/skip.sh "the jar" "needs JDK 17 and Maven"
 fi

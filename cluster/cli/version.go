@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"runtime/debug"
 
@@ -9,6 +10,9 @@ import (
 
 // version is the version that the linker set; see Main.
 var version = ""
+
+// commit is set by the linker in scripts/dist.sh, whose builds lack Go's own VCS information.
+var commit = ""
 
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
@@ -22,7 +26,14 @@ func (a *app) versionCommand() *cobra.Command {
 }
 
 func (a *app) printVersion() error {
-	return a.show(map[string]string{"version": buildVersion()}, fmt.Sprintln("meridian", buildVersion()))
+	fields := map[string]string{"version": buildVersion(), "commit": buildCommit()}
+	return a.show(fields, fmt.Sprintln("meridian", buildVersion()))
+}
+
+// buildCommit returns the Git commit of the source, followed by "-dirty" if that had uncommitted changes.
+func buildCommit() string {
+	revision, dirty := vcsRevision()
+	return cmp.Or(commit, revision+dirty, "unknown")
 }
 
 // buildVersion returns the version set by the linker, falling back to the VCS revision and then the
@@ -31,24 +42,28 @@ func buildVersion() string {
 	if version != "" {
 		return version
 	}
+	if revision, dirty := vcsRevision(); revision != "" {
+		return revision[:min(len(revision), 12)] + dirty
+	}
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" { // set by `go install`
+		return info.Main.Version
+	}
+	return "unknown"
+}
+
+// vcsRevision returns the commit that the go command recorded, if any, and the suffix "-dirty" or "".
+func vcsRevision() (revision, dirty string) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "unknown"
+		return "", ""
 	}
-	revision, dirty := "", ""
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":
-			revision = s.Value[:min(len(s.Value), 12)]
+			revision = s.Value
 		case s.Key == "vcs.modified" && s.Value == "true":
 			dirty = "-dirty"
 		}
 	}
-	switch {
-	case revision != "":
-		return revision + dirty
-	case info.Main.Version != "": // set by `go install`
-		return info.Main.Version
-	}
-	return "unknown"
+	return revision, dirty
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the Java part of run.sh: the example, the library's tests and a chaos test, in directories outside the
+# Runs the Java part of run.sh: the examples, the library's tests and a chaos test, in directories outside the
 # checkout. It installs the library first from a clone of REPOSITORY, and then from the jar in bin/packages.
 #
 #   java.sh REPOSITORY
@@ -12,9 +12,8 @@ fail() {
   exit 1
 }
 
-# Old SDKs ignore AWS_ENDPOINT_URL, so only a network without a route to AWS makes a mistake in a test harmless.
-isolated=(unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh)
-if ! "$root/scripts/tools/install.sh" java || ! "${isolated[@]}" true; then
+isolated=$root/scripts/tools/loopback.sh
+if ! "$root/scripts/tools/install.sh" java || ! "$isolated" true; then
   exec "$root/scripts/skip.sh" "the Java examples" "needs JDK 17, Maven, iproute2 and network namespaces"
 fi
 
@@ -30,7 +29,7 @@ version=$("$root/scripts/version.sh")
 compile() { "${mvn[@]}" --quiet test -Dgroups=nothing "$@"; }
 
 # run_tests ARGUMENT... runs the compiled tests without a network.
-run_tests() { "${isolated[@]}" "${mvn[@]}" --offline surefire:test -DfailIfNoTests "$@"; }
+run_tests() { "$isolated" "${mvn[@]}" --offline surefire:test -DfailIfNoTests "$@"; }
 
 # copy_project SOURCE NAME copies a Maven project, without any build output, and changes to the copy.
 copy_project() {
@@ -41,8 +40,11 @@ copy_project() {
 echo "==> mvn install, in a clone"
 rm -rf "$installed"
 git clone --quiet "$1" "$dir/clone"
-"${mvn[@]}" --quiet --file "$dir/clone/cluster/packages/java" install
-cmp "$installed/meridian-kms/$version/meridian-kms-$version.jar" "$root"/bin/packages/*.jar # it is reproducible
+# The clone has a commit of its own. With the checkout's, its jar must equal the one in bin/packages.
+MERIDIAN_COMMIT=$(git -C "$root" describe --always --dirty --abbrev=40 --exclude '*') \
+  "${mvn[@]}" --quiet --file "$dir/clone/cluster/packages/java" install
+cmp "$installed/meridian-kms/$version/meridian-kms-$version.jar" "$root"/bin/packages/*.jar
+cmp "$installed/meridian-kms/$version/meridian-kms-$version-sources.jar" "$root"/bin/packages/sources/*.jar
 copy_project "$examples/java" example
 compile
 run_tests -Dtest=OrdersTest
@@ -60,7 +62,7 @@ grep -q 'Go standard library' "$dir/META-INF/THIRD_PARTY_NOTICES"
 
 echo "==> the recipes without their handling"
 sed -i -E 's,^( *).*// without handling: (.*),\1\2,' src/test/java/RecipesTest.java
-output=$("${isolated[@]}" "${mvn[@]}" --offline test -Dtest=RecipesTest 2>&1) || true
+output=$("$isolated" "${mvn[@]}" --offline test -Dtest=RecipesTest 2>&1) || true
 for failure in 'survivesRegionOutage.*KmsInternal' 'retriesAfterThrottling.*exceeded the rate' \
   'survivesLostCreateKeyResponse.*the retry created a second key' 'waitsForReplica.*(NotFound|KmsInvalidState)'; do
   if ! grep -Eq "RecipesTest.$failure" <<<"$output"; then
@@ -72,8 +74,14 @@ done
 echo "==> meridian chaos -- java Worker"
 "${mvn[@]}" --quiet org.codehaus.mojo:exec-maven-plugin:3.6.4:exec \
   -Dexec.executable=echo -Dexec.args=%classpath -Dexec.outputFile=classpath
-"${isolated[@]}" "$meridian" chaos --seed 1 --for 10s --seed-file "$examples/chaos/keys.yaml" --survive-outage us-east-1 \
+"$isolated" "$meridian" chaos --seed 1 --for 10s --seed-file "$examples/chaos/keys.yaml" --survive-outage us-east-1 \
   --hang-limit 15s -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$(cat classpath)" Worker
+
+echo "==> the Spring Boot example"
+copy_project "$examples/spring" spring
+compile
+run_tests | tee log
+[ "$(grep -c ':: Spring Boot ::' log)" = 1 ] || fail "the test classes must share one Spring context"
 
 for versions in current old; do
   echo "==> the library's tests, with $versions versions of JUnit and the SDKs"

@@ -44,12 +44,16 @@ without_go() {
   PATH=$dir/no-go:$PATH "$@"
 }
 
-# check_installed BINARY DIR checks an installed binary's version, that DIR has its licences, and that
-# the build is reproducible: all installations must have the same binary.
+# check_installed BINARY DIR SOURCE checks an installed binary's version and commit, that DIR has its licences,
+# and that the build is reproducible: all installations of one commit must have the same binary.
 check_installed() {
+  local repository=$root commit
   [ "$("$1" version)" = "meridian $("$root/scripts/version.sh")" ] || fail "$1 has the wrong version"
-  [ -e "$dir/first-binary" ] || cp "$1" "$dir/first-binary"
-  cmp "$1" "$dir/first-binary"
+  [[ $3 != git+* ]] || repository=$dir/repository
+  commit=$(git -C "$repository" rev-parse HEAD)
+  [[ $("$1" version -o json) == *"\"commit\": \"$commit"* ]] || fail "$1 does not name the commit $commit"
+  [ -e "$dir/binary-$commit" ] || cp "$1" "$dir/binary-$commit"
+  cmp "$1" "$dir/binary-$commit"
   cmp "$2/LICENSE" "$root/LICENSE"
   grep -q 'Go standard library' "$2/THIRD_PARTY_NOTICES"
 }
@@ -61,7 +65,7 @@ pip_install() {
   mkdir "$dir/$1" && cd "$dir/$1"
   "$python" -m venv --without-pip --system-site-packages venv
   venv/bin/python -m pip install --quiet --no-index --no-build-isolation "$2"
-  check_installed venv/bin/meridian venv/lib/*/site-packages/meridian_kms-*.dist-info/licenses
+  check_installed venv/bin/meridian venv/lib/*/site-packages/meridian_kms-*.dist-info/licenses "$2"
   cp "$examples/python/test_orders.py" .
   venv/bin/python -m pytest -q test_orders.py
 }
@@ -73,7 +77,7 @@ npm_install() {
   mkdir "$dir/npm/$1" && cd "$dir/npm/$1"
   echo '{"private": true}' >package.json
   npm install --no-audit --no-fund --loglevel error "$2"
-  check_installed node_modules/.bin/meridian node_modules/meridian-kms/bin/npm
+  check_installed node_modules/.bin/meridian node_modules/meridian-kms/bin/npm "$2"
   cp "$examples/node/orders.test.mjs" .
   node --test --test-reporter=spec orders.test.mjs
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the programs of a release, unchanged, against today's binary and libraries: its Go, Python and
-# Node.js examples and recipes, the tests in its README, and the tests of its Python and Node.js packages.
+# Runs the programs of a release, unchanged, against today's binary and libraries: its examples and recipes
+# in all four languages, the tests in its README, and the tests of its Python, Node.js and Java packages.
 # A test may fail only if corrected.txt lists it for that release.
 #
 #   programs.sh BINARY COMMIT
@@ -17,7 +17,7 @@ dir=$(mktemp -d)
 mkdir -p "$root/bin"
 in_module=$(mktemp -d "$root/bin/_release.XXXXXX")
 trap 'rm -rf "$dir" "$in_module"' EXIT
-git -C "$root" archive "$release" README.md cluster/examples cluster/packages/{python,node}/tests | tar -x -C "$dir"
+git -C "$root" archive "$release" README.md cluster/examples cluster/packages/{python,node,java}/tests | tar -x -C "$dir"
 git -C "$root" archive "$release" docs cluster/examples | tar -x -C "$in_module"
 examples=$dir/cluster/examples
 packages=$dir/cluster/packages
@@ -93,5 +93,38 @@ if modules=$("$root/scripts/tools/install.sh" node); then
   check Node.js 's/^not ok [0-9]+ - //p' node --test --test-reporter=tap ./*.test.mjs recipes/*.mjs tests/*.mjs
 else
   "$root/scripts/skip.sh" "the last release's Node.js programs" "needs npm, and the AWS SDK from its registry"
+fi
+
+loopback=$root/scripts/tools/loopback.sh
+mvn=("$root/scripts/tools/mvn.sh" -Dmeridian.cache="$dir/cache")
+
+# maven_test ARGUMENT... compiles a project and downloads what it needs, by selecting a tag that no test has.
+# It then runs the tests without a network.
+maven_test() {
+  "${mvn[@]}" --quiet test -Dgroups=nothing "$@" &&
+    "$loopback" "${mvn[@]}" --offline surefire:test -DfailIfNoTests "$@"
+}
+
+if "$root/scripts/tools/install.sh" java && "$loopback" true; then
+  unset MERIDIAN_IMAGE
+  export AWS_EC2_METADATA_DISABLED=true
+  # Install the library with the binary where bundle.sh would put it, without building that again.
+  cd "$packages/java"
+  cp -r "$root"/cluster/packages/java/{pom.xml,src} .
+  bundled=$dir/bin/java/classes/meridian-bin/$(go env GOOS)-$(go env GOARCH)
+  mkdir -p "$bundled"
+  cp "$binary" "$bundled/meridian"
+  echo today >"$bundled/checksum"
+  "${mvn[@]}" --quiet install -Dexec.skip
+
+  version=$("$root/scripts/version.sh")
+  sed -i "/<artifactId>meridian-kms</{n;s/>.*</>$version</;}" "$examples/java/pom.xml" tests/pom.xml
+  cp -r tests old-tests # each profile needs its own build directory
+  failures='s/^.*ERROR.* ([^ (]+)(\(.*)? -- Time elapsed.*<<< (FAILURE|ERROR)!.*/\1/p'
+  check "Java example" "$failures" maven_test --file "$examples/java"
+  check Java "$failures" maven_test --file tests
+  check "Java (old SDKs)" "$failures" maven_test --file old-tests --activate-profiles old
+else
+  "$root/scripts/skip.sh" "the last release's Java programs" "needs JDK 17, Maven, iproute2 and network namespaces"
 fi
 exit $status

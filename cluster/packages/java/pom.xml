@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.meridian-kms</groupId>
   <artifactId>meridian-kms</artifactId>
-  <version>1.0.0</version> <!-- bundle.sh checks that it equals the one in package.json -->
+  <version>1.1.0</version> <!-- bundle.sh checks that it equals the one in package.json -->
   <description>A local multi-Region AWS KMS emulator for tests</description>
 
   <properties>
@@ -47,6 +47,15 @@
         <configuration>
           <compilerArgument>-Xlint:all</compilerArgument> <!-- CI sets maven.compiler.failOnWarning -->
         </configuration>
+      </plugin>
+      <plugin>
+        <artifactId>maven-source-plugin</artifactId>
+        <version>3.3.1</version>
+        <executions>
+          <execution>
+            <goals><goal>jar-no-fork</goal></goals>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <groupId>org.codehaus.mojo</groupId>

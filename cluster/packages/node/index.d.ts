@@ -28,7 +28,7 @@ export interface RuleOptions {
   key?: string;
   /** The number of matching requests to let through first. */
   skip?: number;
-  /** The number of requests to affect. Default: unlimited. */
+  /** The number of requests to affect. 0, the default, means no limit. */
   count?: number;
   /** The real time after which the rule expires. Default: never. */
   duration?: Duration;

@@ -29,7 +29,7 @@
         <junit.version>5.10.2</junit.version>
         <sdk.version>2.28.0</sdk.version> <!-- the last one that ignores aws.endpointUrl -->
         <hidden.jar>none:none</hidden.jar>
-        <excluded.tests>SystemPropertiesTest, HandleTest, JsonTest, ProcessTest</excluded.tests>
+        <excluded.tests>SystemPropertiesTest, ControlsTest, HandleTest, JsonTest, ProcessTest, ServerTest</excluded.tests>
       </properties>
     </profile>
   </profiles>
@@ -50,7 +50,7 @@
     <dependency>
       <groupId>io.github.meridian-kms</groupId>
       <artifactId>meridian-kms</artifactId>
-      <version>1.0.0</version>
+      <version>1.1.0</version>
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>

@@ -70,7 +70,8 @@ class Controls:
     ) -> Rule:
         """Add a fault rule for this account, for one caller, or with account="*" for all accounts.
 
-        The rule expires after `duration`. The test fails if the rule matches no request, unless it is optional.
+        A `count` of 0 means no limit. The rule expires after `duration`.
+        The test fails if the rule matches no request, unless it is optional.
         """
         if not account and not caller:
             account = self.account

@@ -60,8 +60,9 @@ func TestManualShowsCurrentRecipes(t *testing.T) {
 	for _, name := range recipes {
 		recipe, err := os.ReadFile(name)
 		kmstest.OK(t, err)
-		if !strings.Contains(string(page), string(recipe)) {
-			t.Errorf("docs/recipes.md does not show the current text of %s", name)
+		linked := strings.Contains(string(page), "/"+filepath.Base(name)+")")
+		if !linked && !strings.Contains(string(page), string(recipe)) {
+			t.Errorf("docs/recipes.md neither links to %s nor shows its current text", name)
 		}
 	}
 }

@@ -20,6 +20,7 @@ func Decide(env Env, l *MemberState, c Command) ([]Event, error) {
 	if err != nil {
 		return nil, err
 	}
+	d.confirmGone()
 	if len(d.events) > 0 {
 		d.advanceStatus(l)
 	}

@@ -135,3 +135,20 @@ func TestGenerationsAreUniquePerLife(t *testing.T) {
 		}
 	}
 }
+
+// A recovering Region may decline a replica only if it cannot have accepted it before it lost its log.
+func TestRecoveringRegionDeclinesOnlyNewReplicas(t *testing.T) {
+	for life, want := range map[uint64]State{1: Creating, 2: Deleted} {
+		s := newFixture(t)
+		s.run(`A create m1
+			A replicate B
+			A fence B
+			reborn B
+			A -> B record`)
+		s.apply("A", Replicate{To: "B", Life: life})
+		s.run("A -> B record refuse")
+		if b := s.local("B"); !b.Suspended || b.State != want {
+			t.Errorf("added in life %d: B is %v and suspended: %t, want %v and suspended", life, b.State, b.Suspended, want)
+		}
+	}
+}

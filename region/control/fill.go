@@ -10,7 +10,7 @@ import (
 
 // Fill populates s from the key engine's inspection of a key.
 func (s *KeyState) Fill(i *keyengine.Inspection) {
-	// A rebuilt Region that hears of a key from which it was fenced notes the recovery, but stores no key record.
+	// Up to release 17b5f415, a rebuilt Region could suspend a key without storing its key record.
 	s.Known = !i.Local.Shared.Version.IsZero()
 	s.Shared, s.Own = sharedState(&i.Local.Shared), ownState(s.Region, i)
 }

@@ -72,7 +72,7 @@ const (
 // [Checker.LivenessViolations].
 const (
 	// NothingStuck requires that no primary or replica key remains Updating, Creating, or suspended
-	// for recovery after a restore.
+	// for recovery after a restore, and that no obligation to send an update stays open.
 	NothingStuck Invariant = "NothingStuck"
 	// TokenNotLost requires that a key that still exists in any Region eventually has exactly one
 	// primary.

@@ -20,7 +20,8 @@ func (c *Checker) LivenessViolations() []Finding {
 	// A Region that an operator declared lost can return, and must then converge.
 	const includeLostRegions = true
 	if !c.someLive(includeLostRegions) { // the key exists nowhere
-		return nil
+		c.checkObligations()
+		return c.findings
 	}
 	if len(primaries) != 1 { // the primary role passes between Regions like a token
 		text := fmt.Sprintf("the key exists but has %d primaries instead of one", len(primaries))
@@ -42,6 +43,7 @@ func (c *Checker) LivenessViolations() []Finding {
 			c.fail(OrphansSalvaged, m, "the deleted replica still holds unsalvaged key material")
 		}
 	}
+	c.checkObligations()
 	// A rotation is in progress if a client has requested one, or if generated key material awaits activation.
 	// Imported (External) material can stay pending for as long as the client likes. A rotation can also have a
 	// configured minimum duration, and waiting for that to pass is not a lack of progress.
@@ -53,6 +55,19 @@ func (c *Checker) LivenessViolations() []Finding {
 			short(primary.Shared.Pending))
 	}
 	return c.findings
+}
+
+// checkObligations checks that no Region has anything left to send, and that no Region without the key is
+// still recovering it.
+func (c *Checker) checkObligations() {
+	for _, m := range c.members {
+		if m.local.Suspended && !m.local.Live() {
+			c.fail(NothingStuck, m, "the key does not exist, but is still suspended")
+		}
+		for _, o := range family.Obligations(m.region, &m.local) {
+			c.fail(NothingStuck, m, "replication to %s is still pending", o.To)
+		}
+	}
 }
 
 // checkConverged checks that a live copy of the key has caught up with the primary's state p.

@@ -151,6 +151,11 @@ func TestReturnAfterDeletion(t *testing.T) {
 	if !family.IsPrimary("B", b) || b.State != family.Enabled || b.Shared.Current != material(1) || !s.locals["A"].Shared.Lists("B", b.Inc) {
 		t.Errorf("B is %v and encrypts with %v", b.State, b.Shared.Current)
 	}
+	if found := s.checker.LivenessViolations(); len(found) != 1 || found[0].Invariant != protocol.NothingStuck {
+		t.Errorf("got %+v, want B's open obligation to C", found)
+	}
+	s.send("B", "C")
+	s.send("C", "B")
 	if found := s.checker.LivenessViolations(); len(found) > 0 {
 		t.Errorf("%+v", found)
 	}

@@ -153,6 +153,11 @@ func TestCheckers(t *testing.T) {
 	creating.Answer.State = "Creating"
 	recovered := quiet(historyOf(creating))
 	recovered.Marks = append(recovered.Marks, history.Mark{Kind: history.KindRecover, Place: us, At: 1, Until: 2})
+	enabledAt := func(at int64) *history.History {
+		h := historyOf(member(eu, us, at), creating)
+		h.Marks = recovered.Marks
+		return h
+	}
 
 	for _, c := range []struct {
 		name  string
@@ -188,6 +193,8 @@ func TestCheckers(t *testing.T) {
 		{"primary handoff never completes", Converged, quiet(historyOf(updating)), "still Updating"},
 		{"replica is never completed", Converged, quiet(historyOf(creating)), "still Creating"},
 		{"recovery may have lost the only material", Converged, recovered, ""},
+		{"another Region had the material earlier", Converged, enabledAt(5), ""},
+		{"another Region still has the material", Converged, enabledAt(11), "although eu-west-1 can use it"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := c.judge(c.h)

@@ -30,6 +30,7 @@ func (a *analysis) checkConverged(f *family) {
 				absences = append(absences, r)
 			case r.ok() && r.Operation == "DescribeKey":
 				firstDescribe = cmp.Or(firstDescribe, r)
+				a.checkTransientState(f, r, stable)
 				a.compareMetadata(f, firstDescribe, r, quiet.Since)
 			case r.ok() && showsRotation(r):
 				firstRotationStatus = cmp.Or(firstRotationStatus, r)
@@ -69,13 +70,30 @@ func (a *analysis) nextChange(f *family, t int64) int64 {
 	return next
 }
 
-func (a *analysis) compareMetadata(f *family, first, r *request, since int64) {
-	// A key whose only material was lost with a Region's log cannot finish its creation.
+// checkTransientState checks that r, a DescribeKey in the stable interval, shows neither Updating nor Creating.
+// The exception is a key whose only material was lost with a Region's log. It cannot finish its creation, but then
+// no Region can use it.
+func (a *analysis) checkTransientState(f *family, r *request, stable interval) {
 	state := r.Answer.State
-	if state == "Updating" || (state == "Creating" && r.End < f.restored) {
-		a.report(converged, fmt.Sprintf("key %s is still %s in %s after the mark \"quiet\"", f.id, state, r.Region), r)
+	if state != "Updating" && state != "Creating" {
 		return
 	}
+	text := fmt.Sprintf("key %s is still %s in %s after the mark \"quiet\"", f.id, state, r.Region)
+	if state == "Updating" || r.End < f.restored {
+		a.report(converged, text, r)
+		return
+	}
+	for _, use := range f.requests {
+		isCurrent := use.Start >= stable.start && use.End < stable.end && use.strong()
+		showsUsable := use.Answer.State == "Enabled" || use.Operation == "Encrypt" || use.Operation == "Decrypt"
+		if isCurrent && use.ok() && showsUsable {
+			a.report(converged, text+", although "+use.Region+" can use it", r, use)
+			return
+		}
+	}
+}
+
+func (a *analysis) compareMetadata(f *family, first, r *request, since int64) {
 	x, y := first.Answer, r.Answer
 	property := ""
 	switch {

@@ -51,6 +51,10 @@ func (c *LagSchedule) Dues(
 	// delayed adds a sampled delay to changedAt. updateName selects the sample, so that repeated calls give
 	// the same update the same delay.
 	delayed := func(changedAt int64, class lagprofile.Class, updateName string) int64 {
+		isOffer := local.Shared.Writer != local.Shared.Primary
+		if class == lagprofile.Primary && !isOffer {
+			return changedAt + profile.AnnouncementDelay(link, ref.KeyID, updateName).Milliseconds()
+		}
 		return changedAt + profile.Delay(link, class, ref.KeyID, updateName).Milliseconds()
 	}
 	member := memberOf(local, to) // the peer's entry in the key record, or nil
@@ -60,9 +64,6 @@ func (c *LagSchedule) Dues(
 	// primary (Primary), or changes key material or other properties.
 	class := recordClass(self, local, member, status)
 	isNewReplica := class == lagprofile.Appearance
-	if class == lagprofile.Primary { // as at AWS, some steps of moving the primary take a shorter delay
-		class = handoffClass(profile, link, &local.Shared)
-	}
 	// Inc, the incarnation, is the version of the record that added a replica. A report with another Inc is
 	// not from the replica that the record lists.
 	peerVersionKnown := status != nil && member != nil && status.Inc == member.Inc
@@ -106,18 +107,6 @@ func recordClass(self string, l *family.MemberState, member *family.Member, stat
 		return lagprofile.Material
 	}
 	return lagprofile.Properties
-}
-
-// handoffClass returns the class of delay for key record r of a primary handoff. At AWS, both keys
-// show their new roles almost at once and then stay Updating for seconds. So in a profile where new
-// replicas appear faster than the primary moves, only the offer of the role takes the longer delay.
-func handoffClass(p *lagprofile.Profile, link lagprofile.Link, r *family.Record) lagprofile.Class {
-	isOffer := r.Writer != r.Primary
-	appearance := p.Dist(link, lagprofile.Appearance).Longest()
-	if isOffer || appearance == 0 || appearance >= p.Dist(link, lagprofile.Primary).Longest() {
-		return lagprofile.Primary
-	}
-	return lagprofile.Appearance
 }
 
 // isCreating reports whether, as far as the primary knows, member is a new replica that has not yet

@@ -25,6 +25,9 @@ func Profile(p *lagprofile.Profile) string {
 			}
 		}
 		list("all", p.Classes)
+		if p.Announcement.Longest() > 0 {
+			row("all\tannouncement\t%v", p.Announcement)
+		}
 		for _, r := range p.Links {
 			arrow := "->"
 			if r.Both {

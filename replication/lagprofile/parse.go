@@ -64,6 +64,7 @@ func Parse(text []byte) (Profile, error) {
 		"links": func(n *yaml.Node) {
 			r.List(n, "links", MaxLinks, func(n *yaml.Node) { p.Links = append(p.Links, r.rule(n)) })
 		},
+		"announcement": r.dist(&p.Announcement),
 	}
 	for c, field := range p.local() {
 		members[string(c)] = r.dist(field)

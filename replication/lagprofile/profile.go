@@ -72,6 +72,10 @@ type Profile struct {
 	Grants  Dist           `json:"grants,omitzero"`
 	Aliases Dist           `json:"aliases,omitzero"`
 
+	// Announcement is the delay of the key records that announce the start and the end of a primary handoff, if
+	// it is shorter than that of [Primary]. A delay of [Appearance] takes its place.
+	Announcement Dist `json:"announcement,omitzero"`
+
 	Rotation            Dist `json:"rotation,omitzero"`            // duration of an on-demand rotation
 	MRKRotation         Dist `json:"mrkRotation,omitzero"`         // replaces Rotation for multi-Region keys, if set
 	ImportedMRKRotation Dist `json:"importedMrkRotation,omitzero"` // replaces MRKRotation for imported material, if set
@@ -129,6 +133,20 @@ func (p *Profile) Delay(l Link, c Class, key, change string) time.Duration {
 		return 0
 	}
 	return d.At(hashUniform(p.Seed, l.From, l.To, string(c), key, change))
+}
+
+// AnnouncementDelay is like [Profile.Delay] for a key record that announces the start or the end of a primary
+// handoff. At AWS, both keys show their new roles almost at once and then stay Updating for seconds, so these
+// records can be faster than the offer of the role.
+func (p *Profile) AnnouncementDelay(l Link, key, change string) time.Duration {
+	d := p.Dist(l, Appearance)
+	if d.Longest() == 0 {
+		d = p.Announcement
+	}
+	if d.Longest() == 0 || d.Longest() >= p.Dist(l, Primary).Longest() {
+		return p.Delay(l, Primary, key, change)
+	}
+	return d.At(hashUniform(p.Seed, l.From, l.To, string(Appearance), key, change))
 }
 
 // LocalDelays returns the nonzero delay distributions that apply within a Region.
@@ -272,7 +290,7 @@ func (p *Profile) Validate() error {
 	if len(p.Links) > MaxLinks {
 		return fmt.Errorf("profile has %d links; the limit is %d", len(p.Links), MaxLinks)
 	}
-	errs := []error{checkClasses(p.Classes)}
+	errs := []error{checkClasses(p.Classes), p.Announcement.Validate()}
 	for _, c := range LocalClasses() {
 		errs = append(errs, p.local()[c].Validate())
 	}

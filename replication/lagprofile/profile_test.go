@@ -223,3 +223,19 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestAnnouncementDelay(t *testing.T) {
+	for text, want := range map[string]time.Duration{
+		"classes: {primary: 8s}":                                   8 * time.Second,
+		"classes: {primary: 8s, appearance: 0s}":                   8 * time.Second,
+		"classes: {primary: 8s, appearance: 2s}":                   2 * time.Second,
+		"classes: {primary: 8s}\nannouncement: 1s":                 time.Second,
+		"classes: {primary: 8s, appearance: 9s}\nannouncement: 1s": 8 * time.Second,
+		"announcement: 1s":                                         0,
+	} {
+		p, err := Parse([]byte(text))
+		if got := p.AnnouncementDelay(Link{"a", "b"}, "key", "change"); err != nil || got != want {
+			t.Errorf("%q: got %v, %v; want %v", text, got, err, want)
+		}
+	}
+}

@@ -4,12 +4,12 @@ about: >
   handoff are Updating, for a few seconds. An on-demand rotation takes minutes.
 seed: 1
 classes:
-  appearance: {uniform: [50ms, 300ms]}
   creation: {uniform: [2s, 3s]}
   properties: {uniform: [100ms, 600ms]}
   primary: {uniform: [2500ms, 4500ms]}
   material: {uniform: [100ms, 600ms]}
   status: {uniform: [100ms, 500ms]}
+announcement: {uniform: [50ms, 300ms]}
 grants: {lognormal: [2s, 20s], most: 5m}
 rotation: {uniform: [100s, 165s]}
 mrk-rotation: 460s

@@ -1,7 +1,7 @@
 name: slow-replicas
 about: >
-  A new replica is Creating for about ten minutes, which is longer than most tools wait. Other
-  delays between Regions match aws-like.
+  A new replica is Creating for about ten minutes, which is longer than most tools wait. It also
+  appears a little late. Other delays between Regions match aws-like.
 seed: 1
 classes:
   appearance: {uniform: [50ms, 300ms]}

@@ -43,6 +43,8 @@ type Config struct {
 	// Running reports whether a peer has a running node. [Relay.Lag] needs it with Lazy, because
 	// no probe finds out that the peer of a dormant link has stopped. It may be nil.
 	Running func(region string) bool
+	// Impaired reports whether an injected fault delays or drops messages to a peer. It may be nil.
+	Impaired func(region string) bool
 }
 
 // Relay sends a Region's multi-Region key changes to its peers and applies theirs, while its node

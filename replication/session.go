@@ -38,9 +38,10 @@ type session struct {
 	recovering atomic.Bool // a call to Region.Outlived is in progress
 	stepped    atomic.Bool // the state machine has taken its first step
 
-	machineMu sync.Mutex // guards machine and state
-	machine   *relay.Relay
-	state     state
+	machineMu  sync.Mutex // guards the fields below
+	machine    *relay.Relay
+	state      state
+	deliveries []*delivery
 }
 
 // spawn runs f in a goroutine that Stop waits for. If f panics, the state machine may wait forever
@@ -93,7 +94,10 @@ func (s *session) run() {
 		runtime.Gosched() // let tasks from the same group commit report, so that one step handles them all
 		var work relay.Work
 		events := s.inbox.take()
-		s.withMachine(func() { work = s.machine.Step(time.Since(s.began), events...) })
+		s.withMachine(func() {
+			work = s.machine.Step(time.Since(s.began), events...)
+			s.completeDeliveries()
+		})
 		s.stepped.Store(true)
 		if stepped != nil {
 			close(stepped)

@@ -429,8 +429,21 @@ func (n *Node) newRelay(of replication.Region) region.Relay {
 		SameBinary: c.Machine.Colocated,
 		Lazy:       c.Machine.Colocated && c.Cluster.Ephemeral,
 		Running:    n.reloader.regionRuns,
+		Impaired:   n.isImpaired,
 	})
 	return n.relay
+}
+
+// isImpaired reports whether injected faults affect this node's links to all nodes of the named Region. A fault
+// of only some of them may spare that Region's leader.
+func (n *Node) isImpaired(name string) bool {
+	r, _ := n.reloader.currentLayout().Region(name)
+	for _, peer := range r.Nodes {
+		if !n.config.Faults.Impairs(peer.Name) {
+			return false
+		}
+	}
+	return true
 }
 
 // openIdentity loads the identity file and starts watching it for changes.

@@ -50,7 +50,30 @@ func (w *writer) replicateKey(
 	if agreed && w.listsCreatedReplica(call, *in.KeyId, *in.ReplicaRegion) {
 		w.awaitStatus(ctx, call, command)
 	}
-	return propose[kmsapi.ReplicateKeyResponse](ctx, w, p, call, command)
+	out, err := propose[kmsapi.ReplicateKeyResponse](ctx, w, p, call, command)
+	if err == nil && agreed {
+		w.awaitDelivery(ctx, call, command, *in.KeyId, *in.ReplicaRegion)
+	}
+	return out, err
+}
+
+// deliveryWait limits how long a committed request waits for its target Region to apply it.
+const deliveryWait = time.Second
+
+// awaitDelivery waits up to deliveryWait until Region dst has applied a committed command. Programs for AWS
+// address that Region next, and expect its key to be Creating or Updating. The request succeeds either way.
+func (w *writer) awaitDelivery(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string) {
+	sender, ok := w.relay.(*replication.Relay)
+	if !ok || !w.canAwaitReplicas() {
+		return
+	}
+	ref, _, err := w.view().Resolve(w.facts(call), command.Operation(), keyID)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, deliveryWait)
+	defer cancel()
+	sender.AwaitDelivery(ctx, dst, ref)
 }
 
 // listsCreatedReplica reports whether the key record lists a replica in region that has reported its
@@ -113,6 +136,9 @@ func (w *writer) updatePrimaryRegion(
 		return err
 	}
 	_, err = propose[struct{}](ctx, w, p, call, command)
+	if err == nil && command.Agreed {
+		w.awaitDelivery(ctx, call, command, *in.KeyId, *in.PrimaryRegion)
+	}
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
@@ -22,6 +23,7 @@ type eventsFlags struct {
 	file    string
 	width   int
 
+	brief     bool   // show only the headings of requests and of changes that a client can observe
 	overruled bool   // show only changes that a forced promotion discarded
 	cause     string // show only events caused by this request ID or REGION/SEQ
 }
@@ -31,10 +33,14 @@ func (a *app) events() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events [FILE]",
 		Short: "Show the Regions' event logs in causal order",
-		Long: `Shows the event logs of all Regions as one timeline, with a column per Region. An arrow marks an
-event caused by another Region, and a label such as +15ms gives the replication delay. Causes
-precede their effects; concurrent events are ordered by the Regions' clocks. With -o json, each
-event includes its cause ("from") and its vector clock.
+		Long: `Shows the event logs of all Regions as one timeline, with a column per Region. Each change has a
+heading with the number of its log record, such as "#6 ReplicateKey to eu-west-1", and its events
+follow. An arrow marks a change caused by another Region, and a label such as +15ms gives the
+replication delay. Causes precede their effects; concurrent events are ordered by the Regions'
+clocks. With -o json, each event includes its operation, its cause ("from") and its vector clock.
+
+--brief shows only the headings of requests and of changes that a client can observe. With -o json
+or --export, it gives one event for each, with the heading as its text.
 
 --cause shows the effects of one request in all Regions. It takes a request ID, or a log record
 as REGION/SEQ.
@@ -44,7 +50,8 @@ lost, another Region became primary without them, and the first Region returned 
 
 --export writes the timeline to FILE or stdout as mermaid (a sequence diagram), json (one object
 per line) or shiviz (a log for the ShiViz viewer).`,
-		Example: `  meridian events --follow
+		Example: `  meridian events --brief
+  meridian events --follow
   meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab
   meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab --region us-east-1,eu-west-1 --follow -o json
   meridian events --overruled
@@ -55,12 +62,8 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 			if len(args) > 0 {
 				o.file = args[0]
 			}
-			if o.file != "" && o.export == "" {
-				return fmt.Errorf("%w: FILE requires --export with one of these formats: %s",
-					cluster.ErrUsage, timeline.Formats)
-			}
-			if o.export != "" && !isExportFormat(o.export) {
-				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, o.export, timeline.Formats)
+			if err := o.validate(); err != nil {
+				return err
 			}
 			// Connect to the cluster, and replace an alias or ARN in --key with the key's ID.
 			in, err := a.inspectWithKeyFilter(cmd.Context(), &o.query.Key, o.regions)
@@ -75,12 +78,29 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 	f.StringVar(&o.query.Key, "key", "", "filter by key ID, alias or ARN")
 	f.Uint64Var(&o.query.From, "from", 0, "start at this sequence number in each Region's log")
 	f.BoolVarP(&o.query.Follow, "follow", "f", false, "stream new events as they occur")
+	f.BoolVar(&o.brief, "brief", false, "show only requests and the changes that a client can observe")
 	f.BoolVar(&o.overruled, "overruled", false,
 		"show only changes that were discarded because their Region was declared lost")
 	f.StringVar(&o.cause, "cause", "", "show only events caused by this request ID or log record (REGION/SEQ)")
 	f.StringVar(&o.export, "export", "", "export format: "+timeline.Formats)
 	f.IntVar(&o.width, "width", 0, "output width in columns (default: the terminal's width, $COLUMNS, or 120)")
 	return cmd
+}
+
+func (h *eventsFlags) validate() error {
+	unexpectedFile := h.file != "" && h.export == ""
+	switch {
+	case unexpectedFile && controlapi.CheckKeyName(h.file) == nil:
+		return fmt.Errorf("%w: to show the events of one key, use --key %s", cluster.ErrUsage, h.file)
+	case unexpectedFile:
+		return fmt.Errorf("%w: FILE requires --export with one of these formats: %s. To select a key, use --key",
+			cluster.ErrUsage, timeline.Formats)
+	case h.export != "" && !isExportFormat(h.export):
+		return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
+	case h.brief && h.export == "shiviz":
+		return fmt.Errorf("%w: ShiViz's vector clocks need every event: omit --brief", cluster.ErrUsage)
+	}
+	return nil
 }
 
 // isExportFormat reports whether format is one of timeline.Formats.
@@ -99,10 +119,9 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 		}
 		flags.regions = s.Regions
 	}
-	all := []timeline.Entry{}           // for -o json, which prints one array at the end
-	showKeyIDs := flags.query.Key == "" // with --key, every event would have the same ID
-	stdout, color := a.colorOut(a.out)
-	show := timeline.NewDiagram(stdout, flags.regions, a.width(flags.width), color, showKeyIDs).Draw
+	all := []timeline.Entry{}            // for -o json, which prints one array at the end
+	showKeyIDs := flags.query.Key == ""  // with --key, every event would have the same ID
+	var show func(*timeline.Entry) error // nil for the diagram
 	switch {
 	case flags.export != "":
 		out, finish, createErr := a.createOutput(flags.file)
@@ -120,21 +139,31 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 			return nil
 		}
 	}
-	// Both results are counts: the matching events, and those of them that --overruled selects.
-	seen, overruled, err := flags.readEvents(ctx, in, show)
+	filter := newEventFilter(flags)
+	switch {
+	case show == nil:
+		stdout, color := a.colorOut(a.out)
+		diagram := timeline.NewDiagram(stdout, flags.regions, a.width(flags.width), color, showKeyIDs)
+		err = filter.readCommands(ctx, in, diagram.DrawCommand)
+	case flags.brief:
+		showHeading := func(heading *timeline.Entry, _ []timeline.Entry) error { return show(heading) }
+		err = filter.readCommands(ctx, in, showHeading)
+	default:
+		err = filter.readEvents(ctx, in, show)
+	}
 	if a.json && flags.export == "" && !flags.query.Follow {
 		err = errors.Join(a.printJSON(all), err)
 	}
 	if err != nil {
 		return err
 	}
-	return a.reportEventCount(flags, seen, overruled)
+	return a.reportEventCount(flags, filter.matched, filter.shown)
 }
 
 // reportEventCount ends `meridian events`. It fails if --cause or --key matched nothing, and otherwise says
-// how many events were written to a file. seen counts the events that matched. With --overruled, the output
-// had only the changes that were discarded because their Region was declared lost, which overruled counts.
-func (a *app) reportEventCount(flags *eventsFlags, seen, overruled int) error {
+// how many events were written to a file. seen counts the events that matched, and shown the entries that
+// --overruled and --brief left.
+func (a *app) reportEventCount(flags *eventsFlags, seen, shown int) error {
 	regions := strings.Join(flags.regions, ", ")
 	switch {
 	case seen == 0 && flags.cause != "":
@@ -142,45 +171,110 @@ func (a *app) reportEventCount(flags *eventsFlags, seen, overruled int) error {
 			"--cause takes a request ID or a REGION/SEQ from `meridian events -o json`", regions, flags.cause)
 	case seen == 0 && flags.query.Key != "":
 		return fmt.Errorf("no events found in %s for key %s", regions, flags.query.Key)
-	case flags.overruled && overruled == 0:
+	case flags.overruled && shown == 0:
 		a.note("no overruled changes found")
-	case flags.overruled && flags.file != "":
-		a.note("wrote %d events to %s", overruled, flags.file)
 	case flags.file != "":
-		a.note("wrote %d events to %s", seen, flags.file)
+		a.note("wrote %d events to %s", shown, flags.file)
+	case flags.brief && shown == 0:
+		a.note("no requests or observable changes found: omit --brief to see internal events")
 	}
 	return nil
 }
 
-// readEvents passes the events that the flags select to show. It returns the number of events that
-// matched the query and --cause and, with --overruled, the number of overruled changes among them.
+// eventFilter reads the events that the flags select.
+type eventFilter struct {
+	flags        *eventsFlags
+	consequences *timeline.Consequences
+	overruled    *timeline.Overruled
+	matched      int // events that matched --key, --from and --cause
+	shown        int // events or headings in the output
+}
+
+func newEventFilter(flags *eventsFlags) *eventFilter {
+	return &eventFilter{
+		flags:        flags,
+		consequences: timeline.NewConsequences(flags.cause),
+		overruled:    timeline.NewOverruled(),
+	}
+}
+
+// add takes the next event, and returns the events to show for it.
 //
 // A change is overruled if it was discarded because its Region was declared lost. Only a later event
 // reveals that, so with --overruled each event yields the earlier changes that it overrules.
-func (h *eventsFlags) readEvents(
-	ctx context.Context, in controlapi.Inspector, show func(*timeline.Entry) error,
-) (seen, overruled int, err error) {
-	detector := timeline.NewOverruled()
-	consequences := timeline.NewConsequences(h.cause)
-	err = in.Events(ctx, h.regions, h.query, func(e *timeline.Entry) error {
-		if h.cause != "" {
-			caused := consequences.Add(e)
-			if !caused {
-				return nil
-			}
+func (f *eventFilter) add(e *timeline.Entry) []timeline.Entry {
+	if e.Seq < f.flags.query.From {
+		return nil
+	}
+	if f.flags.cause != "" {
+		caused := f.consequences.Add(e)
+		if !caused {
+			return nil
 		}
-		seen++
-		if !h.overruled {
-			return show(e)
-		}
-		changes := detector.Add(e)
-		overruled += len(changes)
-		for i := range changes {
-			if err := show(&changes[i]); err != nil {
+	}
+	f.matched++
+	if f.flags.overruled {
+		return f.overruled.Add(e)
+	}
+	return []timeline.Entry{*e}
+}
+
+// readEvents passes each selected event to show.
+func (f *eventFilter) readEvents(ctx context.Context, in controlapi.Inspector, show func(*timeline.Entry) error) error {
+	return in.Events(ctx, f.flags.regions, f.flags.query, func(e *timeline.Entry) error {
+		for _, selected := range f.add(e) {
+			f.shown++
+			if err := show(&selected); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	return seen, overruled, err
+}
+
+// readCommands passes the heading of each command that has selected events to show, with those events unless
+// --brief is set.
+func (f *eventFilter) readCommands(
+	ctx context.Context, in controlapi.Inspector, show func(heading *timeline.Entry, events []timeline.Entry) error,
+) error {
+	var commands headings.Grouper
+	if f.flags.overruled { // which selects single events of earlier commands
+		return f.readEvents(ctx, in, func(e *timeline.Entry) error {
+			e.More = false
+			c := commands.Add(e)
+			return show(&c.Heading, f.details(c.Events))
+		})
+	}
+	showSelected := func(c *headings.Command) error {
+		var selected []timeline.Entry
+		for i := range c.Events {
+			selected = append(selected, f.add(&c.Events[i])...)
+		}
+		if len(selected) == 0 || (f.flags.brief && !c.Observable) {
+			return nil
+		}
+		f.shown++
+		return show(&c.Heading, f.details(selected))
+	}
+	query := f.flags.query
+	query.From = 0 // a heading depends on the key's earlier events
+	err := in.Events(ctx, f.flags.regions, query, func(e *timeline.Entry) error {
+		c := commands.Add(e)
+		if c == nil {
+			return nil
+		}
+		return showSelected(c)
+	})
+	for _, c := range commands.Flush() {
+		err = errors.Join(err, showSelected(c))
+	}
+	return err
+}
+
+// details returns the events to list below their heading.
+func (f *eventFilter) details(events []timeline.Entry) []timeline.Entry {
+	if f.flags.brief {
+		return nil
+	}
+	return events
 }

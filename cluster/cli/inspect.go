@@ -30,7 +30,7 @@ func (a *app) inspector(ctx context.Context) (controlapi.Inspector, error) {
 func (a *app) inspectKey(
 	ctx context.Context, name string, regions []string,
 ) (controlapi.Inspector, client.KeyName, error) {
-	if err := client.CheckKeyName(name); err != nil {
+	if err := controlapi.CheckKeyName(name); err != nil {
 		return nil, client.KeyName{}, err
 	}
 	in, err := a.inspector(ctx)

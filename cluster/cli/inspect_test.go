@@ -20,9 +20,9 @@ type keyFixture struct {
 	data, url, key string
 }
 
-func newKeyFixture(t *testing.T) keyFixture {
+func newKeyFixture(t *testing.T, flags ...string) keyFixture {
 	f := keyFixture{data: filepath.Join(t.TempDir(), "data")}
-	f.url = serveInProcess(t, "--data", f.data, "--regions", "us-east-1,eu-west-1,ap-southeast-2")
+	f.url = serveInProcess(t, append(flags, "--data", f.data, "--regions", "us-east-1,eu-west-1,ap-southeast-2")...)
 	created := f.call(t, "CreateKey", map[string]any{"MultiRegion": true, "Description": "<a&b>"})
 	f.key = endpoint.Text(created, "KeyMetadata.KeyId")
 	f.call(t, "CreateAlias", map[string]any{"TargetKeyId": f.key, "AliasName": "alias/orders"})

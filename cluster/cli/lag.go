@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -78,7 +77,7 @@ func (o lagFlags) validate() error {
 		return fmt.Errorf("%w: --wait-converged cannot be used with --keys: omit --keys to wait for all keys, "+
 			"or use --key for one", cluster.ErrUsage)
 	case o.key != "":
-		return client.CheckKeyName(o.key)
+		return controlapi.CheckKeyName(o.key)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/readiness"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -154,6 +155,13 @@ func (a *app) checkCluster(ctx context.Context, o readinessFlags) (*readiness.Re
 	in, err := a.inspector(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if controlapi.IsShortKeyID(o.Key) {
+		key, err := in.FindKey(ctx, "", o.Key, nil)
+		if err != nil {
+			return nil, err
+		}
+		o.Key = key.ID
 	}
 	return readiness.Run(ctx, in, o.Options, o.paths...)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
@@ -224,12 +225,22 @@ func (a *app) runScenario(
 	if o.events {
 		out, color := a.colorOut(out)
 		diagram := timeline.NewDiagram(out, backend.Regions(), a.width(0), color, true)
+		var commands headings.Grouper
+		foreign := func(e timeline.Entry) bool {
+			_, ours := report.Keys[e.Key]
+			return !ours
+		}
 		err = backend.(eventSource).Events(ctx, func(e *timeline.Entry) error {
-			if _, ours := report.Keys[e.Key]; !ours {
+			c := commands.Add(e)
+			if c == nil {
 				return nil
 			}
-			result.Events = append(result.Events, *e)
-			return diagram.Draw(e)
+			events := slices.DeleteFunc(c.Events, foreign)
+			if len(events) == 0 {
+				return nil
+			}
+			result.Events = append(result.Events, events...)
+			return diagram.DrawCommand(&c.Heading, events)
 		})
 	}
 	if o.export != "" {

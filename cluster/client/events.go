@@ -48,12 +48,14 @@ func (c *Client) Events(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
+	for _, name := range regions { // before any goroutine reads the map
+		w.slots[name] = make(chan struct{}, maxBuffered)
+	}
 	for _, name := range regions {
 		r, err := c.Region(name)
 		if err != nil {
 			return err
 		}
-		w.slots[name] = make(chan struct{}, maxBuffered) // a semaphore that bounds the Region's buffered events
 		g.Go(func() error { return c.streamRegion(ctx, r, q, &w) })
 	}
 	g.Go(func() error { return w.run(ctx, len(regions)) })

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -170,6 +171,11 @@ type raftNode struct {
 	Commit  uint64 `json:"commit"`
 	Applied uint64 `json:"applied"`
 	Seq     uint64 `json:"seq"`
+	// CutFrom lists the Region's other nodes from which an injected partition separates this one, in at least one
+	// direction. It comes from the cluster's faults, not from the node.
+	CutFrom []string `json:"cutFrom,omitempty"`
+	// Isolated reports that partitions block both directions between this node and each of the others.
+	Isolated bool `json:"isolated,omitempty"`
 }
 
 type raftGroup struct {
@@ -179,13 +185,38 @@ type raftGroup struct {
 }
 
 func listNodes(r inspectRequest) (any, error) {
+	faults, err := r.cluster.Faults()
+	if err != nil {
+		return nil, err
+	}
 	groups := make([]raftGroup, len(r.cluster.File.Regions))
 	var wg sync.WaitGroup
 	for i, region := range r.cluster.File.Regions {
-		wg.Go(func() { groups[i] = raftGroupOf(r.Context(), r.cluster, region) })
+		wg.Go(func() {
+			groups[i] = raftGroupOf(r.Context(), r.cluster, region)
+			groups[i].markPartitions(faults)
+		})
 	}
 	wg.Wait()
 	return groups, nil
+}
+
+// markPartitions sets CutFrom and Isolated for each node.
+func (g *raftGroup) markPartitions(faults []fault.Rule) {
+	for i := range g.Nodes {
+		n := &g.Nodes[i]
+		n.Isolated = len(g.Nodes) > 1
+		for _, peer := range g.Nodes {
+			if peer.Name == n.Name {
+				continue
+			}
+			outgoing, incoming := partitioned(faults, n.Name, peer.Name), partitioned(faults, peer.Name, n.Name)
+			if outgoing || incoming {
+				n.CutFrom = append(n.CutFrom, peer.Name)
+			}
+			n.Isolated = n.Isolated && outgoing && incoming
+		}
+	}
 }
 
 // raftGroupOf returns the leader of a Region and the state and Raft progress of each node. It does not

@@ -209,7 +209,7 @@ func (s *linkStates) resolve(m message) *message {
 		m.State, m.Reason = messageSuperseded, "no longer queued, and changed nothing in "+m.To
 	case s.Links[i].Paused:
 		m.Reason = "replication is paused"
-	case s.partitioned(m.From, m.To):
+	case partitioned(s.Faults, m.From, m.To):
 		m.Reason = "the Regions are partitioned; the sender retries"
 	case !s.Links[i].LinkUp:
 		m.Reason = "the link is down; the sender retries"
@@ -219,11 +219,12 @@ func (s *linkStates) resolve(m message) *message {
 	return &m
 }
 
-// partitioned reports whether an injected partition blocks all messages from one Region to another.
-func (s *linkStates) partitioned(from, to string) bool {
-	return slices.ContainsFunc(s.Faults, func(f fault.Rule) bool {
-		forward := f.A == from && f.B == to
-		backward := f.A == to && f.B == from && !f.OneWay
+// partitioned reports whether an injected partition blocks all messages from one Region or node to another.
+func partitioned(faults []fault.Rule, from, to string) bool {
+	covers := func(end, name string) bool { return name == end || strings.HasPrefix(name, end+"/") }
+	return slices.ContainsFunc(faults, func(f fault.Rule) bool {
+		forward := covers(f.A, from) && covers(f.B, to)
+		backward := covers(f.A, to) && covers(f.B, from) && !f.OneWay
 		return f.Kind == fault.Partition && (forward || backward)
 	})
 }
@@ -267,11 +268,12 @@ func (s *linkStates) resolveEvent(e *indexedEvent) *indexedEvent {
 }
 
 // listEvents lists events, newest first. With "cause", a request ID or REGION/SEQ, it lists the direct
-// and indirect effects of that cause, oldest first. With "plain", it omits internal events. The query
-// parameters "region" and "key" filter the list.
+// and indirect effects of that cause, oldest first. With "plain", it omits internal events. With "brief", it
+// lists one event for each request and each change that a client can observe. The query parameters
+// "region" and "key" filter the list.
 func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 	region, cause := r.query.Get("region"), r.query.Get("cause")
-	plain := r.query.Has("plain")
+	plain, brief := r.query.Has("plain"), r.query.Has("brief")
 	key, err := r.keyIDFilter()
 	if err != nil {
 		return nil, err
@@ -287,12 +289,19 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 		if cause != "" {
 			order = slices.All(x.events)
 		}
+		listed := map[string]*indexedCommand{} // for brief, the last command listed of each Region
 		for _, e := range order {
 			caused := cause == "" || effects.Add(&e.Entry) // Add must see every event, to follow the chain
 			hidden := plain && e.Says == ""                // internal events have no description
 			inRegion := region == "" || e.Region == region
-			if caused && !hidden && inRegion && strings.Contains(e.Key, key) {
+			matches := caused && !hidden && inRegion && strings.Contains(e.Key, key)
+			switch c := e.Command; {
+			case !matches:
+			case !brief:
 				list.add(e)
+			case c != nil && c.observable && c != listed[e.Region]:
+				listed[e.Region] = c
+				list.add(c.main)
 			}
 		}
 		// Add the delivery state of the replication messages that each listed event sent.

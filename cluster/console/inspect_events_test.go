@@ -14,7 +14,7 @@ func TestPartitionBlamesOnlyItsOwnLink(t *testing.T) {
 	for link, want := range map[[2]string]bool{
 		{"a", "b"}: true, {"b", "a"}: true, {"c", "a"}: false, {"a", "c"}: false, {"c", "d"}: true, {"d", "c"}: false,
 	} {
-		if got := s.partitioned(link[0], link[1]); got != want {
+		if got := partitioned(s.Faults, link[0], link[1]); got != want {
 			t.Errorf("%s to %s: partitioned %t, want %t", link[0], link[1], got, want)
 		}
 	}

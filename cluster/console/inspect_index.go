@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
 	"github.com/meridian-kms/meridian/cluster/view/plain"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 )
@@ -53,6 +54,17 @@ type indexedEvent struct {
 	// message caused this event.
 	Follows *eventRef  `json:"follows,omitempty"`
 	Sends   []*message `json:"sends,omitempty"`
+	// Command is shared by the events of one command. It is nil until the last of them is indexed.
+	Command *indexedCommand `json:"command,omitempty"`
+}
+
+// indexedCommand is the heading of one command of a log record.
+type indexedCommand struct {
+	I          int           `json:"i"` // position of its first event in the record
+	Heading    string        `json:"heading"`
+	Key        string        `json:"key,omitempty"` // empty if it changed several keys
+	main       *indexedEvent // the event whose cause is the command's
+	observable bool
 }
 
 // messageStream identifies the messages of one kind about one key on one link. A newer message of a
@@ -69,6 +81,7 @@ type eventIndex struct {
 	primary  map[regionKey]string // the key's primary Region, as each Region last knew it
 	previous map[regionKey]*eventRef
 	narrator plain.Narrator
+	commands headings.Grouper
 }
 
 func newEventIndex() *eventIndex {
@@ -99,10 +112,14 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	e := &indexedEvent{Entry: entry}
 	e.Data = nil
 	e.Clock = nil
+	x.events = append(x.events, e)
+	command := x.commands.Add(&entry)
+	if command != nil {
+		x.setCommand(command)
+	}
 	e.Says = x.narrator.Event(&entry) // describes it in English; may change entry.From, but not e's copy
 	keyInRegion := regionKey{e.Region, e.Key}
 	ref := &eventRef{Region: e.Region, Seq: e.Seq, I: e.I, Time: e.Time}
-	x.events = append(x.events, e)
 
 	if e.From != nil { // a message from another Region caused the event
 		x.deliver(e, ref) // marks that message as delivered
@@ -125,6 +142,23 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	case e.Type == "StatusAdvanced" && isReplica:
 		name := "status" + strings.TrimPrefix(e.Text, e.Type) // such as "status 3"
 		e.Sends = append(e.Sends, x.send(e.Region, primary, e.Key, name, ref))
+	}
+}
+
+// setCommand gives c's heading to its events, which are the newest of their Region.
+func (x *eventIndex) setCommand(c *headings.Command) {
+	command := &indexedCommand{I: c.Events[0].I, Heading: c.Heading.Text, Key: c.Heading.Key, observable: c.Observable}
+	for _, e := range slices.Backward(x.events) {
+		if e.Region != c.Heading.Region {
+			continue
+		}
+		e.Command = command
+		if e.I == c.Heading.I {
+			command.main = e
+		}
+		if e.I == command.I {
+			return
+		}
 	}
 }
 

@@ -6,11 +6,13 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -149,5 +151,24 @@ func TestFailedAttemptsAreListedAsDropped(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("messages:\n got %q\nwant %q", got, want)
+	}
+}
+
+func TestMarkPartitions(t *testing.T) {
+	for want, rule := range map[string]fault.Rule{
+		"true [a/2 a/3], false [a/1], false [a/1]":  {Kind: fault.Partition, A: "a/1", B: "a"},
+		"false [a/2 a/3], false [a/1], false [a/1]": {Kind: fault.Partition, A: "a/1", B: "a", OneWay: true},
+		"false [], false [a/3], false [a/2]":        {Kind: fault.Partition, A: "a/2", B: "a/3"},
+		"false [], false [], false []":              {Kind: fault.Partition, A: "a", B: "b"},
+	} {
+		group := raftGroup{Nodes: []raftNode{{Name: "a/1"}, {Name: "a/2"}, {Name: "a/3"}}}
+		group.markPartitions([]fault.Rule{rule})
+		var marks []string
+		for _, n := range group.Nodes {
+			marks = append(marks, fmt.Sprint(n.Isolated, n.CutFrom))
+		}
+		if got := strings.Join(marks, ", "); got != want {
+			t.Errorf("%s: got %s, want %s", rule, got, want)
+		}
 	}
 }

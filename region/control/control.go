@@ -163,6 +163,11 @@ type Event struct {
 	Key       string          `json:"key,omitempty"` // key ID
 	RequestID string          `json:"requestId,omitempty"`
 	Data      json.RawMessage `json:"data"`
+	// Operation names the command that produced the event: a KMS operation, or an internal command such as
+	// ReceiveRecord. Nodes of earlier releases omit Operation and More.
+	Operation string `json:"operation,omitempty"`
+	// More reports that the Region's next event in the same response belongs to the same command.
+	More bool `json:"more,omitempty"`
 	// Term and Index identify the Raft entry that holds the record. They are set only for
 	// [EventQuery.Raft].
 	Term  uint64 `json:"term,omitempty"`

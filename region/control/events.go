@@ -22,6 +22,8 @@ func EventsOf(region string, seq uint64, record *eventlog.Record) []Event {
 		e := Event{Region: region, Seq: seq, I: i, Time: at}
 		if command > 0 {
 			e.RequestID = record.Commands[command-1].RequestID
+			e.Operation = record.Commands[command-1].Operation
+			e.More = left > 0
 		}
 		var content []byte
 		var err error

@@ -255,10 +255,7 @@ func (a *adminAPI) getEvents(w http.ResponseWriter, r *http.Request) {
 	controller := http.NewResponseController(w)
 	for {
 		for stored := range a.history.records(r.Context(), from, missingTrailer(w)) {
-			for _, e := range a.describe(stored) {
-				if key != "" && e.Key != key {
-					continue
-				}
+			for _, e := range eventsOfKey(a.describe(stored), key) {
 				if q.Has("raft") {
 					e.Term, e.Index = stored.Term, stored.Index
 				}

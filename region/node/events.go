@@ -16,3 +16,21 @@ func (a *adminAPI) describe(stored keystore.Stored) []control.Event {
 	}
 	return control.EventsOf(a.config.Region.Name, stored.Seq, record)
 }
+
+// eventsOfKey returns those of a record's events that concern key, or all if key is empty. The last event that
+// it keeps of each command marks the command's end.
+func eventsOfKey(events []control.Event, key string) []control.Event {
+	if key == "" {
+		return events
+	}
+	var kept []control.Event
+	for _, e := range events {
+		if e.Key == key {
+			kept = append(kept, e)
+		}
+		if !e.More && len(kept) > 0 {
+			kept[len(kept)-1].More = false
+		}
+	}
+	return kept
+}

@@ -169,7 +169,13 @@ func (p inspector) storedState(key string) {
 		p.Error("the key's description was parsed as HTML")
 	}
 	p.visit("events?key="+key, "Event log")
-	p.check("events", "GrantCreated", "FamilyCreated")
+	p.check("brief-events", "CreateGrant", "ReplicateKey to "+west, "replica is Creating", "← "+east)
+	if rows := value[int](p.page, `document.querySelectorAll('#view tbody tr').length`); rows != 7 {
+		p.Errorf("the event log opens with %d rows, want five requests and two states of the replica", rows)
+	}
+	p.follow("main", "Show all events", "Event log")
+	p.check("events", "CreateGrant", "GrantCreated", "FamilyCreated")
+	p.follow("main", "Show only requests", "Event log")
 	p.follow("#view tbody tr:last-child", "state", "as of record")
 	p.waitRegion(west, "does not exist")
 	if card := value[string](p.page, regionText(east)); strings.Contains(card, "reader") {
@@ -181,7 +187,7 @@ func (p inspector) storedState(key string) {
 // dropped, and that it is delivered afterwards.
 func (p inspector) pendingMessages(key string) {
 	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
-	p.visit("events", "Event log")
+	p.visit("events?show=all", "Event log")
 	p.waitText("#view", "RecordAccepted 1.2")
 	p.post("act", map[string]any{"do": "partition", "at": []string{east, west}})
 	p.kms("EnableKeyRotation", map[string]any{"KeyId": key}, nil)
@@ -264,4 +270,7 @@ func (p inspector) election() {
 	p.waitText("#view", "stopped")
 	p.until("another leader is elected", fmt.Sprintf("%s > %d", leaderTerm, term))
 	p.check("election")
+	p.post("act", map[string]any{"do": "partition", "at": []string{east + "/1", east}})
+	p.waitText("#view tbody tr:first-child", "isolated")
+	p.check("isolated", "partitioned from "+east+"/1")
 }

@@ -91,7 +91,7 @@ func testServer(t *testing.T, command string) {
 		{"Keys", "Keys", key},
 		{"Replication", "Replication messages", "delivered"},
 		{"Raft", "Raft nodes", "leader"},
-		{"Event log", "Event log", "ReplicaCompleted"},
+		{"Event log", "Event log", "replica is Enabled"},
 		{"Lessons", "A fault rule", "A replica is stuck in Creating"},
 		{"Editor", "Scenario editor", "Race example"},
 	} {

@@ -13,6 +13,7 @@ const { button, div, g, path, rect, svg, text, title: svgTitle } = elements;
  * @property {string} [from] The Region that sends the message.
  * @property {'delivered' | 'delayed' | 'pending' | 'lost' | 'failed'} [fate] Of an arrow; delivered by default.
  * @property {string} [note] Follows an arrow's label.
+ * @property {string[]} [headings] Of the commands in a commit.
  * @property {string[]} [events] Of a commit.
  * @property {KeyState} [state] After a commit.
  * @property {string} [time] Of a commit, since the request.
@@ -118,15 +119,16 @@ class Drawing {
   }
 
   /** @param {Row} row */
-  commit({ region, label, events = [], state, time }) {
+  commit({ region, label, headings = [], events = [], state, time }) {
     const x = this.x(region) + 14;
-    const heading = wrap(label, boxColumns);
-    const lines = [...heading, ...events.flatMap((event) => wrap(event, boxColumns))];
+    /** @type {(texts: string[], style: string) => {line: string, style: string}[]} */
+    const styledLines = (texts, style) => texts.flatMap((t) => wrap(t, boxColumns)).map((line) => ({ line, style }));
+    const lines = [...styledLines([label], 'soft'), ...styledLines(headings, 'state'), ...styledLines(events, '')];
     const height = lines.length * lineHeight + 10;
     this.shapes.push(g({ class: 'commit' },
       time ? text({ x: margin, y: this.y + 17, class: 'soft' }, `+${time}`) : null,
       rect({ x, y: this.y, width: boxWidth, height, rx: 7 }),
-      lines.map((line, i) => text({ x: x + 9, y: this.y + 17 + i * lineHeight, class: i < heading.length ? 'soft' : '' }, line))));
+      lines.map(({ line, style }, i) => text({ x: x + 9, y: this.y + 17 + i * lineHeight, class: style }, line))));
     this.y += height + 6;
     if (this.changeState(region, state)) this.y += 26;
   }

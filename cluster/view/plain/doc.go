@@ -1,5 +1,5 @@
-// Package plain describes key events and Regions in the terms of AWS KMS, for the browser console.
-// Its readers know AWS KMS but not Meridian's internals.
+// Package plain describes key events and Regions in the terms of AWS KMS, for the console and
+// `meridian events`. Their readers know AWS KMS but not Meridian's internals.
 //
 //	plain.Place("eu-west-1") // Ireland
 //	new(plain.Narrator).Event(&entry)

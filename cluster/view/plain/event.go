@@ -8,28 +8,49 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 )
 
-// Narrator turns events into sentences. It tracks pending replica creations, so that it can link
-// each completion to its request. The zero value is ready to use.
+// Narrator turns events into sentences and headings. It tracks pending replica creations, so that it can
+// link each completion to its request. The zero value is ready to use.
 type Narrator struct {
 	pending map[[2]string]timeline.Origin // ReplicaAdded events of pending replicas, by key ID and destination Region
+	records map[[2]string]*keyRecord      // latest record of each multi-Region key, by key ID and Region
 }
 
 // maxPendingReplicas bounds the Narrator's memory: beyond this many pending replicas, it forgets
 // them all.
 const maxPendingReplicas = 10000
 
-// payload holds the fields of an event's JSON data that the sentences use.
+// keyRecord holds the fields of a key record, the state that a primary replicates, that a client can observe.
+type keyRecord struct {
+	Multi     bool        `json:"multi"`
+	Primary   string      `json:"primary"`
+	Members   []keyMember `json:"members"`
+	Current   string      `json:"current"` // key material ID
+	Materials []struct {
+		ID          string `json:"id"`
+		Description string `json:"description"`
+	} `json:"materials"`
+	Rotation struct {
+		Enabled    bool `json:"enabled"`
+		PeriodDays int  `json:"periodDays"`
+	} `json:"rotation"`
+	Handoff *struct {
+		To string `json:"to"`
+	} `json:"handoff"`
+}
+
+type keyMember struct {
+	Region string `json:"region"`
+	Gone   bool   `json:"gone"`
+}
+
+// payload holds the fields of an event's JSON data that the sentences and headings use.
 type payload struct {
-	Record *struct {
-		Primary string `json:"primary"`
-		Handoff *struct {
-			To string `json:"to"`
-		} `json:"handoff"`
-	} `json:"record"`
-	Region     string `json:"region"`
-	Reason     string `json:"reason"`
-	WindowDays int    `json:"windowDays"`
-	Name       string `json:"name"`
+	Record     *keyRecord `json:"record"`
+	State      string     `json:"state"`
+	Region     string     `json:"region"`
+	Reason     string     `json:"reason"`
+	WindowDays int        `json:"windowDays"`
+	Name       string     `json:"name"`
 	Ref        struct {
 		ID string `json:"id"`
 	} `json:"ref"`

@@ -31,6 +31,7 @@ type Diagram struct {
 	colour  bool
 	keys    bool // prefix each event with its key ID
 	day     string
+	lastKey string // of the previous heading
 }
 
 // NewDiagram returns a Diagram that writes lines of the given width to w. If keys is set, each
@@ -46,6 +47,25 @@ func NewDiagram(w io.Writer, regions []string, width int, colour, keys bool) *Di
 
 // Draw renders one entry. The first call also writes the header with the Region names.
 func (d *Diagram) Draw(e *Entry) error {
+	text := e.Text
+	if d.keys && e.Key != "" {
+		text = ShortKey(e.Key) + " " + text
+	}
+	return d.draw(e, text+d.cause(e), nil)
+}
+
+// DrawCommand renders the heading of a command with the number of its log record, and the given events below it.
+// It omits the key if the previous heading had the same one.
+func (d *Diagram) DrawCommand(heading *Entry, events []Entry) error {
+	text := fmt.Sprintf("#%d %s%s", heading.Seq, heading.Text, d.cause(heading))
+	if d.keys && heading.Key != "" && heading.Key != d.lastKey {
+		text += " (" + ShortKey(heading.Key) + ")"
+	}
+	d.lastKey = heading.Key
+	return d.draw(heading, text, events)
+}
+
+func (d *Diagram) draw(e *Entry, text string, details []Entry) error {
 	var b strings.Builder
 	day, clock := "", escape.Line(e.Time)
 	if at, err := time.Parse(time.RFC3339, e.Time); err == nil {
@@ -58,7 +78,10 @@ func (d *Diagram) Draw(e *Entry) error {
 		d.day = day
 		fmt.Fprintf(&b, "%s\n", strings.TrimPrefix(day, "day "))
 	}
-	d.rows(&b, e, clock)
+	d.rows(&b, e, clock, text)
+	for i := range details {
+		d.detailRows(&b, &details[i], e.Key)
+	}
 	_, err := io.WriteString(d.w, b.String())
 	return err
 }
@@ -99,7 +122,7 @@ func (d *Diagram) blank(lanes int) *line {
 //
 //	12:00:00.000 ● text ◀─────────┤         (normal)
 //	12:00:00.000 ●◀─┤  text                 (compact)
-func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
+func (d *Diagram) rows(b *strings.Builder, e *Entry, clock, label string) {
 	// Lanes are numbered from 0, and d.lane gives the x position of each. -1 means no cause, or a hidden Region.
 	eventLane, causeLane := slices.Index(d.regions, e.Region), -1
 	if e.From != nil {
@@ -107,18 +130,16 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 	}
 	hasArrow := causeLane >= 0 && causeLane != eventLane
 	markerX := d.lane(max(eventLane, 0)) // an event of a hidden Region goes on the first lane
-	textX := markerX + 2                 // after the marker and a space
-	textWidth := d.column - 3            // the distance between lanes, less the marker and a space on each side
+	textX, textWidth := d.textArea(e.Region)
 	if d.compact {
-		textX = d.lane(len(d.regions)) // where one more lane would be
-		textWidth = max(d.width-textX, minTextWidth)
+		label = e.Region + " " + label
 	}
 	firstLineWidth := textWidth
 	arrowFromRight := causeLane > eventLane
 	if arrowFromRight && !d.compact { // leave room for its head after the text
 		firstLineWidth -= arrowHead
 	}
-	for n, text := range wrap(escape.Line(d.text(e)), firstLineWidth, textWidth) {
+	for n, text := range wrap(escape.Line(label), firstLineWidth, textWidth) {
 		isFirst := n == 0
 		l := d.blank(len(d.regions)) // a line with only the lanes
 		if isFirst {
@@ -135,6 +156,34 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 		}
 		l.write(b, d.colour)
 	}
+}
+
+// detailRows draws an event as an item of the list below a heading. It repeats no key that the heading shows.
+func (d *Diagram) detailRows(b *strings.Builder, e *Entry, headingKey string) {
+	const indent = 2 // a bullet and a space
+	label := e.Text
+	if d.keys && e.Key != headingKey {
+		label += " " + ShortKey(e.Key)
+	}
+	x, width := d.textArea(e.Region)
+	for n, text := range wrap(escape.Line(label), width-indent, width-indent) {
+		l := d.blank(len(d.regions))
+		if n == 0 {
+			l.put(x, "·", dimStyle)
+		}
+		l.put(x+indent, text, dimStyle)
+		l.write(b, d.colour)
+	}
+}
+
+// textArea returns the x position and the width of the text of a Region's events.
+func (d *Diagram) textArea(region string) (x, width int) {
+	if d.compact {
+		x = d.lane(len(d.regions)) // where one more lane would be
+		return x, max(d.width-x, minTextWidth)
+	}
+	// The text has a space on each side, between the marker and the next lane.
+	return d.lane(max(slices.Index(d.regions, region), 0)) + 2, d.column - 3
 }
 
 // arrow draws a message arrow between two lanes. A leftward arrow stops at position end so that it
@@ -158,35 +207,35 @@ func (d *Diagram) arrow(l *line, from, to, end int) {
 	l.put(stop, head, arrowStyle)
 }
 
-func (d *Diagram) text(e *Entry) string {
-	text := e.Text
-	if d.keys && e.Key != "" {
-		text = ShortKey(e.Key) + " " + text
-	}
-	if d.compact {
-		text = e.Region + " " + text
-	}
+// cause returns the text that follows an event that another Region caused: that Region, if it has no lane, and
+// the replication delay.
+func (d *Diagram) cause(e *Entry) string {
 	if e.From == nil {
-		return text
+		return ""
 	}
+	text := ""
 	if !slices.Contains(d.regions, e.From.Region) {
 		text += " from " + e.From.Region
 	}
-	if latency, ok := e.latency(); ok {
+	switch latency, ok := e.latency(); {
+	case !ok:
+	case latency < 0: // the effect has an earlier time than its cause
+		text += " (clocks differ)"
+	default:
 		text += " +" + latency.String()
 	}
 	return text
 }
 
 // latency returns the replication delay of the message that caused e, by the two Regions' clocks.
-// It returns false if a timestamp is missing or the delay is negative.
+// It returns false if a timestamp is missing.
 func (e *Entry) latency() (time.Duration, bool) {
 	sent, err := time.Parse(time.RFC3339, e.From.Time)
 	if err != nil {
 		return 0, false
 	}
 	at, err := time.Parse(time.RFC3339, e.Time)
-	return at.Sub(sent), err == nil && !at.Before(sent)
+	return at.Sub(sent), err == nil
 }
 
 // wrap word-wraps text, with separate widths for the first line and the others. It splits words

@@ -54,9 +54,10 @@ type Merger struct {
 
 // queue buffers one Region's events until they are merged.
 type queue struct {
-	events []item
-	closed bool
-	clock  map[string]uint64 // vector clock of the Region's last merged event
+	events    []item
+	closed    bool
+	inCommand bool              // the last merged event was not the last of its command
+	clock     map[string]uint64 // vector clock of the Region's last merged event
 }
 
 // item is an event with its parsed payload.
@@ -123,6 +124,7 @@ func (m *Merger) Next(p WaitMode) (Entry, bool) {
 	q := m.queues[name]
 	e := q.events[0]
 	q.events = q.events[1:]
+	q.inCommand = e.More
 	return m.emit(q, &e), true
 }
 
@@ -139,6 +141,8 @@ func (m *Merger) choose(p WaitMode) (string, bool) {
 		best := &first
 		if p != WaitNone && m.awaitsCause(&q.events[0]) {
 			best = &blocked
+		} else if q.inCommand { // a command is atomic, so none of its effects may precede its last event
+			return name, true
 		}
 		if *best == "" || q.events[0].Time < m.queues[*best].events[0].Time {
 			*best = name

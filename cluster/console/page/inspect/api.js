@@ -23,7 +23,8 @@
 /**
  * @typedef {EventRef & {
  *   i: number, type: string, text: string, says?: string, key?: string, requestId?: string, term?: number, index?: number, data: unknown,
- *   from?: { region: string, message: string, seq?: number }, follows?: EventRef, sends?: Message[],
+ *   from?: { region: string, message: string, seq?: number, time?: string }, follows?: EventRef, sends?: Message[],
+ *   command?: { i: number, heading: string, key?: string },
  * }} LogEvent
  */
 

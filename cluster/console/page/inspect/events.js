@@ -8,10 +8,17 @@ import { clock, el, fields, filters, input, json, keyLink, link, note, pager, re
 const messageLink = ({ from, to, key, name }) => link(name, 'messages', { from, to, key, name });
 
 /** @param {LogEvent} e */
+function skewNote({ from, time }) {
+  const early = from?.time && Date.parse(time) < Date.parse(from.time);
+  return early ? el('small', null, " The cause has a later time, because the Regions' clocks differ.") : null;
+}
+
+/** @param {LogEvent} e */
 function cause(e) {
   if (e.from) {
     const { region, seq, message } = e.from;
-    return [messageLink({ from: region, to: e.region, key: e.key, name: message }), ' from ', seq ? recordLink(e.from) : region];
+    const sender = seq ? recordLink(e.from) : region;
+    return [messageLink({ from: region, to: e.region, key: e.key, name: message }), ' from ', sender, skewNote(e)];
   }
   if (e.requestId) return link(`request ${e.requestId.slice(0, 8)}`, 'request', { id: e.requestId });
   if (!e.follows) return null;
@@ -25,32 +32,88 @@ const effects = (e) => e.sends?.map((m) => el('div', { class: 'effect' },
 /** @param {LogEvent} e */
 const raftEntry = (e) => (e.index ? `term ${e.term}, index ${e.index}` : null);
 
-/** @param {LogEvent} e */
-const stateLink = (e) => (e.key ? link('state', 'key', { key: e.key, region: e.region, seq: e.seq }) : null);
+/** @type {(e: LogEvent, key?: string) => unknown} */
+const keyLinks = ({ region, seq }, key) => (key ? [keyLink(key), ' · ', link('state', 'key', { key, region, seq })] : null);
 
-/** @param {LogEvent[]} rows */
-export const eventTable = (rows) => table('events', rows, (e) => `${e.region}/${e.seq}/${e.i}`, {
+/** @param {LogEvent} e */
+const heading = (e) => `#${e.seq} ${e.command?.heading ?? ''}`;
+
+/**
+ * Groups events by command. The commands keep their order, and the events of each are put in log order.
+ * @param {LogEvent[]} list
+ * @returns {LogEvent[][]}
+ */
+function commandsOf(list) {
+  /** @type {Map<string, LogEvent[]>} */
+  const commands = new Map();
+  for (const e of list) {
+    const id = `${e.region}/${e.seq}/${e.command?.i}`;
+    commands.set(id, [...commands.get(id) ?? [], e]);
+  }
+  return [...commands.values()].map((command) => command.toSorted((a, b) => a.i - b.i));
+}
+
+/**
+ * Renders a row for the heading of each command, and below it a row for each of its events.
+ * @param {LogEvent[]} list
+ */
+export function eventTable(list) {
+  const rows = commandsOf(list).flatMap((command) => [
+    { ...command.find((e) => e.from) ?? command[0], isHeading: true },
+    ...command.map((e) => ({ ...e, isHeading: false })),
+  ]);
+  return table('events', rows, (e) => `${e.region}/${e.seq}/${e.i}/${e.isHeading}`, {
+    'Time (UTC)': (e) => (e.isHeading ? clock(e.time) : null),
+    Record: (e) => (e.isHeading ? recordLink(e) : null),
+    'Raft commit': (e) => (e.isHeading ? raftEntry(e) : null),
+    Event: (e) => (e.isHeading ? el('b', null, heading(e)) : el('span', { class: 'event' }, e.text)),
+    Key(e) {
+      if (e.isHeading) return keyLinks(e, e.command?.key);
+      return e.command?.key ? null : keyLinks(e, e.key);
+    },
+    Cause: (e) => (e.isHeading ? cause(e) : null),
+    Sends: (e) => (e.isHeading ? null : effects(e)),
+  });
+}
+
+/** @param {LogEvent[]} list One event of each command. */
+const briefTable = (list) => table('changes', list, (e) => `${e.region}/${e.seq}/${e.i}`, {
   'Time (UTC)': (e) => clock(e.time),
-  Record: recordLink,
-  'Raft commit': raftEntry,
-  Event: (e) => el('b', null, e.text),
-  Key: (e) => (e.key ? [keyLink(e.key), ' · ', stateLink(e)] : null),
-  Cause: cause,
-  Sends: effects,
+  Region: (e) => e.region,
+  Change: (e) => link(el('b', null, heading(e)), 'record', { region: e.region, seq: e.seq }),
+  Cause: (e) => (e.from ? ['← ', e.from.seq ? recordLink(e.from) : e.from.region, skewNote(e)] : cause(e)),
+  Key: (e) => keyLinks(e, e.command?.key),
 });
 
 /** @type {import('./ui.js').View<import('./api.js').Page<LogEvent>>} */
 export const events = {
   tab: 'events',
   title: ({ cause: id }) => (id ? `Effects of ${id}` : 'Event log'),
-  load: (params) => get('events', params),
+  load: (params) => get('events', params.show === 'all' ? params : { ...params, brief: '1' }),
   controls: ({ params, regions }) => [
     note('Every change is an event in a record that the Region commits through Raft. ', params.cause ? 'Oldest first.' : 'Newest first.'),
     filters('events', input('Key ID or ARN', 'key', params.key), select('Region', 'region', ['', ...regions], params.region),
-      input('Caused by (request ID or REGION/SEQ)', 'cause', params.cause)),
+      input('Caused by (request ID or REGION/SEQ)', 'cause', params.cause),
+      el('input', { type: 'hidden', name: 'show', value: params.show ?? '' })),
+    params.show === 'all'
+      ? note(link('Show only requests and the changes that a client can observe', 'events', { ...params, page: '', show: '' }))
+      : note('These are the requests, and the changes that a client can observe. ',
+        link('Show all events', 'events', { ...params, page: '', show: 'all' })),
   ],
-  render: (list, { params }) => [eventTable(list.rows), pager(list, 'events', params)],
+  render: (list, { params }) => [
+    params.show === 'all' ? eventTable(list.rows) : briefTable(list.rows),
+    pager(list, 'events', params),
+  ],
 };
+
+/** @param {LogEvent} e */
+const eventCard = (e) => el('section', { class: 'card', key: e.i },
+  el('h3', null, e.text),
+  fields([
+    ['Key', keyLink(e.key)], ['Cause', cause(e)], ['Sends', effects(e)],
+    ['Result', e.key && link('Stored state after this record', 'key', { key: e.key, region: e.region, seq: e.seq })],
+  ]),
+  el('details', null, el('summary', null, 'Event data'), json(e.data)));
 
 /** @type {import('./ui.js').View<{ events: LogEvent[], head: number }>} */
 export const record = {
@@ -64,14 +127,11 @@ export const record = {
       el('div', { class: 'toolbar' },
         n > 1 ? link('Previous record', 'record', { region, seq: n - 1 }) : null,
         n < head ? link('Next record', 'record', { region, seq: n + 1 }) : null,
-        link('All effects of this record', 'events', { cause: `${region}/${seq}` })),
-      el('div', { class: 'cards' }, list.map((e) => el('section', { class: 'card', key: e.i },
-        el('h2', null, e.text),
-        fields([
-          ['Key', keyLink(e.key)], ['Cause', cause(e)], ['Sends', effects(e)],
-          ['Result', e.key && link('Stored state after this record', 'key', { key: e.key, region, seq })],
-        ]),
-        el('details', null, el('summary', null, 'Event data'), json(e.data))))),
+        link('All effects of this record', 'events', { cause: `${region}/${seq}`, show: 'all' })),
+      commandsOf(list).map((command) => [
+        el('h2', null, heading(command[0])),
+        el('div', { class: 'cards' }, command.map(eventCard)),
+      ]),
     ];
   },
 };

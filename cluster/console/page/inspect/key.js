@@ -228,7 +228,7 @@ function historySection({ rows, total, gaps }, params) {
       total > rows.length ? note(`The event log has ${total - rows.length} more.`) : null) : null,
     gaps?.map((gap) => note(gap)),
     el('div', { class: 'toolbar' },
-      link('All events, with the internal ones', 'events', { key: id }),
+      link('All events, with the internal ones', 'events', { key: id, show: 'all' }),
       link('Requests', 'requests', { key: id }),
       link('Replication messages', 'messages', { key: id })));
 }

@@ -2,11 +2,22 @@
 import { get, send } from './api.js';
 import { button, el, link, note, recordLink, table } from './ui.js';
 
-/** @typedef {{ name: string, state: string, role: string, term: number, commit: number, applied: number, seq: number }} RaftNode */
+/**
+ * @typedef {{
+ *   name: string, state: string, role: string, term: number, commit: number, applied: number, seq: number,
+ *   cutFrom?: string[], isolated?: boolean,
+ * }} RaftNode
+ */
 /** @typedef {{ region: string, leader: string, nodes: RaftNode[] }} RaftGroup */
 
 /** @type {Record<string, string[]>} the actions that apply to a node, by state */
 const actions = { running: ['Kill', 'Pause'], paused: ['Kill', 'Resume'], stopped: ['Start'] };
+
+/** @param {RaftNode} node */
+function partition({ cutFrom, isolated }) {
+  if (isolated) return el('b', { class: 'fail' }, ', isolated');
+  return cutFrom ? el('small', null, `partitioned from ${cutFrom.join(', ')}`) : null;
+}
 
 /**
  * @param {RaftGroup} group
@@ -24,7 +35,7 @@ function raftGroup({ region, leader, nodes: members }, run) {
       el('span', { role: 'status', class: leader ? 'soft' : 'fail' }, leader ? `Leader: ${leader}` : 'No leader. An election needs a majority of the voters.')),
     table(`nodes of ${region}`, members, (n) => n.name, {
       Node: (n) => n.name,
-      State: (n) => el('span', { class: n.role ? '' : 'fail' }, n.state),
+      State: (n) => [el('span', { class: n.role ? '' : 'fail' }, n.state), partition(n)],
       Role: (n) => (n.name === leader ? el('b', null, n.role) : n.role),
       Term: number('term'),
       'Commit index': number('commit'),

@@ -68,7 +68,8 @@ function arrival(e, messages) {
   const sent = messages.find(({ received: at }) => at?.region === e.region && at.seq === e.seq)?.sent;
   const millis = sent ? Date.parse(e.time) - Date.parse(sent.time) : 0;
   const fate = millis >= delayedMillis ? 'delayed' : 'delivered';
-  const note = fate === 'delayed' ? `delayed ${duration(millis)}` : '';
+  const skew = millis < 0 ? "the Regions' clocks differ" : '';
+  const note = fate === 'delayed' ? `delayed ${duration(millis)}` : skew;
   return [{ kind: 'message', from: e.from.region, region: e.region, label: messageName(e.from.message), fate, note }];
 }
 
@@ -178,6 +179,7 @@ export async function loadSequence(id, call, record, effects, previous) {
       kind: 'commit',
       region: first.region,
       label: first.index ? `Raft commit ${first.index}` : `Log record ${first.seq}`,
+      headings: commit.flatMap((e) => (e.command?.i === e.i ? [`#${e.seq} ${e.command.heading}`] : [])),
       events: commit.map((e) => e.text),
       time: duration(Date.parse(first.time) - arrived),
       state: await stateAt(first.region, { seq: String(first.seq) }),

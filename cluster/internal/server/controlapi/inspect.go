@@ -17,8 +17,8 @@ import (
 type Inspector interface {
 	Summary(context.Context) (Summary, error)
 	Status(context.Context) (view.Status, error)
-	// FindKey resolves a key ID, ARN or alias. It looks for an alias name in account, if that is
-	// set, and then in the default account.
+	// FindKey resolves a full or short key ID, an ARN or an alias. It looks for an alias name in account, if
+	// that is set, and then in the default account.
 	FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error)
 	// Keys returns every key of every Region, without policies, tags and grants.
 	Keys(context.Context) (KeyStates, error)
@@ -51,6 +51,10 @@ func (l localInspector) Summary(context.Context) (Summary, error) {
 }
 
 func (l localInspector) FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error) {
+	name, err := expandKeyID(ctx, l.Client, name)
+	if err != nil {
+		return client.KeyName{}, err
+	}
 	c := *l.Client
 	c.Account = account
 	return c.FindKey(ctx, name, regions)
@@ -63,6 +67,11 @@ func (l localInspector) Explain(
 	if _, isOperation := kmsapi.Lookup(q.Action); isOperation {
 		q.Action = "kms:" + q.Action
 	}
+	key, err := expandKeyID(ctx, l.Client, q.Key)
+	if err != nil {
+		return control.ExplainResponse{}, err
+	}
+	q.Key = key
 	return l.Client.Explain(ctx, region, q)
 }
 

@@ -43,12 +43,10 @@ func getReplication(r request, _ none) (Replication, error) {
 
 // lookUpKey resolves a key ID, alias or ARN.
 func lookUpKey(r request, name, account string) (client.KeyName, error) {
-	if err := client.CheckKeyName(name); err != nil {
+	if err := CheckKeyName(name); err != nil {
 		return client.KeyName{}, err
 	}
-	c := r.cluster.Client()
-	c.Account = account
-	return c.FindKey(r.Context(), name, nil)
+	return Inspect(r.cluster.Client()).FindKey(r.Context(), account, name, nil)
 }
 
 func getKeyReplication(r request, _ none) (KeyReplication, error) {

@@ -1,0 +1,70 @@
+// Package headings groups the events of a timeline by the command that produced them, and gives each
+// command a heading. `meridian events`, `meridian scenario run --events` and the console share it.
+package headings
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/meridian-kms/meridian/cluster/view/plain"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+)
+
+// Command is one command of a log record: a request, a message from another Region, or background work.
+type Command struct {
+	// Heading stands for the whole command in a timeline. It is the command's main event, with the heading
+	// as its text. It has no key if the command changed several.
+	Heading timeline.Entry
+	// Observable reports whether the command is a request, or changed what a client can observe.
+	Observable bool
+	Events     []timeline.Entry
+}
+
+// Grouper assembles commands from events. The zero value is ready to use.
+type Grouper struct {
+	narrator plain.Narrator
+	partial  map[string][]timeline.Entry // the events so far of each Region's current command
+}
+
+// Add takes the next event in causal order. It returns the command that e completes, or nil.
+func (g *Grouper) Add(e *timeline.Entry) *Command {
+	if g.partial == nil {
+		g.partial = map[string][]timeline.Entry{}
+	}
+	g.partial[e.Region] = append(g.partial[e.Region], *e)
+	if e.More {
+		return nil
+	}
+	return g.finish(e.Region)
+}
+
+// Flush returns the commands that are incomplete because a Region's stream of events broke.
+func (g *Grouper) Flush() []*Command {
+	var commands []*Command
+	for _, region := range slices.Sorted(maps.Keys(g.partial)) {
+		commands = append(commands, g.finish(region))
+	}
+	return commands
+}
+
+func (g *Grouper) finish(region string) *Command {
+	events := g.partial[region]
+	delete(g.partial, region)
+	c := &Command{Heading: mainEvent(events), Events: events}
+	c.Heading.Text, c.Observable = g.narrator.Heading(events)
+	c.Heading.More = false
+	if slices.ContainsFunc(events, func(e timeline.Entry) bool { return e.Key != "" && e.Key != c.Heading.Key }) {
+		c.Heading.Key = ""
+	}
+	return c
+}
+
+// mainEvent returns the first event that another Region caused, or else the first that has a key, or else
+// the first.
+func mainEvent(events []timeline.Entry) timeline.Entry {
+	i := slices.IndexFunc(events, func(e timeline.Entry) bool { return e.From != nil })
+	if i < 0 {
+		i = slices.IndexFunc(events, func(e timeline.Entry) bool { return e.Key != "" })
+	}
+	return events[max(i, 0)]
+}

@@ -1,0 +1,86 @@
+package headings
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// TestSkewedClocks merges logs in which each of a's times is earlier than all of b's. b's command must still
+// be complete before its effect in a.
+func TestSkewedClocks(t *testing.T) {
+	merger := timeline.New("a", "b")
+	times := map[string]string{"a": "2026-01-01T00:00:00Z", "b": "2026-01-01T00:00:05Z"}
+	push := func(region string, seq uint64, operation string, events ...string) {
+		for i, event := range events {
+			name, data, _ := strings.Cut(event, " ")
+			merger.Push(control.Event{
+				Region: region, Seq: seq, I: i, Time: times[region], Type: name, Key: "k",
+				Data: json.RawMessage(data), Operation: operation, More: i < len(events)-1,
+			})
+		}
+	}
+	const record = `"record":{"version":"1.1","writer":"a"}`
+	push("a", 6, "ReplicateKey", `ReplicaAdded {"region":"b",`+record+`}`)
+	push("b", 4, "ReceiveRecord", "LeavesPassed {}", "ReplicaCreated {"+record+"}", `StatusAdvanced {"sv":1}`, "KeyCreated {}")
+	for range 2 { // two commands in one log record
+		push("a", 7, "ReceiveStatus", `StatusReceived {"status":{"from":"b","sv":1,"state":"Creating","applied":"1.1"}}`)
+	}
+	merger.Close("a")
+	merger.Close("b")
+
+	var out strings.Builder
+	var commands Grouper
+	diagram := timeline.NewDiagram(&out, []string{"a", "b"}, 100, false, true)
+	for e, ok := merger.Next(timeline.WaitAll); ok; e, ok = merger.Next(timeline.WaitAll) {
+		c := commands.Add(&e)
+		if c == nil {
+			continue
+		}
+		if err := diagram.DrawCommand(&c.Heading, c.Events); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const want = `             a                                          b
+2026-01-01
+00:00:00.000 ● #6 ReplicateKey to b (k)                 │
+             │ · ReplicaAdded 1.1 +b                    │
+00:00:05.000 ├─────────────────────────────────────────▶● #4 replica is Creating +5s
+             │                                          │ · LeavesPassed
+             │                                          │ · ReplicaCreated 1.1
+             │                                          │ · StatusAdvanced 1
+             │                                          │ · KeyCreated
+00:00:00.000 ● #7 receives a report (clocks differ) ◀───┤
+             │ · StatusReceived 1: Creating at 1.1      │
+00:00:00.000 ● #7 receives a report (clocks differ) ◀───┤
+             │ · StatusReceived 1: Creating at 1.1      │
+`
+	if out.String() != want {
+		t.Errorf("got:\n%swant:\n%s", &out, want)
+	}
+}
+
+func TestFlushKeepsIncompleteCommands(t *testing.T) {
+	var commands Grouper
+	for region, keys := range map[string][]string{"a": {"", "k1"}, "b": {"k1", "k2"}} {
+		for _, key := range keys {
+			e := timeline.Entry{Event: control.Event{Region: region, Type: "KeyDeleted", Key: key, More: true}}
+			if c := commands.Add(&e); c != nil {
+				t.Fatalf("a command ended early: %+v", c)
+			}
+		}
+	}
+	got := commands.Flush()
+	if len(got) != 2 {
+		t.Fatalf("got %d commands, want 2", len(got))
+	}
+	for i, key := range []string{"k1", ""} { // a command that changed two keys names neither
+		c := got[i]
+		if len(c.Events) != 2 || c.Heading.Key != key || c.Heading.Text != "key is deleted" || c.Heading.More {
+			t.Errorf("command %d: %+v", i, c)
+		}
+	}
+}

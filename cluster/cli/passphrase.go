@@ -15,31 +15,31 @@ import (
 // ensurePassphrase prompts for the root key passphrase if the cluster in dir, or the requested
 // --root-key provider, needs one.
 func (a *app) ensurePassphrase(dir, requested string) error {
-	stored, exists := storedRootKey(dir)
-	if stored == "passphrase" {
-		if err := a.promptPassphrase(stored, existingPassphrase); err != nil || requested == "" {
-			return err
-		}
+	if stored := storedRootKey(dir); stored == "passphrase" {
+		return a.promptPassphrase(stored, existingPassphrase)
 	}
-	return a.promptPassphrase(requested, !exists)
+	return a.promptPassphrase(requested, newPassphrase)
 }
 
-// storedRootKey returns the root key provider of the cluster in dir, and whether there is such a cluster.
+// storedRootKey returns the root key provider of the cluster in dir, or "" if there is none.
 // An empty dir stands for a server in memory, not for the working directory.
-func storedRootKey(dir string) (provider string, exists bool) {
+func storedRootKey(dir string) string {
 	if dir == "" {
-		return "", false
+		return ""
 	}
 	file, err := layout.ReadCluster(layout.Dir(dir))
 	if err != nil {
-		return "", false
+		return ""
 	}
-	return file.RootKey, true
+	return file.RootKey
 }
 
-// existingPassphrase is the isNew argument of promptPassphrase for a passphrase that was chosen earlier,
-// and so is asked for only once.
-const existingPassphrase = false
+// Values for the isNew argument of promptPassphrase. No file can reveal a typing error in a new passphrase, so it is
+// asked for twice.
+const (
+	existingPassphrase = false
+	newPassphrase      = true
+)
 
 // promptPassphrase prompts for the root key passphrase unless it is already in the environment, and
 // exports it so that child node processes inherit it. Without a terminal it does nothing, and those

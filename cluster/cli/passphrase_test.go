@@ -23,11 +23,11 @@ func TestServerInMemoryIgnoresClusterInWorkingDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(dir)
-	if provider, exists := storedRootKey("."); provider != "passphrase" || !exists {
-		t.Errorf("with --data: got %q, %t", provider, exists)
+	if provider := storedRootKey("."); provider != "passphrase" {
+		t.Errorf("with --data: got %q", provider)
 	}
-	if provider, exists := storedRootKey(""); provider != "" || exists {
-		t.Errorf("in memory: got %q, %t", provider, exists)
+	if provider := storedRootKey(""); provider != "" {
+		t.Errorf("in memory: got %q", provider)
 	}
 }
 

@@ -149,7 +149,7 @@ func (c *Cluster) runBackups(ctx context.Context) {
 	var failed time.Time
 	for client.Wait(ctx, backupPollInterval) == nil {
 		now := c.reloaded()
-		if now.File.Backups == nil || time.Since(failed) < backupRetry {
+		if now.File.Backups == nil || time.Since(failed).Abs() < backupRetry {
 			continue
 		}
 		interval := time.Duration(now.File.Backups.Every) * time.Millisecond
@@ -161,7 +161,7 @@ func (c *Cluster) runBackups(ctx context.Context) {
 			c.Note("backed up %s to %s, verified by a trial restore", b.Region, b.File)
 		}
 		if err != nil {
-			failed = time.Now()
+			failed = time.Now().Round(0) // wall time, because monotonic time stops while the machine sleeps
 			c.Note("scheduled backup failed: %v", err)
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -135,11 +136,18 @@ func (c *Cluster) BackupRing(region, dir string) error {
 // PackRing returns the current key ring of a running Region as one file, which [Restore] accepts in
 // place of a directory.
 func (c *Cluster) PackRing(region string) (packed []byte, err error) {
+	var file bytes.Buffer
+	err = c.ExportRing(context.Background(), region, &file)
+	return file.Bytes(), err
+}
+
+// ExportRing writes the file of [Cluster.PackRing] to w. The key ring counts as saved only if that succeeds.
+func (c *Cluster) ExportRing(ctx context.Context, region string, w io.Writer) error {
 	m, err := c.backups(region)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return m.PackRing()
+	return m.ExportRing(ctx, w)
 }
 
 // PrunedFile describes a change that [Cluster.PruneBackups] makes.
@@ -155,6 +163,9 @@ type PrunedFile struct {
 	// Incomplete means that the key ring may also decrypt keys that were created after it was saved, in
 	// backups that this cluster does not know. Keys cannot list those.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Accounts has the accounts that lose each of Keys, because several can use one key ID. "*" means that the file
+	// does not record the account.
+	Accounts map[string][]string `json:"accounts,omitempty"`
 }
 
 // PruneBackups cleans up inherited backups and key ring copies: those that this data directory did not

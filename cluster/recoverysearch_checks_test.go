@@ -93,7 +93,8 @@ func (s *backupSearch) foreignFiles() map[string]string {
 		}
 	}
 	for _, ring := range findRings(s.t, s.store) {
-		if ring.ClusterID() != s.c.File.ID {
+		// The top level has only links, which follow the last backup.
+		if ring.ClusterID() != s.c.File.ID && strings.Contains(ring.path, "/generations/") {
 			paths = append(paths, ring.path)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
@@ -70,4 +71,19 @@ func TestScheduledBackups(t *testing.T) {
 		must(t, err)
 		bubbletest.New(t, bubbletest.Options{Folder: string(all.Dir)}).KMS(east).Opens(later, "later")
 	})
+}
+
+// The schedule goes by the wall time in the catalog, which also passes while the machine sleeps.
+func TestBackupIsDueByWallTime(t *testing.T) {
+	c, err := cluster.Prepare(t.TempDir(), cluster.Options{Regions: []string{east}, Nodes: 1},
+		process.Program{Network: memnet.New().Host()}, t.Logf)
+	must(t, err)
+	const day = 24 * time.Hour
+	for age, want := range map[time.Duration]bool{0: false, 2 * day: true, -time.Hour: false, -365 * day: true} {
+		newest := map[string]layout.Backup{east: {File: "backup", Time: time.Now().Add(-age).Format(time.RFC3339)}}
+		must(t, layout.WriteFile(c.Dir.BackupsFile(), layout.BackupsFile{Format: layout.Format, Newest: newest}, 0o644))
+		if got := c.Client().BackupDue(day); got != want {
+			t.Errorf("with a backup of age %v, due is %t", age, got)
+		}
+	}
 }

@@ -146,7 +146,13 @@ func prunedText(files []cluster.PrunedFile) string {
 	for _, f := range files {
 		escape.Fprintf(&b, "%s %s (%s of cluster %s)\n", f.Action, f.Path, f.Region, f.ClusterID)
 		for _, key := range f.Keys {
-			escape.Fprintf(&b, "  no longer recovers %s\n", key)
+			for _, account := range f.Accounts[key] {
+				owner := "account " + account
+				if account == "*" {
+					owner = "an unknown account"
+				}
+				escape.Fprintf(&b, "  no longer recovers %s of %s\n", key, owner)
+			}
 		}
 		if f.Incomplete {
 			b.WriteString("  may also lose keys created after it was saved, " +

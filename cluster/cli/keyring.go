@@ -24,17 +24,12 @@ and keep the old file for as long as you keep the earlier backups, which need it
   kubectl -n meridian exec home-0 -- meridian keyring us-east-1 >us-east-1.keyring`,
 		Args:              exactly(1),
 		ValidArgsFunction: a.completeTargets(withoutLeader),
-		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, args []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			if _, ok := a.terminal(); ok {
 				return fmt.Errorf("%w: the key ring is secret and cannot be printed to a terminal: "+
 					"redirect the output to a file or a pipe", cluster.ErrUsage)
 			}
-			packed, err := c.PackRing(args[0])
-			if err != nil {
-				return err
-			}
-			_, err = a.rawOut.Write(packed)
-			return err
+			return c.ExportRing(ctx, args[0], a.rawOut)
 		}),
 	}
 }

@@ -42,14 +42,16 @@ func (c *Client) addInheritedFiles(s *view.Status) {
 	s.UnlockedKeyRings = r.UnlockedRings
 	s.SealedBackups = r.SealedBackups
 	s.UnsavedKeyRings = r.UnsavedRings
+	s.MissingKeyRings = r.MissingRings
 }
 
-// BackupDue reports whether any Region has no backup, or none newer than the given interval.
+// BackupDue reports whether any Region has no backup, or none within the given interval of now. It uses wall
+// time, so the machine's sleep counts, and a backup that a wrong clock dated far ahead does not stop the schedule.
 func (c *Client) BackupDue(every time.Duration) bool {
 	file, err := c.Backups()
 	for _, region := range c.File.Names() {
 		at, parsed := time.Parse(time.RFC3339, file.Newest[region].Time)
-		if err != nil || parsed != nil || time.Since(at) >= every {
+		if err != nil || parsed != nil || time.Since(at).Abs() >= every {
 			return true
 		}
 	}

@@ -38,10 +38,15 @@ func readTree(t *testing.T, dirs ...string) map[string]string {
 	return files
 }
 
+// wantUnchanged requires that the files have the given contents. The top level of a key ring directory may link to
+// another ring, if generations/ still has the former contents.
 func wantUnchanged(t *testing.T, files map[string]string) {
 	t.Helper()
 	for path, want := range files {
-		if got, err := os.ReadFile(path); string(got) != want {
+		got, err := os.ReadFile(path)
+		linked, _ := filepath.Glob(filepath.Join(filepath.Dir(path), "generations", "*", filepath.Base(path)))
+		relinked := slices.ContainsFunc(linked, func(other string) bool { return files[other] == want })
+		if err != nil || (string(got) != want && !relinked) {
 			t.Errorf("%s was changed or removed (%v)", path, err)
 		}
 	}

@@ -54,6 +54,10 @@ func (s *Status) BackupWarnings() (warnings []string) {
 		warnings = append(warnings, "no saved key ring is known for "+strings.Join(s.UnsavedKeyRings, ", ")+
 			", and a backup cannot be restored without one: run "+remedy+", or give the schedule --backup-keyring")
 	}
+	for _, dir := range s.MissingKeyRings {
+		warnings = append(warnings, "key rings that were saved in "+dir+" are missing: mount its disk, and back up "+
+			"again. If they are gone for good, back up with --keyring, and delete any MISSING.txt there")
+	}
 	if s.SealedBackups > 0 {
 		warnings = append(warnings, Count(s.SealedBackups, "sealed backup")+" will keep deleted keys until removed; "+
 			"after "+remedy+", new ones are not sealed")

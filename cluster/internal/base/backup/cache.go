@@ -15,7 +15,7 @@ import (
 const checkTTL = 10 * time.Minute
 
 // checks caches the results of verifying whole backup files, because the console polls the
-// cluster's status, which needs them. Restore and recovery never use the cache.
+// cluster's status, which needs them. Restore and recovery use it only to rank files, and verify their choice.
 var checks = checkCache{results: map[string]checkResult{}}
 
 type checkCache struct {
@@ -55,7 +55,7 @@ func (c *checkCache) do(
 	if ctx.Err() == nil && (err == nil || permanent(err)) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.results[key] = checkResult{info, err, time.Now()}
+		c.results[key] = checkResult{info, err, time.Now().Round(0)} // monotonic time stops during sleep
 	}
 	return info, err
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
@@ -56,16 +55,30 @@ func (c Catalog) update(change func(layout.BackupsFile)) error {
 	return layout.WriteFile(c.Dir.BackupsFile(), f, 0o644)
 }
 
-func (c Catalog) add(region string, next func(previous layout.Backup) layout.Backup) error {
+func (c Catalog) add(region string, schedule *layout.Backups, next func(previous layout.Backup) layout.Backup) error {
 	return c.update(func(f layout.BackupsFile) {
 		previous := f.Newest[region]
 		if previous.File != "" {
-			earlier := slices.Insert(f.Earlier[region], 0, previous)
-			f.Earlier[region] = earlier[:min(len(earlier), maxEarlier)]
+			f.Earlier[region] = trimEarlier(slices.Insert(f.Earlier[region], 0, previous), schedule)
 		}
 		f.Newest[region] = next(previous)
 		rememberKeyring(f, region, f.Newest[region].Keyring)
 	})
+}
+
+// trimEarlier forgets one backup if there are too many. It prefers the oldest that a listing finds anyway, so that
+// the scheduled backups of a node that is behind do not displace a complete manual one.
+func trimEarlier(newestFirst []layout.Backup, schedule *layout.Backups) []layout.Backup {
+	if len(newestFirst) <= maxEarlier {
+		return newestFirst
+	}
+	for i, b := range slices.Backward(newestFirst) {
+		_, _, stamped := parseName(filepath.Base(b.File))
+		if stamped && schedule != nil && filepath.Dir(b.File) == filepath.Clean(schedule.To) {
+			return slices.Delete(newestFirst, i, i+1)
+		}
+	}
+	return newestFirst[:maxEarlier]
 }
 
 // setKeyring records dir as the ring directory of the Region's newest backup.
@@ -110,21 +123,24 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 // It prefers the newest usable backup that this cluster wrote. Next is the newest inherited one, from a
 // cluster that this one was restored or copied from, which may still be running and writing newer
 // backups. The last resort is the newest that could not be checked, because its storage is unreachable
-// or the location of its key ring is unknown.
+// or its key ring is not at hand. Within each of the three, an older backup with more of the same log wins.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
 	newestFirst, ringDirs, err := c.known(ctx, cluster, region)
 	if err != nil {
 		return nil, err
 	}
 	rings := ringsByDir(ctx, ringDirs)
-	var inherited, unchecked *layout.Backup // the newest of each
+	var own, inherited, unchecked choice
 	for _, b := range newestFirst {
+		if !own.yieldsTo(ctx, b.File) {
+			continue
+		}
 		info, err := inspectCached(ctx, b.File)
 		if unusable(err) { // damaged or deleted
 			continue
 		}
 		if err != nil { // the file may be intact, but cannot be read now
-			unchecked = cmp.Or(unchecked, &b)
+			unchecked.backup = cmp.Or(unchecked.backup, &b)
 			continue
 		}
 		if info.Region != region || !BelongsTo(info, cluster) {
@@ -132,25 +148,41 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		}
 		// The cluster ID rules out a cluster that this one was restored from. Wrote, which consults local
 		// records, rules out a copy of the data directory, whose cluster ID is the same.
-		own := info.ClusterID == cluster.ID && c.Wrote(region, b.File)
-		if !own && inherited != nil {
-			continue // a newer inherited backup was already found
+		best := &inherited
+		if info.ClusterID == cluster.ID && c.Wrote(region, b.File) {
+			best = &own
+		}
+		if !best.yieldsTo(ctx, b.File) {
+			continue
 		}
 		dirs := append([]string{b.Keyring}, ringDirs...) // b.Keyring is the directory that was recorded for b
 		i := slices.IndexFunc(dirs, func(dir string) bool { return rings[dir] != nil && c.decrypts(rings[dir], info) })
-		if i < 0 {
-			if rings[b.Keyring] == nil { // that directory is not available, but the operator may have the ring
-				unchecked = cmp.Or(unchecked, &b)
-			}
+		if i >= 0 {
+			b.Keyring = dirs[i]
+			*best = choice{&b, info}
 			continue
 		}
-		b.Keyring = dirs[i]
-		if own {
-			return &b, nil
+		mayHaveRing := rings[b.Keyring] == nil || len(rings[b.Keyring].unopenedFor(info)) > 0
+		if mayHaveRing && unchecked.yieldsTo(ctx, b.File) {
+			unchecked = choice{&b, info}
 		}
-		inherited = &b
 	}
-	return cmp.Or(inherited, unchecked), nil
+	return cmp.Or(own.backup, inherited.backup, unchecked.backup), nil
+}
+
+// choice is the best backup so far of a search that goes from the newest to the oldest.
+type choice struct {
+	backup *layout.Backup // nil if there is none yet
+	info   Info
+}
+
+// yieldsTo reports whether the older backup in file would be a better choice.
+func (c choice) yieldsTo(ctx context.Context, file string) bool {
+	if c.backup == nil {
+		return true
+	}
+	longer, _ := extends(ctx, file, c.info) // a recovery could not read the file either
+	return longer
 }
 
 // ringsByDir returns the key rings in each of dirs. It omits directories that are missing or unreachable.
@@ -207,12 +239,14 @@ func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region stri
 // decrypts reports whether rings contains a key ring that decrypts backup b. A ring from the same
 // life (recovery epoch) as the backup always does, so it needs no trial restore.
 func (c Catalog) decrypts(rings *Rings, b Info) bool {
+	// A key ring may need a secret or a permission that this process lacks. Its manifest must then do.
+	fits := func(m manifest) bool { return m.Life == 0 || m.Life == max(b.Life, 1) || b.Sealed() }
+	if slices.ContainsFunc(rings.unopenedFor(b), fits) {
+		return true
+	}
 	candidates, err := rings.candidates(b)
 	if err != nil {
-		// A key ring with an encrypted root key cannot be checked without its secret. Accept it:
-		// recovery prompts for that secret.
-		return slices.ContainsFunc(ringDirs(rings.places[0], b.Region), locked) ||
-			keyring.Note(readPacked(rings.places[0])[rootFile]) != ""
+		return false
 	}
 	if candidates[0].Life == max(b.Life, 1) {
 		return true
@@ -227,7 +261,7 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 		_, err := rings.trial(string(c.Dir), b)
 		return b, err
 	})
-	return err == nil || layout.IsDiskFull(err) // a lack of space says nothing against the backup
+	return err == nil || inconclusive(err)
 }
 
 // Wrote reports whether a backup of a Region is known to come from this data directory, and not from a

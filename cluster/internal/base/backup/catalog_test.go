@@ -109,8 +109,7 @@ func TestRestoredClusterKnowsItsOrigin(t *testing.T) {
 		ancestor, r := newManagerOf(t, "ancestor", east)
 		origin := runScheduled(t, ancestor)
 		r.lock = unknownLock(t)
-		packed, err := ancestor.PackRing()
-		must(t, err)
+		packed := exportRing(t, ancestor)
 		ring := writeFile(t, filepath.Join(t.TempDir(), "ring"), packed)
 
 		m, _ := newManager(t)

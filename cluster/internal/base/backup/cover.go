@@ -68,12 +68,7 @@ func (m *Manager) planCover(ctx context.Context, named string, scheduledAt time.
 		c.targets = append(c.targets, target{dir: c.dir, use: pinned, required: true})
 	}
 	for _, t := range c.targets {
-		// An empty mount point looks like a directory that has lost its rings, and that one needs the save.
-		if slices.Contains(catalog.Keyrings[m.Name], t.dir) && !hasRing(t.dir) {
-			m.Logf("warning: the key rings that were saved in %s are gone. If its disk is not mounted, "+
-				"mount it and back up again, because that hides any key ring that is saved there now", t.dir)
-		}
-		if err := os.MkdirAll(t.dir, 0o700); err != nil && t.required {
+		if err := m.prepareRingDir(t.dir); err != nil && t.required {
 			return nil, m.saveError(t.dir, err)
 		}
 	}
@@ -86,6 +81,32 @@ func (m *Manager) planCover(ctx context.Context, named string, scheduledAt time.
 		}
 	}
 	return c, nil
+}
+
+const missingText = `Meridian had saved key rings in this directory, and then found none.
+If a disk belongs here, move this directory aside, mount the disk, and back up again. The key ring that was
+saved here meanwhile keeps deleted keys, so delete it once no backup needs it.
+If the key rings are gone for good, delete this file. Until then, "meridian status" reports the directory.
+`
+
+// prepareRingDir creates a ring directory.
+//
+// An empty mount point looks like a directory that has lost its rings, and that one needs the save. So the save
+// goes ahead, but leaves missingFile for [Catalog.Report]. Mounting the disk hides that file, which ends the report.
+func (m *Manager) prepareRingDir(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	catalog, _ := Catalog{m.Dir}.Read() // a damaged catalog must not stop a backup
+	if !slices.Contains(catalog.Keyrings[m.Name], dir) || hasRing(dir) || hasRing(filepath.Join(dir, m.Name)) {
+		return nil
+	}
+	m.Logf("warning: the key rings that were saved in %s are gone. If its disk is not mounted, "+
+		"mount it and back up again, because that hides any key ring that is saved there now", dir)
+	if exists(filepath.Join(dir, missingFile)) {
+		return nil
+	}
+	return createFiles(dir, layout.Files{missingFile: []byte(missingText)})
 }
 
 // localRingDir returns the absolute path of a ring directory that the operator has named.
@@ -140,7 +161,7 @@ func (m *Manager) saveTargets(ctx context.Context, c *cover, state *inventory) e
 	if len(c.targets) == 0 {
 		return nil
 	}
-	live, liveErr := m.snapshotAt(state)
+	live, liveErr := m.snapshotAt(ctx, state)
 	for _, t := range c.targets {
 		var ring *keyring.Ring
 		err := liveErr
@@ -169,7 +190,10 @@ func (m *Manager) saveError(dir string, cause error) error {
 
 // noteSave records dir as the one that later backups depend on, and as one to shred.
 func (m *Manager) noteSave(o owner, dir string) {
-	recordErr := m.updateRecord(o, func(r *record) { r.LastSave = lastSave{Dir: dir, ringVersion: o.ringVersion()} })
+	recordErr := m.updateRecord(o, func(r *record) {
+		r.LastSave = lastSave{Dir: dir, ringVersion: o.ringVersion()}
+		r.Needed = nil
+	})
 	catalogErr := Catalog{m.Dir}.update(func(f layout.BackupsFile) { rememberKeyring(f, m.Name, dir) })
 	if err := errors.Join(recordErr, catalogErr); err != nil {
 		m.Logf("warning: the key ring was copied to %s, "+
@@ -201,12 +225,15 @@ func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 		}
 	case c.owner.exported():
 		m.Logf("%s restores only with the key ring that `meridian keyring %s` has exported", b.File, m.Name)
-	case c.live == nil && c.lastDir != "":
+	case c.live == nil && c.lastDir != "" && c.owner.savedSinceRecovery():
 		m.Logf("warning: the key ring of %s cannot be read, so %s depends on the one that was saved earlier in %s",
 			m.Name, b.File, c.lastDir)
 	default:
 		m.Logf("warning: %s cannot be restored without the key ring of %s, which was not saved. Back up with "+
 			"--keyring DIRECTORY, or export it with `meridian keyring %[2]s`", b.File, m.Name)
+		if err := m.updateRecord(c.owner, func(r *record) { r.Needed = new(c.owner.ringVersion()) }); err != nil {
+			m.Logf("warning: `meridian status` may not report that: %v", err)
+		}
 	}
 	if ring == nil {
 		return unverifiedError{c.liveErr}

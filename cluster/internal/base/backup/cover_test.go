@@ -2,6 +2,7 @@ package backup
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -99,8 +100,7 @@ func TestBackupWarnsIfNothingRestoresIt(t *testing.T) {
 	}
 	const warning = "cannot be restored without the key ring"
 	wantWarning(true, warning)
-	_, err := c.PackRing()
-	must(t, err)
+	exportRing(t, c.Manager)
 	wantWarning(false, "has exported")
 	c.recoverFrom(c.dump(), c.nodeDir())
 	wantWarning(true, warning)
@@ -230,4 +230,56 @@ func TestBackupWithoutRootKeyNamesSavedRing(t *testing.T) {
 	b := c.manual("")
 	c.log.want(t, "depends on the one that was saved earlier in "+dir, "not verified")
 	wantLost(t, b.File, dir)
+}
+
+func TestRingCountsAsSavedOnlyForBackupsThatItDecrypts(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	wantUnsaved := func(want bool) {
+		t.Helper()
+		if got := c.report().UnsavedRings; (len(got) > 0) != want {
+			t.Errorf("the unsaved key rings are %q", got)
+		}
+	}
+	for range 2 { // the schedule's directory has no key ring, and then one from before a recovery
+		wantUnsaved(false)
+		c.Region = unreadableRing{c.fake}
+		c.manual("")
+		c.log.want(t, "a secret is needed", "cannot be restored", "not verified")
+		wantUnsaved(true)
+
+		c.Region = c.fake
+		reader, writer := io.Pipe()
+		must(t, reader.Close())
+		wantError(t, c.ExportRing(t.Context(), writer), "closed pipe")
+		wantUnsaved(true)
+		file := c.manual(c.scheduledRingDir()).File
+		wantUnsaved(false)
+		c.recoverFrom(file, c.Schedule.Keyring)
+	}
+}
+
+func TestReportOfEmptyMountPointLasts(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	dir := c.copyRing()
+	wantMissing := func(want ...string) {
+		t.Helper()
+		if got := c.report().MissingRings; !slices.Equal(got, want) {
+			t.Errorf("key rings are missing in %q, want %q", got, want)
+		}
+	}
+	wantMissing()
+	must(t, os.Rename(dir, dir+".disk"))
+	for range 3 {
+		wantMissing(dir)
+		c.manual(dir)
+	}
+	must(t, os.RemoveAll(dir))
+	must(t, os.Rename(dir+".disk", dir))
+	wantMissing()
+
+	must(t, os.RemoveAll(dir)) // for good
+	c.manual(dir)
+	must(t, os.Remove(filepath.Join(dir, missingFile)))
+	c.manual(dir)
+	wantMissing()
 }

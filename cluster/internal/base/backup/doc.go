@@ -6,12 +6,13 @@
 // Two rules give that. A backup succeeds only once a key ring was saved from its own state, or it carries its
 // wrapping keys itself (cover.go). And a saved ring is never changed, only replaced by one from a later state of
 // the same history (save.go). Every other ring is inherited: a [Report] counts it, and only a [PrunePlan]
-// changes it. DESIGN.md gives the reasons.
+// changes it. A backup never outranks or expires one with more of the same log (rank.go). DESIGN.md gives
+// the reasons.
 //
 // A ring directory has this layout:
 //
 //	generations/REGION.LIFE.GENERATION+ID.1/  root.key, keystore, settings, manifest.json and an index, materials
-//	root.key, keystore, cluster.json          hard links to the files of one of those rings
+//	root.key, keystore, cluster.json          hard links to the files of the last backup's ring
 //
 // [Manager] writes backups and ring directories, [Rings] reads the rings that an operator names,
 // [Catalog] remembers where backups are, and [Shredder] saves the key ring again after deletions.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/hex"
@@ -15,7 +16,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/storage"
@@ -36,6 +39,8 @@ type Info struct {
 	Keyring   string
 
 	sealedKeys string // see keyring.Ring.SealLeaves
+	// Region times of the first and the last log record, in Unix milliseconds.
+	firstAt, lastAt int64
 }
 
 // Sealed reports whether the backup carries its own wrapping keys.
@@ -66,17 +71,30 @@ func Inspect(ctx context.Context, file string) (Info, error) {
 	defer f.Close()
 	info, _, err := inspect(f, nil)
 	info.File = file
+	return info, readError(file, err)
+}
+
+// readHeader is like Inspect, but reads only the start of the file.
+func readHeader(ctx context.Context, file string) (header keystore.Meta, err error) {
+	err = withFile(ctx, file, func(in io.Reader) error {
+		header, err = keystore.InspectHeader(in)
+		return readError(file, err)
+	})
+	return header, err
+}
+
+// readError classifies and explains an error from parsing a backup. It returns nil for nil.
+func readError(file string, err error) error {
 	switch pathErr := (*fs.PathError)(nil); {
+	case err == nil:
+		return nil
 	case errors.Is(err, format.ErrNewer):
-		return info, fmt.Errorf("backup %s: %w: restore it with the version of meridian that wrote it, or a later one",
+		return fmt.Errorf("backup %s: %w: restore it with the version of meridian that wrote it, or a later one",
 			file, err)
 	case errors.As(err, &pathErr):
-		return info, pathErr
-	case err != nil:
-		err = fmt.Errorf("%s is damaged, or no backup: %w; use another backup of that Region", file, err)
-		return info, damagedError{err}
+		return pathErr
 	}
-	return info, nil
+	return damagedError{fmt.Errorf("%s is damaged, or no backup: %w; use another backup of that Region", file, err)}
 }
 
 // damagedError reports a file that could be read but is not an intact backup.
@@ -100,9 +118,13 @@ func InspectState(r io.Reader) (keystore.Meta, error) {
 // inspect verifies a backup or a state snapshot, and passes each row to visit, if that is not nil.
 func inspect(r io.Reader, visit func(key, value []byte)) (Info, keystore.Meta, error) {
 	var size byteCounter
+	var firstRecord []byte // the oldest that was not archived
 	life := uint64(0)
 	m, keys, err := keystore.InspectSealed(io.TeeReader(r, &size), func(key, value []byte) {
 		life = max(life, keyengine.LifeIn(key, value))
+		if firstRecord == nil && bytes.HasPrefix(key, []byte("e/")) {
+			firstRecord = bytes.Clone(value)
+		}
 		if visit != nil {
 			visit(key, value)
 		}
@@ -120,11 +142,29 @@ func inspect(r io.Reader, visit func(key, value []byte)) (Info, keystore.Meta, e
 		Chain:      hex.EncodeToString(m.Chain[:]),
 		Bytes:      int64(size),
 		sealedKeys: string(keys),
+		firstAt:    m.Archived.Born,
+		lastAt:     m.At,
+	}
+	if m.Archived.Seq == 0 {
+		info.firstAt = recordTime(firstRecord)
 	}
 	if m.Seq > 0 {
 		info.Time = time.UnixMilli(m.At).UTC().Format(time.RFC3339Nano)
 	}
 	return info, m, nil
+}
+
+// recordTime returns the Region time in a row of the event log, or 0 if the row is missing or invalid.
+func recordTime(row []byte) int64 {
+	var stored keystore.Stored
+	if err := canonical.Unmarshal(row, &stored); err != nil {
+		return 0
+	}
+	record, err := codec.DecodeRecord(stored.Record)
+	if err != nil {
+		return 0
+	}
+	return record.At
 }
 
 type byteCounter int64
@@ -213,8 +253,9 @@ func Files(ctx context.Context, names ...string) (files []string, err error) {
 }
 
 // Select returns the backups to restore from name, which is a file or a directory. From a directory it
-// selects each Region's newest backup that is intact, has a key ring in rings, and passes accept. It skips
-// other files with a warning. If onlyRegion is not empty, it ignores the other Regions.
+// selects each Region's newest backup that is intact, has a key ring in rings, and passes accept, unless an
+// older one has more of the same log. It skips unusable files with a warning. If onlyRegion is not empty, it
+// ignores the other Regions.
 //
 // The second result maps each Region whose files were all skipped to the reason for its newest file.
 func Select(
@@ -254,11 +295,10 @@ func Select(
 	return chosen, skipped, nil
 }
 
-// newestPerRegion reads the files in entries, and chooses each Region's newest backup that is intact and
-// passes check. If onlyRegion is not empty, it ignores the other Regions. It warns once about each reason to
-// reject a file, and returns in skipped, by Region, the reason for the newest one.
+// newestPerRegion chooses among the files in entries for [Select]. It warns once about each reason to reject a
+// file, and returns in skipped, by Region, the reason for the newest one.
 //
-// The name of a scheduled backup gives its Region (entry.region) and time, so most of those need not be read.
+// The name of a scheduled backup gives its Region (entry.region) and time, so the header is enough for most.
 // For any other file, entry.region is empty, and the time is only that of its last modification.
 func newestPerRegion(
 	ctx context.Context, entries []entry, onlyRegion string, check func(Info) error, logf Logf,
@@ -268,10 +308,22 @@ func newestPerRegion(
 	hasScheduled := map[string]bool{} // Regions for which a usable scheduled backup was found
 	warned := map[string]bool{}       // by reason
 	mayBeWanted := func(region string) bool { return onlyRegion == "" || region == "" || region == onlyRegion }
+	indexOf := func(region string) int {
+		return slices.IndexFunc(chosen, func(b Info) bool { return b.Region == region })
+	}
 	for _, e := range entries {
 		// e.failed marks a file that failed its trial restore when it was written.
-		if e.failed || hasScheduled[e.region] || !mayBeWanted(e.region) {
+		if e.failed || !mayBeWanted(e.region) {
 			continue
+		}
+		if hasScheduled[e.region] {
+			longer, err := extends(ctx, e.path, chosen[indexOf(e.region)])
+			if err != nil { // old files may be in cold storage, which must not stop a restore
+				logf("warning: cannot tell whether %s has more than the newer backup: %v", e.path, err)
+			}
+			if !longer {
+				continue
+			}
 		}
 		info, err := Inspect(ctx, e.path)
 		if err != nil && !unusable(err) { // the file may be intact, so an older backup would lose data needlessly
@@ -294,25 +346,33 @@ func newestPerRegion(
 			}
 			continue
 		}
-		if e.region != "" {
-			hasScheduled[e.region] = true // older scheduled backups need not be read
+		if e.region == region {
+			hasScheduled[region] = true
 		}
-		chosen = chooseIfLater(chosen, region, info)
+		i := indexOf(region)
+		if i < 0 {
+			chosen = append(chosen, info)
+			continue
+		}
+		chosen[i], err = better(ctx, chosen[i], info)
+		if err != nil {
+			return nil, nil, err
+		}
 	}
 	return chosen, skipped, nil
 }
 
-// chooseIfLater adds b to chosen if that has no backup of region. Otherwise b replaces the chosen backup if it
-// is from the same cluster and later in its log. File times can mislead, because copying resets them.
-func chooseIfLater(chosen []Info, region string, b Info) []Info {
-	i := slices.IndexFunc(chosen, func(other Info) bool { return other.Region == region })
-	if i < 0 {
-		return append(chosen, b)
+// better returns the one to restore of two backups of a Region, given in the order of their files' times. Those
+// count last, because copying resets them.
+func better(ctx context.Context, newer, older Info) (Info, error) {
+	if older.ClusterID == newer.ClusterID && compareHistories(older, newer) > 0 {
+		return older, nil
 	}
-	if b.ClusterID == chosen[i].ClusterID && isLater(b, chosen[i]) {
-		chosen[i] = b
+	longer, err := extends(ctx, older.File, newer)
+	if longer {
+		return older, nil
 	}
-	return chosen
+	return newer, err
 }
 
 // Check inspects the named backup files, and all files in the named directories. Damaged files in a
@@ -349,9 +409,4 @@ func absolute(path string) (string, error) {
 		return path, nil
 	}
 	return filepath.Abs(path)
-}
-
-// isLater reports whether backup a has a later state than b, which is of the same cluster and Region.
-func isLater(a, b Info) bool {
-	return cmp.Or(cmp.Compare(a.Life, b.Life), cmp.Compare(a.Seq, b.Seq)) > 0
 }

@@ -184,3 +184,10 @@ func onlyCopy(t *testing.T, dir string) string {
 	}
 	return filepath.Join(dir, generationsDir, entries[0].Name())
 }
+
+func exportRing(t *testing.T, m *Manager) []byte {
+	t.Helper()
+	var file bytes.Buffer
+	must(t, m.ExportRing(t.Context(), &file))
+	return file.Bytes()
+}

@@ -5,10 +5,8 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"math"
 	"os"
@@ -31,19 +29,33 @@ const destroyedNow = math.MaxInt64
 
 // inventory lists the key material in a state snapshot.
 type inventory struct {
-	info      Info
-	nextLeaf  uint64
-	leaves    map[materialID]uint64    // of the stored materials
-	destroyed map[materialID]int64     // Region time of the last KeyMaterialDestroyed event, or destroyedNow
-	doomed    map[materialID]bool      // destroyed without another request: pending deletion, or with an expiry date
-	keys      map[materialID]string    // key IDs of the materials in the state and in the log
-	chains    [][chainPrefixBytes]byte // start of the hash chain value of each retained log record
-	archived  keystore.Archived
+	info       Info
+	nextLeaf   uint64
+	leaves     map[materialID]uint64        // of the stored materials
+	destroyed  map[materialID]int64         // Region time of the last KeyMaterialDestroyed event, or destroyedNow
+	doomed     map[materialID]bool          // pending deletion, or with an expiry date
+	keys       map[materialID]keyengine.Ref // of the materials in the state and in the log
+	importedBy map[materialID]string        // account of each imported material whose ID does not imply it
+	chains     [][chainPrefixBytes]byte     // start of the hash chain value of each retained log record
+	archived   keystore.Archived
 }
 
 func (v *inventory) holds(id materialID) bool {
 	_, ok := v.leaves[id]
 	return ok
+}
+
+// materials returns the stored key material.
+func (v *inventory) materials() (all []material) {
+	for id := range v.leaves {
+		all = append(all, material{id: id, account: v.importedBy[id]})
+	}
+	return all
+}
+
+// has is like holds, but does not accept another account's identical import.
+func (v *inventory) has(m material) bool {
+	return v.holds(m.id) && (m.account == anyAccount || m.account == v.importedBy[m.id])
 }
 
 // position identifies a log record, and through the hash chain all records before it.
@@ -57,8 +69,12 @@ const chainPrefixBytes = 8
 func chainPrefix(chain []byte) string { return hex.EncodeToString(chain[:chainPrefixBytes]) }
 
 // head returns the position of the last log record.
-func (v *inventory) head() position {
-	return position{Seq: v.info.Seq, Chain: v.info.Chain[:2*chainPrefixBytes]}
+func (b Info) head() position { return position{Seq: b.Seq, Chain: b.Chain[:2*chainPrefixBytes]} }
+
+// retains reports whether p is one of the log records that were not archived.
+func (v *inventory) retains(p position) bool {
+	i := p.Seq - v.archived.Seq - 1
+	return i < uint64(len(v.chains)) && p.Chain == chainPrefix(v.chains[i][:])
 }
 
 // contains reports whether the log has a record at p. It reads the event archive if it must.
@@ -69,7 +85,7 @@ func (v *inventory) contains(p position, past keystore.ArchiveReader) (bool, err
 	case p.Seq == 0 || p.Chain == "":
 		return true, nil
 	case p.Seq > v.archived.Seq:
-		return p.Chain == chainPrefix(v.chains[p.Seq-v.archived.Seq-1][:]), nil
+		return v.retains(p), nil
 	}
 	for stored, err := range past(v.archived, p.Seq) {
 		return err == nil && p.Chain == chainPrefix(stored.Chain[:]), err
@@ -88,10 +104,11 @@ func readInventoryFile(file string) (*inventory, error) {
 
 func readInventory(snapshot io.Reader) (*inventory, error) {
 	v := &inventory{
-		leaves:    map[materialID]uint64{},
-		destroyed: map[materialID]int64{},
-		doomed:    map[materialID]bool{},
-		keys:      map[materialID]string{},
+		leaves:     map[materialID]uint64{},
+		destroyed:  map[materialID]int64{},
+		doomed:     map[materialID]bool{},
+		keys:       map[materialID]keyengine.Ref{},
+		importedBy: map[materialID]string{},
 	}
 	var rowErr error
 	info, meta, err := inspect(snapshot, func(key, value []byte) {
@@ -141,7 +158,10 @@ func (v *inventory) addKey(key, row []byte) error {
 	pendingDeletion := member.State == family.PendingDeletion || member.State == family.PendingReplicaDeletion
 	for _, id := range member.Held {
 		secret := keyengine.SecretID(ref, &member, id)
-		v.keys[secret] = ref.KeyID
+		v.keys[secret] = ref
+		if member.Shared.External() && secret == id {
+			v.importedBy[secret] = ref.Account
+		}
 		if pendingDeletion || member.ImportOf(id).Expires {
 			v.doomed[secret] = true
 		}
@@ -175,42 +195,8 @@ func (v *inventory) addDestructions(stored keystore.Stored) error {
 func (v *inventory) addDestroyed(account, keyID string, id materialID, at int64) {
 	for _, secret := range []materialID{id, keyengine.ScopedSecretID(account, id)} {
 		v.destroyed[secret] = max(v.destroyed[secret], at)
-		v.keys[secret] = keyID
+		v.keys[secret] = keyengine.Ref{Account: account, KeyID: keyID}
 	}
-}
-
-// indexEntry is one record, stored big-endian, of the index that lists the key material that a key
-// ring copy decrypts.
-type indexEntry struct {
-	ID   materialID
-	Leaf uint64
-	// Destroyed is the time on the Region's clock at which an earlier copy of the material was
-	// destroyed, or 0. Imported material can be deleted and imported again, so only a deletion
-	// after this time applies to this entry.
-	Destroyed int64
-}
-
-func (v *inventory) index() ([]byte, error) {
-	entries := make([]indexEntry, 0, len(v.leaves))
-	for id, leaf := range v.leaves {
-		entries = append(entries, indexEntry{id, leaf, v.destroyed[id]})
-	}
-	return binary.Append(nil, binary.BigEndian, entries)
 }
 
 func (v *inventory) usedLeaves() []uint64 { return slices.Collect(maps.Values(v.leaves)) }
-
-// readIndex reads the index of key material that is stored with a key ring copy. Copies from
-// earlier releases have no index.
-func readIndex(file string) ([]indexEntry, error) {
-	b, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	entries := make([]indexEntry, len(b)/binary.Size(indexEntry{}))
-	_, err = binary.Decode(b, binary.BigEndian, entries)
-	return entries, err
-}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/format"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -129,16 +127,12 @@ func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup,
 }
 
 // readClusterID returns the cluster ID in a backup's header, or "" if the file has no valid header.
-func readClusterID(ctx context.Context, file string) (id string, err error) {
-	err = withFile(ctx, file, func(in io.Reader) error {
-		header, err := keystore.InspectHeader(in)
-		if isStorageError(err) || errors.Is(err, format.ErrNewer) {
-			return err
-		}
-		id = header.ClusterID
-		return nil
-	})
-	return id, err
+func readClusterID(ctx context.Context, file string) (string, error) {
+	header, err := readHeader(ctx, file)
+	if errors.As(err, new(damagedError)) {
+		return "", nil
+	}
+	return header.ClusterID, err
 }
 
 // isStorageError reports whether err is a failure to read or write a file, not one of its contents.
@@ -149,9 +143,9 @@ func (m *Manager) cutoff(newest time.Time) time.Time {
 	return newest.Add(-time.Duration(m.Schedule.Keep) * time.Millisecond)
 }
 
-// expire deletes the schedule's own backups that are older than cutoff. Clusters can share storage, so it
-// skips all other files.
-func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
+// expire deletes the schedule's own backups that are older than cutoff, except those that have more of the log
+// than newest. Clusters can share storage, so it skips all other files.
+func (m *Manager) expire(ctx context.Context, cutoff time.Time, newest Info) error {
 	o, err := m.owner()
 	if err != nil {
 		return err
@@ -162,6 +156,14 @@ func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
 	}
 	for _, b := range backups {
 		if !o.expires(b.origin) || !b.time.Before(cutoff) {
+			continue
+		}
+		longer, err := extends(ctx, b.path, newest)
+		if err != nil {
+			return fmt.Errorf("compare expired backup with the new one: %w", err)
+		}
+		if longer {
+			m.Logf("warning: %s does not expire, because it has log records that node %s lacks", b.path, newest.Node)
 			continue
 		}
 		if err := m.expireBackup(ctx, b); err != nil {

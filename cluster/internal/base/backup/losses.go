@@ -17,30 +17,45 @@ import (
 // listLosses fills in the keys of each planned change. A deletion loses the key material that the
 // Region's own backup does not recover in a trial restore, or that the Region no longer has.
 func (p *PrunePlan) listLosses(ctx context.Context) error {
-	var survivors map[materialID]bool
+	var survivors *inventory
 	if slices.ContainsFunc(p.changes, func(c change) bool { return c.needsBackup }) {
 		survivors, p.Refusal = p.survivors(ctx)
 	}
 	for _, c := range p.changes {
-		keys := []string{}
-		for _, id := range c.materials {
-			survives := c.needsBackup && survivors[id] && p.live.state.holds(id)
-			if !survives {
-				keys = append(keys, cmp.Or(p.keys[id], "material:"+hex.EncodeToString(id[:])))
-			}
+		lost := c.materials
+		if c.needsBackup && p.Refusal == nil {
+			survives := func(m material) bool { return survivors.has(m) && p.live.state.has(m) }
+			lost = slices.DeleteFunc(slices.Clone(lost), survives)
 		}
-		slices.Sort(keys)
-		c.Region, c.Keys = p.m.Name, slices.Compact(keys)
+		c.Region = p.m.Name
+		c.Keys, c.Accounts = p.keysOf(lost)
 		p.Losses = append(p.Losses, c.Loss)
 	}
 	return ctx.Err()
+}
+
+// keysOf returns the values of Loss.Keys and Loss.Accounts for the given key material.
+func (p *PrunePlan) keysOf(materials []material) (keys []string, accounts map[string][]string) {
+	keys, accounts = []string{}, map[string][]string{}
+	for _, m := range materials {
+		ref := p.keys[m.id]
+		key := cmp.Or(ref.KeyID, "material:"+hex.EncodeToString(m.id[:]))
+		keys = append(keys, key)
+		account := cmp.Or(m.account, ref.Account, anyAccount)
+		if !slices.Contains(accounts[key], account) {
+			accounts[key] = append(accounts[key], account)
+			slices.Sort(accounts[key])
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys), accounts
 }
 
 // survivors returns the key material that can still be restored after a prune, which deletes files
 // inherited from a cluster that this one was restored or copied from. It runs trial restores of the
 // Region's own backups, newest first, with only its own key rings, and returns what the first successful
 // one recovers. It fails if none succeeds, or if a trial cannot run.
-func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) {
+func (p *PrunePlan) survivors(ctx context.Context) (*inventory, error) {
 	ledger, err := readLedger(p.m.Dir, p.m.Name)
 	if err != nil {
 		return nil, err
@@ -61,7 +76,7 @@ func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) 
 		if err == nil && info.ClusterID != p.owner.cluster.ID { // such as the backup that it was restored from
 			continue
 		}
-		var recovered map[materialID]bool
+		var recovered *inventory
 		if err == nil {
 			recovered, err = p.recovered(ctx, rings, info)
 		}
@@ -83,7 +98,7 @@ func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) 
 }
 
 // recovered returns the key material that a trial restore of b recovers.
-func (p *PrunePlan) recovered(ctx context.Context, rings *Rings, b Info) (map[materialID]bool, error) {
+func (p *PrunePlan) recovered(ctx context.Context, rings *Rings, b Info) (*inventory, error) {
 	if len(rings.places) == 0 {
 		return nil, errors.New("it has not saved its key ring")
 	}
@@ -91,20 +106,19 @@ func (p *PrunePlan) recovered(ctx context.Context, rings *Rings, b Info) (map[ma
 	if err != nil {
 		return nil, err
 	}
-	stored, err := p.materialsIn(ctx, b.File)
-	materials := map[materialID]bool{}
-	for _, id := range stored {
-		materials[id] = true
+	state, err := p.readBackup(ctx, b.File)
+	if err != nil {
+		return nil, err
 	}
 	for _, id := range restored.Lost {
-		delete(materials, id)
+		delete(state.leaves, id)
 	}
-	return materials, err
+	return state, nil
 }
 
-// materialsIn returns the key material in a backup, and notes the keys that it belongs to. A file that is
+// readBackup returns the key material in a backup, and notes the keys that it belongs to. A file that is
 // damaged or gone has none.
-func (p *PrunePlan) materialsIn(ctx context.Context, file string) ([]materialID, error) {
+func (p *PrunePlan) readBackup(ctx context.Context, file string) (*inventory, error) {
 	var state *inventory
 	err := withFile(ctx, file, func(in io.Reader) (err error) {
 		state, err = readInventory(in)
@@ -113,11 +127,11 @@ func (p *PrunePlan) materialsIn(ctx context.Context, file string) ([]materialID,
 	switch {
 	case err == nil:
 		maps.Copy(p.keys, state.keys)
-		return slices.Collect(maps.Keys(state.leaves)), nil
+		return state, nil
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil
+		return new(inventory), nil
 	case inconclusive(err), ctx.Err() != nil:
 		return nil, fmt.Errorf("cannot list the keys in %s: %w", file, err)
 	}
-	return nil, nil
+	return new(inventory), nil
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -147,13 +146,15 @@ func (m *Manager) RunScheduled(ctx context.Context, ringDir string) (Info, error
 		err = fmt.Errorf("backup of %s was removed, because its trial restore cannot run: %w; "+
 			"make room, or run `meridian backup %[1]s FILE` for an unverified one", m.Name, err)
 		return Info{}, errors.Join(err, m.deleteBackup(ctx, info.File))
+	case inconclusive(err): // nothing shows that the file is bad, so a restore may still choose it
+		return Info{}, fmt.Errorf("backup %s was kept, but its trial restore did not finish: %w", info.File, err)
 	case err != nil:
 		return Info{}, m.renameAsFailed(ctx, info, err)
 	}
 	if err := m.addToCatalog(info); err != nil {
 		return Info{}, err
 	}
-	return info, m.expire(ctx, m.cutoff(at))
+	return info, m.expire(ctx, m.cutoff(at), info)
 }
 
 // writeStamped writes a backup to dir that is named by the time at. Clusters can share a destination, so if the
@@ -212,7 +213,7 @@ func (m *Manager) CopyRing(ctx context.Context, dir string) error {
 	if err != nil {
 		return m.saveError(dir, err)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := m.prepareRingDir(dir); err != nil {
 		return m.saveError(dir, err)
 	}
 	if _, err := m.save(ctx, dir, live, usage{Last: now(), Pinned: true}); err != nil {
@@ -223,24 +224,32 @@ func (m *Manager) CopyRing(ctx context.Context, dir string) error {
 	return nil
 }
 
-// PackRing returns the current key ring and the cluster's settings as one file.
-func (m *Manager) PackRing() ([]byte, error) {
+// ExportRing writes the current key ring and the cluster's settings to w, as one file.
+func (m *Manager) ExportRing(ctx context.Context, w io.Writer) error {
 	ring, err := m.Region.Ring()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	lock, err := m.Region.Lock()
+	lock, _, err := m.newLock(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	files, err := m.liveSettings()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if files[rootFile], files[keystoreFile], err = ring.Files(lock, rand.Reader); err != nil {
-		return nil, err
+		return err
 	}
 	defer clear(files[rootFile])
+	packed, err := json.Marshal(files)
+	if err != nil {
+		return err
+	}
+	defer clear(packed)
+	if _, err := w.Write(packed); err != nil {
+		return err
+	}
 	o, err := m.owner()
 	if err == nil {
 		err = m.updateRecord(o, func(r *record) { r.LastExport = new(o.ringVersion()) })
@@ -248,7 +257,7 @@ func (m *Manager) PackRing() ([]byte, error) {
 	if err != nil {
 		m.Logf("warning: backups will still warn that the key ring was not saved: %v", err)
 	}
-	return json.Marshal(files)
+	return nil
 }
 
 // nodeError reports a failure specific to one node, so that trying another node may succeed.
@@ -386,7 +395,7 @@ func (m *Manager) addToCatalog(b Info) error {
 	if err != nil {
 		return err
 	}
-	return Catalog{m.Dir}.add(m.Name, func(previous layout.Backup) layout.Backup {
+	return Catalog{m.Dir}.add(m.Name, m.Schedule, func(previous layout.Backup) layout.Backup {
 		ringDir := cmp.Or(b.Keyring, previous.Keyring)
 		return layout.Backup{File: file, Keyring: ringDir, Time: now().Format(time.RFC3339)}
 	})

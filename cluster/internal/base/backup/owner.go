@@ -94,9 +94,15 @@ func (o owner) lastRingDir(catalog layout.BackupsFile) string {
 }
 
 // exported reports whether the current generation of the key ring was exported.
-func (o owner) exported() bool {
-	export := o.record.LastExport
-	return export != nil && export.Life == o.region.Life && bytes.Equal(export.SigningKey, o.region.SigningKey)
+func (o owner) exported() bool { return o.isCurrent(o.record.LastExport) }
+
+// savedSinceRecovery reports whether the key ring in lastRingDir is of the current life, and so derives the
+// wrapping keys of new key material.
+func (o owner) savedSinceRecovery() bool { return max(o.record.LastSave.Life, 1) >= o.region.Life }
+
+// isCurrent reports whether v, which may be nil, identifies the Region's current key ring.
+func (o owner) isCurrent(v *ringVersion) bool {
+	return v != nil && v.Life == o.region.Life && bytes.Equal(v.SigningKey, o.region.SigningKey)
 }
 
 // ringVersion identifies the Region's current key ring.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/storage"
@@ -31,6 +32,7 @@ type Loss struct {
 	Region     string
 	Keys       []string
 	Incomplete bool
+	Accounts   map[string][]string
 }
 
 // PrunePlan lists the changes to a Region's inherited files: those that it may not expire or shred
@@ -46,16 +48,16 @@ type PrunePlan struct {
 	cutoff   time.Time
 	live     snapshot
 	catalog  layout.BackupsFile
-	keys     map[materialID]string // key IDs from the Region and from the inherited backups
-	backups  []storedBackup        // that remain
-	ownRings []savedRing           // that the Region's next save, or this prune, replaces
+	keys     map[materialID]keyengine.Ref // from the Region and from the inherited backups
+	backups  []storedBackup               // that remain
+	ownRings []savedRing                  // that the Region's next save, or this prune, replaces
 	changes  []change
 }
 
 // change is one step of a prune.
 type change struct {
-	Loss                   // without Keys
-	materials []materialID // that the file stops recovering
+	Loss                 // without Keys and Accounts
+	materials []material // that the file stops recovering
 	// needsBackup means that the change is allowed only if the Region's own backup restores. What that recovers
 	// is then no loss.
 	needsBackup bool
@@ -154,13 +156,13 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 			p.backups = append(p.backups, b)
 			continue
 		}
-		materials, err := p.materialsIn(ctx, b.path)
+		state, err := p.readBackup(ctx, b.path)
 		if err != nil {
 			return err
 		}
 		p.changes = append(p.changes, change{
 			Loss:        Loss{Action: actionDeleteBackup, Path: b.path, ClusterID: b.ClusterID},
-			materials:   materials,
+			materials:   state.materials(),
 			needsBackup: true,
 			apply:       func(ctx context.Context) error { return p.m.expireBackup(ctx, b) },
 		})
@@ -177,7 +179,7 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 	var inherited []savedRing
 	hasOwnRing := false
 	for _, s := range rings {
-		if p.owner.recorded(s) && p.m.descendsFrom(ctx, p.live, s) {
+		if p.m.replaces(ctx, p.owner, p.live, s) {
 			p.ownRings, hasOwnRing = append(p.ownRings, s), true
 		} else {
 			inherited = append(inherited, s)
@@ -192,7 +194,7 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 			continue
 		}
 		// A copy of the data directory must not move into a ring directory that only its original uses.
-		ownBeforeUpgrade := !r.Covering && r.Owner == p.owner.ID
+		ownBeforeUpgrade := !r.Covering && r.Owner == p.owner.ID && p.live.opensLike(ctx, r.savedRing)
 		switch {
 		case (hasOwnRing || ownBeforeUpgrade) && p.m.descendsFrom(ctx, p.live, r.savedRing):
 			p.planReplace(dir, r)
@@ -258,7 +260,7 @@ func (p *PrunePlan) open(ctx context.Context, s savedRing) (r openedRing, ok boo
 	if isDataDir(s.path) {
 		indexName = lostIndexFile(r.ring)
 	}
-	r.index, err = readIndex(s.file(indexName))
+	r.index, err = readIndex(s.path, indexName)
 	r.index = slices.DeleteFunc(r.index, func(e indexEntry) bool { return !r.ring.HasLeaf(e.Leaf) })
 	return r, r.Region == p.m.Name && p.owner.related(r.ClusterID), err
 }
@@ -268,9 +270,9 @@ func (p *PrunePlan) open(ctx context.Context, s savedRing) (r openedRing, ok boo
 func (p *PrunePlan) planReplace(dir string, r openedRing) {
 	c := change{Loss: Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering}}
 	for _, e := range r.index {
-		leaf, held := p.live.state.leaves[e.ID]
-		if !held || leaf != e.Leaf || p.live.state.doomed[e.ID] {
-			c.materials = append(c.materials, e.ID)
+		kept := p.live.state.has(e.material()) && p.live.state.leaves[e.ID] == e.Leaf && p.live.ring.HasLeaf(e.Leaf)
+		if !kept || p.live.state.doomed[e.ID] {
+			c.materials = append(c.materials, e.material())
 		}
 	}
 	if r.path != dir { // a trial restore from the top level would also use the rings that the prune deletes
@@ -313,7 +315,7 @@ func (p *PrunePlan) planDelete(dir string, r openedRing) {
 	c := change{Loss: Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: true}}
 	c.needsBackup = true
 	for _, e := range r.index {
-		c.materials = append(c.materials, e.ID)
+		c.materials = append(c.materials, e.material())
 	}
 	c.apply = func(context.Context) error {
 		return p.unlinked(dir, r, func() error { return p.m.eraseAndForget(p.owner, dir, r.savedRing) })
@@ -338,11 +340,11 @@ func (p *PrunePlan) planShred(dir string, r openedRing) error {
 	}
 	c := change{Loss: Loss{Action: actionShredRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering}}
 	for _, e := range r.index {
-		if !p.live.state.holds(e.ID) && p.live.state.destroyed[e.ID] > e.Destroyed {
+		if !p.live.state.holds(e.ID) && p.live.state.destroyed[e.material().scopedID()] > e.Destroyed {
 			r.ring.Destroy(e.Leaf, e.Leaf)
 		}
 		if !r.ring.HasLeaf(e.Leaf) {
-			c.materials = append(c.materials, e.ID)
+			c.materials = append(c.materials, e.material())
 		}
 	}
 	c.apply = func(context.Context) error {

@@ -366,7 +366,8 @@ func TestInventoryKnowsScopedMaterial(t *testing.T) {
 	must(t, state.add([]byte("f/"+account+"/held"), canonical.Marshal(member)))
 	must(t, state.add(append([]byte("c/erased/"+account+"/erased/"), erased[:]...), nil))
 	held, erased = keyengine.ScopedSecretID(account, held), keyengine.ScopedSecretID(account, erased)
-	if !state.doomed[held] || state.keys[held] != "held" || state.destroyed[erased] == 0 || state.keys[erased] != "erased" {
+	if !state.doomed[held] || state.keys[held].KeyID != "held" ||
+		state.destroyed[erased] == 0 || state.keys[erased].KeyID != "erased" {
 		t.Errorf("got %+v", state)
 	}
 }
@@ -404,4 +405,32 @@ func TestPruneAfterUpgradeAcceptsEarlierBackup(t *testing.T) {
 	must(t, plan.Apply(t.Context()))
 	wantInherited(t, c.Manager, 0, 0)
 	wantLost(t, own, rings)
+}
+
+// After a recovery has lost one account's import, another's identical one gets the same material ID.
+func TestPruneTellsAccountsApart(t *testing.T) {
+	const first, second = "111111111111", "222222222222"
+	c := newCluster(t, "cluster")
+	c.Schedule = nil
+	dir, early := t.TempDir(), c.dump()
+	c.account = first
+	c.createImported("shared")
+	c.manual(dir)
+	inherited := onlyCopy(t, dir)
+	must(t, os.RemoveAll(c.recoverFrom(early, dir)))
+	c.account = second
+	c.createImported("shared")
+	c.manual(dir)
+	wantAccount := func(plan *PrunePlan, want string) {
+		t.Helper()
+		if got := plan.Losses[0].Accounts[keyIDs["shared"]]; !slices.Equal(got, []string{want}) {
+			t.Errorf("the prune lists the accounts %q, want %s", got, want)
+		}
+	}
+	wantAccount(wantPlan(t, c, true, "delete key ring of cluster shared"), first)
+	c.deleteMaterial("shared")
+	wantPlan(t, c, false)
+
+	must(t, os.Remove(filepath.Join(inherited, indexFile+importsSuffix))) // as an earlier release saved it
+	wantAccount(wantPlan(t, c, false, "shred key ring of cluster shared"), anyAccount)
 }

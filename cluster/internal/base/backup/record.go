@@ -25,6 +25,8 @@ type record struct {
 	LastSave   lastSave     `json:"lastSave,omitzero"`
 	LastExport *ringVersion `json:"lastExport,omitempty"`
 	Sealed     []string     `json:"sealed,omitempty"` // paths of the sealed backups
+	// Needed is the key ring of a backup that no saved ring decrypts. The next save clears it.
+	Needed *ringVersion `json:"needed,omitempty"`
 }
 
 // ringVersion identifies a Region's key ring by the fields of cluster.json, so that nobody needs to open it. A

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/meridian-kms/meridian/region/layout"
@@ -19,6 +20,7 @@ type Report struct {
 	UnlockedRings    int
 	SealedBackups    int
 	UnsavedRings     []string // Regions
+	MissingRings     []string // directories
 }
 
 // Values of Report.Adoptable.
@@ -54,13 +56,50 @@ func (c Catalog) Report(cluster *layout.Cluster) (r Report) {
 				r.SealedBackups++
 			}
 		}
-		backsUp := m.Schedule != nil || catalog.Newest[region].File != ""
-		savesRing := m.scheduledRingDir() != "" || o.lastRingDir(catalog) != "" || o.exported()
-		if backsUp && !savesRing {
+		if m.ringIsUnsaved(o, catalog) {
 			r.UnsavedRings = append(r.UnsavedRings, region)
 		}
+		r.MissingRings = append(r.MissingRings, o.dirsMissingRings(catalog)...)
 	}
+	slices.Sort(r.MissingRings)
+	r.MissingRings = slices.Compact(r.MissingRings) // Regions can share a directory
 	return r
+}
+
+// ringIsUnsaved reports whether the Region has a backup, or will get a scheduled one, that no saved key ring decrypts.
+func (m *Manager) ringIsUnsaved(o owner, catalog layout.BackupsFile) bool {
+	newest := catalog.Newest[m.Name]
+	switch {
+	case o.exported():
+		return false
+	case o.isCurrent(o.record.Needed):
+		return true
+	case o.lastRingDir(catalog) != "":
+		return false
+	case m.scheduledRingDir() != "": // that helps only the backups to come
+		return newest.File != "" && newest.Keyring == ""
+	}
+	return m.Schedule != nil || newest.File != ""
+}
+
+// dirsMissingRings returns the ring directories that a save has found empty, and that of the last save if it lacks
+// the key ring now.
+func (o owner) dirsMissingRings(catalog layout.BackupsFile) (dirs []string) {
+	for _, dir := range catalog.Keyrings[o.region.Name] {
+		if exists(filepath.Join(dir, missingFile)) {
+			dirs = append(dirs, dir)
+		}
+	}
+	last := o.record.LastSave
+	if last.Dir == "" {
+		return dirs
+	}
+	rings, _ := savedRings(last.Dir)
+	mayBeLast := func(s savedRing) bool { return o.mayBeRelated(s) && (s.Life == 0 || s.Life >= last.Life) }
+	if !slices.ContainsFunc(rings, mayBeLast) {
+		dirs = append(dirs, last.Dir)
+	}
+	return dirs
 }
 
 // inheritedBackups counts the backups that expire only through a prune, given the succession s.
@@ -116,6 +155,10 @@ func (o owner) whyInherited(s savedRing) string {
 	case !o.recorded(s):
 		return "was saved by another copy of this data directory, or before a copy or a change of backup locations"
 	}
-	return fmt.Sprintf("was saved at log record %d of a history that %s does not have, or cannot find in its archive",
-		s.Seq, o.region.Name)
+	reason := fmt.Sprintf("may have keys that %[2]s has lost: it was saved at log record %[1]d, perhaps of a history "+
+		"that %[2]s does not have, or cannot find in its archive", s.Seq, o.region.Name)
+	if o.cluster.RootKey == passphraseProvider {
+		return "may open without the passphrase of the newest key ring, or " + reason
+	}
+	return reason
 }

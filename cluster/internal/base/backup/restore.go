@@ -100,6 +100,9 @@ type mismatch struct {
 
 // restorePartially restores b without the key material that m cannot decrypt, if r.Partial allows it.
 func (r *Rings) restorePartially(b Info, to string, m mismatch, o keystore.RewriteOptions) (Restored, error) {
+	if len(r.unopenedFor(b)) > 0 {
+		m.err = fmt.Errorf("one key ring cannot be opened (%w), and with the others: %w", r.failure[b.Region], m.err)
+	}
 	if m.begun.Unwrapped == 0 {
 		return Restored{}, m.err
 	}

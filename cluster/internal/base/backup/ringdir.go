@@ -30,6 +30,7 @@ const (
 	clusterFile    = "cluster.json"
 	manifestFile   = "manifest.json"
 	indexFile      = "materials"
+	missingFile    = "MISSING.txt" // see Manager.prepareRingDir
 )
 
 // LostSuffix is appended, followed by a timestamp, to the name of a node directory that was taken
@@ -187,8 +188,7 @@ func LostFiles(dir layout.Dir, ring *keyring.Ring, snapshot string) (layout.File
 	if err != nil {
 		return files, err
 	}
-	files[lostIndexFile(ring)], err = state.index()
-	return files, err
+	return files, state.addIndex(files, lostIndexFile(ring))
 }
 
 // openRing opens the key ring in a directory, and also returns the lock that encrypts its root key.

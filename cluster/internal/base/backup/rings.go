@@ -20,12 +20,12 @@ import (
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
-// maxPackedBytes bounds a file written by Manager.PackRing.
+// maxPackedBytes bounds a file written by Manager.ExportRing.
 const maxPackedBytes = 64 << 20
 
 // Rings finds key rings in the locations (places) that an operator named. A place is a directory of
 // key ring copies, a node's directory, a directory with one of those per Region, a cluster's
-// directory, or a file written by Manager.PackRing.
+// directory, or a file written by Manager.ExportRing.
 type Rings struct {
 	// Partial lets Restore use a ring that decrypts only some of a backup's keys, if none decrypts all.
 	Partial bool
@@ -33,7 +33,8 @@ type Rings struct {
 	ctx      context.Context
 	places   []string
 	byRegion map[string][]source
-	failure  map[string]error // why a ring of the Region could not be opened
+	failure  map[string]error      // why a ring of the Region could not be opened
+	unopened map[string][]manifest // of the rings that did not open, but are not known to be damaged
 }
 
 // source is a key ring found in one of the locations that the operator named.
@@ -47,7 +48,13 @@ type source struct {
 
 // NewRings returns the key rings at the given paths. They are read lazily, using ctx.
 func NewRings(ctx context.Context, places []string) *Rings {
-	return &Rings{ctx: ctx, places: places, byRegion: map[string][]source{}, failure: map[string]error{}}
+	return &Rings{
+		ctx:      ctx,
+		places:   places,
+		byRegion: map[string][]source{},
+		failure:  map[string]error{},
+		unopened: map[string][]manifest{},
+	}
 }
 
 // load opens every key ring that may be the Region's in the locations that the operator named, and
@@ -68,7 +75,7 @@ func (r *Rings) load(region string) []source {
 		for _, dir := range ringDirs(place, region) {
 			saved, err := savedRings(dir)
 			if err != nil {
-				r.failure[region] = err
+				r.add(region, source{}, err)
 			}
 			for _, s := range saved {
 				r.addDir(region, source{place: place, manifest: s.manifest}, s.path)
@@ -100,6 +107,10 @@ func (r *Rings) add(region string, s source, err error) {
 		if first := r.failure[region]; first == nil || isMissing(first) {
 			r.failure[region] = err
 		}
+		damaged := errors.Is(err, keyring.ErrKeystore) || errors.Is(err, keyring.ErrRoot)
+		if !damaged && !isMissing(err) {
+			r.unopened[region] = append(r.unopened[region], s.manifest)
+		}
 		return
 	}
 	s.cluster = parseCluster(s.settings)
@@ -109,12 +120,25 @@ func (r *Rings) add(region string, s source, err error) {
 	r.byRegion[region] = append(r.byRegion[region], s)
 }
 
+// unopenedFor describes the key rings that may decrypt b, but are locked or not accessible.
+func (r *Rings) unopenedFor(b Info) (found []manifest) {
+	r.load(b.Region)
+	for _, m := range r.unopened[b.Region] {
+		mayBeOfRegion := m.Region == "" || m.Region == b.Region
+		mayBeOfCluster := m.ClusterID == "" || m.ClusterID == b.ClusterID || b.Sealed()
+		if mayBeOfRegion && mayBeOfCluster {
+			found = append(found, m)
+		}
+	}
+	return found
+}
+
 // isMissing reports whether err means that a place holds no key ring.
 func isMissing(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
-// readPacked returns the contents of a file written by Manager.PackRing, or nil if path is
+// readPacked returns the contents of a file written by Manager.ExportRing, or nil if path is
 // something else.
 func readPacked(path string) (files layout.Files) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxPackedBytes {

@@ -19,9 +19,7 @@ func TestFindRing(t *testing.T) {
 	other, otherRegion := newManagerOf(t, "other", east)
 	_, westRegion := newManagerOf(t, "cluster", west)
 	pack := func(m *Manager) []byte {
-		packed, err := m.PackRing()
-		must(t, err)
-		return packed
+		return exportRing(t, m)
 	}
 	without := func(name string) []byte {
 		var files layout.Files
@@ -114,8 +112,7 @@ func TestSettingsAreTheMostRecentThatMatch(t *testing.T) {
 		writeFile(t, filepath.Join(mixed, clusterFile), readFile(t, m.Dir.ClusterFile()))
 		node := string(m.Dir.Node(east + "/1"))
 		saveRing(t, node, r.ring, nil)
-		packed, err := m.PackRing()
-		must(t, err)
+		packed := exportRing(t, m)
 
 		own := Info{ClusterID: "cluster", Region: east}
 		for name, tc := range map[string]struct {

@@ -30,6 +30,8 @@ type snapshot struct {
 	lock     *keyring.Lock
 	state    *inventory
 	settings layout.Files
+
+	unconfirmedLock bool // see Manager.newLock
 }
 
 // readSnapshot reads the state of the most up-to-date node, and then the key ring.
@@ -45,11 +47,11 @@ func (m *Manager) readSnapshot(ctx context.Context) (snapshot, error) {
 	if err != nil {
 		return snapshot{}, err
 	}
-	return m.snapshotAt(state)
+	return m.snapshotAt(ctx, state)
 }
 
 // snapshotAt reads the key ring and the settings for a state that has just been read.
-func (m *Manager) snapshotAt(state *inventory) (s snapshot, err error) {
+func (m *Manager) snapshotAt(ctx context.Context, state *inventory) (s snapshot, err error) {
 	s.state = state
 	if s.ring, err = m.Region.Ring(); err != nil {
 		return s, err
@@ -63,7 +65,7 @@ func (m *Manager) snapshotAt(state *inventory) (s snapshot, err error) {
 			return s, err
 		}
 	}
-	if s.lock, err = m.Region.Lock(); err != nil {
+	if s.lock, s.unconfirmedLock, err = m.newLock(ctx); err != nil {
 		return s, err
 	}
 	if s.settings, err = m.liveSettings(); err != nil {
@@ -71,9 +73,37 @@ func (m *Manager) snapshotAt(state *inventory) (s snapshot, err error) {
 	}
 	s.manifest = describe(s.ring, parseCluster(s.settings))
 	s.Life = max(s.Life, state.info.Life)
-	s.position = state.head()
+	s.position = state.info.head()
 	s.Covering = true
 	return s, nil
+}
+
+// replaces reports whether a save of live erases old by itself. DESIGN.md explains each condition.
+func (m *Manager) replaces(ctx context.Context, o owner, live snapshot, old savedRing) bool {
+	if !o.recorded(old) || !m.descendsFrom(ctx, live, old) {
+		return false
+	}
+	for _, name := range []string{rootFile, keystoreFile} {
+		if _, err := os.Stat(old.file(name)); isMissing(err) { // a crash left a ring that nothing opens
+			return true
+		}
+	}
+	if !live.opensLike(ctx, old) {
+		m.Logf("warning: %s is kept, because it is not locked with this passphrase, "+
+			"and %s has no node on this machine to confirm the passphrase", old.path, m.Name)
+		return false
+	}
+	return live.decryptsAsMuchAs(ctx, old)
+}
+
+// decryptsAsMuchAs reports whether the key ring of s has every wrapping key that its state needs and old has.
+func (s snapshot) decryptsAsMuchAs(ctx context.Context, old savedRing) bool {
+	missing := slices.DeleteFunc(s.state.usedLeaves(), s.ring.HasLeaf)
+	if len(missing) == 0 {
+		return true
+	}
+	ring, _, err := openRing(ctx, old.path)
+	return err == nil && !slices.ContainsFunc(missing, ring.HasLeaf)
 }
 
 // descendsFrom reports whether live continues the history from which old was saved, with the same key ring. Every
@@ -138,7 +168,7 @@ func (m *Manager) save(
 	}
 	replaced := slices.Clone(pruned)
 	for _, old := range existing {
-		if o.recorded(old) && m.descendsFrom(ctx, live, old) {
+		if m.replaces(ctx, o, live, old) {
 			replaced = append(replaced, old)
 		}
 	}
@@ -151,11 +181,21 @@ func (m *Manager) save(
 	if err != nil {
 		return nil, errors.Join(err, m.eraseAndForget(o, dir, next))
 	}
-	if topLevelIsFree(dir, replaced) {
+	// The top level follows the last backup. Unlinking a ring there loses nothing if generations/ has it too.
+	isFlat := func(s savedRing) bool { return s.path == dir }
+	forBackup := use != usage{}
+	unlinkable := replaced
+	if forBackup {
+		unlinkable = slices.Concat(replaced, slices.DeleteFunc(existing, isFlat))
+	}
+	if topLevelIsFree(dir, unlinkable) {
 		if err := m.linkTopLevel(dir, next); err != nil {
 			return nil, err
 		}
-		replaced = slices.DeleteFunc(replaced, func(old savedRing) bool { return old.path == dir }) // a flat ring
+		replaced = slices.DeleteFunc(replaced, isFlat)
+	} else if forBackup && !isDataDir(dir) {
+		m.Logf("warning: the top level of %s has the only copy of other files, so the new key ring is only in %s/. "+
+			"Copy the directory as a whole", dir, generationsDir)
 	}
 	return ring, m.eraseAndForget(o, dir, replaced...)
 }
@@ -188,7 +228,7 @@ func (m *Manager) writeRing(o owner, next savedRing, live snapshot) (*keyring.Ri
 		m.Logf("warning: the key ring in %s will keep deleted keys until `meridian backup prune`: %v", next.path, err)
 	}
 	files := maps.Clone(live.settings)
-	if files[indexFile], err = live.state.index(); err != nil {
+	if err := live.state.addIndex(files, indexFile); err != nil {
 		return nil, err
 	}
 	if files[manifestFile], err = json.MarshalIndent(next.manifest, "", "  "); err != nil {

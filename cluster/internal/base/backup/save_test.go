@@ -184,6 +184,7 @@ func TestRingStaysOwn(t *testing.T) {
 		"two disks take turns": func(c *testCluster, dir string) {
 			must(c.t, os.Rename(dir, dir+".first"))
 			save(c, dir)
+			c.log.want(c.t, "are gone")
 			must(c.t, os.RemoveAll(dir))
 			must(c.t, os.Rename(dir+".first", dir))
 		},
@@ -225,4 +226,39 @@ func TestReportCountsUnlockedRings(t *testing.T) {
 			t.Errorf("with the provider %q, %d rings are reported as unlocked, want %d", provider, got, want)
 		}
 	}
+}
+
+func TestSaveKeepsRingThatDecryptsMore(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.Schedule = nil
+	dir := c.copyRing()
+	leaf := c.view().NextLeaf() - 1
+	c.fake.ring.Destroy(leaf, leaf) // although the state still has the key
+	for range 2 {
+		must(t, c.CopyRing(t.Context(), dir))
+	}
+	wantLost(t, c.dump(), dir)
+	wantBecause(t, c, 1, "may have keys")
+	wantPlan(t, c, false, "delete key ring of cluster key")
+}
+
+func TestTopLevelRestoresLastBackup(t *testing.T) {
+	c := newCluster(t, "cluster", "first")
+	dir, safe := t.TempDir(), t.TempDir()
+	first := c.manual(dir)
+	before := storedIn(t, filepath.Join(dir, generationsDir))
+	c.recoverFrom(first.File, dir)
+	c.create("second")
+	second := c.manual(dir)
+	for _, name := range []string{rootFile, keystoreFile} {
+		writeFile(t, filepath.Join(safe, name), readFile(t, filepath.Join(dir, name)))
+	}
+	wantLost(t, second.File, safe)
+	wantUnchanged(t, before)
+	c.log.want(t)
+
+	flat := storedIn(t, safe)
+	c.manual(safe)
+	wantUnchanged(t, flat)
+	c.log.want(t, "the top level of "+safe)
 }

@@ -110,3 +110,16 @@ func TestPruneListsKeysOfLaterBackups(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptedTrialDoesNotSetBackupAside(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.BeforeStep = func(step string) error {
+		if step == "trial restore" {
+			return context.DeadlineExceeded
+		}
+		return nil
+	}
+	_, err := c.RunScheduled(t.Context(), "")
+	wantError(t, err, "did not finish")
+	wantLost(t, selectOne(t, c.Manager, c.Schedule.To), c.Schedule.Keyring)
+}

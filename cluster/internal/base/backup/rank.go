@@ -1,0 +1,77 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/meridian-kms/meridian/region/keystore"
+)
+
+// This file compares backups by their contents. The time of a backup does not show how much it holds, because a
+// node that is behind can supply the newest one.
+
+// errOtherHistory is the cached result of extends for a backup whose log has branched off.
+var errOtherHistory = errors.New("the backup is of another history")
+
+// extends reports whether the backup in file has the whole log of backup b, and more. A file that is damaged or
+// gone does not. It reads more than the header only if that leaves the question open.
+func extends(ctx context.Context, file string, b Info) (bool, error) {
+	header, err := readHeader(ctx, file)
+	if err == nil {
+		if !mayExtend(header, b) {
+			return false, nil
+		}
+		permanent := func(err error) bool { return errors.Is(err, errOtherHistory) || unusable(err) }
+		_, err = checks.do(ctx, file, fmt.Sprint("extends ", b.Chain), permanent, func() (Info, error) {
+			return Info{}, requireHistory(ctx, file, b)
+		})
+	}
+	if errors.Is(err, errOtherHistory) || unusable(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// mayExtend reports whether a backup with the given header is further along than b. Region time never goes back
+// within one log.
+func mayExtend(header keystore.Meta, b Info) bool {
+	sameRegion := header.ClusterID == b.ClusterID && header.Region == b.Region
+	return sameRegion && header.Seq > b.Seq && header.At >= b.lastAt
+}
+
+// requireHistory returns errOtherHistory unless the log in file passes through the last record of b.
+func requireHistory(ctx context.Context, file string, b Info) error {
+	return withFile(ctx, file, func(in io.Reader) error {
+		state, err := readInventory(in)
+		if err != nil {
+			return readError(file, err)
+		}
+		if !state.passesThrough(b) {
+			return errOtherHistory
+		}
+		return nil
+	})
+}
+
+// passesThrough reports whether the last record of b, which must be shorter, is in this state's log.
+//
+// The hash chain proves that, unless the record was archived. The archive may be lost together with the nodes, so
+// the logs then count as one unless b follows a later recovery, or a reset. That errs towards the longer log.
+func (v *inventory) passesThrough(b Info) bool {
+	switch {
+	case b.Seq == 0:
+		return true
+	case b.Seq > v.archived.Seq:
+		return v.retains(b.head())
+	}
+	return b.Life <= v.info.Life && b.firstAt == v.info.firstAt
+}
+
+// compareHistories orders two backups of one Region and cluster by the recoveries and resets that precede them.
+// A recovery increases the life, and a reset starts a log with a new first record.
+func compareHistories(a, b Info) int {
+	return cmp.Or(cmp.Compare(a.Life, b.Life), cmp.Compare(a.firstAt, b.firstAt))
+}

@@ -108,16 +108,6 @@ func ChildRoles(d layout.Dir) []Role {
 	return roles
 }
 
-// pidFile is the JSON content of a pid file. Start, the process's start time, detects PID reuse.
-type pidFile struct {
-	Format int    `json:"format"`
-	PID    int    `json:"pid"`
-	Start  string `json:"start"`
-	Shared string `json:"shared,omitempty"` // data directory, set only for a single-process cluster
-	// WorkDir is where a single-process cluster was started. The kernel hides that from other processes.
-	WorkDir string `json:"workDir,omitempty"`
-}
-
 // CheckFormat returns an error if a newer release started the cluster's supervisor or gateway.
 // This binary cannot parse their pid files, so it would consider them dead and start duplicates.
 func CheckFormat(d layout.Dir) error {
@@ -134,15 +124,9 @@ type Process struct {
 	PID    int
 	Paused bool // stopped by SIGSTOP
 	Shared bool // this one process runs the whole cluster
-	start  string
-}
 
-func (r Role) read() (f pidFile) {
-	b, err := os.ReadFile(r.pid)
-	if err != nil || json.Unmarshal(b, &f) != nil {
-		return pidFile{}
-	}
-	return f
+	start          string // from the pid file
+	inspectedStart string // differs from start if ps has printed it in another time zone
 }
 
 // Holder returns the PID in the role's pid file, alive or not, or 0 if there is no pid file.
@@ -170,6 +154,7 @@ func (r Role) Fail(code int) error {
 	if err := layout.WriteFile(r.pid, ended, 0o644); err != nil {
 		return err
 	}
+	r.dropLock()
 	return r.RecordExit(ended.PID, code)
 }
 
@@ -256,27 +241,41 @@ func (r Role) trimLog() error {
 	return errors.Join(err, os.Truncate(r.log, 0)) // truncate even if the copy failed on a full disk
 }
 
-// Find returns the live process that matches the role's pid file, if there is one.
-func (r Role) Find() (Process, bool) { return r.find(r.read()) }
+// Find returns the live process that the role's pid file names, if there is one.
+func (r Role) Find() (Process, bool) {
+	f := r.read()
+	if !r.lives(f) {
+		return Process{}, false
+	}
+	info, _ := inspectCached(f.PID) // a process that cannot be inspected counts as not paused
+	return Process{PID: f.PID, start: f.Start, inspectedStart: info.Start, Paused: info.Paused, Shared: f.Shared != ""}, true
+}
 
 // Ended reports whether the role's process exited and left its pid file behind. It reads the file
 // once; calling Find and then Holder would race with a process start.
 func (r Role) Ended() bool {
 	f := r.read()
-	_, alive := r.find(f)
-	return f.PID != 0 && !alive
+	return f.PID != 0 && !r.lives(f)
 }
 
-func (r Role) find(f pidFile) (Process, bool) {
+// lives reports whether the process that f names is alive and has this role.
+func (r Role) lives(f pidFile) bool {
 	if f.PID < 1 { // PID 1 is valid in a container
-		return Process{}, false
+		return false
+	}
+	// A single-process cluster needs no lock to recognize itself, and a simulated crash copies its pid files.
+	isSelf := f.Shared != "" && f.PID == os.Getpid()
+	if f.Lock != nil && f.Lock.Namespace == pidNamespace() && !isSelf {
+		return f.locked && sameFile(f.Lock.Dir, string(r.dir))
 	}
 	p, ok := inspectCached(f.PID)
-	shared := f.Shared != ""
-	if !ok || p.Start != f.Start || shared && !sameFile(f.Shared, string(r.dir)) || !shared && !r.matches(p) {
-		return Process{}, false
+	switch {
+	case !ok || p.Start != f.Start:
+		return false
+	case f.Shared != "":
+		return sameFile(f.Shared, string(r.dir))
 	}
-	return Process{PID: f.PID, start: f.Start, Paused: p.Paused, Shared: shared}, true
+	return r.matches(p)
 }
 
 // inspectCached is Inspect with the result cached for the current process, which a single-process
@@ -297,10 +296,7 @@ func inspectCached(pid int) (Info, bool) {
 var selfInfo atomic.Pointer[Info]
 
 // Alive reports whether the role has a live process.
-func (r Role) Alive() bool {
-	_, ok := r.Find()
-	return ok
-}
+func (r Role) Alive() bool { return r.lives(r.read()) }
 
 // Running reports whether the role has a live process that is not paused.
 func (r Role) Running() bool {
@@ -374,21 +370,25 @@ func (r Role) Claim() error { return r.claim("") }
 func (r Role) Share() error { return r.claim(string(r.dir)) }
 
 func (r Role) claim(shared string) error {
-	if p, ok := r.Find(); ok && p.PID != os.Getpid() {
-		return fmt.Errorf("%s is already running as process %d", strings.Join(r.args, " "), p.PID)
+	if f := r.read(); r.lives(f) {
+		if f.PID != os.Getpid() {
+			return fmt.Errorf("%s is already running as process %d", strings.Join(r.args, " "), f.PID)
+		}
+		if f.locked && f.Shared == shared {
+			return nil
+		}
 	}
-	return r.writePIDFile(os.Getpid(), shared)
-}
-
-// writePIDFile records pid as the role's process. If the process has already exited, the start
-// time is empty and the role counts as ended.
-func (r Role) writePIDFile(pid int, shared string) error {
-	p, _ := Inspect(pid)
-	f := pidFile{Format: layout.Format, PID: pid, Start: p.Start, Shared: shared}
-	if shared != "" {
-		f.WorkDir, _ = os.Getwd() // stays empty if the directory was removed
+	file, err := r.createLocked()
+	if err != nil {
+		return err
 	}
-	return layout.WriteFile(r.pid, f, 0o644)
+	if err := r.publish(file, os.Getpid(), shared); err != nil {
+		discard(file)
+		return err
+	}
+	r.dropLock()
+	claimed.Store(r.pid, file)
+	return nil
 }
 
 // StartedIn reports whether the role belongs to a single-process cluster whose working directory is dir.
@@ -399,6 +399,7 @@ func (r Role) Release() error {
 	if err := os.Remove(r.pid); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	r.dropLock()
 	return nil
 }
 
@@ -416,16 +417,23 @@ func (r Role) Start(p Program) (*exec.Cmd, error) {
 	defer log.Close()
 	// Mark the start of this run, so that LogTail omits errors from earlier runs.
 	fmt.Fprintf(log, "%s%s\n", startMarker, time.Now().UTC().Format(time.RFC3339))
+	// The process inherits the locked pid file, so it counts as alive before it has run any code. As standard
+	// input, the file reads as empty, and the process's own children do not inherit it.
+	locked, err := r.createLocked()
+	if err != nil {
+		return nil, err
+	}
+	defer discard(locked)
 	args := append(slices.Clone(r.args), "--data", string(r.dir))
 	cmd := &exec.Cmd{
 		Path: p.Path, Args: append([]string{p.Name}, args...), Env: withClobberFree(p.Env),
-		Stdout: log, Stderr: log,
+		Stdin: locked, Stdout: log, Stderr: log,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", strings.Join(r.args, " "), err)
 	}
-	if err := r.writePIDFile(cmd.Process.Pid, ""); err != nil {
+	if err := r.publish(locked, cmd.Process.Pid, ""); err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		return nil, err
@@ -528,8 +536,8 @@ func (r Role) LogTail() string {
 
 // heldBy reports whether p, an earlier result of Find, still holds the role.
 func (r Role) heldBy(p Process) bool {
-	now, ok := r.Find()
-	return ok && now.PID == p.PID && now.start == p.start
+	f := r.read()
+	return f.PID == p.PID && f.Start == p.start && r.lives(f)
 }
 
 // Signal sends s to p. It returns [os.ErrProcessDone] if p no longer holds the role.
@@ -543,8 +551,12 @@ func (r Role) Signal(p Process, s syscall.Signal) error {
 // Await waits up to d for p to exit and reports whether it did.
 func (r Role) Await(p Process, d time.Duration) bool {
 	return Poll(d, func() bool {
+		if r.heldBy(p) {
+			return false
+		}
+		// A process may give up its role before it has closed its ports and stores.
 		now, ok := Inspect(p.PID)
-		return !ok || now.Start != p.start
+		return !ok || now.Start != p.inspectedStart
 	})
 }
 

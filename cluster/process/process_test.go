@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -53,20 +52,12 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 	}
 }
 
-// A process that exits before its pid file is written must count as started and ended.
+// A process that exits at once, perhaps before its pid file is written, must count as started and ended.
 func TestExitBeforePIDFile(t *testing.T) {
-	short := exec.Command("true")
-	if err := short.Start(); err != nil {
-		t.Fatal(err)
-	}
-	pid := short.Process.Pid
-	if !Poll(10*time.Second, func() bool { _, alive := Inspect(pid); return !alive }) {
+	r := Front(layout.Dir(t.TempDir()))
+	short := startScript(t, r, "exit")
+	if !Poll(time.Minute, func() bool { _, alive := Inspect(short.Process.Pid); return !alive }) {
 		t.Fatal("process did not exit")
-	}
-	d := layout.Dir(t.TempDir())
-	r := Node(d, "us-east-1/1")
-	if err := errors.Join(os.MkdirAll(string(d.Node("us-east-1/1")), 0o755), r.writePIDFile(pid, "")); err != nil {
-		t.Fatal(err)
 	}
 	if !r.Ended() {
 		t.Errorf("Ended() = false, want true (alive: %v, has pid file: %v)", r.Alive(), r.Holder() != 0)

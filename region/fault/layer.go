@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/walltimer"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -36,7 +37,7 @@ type Layer struct {
 	state atomic.Pointer[state]
 
 	mu     sync.Mutex // serializes state changes and guards expiry
-	expiry *time.Timer
+	expiry *walltimer.Timer
 
 	randMu sync.Mutex
 	rand   *rand.Rand
@@ -78,7 +79,7 @@ func (l *Layer) Set(t Table) error {
 
 // install activates the unexpired rules of t and schedules a timer for the earliest expiry.
 func (l *Layer) install(t Table) {
-	now := time.Now()
+	now := time.Now().Round(0) // compare wall clock times, as the timer does
 	next := &state{version: t.Version, rules: t.Live(now), replaced: make(chan struct{})}
 	if l.expiry != nil {
 		l.expiry.Stop()
@@ -91,7 +92,7 @@ func (l *Layer) install(t Table) {
 		}
 	}
 	if !first.IsZero() {
-		l.expiry = time.AfterFunc(first.Sub(now), func() { l.expire(next) })
+		l.expiry = walltimer.At(first, func() { l.expire(next) })
 	}
 	close(l.state.Swap(next).replaced)
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/walltimer"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/stale"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -80,12 +81,12 @@ type activeRule struct {
 	latency lagprofile.Dist
 	random  *rand.Rand
 	skipped int
-	all     allAttempts   // only for AttemptsAll
-	first   firstAttempts // only for AttemptsFirst and AttemptsFair
-	ended   chan struct{} // closed when the rule expires or is removed
-	expires time.Time     // zero if the rule does not expire
-	expiry  *time.Timer   // nil if the rule does not expire
-	while   func() bool   // see Set.AddWhile; may be nil
+	all     allAttempts      // only for AttemptsAll
+	first   firstAttempts    // only for AttemptsFirst and AttemptsFair
+	ended   chan struct{}    // closed when the rule expires or is removed
+	expires time.Time        // zero if the rule does not expire
+	expiry  *walltimer.Timer // nil if the rule does not expire
+	while   func() bool      // see Set.AddWhile; may be nil
 }
 
 // Add validates and activates a rule. It returns the rule with its new ID.
@@ -132,7 +133,7 @@ func (s *Set) addLocked(r Rule, while func() bool) Rule {
 	}
 	if lifetime, _ := r.lifetime(); lifetime > 0 {
 		a.expires = time.Now().Add(lifetime)
-		a.expiry = time.AfterFunc(lifetime, func() {
+		a.expiry = walltimer.At(a.expires, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			a.Expired = true

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/internal/walltimer"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
 )
@@ -60,8 +61,10 @@ func (m *Manager) Invite(
 	}
 	defer stopServer(ctx)
 	onToken(token.String())
-	waitCtx, cancel := context.WithTimeout(ctx, within)
+	waitCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	expiry := walltimer.At(time.Now().Add(within), cancel)
+	defer expiry.Stop()
 	var req JoinRequest
 	select {
 	case req = <-requests:

@@ -18,7 +18,7 @@ import (
 
 const mebibyte = 1 << 20
 
-// manyFields returns n short header lines, which take much more memory when parsed.
+// manyFields returns n short header lines.
 func manyFields(n int) string {
 	var b strings.Builder
 	for i := range n {
@@ -28,30 +28,33 @@ func manyFields(n int) string {
 }
 
 // TestMemoryEvictsStalledClients stalls twice as many clients as fit in the limit, at each stage at
-// which a request holds about a mebibyte.
+// which a request holds much memory.
 func TestMemoryEvictsStalledClients(t *testing.T) {
-	const fit = httpserver.MemoryLimit / mebibyte
+	// Go 1.27 accepts 500 fields. Each of these has 128 bytes, and takes as many again when parsed.
+	fields := strings.Repeat("A: "+strings.Repeat("v", 123)+"\r\n", 490)
 	const unfinished = "Host: a\r\nContent-Length: 9\r\n\r\n{"
 	large := make([]byte, mebibyte)
 	stream := func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, httpserver.Stream(w, r)) }
 	for _, tc := range []struct {
 		name, request string
+		bytes         int // that the request holds
 		handle        http.HandlerFunc
 	}{
-		{name: "unfinished headers", request: "GET / HTTP/1.1\r\n" + manyFields(7900)},
-		{"headers of a stream", "PUT / HTTP/1.1\r\n" + manyFields(7900) + unfinished, stream},
-		{"reservation of a stream", "PUT / HTTP/1.1\r\n" + unfinished, func(w http.ResponseWriter, r *http.Request) {
+		{name: "unfinished headers", request: "GET / HTTP/1.1\r\n" + fields, bytes: 2 * len(fields)},
+		{"headers of a stream", "PUT / HTTP/1.1\r\n" + fields + unfinished, 2 * len(fields), stream},
+		{"reservation of a stream", "PUT / HTTP/1.1\r\n" + unfinished, mebibyte, func(w http.ResponseWriter, r *http.Request) {
 			if err := httpserver.Reserve(r.Context(), mebibyte); err != nil {
 				t.Errorf("a new request did not displace a stalled one: %v", err)
 			}
 			stream(w, r)
 		}},
-		{"unread response, fast path", small, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(large) }},
-		{"unread response, net/http", "GET / HTTP/1.1\r\nHost: a\r\n\r\n", func(w http.ResponseWriter, _ *http.Request) {
+		{"unread response, fast path", small, mebibyte, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(large) }},
+		{"unread response, net/http", "GET / HTTP/1.1\r\nHost: a\r\n\r\n", mebibyte, func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write(large)
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			fit := int64(httpserver.MemoryLimit / tc.bytes)
 			var ended atomic.Int64
 			config := httpserver.Config{Closed: func(net.Conn) { ended.Add(1) }}
 			config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -64,7 +67,7 @@ func TestMemoryEvictsStalledClients(t *testing.T) {
 				defer s.Close()
 				for range 2 * fit {
 					dial().send(tc.request)
-					time.Sleep(100 * time.Millisecond)
+					time.Sleep(3200 * time.Millisecond / time.Duration(fit)) // all arrive before a timeout
 				}
 				time.Sleep(time.Second) // net/http lingers before it closes a connection
 				if n := ended.Load(); n < fit-1 || n > fit+4 {

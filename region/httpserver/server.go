@@ -107,6 +107,7 @@ func yield() { runtime.Gosched() }
 func (s *Server) closed(tc *trackedConn) {
 	tc.usage.evicted.Store(true) // a goroutine that outlives its handler can reserve no more
 	tc.endRequest()
+	processSockets.release(tc)
 	s.mu.Lock()
 	delete(s.tracked, tc)
 	s.mu.Unlock()
@@ -141,20 +142,26 @@ func (s *Server) Serve(l net.Listener) error {
 	return s.fallback.Serve(fallback)
 }
 
-// admit registers a new connection. It closes the connection and returns nil if the server is
-// closing, or is full and cannot evict another.
+// admit registers a new connection, once the process can spare its descriptor. It closes the connection and
+// returns nil if the server is closing, or is full and cannot evict another.
 func (s *Server) admit(accepted net.Conn) *conn {
+	tc := newTrackedConn(accepted, s.config.Memory)
+	processSockets.acquire(tc)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing.Load() {
 		accepted.Close()
+		processSockets.release(tc)
 		return nil
 	}
 	if len(s.tracked) >= maxConns && !s.evictOldest() {
-		go rejectConn(accepted)
+		go func() {
+			rejectConn(accepted)
+			processSockets.release(tc)
+		}()
 		return nil
 	}
-	c := newConn(s, newTrackedConn(accepted, s.config.Memory))
+	c := newConn(s, tc)
 	s.tracked[c.trackedConn] = struct{}{}
 	s.conns[c] = struct{}{}
 	return c

@@ -82,12 +82,7 @@ func (tc *trackedConn) evict() bool {
 // one. The caller must hold s.mu.
 func (s *Server) evictOldest() bool {
 	for {
-		var oldest *trackedConn
-		for tc := range s.tracked {
-			if tc.evictable() && (oldest == nil || tc.since.Load() < oldest.since.Load()) {
-				oldest = tc
-			}
-		}
+		oldest := oldestEvictable(s.tracked)
 		if oldest == nil {
 			return false
 		}
@@ -96,6 +91,16 @@ func (s *Server) evictOldest() bool {
 			return true
 		}
 	}
+}
+
+// oldestEvictable returns the evictable connection with the oldest request, or nil.
+func oldestEvictable[V any](conns map[*trackedConn]V) (oldest *trackedConn) {
+	for tc := range conns {
+		if tc.evictable() && (oldest == nil || tc.since.Load() < oldest.since.Load()) {
+			oldest = tc
+		}
+	}
+	return oldest
 }
 
 // overloadResponse is sent to a new client when no connection can be evicted.

@@ -140,6 +140,9 @@ type callerConn struct {
 	secure atomic.Pointer[tls.Conn]
 }
 
+// NetConn returns the underlying connection, like [tls.Conn.NetConn].
+func (c *callerConn) NetConn() net.Conn { return c.Conn }
+
 // Read implements net.Conn.
 func (c *callerConn) Read(p []byte) (int, error) {
 	if s := c.secure.Load(); s != nil {

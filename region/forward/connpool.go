@@ -57,6 +57,7 @@ type ConnPool struct {
 	mu      sync.Mutex
 	session *mux.Session           // nil until first needed
 	idle    map[bool][]*pooledConn // keyed by pooledConn.stream; most recently used last
+	remote  string                 // the address that the latest dial reached
 	closed  bool
 }
 
@@ -72,6 +73,8 @@ var ErrMuxUnsupported = errors.New("node does not support multiplexed connection
 // pooledConn is a connection or mux stream that carries one request at a time.
 type pooledConn struct {
 	net.Conn
+	pool   *ConnPool
+	remote string
 	stream bool
 	in     *bufio.Reader
 	out    []byte    // reusable buffer for the serialized request
@@ -209,7 +212,7 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 	if err != nil {
 		return nil, err
 	}
-	c := &pooledConn{Conn: conn, stream: stream}
+	c := &pooledConn{Conn: conn, pool: p, remote: conn.RemoteAddr().String(), stream: stream}
 	c.in = bufio.NewReader(c)
 	c.begin(ctx, deadline)
 	return c, nil
@@ -224,7 +227,7 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, p.dialTimeout)
 		defer cancel()
 		const multiplex = false
-		return p.dial(ctx, multiplex)
+		return p.connect(ctx, multiplex)
 	}
 	p.mu.Lock()
 	session := p.session
@@ -254,12 +257,12 @@ func (p *ConnPool) replaceSession(ctx context.Context, old *mux.Session) (*mux.S
 	p.mu.Lock()
 	next := p.session
 	p.mu.Unlock()
-	if next != old { // another request just opened one; dialing again would leak it
+	if next != old && next != nil { // another request just opened one; dialing again would leak it
 		return next, nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.dialTimeout)
 	defer cancel()
-	conn, err := p.dial(ctx, true)
+	conn, err := p.connect(ctx, true)
 	if err != nil {
 		return nil, err
 	}
@@ -271,6 +274,30 @@ func (p *ConnPool) replaceSession(ctx context.Context, old *mux.Session) (*mux.S
 	}
 	p.session = mux.Dial(conn)
 	return p.session, nil
+}
+
+// connect dials the node. If its name now leads to another address, the pool stops using its earlier connections:
+// a machine that vanished has not closed them, so each would fail only after a timeout.
+func (p *ConnPool) connect(ctx context.Context, multiplex bool) (net.Conn, error) {
+	conn, err := p.dial(ctx, multiplex)
+	if err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if remote := conn.RemoteAddr().String(); remote != p.remote {
+		p.remote = remote
+		p.retireLocked()
+		p.session = nil
+	}
+	return conn, nil
+}
+
+// nodeMoved reports whether a later dial has reached the node at another address.
+func (c *pooledConn) nodeMoved() bool {
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	return c.remote != c.pool.remote
 }
 
 // begin sets the context and deadlines for a new request. The first read deadline is at most
@@ -289,7 +316,7 @@ func (p *ConnPool) put(c *pooledConn) {
 	c.renewal = Renewal{}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed {
+	if p.closed || c.remote != p.remote {
 		c.Close()
 		return
 	}
@@ -306,6 +333,11 @@ func (p *ConnPool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
+	p.retireLocked()
+}
+
+// retireLocked closes the idle connections, and the mux session once its requests have finished.
+func (p *ConnPool) retireLocked() {
 	for _, idle := range p.idle {
 		for _, c := range idle {
 			c.Close()
@@ -334,7 +366,7 @@ func (c *pooledConn) Read(p []byte) (int, error) {
 // out or was canceled.
 func (c *pooledConn) extendRead() bool {
 	if now := time.Now(); !now.Before(c.deadline) {
-		if !now.Before(c.renewal.Until) || !c.renewal.Alive() {
+		if !now.Before(c.renewal.Until) || !c.renewal.Alive() || c.nodeMoved() {
 			return false
 		}
 		c.deadline = earlier(now.Add(renewalStep), c.renewal.Until)

@@ -127,3 +127,42 @@ func TestExchangeReleasesSlot(t *testing.T) {
 		})
 	}
 }
+
+// TestNodeMovesToAnotherAddress silences a node without closing its connections. A probe then finds it elsewhere.
+func TestNodeMovesToAnotherAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := memnet.New().Host()
+		before, after := listenOn(t, host, testHello), listenOn(t, host, testHello)
+		ended := make(chan struct{})
+		defer close(ended)
+		serve(t, before, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-ended }))
+		serve(t, after, http.NotFoundHandler())
+		current := before
+		pool := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
+			return open(ctx, current.dial, kindByte(kindCall, multiplex), current.self, current.Addr().String())
+		})
+		defer pool.Close()
+
+		const limit = 6 * time.Second
+		start := time.Now()
+		send := func(method string) error {
+			renewal := Renewal{Until: start.Add(time.Minute), Alive: func() bool { return true }}
+			r := httptest.NewRequest(method, "http://node/", nil)
+			_, err := pool.ExchangeRenewing(t.Context(), limit, renewal, r, nil, nil, &Response{Header: http.Header{}})
+			return err
+		}
+		inFlight := make(chan error)
+		go func() { inFlight <- send(http.MethodPost) }()
+		synctest.Wait()
+		current = after
+		for _, method := range []string{http.MethodGet, http.MethodPost} { // a probe, and a multiplexed request
+			if err := send(method); err != nil {
+				t.Errorf("%s after the move: %v", method, err)
+			}
+		}
+		err := <-inFlight
+		if err == nil || time.Since(start) != limit {
+			t.Errorf("the request in flight ended after %v with %v, want no renewal", time.Since(start), err)
+		}
+	})
+}

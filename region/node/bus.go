@@ -67,7 +67,13 @@ const busDialTimeout = 5 * time.Second
 func (n *Node) dialBus(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, busDialTimeout)
 	defer cancel()
-	return n.config.Machine.Network.DialContext(ctx, network, addr)
+	conn, err := n.config.Machine.Network.DialContext(ctx, network, addr)
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		if err := detectDeadPeer(tcp); err != nil { // NATS's pings still detect it, but take minutes
+			n.config.Logger.Warn("cannot set the TCP timeout of a connection to another Region", "err", err)
+		}
+	}
+	return conn, err
 }
 
 // allRegionsUseTLSFirst reports whether every Region's feature level supports TLS-first NATS

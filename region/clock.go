@@ -4,12 +4,15 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// How often the leader samples the voters' clocks, and how long it waits for their responses.
+// How often a node samples the voters' clocks, and how long it waits for their responses.
 const (
 	clockInterval = 30 * time.Second
 	clockTimeout  = 500 * time.Millisecond
@@ -28,12 +31,18 @@ type Clock struct {
 	mu      sync.Mutex
 	base    int64     // Unix milliseconds at the last sample
 	sampled time.Time // local time of the last sample, with its monotonic reading
+
+	checked    atomic.Pointer[time.Time] // local time at which the last finished call of correct began
+	suspect    atomic.Bool               // the wall clock has jumped, and no quorum has responded since
+	correcting singleflight.Group
 }
 
 // NewClock returns a Clock that follows the local wall clock, plus offset, until its first sample.
 func NewClock(wall func() time.Time, offset func() int64) *Clock {
 	now := wall()
-	return &Clock{wall: wall, offset: offset, base: now.UnixMilli(), sampled: now}
+	c := &Clock{wall: wall, offset: offset, base: now.UnixMilli(), sampled: now}
+	c.checked.Store(&now)
+	return c
 }
 
 // Now returns the Region time in Unix milliseconds. The result is never less than last.
@@ -56,14 +65,19 @@ func (c *Clock) Sample(readings []int64) {
 // sample sets the clock from this node's wall clock and those returned by readPeers. It returns
 // false, leaving the clock unchanged, if there are fewer than quorum readings in total.
 func (c *Clock) sample(ctx context.Context, readPeers func(context.Context) []int64, quorum int) bool {
-	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
-	defer cancel()
-	readings := append(readPeers(ctx), c.wall().UnixMilli())
+	readings := c.read(ctx, readPeers)
 	if len(readings) < quorum {
 		return false
 	}
 	c.Sample(readings)
 	return true
+}
+
+// read returns the wall clocks of this node and of the peers that respond within clockTimeout.
+func (c *Clock) read(ctx context.Context, readPeers func(context.Context) []int64) []int64 {
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
+	defer cancel()
+	return append(readPeers(ctx), c.wall().UnixMilli())
 }
 
 // AdvanceClock raises the Region's clock offset to offset milliseconds and must be called on the

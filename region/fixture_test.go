@@ -72,6 +72,8 @@ type fixtureConfig struct {
 	log func(i int, state eventlog.StateMachine) eventlog.Log
 	// choosable lets tags choose a key's ID and material.
 	choosable bool
+	// regionTime, if set, returns the time source of node i's Region time.
+	regionTime func(i int) func() time.Time
 }
 
 func (fx *fixture) wall(i int) func() time.Time {
@@ -119,6 +121,10 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 	}
 	fx.group = memlog.New(machines...)
 	for i := range 3 {
+		var regionTime func() time.Time
+		if in.regionTime != nil {
+			regionTime = in.regionTime(i)
+		}
 		ring, save := ring, func() error { return nil }
 		if in.ring != nil {
 			ring, save = in.ring(i), func() error { return in.save(i) }
@@ -138,7 +144,8 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Place: place, Regions: in.regions, Node: fmt.Sprintf("%s/%d", place.Region, i+1), Nodes: 3, OtherNodes: others(i),
 			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: fx,
 			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
-			Logger: in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
+			RegionTime: regionTime,
+			Logger:     in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
 			Choosable: in.choosable, Opening: in.opening,
 		})
 		behind[i].Store(r)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
@@ -55,16 +56,17 @@ func GenerateFaults(seed uint64, s Shape, length time.Duration, kinds []Kind) Sc
 	nodes := lane{r: newRand(seed, streamNodes), shape: s, generators: nodeFaults(s)}
 	links := lane{r: newRand(seed, streamLinks), shape: s, generators: linkFaults(s)}
 	requests := lane{r: newRand(seed, streamRequests), shape: s}
-	for _, spec := range kindSpecs() {
+	for _, spec := range faultspec.All() {
+		generate := optionalFaults[Kind(spec.Name)]
 		switch {
-		case spec.generate == nil:
-		case !spec.simulated:
-			requests.generators = append(requests.generators, spec.generate)
-		case len(s.Regions) < spec.minRegions || s.Nodes < spec.minNodes:
-		case spec.minRegions > 1:
-			links.generators = append(links.generators, spec.generate)
+		case generate == nil:
+		case !spec.In.Has(faultspec.Simulation):
+			requests.generators = append(requests.generators, generate)
+		case len(s.Regions) < spec.MinRegions || s.Nodes < spec.MinNodes:
+		case spec.MinRegions > 1:
+			links.generators = append(links.generators, generate)
 		default:
-			nodes.generators = append(nodes.generators, spec.generate)
+			nodes.generators = append(nodes.generators, generate)
 		}
 	}
 	all := Schedule{}
@@ -81,6 +83,32 @@ func GenerateFaults(seed uint64, s Shape, length time.Duration, kinds []Kind) Sc
 
 // A faultGenerator returns a fault with random parameters.
 type faultGenerator func(l *lane) Fault
+
+// optionalFaults has the generators of the kinds that [GenerateSchedule] omits and [GenerateFaults] can select. The
+// numbers in lasting are the range of the duration, and those in withAmount that of the delay, in milliseconds.
+var optionalFaults = map[Kind]faultGenerator{
+	Outage:       generateOutage,
+	Latency:      withAmount(lasting(Latency, 1000, 5000, oneRegion), 20, 500),
+	Throttle:     withProbability(lasting(Throttle, 1000, 4000, oneRegion)),
+	Error:        withProbability(lasting(Error, 1000, 4000, oneRegion)),
+	LostResponse: withProbability(lasting(LostResponse, 1000, 4000, oneRegion)),
+	Lag:          withAmount(lasting(Lag, 2000, 8000, noTarget), 500, 5000),
+	Rotate:       instant(Rotate, noTarget),
+	MovePrimary:  instant(MovePrimary, oneRegion),
+	powerLoss:    lasting(powerLoss, 500, 5000, nodeOrRegion),
+	slowDisk:     generateSlowDisk,
+	hungDisk:     lasting(hungDisk, 1000, 40_000, oneNode),
+	fullDisk:     lasting(fullDisk, 1000, 5000, oneNode),
+	failingDisk:  generateFailingDisk,
+	corrupt:      generateCorruption,
+	skew:         generateSkew,
+	starve:       generateStarvation,
+	clog:         lasting(clog, 5000, 8000, oneNode),
+	divide:       lasting(divide, 1000, 8000, oneNode),
+	reelect:      instant(reelect, oneRegion),
+	loseRegion:   generateRegionLoss,
+	converge:     instant(converge, noTarget),
+}
 
 // A lane generates a sequence of faults that do not overlap, except with one that only degrades a node.
 type lane struct {
@@ -106,7 +134,7 @@ func (l *lane) generate(length time.Duration) (s Schedule) {
 				return s
 			}
 			s = append(s, f)
-			if f.spec().degrades { // the next faults of the lane strike meanwhile
+			if f.spec().Degrades { // the next faults of the lane strike meanwhile
 				needs = 0
 			}
 			at += needs + l.between(600, 2600)
@@ -123,7 +151,7 @@ func expectedDuration(k Kind) time.Duration {
 		return 8 * time.Second
 	case corrupt:
 		return corruptFor + 8*time.Second
-	case "reelect":
+	case reelect:
 		return 3 * time.Second
 	}
 	return time.Second
@@ -155,6 +183,11 @@ func lasting(k Kind, least, most int, places func(*lane) []string) faultGenerato
 	return func(l *lane) Fault {
 		return Fault{Kind: k, Places: places(l), For: l.between(least, most)}
 	}
+}
+
+// instant returns a generator of faults of kind k, which has no duration.
+func instant(k Kind, places func(*lane) []string) faultGenerator {
+	return func(l *lane) Fault { return Fault{Kind: k, Places: places(l)} }
 }
 
 func noTarget(*lane) []string    { return nil }
@@ -192,26 +225,26 @@ func generateOutage(l *lane) Fault {
 }
 
 func generateFailingDisk(l *lane) Fault {
-	f := lasting("failing-disk", 1000, 5000, oneNode)(l)
+	f := lasting(failingDisk, 1000, 5000, oneNode)(l)
 	f.P = []float64{0.01, 0.05, 0.3, 1}[l.r.IntN(4)]
 	return f
 }
 
 // generateSlowDisk returns faults of which some slow down every disk of a Region beyond Raft's timeouts.
 func generateSlowDisk(l *lane) Fault {
-	f := lasting("slow-disk", 1000, 6000, nodeOrRegion)(l)
+	f := lasting(slowDisk, 1000, 6000, nodeOrRegion)(l)
 	f.By = []time.Duration{20, 200, 200, 2000}[l.r.IntN(4)] * time.Millisecond
 	return f
 }
 
 func generateStarvation(l *lane) Fault {
-	f := lasting("starve", 2000, 6000, nodeOrRegion)(l)
+	f := lasting(starve, 2000, 6000, nodeOrRegion)(l)
 	f.By = []time.Duration{20, 100, 400, 2000}[l.r.IntN(4)] * time.Millisecond
 	return f
 }
 
 func generateCorruption(l *lane) Fault {
-	files := nodeFiles()
+	files := faultspec.NodeFiles()
 	return Fault{Kind: corrupt, Places: oneNode(l), File: files[l.r.IntN(len(files))]}
 }
 
@@ -264,14 +297,14 @@ func nodeFaults(s Shape) []faultGenerator {
 		func(l *lane) Fault {
 			return Fault{Kind: Delay, Places: leaderToRegion(l), By: l.between(10, 150), For: l.between(1000, 5000)}
 		},
-		func(l *lane) Fault { return Fault{Kind: Roll, Places: oneRegion(l)} }, // a rolling restart
+		instant(Roll, oneRegion), // a rolling restart
 	)
 	if s.Machines { // no membership faults: separate machines re-create their lost nodes automatically
 		return generators
 	}
 	return append(
 		generators,
-		func(l *lane) Fault { return Fault{Kind: Replace, Places: oneNode(l)} },
+		instant(Replace, oneNode),
 		lasting(Add, 1000, 5000, oneRegion),
 		lasting(Remove, 1000, 5000, oneNode),
 	)

@@ -159,8 +159,8 @@ func (r *Report) faultBlocks() []report.Block {
 			fault.Note = "took longer than planned: " + a.Late
 		}
 		table.Add(fault, timeCell(a.Begin), timeCell(a.End), strings.Join(a.Nodes, " "))
-		kind, _, _ := strings.Cut(a.Text, " ")
-		if fact := (report.Fact{Name: kind, Value: Kind(kind).effect()}); !slices.Contains(kinds, fact) {
+		fact := report.Fact{Name: string(a.Fault.Kind), Value: strings.ReplaceAll(a.Fault.spec().Effect, "`", "")}
+		if !slices.Contains(kinds, fact) {
 			kinds = append(kinds, fact)
 		}
 	}

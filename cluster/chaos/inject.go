@@ -15,7 +15,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -24,7 +24,46 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// This file has the inject functions of the table in kinds.go.
+// An injectFunc injects a fault into its resolved targets, waits for its duration and undoes it.
+type injectFunc func(inj *injector, f Fault, places []string) error
+
+// injectFuncOf returns the implementation of a kind of fault that a schedule can have.
+func injectFuncOf(s *faultspec.Spec) injectFunc {
+	switch {
+	case s.Network != "":
+		return (*injector).network
+	case s.IsRule:
+		return (*injector).rule
+	case s.Degrades:
+		return (*injector).degrade
+	}
+	return map[Kind]injectFunc{
+		Kill:        (*injector).kill,
+		Pause:       (*injector).pause,
+		Flap:        (*injector).flap,
+		Isolate:     onLinks(fault.Rule{Kind: fault.Partition}, (*injector).linksOf),
+		Swizzle:     (*injector).swizzle,
+		WipeBroker:  onLinks(fault.Rule{Kind: fault.Drop, P: 1}, (*injector).allLinks),
+		Clock:       (*injector).advanceClock,
+		Roll:        (*injector).roll,
+		Replace:     (*injector).replace,
+		Add:         (*injector).resize,
+		Remove:      (*injector).resize,
+		Lag:         (*injector).lag,
+		Rotate:      (*injector).rotate,
+		MovePrimary: (*injector).movePrimary,
+		powerLoss:   (*injector).hardware,
+		hungDisk:    (*injector).hardware,
+		fullDisk:    (*injector).hardware,
+		failingDisk: (*injector).hardware,
+		corrupt:     (*injector).corrupt,
+		clog:        (*injector).clog,
+		divide:      onLinks(fault.Rule{Kind: fault.Partition}, (*injector).linksOfPair),
+		reelect:     (*injector).reelect,
+		loseRegion:  (*injector).loseRegion,
+		converge:    (*injector).converge,
+	}[Kind(s.Name)]
+}
 
 func (inj *injector) kill(f Fault, nodes []string) error {
 	return inj.during(f.For, inj.nodes((*cluster.Cluster).Kill, nodes), inj.start(nodes))
@@ -68,7 +107,7 @@ func (inj *injector) resize(f Fault, places []string) error {
 			name)
 	}
 	add := inj.retrying(func(ctx context.Context) error {
-		did, err := inj.c.Add(ctx, name, false)
+		did, err := inj.c.Add(ctx, name, f.declared().Values.Has("read-replica"))
 		name = cmp.Or(did.Name, name)
 		return err
 	})
@@ -88,18 +127,22 @@ func (inj *injector) resize(f Fault, places []string) error {
 // A link is a pair of nodes or Regions.
 type link [2]string
 
-// networkFault returns the inject function that applies a rule to each of a fault's links.
-func networkFault(rule fault.Rule, links func(*injector, []string) []link) func(*injector, Fault, []string) error {
+func (inj *injector) network(f Fault, places []string) error {
+	declared := f.declared()
+	rule := declared.NetworkRule()
+	if !declared.Values.Has("jitter") {
+		rule.Jitter = rule.Latency / 2
+	}
+	return inj.during(f.For, inj.rulesOn(rule, link(places)), inj.rulesOff(rule, link(places)))
+}
+
+// onLinks returns the function that applies a rule to each of a fault's links.
+func onLinks(rule fault.Rule, links func(*injector, []string) []link) injectFunc {
 	return func(inj *injector, f Fault, places []string) error {
-		rule := rule
-		rule.P = cmp.Or(rule.P, f.P)
-		rule.Latency, rule.Jitter = f.By, f.By/2
 		all := links(inj, places)
 		return inj.during(f.For, inj.rulesOn(rule, all...), inj.rulesOff(rule, all...))
 	}
 }
-
-func (*injector) pair(places []string) []link { return []link{link(places)} }
 
 // linksOf returns the links that isolate a Region or node. For a node, they include the link to its own
 // Region.
@@ -149,7 +192,7 @@ func (inj *injector) ruleOn(rule fault.Rule, l link) fault.Rule {
 
 // flap repeatedly partitions and heals a link for the duration of the fault.
 func (inj *injector) flap(f Fault, places []string) (err error) {
-	partition := fault.Rule{Kind: fault.Partition}
+	partition := fault.Rule{Kind: fault.Partition, OneWay: f.declared().Values.Has("one-way")}
 	for until := time.Now().Add(f.For); err == nil && inj.ctx.Err() == nil && time.Now().Before(until); {
 		err = inj.during(flapInterval, inj.rulesOn(partition, link(places)), inj.rulesOff(partition, link(places)))
 		sleep(inj.ctx, flapInterval)
@@ -182,56 +225,46 @@ func (f Fault) seed() uint64 {
 	return sum.Sum64()
 }
 
-// repeatable lists the operations whose response a LostResponse fault drops. The rule would make a
-// retried write take effect twice, which the checkers would rightly report.
+// repeatable lists the operations whose response a LostResponse fault drops by default. The rule would make a
+// retried write take effect twice, so the checkers could not judge the responses that follow.
 const repeatable = "Encrypt,Decrypt,ReEncrypt,GenerateDataKey,GenerateDataKeyWithoutPlaintext,Sign,Verify," +
 	"GenerateMac,VerifyMac,DescribeKey,GetPublicKey,ListKeys,ListAliases,ListGrants"
 
-// ruleFault returns an inject function that adds a fault rule to the gateway, waits for the fault's
-// duration and removes the rule. The rule applies effect to the KMS requests for the fault's one Region.
-func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
-	return func(inj *injector, f Fault, regions []string) error {
-		api, err := controlapi.ForCluster(inj.c.Client())
-		if err != nil {
-			return err
-		}
-		rule := rules.Rule{
-			Effect:      effect,
-			Region:      regions[0],
-			Probability: rules.Probability(f.P),
-			Seed:        f.seed(),
-			Mode:        f.Mode,
-			Attempts:    f.Attempts,
-			Count:       f.Count,
-			For:         f.For.String(), // ends the fault even if this process is killed
-		}
-		switch effect {
-		case rules.Latency:
-			rule.Latency = rules.Delay(f.By.String())
-		case rules.LostResponse:
-			rule.Operation = repeatable // no writes: a retried one would take effect twice
-		}
-		err = inj.bounded(func(ctx context.Context) (err error) { // with a time limit
-			rule, err = api.AddRule(ctx, rule)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		sleep(inj.ctx, f.For)
-		return inj.bounded(func(ctx context.Context) error {
-			_, err := api.RemoveRule(ctx, rule.ID)
-			return err
-		})
+// rule adds a fault rule to the gateway, waits for the fault's duration and removes the rule.
+func (inj *injector) rule(f Fault, _ []string) error {
+	api, err := controlapi.ForCluster(inj.c.Client())
+	if err != nil {
+		return err
 	}
+	declared := f.declared()
+	rule := declared.Rule()
+	rule.For = f.For.String() // ends the fault even if this process is killed
+	if !declared.Values.Has("seed") {
+		rule.Seed = f.seed()
+	}
+	if f.Kind == LostResponse {
+		rule.Operation = cmp.Or(rule.Operation, repeatable)
+	}
+	err = inj.bounded(func(ctx context.Context) (err error) {
+		rule, err = api.AddRule(ctx, rule)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	sleep(inj.ctx, f.For)
+	return inj.bounded(func(ctx context.Context) error {
+		_, err := api.RemoveRule(ctx, rule.ID)
+		return err
+	})
 }
 
-// lag adds a fixed delay to the lag profile.
 func (inj *injector) lag(f Fault, _ []string) error {
-	delay := func(p lagprofile.Profile) lagprofile.Profile {
-		return p.With(lagprofile.Link{}, true, "", lagprofile.Fixed(f.By))
+	change, err := f.declared().Lag()
+	if err != nil {
+		return err
 	}
-	return inj.withLag(delay, func() { sleep(inj.ctx, f.For) })
+	return inj.withLag(change.Apply, func() { sleep(inj.ctx, f.For) })
 }
 
 // withLag changes the lag profile, calls wait, and restores the profile.

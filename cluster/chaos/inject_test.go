@@ -2,6 +2,8 @@ package chaos_test
 
 import (
 	"context"
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -25,6 +27,9 @@ func TestRequestAndKeyFaults(t *testing.T) {
 1s outage us-east-1 mode refuse for 2s
 1s throttle eu-west-1 p 0.5 for 1h
 1s lag by 1s for 2s
+1s delay us-east-1 eu-west-1 --latency 10ms --jitter 1ms --one-way --for 2s
+1s delay us-east-1 eu-west-1 --latency 8ms --for 2s
+1s meridian rule add error --operation Sign --error ServiceUnavailable --for 2s
 4s rotate
 `)
 	kmstest.OK(t, err)
@@ -45,7 +50,11 @@ func TestRequestAndKeyFaults(t *testing.T) {
 		}
 		observe := func(ctx context.Context, _ *cluster.Cluster) clients.Verdict {
 			time.Sleep(2 * time.Second)
-			wanted := []string{"outage (refuse) on every operation in us-east-1", "probability 0.5", "up to 1s"}
+			wanted := []string{
+				"outage (refuse) on every operation in us-east-1", "probability 0.5", "up to 1s",
+				"us-east-1 -> eu-west-1 latency 10ms jitter 1ms", "us-east-1 <-> eu-west-1 latency 8ms jitter 4ms",
+				"error (ServiceUnavailable) on Sign,",
+			}
 			for _, want := range wanted {
 				if got := active(); !strings.Contains(got, want) {
 					t.Errorf("%q is not among the active faults:\n%s", want, got)
@@ -74,5 +83,45 @@ func TestRequestAndKeyFaults(t *testing.T) {
 			}
 		}
 		t.Errorf("too few keys were rotated: %+v", report.ByOp)
+	})
+}
+
+// TestRunPrintsItsFaults includes a fault that fails: one node is too few for a rolling restart.
+func TestRunPrintsItsFaults(t *testing.T) {
+	t.Parallel()
+	schedule, err := chaos.ParseSchedule("1s restart --rolling\n3s kill us-east-1/leader us-east-1/1 --for 1s")
+	kmstest.OK(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		var notes strings.Builder
+		_, err := chaos.Run(t.Context(), c.Cluster.Cluster, chaos.Options{
+			For: 10 * time.Second, Clients: 1, Pace: time.Hour, Schedule: schedule,
+			Note: func(format string, args ...any) { fmt.Fprintf(&notes, format+"\n", args...) },
+		})
+		kmstest.OK(t, err)
+		want := regexp.MustCompile(`1\.0s  begun: roll us-east-1
+.*  failed: roll us-east-1: .*too few.*
+ +3\.0s  begun: kill us-east-1/leader us-east-1/1 for 1s \(us-east-1/1\)
+.*  ended: kill .*
+.*  the schedule is over; the load runs for another [1-6]s .*--for`)
+		if !want.MatchString(notes.String()) {
+			t.Errorf("the run printed:\n%s", &notes)
+		}
+	})
+}
+
+func TestDriverNeedsOneTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		var err error
+		for _, line := range []string{"kill us-east-1/1 us-east-1", "rule add outage", "partition us-east-1 us-east-1"} {
+			o := chaos.Options{Drive: func(context.Context, func(context.Context, chaos.Fault) chaos.Applied) {}}
+			o.Schedule, err = chaos.ParseSchedule("1s " + line + " --for 1s")
+			kmstest.OK(t, err)
+			_, err = chaos.Run(t.Context(), c.Cluster.Cluster, o)
+			if err == nil || !strings.Contains(err.Error(), "in the test of a program") {
+				t.Errorf("%s with a driver: got %v", line, err)
+			}
+		}
 	})
 }

@@ -8,33 +8,30 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 )
 
-// TestManualListsEveryFault compares the table in docs/chaos.md with kindSpecs.
+// TestManualListsEveryFault compares the table in docs/chaos.md with the declarations.
 func TestManualListsEveryFault(t *testing.T) {
 	const path, begin, end = "../../docs/chaos.md", "<!-- faults -->\n", "<!-- /faults -->"
-	forms := map[targetForm]string{aRegion: " REGION", aNode: " NODE", aPlace: " TARGET", anyTarget: " NODES"}
-	rows := []string{"| Fault | Effect |\n|---|---|\n"}
-	for _, s := range kindSpecs() {
-		usage := string(s.kind) + strings.Repeat(forms[s.targets], s.places)
-		for _, a := range s.arguments {
-			usage += " " + a.usage
+	rows := []string{"| Fault | Available in | Effect |\n|---|---|---|\n"}
+	for _, s := range faultspec.All() {
+		var places []string
+		for i, place := range []string{"CLI", "schedule", "simulation", "scenario"} {
+			if s.In.Has(1 << i) {
+				places = append(places, place)
+			}
 		}
-		if s.lasts {
-			usage += " for DURATION"
+		where := strings.Replace(strings.Join(places, ", "), "CLI, schedule, scenario", "all", 1)
+		usage := strings.ReplaceAll(s.Usage(), "|", `\|`)
+		if s.Lasts {
+			usage += "`†"
+		} else {
+			usage += "`"
 		}
-		var mark string
-		switch {
-		case s.simulated:
-			mark = " ‡"
-		case s.generate != nil:
-			mark = " †"
-		}
-		for _, alias := range s.aliases {
-			mark += ", or `" + alias + "`"
-		}
-		usage = strings.NewReplacer("DURATION", "D", "PROBABILITY", "P").Replace(usage)
-		rows = append(rows, fmt.Sprintf("| `%s`%s | %s |\n", usage, mark, s.effect))
+		effect := strings.TrimSuffix(s.Effect+". "+s.Caveat, ". ")
+		rows = append(rows, fmt.Sprintf("| `%s | %s | %s |\n", usage, where, effect))
 	}
 	table := strings.Join(rows, "")
 	page, err := os.ReadFile(path)
@@ -53,10 +50,10 @@ func TestManualListsEveryFault(t *testing.T) {
 }
 
 func TestGenerateFaults(t *testing.T) {
-	for _, spec := range kindSpecs() {
-		s := GenerateFaults(3, threeRegions(), 2*time.Minute, []Kind{spec.kind})
-		if len(s) == 0 || slices.ContainsFunc(s, func(f Fault) bool { return f.Kind != spec.kind }) {
-			t.Errorf("the schedule for %s is:\n%s", spec.kind, s)
+	for _, kind := range append(Kinds(true), Pause) {
+		s := GenerateFaults(3, threeRegions(), 2*time.Minute, []Kind{kind})
+		if len(s) == 0 || slices.ContainsFunc(s, func(f Fault) bool { return f.Kind != kind }) {
+			t.Errorf("the schedule for %s is:\n%s", kind, s)
 		}
 		again, err := ParseSchedule(s.String())
 		if err != nil || !reflect.DeepEqual(s, again) {

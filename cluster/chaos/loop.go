@@ -8,6 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
@@ -87,10 +88,10 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 
 func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 	for _, a := range faults {
-		explains := a.Fault.quorumLostIn(nodes) == region || a.Fault.failsRequestsIn() == region
+		explains := a.Fault.costsQuorum(region, nodes) || a.Fault.failsRequestsIn(region)
 		explains = explains || overlapsAnother(a, faults, region)
 		over := f.Start > a.End+int64(recoveryGrace)
-		if a.Fault.Kind == loseRegion && a.Fault.Mode == modeEmpty { // later faults can delay the return of its keys
+		if a.Fault.Kind == loseRegion && a.Fault.Mode == faultspec.ModeEmpty { // later faults can delay the return of its keys
 			over = false
 		}
 		if explains && f.End >= a.Begin && !over {
@@ -115,7 +116,7 @@ func overlapsAnother(a Applied, faults []Applied, region string) bool {
 // disturbs reports whether the fault can keep a node of the Region from being part of a quorum.
 func (f Fault) disturbs(region string) bool {
 	const harmlessDelay = 50 * time.Millisecond // far below Raft's timeouts
-	if f.spec().degrades {
+	if f.spec().Degrades {
 		return f.Kind != skew && f.By > harmlessDelay && regionOf(f.Places[0]) == region
 	}
 	return slices.Contains(f.regions(), region)

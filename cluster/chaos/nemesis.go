@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
@@ -36,6 +37,17 @@ type Applied struct {
 	Late  string   `json:"late,omitempty"`  // first timeout error, if the fault overran its schedule
 }
 
+// scheduled returns the fault as a recording holds it.
+func (a *Applied) scheduled() history.ScheduledFault {
+	return history.ScheduledFault{
+		Text:       a.Text,
+		Kind:       a.Fault.spec().Name,
+		Targets:    a.Fault.Places,
+		Nodes:      a.Nodes,
+		Parameters: a.Fault.declared().Values,
+	}
+}
+
 // Hardware injects a fault of the power supply, disk or clock into the given nodes of a simulated
 // cluster, and returns the function that ends it.
 type Hardware func(ctx context.Context, f Fault, nodes []string) (repair func(), err error)
@@ -55,6 +67,7 @@ type nemesis struct {
 	note    func(string, ...any)
 	begun   atomic.Int64 // number of faults so far
 
+	progress   *progress   // nil if a Driver injects the faults
 	simulation *simulation // nil unless the cluster is simulated
 
 	mu      sync.Mutex
@@ -112,9 +125,9 @@ func (n *nemesis) locksOf(f Fault) []string {
 	switch {
 	case f.Kind == Lag: // each restores the profile that it found
 		return []string{string(Lag)}
-	case f.spec().degrades:
+	case f.spec().Degrades:
 		return []string{string(f.Kind) + " " + regionOf(f.Places[0])}
-	case n.simulation != nil && !f.spec().exclusive: // only the network
+	case n.simulation != nil && !f.spec().Exclusive: // only the network
 		return nil
 	}
 	return f.regions()
@@ -150,6 +163,7 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 	owner := fmt.Sprintf("chaos-%d", n.begun.Add(1))
 	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a, owner: owner}
 	inj.simulation = n.simulation
+	inj.progress = n.progress
 	var err error
 	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
 		err = inj.do(f)
@@ -160,9 +174,19 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 		a.Late = cmp.Or(a.Late, err.Error())
 	case err != nil:
 		a.Error = err.Error()
-		n.note("%s: %v", a.Text, err)
 	}
-	n.rec.Mark("ended: " + a.Text)
+	ended := a.scheduled()
+	ended.Ended = true
+	mark := ended.Mark(n.rec.Now())
+	n.rec.AddMark(mark)
+	switch {
+	case a.Error == "":
+		n.progress.print(mark.Text)
+	case n.progress != nil:
+		n.progress.print(fmt.Sprintf("failed: %s: %s", a.Text, a.Error))
+	default:
+		n.note("%s: %s", a.Text, a.Error)
+	}
 	n.mu.Lock()
 	n.applied = append(n.applied, a)
 	n.mu.Unlock()
@@ -175,6 +199,7 @@ type injector struct {
 	ctx        context.Context // the run's context; canceling it shortens the fault
 	cleanupCtx context.Context // never canceled, so that the fault is always reverted
 	rec        *history.Recorder
+	progress   *progress
 	a          *Applied
 	owner      string // marks the fault's rules, so that reverting it leaves overlapping faults active
 
@@ -183,16 +208,18 @@ type injector struct {
 
 // do injects the fault, waits for its duration and reverts it.
 func (inj *injector) do(f Fault) error {
-	if f.spec().simulated && inj.simulation == nil {
+	if f.simulated() && inj.simulation == nil {
 		return fmt.Errorf("%s needs a simulated cluster", f.Kind)
 	}
 	places, err := inj.places(f)
 	inj.a.Begin = inj.rec.Now()
-	inj.rec.Mark("begun: " + inj.a.Text + resolvedSuffix(places, f.Places))
+	mark := inj.a.scheduled().Mark(inj.rec.Now())
+	inj.rec.AddMark(mark)
 	if err != nil {
 		return err
 	}
-	return f.spec().inject(inj, f, places)
+	inj.progress.print(mark.Text)
+	return injectFuncOf(f.spec())(inj, f, places)
 }
 
 // places resolves a fault's targets, such as "us-east-1/leader", to node and Region names, and records
@@ -212,7 +239,7 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 			if node == "majority" {
 				names = inj.majority(region, leader)
 			}
-		case !namesNode && f.spec().targets == anyTarget: // kill and the like act on nodes, so expand the Region
+		case !namesNode && f.spec().Targets.Forms == faultspec.AnyForm: // kill and the like act on nodes, so expand the Region
 			names, err = inj.c.Client().Resolve(inj.cleanupCtx, target)
 		default: // a node or Region name, which ResolveLeader only validates
 			var place string
@@ -221,6 +248,9 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 		}
 		if err != nil {
 			return nil, err
+		}
+		if f.spec().Stops { // its targets may overlap, as a node and the leader can
+			names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(found, name) })
 		}
 		found = append(found, names...)
 	}
@@ -293,13 +323,4 @@ func (inj *injector) during(d time.Duration, begin, end action) error {
 	err := inj.bounded(begin)
 	sleep(inj.ctx, d)
 	return errors.Join(err, inj.bounded(end))
-}
-
-// resolvedSuffix formats resolved node names in parentheses, or returns "" if they equal the
-// fault's targets.
-func resolvedSuffix(found, places []string) string {
-	if slices.Equal(found, places) || len(found) == 0 {
-		return ""
-	}
-	return " (" + strings.Join(found, ", ") + ")"
 }

@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -80,6 +82,12 @@ func (o Options) withDefaults(c *cluster.Cluster) Options {
 	if o.Schedule == nil {
 		o.Schedule = GenerateSchedule(o.Seed, ShapeOf(c), o.For)
 	}
+	o.Schedule = slices.Clone(o.Schedule)
+	for i, f := range o.Schedule {
+		if f.Kind == Roll && len(f.Places) == 0 && o.Drive == nil { // so that it waits for the faults of every Region
+			o.Schedule[i].Places = c.File.Names()
+		}
+	}
 	return o
 }
 
@@ -125,10 +133,16 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 		if err := f.Validate(); err != nil {
 			return err
 		}
-		if f.spec().simulated && o.Hardware == nil {
-			return fmt.Errorf("fault %s needs a simulated cluster: add --simulate", f)
+		if f.simulated() && o.Hardware == nil {
+			return faultspec.OnlyIn(faultspec.Simulation, f.spec().Spelling())
 		}
-		for _, p := range f.Places {
+		if o.Drive != nil {
+			if err := f.checkAttributable(); err != nil {
+				return err
+			}
+		}
+		lagEnds := strings.FieldsFunc(f.Flags["link"], func(r rune) bool { return r == ',' })
+		for _, p := range slices.Concat(f.Places, lagEnds) {
 			if err := exists(c, p); err != nil {
 				return fmt.Errorf("%s: %w", f, err)
 			}
@@ -136,7 +150,7 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 		if err := f.checkMajority(c); err != nil {
 			return err
 		}
-		if len(c.File.Regions) < f.spec().minRegions {
+		if len(c.File.Regions) < f.spec().MinRegions {
 			return fmt.Errorf("fault %s needs another Region: add one to --regions", f)
 		}
 		if f.At >= o.For {
@@ -144,6 +158,20 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 		}
 	}
 	return nil
+}
+
+// checkAttributable rejects a fault whose first target does not show what it takes down. The test of a program
+// judges each failure by that target.
+func (f Fault) checkAttributable() error {
+	switch {
+	case f.splitsRegion():
+		return fmt.Errorf("%s: in the test of a program, name two different targets", f)
+	case f.spec().Targets.Max <= 2 || len(f.Places) == 1:
+		return nil
+	case f.spec().IsRule:
+		return fmt.Errorf("%s: in the test of a program, name one Region with --region", f)
+	}
+	return fmt.Errorf("%s: in the test of a program, name one target", f)
 }
 
 // validateRegions rejects Regions among which the workload cannot replicate its keys.

@@ -7,43 +7,20 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/cluster"
 	clusterclient "github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// The modes of a loseRegion fault, which say what the operator does about the loss.
-const (
-	modePromote  = "promote"  // force-promote, after which the Region returns with its disks
-	modeFence    = "fence"    // likewise, but fence the Region first
-	modeSplit    = "split"    // force-promote while the Region is only cut off, and still serves clients
-	modeSurvivor = "survivor" // recover-region from the only disk that is left
-	modeBackup   = "backup"   // recover-region from a backup that lacks the last writes
-	modeEmpty    = "empty"    // recover-region without any keys
-)
-
-// lossModes returns the modes of a loseRegion fault. The first is the default.
-func lossModes() []string {
-	return []string{modePromote, modeFence, modeSplit, modeSurvivor, modeBackup, modeEmpty}
-}
-
-func lossModeArgument() argument {
-	return wordArgument("mode", func(f *Fault) *string { return &f.Mode }, func(f Fault) error {
-		if f.Mode == "" || slices.Contains(lossModes(), f.Mode) {
-			return nil
-		}
-		return fmt.Errorf("unknown mode %.40q: use one of %s", f.Mode, strings.Join(lossModes(), ", "))
-	})
-}
-
 func generateRegionLoss(l *lane) Fault {
 	f := lasting(loseRegion, 1000, 6000, oneRegion)(l)
-	f.Mode = lossModes()[l.r.IntN(len(lossModes()))]
+	modes := faultspec.LossModes()
+	f.Mode = modes[l.r.IntN(len(modes))]
 	return f
 }
 
@@ -56,9 +33,9 @@ func (inj *injector) loseRegion(f Fault, regions []string) error {
 	if err != nil {
 		return err
 	}
-	source := cluster.RecoverOptions{Force: true, Empty: f.Mode == modeEmpty}
+	source := cluster.RecoverOptions{Force: true, Empty: f.Mode == faultspec.ModeEmpty}
 	dir := filepath.Join(string(inj.c.Dir), "backups", inj.owner)
-	if f.Mode == modeBackup {
+	if f.Mode == faultspec.ModeBackup {
 		source.Backup = filepath.Join(dir, lost)
 		source.Keys = []string{filepath.Join(dir, "keyrings")}
 		if err := inj.backUp(lost, source.Backup); err != nil {
@@ -71,7 +48,7 @@ func (inj *injector) loseRegion(f Fault, regions []string) error {
 	err = inj.bounded(inj.rulesOn(partition, links...))
 	rotate()
 	sleep(inj.ctx, f.For/2)
-	if f.Mode == modeSplit {
+	if f.Mode == faultspec.ModeSplit {
 		err = errors.Join(err, inj.splitBrain(lost))
 		rotate()
 		sleep(inj.ctx, f.For/2)
@@ -102,22 +79,22 @@ func (inj *injector) killAndRecover(f Fault, nodes []string, source cluster.Reco
 	lost := f.Places[0]
 	kill := inj.nodes((*cluster.Cluster).Kill, nodes)
 	switch f.Mode {
-	case modeBackup:
+	case faultspec.ModeBackup:
 		if err := inj.c.BackupRing(lost, source.Keys[0]); err != nil {
 			return err
 		}
-	case modeSurvivor, modeEmpty:
+	case faultspec.ModeSurvivor, faultspec.ModeEmpty:
 	default:
 		takeOver := func(ctx context.Context) error {
 			if err := kill(ctx); err != nil {
 				return err
 			}
-			return inj.takeOver(ctx, lost, f.Mode == modeFence)
+			return inj.takeOver(ctx, lost, f.Mode == faultspec.ModeFence)
 		}
 		return inj.during(f.For/2, takeOver, inj.start(nodes))
 	}
 	return inj.during(f.For/2, kill, func(ctx context.Context) error {
-		if f.Mode == modeSurvivor {
+		if f.Mode == faultspec.ModeSurvivor {
 			if _, err := inj.breakHardware(ctx, f, nodes); err != nil { // destroys all disks but one
 				return err
 			}

@@ -21,7 +21,8 @@ func sampleRun() (*history.History, *Report) {
 			Client: "c1", Region: "us-east-1", Level: "strong", Operation: op, Start: at * 1e9, End: at*1e9 + 1e7, Outcome: history.OK, Ask: ask, Answer: answer,
 		})
 	}
-	h.Marks = []history.Mark{{Text: "begun: kill us-east-1/leader for 2s (us-east-1/2)", At: 2e9}}
+	kill := history.ScheduledFault{Text: "kill us-east-1/leader for 2s", Kind: "kill", Nodes: []string{"us-east-1/2"}}
+	h.Marks = []history.Mark{kill.Mark(2e9)}
 	key := history.Response{Key: "k1", State: "Enabled", Description: "one", Material: "m"}
 	call("CreateKey", 1, history.Request{Description: "one"}, key)
 	call("DescribeKey", 2, history.Request{Key: "k1"}, key)
@@ -91,7 +92,7 @@ func TestReport(t *testing.T) {
 		"<title>Chaos test, seed 7: No violations</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "Pending replication",
 		`<i style="width:10.00%"></i><span>kill `, "Latency of each request (ms, log scale)", "succeeded (3)",
 		"prefers-color-scheme: dark", `role="img"`, "no leader: <span", "3 requests: 3 succeeded.",
-		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Partitions the targets</dd>", "--schedule faults.txt --lag adversarial</pre>",
+		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Blocks all traffic</dd>", "--schedule faults.txt --lag adversarial</pre>",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)

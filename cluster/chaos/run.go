@@ -195,10 +195,14 @@ func (r *run) load(ctx context.Context) {
 		r.startNodeClients(ctx, &wg)
 	}
 	nemesis := newNemesis(r.c, r.rec, r.Note)
+	nemesis.progress = &progress{origin: time.Now(), note: r.Note}
 	if r.Hardware != nil {
 		nemesis.simulation = &simulation{breakHardware: r.Hardware, awaitConvergence: r.awaitConvergence}
 	}
 	r.report.Faults = nemesis.play(ctx, r.Schedule)
+	if ctx.Err() == nil {
+		nemesis.progress.scheduleOver(r.For)
+	}
 	<-ctx.Done()
 	r.report.LoadEnd = r.rec.Now()
 	wg.Wait()

@@ -1,7 +1,9 @@
 package chaos
 
 import (
+	"crypto/sha256"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -46,6 +48,27 @@ func TestSeedIsDeterministic(t *testing.T) {
 	}
 	if reflect.DeepEqual(GenerateSchedule(7, threeRegions(), time.Minute), GenerateSchedule(8, threeRegions(), time.Minute)) {
 		t.Error("seeds 7 and 8 give the same faults")
+	}
+}
+
+// TestSeedsKeepReleasedSchedules compares 100 seeds with a digest of the faults that a release printed for them,
+// with `chaos --print` and then with `--faults all`.
+func TestSeedsKeepReleasedSchedules(t *testing.T) {
+	const released = "7c96772aec3d28e7ef5771c963a3b4a343e93c8c1697ccaa55267b3683bf377a"
+	digest := sha256.New()
+	for seed := uint64(1); seed <= 100; seed++ {
+		for _, s := range []Schedule{
+			GenerateSchedule(seed, threeRegions(), DefaultFor),
+			GenerateFaults(seed, threeRegions(), DefaultFor, Kinds(false)),
+		} {
+			fmt.Fprint(digest, s)
+			if again, err := ParseSchedule(s.String()); err != nil || !reflect.DeepEqual(s, again) {
+				t.Fatalf("seed %d: the schedule does not round-trip (%v):\n%s%s", seed, err, s, again)
+			}
+		}
+	}
+	if got := fmt.Sprintf("%x", digest.Sum(nil)); got != released {
+		t.Errorf("the schedules have changed: their digest is %s", got)
 	}
 }
 
@@ -131,21 +154,22 @@ func TestParseScheduleErrors(t *testing.T) {
 		"1s kill us-east-1/1 for 8d":              "must be at most 168h",
 		"1s kill for 1s":                          "takes 1 target(s), not 0",
 		"1s cut us-east-1 for 1s":                 "takes 2 target(s), not 1",
-		"1s cut us-east-1 us-east-1 for 1s":       "twice",
+		"1s cut a/1 a/1 for 1s":                   "twice",
 		"1s cut a b/c/d for 1s":                   "invalid target",
 		"1s isolate us-east-1/majority for 1s":    "cannot target",
 		"1s replace us-east-1":                    "cannot target",
 		"1s roll us-east-1 for 3s":                "takes no duration",
-		"1s delay a b for 3s":                     "delay 0s must be",
-		"1s drop a b p 2 for 3s":                  "probability 2",
-		"1s drop a b p NaN for 3s":                "probability NaN",
-		"1s drop a b by 2s for 3s":                `does not accept "by"`,
-		"1s clock ahead 9700h":                    "clock jump",
+		"1s delay a b for 3s":                     "needs --latency",
+		"1s drop a b p 2 for 3s":                  `probability "2"`,
+		"1s drop a b p NaN for 3s":                `probability "NaN"`,
+		"1s drop a b by 2s for 3s":                `does not accept "by 2s"`,
+		"1s clock ahead 9700h":                    "between 1s and 9600h",
 		"1s outage a mode slow for 1s":            "mode must be",
 		"1s outage a/1 for 1s":                    "cannot target",
-		"1s error a p 0 for 1s":                   "probability 0",
+		"1s error a p 0 for 1s":                   `probability "0"`,
 		"1s error a attempts some for 1s":         "attempts must be",
-		"1s skew a/1 for 1s":                      "not 0",
+		"1s skew a/1 for 1s":                      "needs --by",
+		"kill a/1 --for 1s":                       "expected a start time",
 		"1s cut a b for":                          `missing value after "for"`,
 		"-1s cut a b for 1s":                      "start time -1s must be",
 		"# fine\n\n1s cut a b for 1s\n2s cut a\n": "line 4",
@@ -161,6 +185,7 @@ func TestParseScheduleErrors(t *testing.T) {
 func FuzzParseSchedule(f *testing.F) {
 	f.Add(GenerateSchedule(7, threeRegions(), time.Minute).String())
 	f.Add("1s drop a b p 0.25 for 3s # a comment\n0s swizzle for 1ms\n")
+	f.Add("1s rule add error --region a,b --message 'a #' --for=1s\n2s lag set --link a,b --latency 0s --for 1s")
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ParseSchedule(text)
 		if err != nil {

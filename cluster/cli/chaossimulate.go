@@ -200,8 +200,31 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	if err != nil {
 		return noVerdict(unknownIfInterrupted(ctx, err))
 	}
+	if result.Report != nil {
+		a.noteSimulatedFaults(result.Report)
+	}
 	outputErr := errors.Join(a.writeSimulationFiles(result, o), a.show(result, simulationText(result)))
 	return a.concludeSimulation(ctx, runner, result, o, outputErr)
+}
+
+// noteSimulatedFaults prints when each fault began and ended, as a run in real time does while it lasts.
+func (a *app) noteSimulatedFaults(r *chaos.Report) {
+	type event struct {
+		at   int64
+		text string
+	}
+	var events []event
+	for _, f := range r.Faults {
+		end := "ended: " + f.Text
+		if f.Error != "" {
+			end = "failed: " + f.Text + ": " + f.Error
+		}
+		events = append(events, event{f.Begin, "begun: " + f.Text}, event{f.End, end})
+	}
+	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
+	for _, e := range events {
+		a.note("%6.1fs  %s", time.Duration(e.at-r.LoadBegin).Seconds(), e.text)
+	}
 }
 
 // simulationOutputs returns the paths of the files that a simulation may write.

@@ -9,9 +9,5 @@ import (
 func (a *app) delay() *cobra.Command {
 	return a.faultCommand(fault.Delay, "Add network latency between Regions or nodes",
 		"Delays all traffic between two Regions or nodes by --latency, plus or minus --jitter.",
-		`  meridian delay us-east-1 ap-southeast-2 --latency 100ms --jitter 20ms`,
-		func(cmd *cobra.Command, r *fault.Rule) {
-			cmd.Flags().DurationVar(&r.Latency, "latency", 0, "latency to add (required)")
-			cmd.Flags().DurationVar(&r.Jitter, "jitter", 0, "maximum random deviation from --latency")
-		})
+		`  meridian delay us-east-1 ap-southeast-2 --latency 100ms --jitter 20ms`)
 }

@@ -8,16 +8,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// faultCommand builds a command that injects a network fault between two Regions or nodes. addFlags
-// registers the flags specific to that kind of fault.
-func (a *app) faultCommand(
-	kind fault.Kind, short, long, example string, addFlags func(*cobra.Command, *fault.Rule),
-) *cobra.Command {
-	r := fault.Rule{Kind: kind}
+// faultCommand builds a command that injects a network fault between two Regions or nodes. Its flags are the
+// parameters of the kind's declaration.
+func (a *app) faultCommand(kind fault.Kind, short, long, example string) *cobra.Command {
+	spec := faultspec.Lookup(string(kind))
 	var duration time.Duration
 	cmd := &cobra.Command{
 		Use:   string(kind) + " A B",
@@ -31,18 +30,22 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 		Args:              exactly(2),
 		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// Whichever of these flags addFlags defined is required.
-			for _, needed := range []string{"latency", "probability"} {
-				if f := cmd.Flags().Lookup(needed); f != nil && !f.Changed {
+			values := faultspec.Values{}
+			for _, p := range spec.Params {
+				flag := cmd.Flags().Lookup(p.Name)
+				if p.Required && !flag.Changed {
 					return missingArgs(cmd)
 				}
+				if value := flag.Value.String(); value != flag.DefValue {
+					values[p.Name] = value
+				}
 			}
-			r.A, r.B = args[0], args[1]
+			r := faultspec.Fault{Spec: spec, Targets: args, Values: values}.NetworkRule()
 			if err := r.Validate(); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
 			request := controlapi.NetworkFault{Kind: kind, A: r.A, B: r.B, OneWay: r.OneWay, Probability: r.P}
-			if kind == fault.Delay {
+			if r.Latency > 0 {
 				request.Latency, request.Jitter = r.Latency.String(), r.Jitter.String()
 			}
 			if duration > 0 {
@@ -51,9 +54,18 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 			return a.inject(cmd.Context(), request)
 		},
 	}
-	cmd.Flags().BoolVar(&r.OneWay, "one-way", false, "apply only to traffic from A to B")
 	cmd.Flags().DurationVar(&duration, "for", 0, "remove the fault automatically after this duration")
-	addFlags(cmd, &r)
+	for _, p := range spec.Params {
+		switch p.Type {
+		case faultspec.Switch:
+			cmd.Flags().Bool(p.Name, false, p.Help)
+		case faultspec.Duration:
+			cmd.Flags().Duration(p.Name, 0, p.Help)
+		case faultspec.Probability:
+			cmd.Flags().Float64(p.Name, 0, p.Help)
+			a.addRenamedFlag(cmd, "p", p.Name)
+		}
+	}
 	return cmd
 }
 
@@ -75,9 +87,4 @@ func (a *app) inject(ctx context.Context, request controlapi.NetworkFault) error
 		return err
 	}
 	return a.showNetworkFaults(active)
-}
-
-func (a *app) addProbabilityFlag(cmd *cobra.Command, r *fault.Rule) {
-	cmd.Flags().Float64Var(&r.P, "probability", 0, "probability per message, greater than 0 and at most 1 (required)")
-	a.addRenamedFlag(cmd, "p", "probability")
 }

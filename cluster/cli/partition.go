@@ -13,6 +13,5 @@ when the partition heals. With --one-way, A cannot reach B but B can still reach
 same Region twice isolates its nodes from each other.`,
 		`  meridian partition us-east-1 eu-west-1
   meridian partition us-east-1/1 us-east-1 --for 10s
-  meridian partition us-east-1 eu-west-1 --one-way`,
-		func(*cobra.Command, *fault.Rule) {})
+  meridian partition us-east-1 eu-west-1 --one-way`)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -38,10 +39,10 @@ var hintTimeout = 250 * time.Millisecond
 
 // worksOverHTTP reports whether a top-level command accepts --endpoint.
 func worksOverHTTP(command string) bool {
-	return slices.Contains([]string{
-		"audit", "calls", "clock", "console", "delay", "describe", "diff", "doctor", "drop", "duplicate", "env",
-		"events", "eventual-consistency", "explain", "faults", "heal", "keys", "kill", "lag", "loss", "partition",
-		"pause", "reset", "restart", "resume", "rule", "start", "status", "stop", "sync", "throttle",
+	return faultspec.Lookup(command).Network != "" || slices.Contains([]string{
+		"audit", "calls", "clock", "console", "describe", "diff", "doctor", "env", "events", "eventual-consistency",
+		"explain", "faults", "heal", "keys", "kill", "lag", "loss", "pause", "reset", "restart", "resume", "rule",
+		"start", "status", "stop", "sync", "throttle",
 	}, command)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -141,15 +142,13 @@ func faultSentences(f *faultlog.Fault) (beginning, end string) {
 	if f.OneWay {
 		link = fmt.Sprintf("The link from %s to %s", f.A, f.B)
 	}
+	if symptom := faultspec.Lookup(string(f.Kind)).Symptom; symptom != "" {
+		if f.Kind == fault.Partition {
+			return link + " " + symptom, link + " is healed"
+		}
+		return link + " " + symptom, link + " no longer " + symptom
+	}
 	switch f.Kind {
-	case fault.Partition:
-		return link + " is partitioned", link + " is healed"
-	case fault.Delay:
-		return link + " delays messages", link + " no longer delays messages"
-	case fault.Drop:
-		return link + " drops messages", link + " no longer drops messages"
-	case fault.Duplicate:
-		return link + " duplicates messages", link + " no longer duplicates messages"
 	case faultlog.Stopped, faultlog.Paused:
 		if strings.Contains(f.A, "/") {
 			return "Node " + f.Text, "Node " + f.A + " is running again"

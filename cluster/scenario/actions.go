@@ -13,15 +13,18 @@ import (
 type (
 	// processAction kills, starts, pauses or resumes node processes.
 	processAction struct {
-		act    world.Act
-		target string
+		act     world.Act
+		targets []string
 	}
 	// healAction removes the network faults between from and to, or all faults if both are empty.
 	healAction struct{ from, to string }
 	// wipeAction drops all messages in flight between Regions.
 	wipeAction struct{}
 	// advanceAction moves every Region's clock forward by d.
-	advanceAction struct{ d time.Duration }
+	advanceAction struct {
+		d    time.Duration
+		text string // d as it was written
+	}
 	// repeatAction runs its nested steps a fixed number of times.
 	repeatAction struct {
 		times int
@@ -116,7 +119,7 @@ func (p *processAction) needs() []world.Feature {
 }
 
 func (p *processAction) run(ctx context.Context, r *runner) error {
-	return r.backend.Act(ctx, p.act, p.target)
+	return r.backend.Act(ctx, p.act, p.targets...)
 }
 
 func (*advanceAction) needs() []world.Feature { return []world.Feature{world.Clock} }

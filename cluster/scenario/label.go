@@ -33,11 +33,15 @@ func actionLabel(a action) string {
 	case *wipeAction:
 		return "drop all messages in flight"
 	case *processAction:
-		return string(a.act) + " " + placeLabel(a.target)
+		var places []string
+		for _, target := range a.targets {
+			places = append(places, placeLabel(target))
+		}
+		return string(a.act) + " " + strings.Join(places, " and ")
 	case *advanceAction:
 		return "advance the clock by " + humanDuration(a.d)
 	case *lagAction:
-		if a.preset.Name == "instant" {
+		if a.Preset != nil && a.Preset.Name == "instant" {
 			return "remove the replication lag"
 		}
 		return "add replication lag"
@@ -97,10 +101,8 @@ func faultLabel(f world.Fault) string {
 		return "partition " + link
 	case world.Delay:
 		return fmt.Sprintf("delay %s by %s", link, humanDuration(f.Latency))
-	case world.Duplicate:
-		return "duplicate messages on " + link
 	}
-	return "drop messages on " + link
+	return string(f.Kind) + " messages on " + link
 }
 
 // operationLabels maps a KMS operation to its button label. The caller appends the Region or node.

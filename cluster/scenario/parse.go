@@ -9,20 +9,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
-	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // ErrSyntax is wrapped by every error that [Parse] returns.
 var ErrSyntax = errors.New("scenario")
 
-// verbs lists the keywords that can start a line, for spelling suggestions.
+// verbs lists the keywords that can start a line, apart from faults, for spelling suggestions.
 var verbs = [...]string{
 	"title", "teaches", "aws", "regions", "nodes", "not",
 	"in", "again", "expect", "save", "import", "lose",
-	"partition", "delay", "drop", "duplicate", "flap", "heal", "wipe", "kill", "start", "pause", "resume", "clock",
-	"cut", "one-way", "isolate", "lag", "sync", "fence", "force-promote", "proxy",
+	"fence", "force-promote", "proxy",
 	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is",
 	"because", "look",
 }
@@ -231,11 +230,8 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 // parseAction parses a step of a scenario, dispatching on verb, its first word. words are the remaining ones.
 // For a step without arguments, expectWords checks that they are exactly the given keywords.
 func (p *parser) parseAction(verb string, words []string) (action, error) {
-	// A fault may also be written as in the schedules of `meridian chaos`. Translate that syntax, and reject
-	// the faults that only those schedules support.
-	verb, words = respell(verb, words)
-	if err := checkFaultStep(verb, words); err != nil {
-		return nil, err
+	if faultspec.Begins(verb) {
+		return p.parseFault(append([]string{verb}, words...))
 	}
 	switch verb {
 	case "in": // a KMS request: "in REGION OPERATION ..."
@@ -246,29 +242,6 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 		return p.parseImport(words)
 	case "lose":
 		return &loseResponseAction{}, expectWords(words, "the", "next", "answer")
-	case "isolate":
-		return p.parseIsolate(words)
-	case "partition", "delay", "drop", "duplicate", "flap":
-		return p.parseFault(verb, words)
-	case "heal":
-		return p.parseHeal(words)
-	case "wipe":
-		return &wipeAction{}, expectWords(words, "broker")
-	case "kill", "start", "pause", "resume":
-		if len(words) != 1 {
-			return nil, fmt.Errorf("usage: %s NODE|REGION|REGION/leader", verb)
-		}
-		return &processAction{world.Act(verb), words[0]}, p.checkPlace(words[0])
-	case "clock":
-		if len(words) != 2 || words[0] != "advance" {
-			return nil, errors.New("usage: clock advance 30d")
-		}
-		d, err := parseDuration(words[1])
-		return &advanceAction{d}, err
-	case "lag":
-		return p.parseLag(words)
-	case "sync":
-		return p.parseSync(words)
 	case "fence":
 		return p.parseFence(words)
 	case "force-promote":
@@ -293,7 +266,7 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 	case "you": // a task for the viewer of a lesson
 		return p.parseTask(words)
 	}
-	return nil, language.Unknown("word", verb, verbs[:])
+	return nil, language.Unknown("word", verb, slices.Concat(verbs[:], faultspec.Names(faultspec.Scenario)))
 }
 
 // expectWords returns an error unless words equals want.

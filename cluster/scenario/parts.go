@@ -160,7 +160,7 @@ func focusOf(a action) []string {
 			return []string{regionOf(a.from), regionOf(a.to)}
 		}
 	case *processAction:
-		return []string{regionOf(a.target)}
+		return []string{regionOf(a.targets[0])}
 	case *promoteAction:
 		return trimDollars([]string{a.region, a.key})
 	}

@@ -137,6 +137,35 @@ func TestCloseKeepsManualFaults(t *testing.T) {
 	})
 }
 
+// TestFaultsActAsTheirCommands checks expiry, replacement, leaders and several targets on both backends.
+func TestFaultsActAsTheirCommands(t *testing.T) {
+	s, err := scenario.Parse("test", "regions us-east-1 eu-west-1\nnodes 3\n"+withKey+`
+# Once the Regions have met, each NATS server reloads its options. It would wait for the mutex of a delayed TLS
+# handshake, and so stop virtual time.
+wait until converged
+hold 2s us-east-1 answers
+partition us-east-1 eu-west-1
+meridian partition eu-west-1 us-east-1 --for 10s  # replaces the first
+delay us-east-1 eu-west-1 --latency 100ms --jitter 20ms
+in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1
+hold 2s eu-west-1 $k is missing
+wait until eu-west-1 $k is Enabled
+partition eu-west-1/leader us-east-1
+heal eu-west-1/leader us-east-1
+wait until converged
+kill us-east-1/1 us-east-1/2
+wait until us-east-1 silent`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, 1), &out), &out)
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: s.Regions, Nodes: s.Nodes}})
+		checkPassed(t, runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out), &out)
+	})
+}
+
 // TestLibraryInTheSimulation runs every built-in scenario in virtual time and compares its output
 // with a golden transcript. The -update flag regenerates the transcripts.
 func TestLibraryInTheSimulation(t *testing.T) {

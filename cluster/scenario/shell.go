@@ -27,11 +27,11 @@ func shellCommand(st step) string {
 	case *faultAction:
 		return "meridian " + faultCommand(a.fault)
 	case *advanceAction:
-		return "meridian clock advance " + words[2]
+		return "meridian clock advance " + a.text
 	case *lagAction:
-		return lagCommand(a, words[1])
+		return lagCommand(a)
 	case *syncAction, *healAction, *processAction:
-		return "meridian " + st.text
+		return "meridian " + strings.TrimPrefix(st.text, "meridian ")
 	case *fenceAction:
 		return strings.TrimSpace("meridian fence " + a.region + " --lost" + forceFlag(a.operatorOptions))
 	case *promoteAction:
@@ -140,11 +140,17 @@ func faultCommand(f world.Fault) string {
 	if f.Latency > 0 {
 		line += " --latency " + shortDuration(f.Latency)
 	}
+	if f.Jitter > 0 {
+		line += " --jitter " + shortDuration(f.Jitter)
+	}
 	if f.P > 0 {
 		line += " --probability " + strconv.FormatFloat(f.P, 'g', -1, 64)
 	}
 	if f.OneWay {
 		line += " --one-way"
+	}
+	if f.For > 0 {
+		line += " --for " + shortDuration(f.For)
 	}
 	return line
 }
@@ -154,21 +160,21 @@ func shortDuration(d time.Duration) string {
 	return regexp.MustCompile(`([hm])(0[ms])+$`).ReplaceAllString(d.String(), "$1")
 }
 
-func lagCommand(l *lagAction, preset string) string {
-	if !l.change {
-		return "meridian lag set " + preset
+func lagCommand(l *lagAction) string {
+	if l.Preset != nil {
+		return "meridian lag set " + l.Preset.Name
 	}
 	line := "meridian lag set"
-	if l.link.From != "" {
-		line += " --link " + l.link.From + "," + l.link.To
+	if l.Link.From != "" {
+		line += " --link " + l.Link.From + "," + l.Link.To
 	}
-	if l.oneWay {
+	if l.OneWay {
 		line += " --one-way"
 	}
-	if l.class != "" {
-		line += " --class " + string(l.class)
+	if l.Class != "" {
+		line += " --class " + string(l.Class)
 	}
-	return line + " --latency " + shortDuration(l.delay.Longest())
+	return line + " --latency " + shortDuration(l.Latency)
 }
 
 func proxyCommand(host string, words []string) string {

@@ -24,17 +24,32 @@ func Hint(word string, known []string) string {
 // Nearest returns the first known word that starts with word or, failing that, the known word with
 // the smallest edit distance. It returns "" if none is close enough.
 func Nearest(word string, known []string) (best string) {
+	length := len(strings.TrimLeft(word, "-")) // all flags have the dashes in common
 	i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, word) })
-	if i >= 0 && len(word) >= minPrefix {
+	if i >= 0 && length >= minPrefix {
 		return known[i]
 	}
-	least := max(2, min(len(word), maxWord)/3) + 1
+	least := maxEdits(length) + 1
 	for _, k := range known {
 		if d := distance(strings.ToLower(word), strings.ToLower(k)); d < least {
 			best, least = k, d
 		}
 	}
 	return best
+}
+
+// maxEdits returns the number of typing mistakes to allow in a word of the given length. With more, a short word
+// would match unrelated ones, as "cut" does "up".
+func maxEdits(length int) int {
+	switch {
+	case length < 3:
+		return 0
+	case length < 8:
+		return 1
+	case length < 16:
+		return 2
+	}
+	return 3
 }
 
 // distance returns the Damerau-Levenshtein distance (optimal string alignment) between a and b, or

@@ -6,7 +6,7 @@ import (
 )
 
 func TestHint(t *testing.T) {
-	known := []string{"us-east-1", "eu-west-1", "ap-southeast-2", "start", "status", "aws-like"}
+	known := []string{"us-east-1", "eu-west-1", "ap-southeast-2", "start", "status", "aws-like", "up", "--fencing"}
 	for word, want := range map[string]string{
 		"us-est-1":               "; did you mean us-east-1?",
 		"EU-WEST-1":              "; did you mean eu-west-1?",
@@ -15,6 +15,11 @@ func TestHint(t *testing.T) {
 		"stauts":                 "; did you mean status?",
 		"aws":                    "; did you mean aws-like?",
 		"stat":                   "; did you mean status?",
+		"cut":                    "",
+		"us":                     "",
+		"--running":              "",
+		"--fending":              "; did you mean --fencing?",
+		"--sending":              "",
 		"mars":                   "",
 		"":                       "",
 		strings.Repeat("x", 1e6): "",

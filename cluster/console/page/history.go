@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/plain"
@@ -165,11 +166,7 @@ func faultOutage(f fault.Rule) outage {
 	if f.OneWay {
 		link = fmt.Sprintf("The link from %s to %s", f.A, f.B)
 	}
-	does := map[fault.Kind]string{
-		fault.Partition: "is partitioned",
-		fault.Delay:     "delays messages",
-		fault.Drop:      "drops messages",
-	}[f.Kind]
+	does := faultspec.Lookup(string(f.Kind)).Symptom
 	if does == "" {
 		does = "has a fault"
 	}

@@ -104,7 +104,7 @@ func newConditions(h *history.History) *conditions {
 			m.Since = cmp.Or(m.Since, m.At) // when the wait for convergence began
 			c.quiets = append(c.quiets, m)
 		}
-		if strings.HasPrefix(m.Text, "begun: skew ") { // the server cannot know of it, so the mark has no kind
+		if m.Scheduled != nil && m.Scheduled.Kind == "skew" { // the server cannot know of it
 			c.firstSkew = min(c.firstSkew, m.At)
 		}
 	}

@@ -32,7 +32,7 @@ func TestMarksExcuse(t *testing.T) {
 		"an advance before the write":   {pendingAt100, twoAdvances, []history.Mark{advance(3, 20), advance(30, 40)}},
 		"an advance that has not ended": {pendingAt100, twoAdvances, []history.Mark{advance(10, 20), advance(30, 100)}},
 		"a wrong clock": {
-			pendingAt100, twoAdvances, append([]history.Mark{{Text: "begun: skew us-east-1/1", At: 5}}, twoAdvances...),
+			pendingAt100, twoAdvances, append([]history.Mark{history.ScheduledFault{Kind: "skew"}.Mark(5)}, twoAdvances...),
 		},
 		"a rule that clients cannot see": {
 			[]history.Entry{create, undeclared}, nil, []history.Mark{{Kind: history.KindBypass, ID: 1, At: 3}},

@@ -230,6 +230,9 @@ func (h *History) add(text []byte, number int) error {
 		return errors.New("the line mixes call and mark fields: " +
 			"a history line is either an API call or a marker, not both")
 	case l.Mark != nil:
+		if l.Scheduled == nil {
+			l.Scheduled = parseScheduled(l.Mark)
+		}
 		h.Marks = append(h.Marks, *l.Mark)
 		return nil
 	case l.Entry == nil:

@@ -29,6 +29,8 @@ type Mark struct {
 	Position  string        `json:"position,omitempty"`  // for KindBypass, the write's session token
 	// Since is, for [Quiet], when the wait for convergence began. Later writes may not have arrived.
 	Since int64 `json:"since,omitempty"`
+
+	Scheduled *ScheduledFault `json:"scheduled,omitempty"` // set if a fault of a chaos schedule begins or ends
 }
 
 // Quiet is the text of the mark that signals that writes have stopped and all faults are healed.

@@ -108,14 +108,22 @@ func (w *World) Can(f world.Feature) error {
 
 // Fault injects a network fault. It implements world.World.
 func (w *World) Fault(ctx context.Context, f world.Fault) error {
+	a, b, err := w.resolveLink(ctx, f.From, f.To)
+	if err != nil {
+		return err
+	}
 	r := fault.Rule{
 		Kind:    fault.Kind(f.Kind),
-		A:       f.From,
-		B:       f.To,
+		A:       a,
+		B:       b,
 		OneWay:  f.OneWay,
 		Latency: f.Latency,
+		Jitter:  f.Jitter,
 		P:       f.P,
 		Owner:   "scenario",
+	}
+	if f.For > 0 {
+		r.Until = time.Now().Add(f.For)
 	}
 	w.faults = append(w.faults, r)
 	return w.c.AddFault(ctx, r)
@@ -124,7 +132,24 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.World.
 func (w *World) Heal(ctx context.Context, a, b string) error {
+	if a == "" && b == "" {
+		return w.c.Heal(ctx, a, b)
+	}
+	a, b, err := w.resolveLink(ctx, a, b)
+	if err != nil {
+		return err
+	}
 	return w.c.Heal(ctx, a, b)
+}
+
+// resolveLink replaces REGION/leader at either end of a link with the name of that node.
+func (w *World) resolveLink(ctx context.Context, from, to string) (a, b string, err error) {
+	a, err = w.c.Client().ResolveLeader(ctx, from)
+	if err != nil {
+		return "", "", err
+	}
+	b, err = w.c.Client().ResolveLeader(ctx, to)
+	return a, b, err
 }
 
 // WipeBroker implements world.World by briefly dropping all cross-Region messages.

@@ -25,6 +25,9 @@ func (w *World) enqueue(p packet) {
 	}
 	w.sent++
 	p.seq, p.at = w.sent, w.time()+w.latency(p.src.name, p.dst.name)
+	if f, _ := w.findFault(world.Delay, p.src.name, p.dst.name); f.Jitter > 0 {
+		p.at += time.Duration(w.random.Int64N(int64(2*f.Jitter)+1)) - f.Jitter
+	}
 	w.inFlight = append(w.inFlight, p)
 	if f, ok := w.findFault(world.Duplicate, p.src.name, p.dst.name); ok && w.random.Float64() < f.P {
 		w.sent++

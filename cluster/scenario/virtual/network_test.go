@@ -1,7 +1,9 @@
 package virtual
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
@@ -39,5 +41,26 @@ func TestHealSparesOtherLinks(t *testing.T) {
 	}
 	if len(w.faults) != 1 || w.faults[0].To != "sa-east-1" {
 		t.Errorf("got the faults %+v, want only the partition from sa-east-1", w.faults)
+	}
+}
+
+func TestJitterSpreadsArrivals(t *testing.T) {
+	w, err := New(Options{Seed: 1, Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	delay := world.Fault{Kind: world.Delay, From: "us-east-1", To: "eu-west-1", Latency: time.Minute, Jitter: time.Second}
+	if err := w.Fault(t.Context(), delay); err != nil {
+		t.Fatal(err)
+	}
+	var deviations []time.Duration
+	for range 20 {
+		w.enqueue(packet{src: &simRegion{name: "us-east-1"}, dst: &simRegion{name: "eu-west-1"}})
+		deviations = append(deviations, w.inFlight[len(w.inFlight)-1].at-w.time()-w.options.Latency-delay.Latency)
+	}
+	least, most := slices.Min(deviations), slices.Max(deviations)
+	if least < -delay.Jitter || least >= 0 || most <= 0 || most > delay.Jitter {
+		t.Errorf("the delays deviate by %v to %v", least, most)
 	}
 }

@@ -31,6 +31,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 			B:       f.To,
 			OneWay:  f.OneWay,
 			Latency: f.Latency,
+			Jitter:  f.Jitter,
 			P:       f.P, // probability
 		})
 	}

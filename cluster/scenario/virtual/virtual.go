@@ -59,7 +59,7 @@ type World struct {
 	offset     int64         // total clock advance in milliseconds
 	random     *mathrand.Rand
 	ids        *mathrand.ChaCha8 // seeded source of key IDs, on which lag profile delays depend
-	faults     []world.Fault
+	faults     []activeFault
 	inFlight   []packet
 	sent       uint64 // number of packets sent
 	requests   uint64 // number of request IDs issued
@@ -177,6 +177,7 @@ func (w *World) tick(ctx context.Context) {
 	prev := w.time()
 	now := prev + tick
 	w.now.Store(int64(now))
+	w.removeFaults(func(f activeFault) bool { return f.For > 0 && now >= f.since+f.For })
 	for _, s := range w.regions {
 		s.elect()
 		if now/dueEvery != prev/dueEvery {
@@ -232,26 +233,56 @@ func (w *World) region(region string) *simRegion {
 	return nil
 }
 
+// An activeFault is a network fault whose ends are Regions or numbered nodes.
+type activeFault struct {
+	world.Fault
+	since time.Duration // virtual time
+}
+
+// joins reports whether the fault is between a and b, in either direction.
+func (f activeFault) joins(a, b string) bool {
+	return (f.From == a && f.To == b) || (f.From == b && f.To == a)
+}
+
 // Fault injects a network fault. It implements world.World.
 func (w *World) Fault(_ context.Context, f world.Fault) error {
+	f.From, f.To = w.resolveLeader(f.From), w.resolveLeader(f.To)
 	for _, place := range []string{f.From, f.To} {
-		if len(w.nodesIn(place)) == 0 {
-			return fmt.Errorf("unknown Region or node %q", place)
+		if _, err := w.resolveTarget(place); err != nil {
+			return err
 		}
 	}
-	w.faults = append(w.faults, f)
+	w.faults = slices.DeleteFunc(w.faults, func(old activeFault) bool {
+		sameDirection := old.OneWay == f.OneWay && (!f.OneWay || old.From == f.From)
+		return old.Kind == f.Kind && old.joins(f.From, f.To) && sameDirection
+	})
+	w.faults = append(w.faults, activeFault{Fault: f, since: w.time()})
 	w.applyFaults()
 	return nil
+}
+
+// resolveLeader replaces REGION/leader with the name of that node, if there is one.
+func (w *World) resolveLeader(place string) string {
+	nodes, err := w.resolveTarget(place)
+	if err != nil || !strings.HasSuffix(place, "/leader") {
+		return place
+	}
+	return nodes[0].name
 }
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.World.
 func (w *World) Heal(_ context.Context, a, b string) error {
-	w.faults = slices.DeleteFunc(w.faults, func(f world.Fault) bool {
-		return (a == "" && b == "") || (f.From == a && f.To == b) || (f.From == b && f.To == a)
-	})
-	w.applyFaults()
+	a, b = w.resolveLeader(a), w.resolveLeader(b)
+	w.removeFaults(func(f activeFault) bool { return (a == "" && b == "") || f.joins(a, b) })
 	return nil
+}
+
+func (w *World) removeFaults(match func(activeFault) bool) {
+	if slices.ContainsFunc(w.faults, match) {
+		w.faults = slices.DeleteFunc(w.faults, match)
+		w.applyFaults()
+	}
 }
 
 // WipeBroker drops all messages in flight between Regions. It implements world.World.
@@ -286,7 +317,7 @@ func (w *World) findFault(kind world.FaultKind, src, dst string) (world.Fault, b
 		forward := covers(f.From, src) && covers(f.To, dst)
 		backward := !f.OneWay && covers(f.From, dst) && covers(f.To, src)
 		if f.Kind == kind && (forward || backward) {
-			return f, true
+			return f.Fault, true
 		}
 	}
 	return world.Fault{}, false

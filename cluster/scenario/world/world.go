@@ -74,7 +74,8 @@ const (
 	Duplicate FaultKind = "duplicate" // delivers each message twice with probability Fault.P
 )
 
-// Fault is an injected network fault between two endpoints, each a Region or a node.
+// Fault is an injected network fault between two endpoints, each a Region, a node or REGION/leader.
+// It replaces an earlier fault of the same kind, endpoints and direction.
 type Fault struct {
 	Kind    FaultKind
 	From    string
@@ -82,6 +83,8 @@ type Fault struct {
 	OneWay  bool
 	Latency time.Duration
 	P       float64
+	Jitter  time.Duration // the maximum random deviation from Latency
+	For     time.Duration // how long the fault lasts, as World.Now counts; 0 means until it is healed
 }
 
 // Act is an operation on node processes.

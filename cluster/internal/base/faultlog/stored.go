@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -23,7 +24,7 @@ import (
 
 // storedKinds returns the kinds of fault that have a file in the data directory.
 func storedKinds() []fault.Kind {
-	return []fault.Kind{fault.Partition, fault.Delay, fault.Drop, fault.Duplicate, SyncPaused, Lag, Throttle}
+	return append(faultspec.NetworkKinds(), SyncPaused, Lag, Throttle)
 }
 
 // stored returns the active faults that have a file in the data directory.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -53,12 +54,13 @@ func (f NetworkFault) rule(now time.Time) (fault.Rule, error) {
 	if err := rule.Validate(); err != nil {
 		return rule, invalid("%v", err)
 	}
+	spec := faultspec.Lookup(string(f.Kind))
 	switch {
 	case f.For != "" && lifetime == 0:
 		return rule, invalid("for must be greater than zero")
-	case f.Kind != fault.Delay && (f.Latency != "" || f.Jitter != ""):
+	case !spec.Takes("latency") && (f.Latency != "" || f.Jitter != ""):
 		return rule, invalid("latency and jitter apply only to the kind delay")
-	case f.Kind != fault.Drop && f.Kind != fault.Duplicate && f.Probability != 0:
+	case !spec.Takes("probability") && f.Probability != 0:
 		return rule, invalid("probability applies only to the kinds drop and duplicate")
 	}
 	return rule, nil

@@ -11,7 +11,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/fault"
 )
 
 // recoveryTime is how long after its end a fault still explains a failure, as an election may follow.
@@ -201,26 +200,28 @@ func (f Fault) canFail(e *history.Entry) bool {
 	local := f.Region == e.Region
 	op, known := kmsapi.Lookup(e.Operation)
 	needsPeer := known && op.Mutating() && strings.HasPrefix(e.Ask.Key, "mrk-")
-	switch f.kind() {
-	case faultlog.Clock, faultlog.Lag, faultlog.Consistency, faultlog.Identity, "rotate", "move-primary":
+	switch f.Kind {
+	case faultlog.Clock, faultlog.Lag, faultlog.Consistency, faultlog.Identity:
 		return false
 	case faultlog.Throttle:
 		return e.Code == kmsapi.ThrottlingException
 	case faultlog.Request:
 		return local || f.Region == ""
-	case fault.Partition, fault.Delay, fault.Drop, fault.Duplicate, faultlog.SyncPaused:
+	}
+	if f.spec().Network != "" || f.Kind == faultlog.SyncPaused {
 		return local || needsPeer
 	}
-	return local || f.Region == "" || needsPeer
+	return !f.spec().Harmless && (local || f.Region == "" || needsPeer)
 }
 
 // canDelay reports whether the fault can delay replication to a Region.
 func (f Fault) canDelay(region string) bool {
-	switch f.kind() {
-	case faultlog.Clock, faultlog.Throttle, faultlog.Request, faultlog.Identity, "rotate", "move-primary":
+	switch f.Kind {
+	case faultlog.Clock, faultlog.Throttle, faultlog.Request, faultlog.Identity:
 		return false
-	case fault.Partition, fault.Delay, fault.Drop, fault.Duplicate:
+	}
+	if f.spec().Network != "" {
 		return f.Region != "" || strings.Contains(f.Text, region)
 	}
-	return true
+	return !f.spec().Harmless
 }

@@ -64,6 +64,7 @@ func TestLargeRecordingIsSplitAndTruncated(t *testing.T) {
 		{Text: "begun: kill r/leader (r/1)", At: 1e9},
 		{Text: "ended: kill r/leader", At: 2e9},
 	}}
+	h = reread(t, h)
 	for i := range int64(maxRows + 100) {
 		e := history.Entry{Operation: "ListKeys", Start: i * 1e6, End: i*1e6 + 5e5, Outcome: history.OK}
 		h.Entries = append(h.Entries, e)
@@ -214,5 +215,11 @@ func TestLongCounterexampleIsListedInFull(t *testing.T) {
 	}
 	if bar := plot.Lanes[0].Intervals[0]; bar.From != 0 || bar.To != 2 || bar.Status != report.Pass {
 		t.Errorf("the first request is drawn as %+v", bar)
+	}
+}
+
+func TestCheckersNeedNoClick(t *testing.T) {
+	if Checkers(nil).Collapsed {
+		t.Error("the verdicts are collapsed")
 	}
 }

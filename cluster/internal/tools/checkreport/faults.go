@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -17,38 +18,25 @@ import (
 // maxLanes is the number of different faults above which a timeline groups them by kind.
 const maxLanes = 16
 
-// Prefixes of the marks that begin and end a fault.
-const (
-	begun = "begun: "
-	ended = "ended: "
-)
+// begun is the prefix of a mark that begins a fault.
+const begun = "begun: "
 
 // A Fault is an injected fault or an operator action, and the period in which it was active.
 type Fault struct {
 	Text       string // such as "kill us-east-1/leader for 2s"
 	Begin, End int64
-	Kind       fault.Kind // as in the server's history of faults; if empty, the first word of Text
+	Kind       fault.Kind // as in the server's history of faults, or in a chaos schedule
 	Region     string     // empty if it affects several or all
 }
 
-func (f Fault) kind() fault.Kind {
-	word, _, _ := strings.Cut(f.Text, " ")
-	return cmp.Or(f.Kind, fault.Kind(word))
-}
-
-// inServerHistory lists the faults of a chaos schedule whose effects the server records. Others, such
-// as the faults of simulated hardware, are known only from the marks of the chaos run.
-var inServerHistory = []fault.Kind{
-	"kill", "pause", "roll", "replace", "add", "remove", "clock", "lag",
-	"cut", "one-way", "flap", "isolate", "swizzle", "delay", "drop", "duplicate", "wipe-broker",
-	"outage", "latency", "throttle", "error", "lost-response",
-}
+// spec returns the declaration of the fault's kind, which is empty for a kind that only the server's history has.
+func (f Fault) spec() *faultspec.Spec { return faultspec.Lookup(string(f.Kind)) }
 
 // faultsOf returns the faults of a recording that ends at end, in order of start time.
 func faultsOf(h *history.History, end int64) []Fault {
 	faults := scheduledFaults(h.Marks, end)
 	if h.Header.Detail > 0 { // earlier releases did not record the server's history
-		faults = slices.DeleteFunc(faults, func(f Fault) bool { return slices.Contains(inServerHistory, f.kind()) })
+		faults = slices.DeleteFunc(faults, func(f Fault) bool { return f.spec().Name != "" && !f.spec().Unlogged })
 	}
 	for _, m := range withoutImplied(h.Spans()) {
 		if m.ID == 0 { // a gap in the recording
@@ -93,32 +81,23 @@ func withoutImplied(spans []history.Mark) []history.Mark {
 // fault without a second mark lasts until end.
 func scheduledFaults(marks []history.Mark, end int64) []Fault {
 	var faults []Fault
-	active := map[string][]int{} // indexes into faults, by the text of the second mark
+	active := map[string][]int{} // indexes into faults, by the text of the fault
 	for _, m := range marks {
-		if m.Kind != "" || m.Ends != 0 {
-			continue
-		}
-		if text, ok := strings.CutPrefix(m.Text, begun); ok {
-			// Only the first mark names the nodes that the fault's targets resolved to.
-			scheduled, _, _ := strings.Cut(text, " (")
-			active[ended+scheduled] = append(active[ended+scheduled], len(faults))
-			faults = append(faults, Fault{Text: text, Begin: m.At, End: end, Region: targetRegion(text)})
-		} else if waiting := active[m.Text]; len(waiting) > 0 {
-			faults[waiting[0]].End = m.At
-			active[m.Text] = waiting[1:]
+		switch s := m.Scheduled; {
+		case s == nil:
+		case !s.Ended:
+			f := Fault{Text: s.String(), Begin: m.At, End: end, Kind: fault.Kind(s.Kind)}
+			if len(s.Targets) > 0 {
+				f.Region = layout.RegionOf(s.Targets[0])
+			}
+			active[s.Text] = append(active[s.Text], len(faults))
+			faults = append(faults, f)
+		case len(active[s.Text]) > 0:
+			faults[active[s.Text][0]].End = m.At
+			active[s.Text] = active[s.Text][1:]
 		}
 	}
 	return faults
-}
-
-var target = regexp.MustCompile(`^\S+ ([a-z][\w-]*-\d\S*)`)
-
-// targetRegion returns the Region of a scheduled fault's first target, if it has one.
-func targetRegion(text string) string {
-	if match := target.FindStringSubmatch(text); match != nil {
-		return layout.RegionOf(match[1])
-	}
-	return ""
 }
 
 var manyOperations = regexp.MustCompile(`\w+(,\w+){3,}`)
@@ -142,7 +121,7 @@ func (w Window) FaultLanes(faults []Fault) []report.Lane {
 func faultText(f Fault) string { return f.Text }
 
 func kindText(f Fault) string {
-	switch kind := f.kind(); kind {
+	switch kind := f.Kind; kind {
 	case faultlog.Request:
 		return "fault rule"
 	case faultlog.Stopped, faultlog.Paused:

@@ -1,6 +1,7 @@
 package checkreport
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 	"testing"
@@ -9,9 +10,32 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
+// reread returns the marks of h as they are read from a file, which parses the sentences of earlier releases.
+func reread(t *testing.T, h *history.History) *history.History {
+	t.Helper()
+	var file bytes.Buffer
+	rec, err := history.NewRecorder(&file, h.Header)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range h.Marks {
+		rec.AddMark(m)
+	}
+	if err := rec.Close(); err != nil {
+		t.Fatal(err)
+	}
+	read, err := history.Read(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &history.History{Header: h.Header, Marks: read.Marks}
+}
+
 func TestFaultsComeFromTheServersHistory(t *testing.T) {
 	h := &history.History{Header: history.Header{Detail: history.Detail}, Marks: []history.Mark{
 		{Text: "begun: kill us-east-1/leader for 2s (us-east-1/2)", At: 1},
+		{Text: "begun: clog eu-west-1/1 for 1s", At: 1},
+		{Text: "begun: divide eu-west-1/1 for 1s", At: 1},
 		{Text: "begun: hung-disk eu-west-1/1 for 1s", At: 3},
 		{Text: "ended: hung-disk eu-west-1/1 for 1s", At: 4},
 		{Text: "ended: kill us-east-1/leader for 2s", At: 6},
@@ -27,28 +51,28 @@ func TestFaultsComeFromTheServersHistory(t *testing.T) {
 	}}
 	want := []Fault{
 		{"us-east-1/2 is killed", 2, 5, "stopped", "us-east-1"},
-		{"hung-disk eu-west-1/1 for 1s", 3, 4, "", "eu-west-1"},
+		{"hung-disk eu-west-1/1 for 1s", 3, 4, "hung-disk", "eu-west-1"},
 		{"rule r1: error on 4 operations", 7, 10, "request", ""},
 		{"a/2 is killed", 8, 10, "stopped", "a"},
 		{"a is killed", 8, 9, "stopped", "a"},
 	}
-	if got := faultsOf(h, 10); !slices.Equal(got, want) {
+	if got := faultsOf(reread(t, h), 10); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
 func TestScheduledFaultsEndAtTheirOwnMarks(t *testing.T) {
-	got := faultsOf(&history.History{Marks: []history.Mark{
+	got := faultsOf(reread(t, &history.History{Marks: []history.Mark{
 		{Text: "begun: cut a b", At: 1},
 		{Text: "begun: kill a/leader (a/1)", At: 2},
 		{Text: "ended: kill a/leader", At: 3},
 		{Text: "begun: kill a/leader (a/2)", At: 4},
 		{Text: "ended: kill a/leader", At: 5},
-	}}, 9)
+	}}), 9)
 	want := []Fault{
-		{Text: "cut a b", Begin: 1, End: 9},
-		{Text: "kill a/leader (a/1)", Begin: 2, End: 3},
-		{Text: "kill a/leader (a/2)", Begin: 4, End: 5},
+		{Text: "cut a b", Kind: "cut", Begin: 1, End: 9},
+		{Text: "kill a/leader (a/1)", Kind: "kill", Begin: 2, End: 3},
+		{Text: "kill a/leader (a/2)", Kind: "kill", Begin: 4, End: 5},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -58,7 +82,7 @@ func TestScheduledFaultsEndAtTheirOwnMarks(t *testing.T) {
 func TestManyFaultsAreGroupedByKind(t *testing.T) {
 	r := &Requests{}
 	for i := range maxLanes {
-		r.faults = append(r.faults, Fault{Text: "cut a " + strings.Repeat("b", i)})
+		r.faults = append(r.faults, Fault{Kind: "cut", Text: "cut a " + strings.Repeat("b", i)})
 	}
 	r.faults = append(r.faults, r.faults[0])
 	if lanes := r.Lanes(); len(lanes) != maxLanes || len(r.Plots()) != 1 {

@@ -104,7 +104,7 @@ func violation(v clients.Verdict) []report.Block {
 	return []report.Block{facts, timeline, table}
 }
 
-// Checkers returns a collapsed section with the result of each checker, and the reasons why some
+// Checkers returns a section with the result of each checker, and the reasons why some
 // requests were not judged.
 func Checkers(verdicts []clients.Verdict) report.Section {
 	table := report.Table{Caption: "Result of each checker", Columns: []string{"Checker", "Result", "Details"}}
@@ -113,7 +113,7 @@ func Checkers(verdicts []clients.Verdict) report.Section {
 		details = slices.DeleteFunc(details, func(s string) bool { return s == "" })
 		table.Add(v.Judge, resultOf(v), report.Cell{Text: properties[v.Judge], Note: strings.Join(details, "; ")})
 	}
-	section := report.Section{Title: "Checkers", Blocks: []report.Block{table}, Collapsed: true}
+	section := report.Section{Title: "Checkers", Blocks: []report.Block{table}}
 
 	unjudged := report.Table{Caption: "Requests that were not judged", Columns: []string{"Reason", "Requests"}}
 	for _, u := range coverage(verdicts).Unjudged {

@@ -155,7 +155,7 @@ func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, er
 		if repeatsFault(m) {
 			continue
 		}
-		text := w.markText(m.Text)
+		text := w.markText(m)
 		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: text, rank: rankFault})
 	}
 	byClient := map[string][]chaos.Attempt{}
@@ -195,15 +195,16 @@ func repeatsFault(m history.Mark) bool {
 
 // markText returns the text of a fault's mark. A fault that waits for a write to interrupt is only armed when the
 // nemesis begins it. Another line shows when it strikes.
-func (w *world) markText(text string) string {
-	waits := strings.HasPrefix(text, "begun: power-loss ")
-	if w.job.Trial.Tuning.Rough {
-		waits = waits || strings.HasPrefix(text, "begun: kill ") || strings.HasPrefix(text, "begun: corrupt ")
+func (w *world) markText(m history.Mark) string {
+	f := m.Scheduled
+	if f == nil || f.Ended {
+		return m.Text
 	}
-	if waits {
-		return "armed" + strings.TrimPrefix(text, "begun")
+	kills := f.Kind == "kill" || f.Kind == "corrupt"
+	if f.Kind == "power-loss" || (kills && w.job.Trial.Tuning.Rough) {
+		return "armed: " + f.String()
 	}
-	return text
+	return m.Text
 }
 
 // longID matches the ID of key material or of a grant. Events show the first eight digits too.

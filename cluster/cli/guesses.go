@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -33,6 +34,24 @@ func adviceForCommand(name string) string {
 		return "; to test a program, run `meridian explore -- COMMAND` or `meridian chaos -- COMMAND`"
 	case "failover":
 		return "; to see what the loss of a Region would cost, run `meridian loss us-east-1`"
+	case "ps", "nodes", "health":
+		return "; to list the nodes and their states, run `meridian status`"
+	case "ls", "list":
+		return "; to list keys, run `meridian keys`"
+	case "rm":
+		return "; did you mean remove?"
+	case "unpause":
+		return "; did you mean resume?"
+	case "converge":
+		return "; to wait for replication, run `meridian lag --wait-converged`"
+	case "rotate":
+		return useAWSCLI + "rotate-key-on-demand"
+	}
+	switch spec := faultspec.Lookup(name); {
+	case spec.In.Has(faultspec.Command):
+		return "; did you mean " + spec.Spelling() + "?"
+	case spec.Name != "":
+		return "; that fault is available only " + spec.In.String()
 	}
 	return ""
 }
@@ -42,6 +61,14 @@ var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
 
 // adviceForFlag handles a flag that cmd lacks, but that a command with a similar purpose has.
 func adviceForFlag(cmd *cobra.Command, flag string) string {
+	switch name := commandName(cmd); {
+	case name == "scenario run" && flag == "running":
+		return "; to use the running cluster, pass --world cluster"
+	case name == "chaos" && flag == "world":
+		return "; to choose the cluster, pass --running or --simulate"
+	case flag == "for" && faultspec.Lookup(name).Lasts && name != "throttle": // that command sets quotas
+		return "; " + name + " takes it only in a chaos schedule"
+	}
 	similar := map[string]string{"serve": "up", "up": "serve", "sim": "chaos"}[commandName(cmd)]
 	if similar == "" {
 		return ""
@@ -58,6 +85,9 @@ func adviceForFlag(cmd *cobra.Command, flag string) string {
 
 // adviceForArgument handles an unexpected argument.
 func adviceForArgument(cmd *cobra.Command, arg string) string {
+	if spec := faultspec.Lookup(commandName(cmd)); spec.Network != "" { // such as the short form "delay A B by 2s"
+		return "; usage: " + spec.Usage() + " [--one-way] [--for D]"
+	}
 	if commandName(cmd) != "chaos" {
 		return ""
 	}

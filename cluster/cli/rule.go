@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/stale"
 )
 
 func (a *app) rule() *cobra.Command {
@@ -67,6 +68,9 @@ func (a *app) ruleAdd() *cobra.Command {
 		added, err := api.AddRule(ctx, r)
 		if err != nil {
 			return err
+		}
+		if r.Effect == rules.StaleRead && lifetime > stale.MaxAge {
+			a.note("the rule lasts %v, but hides each change for at most %v", lifetime, stale.MaxAge)
 		}
 		return a.show(added, ruleTable(added))
 	})

@@ -12,7 +12,7 @@ import (
 
 func TestRuleCommands(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
-	kms := endpoint.Endpoint{URL: serveInProcess(t, "--data", data, "--regions", "us-east-1")}
+	kms := endpoint.Endpoint{URL: serveInProcess(t, "--data", data, "--regions", "us-east-1", "--allow-stale-reads")}
 	expect := func(pattern string, args ...string) {
 		t.Helper()
 		if stdout, stderr := runCommand(data, args...); !regexp.MustCompile(pattern).MatchString(stdout + stderr) {
@@ -44,6 +44,7 @@ func TestRuleCommands(t *testing.T) {
 	expect(`on Sign,Verify,ListKeys in us-east-1, caller \S+:root, for 24h`, "rule", "add", "error", "--error", "RequestExpired",
 		"--operation", "Sign,Verify", "--operation", "ListKeys", "--region", "us-east-1", "--caller", "arn:aws:iam::000000000000:root", "--for", "1d")
 	listKeys("RequestExpired")
+	expect(`hides each change for at most 5m`, "rule", "add", "stale-read", "--for", "11m")
 }
 
 func TestRulesAtStart(t *testing.T) {

@@ -41,7 +41,8 @@ func (a *app) expandCommands(text string) string {
 		program := a.commandPrefix()
 		namesTarget := strings.Contains(c, "--data ") || strings.Contains(c, "--endpoint ")
 		name, _, _ := strings.Cut(strings.Trim(strings.TrimPrefix(c, "`meridian "), "`"), " ")
-		if namesTarget || (a.endpoint != "" && !worksOverHTTP(name)) {
+		rejectsData := name == "chaos" && !strings.Contains(c, "--running")
+		if namesTarget || rejectsData || (a.endpoint != "" && !worksOverHTTP(name)) {
 			program = a.executable()
 		}
 		return "`" + program + strings.TrimPrefix(c, "`meridian")

@@ -48,6 +48,11 @@ func parentPath(c *cobra.Command) string {
 // expected value.
 func badFlag(cmd *cobra.Command, err error) error {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		if cmd.HasAvailableSubCommands() && cmd.Flags().NArg() > 0 { // an unknown command is the earlier mistake
+			if err := cmd.ValidateArgs(cmd.Flags().Args()); err != nil {
+				return err
+			}
+		}
 		return noSuchFlag(cmd, unknown)
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {

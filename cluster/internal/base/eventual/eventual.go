@@ -24,7 +24,8 @@ const freshOneIn = 5
 
 // ErrNotAllowed means that the cluster is persistent and was not started with stale reads allowed.
 var ErrNotAllowed = errors.New("stale reads are not allowed on this persistent cluster, " +
-	"because they let clients use a key that was just disabled: restart it with --allow-stale-reads")
+	"because they let clients use a key that was just disabled: " +
+	"add --allow-stale-reads to the `up` or `serve` command that starts it, after `meridian down` if it is running")
 
 // Settings configures a Switch.
 type Settings struct {

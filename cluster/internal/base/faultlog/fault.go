@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // Kinds of fault, besides the kinds of network fault in package fault.
@@ -121,10 +123,25 @@ func Replication(settings replication.Settings) (list []Fault) {
 	return append(list, Fault{
 		Rule:    fault.Rule{Kind: Lag},
 		ID:      string(Lag),
-		Text:    fmt.Sprintf("lag profile %s: delays of up to %v", name, longest),
+		Text:    fmt.Sprintf("lag profile %s: %s", name, describeDelays(&settings.Lag)),
 		Span:    longest,
 		Aliases: settings.Lag.Aliases.Longest() > 0,
 	})
+}
+
+// describeDelays gives the longest delay between Regions apart from those within one, which can be days longer.
+func describeDelays(p *lagprofile.Profile) string {
+	var parts []string
+	if p.Longest() > 0 {
+		parts = append(parts, fmt.Sprintf("%v between Regions", p.Longest()))
+	}
+	local := p.LocalDelays()
+	for _, class := range lagprofile.LocalClasses() {
+		if delay, ok := local[class]; ok {
+			parts = append(parts, fmt.Sprintf("%v for %s", delay.Longest(), class))
+		}
+	}
+	return "delays of up to " + strings.Join(parts, ", ")
 }
 
 // StaleReads describes eventual consistency with a positive window.

@@ -1,0 +1,20 @@
+package faultlog
+
+import (
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+func TestLagNamesWhatIsDelayed(t *testing.T) {
+	profile, err := lagprofile.Parse([]byte("name: mine\nclasses: {status: 2s}\ndeletion: 48h\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "lag profile mine: delays of up to 2s between Regions, 48h0m0s for deletion"
+	if got := Replication(replication.Settings{Lag: profile})[0]; got.Text != want || got.Span != 48*time.Hour {
+		t.Errorf("got %q with the span %v, want %q", got.Text, got.Span, want)
+	}
+}

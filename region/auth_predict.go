@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
@@ -24,13 +25,15 @@ type RecordedRequest struct {
 	External   bool              `json:"external,omitempty"` // AWS served it, and sets more condition keys
 	Tags       map[string]string `json:"tags,omitempty"`     // tried in place of the key's own after a denial
 	Aliases    []string          `json:"aliases,omitempty"`  // likewise
+
+	NewGrant *kmsapi.CreateGrantRequest `json:"newGrant,omitempty"` // the parameters of CreateGrant
 }
 
 // Prediction is what would happen to a [RecordedRequest].
 type Prediction struct {
 	Explanation
 	AliasTarget  string   `json:"aliasTarget,omitempty"`  // ARN of the key that the alias names
-	Unusable     bool     `json:"unusable,omitempty"`     // the key's state rejects even an authorized caller
+	Unusable     bool     `json:"unusable,omitempty"`     // the key's state prevents the use of its material
 	Missing      []string `json:"missing,omitempty"`      // unknown condition keys on which Allowed depends
 	Statement    int      `json:"statement,omitempty"`    // the key policy's deciding or delegating statement, from 1
 	Grant        string   `json:"grant,omitempty"`        // ID of the deciding grant
@@ -57,7 +60,11 @@ func Predict(directory *identity.Directory, v *keyengine.View, now int64, q *Rec
 func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Prediction) {
 	facts, listed := r.recordedFacts(now, q)
 	auth := facts.Asker
-	p.AssumedIAM = !listed || (q.External && len(auth.Policies.Identity) == 0)
+	if q.NewGrant != nil {
+		auth.Input = q.NewGrant
+	}
+	hasIAM := auth.Who.Kind != policy.Service
+	p.AssumedIAM = !listed || (q.External && hasIAM && len(auth.Policies.Identity) == 0)
 	// The callback sees the key that the engine has found, and lets it go on to check the key's state.
 	var request *policy.Request
 	var policies policy.Policies
@@ -72,7 +79,7 @@ func (r *Region) Predict(v *keyengine.View, now int64, q *RecordedRequest) (p Pr
 		return p
 	}
 	p.authorize(q, *request, policies)
-	if q.Key != "" && q.Permission != "DescribeKey" {
+	if q.Key != "" && q.Permission != "DescribeKey" && q.Permission != "CreateGrant" { // these use no key material
 		_, err := v.Use(facts, q.Permission, q.Key)
 		p.Unusable = err != nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region"
 )
@@ -22,7 +23,7 @@ type Question struct {
 	// Consistency is "strong" (the default) for a linearizable read, or "eventual" to use the
 	// node's local state.
 	Consistency string `json:"consistency,omitempty"`
-	// Recorded asks for Predictions instead of one decision, and Inventory for Keys and Conditions.
+	// Recorded asks for Predictions instead of one decision, and Inventory for Keys, Conditions and Attachments.
 	Recorded  []region.RecordedRequest `json:"recorded,omitempty"`
 	Inventory bool                     `json:"inventory,omitempty"`
 	// Served asks for the decision on a request in the audit log. Seq and AtMillis select the state.
@@ -38,6 +39,8 @@ type ExplainResponse struct {
 	Predictions []region.Prediction `json:"predictions,omitempty"`
 	Keys        []*KeyState         `json:"keys,omitempty"`       // with all grants
 	Conditions  []policy.Condition  `json:"conditions,omitempty"` // of all IAM policies
+	// Attachments has the IAM policies with the principals that they govern.
+	Attachments []identity.Attachment `json:"attachments,omitempty"`
 }
 
 // Explain evaluates an authorization request and returns the decision with its reasons.

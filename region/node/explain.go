@@ -88,6 +88,7 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 	}
 	if q.Inventory {
 		out.Conditions = a.identities.Directory().Tests()
+		out.Attachments = a.identities.Directory().Attachments(a.config.place().Partition)
 		for ref := range keys.Families() {
 			s, at := &control.KeyState{KeyID: ref.KeyID}, control.Point{Account: ref.Account, Grants: true}
 			err = errors.Join(err, fillKeyState(s, state, a.config.place(), at, keyengine.MaxGrantsPerKey))

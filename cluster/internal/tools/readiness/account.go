@@ -56,6 +56,7 @@ func (a *account) explain(ctx context.Context, name string, q control.Question) 
 	}
 	if q.Inventory {
 		r.Conditions = a.directory.Tests()
+		r.Attachments = a.directory.Attachments(arn.PartitionOf(name))
 		r.Keys, err = a.readRegion(ctx, name)
 		a.views[name] = viewOf(name, r.Keys)
 	}
@@ -177,10 +178,11 @@ func storedGrant(g kmsapi.GrantListEntry) keyengine.Grant {
 	constraints := cmp.Or(g.Constraints, new(kmsapi.GrantConstraints))
 	issuer, _ := arn.ParsePrincipal(text(g.IssuingAccount))
 	stored := keyengine.Grant{
-		Issuer:  issuer.Account,
-		Grantee: grantee(g),
-		Equals:  pairs(constraints.EncryptionContextEquals),
-		Subset:  pairs(constraints.EncryptionContextSubset),
+		Issuer:    issuer.Account,
+		Grantee:   grantee(g),
+		Equals:    pairs(constraints.EncryptionContextEquals),
+		Subset:    pairs(constraints.EncryptionContextSubset),
+		SourceARN: text(constraints.SourceArn),
 	}
 	for _, op := range g.Operations {
 		stored.Operations = append(stored.Operations, string(op))

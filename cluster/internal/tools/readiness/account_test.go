@@ -98,7 +98,7 @@ func TestWhatOnlyAWSReturns(t *testing.T) {
 	inCluster(t, nil, func(f *fixture) {
 		open := []object{allow(ownerRoot, nil), allow(formerRole, nil)}
 		replicated, single := f.keyWith(open, open), f.createKey(object{"Policy": keyPolicy(open...)}, "")
-		guarded := keyPolicy(open[0], deny(partner, when("StringEquals", "aws:username", "${aws:ResourceTag/reserved-stack}")))
+		guarded := keyPolicy(open[0], deny(ownerRoot, when("StringEquals", "aws:username", "${aws:ResourceTag/reserved-stack}")))
 		tags := []object{{"TagKey": "reserved-stack", "TagValue": "prod"}}
 		tagged := f.createKey(object{"Policy": guarded, "Tags": tags}, "")
 		asAWS := strings.NewReplacer(formerRole, "AROAEXAMPLEDELETED123", "reserved-", "aws:cloudformation:")

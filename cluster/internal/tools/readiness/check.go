@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"strings"
 	"time"
@@ -44,22 +45,28 @@ type check struct {
 	source, target inventory
 	selected       []*regionalKey // by Options.Key
 	classes        policy.Classifier
-	iamTests       []policy.Condition
+	iam            []iamPolicy
+	unattributed   []policy.Condition  // the tests of IAM policies, if a node does not say whose they are
 	known          map[string]bool     // the account IDs and key IDs of both Regions' keys
 	maybeOmitted   bool                // the keys may be an incomplete copy of those in the records
 	unreadable     map[string]error    // by key ARN
 	groups         map[string]*Group   // by signature
 	findings       map[string]*Finding // by content
+	auxiliary      int                 // the number of auxiliary groups
+	events         map[uint64]bool     // hashes of the events so far
+	seed           maphash.Seed
 }
 
 func newCheck(explain explainer, o Options) *check {
 	return &check{
 		explain: explain, classes: policy.Classifier{}, groups: map[string]*Group{}, findings: map[string]*Finding{},
 		source: inventory{}, target: inventory{}, known: map[string]bool{},
+		events: map[uint64]bool{}, seed: maphash.MakeSeed(),
 		Report: Report{
 			Options: o, Result: unknown, Findings: []*Finding{}, Groups: []*Group{}, Notes: []string{},
 			Requests: map[string]int{Works: 0, Fails: 0, unknown: 0, apart: 0, leftOut: 0},
 			ARNs:     map[string][]string{}, IAM: map[string][]string{}, Warnings: map[string][]string{},
+			Assumptions: []*Assumption{}, OtherOperations: map[string]int{},
 		},
 	}
 }
@@ -144,11 +151,11 @@ func (c *check) usesToEvaluate() (uses []*Use) {
 	used := map[arn.Key]bool{}
 	for _, g := range c.Groups {
 		for _, u := range g.Keys {
-			used[u.key] = used[u.key] || (g.Result == "" && g.Operation != "DescribeKey")
+			used[u.key] = used[u.key] || (g.Result == "" && !g.auxiliary() && g.Operation != "DescribeKey")
 		}
 	}
 	for _, g := range c.Groups {
-		if g.Result == "" && !used[g.Keys[0].key] {
+		if g.Result == "" && g.Operation == "DescribeKey" && !used[g.Keys[0].key] {
 			g.Result, g.Reason = apart, "no client uses the key"
 		}
 		if g.Result == "" {
@@ -198,24 +205,14 @@ func (c *check) requestIn(name string, u *Use) region.RecordedRequest {
 	if u.alias != "" {
 		q.Alias = arn.Alias{Partition: key.Partition, Region: name, Account: key.Account, Name: u.alias}.String()
 	}
-	if u.forService {
-		q.Context = map[string]string{}
-		for pairName, value := range u.Context {
-			q.Context[pairName] = moveARN(value, c.Region, name)
-		}
+	q.Principal = c.principalInSource(u)
+	if name == c.ReadyIn {
+		c.moveRequest(&q, u)
 	}
 	if k := c.source.find(key); k != nil {
 		q.Tags, q.Aliases = k.tags, k.Aliases
 	}
 	return q
-}
-
-// moveARN replaces the Region in a value that is an ARN.
-func moveARN(value, from, to string) string {
-	if fields := strings.SplitN(value, ":", 5); len(fields) == 5 && fields[0] == "arn" && fields[3] == from {
-		return strings.Replace(value, ":"+from+":", ":"+to+":", 1)
-	}
-	return value
 }
 
 // inventory holds a Region's keys by account, a slash, and key ID or alias. Only the source's has deleted keys.
@@ -227,7 +224,10 @@ type regionalKey struct {
 	key     arn.Key
 	primary string // Region
 	tags    map[string]string
-	risks   *risks // of changing the target Region's replica; see diagnosis.risks
+
+	// These cache the risks of changing the target Region's replica.
+	openingRisk   *string
+	allowingRisks map[string]string // by audience
 }
 
 func (in inventory) find(key arn.Key) *regionalKey { return in[key.Account+"/"+key.ID] }
@@ -253,8 +253,15 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 	if err != nil {
 		return fmt.Errorf("%w: read the keys of %s: %v", client.ErrUnknown, name, err)
 	}
-	c.iamTests = response.Conditions
-	c.classes.Add(c.iamTests...)
+	c.classes.Add(response.Conditions...)
+	if name == c.ReadyIn { // both Regions have the same identity file
+		for _, a := range response.Attachments {
+			c.iam = append(c.iam, newIAMPolicy(a))
+		}
+		if c.iam == nil { // as from a node of an earlier release
+			c.unattributed = response.Conditions
+		}
+	}
 	equals := func(key, value string) {
 		value = strings.ReplaceAll(value, "$", "${$}") // not a policy variable
 		c.classes.Add(policy.Condition{Operator: "StringEquals", Key: key, Values: []string{value}})
@@ -262,6 +269,7 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 	for _, state := range response.Keys {
 		key := arn.Key{Partition: arn.PartitionOf(name), Region: name, Account: state.Shared.Account, ID: state.KeyID}
 		k := &regionalKey{OwnState: state.Own, key: key, primary: state.Shared.Primary}
+		k.allowingRisks = map[string]string{}
 		k.tags = tagValues(state.Own.TagList)
 		c.known[key.Account], c.known[key.ID] = true, true
 		if k.Policy == "" && name != c.Region { // a deleted key has no policy

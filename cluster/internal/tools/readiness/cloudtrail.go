@@ -26,6 +26,7 @@ const maxRecordBytes = 16 << 20
 // record is a CloudTrail record, or another object that a file of records can hold.
 type record struct {
 	cloudtrail.Record
+	EventID         string
 	CloudTrailEvent string // set in an item of lookup-events, which holds the record as text
 	DigestStartTime string // set in a digest file, which holds no records
 }

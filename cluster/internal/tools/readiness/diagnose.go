@@ -26,6 +26,14 @@ type diagnosis struct {
 // found records an obstacle. fix is an AWS CLI command or an instruction. Groups share equal findings.
 func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 	f, g := &Finding{Result: result, Cause: cause, Key: d.ARN, Message: fmt.Sprintf(format, args...), Fix: fix}, d.group
+	failsOnlyInTarget := result == Fails && cause != "fails-in-both" && d.before.Allowed
+	if g.auxiliary() && !failsOnlyInTarget {
+		d.assume(undecided, "these work, although %s", f.Message)
+		if g.Result != Fails {
+			g.Result = apart
+		}
+		return
+	}
 	id := f.Key + f.Message + f.Fix
 	f = cmp.Or(d.findings[id], f)
 	d.findings[id] = f
@@ -62,14 +70,15 @@ func (d *diagnosis) run() {
 		d.checkState()
 		d.checkAccess()
 	}
+	d.noteAssumptions()
 	there := d.requestIn(d.ReadyIn, d.Use)
 	allowedByKey := d.after.Allowed && !d.after.NeedsIAM
 	needsIAM := d.before.NeedsIAM && !allowedByKey
 	mayNeedIAM := d.implied() && gap(d.before.CasesWithIAM, d.after.Cases)
-	if d.before.AssumedIAM && (needsIAM || mayNeedIAM) {
+	if d.before.AssumedIAM && (needsIAM || mayNeedIAM) && !d.group.byService {
 		addToSet(d.IAM, d.group.Caller, "kms:"+there.Permission+" on "+cmp.Or(there.Key, "*"))
 	}
-	if name, _ := arn.Parse(d.Name); name.Form.IsARN() {
+	if name, _ := arn.Parse(d.Name); name.Form.IsARN() && !d.group.byService {
 		addToSet(d.ARNs, d.Name, cmp.Or(there.Alias, there.Key))
 	}
 	if d.movesContext {
@@ -101,7 +110,7 @@ func (d *diagnosis) checkAlias() {
 		d.found(Fails, "fails-in-both", "name the old key by its ARN to decrypt or verify old data",
 			"%s no longer names %s, in %s either", d.alias, d.key.ID, d.Region)
 	case is.ID == "":
-		fix := d.command(d.risks().ofOpening, call("create-alias", d.ReadyIn, args...))
+		fix := d.command(d.riskOfOpening(), call("create-alias", d.ReadyIn, args...))
 		d.found(Fails, "alias", fix, "%s does not exist in %s", d.alias, d.ReadyIn)
 	default:
 		risk := "the alias's users in " + d.ReadyIn + " could no longer decrypt or verify their data with it"
@@ -111,10 +120,14 @@ func (d *diagnosis) checkAlias() {
 }
 
 func (d *diagnosis) checkState() {
-	if !d.after.Unusable && !d.lacksMaterial {
+	unusable := d.after.Unusable
+	if d.request.NewGrant != nil {
+		unusable = d.replica.State != "Enabled" && d.replica.State != "Updating"
+	}
+	if !unusable && !d.lacksMaterial {
 		return
 	}
-	state, risk := "is "+d.replica.State, d.risks().ofOpening
+	state, risk := "is "+d.replica.State, d.riskOfOpening()
 	enable := call("enable-key", d.ReadyIn, "--key-id", d.key.ID)
 	var fix string
 	switch {
@@ -167,8 +180,9 @@ func (d *diagnosis) lackingFacts() string {
 	mayBeNamed := func() bool { // the replica's policy or a grant names a user or role of the caller's account
 		return regexp.MustCompile(":" + caller.Account + ":[a-z-]+/").MatchString(jsonText(d.replica))
 	}
+	_, isService := serviceName(d.request.Principal)
 	switch {
-	case err != nil, d.group.ownersCopy && (!d.before.Allowed || mayBeNamed()):
+	case err != nil && !isService, d.group.ownersCopy && (!d.before.Allowed || mayBeNamed()):
 		return "the caller's ARN"
 	case d.incomplete:
 		return "the request's parameters"
@@ -177,7 +191,13 @@ func (d *diagnosis) lackingFacts() string {
 	case d.implied():
 		return ""
 	}
-	return strings.Join(d.after.Missing, ", ")
+	missing := slices.Clone(d.after.Missing)
+	for i, key := range missing {
+		if strings.HasPrefix(strings.ToLower(key), contextKey) {
+			missing[i] = fmt.Sprintf("the name of the service's resource in %s (%s)", d.ReadyIn, key)
+		}
+	}
+	return cmp.Or(strings.Join(missing, ", "), d.lackingServiceFact())
 }
 
 // implied reports whether the target allows the request for all unknown facts about the caller with which the source
@@ -216,6 +236,9 @@ func (d *diagnosis) foundKeySide(result, suffix string) {
 			"change this statement of the replica's policy: "+statement(d.replica.Policy, d.after.Statement))
 	case grant >= 0:
 		g := grants[grant]
+		if d.group.auxiliary() && d.forService && g.Constraints != nil {
+			result = unknown // a service gets such a grant for each resource, once that is created
+		}
 		d.found(result, "grant", d.grantFix(g), "a grant allows %s only in %s%s", grantee(g), d.Region, suffix)
 		return
 	case d.before.Statement > 0:
@@ -224,7 +247,11 @@ func (d *diagnosis) foundKeySide(result, suffix string) {
 			text = strings.ReplaceAll(text, ":"+d.Region+":", ":"+d.ReadyIn+":")
 		}
 		text = strings.ReplaceAll(text, `"PRIMARY"`, `"REPLICA"`)
-		fix = caution(d.risks().ofAllowing, "add to the replica's policy: "+text)
+		callers := everyone
+		if all := d.own.statementsFor(everyone); d.before.Statement <= len(all) { // the policy may just have changed
+			callers = audienceOf(all[d.before.Statement-1])
+		}
+		fix = caution(d.riskOfAllowing(callers), "add to the replica's policy: "+text)
 	}
 	d.found(result, "key-policy", fix, "the policy of %s allows this only in %s%s", d.key.ID, d.Region, suffix)
 }

@@ -197,7 +197,7 @@ func TestRequestsThatDoNotCount(t *testing.T) {
 			trailRecord("GetKeyPolicy", single),
 			trailRecord("Encrypt", single, "eventType", "AwsVpceEvent"),
 		)
-		f.expect(r, "unknown", "nothing to evaluate in 11 records", "not evaluated (5 requests)", "AWS managed key",
+		f.expect(r, "unknown", "nothing to evaluate in 11 records", "not evaluated (6 requests)", "1  GetKeyPolicy", "AWS managed key",
 			"not counted: 1 request that services made with 1 single-Region key")
 		if r.Requests[apart] != 4 || r.Requests[leftOut] != 1 {
 			t.Errorf("counts: %v", r.Requests)

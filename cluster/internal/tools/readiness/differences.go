@@ -38,15 +38,16 @@ func (c *check) differences(key, replica *regionalKey) (list []string) {
 			list = append(list, property+" only in "+in[0])
 		}
 	}
-	if !maps.Equal(key.effects(c.ReadyIn), replica.effects(c.Region)) {
+	if !maps.Equal(key.effects(c.ReadyIn, everyone), replica.effects(c.Region, everyone)) {
 		list = append(list, "the key policies differ")
 	}
 	return list
 }
 
 // effects reduces the key policy to one entry for each effect, principal and action, so that order, Sids, grouping
-// and wildcards do not matter. An entry is true for a Deny. It drops the values that name the Region away.
-func (k *regionalKey) effects(away string) map[string]bool {
+// and wildcards do not matter. An entry is true for a Deny. It drops the values that name the Region away,
+// and the statements that cannot apply to the callers.
+func (k *regionalKey) effects(away string, callers audience) map[string]bool {
 	home := k.key.Region
 	local := func(values []string) (kept []string) {
 		for _, v := range values {
@@ -56,28 +57,25 @@ func (k *regionalKey) effects(away string) map[string]bool {
 		}
 		return slices.Compact(slices.Sorted(slices.Values(kept)))
 	}
-	permissions := []string{"ReEncryptFrom", "ReEncryptTo"}
-	for op := range kmsapi.Operations() {
-		permissions = append(permissions, op.Name)
-	}
 	set := map[string]bool{}
-	doc, _ := policy.Parse(k.Policy)
-	for _, s := range cmp.Or(doc, new(policy.Document)).Statements {
+	for _, s := range k.statementsFor(callers) {
+		forClients := slices.ContainsFunc(audienceOf(s), func(p principal) bool { return p.account != services })
 		var scope []string
 		for _, c := range s.Conditions {
-			scope = append(scope, fmt.Sprint(c.Operator, strings.ToLower(c.Key), local(c.Values)))
+			values := c.Values
+			if !forClients {
+				values = localARNs(values, home, away)
+			}
+			scope = append(scope, fmt.Sprint(c.Operator, strings.ToLower(c.Key), local(values)))
 		}
 		slices.Sort(scope)
 		resources := slices.Concat(s.Resources, s.NotResources)
-		if policyVariable.MatchString(jsonText(resources)) { // the request decides whether they cover the key
+		if hasVariable(resources) { // the request decides whether they cover the key
 			scope = append(scope, fmt.Sprint(s.NotResources != nil, local(resources)))
 		} else if resources != nil && matches(resources, k.key.String()) == (s.NotResources != nil) {
 			continue
 		}
-		for _, permission := range permissions {
-			if matches(slices.Concat(s.Actions, s.NotActions), "kms:"+permission) == (s.NotActions != nil) {
-				continue
-			}
+		for _, permission := range permissionsOf(s) {
 			for _, p := range slices.Concat(s.Principals, s.NotPrincipals) {
 				p.Name = strings.TrimPrefix(strings.TrimSuffix(p.Name, ":root"), "arn:"+arn.PartitionOf(home)+":iam::")
 				for _, name := range local([]string{p.Name}) { // a service principal can name a Region
@@ -87,6 +85,30 @@ func (k *regionalKey) effects(away string) map[string]bool {
 		}
 	}
 	return set
+}
+
+// localARNs drops the ARNs of the Region away, and makes those of home comparable. A service names only the
+// resources of its own Region, whereas a client sends the same values everywhere.
+func localARNs(values []string, home, away string) (kept []string) {
+	for _, v := range values {
+		if moveARN(v, away, home) == v {
+			kept = append(kept, moveARN(v, home, "HOME"))
+		}
+	}
+	return kept
+}
+
+// permissionsOf returns the KMS permissions that a statement covers.
+func permissionsOf(s policy.Statement) []string {
+	all := []string{"ReEncryptFrom", "ReEncryptTo"}
+	for op := range kmsapi.Operations() {
+		all = append(all, op.Name)
+	}
+	return slices.DeleteFunc(all, func(permission string) bool { return !covers(s, permission) })
+}
+
+func covers(s policy.Statement, permission string) bool {
+	return matches(slices.Concat(s.Actions, s.NotActions), "kms:"+permission) != (s.NotActions != nil)
 }
 
 // matches reports whether a value matches one of a policy's patterns, ignoring case.

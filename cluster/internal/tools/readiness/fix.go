@@ -20,35 +20,48 @@ import (
 // denies, and nothing fails there that worked. So a command only adds what the source has, and only to a replica
 // that is as strict as the source's key. Any other fix is a description that starts with its risk.
 
-// risks holds the reasons why a change could let the target Region allow what the source denies. Empty means none.
-type risks struct {
-	ofAllowing string // copying one grant or Allow statement
-	ofOpening  string // making the replica usable or giving it an alias, which affects all whom it allows
+// plannedReplica returns the key's replica or, if it has none, the one that replicateFix would create.
+func (d *diagnosis) plannedReplica() *regionalKey {
+	if d.replica != nil {
+		return d.replica
+	}
+	replica := &regionalKey{OwnState: &control.OwnState{Policy: d.replicaPolicy()}, key: d.key}
+	replica.key.Region, replica.tags = d.ReadyIn, tagValues(d.replicaTags())
+	return replica
 }
 
-// risks compares the key with its replica or, if it has none, with the one that replicateFix would create.
-func (d *diagnosis) risks() risks {
-	if d.own.risks != nil {
-		return *d.own.risks
+// riskOfAllowing returns the reason why a copy of a grant or an Allow statement for the callers could let the
+// target Region allow what the source denies, or "" if there is none.
+func (d *diagnosis) riskOfAllowing(callers audience) string {
+	id := fmt.Sprint(callers)
+	risk, cached := d.own.allowingRisks[id]
+	if cached {
+		return risk
 	}
-	replica := d.replica
-	if replica == nil {
-		replica = &regionalKey{OwnState: &control.OwnState{Policy: d.replicaPolicy()}, key: d.key}
-		replica.key.Region, replica.tags = d.ReadyIn, tagValues(d.replicaTags())
+	replica := d.plannedReplica()
+	if !includes(replica.effects(d.Region, callers), d.own.effects(d.ReadyIn, callers), true) {
+		risk = "the replica's policy lacks a Deny of the key's policy in " + d.Region
+	} else if name := d.regionalTest(replica, callers); name != "" {
+		risk = "a policy tests " + name + ", which can have another result in " + d.ReadyIn
 	}
-	var r risks
-	own, other := d.own.effects(d.ReadyIn), replica.effects(d.Region)
-	if !includes(other, own, true) {
-		r.ofAllowing = "the replica's policy lacks a Deny of the key's policy in " + d.Region
-	} else if name := d.regionalTest(replica); name != "" {
-		r.ofAllowing = "a policy tests " + name + ", which can have another result in " + d.ReadyIn
+	d.own.allowingRisks[id] = risk
+	return risk
+}
+
+// riskOfOpening is like riskOfAllowing for making the replica usable or giving it an alias, which affects all whom
+// it allows.
+func (d *diagnosis) riskOfOpening() string {
+	if d.own.openingRisk != nil {
+		return *d.own.openingRisk
 	}
-	r.ofOpening = r.ofAllowing
-	if !includes(own, other, false) || !includes(grantSet(d.own), grantSet(replica), false) {
-		r.ofOpening = "the replica's policy or grants allow more than those in " + d.Region
+	replica := d.plannedReplica()
+	risk := "the replica's policy or grants allow more than those in " + d.Region
+	own, other := d.own.effects(d.ReadyIn, everyone), replica.effects(d.Region, everyone)
+	if includes(own, other, false) && includes(grantSet(d.own), grantSet(replica), false) {
+		risk = d.riskOfAllowing(d.admitted(replica))
 	}
-	d.own.risks = &r
-	return r
+	d.own.openingRisk = &risk
+	return risk
 }
 
 // includes reports whether the effects in set include all those in part that deny, or else all those that allow.
@@ -70,11 +83,11 @@ func grantSet(k *regionalKey) map[string]bool {
 	return set
 }
 
-// regionalTest names a policy's test that can tell the replica from the key, or returns "". It ignores a Region's
-// name where [regionalKey.effects] has compared it.
-func (d *diagnosis) regionalTest(replica *regionalKey) string {
+// regionalTest names a test by which a policy can tell the replica from the key for one of the callers, or returns
+// "". It ignores a Region's name where [regionalKey.effects] has compared it.
+func (d *diagnosis) regionalTest(replica *regionalKey, callers audience) string {
 	var tests []policy.Condition
-	for _, t := range slices.Concat(d.own.tests(), replica.tests()) {
+	for _, t := range testsOf(slices.Concat(d.own.statementsFor(callers), replica.statementsFor(callers))) {
 		if d.probes(t, d.Region) != nil {
 			t.Values = slices.DeleteFunc(slices.Clone(t.Values), func(v string) bool {
 				return swapRegions(jsonText(v), d.Region, d.ReadyIn) != jsonText(v)
@@ -82,7 +95,14 @@ func (d *diagnosis) regionalTest(replica *regionalKey) string {
 		}
 		tests = append(tests, t)
 	}
-	for _, t := range append(tests, d.iamTests...) {
+	// Only a Deny in the source or an Allow in the target can make the target more permissive.
+	iam := slices.DeleteFunc(d.iamStatementsFor(callers, replica.key), func(s policy.Statement) bool {
+		if s.Deny {
+			return !mayApply(s, d.own.key)
+		}
+		return !mayApply(s, replica.key)
+	})
+	for _, t := range slices.Concat(tests, testsOf(iam), d.unattributed) {
 		text := strings.ToLower(fmt.Sprint(t.Key, t.Values)) // the values can have policy variables
 		differs := strings.Contains(text, "kms:multiregionkeytype") || strings.Contains(text, "kms:resourcealiases") ||
 			strings.Contains(text, "${aws:requestedregion")
@@ -141,12 +161,6 @@ func (d *diagnosis) probes(t policy.Condition, region string) (values []string) 
 	return values
 }
 
-// tests returns the conditions and resources of the key policy.
-func (k *regionalKey) tests() []policy.Condition {
-	doc, _ := policy.Parse(k.Policy)
-	return cmp.Or(doc, new(policy.Document)).Tests()
-}
-
 // call returns an operation of the AWS CLI for a Region, quoted for a shell.
 func call(operation, region string, args ...string) string {
 	words := []string{operation, "--region", region}
@@ -191,7 +205,7 @@ func (d *diagnosis) replicateFix() string {
 	if tags := d.replicaTags(); len(tags) > 0 {
 		args = append(args, "--tags", jsonText(tags))
 	}
-	risk := d.risks().ofOpening
+	risk := d.riskOfOpening()
 	if risk == "" && strings.Contains(d.own.Policy, keyscan.DeletedAccount+":user/deleted-") {
 		risk = "the policy names a deleted principal, and KMS rejects it until you remove that"
 	}
@@ -200,6 +214,9 @@ func (d *diagnosis) replicateFix() string {
 
 // grantFix copies a grant to the replica. Its name and retiring principal let its owner find and retire it.
 func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
+	if d.namesLostResource(g) {
+		return "create the resource in " + d.ReadyIn + " with a grant of its own: this one names a resource in " + d.Region
+	}
 	args := append([]string{"--key-id", d.key.ID}, grantArgs(g)...)
 	if text(g.Name) != "" {
 		args = append(args, "--name", *g.Name)
@@ -209,11 +226,16 @@ func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
 	} else if g.RetiringPrincipal != nil {
 		args = append(args, "--retiring-principal", *g.RetiringPrincipal)
 	}
+	for i, arg := range args {
+		if _, isService := serviceName(arg); isService {
+			args[i] = d.moveService(arg)
+		}
+	}
 	create := call("create-grant", d.ReadyIn, args...)
 	if d.movesContext && strings.Contains(jsonText(g.Constraints), ":"+d.Region+":") {
 		risk := "the grant is for a resource in " + d.ReadyIn + ", and the service creates one when you deploy that"
 		moved := strings.NewReplacer(":"+d.Region+":", ":"+d.ReadyIn+":", "."+d.Region+".", "."+d.ReadyIn+".")
 		return d.command(risk, moved.Replace(create))
 	}
-	return d.command(d.risks().ofAllowing, create)
+	return d.command(d.riskOfAllowing(audience{parsePrincipal(grantee(g))}), create)
 }

@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"cmp"
+	"hash/maphash"
 	"maps"
 	"slices"
 	"strconv"
@@ -10,46 +11,82 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/cloudtrail"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
 const (
 	kmsSource = "kms.amazonaws.com"
-	maxGroups = 20_000 // keeps the command below 200 MB
+
+	// Limits on memory. Auxiliary groups have their own, so that they cannot make other requests unknown.
+	maxGroups          = 20_000
+	maxAuxiliaryGroups = 10_000
+	maxEvents          = 500_000 // that are remembered to recognize repetitions
 
 	// Reasons for not evaluating a request.
 	servicesOwn          = "a service's own request"
 	servicesSingleRegion = "a service's request with a single-Region key"
 )
 
-// add counts a record, and adds it to its group if it is a client's successful use of a key in the source Region.
+// add counts a record, and adds it to its group if it is a successful use of a key in the source Region.
 func (c *check) add(r *record) {
 	c.Records++
 	if r.EventName == "AuditRecordsLost" || r.EventName == "AuditLogInterrupted" {
 		c.Notes = append(c.Notes, "the audit log has lost records, so some requests were not evaluated")
 	}
 	op, ok := kmsapi.Lookup(r.EventName)
-	usesKey := ok && (op.Kind == kmsapi.DataPlane || op.Name == "DescribeKey" || op.Name == "GetPublicKey")
 	fromClient := r.EventSource == kmsSource && r.UserAgent != control.OperatorAgent // seeding is audited too
 	// A network activity record repeats a request, as its VPC endpoint saw it.
 	duplicate := r.EventType == "AwsVpceEvent" || r.EventCategory == "NetworkActivity"
-	if !usesKey || !fromClient || duplicate || r.AWSRegion != c.Region || r.ErrorCode != "" {
+	if !ok || !fromClient || duplicate || r.AWSRegion != c.Region || r.ErrorCode != "" {
 		return
 	}
 	g, id := c.newGroup(r)
 	if !slices.ContainsFunc(g.Keys, func(u *Use) bool { return c.reports(c.source.find(u.key)) }) {
 		return
 	}
+	repeated := c.noteEvent(r.EventID, id)
+	if repeated {
+		return
+	}
+	usesKey := op.Kind == kmsapi.DataPlane ||
+		slices.Contains([]string{"DescribeKey", "GetPublicKey", "CreateGrant"}, op.Name)
+	if !usesKey {
+		isCopy := g.ownersCopy && !c.External // the audit log has the caller's record too
+		if !isCopy && (g.Keys[0].ARN != "" || g.Keys[0].Name != "") {
+			c.OtherOperations[op.Name]++
+		}
+		return
+	}
 	c.From, c.To = min(cmp.Or(c.From, r.EventTime), r.EventTime), max(c.To, r.EventTime)
 	switch {
 	case c.groups[id] != nil:
 		c.groups[id].Requests++
-	case len(c.groups) < maxGroups:
+	case g.auxiliary() && c.auxiliary == maxAuxiliaryGroups:
+		c.Requests[apart]++
+	case !g.auxiliary() && len(c.groups)-c.auxiliary == maxGroups:
+		c.Requests[unknown]++
+	default:
 		c.groups[id] = g
 		c.Groups = append(c.Groups, g)
-	default:
-		c.Requests[unknown]++
+		if g.auxiliary() {
+			c.auxiliary++
+		}
 	}
+}
+
+// noteEvent remembers an event, and reports whether another log file has had it already. Only an event of the same
+// group counts as the same, so a reused ID can change a number, but never a result.
+func (c *check) noteEvent(eventID, signature string) (repeated bool) {
+	if eventID == "" || !c.External {
+		return false
+	}
+	hash := maphash.Comparable(c.seed, [2]string{eventID, signature})
+	repeated = c.events[hash]
+	if len(c.events) < maxEvents {
+		c.events[hash] = true
+	}
+	return repeated
 }
 
 // newGroup returns the group of a record, and a signature that is equal for all requests of that group.
@@ -64,10 +101,20 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 		g.Caller, g.ownersCopy = g.callerID+" of account "+who.AccountID, true
 	}
 	g.sessionPolicy = r.Meridian.SessionPolicy || (who.Type == "FederatedUser" && !c.External)
+	g.byService = who.Type == "AWSService" || isServiceLinked(r) || g.Via == g.Caller
 	for _, q := range r.Requests(c.External) {
+		if q.Permission == "CreateGrant" {
+			grant, _ := audit.Input(r.EventName, r.Parameters()).(*kmsapi.CreateGrantRequest)
+			q.NewGrant = cmp.Or(grant, new(kmsapi.CreateGrantRequest))
+			q.Context = constrainedPairs(q.NewGrant.Constraints)
+			q.Incomplete = len(q.NewGrant.Operations) == 0
+		}
+		if who.Type == "AWSService" && c.External { // the record does not say for whom, or through what, it acts
+			q.Facts["kms:calleraccount"], q.Facts["kms:viaservice"] = "", ""
+		}
 		u := c.newUse(q)
 		// The Lambda runtime decrypts a function's variables as the function's role, without invokedBy.
-		u.forService = g.Via != "" || q.Context["aws:lambda:FunctionArn"] != ""
+		u.forService = g.byService || g.Via != "" || q.Context["aws:lambda:FunctionArn"] != ""
 		g.Keys = append(g.Keys, u)
 	}
 	if len(g.Keys) == 2 { // an alias may have moved since
@@ -85,8 +132,35 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 			continue
 		}
 		parts = append(parts, c.keepTested(u)...)
+		if u.request.NewGrant != nil {
+			parts = append(parts, c.grantClasses(u.request.NewGrant)...)
+			parts = append(parts, c.grantClasses(c.moveGrant(*u.request.NewGrant, u.forService))...)
+		}
 	}
 	return g, jsonText(parts)
+}
+
+func isServiceLinked(r *record) bool {
+	return strings.Contains(r.UserIdentity.SessionContext.SessionIssuer.ARN, ":role/aws-service-role/")
+}
+
+// grantClasses returns what policies and grants can tell about a new grant, apart from its encryption context.
+func (c *check) grantClasses(g *kmsapi.CreateGrantRequest) []string {
+	class := func(key string, value *string) string {
+		name, _ := c.classes.Class(key, text(value))
+		return strconv.FormatBool(value != nil) + name
+	}
+	constraints := cmp.Or(g.Constraints, new(kmsapi.GrantConstraints))
+	return []string{
+		jsonText(slices.Sorted(slices.Values(g.Operations))),
+		class("kms:GranteePrincipal", g.GranteePrincipal),
+		class("kms:GranteeServicePrincipal", g.GranteeServicePrincipal),
+		class("kms:RetiringPrincipal", g.RetiringPrincipal),
+		class("kms:RetiringServicePrincipal", g.RetiringServicePrincipal),
+		text(constraints.SourceArn),
+		strconv.Itoa(len(constraints.EncryptionContextEquals)),
+		strconv.Itoa(len(constraints.EncryptionContextSubset)),
+	}
 }
 
 // newUse finds the key that a request would use now.
@@ -121,8 +195,10 @@ func (c *check) retired(key arn.Key) bool {
 
 // exclude returns the result and the reason for requests that are not evaluated, or empty strings.
 func (c *check) exclude(r *record, g *Group) (result, reason string) {
-	serviceLinked := strings.Contains(g.Keys[0].request.Issuer, ":role/aws-service-role/")
-	if r.UserIdentity.Type == "AWSService" || serviceLinked || g.Via == g.Caller {
+	_, isService := serviceName(g.Keys[0].request.Principal)
+	identified := isService || isServiceLinked(r)
+	singleRegion := slices.ContainsFunc(g.Keys, func(u *Use) bool { return !arn.IsMultiRegion(u.key.ID) })
+	if g.byService && (!identified || singleRegion) {
 		return apart, servicesOwn
 	}
 	isManaged := func(alias string) bool { return strings.HasPrefix(alias, arn.AWSAliasPrefix) }
@@ -158,10 +234,10 @@ func (c *check) keepTested(u *Use) (parts []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(u.Context)) {
 		class, valueTested := c.classes.Class(contextKey+name, u.Context[name])
-		if moved := moveARN(u.Context[name], c.Region, c.ReadyIn); u.forService && moved != u.Context[name] {
+		if moved := c.moveValue(name, u.Context[name]); u.forService && moved != u.Context[name] {
 			movedClass, _ := c.classes.Class(contextKey+name, moved)
 			class += "\x00moved " + movedClass
-			u.movesContext = true
+			u.movesContext = u.movesContext || !lostResource.MatchString(name)
 		}
 		nameClass, nameTested := c.classes.Class(contextNamesKey, name)
 		switch {

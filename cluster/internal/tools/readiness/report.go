@@ -17,7 +17,7 @@ const (
 	Works   = "works"
 	Fails   = "fails"
 	unknown = "unknown"
-	apart   = "apart"    // not a client's use of a customer managed key; the group has the reason
+	apart   = "apart"    // does not count toward the result; the group has the reason, or an assumption lists it
 	leftOut = "left-out" // the key is no longer in use in the source Region
 )
 
@@ -35,6 +35,11 @@ type Report struct {
 	IAM      map[string][]string `json:"iam"`      // by caller, what its IAM policies must allow
 	Warnings map[string][]string `json:"warnings"` // the differences of the multi-Region keys that no result covers
 	Notes    []string            `json:"notes"`
+
+	Totals      Totals        `json:"totals"`
+	Assumptions []*Assumption `json:"assumptions"`
+	// OtherOperations counts the requests that manage a key, by operation. They are not evaluated, and in no group.
+	OtherOperations map[string]int `json:"otherOperations"`
 
 	// SingleRegion counts the requests that services made for callers with single-Region keys, which are apart.
 	SingleRegion struct {
@@ -67,7 +72,13 @@ type Group struct {
 	callerID      string // unique ID of the user or role
 	ownersCopy    bool   // the key owner's record of a cross-account request, which lacks the caller's ARN
 	sessionPolicy bool
+	byService     bool // the caller is a service or its service-linked role
+	premises      []premise
 }
+
+// auxiliary reports whether the requests are CreateGrant or a service's own. Their records often lack facts that
+// nobody can supply, so an obstacle counts only if it provably exists in the target Region alone.
+func (g *Group) auxiliary() bool { return g.byService || g.Operation == "CreateGrant" }
 
 // A Use is the part of a request that concerns one key.
 type Use struct {
@@ -91,16 +102,20 @@ func (c *check) summarize() {
 	if c.Requests[unknown] > 0 { // so far, only those beyond maxGroups
 		c.Notes = append(c.Notes, "only 20,000 distinct requests were evaluated, and the rest are unknown")
 	}
-	used, usedByService, singleRegion := map[arn.Key]bool{}, map[arn.Key]bool{}, map[arn.Key]bool{}
+	if c.Requests[apart] > 0 { // likewise
+		c.Notes = append(c.Notes, "only 10,000 distinct requests of services and for new grants were evaluated")
+	}
+	used, inDoubt, singleRegion := map[arn.Key]bool{}, map[arn.Key]bool{}, map[arn.Key]bool{}
 	for _, g := range c.Groups {
 		for _, u := range g.Keys {
 			switch {
 			case u.predictions != nil:
 				g.Result = cmp.Or(g.Result, Works)
 				(&diagnosis{check: c, Use: u, group: g}).run()
-				used[u.key] = true
+				used[u.key] = used[u.key] || !g.auxiliary()
+				inDoubt[u.key] = inDoubt[u.key] || g.Result == apart
 			case g.Reason == servicesOwn && g.Operation != "DescribeKey":
-				usedByService[u.key] = true
+				inDoubt[u.key] = true
 			case g.Reason == servicesSingleRegion && !arn.IsMultiRegion(u.key.ID):
 				singleRegion[u.key] = true
 			}
@@ -111,12 +126,13 @@ func (c *check) summarize() {
 		c.Requests[g.Result] += g.Requests
 	}
 	c.SingleRegion.Keys = len(singleRegion)
+	c.countTotals()
 	c.Findings = slices.AppendSeq(c.Findings, maps.Values(c.findings))
 	slices.SortFunc(c.Findings, func(a, b *Finding) int {
 		return cmp.Or(b.Requests-a.Requests, cmp.Compare(a.Message+a.Fix+a.Key, b.Message+b.Fix+b.Key))
 	})
 	for _, k := range c.source {
-		covered := used[k.key] && !usedByService[k.key]
+		covered := used[k.key] && !inDoubt[k.key]
 		if !covered && c.reports(k) && arn.IsMultiRegion(k.key.ID) && !c.retired(k.key) {
 			addToSet(c.Warnings, k.key.String(), c.differences(k, c.target.find(k.key))...)
 		}
@@ -162,6 +178,10 @@ func (r *Report) Text(limit int) string {
 		line("%s in %s, %s to %s", view.Count(n[Works]+n[Fails]+n[unknown], "request"), r.Region, r.From, r.To)
 		line("in %s: %d would work, %d would fail, %d unknown", r.ReadyIn, n[Works], n[Fails], n[unknown])
 	}
+	if n := r.Totals; n != (Totals{}) {
+		line("of all requests: %d proved, %d assumed, %d failing, %d unknown, %d not evaluated",
+			n.Proved, n.Assumed, n.Fails, n.Unknown, n.NotEvaluated)
+	}
 	if n := r.SingleRegion; n.Requests > 0 {
 		line("not counted: %s that services made with %s",
 			view.Count(n.Requests, "request"), view.Count(n.Keys, "single-Region key"))
@@ -171,9 +191,18 @@ func (r *Report) Text(limit int) string {
 		table(f.Groups)
 		line("  fix: %s", f.Fix)
 	}
-	if n := r.Requests[apart] + r.Requests[leftOut]; n > 0 {
+	for _, a := range r.Assumptions[:shown(len(r.Assumptions))] {
+		line("\nassumed (%s): %s", view.Count(a.Requests, "request"), a.Message)
+		if a.Name == undecided {
+			table(a.Groups)
+		}
+	}
+	if n := r.Totals.NotEvaluated; n > 0 {
 		line("\nnot evaluated (%s):", view.Count(n, "request"))
 		table(slices.DeleteFunc(slices.Clone(r.Groups), func(g *Group) bool { return g.Reason == "" }))
+		for _, name := range slices.Sorted(maps.Keys(r.OtherOperations))[:shown(len(r.OtherOperations))] {
+			line("  %d  %s  key management", r.OtherOperations[name], name)
+		}
 	}
 	section := func(title string, lists map[string][]string) {
 		if len(lists) > 0 {
@@ -188,7 +217,7 @@ func (r *Report) Text(limit int) string {
 	}
 	section("clients must replace these ARNs", r.ARNs)
 	section("check that each caller's IAM policies allow", r.IAM)
-	section("warning: multi-Region keys differ where no request was evaluated", r.Warnings)
+	section("warning: multi-Region keys differ in ways that the evaluated requests may not show", r.Warnings)
 	for _, note := range r.Notes[:shown(len(r.Notes))] {
 		line("note: %s", note)
 	}

@@ -37,6 +37,8 @@ another Region, or until --hang-limit. The faults end early if the command exits
 and --check must succeed. The verdict lists the kinds of fault that were survived, those that were not
 tested, and the calls that were given up. There is no built-in load unless you set --clients.
 
+This is a soak test. To learn whether a program survives the loss of a Region, use "meridian explore".
+
 Exit codes with a COMMAND: 1 your program failed or, if the output says so, Meridian did; 3 no
 request met a fault that could fail it, none succeeded, the machine was too busy, a fault could not
 be injected, or the run was interrupted.`
@@ -193,6 +195,9 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 		}
 	}
 	o.SurviveOutage = distinctRegions
+	if err := checkLoad(cmd, o.Load, o.Service); err != nil {
+		return err
+	}
 	switch {
 	case o.Timeout <= 0:
 		return errors.New("--timeout must be positive")
@@ -202,10 +207,6 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("--clients must be between 0 and %d", chaos.MaxClients)
 	case changed("hang-limit") && (o.HangLimit <= 0 || o.HangLimit > survival.MaxFor):
 		return fmt.Errorf("--hang-limit must be positive, and at most %v", survival.MaxFor)
-	case changed("load") && strings.TrimSpace(o.Load) == "":
-		return errors.New("--load is empty: give a shell command")
-	case o.Load != "" && !o.Service:
-		return errors.New("--load requires --service")
 	case o.Service && o.Check == "" && o.MaxOutage == 0 && o.Load == "":
 		return errors.New("--service needs --check or --max-outage, or a --load: its exit code is no verdict")
 	case shared.running && changed("identity"):
@@ -216,6 +217,17 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("--for %v is too long: the maximum is %v", o.For, survival.MaxFor)
 	}
 	return checkFilePaths(o.junit, shared.report, o.Record)
+}
+
+// checkLoad validates --load, for chaos and explore.
+func checkLoad(cmd *cobra.Command, load string, service bool) error {
+	switch {
+	case cmd.Flags().Changed("load") && strings.TrimSpace(load) == "":
+		return errors.New("--load is empty: give a shell command")
+	case load != "" && !service:
+		return errors.New("--load requires --service")
+	}
+	return nil
 }
 
 // copySharedFlags fills in the options from the flags that chaos also has without a command.

@@ -29,10 +29,25 @@ type Exit struct {
 	TimedOut bool    `json:"timedOut,omitempty"`
 	Seconds  float64 `json:"seconds"`
 	Output   string  `json:"output"` // the end of stdout and stderr
+
+	// Only [Service.Run] sets these.
+	Early   bool  `json:"exitedEarly,omitempty"` // this is the exit of a service that should have kept running
+	Service *Exit `json:"service,omitempty"`     // if this is the exit of a load, that of its service
+}
+
+// Subject returns what has ended: "command", "service" or "load".
+func (e Exit) Subject() string {
+	switch {
+	case e.Early:
+		return "service"
+	case e.Service != nil:
+		return "load"
+	}
+	return "command"
 }
 
 // OK reports whether the command exited with 0 in time.
-func (e Exit) OK() bool { return e.Code == 0 && !e.TimedOut }
+func (e Exit) OK() bool { return e.Code == 0 && !e.TimedOut && !e.Early }
 
 // String returns a predicate such as "exited with code 1".
 func (e Exit) String() string {
@@ -41,6 +56,8 @@ func (e Exit) String() string {
 		return fmt.Sprintf("was still running after %.1f s", e.Seconds)
 	case e.Code < 0:
 		return "was killed by a signal"
+	case e.Early:
+		return fmt.Sprintf("exited early with code %d", e.Code)
 	}
 	return fmt.Sprintf("exited with code %d", e.Code)
 }
@@ -105,8 +122,28 @@ func Start(argv, env []string, output io.Writer) (*Process, error) {
 // Group returns the ID of the command's process group.
 func (p *Process) Group() int { return p.cmd.Process.Pid }
 
-// Exited returns a channel that is closed when the command exits.
-func (p *Process) Exited() <-chan struct{} { return p.exited }
+// Running reports whether the command has not exited, and ctx is not done.
+func (p *Process) Running(ctx context.Context) bool {
+	select {
+	case <-p.exited:
+		return false
+	default:
+		return ctx.Err() == nil
+	}
+}
+
+// UntilExit returns a context that is also done when the command exits.
+func (p *Process) UntilExit(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		select {
+		case <-p.exited:
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
 
 // EndTime returns when the command exited. It is valid after Wait or Stop.
 func (p *Process) EndTime() time.Time { return p.end }

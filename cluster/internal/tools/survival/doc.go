@@ -16,7 +16,7 @@
 //	hold.go      holds an outage until the program has failed over
 //	requests.go  follows the request log; output.go keeps the program's output
 //	shrink.go    finds the fewest faults that fail the program
-//	janitor.go   cleans up even if this process is killed; processes.go finds the program's processes
+//	janitor.go   cleans up even if this process is killed
 //
 // These are pure functions of the requests, the faults and the exit codes:
 //
@@ -25,7 +25,7 @@
 //	verdict.go    passed, failed or inconclusive, and the deciding fault
 //	slowness.go   the failures that only a busy machine explains
 //	coverage.go   which kinds of fault the program has survived
-//	mistakes.go   recognizes wrong reactions to a fault; advice.go has the fixes for each SDK
+//	mistakes.go   recognizes wrong reactions to a fault; package mistake has the fixes for each SDK
 //	rejections.go recognizes keys, aliases and permissions that a Region lacks
 //	report.go     the report and its text form; junit.go and html.go have the other formats
 package survival

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -17,12 +16,8 @@ import (
 )
 
 const (
-	// shutdownGrace is how long a service may take to exit after SIGTERM, as in Kubernetes.
-	shutdownGrace = 30 * time.Second
 	// convergeTimeout bounds the waits for replication before the command and before the check.
 	convergeTimeout = 30 * time.Second
-	// listenTimeout is how long the load waits for the service to open a port. Not every service has one.
-	listenTimeout = 10 * time.Second
 	// aftermath is how long a service without a load keeps running after the last fault.
 	aftermath = 2 * time.Second
 	// scheduleStep is the precision with which a schedule repeats the faults that have run.
@@ -68,20 +63,22 @@ func (r *run) runCommand(ctx context.Context, requests *tracker, inject injectFu
 	}
 	var follower sync.WaitGroup
 	defer follower.Wait()
-	alive, stopFollowing := untilExit(ctx, p)
+	alive, stopFollowing := p.UntilExit(ctx)
 	defer stopFollowing()
 	follower.Go(func() { requests.follow(alive) })
 
 	working := alive // done when the command or its load exits
 	var load *command.Process
 	if r.Load != "" {
-		load, err = r.startLoad(alive)
+		r.Note("waiting up to %v for the service to open a port", command.ListenTimeout)
+		command.AwaitPort(alive, dirVariable(r.dir), command.ListenTimeout)
+		load, err = r.start(command.Shell(r.Load), &r.report.loadOutput)
 		if err != nil {
 			p.Stop(ctx, 0)
 			return fmt.Errorf("the load cannot start: %w", err)
 		}
 		var stop context.CancelFunc
-		working, stop = untilExit(alive, load)
+		working, stop = load.UntilExit(alive)
 		defer stop()
 	}
 
@@ -111,31 +108,6 @@ func (r *run) runCommand(ctx context.Context, requests *tracker, inject injectFu
 		return nil
 	}
 	return markErr
-}
-
-// untilExit returns a context that is also done when p exits.
-func untilExit(ctx context.Context, p *command.Process) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		defer cancel()
-		select {
-		case <-p.Exited():
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}
-
-// startLoad starts the load once the service accepts connections, because most load generators would count a
-// refused connection as a failure.
-func (r *run) startLoad(alive context.Context) (*command.Process, error) {
-	r.Note("waiting up to %v for the service to open a port", listenTimeout)
-	waiting, cancel := context.WithTimeout(alive, listenTimeout)
-	defer cancel()
-	for waiting.Err() == nil && !slices.ContainsFunc(processesWith(dirVariable(r.dir)), listens) {
-		sleepUntil(waiting, time.Now().Add(2*pollInterval))
-	}
-	return r.start(command.Shell(r.Load), &r.report.loadOutput)
 }
 
 // awaitFirstRequest reports whether the program has sent a request before ctx ended or its time was up.
@@ -232,19 +204,10 @@ func (r *run) injectFaults(ctx context.Context, t *tracker, disarm func(n int), 
 // awaitExit waits for the command or the load to exit, and stops it at the deadline or when ctx is done.
 func (r *run) awaitExit(ctx context.Context, name string, p *command.Process, deadline time.Time) command.Exit {
 	timeout := time.Until(deadline)
-	if isRunning(ctx, p) && timeout > 0 {
+	if p.Running(ctx) && timeout > 0 {
 		r.Note("waiting up to %v for the %s to exit", timeout.Round(time.Second), name)
 	}
 	return p.Wait(ctx, timeout)
-}
-
-func isRunning(ctx context.Context, p *command.Process) bool {
-	select {
-	case <-p.Exited():
-		return false
-	default:
-		return ctx.Err() == nil
-	}
 }
 
 // endCommand waits for the program to exit or, if it is a long-running service, stops it. It records the exit
@@ -255,7 +218,7 @@ func (r *run) endCommand(ctx context.Context, p *command.Process, requests *trac
 		return
 	}
 	if r.Load == "" && requests.count() > 0 {
-		alive, stop := untilExit(ctx, p)
+		alive, stop := p.UntilExit(ctx)
 		defer stop()
 		sleepUntil(alive, requests.zero.Add(max(time.Since(requests.zero)+aftermath, r.MinLength)))
 		// If an operation is failing now, stopping the service would hide for how long.
@@ -264,13 +227,10 @@ func (r *run) endCommand(ctx context.Context, p *command.Process, requests *trac
 			sleepUntil(alive, time.Now().Add(pollInterval))
 		}
 	}
-	r.report.stopped = isRunning(ctx, p)
-	if !r.report.stopped { // the service exited by itself, or the run was canceled
-		r.report.Exit = p.Wait(ctx, r.Timeout)
-		return
+	if p.Running(ctx) {
+		r.Note("sending SIGTERM to the service")
 	}
-	r.Note("sending SIGTERM to the service")
-	r.report.Exit = p.Stop(ctx, min(r.Timeout, shutdownGrace))
+	r.report.Exit, r.report.stopped = p.StopService(ctx, r.Timeout)
 }
 
 // awaitReplication waits for the Regions to converge. The checker "settled" reports if they never do.

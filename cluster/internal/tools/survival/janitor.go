@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -103,7 +104,7 @@ func (l *leftovers) remove(ctx context.Context) error {
 			_ = syscall.Kill(-group, syscall.SIGKILL) // fails if the group is already empty
 		}
 	}
-	for _, pid := range processesWith(dirVariable(l.Dir)) {
+	for _, pid := range command.ProcessesWith(dirVariable(l.Dir)) {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
 	}
 	var restoreErr error

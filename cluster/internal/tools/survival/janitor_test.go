@@ -2,10 +2,8 @@ package survival
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -35,27 +33,5 @@ func TestJanitorRemovesWhatARunLeft(t *testing.T) {
 	}
 	if Janitor(t.Context(), strings.NewReader(fmt.Sprintf(`{"Dir": %q}`, filepath.Dir(dir)))) == nil {
 		t.Error("the janitor accepted another directory")
-	}
-}
-
-func TestListens(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("needs /proc")
-	}
-	idle, err := command.Start([]string{"sleep", "3600"}, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer idle.Stop(t.Context(), 0)
-	if listens(idle.Group()) {
-		t.Error("a process without a port listens")
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	if !listens(os.Getpid()) {
-		t.Error("the port was not found")
 	}
 }

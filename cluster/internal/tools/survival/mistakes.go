@@ -8,15 +8,11 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/mistake"
 )
 
 // A Mistake is a likely bug that the program's requests reveal.
-type Mistake struct {
-	ID       string `json:"id"`
-	Title    string `json:"title"`
-	Evidence string `json:"evidence"`
-	Fix      string `json:"fix"`
-}
+type Mistake = mistake.Mistake
 
 // findMistakes names the likely reasons for the program's failure. Without a failure, it names only what is
 // always wrong, and an outage that the program has merely waited out.
@@ -41,6 +37,7 @@ func (r *Report) findMistakes(o *Options) {
 			found = append(found, m)
 		}
 	}
+	found = append(found, r.trace.rejectedFailovers()...)
 	r.Mistakes = []Mistake{} // an empty array in JSON, not null
 	for _, m := range found {
 		listed := slices.ContainsFunc(r.Mistakes, func(other Mistake) bool { return other.ID == m.ID })
@@ -118,19 +115,16 @@ func (r *Report) noTimeoutMistake(i *Impact) Mistake {
 		Title: fmt.Sprintf("A request to a silent Region has no timeout within %ds", int(i.Waited)),
 		Evidence: fmt.Sprintf("At %.2f s, %s went to %s, and waited %.2f s for a response.",
 			held.start.Seconds(), held.operation, held.region, i.Waited),
-		Fix: sentences(fix, adviceBySDK[held.sdk].timeout),
+		Fix: sentences(fix, mistake.ForSDK(held.sdk).Timeout),
 	}
 }
 
 // noFailoverMistake names the kind of failure that the program does not handle, if it handles others. It
 // returns the zero value if the cause is unclear.
 func (r *Report) noFailoverMistake(i *Impact) Mistake {
-	m := Mistake{
-		ID:    "no-failover",
-		Title: fmt.Sprintf("No other Region was tried for %s while %s was down", i.Operation, impaired(i.fault.Fault)),
-		Evidence: fmt.Sprintf("At %.2f s, during `%s`, %s failed and was sent nowhere else.",
-			i.Begin, i.title, i.Operation),
-	}
+	m := mistake.NoFailover(i.Operation, impaired(i.fault.Fault))
+	m.Evidence = fmt.Sprintf("At %.2f s, during `%s`, %s failed and was sent nowhere else.",
+		i.Begin, i.title, i.Operation)
 	closes := i.fault.Mode == rules.ModeRefuse
 	sameOperation := func(other *Impact) bool { return other.Operation == i.Operation }
 	sameFailure := func(other *Impact) bool {
@@ -142,11 +136,11 @@ func (r *Report) noFailoverMistake(i *Impact) Mistake {
 		return slowFailoverMistake(i) // this outage was only too short for it
 	case r.failsOver(sameFailure): // the requests do not show why it did not this time
 		return Mistake{}
-	case !r.failsOver(sameOperation):
-		m.Fix = "Fall back to a replica in another Region after an error, a closed connection or a timeout."
+	case !r.failsOver(sameOperation): // the general advice applies
 	case closes:
 		m.ID, m.Title = "no-failover-on-closed-connection", "A closed connection does not lead to a failover"
-		m.Fix = sentences("Fall back after connection errors too.", adviceBySDK[i.firstFailure.sdk].closedConnection)
+		m.Fix = sentences("Fall back after connection errors too.",
+			mistake.ForSDK(i.firstFailure.sdk).ClosedConnection)
 	case i.firstFailure.err == noResponse:
 		m.ID, m.Title = "no-failover-on-timeout", "A timeout does not lead to a failover"
 		m.Fix = "Fall back after a timeout too."
@@ -175,7 +169,7 @@ func failOverSooner(failure *request) (fix string) {
 		fix = "Retry less before you fall back."
 	}
 	if failure.end-failure.start > 2*time.Second {
-		fix = sentences(fix, "Use a shorter timeout.", adviceBySDK[failure.sdk].timeout)
+		fix = sentences(fix, "Use a shorter timeout.", mistake.ForSDK(failure.sdk).Timeout)
 	}
 	return fix
 }
@@ -243,19 +237,19 @@ func (r *Report) retryMistakes(i *Impact) []Mistake {
 	failure := i.lastGivenUp
 	m := Mistake{Evidence: fmt.Sprintf("At %.2f s, %s in %s got %s, and was not sent again.",
 		failure.start.Seconds(), failure.operation, failure.region, failure.err)}
-	advice := adviceBySDK[failure.sdk]
+	advice := mistake.ForSDK(failure.sdk)
 	rule := rules.Rule{Attempts: i.fault.Attempts}
 	switch {
 	case rule.SparesRetries() && failure.invocation != 0 && r.retried >= retryQuota:
 		m.ID, m.Title = "retry-quota", "The SDK stopped retrying, probably because its retry quota was empty"
 		m.Fix = "Limit the concurrent requests of a client, or retry in the application. " +
 			"`attempts fair` spares the quota."
-	case i.retried == 0 && i.Kind == chaos.Error && advice.serverError != "":
+	case i.retried == 0 && i.Kind == chaos.Error && advice.ServerError != "":
 		m.ID, m.Title = "no-retry", "The SDK does not retry this error"
-		m.Fix = advice.serverError
+		m.Fix = advice.ServerError
 	case r.retried == 0 && failure.maxAttempts <= 1: // nothing shows that retries are on
 		m.ID, m.Title = "no-retry", "A transient error was not retried by the SDK, or in another Region"
-		m.Fix = sentences("Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.", advice.retry)
+		m.Fix = sentences("Leave the SDK's retries on, or retry throttling and 5xx errors with backoff.", advice.Retry)
 	case i.retried > 0 && !rule.SparesRetries():
 		m.ID, m.Title = "retries-exhausted", "The errors outlasted the retries, and no other Region was tried"
 		m.Fix = "Retry for longer, with backoff, or fall back to a replica in another Region."

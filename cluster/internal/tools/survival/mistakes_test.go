@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/tools/mistake"
 )
 
 func TestDiagnosis(t *testing.T) {
@@ -40,7 +42,7 @@ func TestDiagnosis(t *testing.T) {
 			1, "alias-not-replicated",
 		},
 		"another alias, at the first request": {
-			testRun{faults: firstFails, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/b", exit: 1}, 1, "",
+			testRun{faults: firstFails, requests: "0 east throttled =alias/a; 0.1 west not-found =alias/b", exit: 1}, 1, "failover-rejected",
 		},
 		"an unrelated rejection": {
 			testRun{faults: eastFails, requests: "0 east ok; 0.1 west denied; 2 east down", exit: 1}, 1, "no-failover",
@@ -195,7 +197,7 @@ func TestAdviceAgreesWithTheRequests(t *testing.T) {
 		"the SDK's header": {testRun{faults: opening, requests: "0 east throttled #a /3", exit: 1}, ""},
 		"an SDK that retries only throttling": {testRun{
 			faults: opening, requests: "0 east throttled #a; 0.1 east ok #a; 0.2 east error #b /9 @aws-sdk-cpp", exit: 1,
-		}, adviceBySDK["aws-sdk-cpp"].serverError},
+		}, mistake.ForSDK("aws-sdk-cpp").ServerError},
 		"a failover without a timeout": {
 			testRun{faults: thenSilence, requests: failsOver + "6-21 east held", options: limited},
 			"Set a timeout of a few seconds.",

@@ -1,36 +1,9 @@
 package survival
 
 import (
+	"strings"
 	"testing"
-
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
-
-func TestExplainRejection(t *testing.T) {
-	const (
-		notFound, denied = kmsapi.NotFoundException, kmsapi.AccessDeniedException
-		foreign          = "arn-of-another-region"
-		prefix           = "arn:aws:kms:us-east-1:000000000000:"
-	)
-	for _, c := range []struct{ key, err, worksIn, want string }{
-		{eastARN, notFound, "", foreign},
-		{eastARN, denied, "", foreign},
-		{eastARN, kmsapi.IncorrectKeyException, "", foreign},
-		{eastARN, "DisabledException", east, ""},
-		{prefix + "alias/a", notFound, "", foreign},
-		{prefix + "key/1234", notFound, "", "single-region-key"},
-		{"arn:aws:kms:eu-west-1:000000000000:key/mrk-1", notFound, east, "no-replica"},
-		{"1234", notFound, "", ""},
-		{"1234", denied, east, "permissions-not-replicated"},
-		{"alias/a", notFound, "", ""},
-		{"alias/a", denied, east, "permissions-not-replicated"},
-		{"mrk-1", denied, "", ""},
-	} {
-		if got := explainRejection(&outcome{region: west, key: c.key, err: c.err}, c.worksIn).ID; got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}
 
 func TestRejectedRequests(t *testing.T) {
 	found := newTrace(requests(t, "0 east ok; 1 west not-found; 2 west not-found Sign")).rejectedRequests(nil)
@@ -41,6 +14,25 @@ func TestRejectedRequests(t *testing.T) {
 	for _, text := range []string{"0 west ok; 1 east ok; 2 west not-found", "0 east down; 1 west not-found"} {
 		if found := newTrace(requests(t, text)).rejectedRequests(nil); found != nil {
 			t.Errorf("%s: got %+v", text, found)
+		}
+	}
+}
+
+func TestRejectedFailoverIsAlwaysAMistake(t *testing.T) {
+	const healthy = "0 east ok; 0.1 east ok =mrk-2; 4 east down; 4.1 west ok; "
+	for requests, want := range map[string]string{
+		"2 east down =mrk-2; 2.1 east down; 2.2 west ok; 2.3 west not-found =mrk-2": "no-replica",
+		"2 east down =mrk-2; 2.1 west not-found =alias/standby":                     "failover-rejected",
+		"0.5 east denied =mrk-2; 2 east down =mrk-2; 2.1 west denied =mrk-2":        "",
+		"12 east ok; 13 west denied":                                                "",
+	} {
+		r := testRun{faults: eastFails, requests: healthy + requests}.report(t)
+		var ids []string
+		for _, m := range r.Mistakes {
+			ids = append(ids, m.ID)
+		}
+		if r.Verdict != Passed || strings.Join(ids, " ") != want {
+			t.Errorf("%s: want a pass and the mistake %q: %s", requests, want, r)
 		}
 	}
 }

@@ -55,10 +55,11 @@ type Report struct {
 
 	Checkers []clients.Verdict `json:"checkers"` // of Meridian itself
 
-	failure failure // even if the run is inconclusive
-	stopped bool    // the service was still running when it was told to stop
-	verbose bool    // the text lists every fault
-	retried int     // the failed requests that were retried in the same Region
+	failure failure  // even if the run is inconclusive
+	stopped bool     // the service was still running when it was told to stop
+	verbose bool     // the text lists every fault
+	retried int      // the failed requests that were retried in the same Region
+	survive []string // the Regions in --survive-outage
 	planned chaos.Schedule
 	shape   chaos.Shape
 	// left has the Regions to which the program has not returned, and whether it kept sending requests meanwhile.
@@ -81,6 +82,7 @@ func newReport(o *Options) *Report {
 		Mistakes: []Mistake{},
 		trace:    newTrace(nil),
 		verbose:  o.Verbose,
+		survive:  o.SurviveOutage,
 		left:     map[string]bool{},
 	}
 }
@@ -157,6 +159,10 @@ func (r *Report) facts() (facts report.Facts) {
 	add("In place", r.InPlace)
 	facts = append(facts, r.coverageFacts()...)
 	facts = append(facts, r.keyFault()...)
+	if len(r.survive) > 0 {
+		add("Next", "these outages can miss the start-up and rare calls; to test each call, use\n"+
+			"meridian explore --survive-outage "+strings.Join(r.survive, ",")+" --only outage,hang")
+	}
 	add("Meridian", r.checkersText())
 	if r.Shrunk != nil && len(r.Shrunk.Faults) > 0 {
 		add("Shrunk", r.Shrunk.text())

@@ -50,6 +50,8 @@ Cause       outage of us-east-1 (silence), at 5.00 s
             failed: 1 Decrypt in us-east-1 (no response)
             waited up to 15.00 s for one response
             Decrypt stayed in us-east-1; at most 15.11 s without a success
+Next        these outages can miss the start-up and rare calls; to test each call, use
+            meridian explore --survive-outage us-east-1 --only outage,hang
 Meridian    its own checkers found no violation
 Reproduce   meridian chaos -- app
 

@@ -76,6 +76,9 @@ func outcomeOf(c rules.Call) outcome {
 		o.err = http.StatusText(c.Status)
 	}
 	madeUp := c.Injected == rules.Error || c.Injected == rules.Outage
+	if o.err == kmsapi.DryRunOperationException && !madeUp { // the request would have succeeded
+		o.err = ""
+	}
 	throttled := o.err == kmsapi.ThrottlingException
 	o.unavailable = madeUp || throttled || c.Status == 0 || c.Status >= http.StatusInternalServerError
 	return o

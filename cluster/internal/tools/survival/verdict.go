@@ -3,6 +3,7 @@ package survival
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -87,7 +88,7 @@ func (r *Report) conclude(o *Options) {
 		if len(r.Mistakes) > 0 && r.failure.deciding != nil {
 			r.Summary += ". " + r.Mistakes[0].Title
 		}
-		r.Summary += r.outagesThat(Failed, "Not survived")
+		r.Summary += r.outagesThat(Failed, "Not survived") + r.untestedOperations(o)
 	case Passed:
 		r.Summary = r.passedSummary(o)
 	}
@@ -104,10 +105,31 @@ func (r *Report) passedSummary(o *Options) string {
 		summary += fmt.Sprintf(", but has no timeout within %v", o.hangLimit())
 	}
 	if r.GivenUp > 0 {
-		summary += fmt.Sprintf(". It gave up %s; to make that fail, use a short --max-outage or a stricter load",
-			view.Count(r.GivenUp, "call"))
+		remedy := "a short --max-outage or a stricter load"
+		if o.MaxOutage > 0 {
+			remedy = "a load or a check that notices"
+		}
+		summary += fmt.Sprintf(". It gave up %s; to make that fail, use %s", view.Count(r.GivenUp, "call"), remedy)
 	}
-	return summary + r.outagesThat(NotTested, "Not tested")
+	return summary + r.outagesThat(NotTested, "Not tested") + r.untestedOperations(o)
+}
+
+// untestedOperations returns sentences for the summary that name the operations which the program has sent to a
+// Region in --survive-outage, but never while that was down.
+func (r *Report) untestedOperations(o *Options) (text string) {
+	for _, region := range o.SurviveOutage {
+		met := map[string]bool{} // by operation
+		for _, q := range r.trace.requests {
+			if q.region == region && !met[q.operation] {
+				met[q.operation] = q.unavailable && q.cause != nil && isOutage(q.cause.Fault)
+			}
+		}
+		untested := slices.DeleteFunc(slices.Sorted(maps.Keys(met)), func(name string) bool { return met[name] })
+		if len(untested) > 0 {
+			text += fmt.Sprintf(". Not tested in an outage of %s: %s", region, strings.Join(untested, ", "))
+		}
+	}
+	return text
 }
 
 // outagesThat returns sentences for the summary that name the forms of outage with a result.

@@ -39,6 +39,7 @@ var callResults = map[string]rules.Call{
 	"canceled":  {},
 	"no-node":   {Status: 500, Error: kmsapi.KMSInternalException},
 	"not-found": {Status: 400, Error: kmsapi.NotFoundException},
+	"dry-run":   {Status: 400, Error: kmsapi.DryRunOperationException},
 	"exists":    {Status: 400, Error: kmsapi.AlreadyExistsException},
 	"denied":    {Status: 400, Error: kmsapi.AccessDeniedException},
 }
@@ -438,5 +439,24 @@ func TestCoverageShowsTheSlowestFailover(t *testing.T) {
 	}.report(t)
 	if got, want := r.Coverage[0].Detail, "Decrypt moved to eu-west-1 in 1.01 s"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestDryRunIsASuccess(t *testing.T) {
+	r := testRun{faults: firstFails, requests: "0 east throttled; 0.5 east dry-run; 2 east dry-run"}.report(t)
+	if r.Verdict != Passed || r.Failed != 1 {
+		t.Errorf("got %s", r)
+	}
+}
+
+func TestPassNamesTheOperationsThatMetNoOutage(t *testing.T) {
+	r := testRun{
+		faults:   firstFails + ";" + eastFails,
+		requests: "0 east throttled Sign; 0.2 east ok Sign; 0.5 west ok Verify; 2 east down; 2.1 west ok; 12 east ok",
+		options:  Options{Plan: Plan{SurviveOutage: []string{east}}},
+	}.report(t)
+	named := strings.HasSuffix(r.Summary, "Not tested in an outage of us-east-1: Sign")
+	if r.Verdict != Passed || !named || !strings.Contains(r.String(), "meridian explore --survive-outage us-east-1") {
+		t.Errorf("got %s", r)
 	}
 }

@@ -1,4 +1,4 @@
-package survival
+package command
 
 import (
 	"bytes"
@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// processesWith returns the IDs of the processes whose environment has the entry. That includes those of the
+// ProcessesWith returns the IDs of the processes whose environment has the entry. That includes those of the
 // program's processes that have left its process group. It finds none on other systems than Linux.
-func processesWith(entry string) (pids []int) {
+func ProcessesWith(entry string) (pids []int) {
 	processes, _ := os.ReadDir("/proc")
 	for _, p := range processes {
 		pid, err := strconv.Atoi(p.Name())

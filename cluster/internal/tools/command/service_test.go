@@ -1,0 +1,38 @@
+package command
+
+import (
+	"testing"
+	"time"
+)
+
+func TestServiceIsJudgedByItsLoadAndByRunning(t *testing.T) {
+	const forever = "exec sleep 3600"
+	for _, c := range []struct {
+		service, load string
+		portTimeout   time.Duration
+		want          string
+		ok            bool
+	}{
+		{forever, "true", 0, "load exited with code 0", true},
+		{forever, "exit 3", 0, "load exited with code 3", false},
+		{"true", forever, 0, "service exited early with code 0", false},
+		{"exit 4", "true", time.Hour, "service exited early with code 4", false},
+	} {
+		s := Service{
+			Argv: Shell(c.service), Load: c.load, Marker: "DIR=" + t.TempDir(),
+			PortTimeout: c.portTimeout, BeforeLoad: func(bool) {},
+		}
+		exit, err := s.Run(t.Context(), time.Hour)
+		if err != nil || exit.Subject()+" "+exit.String() != c.want || exit.OK() != c.ok {
+			t.Errorf("%+v: got %#v, %v", c, exit, err)
+		}
+	}
+}
+
+func TestServiceThatNeverListensTimesOut(t *testing.T) {
+	s := Service{Argv: []string{"sleep", "3600"}, Load: "true", Marker: "DIR=" + t.TempDir(), PortTimeout: time.Hour}
+	exit, err := s.Run(t.Context(), time.Millisecond)
+	if err != nil || !exit.TimedOut || exit.Early {
+		t.Errorf("got %#v, %v", exit, err)
+	}
+}

@@ -26,7 +26,7 @@ type exploreFlags struct {
 	faults, only, exclude              []string
 	server                             programServerFlags
 	seedFile, knownFile, junit, report string
-	update                             bool
+	update, service                    bool
 	known                              explore.Known
 }
 
@@ -51,14 +51,19 @@ final states, leaked keys and grants, and failures that persist in a rerun. The 
   primary-moved    an operator has promoted a replica
   two-instances    two copies of the command create the same alias
 
+To learn whether a program survives the loss of a Region, pass --survive-outage. The Region then
+goes down from each call on, and stays down. For a program that does not exit, add --service and --load.
+
 The command runs many times in the current directory, with its AWS endpoint, credential and
 profile settings replaced. Its files are not restored between runs: reset them with --setup, or
 keep them in $MERIDIAN_EXPLORE_DIR, which is empty at the start of each run.
 
 Exit codes: 0 no findings; 1 findings; 2 usage error; 3 the command fails or makes no KMS call
-even without faults, a fault could not be injected, or the search was interrupted.`,
+even without faults, a fault could not be injected, a failover outlasted --timeout, or the search
+was interrupted.`,
 		Example: `  meridian explore -- cosign generate-key-pair --kms awskms:///alias/release
   meridian explore --seed-file keys.yaml --report explore.html -- pytest -k signing
+  meridian explore --survive-outage us-east-1 --only outage,hang --service --load ./orders.sh -- ./server
   meridian explore --known accepted.txt --junit explore.xml -- go test -count=1 ./...
   meridian explore --exclude alias-moved,primary-moved --check ./verify.sh -- ./rotate.sh
   meridian explore --fault lost-response:CreateAlias -- ./provision.sh`,
@@ -84,8 +89,9 @@ even without faults, a fault could not be injected, or the search was interrupte
 			if err := o.readKnown(); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
+			o.HangLimitIsTotal = cmd.Flags().Changed("hang-limit")
 			o.Flags = changedFlags(cmd, // those that can affect a verdict
-				"seed-file", "regions", "setup", "check", "survive-outage",
+				"seed-file", "regions", "setup", "check", "survive-outage", "service", "load",
 				"timeout", "hang-limit", "forward-to", "enforce-keys", "identity")
 			return a.runExplore(cmd.Context(), &o)
 		},
@@ -97,11 +103,13 @@ even without faults, a fault could not be injected, or the search was interrupte
 	f.StringVar(&o.Setup, "setup", "", "shell command to run before each run, without faults")
 	f.StringVar(&o.Check, "check", "",
 		"shell command that must succeed after each success of the command; it gets no faults")
+	f.BoolVar(&o.service, "service", false, "start the command for each run, and stop it with SIGTERM after --load")
+	f.StringVar(&o.Load, "load", "", "shell command that sends a few requests to the --service, and must succeed")
 	o.server.register(cmd)
 	f.StringSliceVar(&o.only, "only", nil, "try only these kinds of fault")
 	f.StringSliceVar(&o.exclude, "exclude", nil, "do not try these kinds of fault")
 	f.DurationVar(&o.HangLimit, "hang-limit", explore.DefaultHangLimit,
-		"total time that the command may wait for a Region that never responds")
+		"total time that the command may wait for a Region that never responds; the default applies to each call")
 	f.StringSliceVar(&o.SurviveOutage, "survive-outage", nil, "Regions whose outage the command must survive")
 	f.StringArrayVar(&o.faults, "fault", nil, "try only this fault, as printed in a finding; may be repeated")
 	f.BoolVar(&o.All, "all", false, "try every fault at every call, including equivalent calls such as those of a loop")
@@ -132,8 +140,15 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 		return errors.New("--fault cannot be used with --only or --exclude")
 	case o.HangLimit <= 0:
 		return errors.New("--hang-limit must be positive")
+	case o.service && !cmd.Flags().Changed("load"):
+		return errors.New("--service needs a --load, whose exit code is the verdict")
+	case o.service && slices.Contains(o.faults, string(explore.TwoInstances)):
+		return errors.New("--fault two-instances cannot be used with --service")
 	}
-	var err error
+	err := checkLoad(cmd, o.Load, o.service)
+	if err != nil {
+		return err
+	}
 	o.Only, err = parseKinds(o.only)
 	if err != nil {
 		return err

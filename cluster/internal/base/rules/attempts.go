@@ -48,8 +48,8 @@ func leadingNumber(text, separator string) int {
 // invocation returns the ID that the SDK's retries of req share, or "".
 func (req *Request) invocation() string { return cmp.Or(req.InvocationID, req.phpInvocationID) }
 
-// sdk returns the name of the client's AWS SDK, such as aws-sdk-go-v2 or Boto3, or "" if it names none.
-func (req *Request) sdk() string {
+// SDK returns the name of the client's AWS SDK, such as aws-sdk-go-v2 or Boto3, or "" if it names none.
+func (req *Request) SDK() string {
 	if strings.Contains(req.userAgent, "aws-sdk-java/1.") { // version 2 has the same name, but other settings
 		return "aws-sdk-java-v1"
 	}
@@ -65,7 +65,7 @@ func (req *Request) sdk() string {
 // unmarkedRetries returns the default number of retries of an SDK whose retries have no mark at all, or 0 for
 // any other client.
 func (req *Request) unmarkedRetries() int {
-	switch req.sdk() {
+	switch req.SDK() {
 	case "aws-cli":
 		return 2
 	case "aws-sdk-go", "aws-sdk-nodejs", "aws-sdk-ruby3":
@@ -76,7 +76,7 @@ func (req *Request) unmarkedRetries() int {
 
 // retriesError reports whether req's SDK, one of those in unmarkedRetries, retries a call that fails with err.
 func (req *Request) retriesError(err *kmsapi.Error) bool {
-	sdk := req.sdk()
+	sdk := req.SDK()
 	switch err.Code {
 	case kmsapi.ThrottlingException:
 		return true

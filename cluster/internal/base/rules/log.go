@@ -234,7 +234,7 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 		RequestID:  req.RequestID,
 		LatencyMs:  float64(time.Since(start).Microseconds()) / 1000,
 	}
-	sdk := req.sdk()
+	sdk := req.SDK()
 	call.MaxAttempts = req.maxAttempts
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,7 +8,7 @@ func TestJavaSDKsHaveDifferentNames(t *testing.T) {
 		"aws-sdk-java/2.59.7 md/io#sync ua/2.1 api/KMS#2.59.x lang/java#17.0.15":                 "aws-sdk-java",
 	} {
 		req := Request{userAgent: userAgent}
-		if got := req.sdk(); got != want {
+		if got := req.SDK(); got != want {
 			t.Errorf("%s: got %q, want %q", userAgent, got, want)
 		}
 	}

@@ -132,7 +132,7 @@ func causeOf(f Fault) Cause {
 			Title:         f.Region + " closes connections without a response",
 			Documentation: developerGuide + "multi-region-keys-overview.html",
 			Fix: "Fall back to another Region after a connection error too, not only after an API error or a " +
-				"timeout. In boto3, catch botocore's HTTPClientError and ConnectionError.",
+				"timeout.",
 		}
 	}
 	return Cause{

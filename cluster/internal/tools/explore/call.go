@@ -8,8 +8,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/keyengine/ciphertext"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/stale"
 )
@@ -26,8 +28,12 @@ type Call struct {
 	Faulted   bool         `json:"faulted,omitempty"`  // the run's fault hit this attempt
 
 	invocationID string
-	fields       []string // names of the request's fields, sorted
-	names        []ref    // the keys and aliases that the request uses
+	sdk          string
+	impliedKey   string        // the key that a request without Key uses
+	underLoad    bool          // a service has sent it after its start-up
+	held         time.Duration // by a silent Region, until the client gave up
+	fields       []string      // names of the request's fields, sorted
+	names        []ref         // the keys and aliases that the request uses
 
 	// The remaining fields record which faults were possible at this call.
 	alternatives []stale.Alternative
@@ -55,6 +61,8 @@ func newCall(req *rules.Request) Call {
 		Region:       req.Region,
 		Key:          fmt.Sprintf("%.320s", cmp.Or(string(req.Fields.AliasName), string(req.Fields.KeyID))),
 		invocationID: strings.Clone(req.InvocationID),
+		sdk:          strings.Clone(req.SDK()),
+		impliedKey:   impliedKey(fields),
 		fields:       slices.Sorted(maps.Keys(fields)),
 	}
 	for _, field := range []string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
@@ -64,6 +72,24 @@ func newCall(req *rules.Request) Call {
 		}
 	}
 	return c
+}
+
+// impliedKey returns the key in the header of a request's ciphertext, or "".
+func impliedKey(fields map[string]json.RawMessage) string {
+	var raw []byte
+	_ = json.Unmarshal(fields["CiphertextBlob"], &raw) // most requests have none
+	blob, err := ciphertext.Parse(raw)
+	if err != nil {
+		return ""
+	}
+	return blob.Key.KeyID
+}
+
+// resource returns the key ID or alias name that the call uses, which unlike an ARN is the same in every Region.
+func (c Call) resource() string { return parseRef(cmp.Or(c.Key, c.impliedKey), "").name }
+
+func (c Call) succeeded() bool {
+	return c.Status == http.StatusOK || c.Error == kmsapi.DryRunOperationException
 }
 
 func (c *Call) setOutcome(resp rules.Response) {

@@ -9,43 +9,6 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// A stopwatch measures the time during which a silent Region holds at least one request. Unlike the
-// command's running time, this does not grow with the machine's load.
-type stopwatch struct {
-	left   time.Duration // until expire is called
-	expire func()
-
-	held  map[*int]bool
-	since time.Time
-	timer *time.Timer
-}
-
-// start notes a held request. stop may be called after stopAll.
-func (w *stopwatch) start() (stop func()) {
-	if len(w.held) == 0 {
-		w.held = map[*int]bool{}
-		w.since = time.Now()
-		w.timer = time.AfterFunc(w.left, w.expire)
-	}
-	request := new(int)
-	w.held[request] = true
-	return func() {
-		if w.held[request] && len(w.held) == 1 {
-			w.stopAll()
-		}
-		delete(w.held, request)
-	}
-}
-
-// stopAll stops counting the requests that are held now.
-func (w *stopwatch) stopAll() {
-	if len(w.held) > 0 {
-		w.timer.Stop()
-		w.left -= time.Since(w.since)
-		clear(w.held)
-	}
-}
-
 // A slowdown is the state of a Lag fault.
 type slowdown struct {
 	operations []string    // those that have been delayed

@@ -168,7 +168,7 @@ func TestExpectationAndTimeLimitOfEachFault(t *testing.T) {
 		{"outage:us-east-1,skip=1", false, 3 * time.Minute}, // tests a retry loop
 		{"outage:eu-west-1,skip=1", true, time.Minute},
 		{"lasting-error:Sign,region=eu-west-1,skip=1", false, time.Minute},
-		{"hang:us-east-1", false, 75 * time.Second},
+		{"hang:us-east-1", false, DefaultTimeout},
 		{"lag", true, 3 * time.Minute},
 		{"two-instances", true, 2 * time.Minute},
 	} {

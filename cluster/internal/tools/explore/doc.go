@@ -12,12 +12,15 @@
 //	server.go     one run's cluster
 //	setup.go      exempts set-up code, and tracks the keys that it creates
 //	record.go     records calls (call.go) and injects the fault
-//	delay.go      the faults that take time: a silent Region and replication lag
+//	delay.go      injects replication lag
+//	hang.go       the time limits while a Region is silent
 //	operator.go   the faults that change existing keys: a moved alias or primary
 //	instances.go  runs two instances in lockstep
 //	state.go      compares final states; inventory.go reads them
 //	notes.go      checks the final state of multi-Region keys
 //	verdict.go    classifies a run
+//	coverage.go   which calls have met the loss of a Region
+//	failover.go   explains a failover that has failed, or was slow
 //	advice.go     the explanation and usual fix of each cause
 //	known.go      the file of accepted findings
 //	report.go     the report and its text form; junit.go and html.go have the other formats

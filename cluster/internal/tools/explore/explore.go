@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,7 @@ type Options struct {
 	Env           []string // the environment that the command inherits, before AWS settings are replaced
 	Setup         string   // shell command that runs before each run, without faults
 	Check         string   // shell command that must succeed after each success of the command, without faults
+	Load          string   // if set, the command is a service, and this shell command must succeed while it runs
 	Regions       []string // the first is the command's default; if empty, any Region starts on demand
 	Seeds         *seed.File
 	SurviveOutage []string      // Regions whose outage must not make the command fail
@@ -48,8 +50,10 @@ type Options struct {
 	All           bool          // do not prune equivalent faults
 	Timeout       time.Duration // limit of one execution
 	MinStale      time.Duration // minimum duration of a repeated stale read
-	HangLimit     time.Duration // total time that the command may wait for a silent Region
+	HangLimit     time.Duration // time that a call, with its retries, may wait for a silent Region
 	Lag           time.Duration // duration of replication lag
+
+	HangLimitIsTotal bool // HangLimit applies to all calls together
 
 	// Configure, if not nil, may change the configuration of each run's server before it starts.
 	Configure func(context.Context, *embedded.Config) error
@@ -73,6 +77,9 @@ type search struct {
 	usual   time.Duration // of one execution without faults
 	timeout time.Duration // limit of one execution in a run with a fault
 	varies  bool          // the command's calls differ between runs without faults
+	loaded  bool          // the load has run before
+	listens bool          // the service is known to open a port
+	outages outageLog
 }
 
 // Explore runs the search. If the command fails or makes no KMS call without faults, or if ctx is
@@ -124,22 +131,27 @@ func (s *search) recordBaseline(ctx context.Context) error {
 			}
 			return s.learnExpectation(ctx, t, runs[0].state) // includes the third run
 		})
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
+		}
+		subject, output := o.exit.Subject(), o.exit.Output
+		if o.exit.Service != nil {
+			output = o.exit.Service.Output + "\n" + output
+		}
+		switch {
 		case !o.exit.OK() && i > 0:
-			reason := fmt.Sprintf("the command passed once, but then %s without faults; "+
-				"if it keeps state in files, remove them with --setup", o.exit)
-			return &inconclusive{reason, o.exit.Output}
+			reason := fmt.Sprintf("the %s passed once, but then %s without faults; "+
+				"if it keeps state in files, remove them with --setup", subject, o.exit)
+			return &inconclusive{reason, output}
 		case !o.exit.OK() && len(o.calls) == 0:
-			reason := fmt.Sprintf("the command %s without faults, and made no KMS call outside set-up code; "+
-				"an old SDK may have called AWS instead", o.exit)
-			return &inconclusive{reason, o.exit.Output}
+			reason := fmt.Sprintf("the %s %s without faults, and made no KMS call outside set-up code; "+
+				"an old SDK may have called AWS instead", subject, o.exit)
+			return &inconclusive{reason, output}
 		case !o.exit.OK():
-			return &inconclusive{fmt.Sprintf("the command %s without faults", o.exit), o.exit.Output}
+			return &inconclusive{fmt.Sprintf("the %s %s without faults", subject, o.exit), output}
 		case len(o.calls) == 0:
 			reason := "the command made no KMS call outside set-up code; " + command.NoRequestHint
-			return &inconclusive{reason, o.exit.Output}
+			return &inconclusive{reason, output}
 		case o.check != nil && !o.check.OK():
 			return &inconclusive{fmt.Sprintf("the check %s without faults", o.check), o.check.Output}
 		}
@@ -148,10 +160,16 @@ func (s *search) recordBaseline(ctx context.Context) error {
 	// Keep the second run's calls: like all later runs, it started with the files that an earlier one left.
 	s.report.Calls = runs[1].calls
 	s.varies = !sameRequests(runs[0].calls, runs[1].calls) // if so, a fault may need several tries to hit a call
-	s.usual = time.Duration(max(runs[0].exit.Seconds, runs[1].exit.Seconds) * float64(time.Second))
+	s.outages = newOutageLog(runs[1].calls, runs[0].calls)
+	s.usual = max(runningTime(runs[0].exit), runningTime(runs[1].exit))
 	withRetries := 3*s.usual + time.Minute  // a generous allowance for the retries that a fault causes
 	s.timeout = min(s.Timeout, withRetries) // s.Timeout is the user's limit
 	return nil
+}
+
+// runningTime includes the start-up of a service.
+func runningTime(e Exit) time.Duration {
+	return time.Duration(cmp.Or(e.Service, &e).Seconds * float64(time.Second))
 }
 
 // learnExpectation evaluates the second run of the baseline. first is the final state of the other.
@@ -159,7 +177,7 @@ func (s *search) learnExpectation(ctx context.Context, t *trial, first state) er
 	existing := t.server.existingKeys()
 	s.want = newExpectation(t.state, first)
 	s.want.initial = existing.state
-	s.report.stateNotes = finalStateNotes(existing.keys, t.keys)
+	s.report.remarks = finalStateNotes(existing.keys, t.keys)
 	if err := t.runAgain(ctx); err != nil || !t.rerun.OK() {
 		return err
 	}
@@ -179,8 +197,8 @@ func (s *search) limit(f Fault) time.Duration {
 	case f.Kind == Outage && f.Skip > 0 && !s.mustSurvive(f):
 		// This tests a retry loop of the command, which gets time to reach its own deadline.
 		limit += retryLoopGrace
-	case f.Kind == SilentRegion:
-		limit += s.HangLimit
+	case f.Kind == SilentRegion: // the watchdog has the shorter limits
+		limit = s.Timeout
 	case f.Kind == Lag: // several operations may lag, and backoff overshoots
 		limit += retryLoopGrace
 	case f.Kind == TwoInstances:
@@ -192,6 +210,9 @@ func (s *search) limit(f Fault) time.Duration {
 // wanted reports whether faults of a kind are to be derived.
 func (s *search) wanted(k Kind) bool {
 	if k == TwoInstances && !s.report.Idempotent { // it is not meant to run twice, let alone at once
+		return false
+	}
+	if k == TwoInstances && s.Load != "" { // both would need the same port
 		return false
 	}
 	return s.selects(k)
@@ -236,8 +257,7 @@ func (s *search) tryFaults(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r := s.newRun(c, o)
-		s.report.Runs = append(s.report.Runs, r)
+		r := s.addRun(c, o)
 		for _, next := range followUps(c, r, o.calls, s.report.Calls, all) {
 			if s.Faults == nil && !slices.Contains(queue, next) {
 				queue = append(queue, next)
@@ -245,7 +265,40 @@ func (s *search) tryFaults(ctx context.Context) error {
 		}
 		s.Progress("%3d left  %-11s  %s", len(queue)-i-1, r.Verdict, c.Fault)
 	}
+	if s.Faults == nil {
+		if err := s.tryUnmetCalls(ctx); err != nil {
+			return err
+		}
+	}
+	s.report.Survived = s.outages.coverage()
 	return nil
+}
+
+// tryUnmetCalls starts further outages at the calls that none has met. A command that leaves a Region at its first
+// failure, as with a circuit breaker, has not shown that its other calls could handle that failure.
+func (s *search) tryUnmetCalls(ctx context.Context) error {
+	for c := range s.outages.unmet {
+		o, err := s.tryFault(ctx, c.Fault)
+		if err != nil {
+			return err
+		}
+		if o.hits > 0 { // otherwise the command's calls vary, and the coverage lists this one as not met
+			r := s.addRun(c, o)
+			s.Progress("%8s  %-11s  %s", "added", r.Verdict, c.Fault)
+		}
+	}
+	return nil
+}
+
+// addRun adds the outcome of a fault to the report.
+func (s *search) addRun(c candidate, o *observation) *Run {
+	r := s.newRun(c, o)
+	if c.Kind.regional() && s.mustSurvive(c.Fault) {
+		s.outages.add(r, o.calls)
+		s.report.explainFailover(r, o)
+	}
+	s.report.Runs = append(s.report.Runs, r)
+	return r
 }
 
 // tryFault runs the command with a fault, and repeats that a few times while no request matches it.

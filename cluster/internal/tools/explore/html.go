@@ -34,6 +34,13 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	if details != nil {
 		p.Add("Findings and notes", details...)
 	}
+	for _, c := range r.Survived {
+		var facts report.Facts
+		for _, field := range c.fields() {
+			facts = append(facts, report.Fact{Name: field.Label, Value: strings.Join(field.Lines, "; ")})
+		}
+		p.Add("Survived the loss of "+c.Region, facts)
+	}
 	p.Add("Calls and faults",
 		report.Text("Each row is a call of the run without faults. "+
 			"An empty cell means that the fault is impossible there or was not tried."),
@@ -63,7 +70,7 @@ func (f *Finding) details(open bool) report.Details {
 
 func (r *Run) status() report.Status {
 	switch {
-	case r.Accepted || r.Verdict == Note || r.Verdict == NotReached:
+	case r.Accepted || r.Verdict == Note || r.Verdict.isInconclusive():
 		return report.Warn
 	case r.Verdict.isFinding():
 		return report.Fail

@@ -17,7 +17,7 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 		switch {
 		case run.Accepted:
 			c.Skipped = &junit.Message{Message: "accepted finding: " + string(run.Verdict)}
-		case run.Verdict == NotReached:
+		case run.Verdict.isInconclusive():
 			c.Skipped = &junit.Message{Message: run.Detail}
 		case run.Verdict.isFinding():
 			c.Failure = &junit.Message{Type: string(run.Verdict), Message: f.Title, Text: f.text()}
@@ -28,8 +28,11 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 		}
 		cases = append(cases, c)
 	}
-	for _, note := range r.stateNotes {
+	for _, note := range r.remarks {
 		cases = append(cases, junit.Case{Class: "explore.note", Name: note.Title, Output: note.text()})
+	}
+	for _, c := range r.Survived {
+		cases = append(cases, junit.Case{Class: "explore.survived", Name: c.Region, Output: fieldsText(c.fields())})
 	}
 	if r.Problem != "" {
 		problem := &junit.Message{Message: escape.Line(r.Problem), Text: escape.Text(r.Output)}

@@ -58,7 +58,16 @@ func (k Known) accepts(r *Run) bool {
 	if r.Verdict == NotReached {
 		return a.Verdict == NotReached
 	}
-	return ok && r.Verdict.isFinding() && r.Verdict.rank() >= a.Verdict.rank()
+	v := r.Verdict.atWorst()
+	return ok && v.isFinding() && v.rank() >= a.Verdict.rank()
+}
+
+// atWorst returns the verdict that a line must accept: an unfinished run might never have ended.
+func (v Verdict) atWorst() Verdict {
+	if v == Unfinished {
+		return Hang
+	}
+	return v
 }
 
 // Updated returns the text of a file that accepts exactly the findings of r, with the reasons in k. It
@@ -72,8 +81,8 @@ func (k Known) Updated(r *Report) string {
 	}
 	for _, run := range r.Runs {
 		a := k[k.lineFor(run.Fault)]
-		if run.Verdict.isFinding() {
-			a.Verdict = run.Verdict
+		if v := run.Verdict.atWorst(); v.isFinding() {
+			a.Verdict = v
 		} else if run.Verdict != NotReached || a.Verdict == "" {
 			continue
 		}

@@ -34,6 +34,8 @@ var pairs = map[string]func(pair){
 	"check-rotated":     pair.checkRotated,
 	"fail-over":         pair.failOver,
 	"catch-errors":      pair.catchErrors,
+	"service":           pair.serve,
+	"load":              pair.load,
 	"hedge":             pair.hedge,
 	"ensure-key":        pair.ensureKey,
 	"add-replica":       pair.addReplica,

@@ -2,7 +2,6 @@ package explore
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -38,10 +37,11 @@ type recording struct {
 	lag      time.Duration // age of the hidden change at the last stale response
 	seen     bool          // an earlier response had already reflected the hidden change
 
-	cut      bool // the replication of the fault's Region is paused
-	waiting  stopwatch
-	slowdown slowdown
-	operator operator
+	cut       bool // the replication of the fault's Region is paused
+	underLoad bool // the service has started, and its load is running
+	watchdog  watchdog
+	slowdown  slowdown
+	operator  operator
 }
 
 func newRecording(f Fault, baseline []Call) *recording {
@@ -62,6 +62,8 @@ func (s *server) startFault(ctx context.Context, r *recording) error {
 		if r.fault.Skip == 0 {
 			return s.cutReplication(ctx, r)
 		}
+	case SilentRegion:
+		r.watchdog.start()
 	case AliasMoved:
 		r.obstacle = s.prepareReplacements(ctx, r)
 	case PrimaryMoved:
@@ -73,7 +75,7 @@ func (s *server) startFault(ctx context.Context, r *recording) error {
 // endFault releases the requests that the fault holds, and lets replication catch up.
 func (s *server) endFault(ctx context.Context, r *recording) error {
 	r.rules.Clear()
-	r.waiting.stopAll()
+	r.watchdog.end()
 	if r.cut {
 		if err := s.cluster.PauseSync(ctx, r.fault.Region, false); err != nil {
 			return err
@@ -102,6 +104,7 @@ func (s *server) cutReplication(ctx context.Context, r *recording) error {
 func (s *server) serveRecorded(
 	ctx context.Context, r *recording, req *rules.Request, call Call, next func() rules.Response,
 ) rules.Response {
+	call.underLoad = r.underLoad
 	s.survey(r, req, &call) // notes which faults later runs could inject at this call
 	if err := s.inject(ctx, r, req, &call); err != nil {
 		r.obstacle = err // the run will report that its fault could not be injected
@@ -119,14 +122,18 @@ func (s *server) serveRecorded(
 	// A rule calls Waiting before it delays the request, and the returned function afterwards.
 	req.Waiting = func() func() {
 		save()
-		stopHangTimer := func() {}
-		if call.Faulted && r.fault.Kind == SilentRegion { // a command that waits too long counts as hung
-			stopHangTimer = r.waiting.start()
+		if !call.Faulted || r.fault.Kind != SilentRegion {
+			return s.unlockWhileWaiting()
 		}
+		since := time.Now()
+		abandon := r.watchdog.hold(call.invocationID)
 		relock := s.unlockWhileWaiting()
 		return func() {
 			relock()
-			stopHangTimer()
+			if s.active == r {
+				call.held = time.Since(since)
+				abandon()
+			}
 		}
 	}
 	resp := next()
@@ -272,8 +279,8 @@ func (r *recording) noteOutcome(c *Call) {
 	case LastingError: // a rule does not count the SDK's retries
 		c.Faulted = c.Faulted || (c.Injected != "" && r.faultedAttempts[c.invocationID] > 0)
 	case SilentRegion:
-		if c.Status == http.StatusOK { // the command is at work, so it does not wait for the held requests
-			r.waiting.stopAll()
+		if c.succeeded() {
+			r.watchdog.succeed()
 		}
 	case TwoInstances:
 		c.Faulted = c.Operation == "CreateAlias" && c.Error != ""

@@ -202,7 +202,7 @@ func TestSilentRegionCountsOnlyTheTimeThatTheCommandWaits(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var expired atomic.Bool
 				r := newRecording(fault("hang:"+east), nil)
-				r.waiting = stopwatch{left: DefaultHangLimit, expire: func() { expired.Store(true) }}
+				r.watchdog = watchdog{waitLimit: DefaultHangLimit, runLimit: 2 * time.Hour, stop: func(error) { expired.Store(true) }}
 				s := &server{options: new(Options), setup: setup{begun: true}, active: r}
 				must(t, s.startFault(t.Context(), r))
 				_, err := s.rules.Add(rules.Rule{Effect: rules.Outage, Mode: rules.ModeHang, Region: "sa-east-1"})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/mistake"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -26,15 +27,16 @@ type Report struct {
 	Findings []*Finding `json:"findings"` // worst first, without accepted ones
 	Notes    []*Finding `json:"notes"`
 	Obsolete []string   `json:"obsolete,omitempty"` // accepted faults that were tried and gave no finding
+	Survived []Coverage `json:"survived,omitempty"` // the Regions whose every outage the command has passed
 
 	Calls          []Call `json:"calls"`      // of the baseline
 	Idempotent     bool   `json:"idempotent"` // running the command again succeeds and changes nothing
 	PossibleFaults int    `json:"possibleFaults"`
 	Runs           []*Run `json:"runs"`
 
-	stateNotes []*Finding // on the final state of the baseline
-	unreached  bool       // Problem is only that some faults were not injected
-	leftOut    []Kind     // by Options.Only and Options.Exclude
+	remarks   []*Finding // the notes on the baseline and on runs that have passed
+	unreached bool       // Problem is only that some runs were inconclusive
+	leftOut   []Kind     // by Options.Only and Options.Exclude
 }
 
 // A Run is the outcome of one fault.
@@ -51,9 +53,10 @@ type Run struct {
 	Check     *Exit   `json:"check,omitempty"`
 
 	// The remaining fields are set only for findings and notes.
-	Calls        []Call  `json:"calls,omitempty"`
-	StaleSeconds float64 `json:"staleSeconds,omitempty"` // how far AWS would have to lag
-	AlreadySeen  bool    `json:"alreadySeen,omitempty"`  // an earlier response reflected the hidden change
+	Calls        []Call          `json:"calls,omitempty"`
+	StaleSeconds float64         `json:"staleSeconds,omitempty"` // how far AWS would have to lag
+	AlreadySeen  bool            `json:"alreadySeen,omitempty"`  // an earlier response reflected the hidden change
+	Mistake      mistake.Mistake `json:"mistake,omitzero"`       // why a failover has failed, if the calls show it
 
 	readAfter    string // for a lasting error at a read, the preceding write operation
 	abandonedKey bool   // the verdict is a note about a key that the failed command left behind
@@ -63,7 +66,12 @@ func (r *Run) cause() Cause {
 	if r.abandonedKey {
 		return abandonedKey
 	}
-	return causeOf(r.Fault)
+	if r.Mistake.ID != "" {
+		return causeOfMistake(r.Mistake)
+	}
+	c := causeOf(r.Fault)
+	c.Fix = strings.TrimSpace(c.Fix + " " + sdkAdvice(r.Fault, r.Calls))
+	return c
 }
 
 // sameStep reports whether two runs went wrong alike while reading back the same change. A program
@@ -77,8 +85,10 @@ func (r *Run) sameStep(other *Run) bool {
 type Finding struct {
 	Verdict Verdict `json:"verdict"` // the worst of the runs
 	Cause
-	Runs    []*Run   `json:"runs"`              // worst first; empty for a note on the final state without faults
+	Runs    []*Run   `json:"runs"`              // worst first; empty for a note on the baseline or on a pass
 	Details []string `json:"details,omitempty"` // set instead of Runs
+
+	heading string // of Details, unless they are about the baseline
 }
 
 // Finished reports whether the search tried all of its faults, even if some were not reached.
@@ -89,10 +99,11 @@ func (r *Report) Finished() bool { return r.Problem == "" || r.unreached }
 // first. It also lists the file's lines that are no longer needed, and updates Problem and the summary.
 func (r *Report) Accept(known Known) {
 	r.Findings, r.Obsolete = []*Finding{}, nil
-	r.Notes = append([]*Finding{}, r.stateNotes...) // these are about the run without faults
+	r.Notes = append([]*Finding{}, r.remarks...)
 	runs := slices.Clone(r.Runs)
 	slices.SortStableFunc(runs, func(a, b *Run) int { return cmp.Compare(a.Verdict.rank(), b.Verdict.rank()) })
-	accepted, unreached := 0, 0 // unreached counts the faults that could not be injected
+	accepted := 0
+	inconclusive := map[Verdict]int{}
 	for _, run := range runs {
 		run.Accepted = known.accepts(run)
 		switch {
@@ -102,31 +113,35 @@ func (r *Report) Accept(known Known) {
 			r.Findings = group(r.Findings, run) // runs with the same cause share a finding
 		case run.Verdict == Note:
 			r.Notes = group(r.Notes, run)
-		case run.Verdict == NotReached:
-			unreached++
+		case run.Verdict.isInconclusive():
+			inconclusive[run.Verdict]++
 		}
 		if known.isObsolete(run.Fault, runs) {
 			r.Obsolete = append(r.Obsolete, run.Fault.String())
 		}
 	}
 	// Problem says why the report is inconclusive. If the search ended early, that reason stays. Otherwise the
-	// only possible one is that faults were not injected, and it is replaced now.
+	// only possible one is that runs were inconclusive, and it is replaced now.
 	if r.Finished() {
-		r.Problem = ""
-		r.unreached = unreached > 0 // tells Finished that the Problem below is not an early end
-	}
-	if r.unreached {
-		r.Problem = view.Count(unreached, "fault") + " could not be injected"
+		var problems []string
+		if n := inconclusive[NotReached]; n > 0 {
+			problems = append(problems, view.Count(n, "fault")+" could not be injected")
+		}
+		if n := inconclusive[Unfinished]; n > 0 {
+			problems = append(problems, view.Count(n, "run")+" did not finish within --timeout")
+		}
+		r.Problem = strings.Join(problems, ", and ")
+		r.unreached = problems != nil // tells Finished that this is not an early end
 	}
 	r.Summary = r.summary(accepted)
 }
 
 // isObsolete reports whether the --known file has a line for fault f that none of runs needs. A run needs
-// the line that covers its fault if it gave a finding, or if the fault could not be injected.
+// the line that covers its fault if it gave a finding, or was inconclusive.
 func (k Known) isObsolete(f Fault, runs []*Run) bool {
 	_, listed := k[f]
 	needsLine := func(run *Run) bool {
-		return k.lineFor(run.Fault) == f && (run.Verdict.isFinding() || run.Verdict == NotReached)
+		return k.lineFor(run.Fault) == f && (run.Verdict.isFinding() || run.Verdict.isInconclusive())
 	}
 	return listed && !slices.ContainsFunc(runs, needsLine)
 }
@@ -192,11 +207,14 @@ func (r *Report) String() string {
 	for _, f := range slices.Concat(r.Findings, r.Notes) {
 		fmt.Fprintf(&b, "\n%s: %s\n%s", f.Verdict, f.Title, f.text())
 	}
+	for _, c := range r.Survived {
+		fmt.Fprintf(&b, "\nsurvived: The loss of %s\n%s", c.Region, fieldsText(c.fields()))
+	}
 	if len(r.Runs) > 0 {
 		b.WriteString("\n")
 	}
 	for _, run := range r.Runs {
-		if run.Verdict == NotReached && !run.Accepted {
+		if run.Verdict.isInconclusive() && !run.Accepted {
 			escape.Fprintf(&b, "%s: %s: %s\n", run.Verdict, run.Fault, run.Detail)
 		}
 	}
@@ -224,16 +242,22 @@ type field struct {
 // worst run, and list the others.
 func (f *Finding) fields() []field {
 	const plain, preformatted = false, true
-	if len(f.Runs) == 0 { // a note about the final state, which needed no fault
+	if len(f.Runs) == 0 {
 		return []field{
-			{"Result", append([]string{"After a run without faults:"}, f.Details...), plain},
+			{"Result", append([]string{cmp.Or(f.heading, "After a run without faults:")}, f.Details...), plain},
 			{"AWS", []string{f.Documentation}, plain},
 			{"Fix", []string{f.Fix}, plain},
 		}
 	}
 	const shownLines = 4
 	run := f.Runs[0]
-	var lag, output, rerun, check, operator, others []string
+	var lag, output, service, rerun, check, evidence, operator, others []string
+	if run.Mistake.ID != "" {
+		evidence = []string{run.Mistake.Evidence}
+	}
+	if run.Exit.Service != nil {
+		service = command.LastLines(run.Exit.Service.Output, shownLines)
+	}
 	if f.OperatorAction != "" {
 		operator = []string{f.OperatorAction}
 	}
@@ -258,9 +282,11 @@ func (f *Finding) fields() []field {
 	}
 	return slices.DeleteFunc([]field{
 		{"Result", []string{run.Detail}, plain},
+		{"Evidence", evidence, plain},
 		{"Calls", callSequence(run.Calls), preformatted},
 		{"Error", firstError(run.Calls), plain},
 		{"Output", output, preformatted},
+		{"Service", service, preformatted},
 		{"Rerun", rerun, preformatted},
 		{"Check", check, preformatted},
 		{"Lag", lag, plain},
@@ -284,9 +310,11 @@ func firstError(calls []Call) []string {
 	return nil
 }
 
-func (f *Finding) text() string {
+func (f *Finding) text() string { return fieldsText(f.fields()) }
+
+func fieldsText(fields []field) string {
 	var b strings.Builder
-	for _, field := range f.fields() {
+	for _, field := range fields {
 		for _, line := range field.Lines {
 			fmt.Fprintf(&b, "  %-9s  %s\n", field.Label, escape.Line(line))
 			field.Label = ""

@@ -101,6 +101,15 @@ func (s *server) begin(ctx context.Context, r *recording) error {
 	return nil
 }
 
+// beginLoad notes that the service's start-up is over.
+func (s *server) beginLoad() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.active != nil {
+		s.active.underLoad = true
+	}
+}
+
 // end stops the recording, and undoes the fault and the command's own rules and outages.
 func (s *server) end(ctx context.Context) error {
 	s.mu.Lock()

@@ -13,6 +13,9 @@ import (
 // minTurnTimeout is the least time for which one of two instances waits for the other's request.
 const minTurnTimeout = 20 * time.Second
 
+// longLoad is the running time of the first load after which the user gets a hint.
+const longLoad = 15 * time.Second
+
 // An Exit describes how one execution of a command ended.
 type Exit = command.Exit
 
@@ -58,12 +61,18 @@ func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ 
 // how often the fault affected it (t.hits). A command that fails or hangs is a result, not an error.
 func (t *trial) record(ctx context.Context, f Fault) error {
 	s := t.search
-	commandCtx, stopCommand := context.WithCancel(ctx)
-	defer stopCommand()
+	commandCtx, stopCommand := context.WithCancelCause(ctx)
+	defer stopCommand(nil)
 	baseline := s.report.Calls // of the run without faults
 	t.recording = newRecording(f, baseline)
-	// Stop the command once it has waited for an unresponsive Region for HangLimit in total.
-	t.waiting = stopwatch{left: s.HangLimit, expire: stopCommand}
+	if f.Kind == SilentRegion {
+		t.watchdog = watchdog{
+			waitLimit: s.HangLimit,
+			total:     s.HangLimitIsTotal,
+			runLimit:  s.timeout + s.HangLimit,
+			stop:      stopCommand,
+		}
+	}
 	if err := t.server.begin(ctx, t.recording); err != nil {
 		return err
 	}
@@ -72,7 +81,7 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 		if f.Kind == LastingError || f.Kind == Outage { // the SDK's backoff would only cost time
 			env = append(env, "AWS_MAX_ATTEMPTS=1")
 		}
-		return command.Run(commandCtx, s.Command, env, s.limit(f))
+		return t.execute(commandCtx, env, s.limit(f))
 	}
 	var raced bool // both instances called KMS
 	var runErr error
@@ -92,8 +101,8 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(runErr, context.Canceled): // t.waiting has stopped the command
-		t.waited = s.HangLimit
+	case errors.Is(runErr, context.Canceled): // the watchdog has stopped the command
+		t.stoppedBy = context.Cause(commandCtx)
 	case runErr != nil:
 		return &inconclusive{reason: "the command cannot start: " + runErr.Error()}
 	case raced || cutOffUncalledRegion: // the server counts only the hits on single requests
@@ -104,9 +113,50 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 	return nil
 }
 
+// execute runs the command or, if it is a service, starts it anew and runs its load.
+func (t *trial) execute(ctx context.Context, env []string, limit time.Duration) (Exit, error) {
+	s := t.search
+	if s.Load == "" {
+		return command.Run(ctx, s.Command, env, limit)
+	}
+	service := command.Service{
+		Argv:        s.Command,
+		Env:         env,
+		Load:        s.Load,
+		Marker:      t.dirVariable(),
+		PortTimeout: command.ListenTimeout,
+	}
+	if s.listens { // a fault may slow the start-up, which must not fail the load
+		service.PortTimeout = limit
+	}
+	var hint *time.Timer
+	service.BeforeLoad = func(listens bool) {
+		t.server.beginLoad()
+		s.listens = s.listens || listens
+		if s.loaded {
+			return
+		}
+		s.loaded = true
+		if !listens {
+			s.Progress("found no open port of the service within %v; starting the load", command.ListenTimeout)
+		}
+		hint = time.AfterFunc(longLoad, func() {
+			s.Progress("the load or the service's shutdown is still running after %v; "+
+				"each run repeats both, so let the load end after a few requests", longLoad)
+		})
+	}
+	exit, err := service.Run(ctx, limit)
+	if hint != nil {
+		hint.Stop()
+	}
+	return exit, err
+}
+
+func (t *trial) dirVariable() string { return "MERIDIAN_EXPLORE_DIR=" + t.dir }
+
 func (t *trial) environment(endpoint string) []string {
 	env := command.Environment(t.search.Env, endpoint, t.server.regions()[0])
-	return append(env, "MERIDIAN_EXPLORE_DIR="+t.dir, "MERIDIAN_EXPLORE_URL="+endpoint+explorePath)
+	return append(env, t.dirVariable(), "MERIDIAN_EXPLORE_URL="+endpoint+explorePath)
 }
 
 // shell executes a shell command without faults.
@@ -116,7 +166,7 @@ func (t *trial) shell(ctx context.Context, script string) (Exit, error) {
 
 // runAgain executes the command again without faults.
 func (t *trial) runAgain(ctx context.Context) error {
-	exit, err := command.Run(ctx, t.search.Command, t.environment(t.server.url()), t.search.timeout)
+	exit, err := t.execute(ctx, t.environment(t.server.url()), t.search.timeout)
 	t.rerun = &exit
 	return err
 }

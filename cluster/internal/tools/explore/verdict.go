@@ -1,9 +1,9 @@
 package explore
 
 import (
+	"errors"
 	"fmt"
 	"slices"
-	"time"
 )
 
 // Verdict classifies the outcome of a run.
@@ -20,10 +20,11 @@ const (
 	GaveUp     Verdict = "gave-up"     // the command failed at a lasting fault and did no harm
 	Passed     Verdict = "passed"
 	NotReached Verdict = "not-reached" // the fault could not be injected
+	Unfinished Verdict = "unfinished"  // the command was still failing over from a silent Region at Options.Timeout
 )
 
 func verdicts() []Verdict {
-	return []Verdict{RerunFails, WrongState, Hang, Failure, Leak, Note, GaveUp, Passed, NotReached}
+	return []Verdict{RerunFails, WrongState, Hang, Failure, Leak, Note, GaveUp, Passed, NotReached, Unfinished}
 }
 
 // rank is 0 for the worst verdict, and -1 for an unknown one.
@@ -31,15 +32,17 @@ func (v Verdict) rank() int { return slices.Index(verdicts(), v) }
 
 func (v Verdict) isFinding() bool { return v.rank() >= 0 && v.rank() < Note.rank() }
 
+func (v Verdict) isInconclusive() bool { return v == NotReached || v == Unfinished }
+
 // An observation is everything that one run produced.
 type observation struct {
 	*recording
 	snapshot // after the last execution of the command
 
-	exit   Exit
-	rerun  *Exit         // nil if the command was not run again
-	check  *Exit         // of Options.Check; nil if it did not run
-	waited time.Duration // set if the command was stopped for waiting this long for a silent Region
+	exit      Exit
+	rerun     *Exit // nil if the command was not run again
+	check     *Exit // of Options.Check; nil if it did not run
+	stoppedBy error // the watchdog's reason, if it has stopped the command
 }
 
 // leftKeyBehind reports whether the command failed and left a new key that no alias names, and was
@@ -53,7 +56,7 @@ func (o *observation) leftKeyBehind() bool {
 // without the fault failed too, and whether the final state equals want, that of a run without faults.
 // mustSurvive says that the command has to succeed despite the fault.
 func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, string) {
-	ended := "The command " + o.exit.String()
+	ended := fmt.Sprintf("The %s %s", o.exit.Subject(), o.exit)
 	switch {
 	case o.obstacle != nil:
 		return NotReached, fmt.Sprintf("The fault could not be injected: %v", o.obstacle)
@@ -63,10 +66,8 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 		return Passed, o.ruledOut
 	case o.hits == 0:
 		return NotReached, "No request matched the fault."
-	case o.waited > 0: // it was stopped while it waited for an unresponsive Region
-		return Hang, fmt.Sprintf("The command was still waiting for %s after %v in total.", o.fault.Region, o.waited)
 	case o.exit.TimedOut:
-		return Hang, ended + "."
+		return classifyTimeout(o, ended)
 	case o.rerun != nil && !o.rerun.OK():
 		return RerunFails, fmt.Sprintf("%s. A rerun without the fault %s.", ended, o.rerun)
 	}
@@ -81,14 +82,28 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 	if verdict == Passed {
 		return Passed, ""
 	}
-	return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
+	return verdict, fmt.Sprintf("The %s succeeded, but %s.", o.exit.Subject(), problem)
+}
+
+// classifyTimeout returns the verdict on a command that had to be stopped. ended says so.
+func classifyTimeout(o *observation, ended string) (Verdict, string) {
+	w, region := &o.watchdog, o.fault.Region
+	switch waited := errors.Is(o.stoppedBy, errWaited); {
+	case waited && w.total:
+		return Hang, fmt.Sprintf("The command was still waiting for %s after %v in total.", region, w.waitLimit)
+	case waited:
+		return Hang, fmt.Sprintf("A call was still waiting for %s after %v, with its retries.", region, w.waitLimit)
+	case o.stoppedBy == nil && w.progressed:
+		return Unfinished, ended + ", but calls were failing over. Make fewer calls, or raise --timeout."
+	}
+	return Hang, ended + "."
 }
 
 // classifyFailure returns the verdict on the harm that a failed command did, and a sentence that justifies it.
 // If the command was rerun without the fault, that succeeded, and the final state must equal want. A command
 // that did no harm has only given up.
 func classifyFailure(o *observation, want *expectation) (Verdict, string) {
-	ended := "The command " + o.exit.String()
+	ended := fmt.Sprintf("The %s %s", o.exit.Subject(), o.exit)
 	if o.leftKeyBehind() { // only a Note: without a rerun, it is unknown whether the command would reuse the key
 		return Note, fmt.Sprintf("%s, and left a %s without an alias.", ended, o.unaliased[0])
 	}

@@ -1,0 +1,212 @@
+package explore
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+)
+
+const (
+	// maxAddedOutages limits the runs that are added for each form of outage, as for a loop over many keys.
+	maxAddedOutages = 10
+	// shownUses limits each list of operations and keys in a text.
+	shownUses = 20
+)
+
+// A Coverage says what it shows that the command has survived the loss of a Region.
+type Coverage struct {
+	Region   string   `json:"region"`
+	Tried    []string `json:"tried"` // forms of outage
+	NotTried []string `json:"notTried"`
+	Met      []Use    `json:"met"` // by each form that was tried
+	NotMet   []Use    `json:"notMet"`
+}
+
+// A Use is an operation with a key.
+type Use struct {
+	Operation string `json:"operation"`
+	Key       string `json:"key,omitempty"` // key ID or alias name; empty if there is none, or it varies between runs
+	// Unserved is set if, in some run, no other Region has served the call. It may be a probe, be served from a
+	// cache, or be lost unnoticed.
+	Unserved bool `json:"unserved,omitempty"`
+}
+
+func (u Use) String() string {
+	text := strings.TrimSpace(u.Operation + " " + u.Key)
+	if u.Unserved {
+		text += " (no other Region served it)"
+	}
+	return text
+}
+
+// A useSite is a Use at one place in the command's code, as far as the server can tell.
+type useSite struct {
+	Use
+	fields    string
+	underLoad bool
+}
+
+// An outageLog collects the results of the outages that the command must survive.
+type outageLog struct {
+	baseline []Call
+	stable   map[string]bool // the keys and aliases of another run without faults
+	forms    []*outageForm
+}
+
+// An outageForm holds the results of the outages that differ only in the call at which they begin.
+type outageForm struct {
+	Fault         // without Skip
+	failed   bool // a run has not passed
+	skips    map[int]bool
+	met      map[useSite]bool
+	unserved map[Use]bool
+}
+
+func newOutageLog(baseline, other []Call) outageLog {
+	l := outageLog{baseline: baseline, stable: map[string]bool{}}
+	for _, c := range other {
+		l.stable[c.resource()] = true
+	}
+	return l
+}
+
+func (l *outageLog) siteOf(c Call) useSite {
+	site := useSite{Use: Use{Operation: c.Operation}, fields: strings.Join(c.fields, ","), underLoad: c.underLoad}
+	if l.stable[c.resource()] {
+		site.Key = c.resource()
+	}
+	return site
+}
+
+// form returns the results of a fault without Skip, or nil if it was not tried.
+func (l *outageLog) form(f Fault) *outageForm {
+	for _, form := range l.forms {
+		if form.Fault == f {
+			return form
+		}
+	}
+	return nil
+}
+
+func (l *outageLog) add(r *Run, calls []Call) {
+	f := r.Fault
+	f.Skip = 0
+	form := l.form(f)
+	if form == nil {
+		form = &outageForm{Fault: f, skips: map[int]bool{}, met: map[useSite]bool{}, unserved: map[Use]bool{}}
+		l.forms = append(l.forms, form)
+	}
+	form.skips[r.Fault.Skip] = true
+	form.failed = form.failed || (r.Verdict != Passed && r.Verdict != Note)
+	served := lastElsewhere(calls, f.Region, Call.succeeded)
+	for _, c := range calls {
+		if c.Faulted {
+			site := l.siteOf(c)
+			form.met[site] = true
+			form.unserved[site.Use] = form.unserved[site.Use] || served(c) < 0
+		}
+	}
+}
+
+// unmet yields an outage for each call of the baseline whose site that form of outage has not met. It considers the
+// runs that are added meanwhile, and leaves a form once it has failed.
+func (l *outageLog) unmet(yield func(candidate) bool) {
+	for _, form := range l.forms {
+		tried := map[useSite]bool{}
+		f := form.Fault
+		for i, c := range l.baseline {
+			if c.Region != f.Region {
+				continue
+			}
+			site := l.siteOf(c)
+			open := !form.met[site] && !tried[site] && !form.skips[f.Skip] && c.Injected == ""
+			if open && !form.failed && len(tried) < maxAddedOutages {
+				tried[site] = true
+				if !yield(candidate{Fault: f, call: i}) {
+					return
+				}
+			}
+			f.Skip++
+		}
+	}
+}
+
+// coverage returns a Coverage for each Region whose outages have all passed.
+func (l *outageLog) coverage() (list []Coverage) {
+	for _, form := range l.forms {
+		forms := filter(l.forms, func(f *outageForm) bool { return f.Region == form.Region })
+		if form == forms[0] && !slices.ContainsFunc(forms, func(f *outageForm) bool { return f.failed }) {
+			list = append(list, l.coverageOf(form.Region, forms))
+		}
+	}
+	return list
+}
+
+func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
+	c := Coverage{Region: region, Met: []Use{}, NotMet: []Use{}}
+	for _, f := range forms {
+		c.Tried = append(c.Tried, formName(f.Fault))
+	}
+	for _, f := range []Fault{{Kind: Outage}, {Kind: Outage, Mode: rules.ModeRefuse}, {Kind: SilentRegion}} {
+		if !slices.Contains(c.Tried, formName(f)) {
+			c.NotTried = append(c.NotTried, formName(f))
+		}
+	}
+	c.NotTried = append(c.NotTried, "refused connections", "DNS failures") // all Regions share one endpoint
+
+	var uses []Use
+	missed := map[Use]bool{}
+	for _, call := range filter(l.baseline, func(call Call) bool { return call.Region == region }) {
+		site := l.siteOf(call)
+		earlier, listed := missed[site.Use]
+		if !listed {
+			uses = append(uses, site.Use)
+		}
+		missed[site.Use] = earlier || slices.ContainsFunc(forms, func(f *outageForm) bool { return !f.met[site] })
+	}
+	for _, u := range uses {
+		if missed[u] {
+			c.NotMet = append(c.NotMet, u)
+			continue
+		}
+		u.Unserved = slices.ContainsFunc(forms, func(f *outageForm) bool { return f.unserved[u] })
+		c.Met = append(c.Met, u)
+	}
+	return c
+}
+
+// formName describes what a client sees during a regional fault.
+func formName(f Fault) string {
+	switch {
+	case f.Kind == SilentRegion:
+		return "silence"
+	case f.Mode == rules.ModeRefuse:
+		return "closed connections"
+	}
+	return "errors"
+}
+
+func (c Coverage) fields() []field {
+	fields := []field{{Label: "Met by", Lines: useLines(c.Met)}}
+	if len(c.NotMet) > 0 {
+		fields = append(fields, field{Label: "Not met", Lines: useLines(c.NotMet)})
+	}
+	return append(fields,
+		field{Label: "Tried", Lines: []string{strings.Join(c.Tried, ", ")}},
+		field{Label: "Not tried", Lines: []string{strings.Join(c.NotTried, ", ")}})
+}
+
+func useLines(uses []Use) (lines []string) {
+	if len(uses) == 0 {
+		return []string{"no call"}
+	}
+	for _, u := range uses[:min(len(uses), shownUses)] {
+		lines = append(lines, u.String())
+	}
+	if len(uses) > shownUses {
+		lines = append(lines, fmt.Sprintf("(%d more)", len(uses)-shownUses))
+	}
+	return lines
+}

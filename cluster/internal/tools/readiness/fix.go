@@ -215,7 +215,7 @@ func (d *diagnosis) replicateFix() string {
 // grantFix copies a grant to the replica. Its name and retiring principal let its owner find and retire it.
 func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
 	if d.namesLostResource(g) {
-		return "create the resource in " + d.ReadyIn + " with a grant of its own: this one names a resource in " + d.Region
+		return "this grant names a lost resource: create one in " + d.ReadyIn + " with a grant of its own"
 	}
 	args := append([]string{"--key-id", d.key.ID}, grantArgs(g)...)
 	if text(g.Name) != "" {

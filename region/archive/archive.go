@@ -50,8 +50,8 @@ func nameOf(prev, last eventlog.Link) string {
 	return fmt.Sprintf(nameFormat, prev.Seq+1, last.Seq, prev.Chain[:8], last.Chain[:8])
 }
 
-// Put stores a segment of the event log. It is idempotent: an existing file with the same name has
-// the same content.
+// Put stores a segment of the event log. It is idempotent: if the file exists, Put verifies it
+// instead, because the nodes delete the records afterwards.
 func (a *Archive) Put(ctx context.Context, s keystore.Segment) error {
 	r, w := io.Pipe()
 	go func() {
@@ -61,8 +61,26 @@ func (a *Archive) Put(ctx context.Context, s keystore.Segment) error {
 	}()
 	err := a.place.Put(ctx, nameOf(s.Behind, s.Last), r)
 	r.Close()
-	if err != nil && !errors.Is(err, fs.ErrExist) {
+	if errors.Is(err, fs.ErrExist) {
+		err = a.verify(ctx, s)
+	}
+	if err != nil {
 		return fmt.Errorf("archive records %d to %d in %s: %w", s.Behind.Seq+1, s.Last.Seq, a, err)
+	}
+	return nil
+}
+
+// verify returns an error unless the file with the name of s holds its records.
+func (a *Archive) verify(ctx context.Context, s keystore.Segment) error {
+	name, chain := nameOf(s.Behind, s.Last), s.Behind.Chain
+	for e, err := range a.read(ctx, name) {
+		if err != nil {
+			return fmt.Errorf("%s exists, but cannot be read: %w; if it is damaged, move it aside", name, err)
+		}
+		chain = keystore.ChainNext(chain, e.Record)
+	}
+	if chain != s.Last.Chain {
+		return fmt.Errorf("%s exists, but holds other records: move it aside", name)
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"bytes"
+	"compress/gzip"
 	"errors"
 	"io/fs"
 	"strings"
@@ -116,5 +118,31 @@ func TestDivergentHistoriesShareArchive(t *testing.T) {
 	}
 	if n, err := one.countHistory(a, one.Meta().Archived.Seq); err != nil || n == 0 {
 		t.Errorf("reading the remaining files: %d records, %v", n, err)
+	}
+}
+
+func TestPutVerifiesExistingFile(t *testing.T) {
+	r := open(t)
+	r.add("counter", 40)
+	v := r.View()
+	defer v.Close()
+	segment, _ := v.OldestSegment(400)
+	shorter, _ := v.OldestSegment(200)
+	var other bytes.Buffer
+	out := gzip.NewWriter(&other)
+	if _, err := shorter.WriteTo(out); errors.Join(err, out.Close()) != nil {
+		t.Fatal("cannot write the segment")
+	}
+	for want, existing := range map[string][]byte{"cannot be read": other.Bytes()[:20], "other records": other.Bytes()} {
+		a, err := Open(t.Context(), t.TempDir(), "us-east-1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := a.place.Put(t.Context(), nameOf(segment.Behind, segment.Last), bytes.NewReader(existing)); err != nil {
+			t.Fatal(err)
+		}
+		if err := a.Put(t.Context(), segment); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }

@@ -23,11 +23,9 @@ const lockGrace = time.Second
 // No node of d may run in this process: closing any descriptor of a file releases the process's
 // POSIX locks on it.
 func CheckUnlocked(d layout.Dir) error {
-	nodes, _ := fs.Glob(os.DirFS(string(d)), "*/*/node.json") // fails only on a malformed pattern
-	inUse := func(nodeFile string) bool {
-		return locked(filepath.Join(d.Node(filepath.Dir(nodeFile)).State(), "LOCK"))
-	}
-	if process.Poll(lockGrace, func() bool { return !slices.ContainsFunc(nodes, inUse) }) {
+	locks, _ := fs.Glob(os.DirFS(string(d)), "*/*/state/*/LOCK") // fails only on a malformed pattern
+	inUse := func(lock string) bool { return locked(filepath.Join(string(d), lock)) }
+	if process.Poll(lockGrace, func() bool { return !slices.ContainsFunc(locks, inUse) }) {
 		return nil
 	}
 	return fmt.Errorf("another process uses %s, perhaps in another container; nothing was changed. "+

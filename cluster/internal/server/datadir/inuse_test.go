@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
-
+	"github.com/meridian-kms/meridian/eventlog/logtest"
+	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -18,7 +18,9 @@ import (
 func TestCheckUnlocked(t *testing.T) {
 	const variable = "TEST_OPEN_STORE"
 	if path := os.Getenv(variable); path != "" {
-		db, err := pebble.Open(path, nil)
+		db, err := keystore.Open(keystore.Config{
+			Dir: path, ClusterID: "c", Region: "r", Domain: logtest.Counters{}, Fatal: func(err error) { panic(err) },
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,11 +2,11 @@ package membership
 
 import (
 	"cmp"
-	"fmt"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"

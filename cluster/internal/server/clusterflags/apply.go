@@ -22,6 +22,13 @@ func (o *Flags) checkPlan(planned *cluster.Cluster) error {
 	if err := o.checkRegions(planned.File.Names()); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
+	// Once a new Region has started, it may hold keys, and so must stay even if seeding then fails.
+	addsRegions := slices.ContainsFunc(planned.File.Regions, func(r layout.Region) bool { return !r.Bootstrapped })
+	if o.Seeds != nil && addsRegions && !planned.File.Ephemeral {
+		if err := o.Seeds.Check(); err != nil {
+			return fmt.Errorf("seed: %w", err)
+		}
+	}
 	if o.Identity == nil {
 		if err := checkUsableCredentials(planned); err != nil {
 			return err

@@ -196,3 +196,31 @@ func TestFinish(t *testing.T) {
 			"recording into "+filepath.Join(work, "run.jsonl")+"; stop with `meridian record stop`")
 	})
 }
+
+func TestRejectedSeedFileAddsNoRegion(t *testing.T) {
+	enterWorkDir(t)
+	mustUp(t, "")
+	before := storedFiles(t)
+	upWith := func(settings string) error {
+		text := "keys: [{keyId: mrk-0123456789abcdef0123456789abcdef, " + settings + "}]"
+		must(t, os.WriteFile("new.yaml", []byte(text), 0o600))
+		_, _, err := up(t, "--regions us-west-2 --seed-file new.yaml")
+		return err
+	}
+	const grant = `grants: [{granteePrincipal: "arn:aws:iam::000000000000:role/app", operations: [Decrypt]}]`
+	for _, settings := range []string{
+		`policy: "{}"`,
+		`replicas: [{region: us-west-2, policy: "{}"}]`,
+		`tags: {"aws:reserved": x}`,
+		`aliases: [alias/aws/s3]`,
+		`origin: EXTERNAL, rotationPeriodInDays: 90`,
+		`keySpec: HMAC_256, keyUsage: GENERATE_VERIFY_MAC, rotationPeriodInDays: 90`,
+		`keySpec: HMAC_256, keyUsage: GENERATE_VERIFY_MAC, ` + grant,
+	} {
+		err := upWith(settings)
+		if err == nil || !strings.Contains(err.Error(), "line 1") || !maps.Equal(before, storedFiles(t)) {
+			t.Fatalf("%s changed the data directory, or names no line: %v", settings, err)
+		}
+	}
+	must(t, upWith("aliases: [alias/a], rotationPeriodInDays: 90, replicas: [{region: us-west-2, "+grant+"}]"))
+}

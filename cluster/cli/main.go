@@ -28,6 +28,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/replication/trace"
@@ -115,7 +116,7 @@ func (a *app) main(args []string) int {
 		return exitUnknown
 	case errors.As(err, new(node.Unusable)): // a node's files are missing or corrupt
 		return node.ExitUnusable
-	case commandName(cmd) == "node" && layout.IsDiskFull(err):
+	case commandName(cmd) == "node" && (layout.IsDiskFull(err) || errors.Is(err, fileerr.ErrInaccessible)):
 		return node.ExitFatal
 	}
 	return exitFailed

@@ -5,32 +5,48 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 )
 
 // snapshotBytes is the amount of log data that triggers a snapshot. When the bbolt file is rebuilt,
 // at least this much of the log is kept for lagging followers.
 const snapshotBytes = 8 << 20
 
-// checkBolt verifies the structure of the bbolt file at path, if it exists, because bbolt misses most
-// corruption. Entry contents are checksummed on read instead.
+// checkBolt makes sure that the bbolt file at path, if it exists, can be opened for writing.
 //
 // Some corruption, in a page's overflow count or a branch page's first key, makes bbolt crash the
 // process from its own goroutine when opened for writing. That crash leaves the openingSentinel file
-// behind. If toWrite is set and that file exists, checkBolt rebuilds the database, keeping at least
-// the entries after snapshotIndex.
-func checkBolt(path string, snapshotIndex uint64, toWrite bool) (err error) {
+// behind. If that file exists, checkBolt rebuilds the database, keeping at least the entries after
+// snapshotIndex.
+func checkBolt(path string, snapshotIndex uint64) error {
+	exists, err := verifyBolt(path)
+	if err != nil || !exists {
+		return err
+	}
+	if _, err := os.Stat(openingSentinel(path)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return rebuild(path, snapshotIndex)
+}
+
+// verifyBolt verifies the structure of the bbolt file at path, because bbolt misses most corruption.
+// Entry contents are checksummed on read instead. It reports whether the database exists, which it
+// does once it has its buckets.
+func verifyBolt(path string) (exists bool, err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
-		return nil // no database yet
+		return false, nil
 	}
 	previous := debug.SetPanicOnFault(true) // a truncated file causes a memory fault in the mmap
 	defer debug.SetPanicOnFault(previous)
@@ -41,20 +57,26 @@ func checkBolt(path string, snapshotIndex uint64, toWrite bool) (err error) {
 	}()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {
-		return err
+		return false, explainTimeout(err)
 	}
-	metaErr := checkMetaPages(path, db.Info().PageSize)
-	keysErr := db.View(checkKeys)
-	if err := errors.Join(metaErr, keysErr, db.Close()); err != nil {
-		return err
+	defer db.Close() // read-only, so the error is irrelevant
+	if err := checkMetaPages(path, db.Info().PageSize); err != nil {
+		return false, err
 	}
-	if !toWrite {
-		return nil
+	err = db.View(func(tx *bbolt.Tx) error {
+		firstBucket, _ := tx.Cursor().First()
+		exists = firstBucket != nil
+		return checkKeys(tx)
+	})
+	return exists, err
+}
+
+// explainTimeout replaces bbolt's error for a locked file, which would count as damage, with its cause.
+func explainTimeout(err error) error {
+	if errors.Is(err, bolterrors.ErrTimeout) {
+		return fmt.Errorf("timeout while another process holds its lock: %w", syscall.EWOULDBLOCK)
 	}
-	if _, err := os.Stat(openingSentinel(path)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return rebuild(path, snapshotIndex)
+	return err
 }
 
 // openingSentinel returns the path of a file that exists only while bbolt opens the database.
@@ -112,8 +134,7 @@ func rebuild(path string, snapshot uint64) (err error) {
 	if err := errors.Join(copyTail(old, to, snapshot), to.Sync(), to.Close()); err != nil {
 		return err
 	}
-	const toWrite = false // only verify the copy
-	if err := checkBolt(fresh, snapshot, toWrite); err != nil {
+	if _, err := verifyBolt(fresh); err != nil {
 		return fmt.Errorf("rebuilt Raft log is corrupt, keeping the original: %w", err)
 	}
 	if err := os.Rename(fresh, path); err != nil {
@@ -123,10 +144,10 @@ func rebuild(path string, snapshot uint64) (err error) {
 }
 
 // copyTail copies what a rebuilt Raft database needs from the old one: the stable-store values (server
-// ID, term, vote and format version) and the tail of the log. snapshot is the index of the latest
+// ID, term, vote, format version and stale tail mark) and the tail of the log. snapshot is the index of the latest
 // snapshot.
 func copyTail(old, to *raftboltdb.BoltStore, snapshot uint64) error {
-	for _, key := range append(checksummedKeys(), formatKey) {
+	for _, key := range append(checksummedKeys(), formatKey, staleTailKey) {
 		value, err := old.Get(key)
 		if err == nil {
 			err = to.Set(key, value)
@@ -198,42 +219,35 @@ func openBolt(path string, o *bbolt.Options, noSync bool) (*raftboltdb.BoltStore
 	o.Timeout = time.Second
 	o.NoFreelistSync = true // otherwise every commit writes the ever-growing freelist
 	o.FreelistType = bbolt.FreelistMapType
-	return raftboltdb.New(raftboltdb.Options{Path: path, NoSync: noSync, BoltOptions: o})
+	store, err := raftboltdb.New(raftboltdb.Options{Path: path, NoSync: noSync, BoltOptions: o})
+	return store, explainTimeout(err)
 }
 
 // checkMetaPages verifies that both bbolt meta pages are valid and belong to consecutive
 // transactions. If the newer one is corrupt, bbolt silently falls back to the older one and loses
-// the last acknowledged write, so each page is opened on its own in a scratch file. A crash cannot
-// tear a meta page, because its data fits in one sector.
+// the last acknowledged write. A crash cannot tear a meta page, because its data fits in one sector.
 func checkMetaPages(path string, pageSize int) error {
 	pages, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer pages.Close()
-	scratch := path + ".head"
-	defer os.Remove(scratch)
-	var tx [2]int
+	// The metadata follows the page header. It ends with the transaction ID and an FNV-1a checksum; see Meta in
+	// bbolt's internal/common.
+	const pageHeaderBytes, metaBytes = 16, 64
+	const txOffset, checksumOffset = 48, 56
+	var tx [2]uint64
 	for i := range tx {
-		page := make([]byte, pageSize)
-		if _, err := pages.ReadAt(page, int64(i*pageSize)); err != nil {
+		meta := make([]byte, metaBytes)
+		if _, err := pages.ReadAt(meta, int64(i*pageSize+pageHeaderBytes)); err != nil {
 			return fmt.Errorf("bbolt meta page %d: %w", i, err)
 		}
-		if err := os.WriteFile(scratch, bytes.Repeat(page, len(tx)), 0o600); err != nil {
-			return err
+		sum := fnv.New64a()
+		sum.Write(meta[:checksumOffset])
+		if sum.Sum64() != binary.NativeEndian.Uint64(meta[checksumOffset:]) {
+			return fmt.Errorf("bbolt meta page %d: %w", i, errChecksum)
 		}
-		db, err := bbolt.Open(scratch, 0o600, &bbolt.Options{ReadOnly: true, PageSize: pageSize})
-		if err != nil {
-			return fmt.Errorf("bbolt meta page %d: %w", i, err)
-		}
-		err = db.View(func(t *bbolt.Tx) error {
-			tx[i] = t.ID()
-			return nil
-		})
-		err = errors.Join(err, db.Close())
-		if err != nil {
-			return fmt.Errorf("bbolt meta page %d: %w", i, err)
-		}
+		tx[i] = binary.NativeEndian.Uint64(meta[txOffset:])
 	}
 	if tx[0] != tx[1]+1 && tx[1] != tx[0]+1 {
 		return fmt.Errorf("bbolt meta pages have non-consecutive transaction IDs %d and %d", tx[0], tx[1])

@@ -29,13 +29,13 @@ func TestRebuildLog(t *testing.T) {
 	written := stat(t, long).ModTime()
 	for snapshot, from := range map[uint64]uint64{0: 1, 2: 3, entries: entries + 1 - snapshotBytes>>20, entries + 9: 0} {
 		path := filepath.Join(t.TempDir(), "raft.db")
-		if err := errors.Join(os.Link(long, path), checkBolt(path, snapshot, true)); err != nil {
+		if err := errors.Join(os.Link(long, path), checkBolt(path, snapshot)); err != nil {
 			t.Fatal(err)
 		}
 		if before, after := stat(t, long), stat(t, path); !os.SameFile(before, after) || before.ModTime() != written {
 			t.Error("a normal startup modified raft.db")
 		}
-		if err := errors.Join(os.WriteFile(openingSentinel(path), nil, 0o600), checkBolt(path, snapshot, true)); err != nil {
+		if err := errors.Join(os.WriteFile(openingSentinel(path), nil, 0o600), checkBolt(path, snapshot)); err != nil {
 			t.Fatal(err)
 		}
 		db, err := openBolt(path, &bbolt.Options{ReadOnly: true}, true)

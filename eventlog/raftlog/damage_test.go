@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/bbolt"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
@@ -39,9 +40,12 @@ func openDiskNode(t *testing.T, dir string, state vfs.FS) (n diskNode, err error
 	n.state, err = keystore.Open(keystore.Config{
 		Dir: "state", FS: state, ClusterID: "c", Region: "r", Domain: logtest.Counters{},
 		Fatal: func(err error) { panic(err) }, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
+		Precheck: func(sm eventlog.StateMachine) error {
+			return raftlog.Inspect(raftlog.Config{Dir: dir, ID: "n1", Bootstrap: members(1), StateMachine: sm})
+		},
 	})
 	if err != nil {
-		t.Fatal(err)
+		return n, err
 	}
 	n.log, err = raftlog.Open(raftlog.Config{
 		Dir: dir, ID: "n1", Addr: "n1", Transport: logtest.NewNetwork(nil).Transport("n1"), StateMachine: n.state, Bootstrap: members(1),
@@ -79,7 +83,7 @@ func (n diskNode) close(t *testing.T) {
 
 // TestDamage corrupts a random file in the Raft directory by flipping a bit, overwriting a byte,
 // zeroing a page or truncating it. The node must either fail to start with a one-line error or
-// recover its full state.
+// recover its full state, at each of three starts.
 func TestDamage(t *testing.T) {
 	sizetest.Slow(t)
 	dir, state := t.TempDir(), vfs.NewMem()
@@ -119,6 +123,16 @@ func TestDamage(t *testing.T) {
 			copyTree(t, state, kept, "state")
 		}
 		n, err := openDiskNode(t, copied, kept)
+		for start := 2; start <= 3; start++ {
+			firstErr := err
+			if err == nil {
+				n.close(t)
+			}
+			n, err = openDiskNode(t, copied, kept)
+			if (err == nil) != (firstErr == nil) {
+				t.Errorf("seed %d: %s, %s: start %d: %v; before: %v", seed, name, what, start, err, firstErr)
+			}
+		}
 		if err != nil {
 			rejected[filepath.Base(name)]++
 			if text := err.Error(); strings.Contains(text, "\n") || text == "" {

@@ -30,8 +30,8 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create Raft log: %w", err)
 	}
-	const readOnly, noSync = false, false
-	bolt, files, err := openFiles(dir, readOnly, noSync, nil)
+	const noSync = false
+	bolt, files, err := openFiles(dir, noSync, nil)
 	if err != nil {
 		return fmt.Errorf("create Raft log: %w", err)
 	}
@@ -76,91 +76,4 @@ func writeInitialSnapshot(files raft.SnapshotStore, at eventlog.Position, f Init
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
-}
-
-// Replay applies the entire Raft log of a stopped node to sm, including entries not known to be
-// committed. It does not modify the log. Disaster recovery uses the most up-to-date log, as a Raft
-// election would.
-func Replay(dir string, sm eventlog.StateMachine) (err error) {
-	defer func() { // bbolt panics on a corrupt page
-		if p := recover(); p != nil {
-			err = fmt.Errorf("replay log: panic: %v", p)
-		}
-	}()
-	const readOnly, noSync = true, false
-	bolt, files, err := openFiles(dir, readOnly, noSync, nil)
-	if err != nil {
-		return fmt.Errorf("replay log: %w", err)
-	}
-	defer bolt.Close() // read-only, so the error is irrelevant
-
-	g := &guard{logs: bolt, stable: bolt, fatal: func(error) {}} // verifies checksums on read
-	format, err := g.format()
-	if err != nil {
-		return fmt.Errorf("replay log: format: %w", err)
-	}
-	logs := raft.LogStore(g)
-	if format < Format { // an unmigrated format 1 log has no checksums
-		logs = bolt
-	}
-	snapshots := snapshotStore{SnapshotStore: files, sm: sm, guard: g, progress: new(applyProgress)}
-	s := &stores{guard: g, log: logs, snapshots: snapshots}
-	return s.replay(sm)
-}
-
-// Replay applies every entry of this open Raft log to sm, like the package-level [Replay]. sm must
-// be a copy of the state machine that the log drives.
-func (l *Log) Replay(sm eventlog.StateMachine) error {
-	if !l.calls.enter() {
-		return eventlog.ErrClosed
-	}
-	defer l.calls.leave()
-	return l.stores.replay(sm)
-}
-
-// replay brings sm up to the latest snapshot, and applies the entries that continue that snapshot.
-func (s *stores) replay(sm eventlog.StateMachine) error {
-	snapshot, err := s.restore(sm)
-	if err != nil {
-		return fmt.Errorf("replay log: %w", err)
-	}
-	last, err := s.log.LastIndex()
-	if err != nil {
-		return fmt.Errorf("replay log: %w", err)
-	}
-	// The snapshot's index also counts entries that never reach the state machine, and the log may lack those.
-	sm.Apply([]eventlog.Entry{{Index: snapshot.Index, Term: snapshot.Term}})
-	stale, err := s.hasStaleTail(&snapshot)
-	if err != nil {
-		return fmt.Errorf("replay log: %w", err)
-	}
-	if stale {
-		return nil
-	}
-	for at := sm.Applied().Index + 1; at <= last; {
-		entries, err := readEntries(s.log, at, min(at+maxAppendEntries-1, last))
-		if err != nil {
-			return fmt.Errorf("replay log: %w", err)
-		}
-		sm.Apply(entries) // results are ignored: every node rejects the same stale records
-		at += uint64(len(entries))
-	}
-	return nil
-}
-
-// readEntries reads the Raft entries from first to last, inclusive, in the state machine's format.
-func readEntries(logs raft.LogStore, first, last uint64) ([]eventlog.Entry, error) {
-	var entries []eventlog.Entry
-	for i := first; i <= last; i++ {
-		var l raft.Log
-		if err := logs.GetLog(i, &l); err != nil {
-			return nil, fmt.Errorf("entry %d: %w", i, err)
-		}
-		e := eventlog.Entry{Index: l.Index, Term: l.Term}
-		if l.Type == raft.LogCommand && len(l.Data) > 0 {
-			e.Data = l.Data
-		}
-		entries = append(entries, e)
-	}
-	return entries, nil
 }

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,4 +123,17 @@ func (l *Log) Stats() Stats {
 		}
 	}
 	return s
+}
+
+// Last returns the Raft index and term at which this node's log ends, whether or not that entry is committed.
+func (l *Log) Last() (index, term uint64) {
+	stats := l.raft.Stats() // the only source of the term that does not wait for the disk
+	number := func(key string) uint64 {
+		n, _ := strconv.ParseUint(stats[key], 10, 64)
+		return n
+	}
+	if number("last_snapshot_index") > number("last_log_index") {
+		return number("last_snapshot_index"), number("last_snapshot_term")
+	}
+	return number("last_log_index"), number("last_log_term")
 }

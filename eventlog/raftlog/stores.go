@@ -42,7 +42,7 @@ func openStores(cfg *Config) (*stores, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create Raft directory: %w", err)
 	}
-	bolt, files, err := openFiles(cfg.Dir, false, cfg.NoSync, cfg.Logger)
+	bolt, files, err := openFiles(cfg.Dir, cfg.NoSync, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +56,8 @@ func openStores(cfg *Config) (*stores, error) {
 var errClosed = errors.New("the log is closed")
 
 // openFiles checks and opens the bbolt database and the snapshot store in a node's Raft directory.
-// Unless readOnly is set, it also removes partly written snapshots.
-func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb.BoltStore, raft.SnapshotStore, error) {
+// It also removes partly written snapshots.
+func openFiles(dir string, noSync bool, log *slog.Logger) (*raftboltdb.BoltStore, raft.SnapshotStore, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, keptSnapshots, Logger(log))
 	if err != nil {
 		return nil, nil, fmt.Errorf("open snapshots: %w", err)
@@ -71,23 +71,18 @@ func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb
 		newest = snapshots[0].Index
 	}
 	path := filepath.Join(dir, "raft.db")
-	if err := checkBolt(path, newest, !readOnly); err != nil {
-		return nil, nil, fmt.Errorf("raft.db is damaged: %w", err)
+	if err := checkBolt(path, newest); err != nil {
+		return nil, nil, fmt.Errorf("raft.db: %w", err)
 	}
-	if !readOnly {
-		// Opening a corrupt database for writing can crash the process. This file then stays behind,
-		// and makes checkBolt rebuild the database at the next start.
-		if err := os.WriteFile(openingSentinel(path), nil, 0o600); err != nil {
-			return nil, nil, err
-		}
-		defer os.Remove(openingSentinel(path))
+	// Opening a corrupt database for writing can crash the process. This file then stays behind,
+	// and makes checkBolt rebuild the database at the next start.
+	if err := os.WriteFile(openingSentinel(path), nil, 0o600); err != nil {
+		return nil, nil, err
 	}
-	bolt, err := openBolt(path, &bbolt.Options{ReadOnly: readOnly}, noSync)
+	defer os.Remove(openingSentinel(path))
+	bolt, err := openBolt(path, new(bbolt.Options), noSync)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open raft.db: %w", err)
-	}
-	if readOnly {
-		return bolt, files, nil
 	}
 	snapshotDir := filepath.Join(dir, "snapshots")
 	if err := removePartialSnapshots(snapshotDir); err != nil {
@@ -190,29 +185,15 @@ func (s *stores) prepare(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	exists, err := raft.HasExistingState(s.log, s.guard, s.snapshots)
+	exists, err := s.check(cfg, hasFormat)
 	if err != nil {
 		return err
 	}
-	switch {
-	case exists && !hasFormat: // the database, with the node's vote, is gone; only snapshot files remain
-		return fmt.Errorf("%w: its format version is missing", ErrLostDisk)
-	case exists:
-		if err := s.checkIdentity(cfg); err != nil {
-			return err
-		}
+	if exists {
 		// Finish an interrupted bootstrap. Raft writes the term and then the first entry, and will not
 		// bootstrap once it sees a term, so hide the term behind an empty stable store. This does
 		// nothing if an entry or a snapshot exists.
 		return s.bootstrap(cfg, raft.NewInmemStore())
-	}
-	// The log is empty, which is legitimate only on a new node: one that founds or joins a group, and has
-	// applied nothing.
-	if len(cfg.Bootstrap) == 0 && !cfg.Join {
-		return fmt.Errorf("%w: it is empty, but the Region was already bootstrapped", ErrLostDisk)
-	}
-	if at := cfg.StateMachine.Applied(); at.Index > 0 {
-		return fmt.Errorf("%w: it is empty, but the state is at entry %d", ErrLostDisk, at.Index)
 	}
 	if err := s.guard.Set(serverKey, []byte(cfg.ID)); err != nil {
 		return err
@@ -221,6 +202,29 @@ func (s *stores) prepare(cfg *Config) error {
 		return err
 	}
 	return s.bootstrap(cfg, s.guard)
+}
+
+// check reports whether the node has a log. It returns an error if that is another server's, or if the node
+// should have one but does not.
+func (s *stores) check(cfg *Config, hasFormat bool) (exists bool, err error) {
+	exists, err = raft.HasExistingState(s.log, s.guard, s.snapshots)
+	switch {
+	case err != nil:
+		return false, err
+	case exists && !hasFormat: // the database, with the node's vote, is gone; only snapshot files remain
+		return false, fmt.Errorf("%w: its format version is missing", ErrLostDisk)
+	case exists:
+		return true, s.checkIdentity(cfg)
+	}
+	// The log is empty, which is legitimate only on a new node: one that founds or joins a group, and has
+	// applied nothing.
+	if len(cfg.Bootstrap) == 0 && !cfg.Join {
+		return false, fmt.Errorf("%w: it is empty, but the Region was already bootstrapped", ErrLostDisk)
+	}
+	if at := cfg.StateMachine.Applied(); at.Index > 0 {
+		return false, fmt.Errorf("%w: it is empty, but the state is at entry %d", ErrLostDisk, at.Index)
+	}
+	return false, nil
 }
 
 // bootstrap writes the initial Raft configuration. It does nothing if a log entry or a snapshot
@@ -261,15 +265,22 @@ func (s *stores) restore(sm eventlog.StateMachine) (snapshot raft.SnapshotMeta, 
 	}
 	if len(list) > 0 {
 		snapshot = *list[0]
-		meta, r, err := s.snapshots.openStored(list[0].ID)
-		if err != nil {
-			return snapshot, fmt.Errorf("open snapshot %s: %w", snapshot.ID, err)
-		}
-		if err := errors.Join(sm.Restore(r), r.Close()); err != nil {
-			return snapshot, fmt.Errorf("snapshot %s: %w", meta.ID, err)
+		if err := s.restoreSnapshot(sm, snapshot.ID); err != nil {
+			return snapshot, err
 		}
 	}
 	return snapshot, s.checkCoverage(sm.Applied().Index, snapshot.Index)
+}
+
+func (s *stores) restoreSnapshot(sm eventlog.StateMachine, id string) error {
+	_, r, err := s.snapshots.openStored(id)
+	if err != nil {
+		return fmt.Errorf("open snapshot %s: %w", id, err)
+	}
+	if err := errors.Join(sm.Restore(r), r.Close()); err != nil {
+		return fmt.Errorf("snapshot %s: %w", id, err)
+	}
+	return nil
 }
 
 // checkCoverage returns ErrLostDisk if there is a gap between the snapshot and the log, or if the

@@ -32,7 +32,8 @@ func readSecretFile(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if mode := info.Mode(); !mode.IsRegular() || mode.Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("%s has mode %v; it must be a regular file of mode 0600", path, mode)
+		return nil, fmt.Errorf("%w: %s has mode %v; it must be a regular file of mode 0600",
+			fs.ErrPermission, path, mode)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err != nil {

@@ -90,6 +90,9 @@ type Status struct {
 	// that hold no record, such as the no-op of a new leader.
 	CommitIndex  uint64 `json:"commitIndex,omitempty"`
 	AppliedIndex uint64 `json:"appliedIndex,omitempty"`
+	// LastIndex and LastTerm are the end of the node's Raft log, from which a recovery would continue.
+	LastIndex uint64 `json:"lastIndex,omitempty"`
+	LastTerm  uint64 `json:"lastTerm,omitempty"`
 	// RecentElections counts the new Raft terms that the node has seen in the last minute.
 	RecentElections int `json:"recentElections,omitempty"`
 	// Undestroyed is set by the leader while crypto-shredding of deleted key material is

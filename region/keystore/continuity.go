@@ -9,7 +9,7 @@ import (
 )
 
 // walBytes returns the total size of a database's write-ahead log files, including data already
-// flushed to tables. It must be called before pebble.Open, which discards those files.
+// flushed to tables.
 func (d stateDir) walBytes(name string) (bytes uint64, err error) {
 	files, err := d.fs.List(d.path(name))
 	if err != nil {
@@ -64,7 +64,24 @@ func (g *generation) checkContinuity(m Meta, depth uint64) error {
 		return nil
 	}
 	// The whole event log was read, so its oldest record must follow the archive or start the chain.
-	return m.start().checkNext(next, m)
+	if err := m.start().checkNext(next, m); err != nil || m.Archived.Seq == 0 {
+		return err
+	}
+	// The WAL may have archived the records of the gap. Then only the other rows show it.
+	if d := (reader{g.db, panicOnRead}).digest(); d != m.Digest {
+		return fmt.Errorf("state is damaged: rows have digest %s, but the metadata has %s", d, m.Digest)
+	}
+	return nil
+}
+
+// digest recomputes the state digest from the rows.
+func (r reader) digest() (d Digest) {
+	for _, prefix := range []byte(digested) {
+		for key, value := range r.Scan([]byte{prefix, '/'}, nil) {
+			d.Add(key, value)
+		}
+	}
+	return d
 }
 
 // checkNext verifies that next directly follows e in the hash chain. If next.Seq is past the last

@@ -13,12 +13,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestDamage corrupts, truncates or deletes a random file of the store: an SSTable, the write-ahead
 // log, MANIFEST, OPTIONS, a marker or CURRENT. The store must either fail with a one-line error or
-// hold exactly the state after some log entry, from which Raft can catch it up.
+// hold exactly the state after some log entry, from which Raft can catch it up. Every start must have the
+// same outcome, and one that fails must change no file.
 func TestDamage(t *testing.T) {
 	sizetest.Slow(t)
 	seeds := sizetest.Budget(t, 130)
@@ -40,8 +42,18 @@ func TestDamage(t *testing.T) {
 			if tally[kind] == nil {
 				tally[kind] = new([2]int)
 			}
+			before := imageOf(t, copied)
 			got, err := readAll(copied)
+			for start := 2; start <= 3; start++ {
+				again, againErr := readAll(copied)
+				if (againErr == nil) != (err == nil) || !maps.Equal(again.rows, got.rows) {
+					t.Errorf("%s, seed %d: %s, %s: start 1: %v; start %d: %v", c.name, seed, name, how, err, start, againErr)
+				}
+			}
 			if err != nil {
+				if !maps.Equal(imageOf(t, copied), before) || fileerr.Inaccessible(err) {
+					t.Errorf("%s, seed %d: %s, %s: files changed, or no damage reported: %v", c.name, seed, name, how, err)
+				}
 				tally[kind][0]++
 				if strings.Contains(err.Error(), "\n") {
 					t.Errorf("%s, seed %d: %s, %s: more than one line: %v", c.name, seed, name, how, err)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -12,8 +13,12 @@ import (
 // failStopFS is a file system that exits the process on the first I/O error, before Pebble sees it.
 // Pebble would retry some errors, which is unsafe after a failed fsync, and panic on others. Until
 // Open arms it, only a failed sync is fatal, so that Open can explain other errors.
+//
+// That holds only for the files under root. Pebble writes a checkpoint through the same file system,
+// and the store does not depend on that copy.
 type failStopFS struct {
 	vfs.FS
+	root  string
 	armed atomic.Bool
 	fatal func(error) error
 }
@@ -38,7 +43,24 @@ func (fs *failStopFS) checkSync(err error) error {
 	return fs.fatal(err)
 }
 
-func (fs *failStopFS) file(f vfs.File, err error) (vfs.File, error) {
+// guards reports whether name is one of the store's own files. Until it is open, there are no others.
+func (fs *failStopFS) guards(name string) bool {
+	return !fs.armed.Load() || strings.HasPrefix(fs.PathJoin(name)+"/", fs.root+"/")
+}
+
+// checkPath is like check, for an operation on the named file.
+func (fs *failStopFS) checkPath(name string, err error) error {
+	if !fs.guards(name) {
+		return err
+	}
+	return fs.check(err)
+}
+
+// file checks the result of opening the named file.
+func (fs *failStopFS) file(name string, f vfs.File, err error) (vfs.File, error) {
+	if !fs.guards(name) {
+		return f, err
+	}
 	if err != nil {
 		return nil, fs.check(err)
 	}
@@ -46,28 +68,36 @@ func (fs *failStopFS) file(f vfs.File, err error) (vfs.File, error) {
 }
 
 func (fs *failStopFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return fs.file(fs.FS.Create(name, c))
+	f, err := fs.FS.Create(name, c)
+	return fs.file(name, f, err)
 }
 
 func (fs *failStopFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	return fs.file(fs.FS.Open(name, o...))
+	f, err := fs.FS.Open(name, o...)
+	return fs.file(name, f, err)
 }
 
 func (fs *failStopFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return fs.file(fs.FS.OpenReadWrite(name, c, o...))
+	f, err := fs.FS.OpenReadWrite(name, c, o...)
+	return fs.file(name, f, err)
 }
 
-func (fs *failStopFS) OpenDir(name string) (vfs.File, error) { return fs.file(fs.FS.OpenDir(name)) }
+func (fs *failStopFS) OpenDir(name string) (vfs.File, error) {
+	f, err := fs.FS.OpenDir(name)
+	return fs.file(name, f, err)
+}
 
 func (fs *failStopFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return fs.file(fs.FS.ReuseForWrite(from, to, c))
+	f, err := fs.FS.ReuseForWrite(from, to, c)
+	return fs.file(to, f, err)
 }
 
-func (fs *failStopFS) Link(from, to string) error   { return fs.check(fs.FS.Link(from, to)) }
-func (fs *failStopFS) Rename(from, to string) error { return fs.check(fs.FS.Rename(from, to)) }
+func (fs *failStopFS) Link(from, to string) error { return fs.checkPath(to, fs.FS.Link(from, to)) }
+
+func (fs *failStopFS) Rename(from, to string) error { return fs.checkPath(to, fs.FS.Rename(from, to)) }
 
 func (fs *failStopFS) MkdirAll(dir string, perm os.FileMode) error {
-	return fs.check(fs.FS.MkdirAll(dir, perm))
+	return fs.checkPath(dir, fs.FS.MkdirAll(dir, perm))
 }
 
 func (fs *failStopFS) Unwrap() vfs.FS { return fs.FS }

@@ -85,6 +85,10 @@ func (s *Store) acquire() *generation {
 func (s *Store) openGeneration(name string, exists bool) (*generation, error) {
 	o := s.options()
 	o.ErrorIfNotExists, o.ErrorIfExists = exists, !exists
+	return s.openWith(name, o)
+}
+
+func (s *Store) openWith(name string, o *pebble.Options) (*generation, error) {
 	db, err := pebble.Open(s.dir.path(name), o)
 	// Pebble has no sentinel for this error.
 	if err != nil && strings.Contains(err.Error(), "unknown format major version") {

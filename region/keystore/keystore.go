@@ -31,6 +31,13 @@ type Config struct {
 	Life      uint64 // the Region's life (recovery epoch) for a new store; default 1
 	Domain    Domain
 
+	// Precheck, if set, can fail Open before anything is written. It receives a state machine with the inspected
+	// state that only tracks its position, for a comparison with the Raft log.
+	Precheck func(eventlog.StateMachine) error
+	// Salvage opens the newest intact database in Dir, or else an empty one, instead of failing on damage. Open
+	// may delete the others, so use it on a copy.
+	Salvage bool
+
 	// OnApply, if set, is called for each batch after its rows become readable and before Applied
 	// advances. Calls are serialized, in log order, and must not block.
 	OnApply func(Change)
@@ -77,14 +84,18 @@ type Store struct {
 	retiring sync.WaitGroup // goroutines that delete databases replaced by a restore
 }
 
-// Open opens the store in cfg.Dir, creating it if necessary. It rejects data that has a newer
-// format or belongs to another cluster or Region.
+// Open opens the store in cfg.Dir, creating it if necessary. It rejects data that is damaged, has a newer
+// format or belongs to another cluster or Region, and then leaves every file as it was.
 func Open(cfg Config) (*Store, error) {
 	s, err := newStore(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open state: %w", err)
 	}
-	if err := s.load(); err != nil {
+	name, _, err := inspect(cfg)
+	if err == nil {
+		err = s.load(name)
+	}
+	if err != nil {
 		s.cache.Unref()
 		return nil, fmt.Errorf("open state: %w", oneLine{err})
 	}
@@ -116,36 +127,31 @@ func newStore(cfg Config) (*Store, error) {
 	}
 	s := &Store{cache: pebble.NewCache(cfg.CacheBytes)}
 	fatal := func(err error) error { return s.fatal(fmt.Errorf("state disk I/O: %w", err)) }
-	s.fs = &failStopFS{FS: cfg.FS, fatal: fatal}
+	s.fs = &failStopFS{FS: cfg.FS, root: cfg.FS.PathJoin(cfg.Dir), fatal: fatal}
 	cfg.FS = s.fs
 	s.cfg, s.dir = cfg, stateDir{cfg.FS, cfg.Dir}
 	return s, nil
 }
 
-// load opens and validates the current database, or creates the first one.
-func (s *Store) load() error {
+// load opens the named database, which has passed inspection, or creates one if name is empty.
+func (s *Store) load(name string) error {
 	if err := s.dir.prepare(); err != nil {
-		return err
-	}
-	name, err := s.dir.current()
-	if err != nil {
 		return err
 	}
 	if name == "" {
 		return s.create()
 	}
-	// The size of the write-ahead log (WAL) tells validate how far back to look for lost writes. Measure it
-	// first, because opening the database discards the WAL files.
-	unflushed, err := s.dir.walBytes(name)
-	if err != nil {
-		return err
+	if current, _ := s.dir.current(); current != name { // CURRENT is lost; see findIntact
+		if err := s.dir.setCurrent(name); err != nil {
+			return err
+		}
 	}
 	const exists = true
 	g, err := s.openGeneration(name, exists) // a generation is one database; a restore starts a new one
 	if err != nil {
 		return err
 	}
-	m, err := s.validate(g, unflushed)
+	m, err := g.meta()
 	if err != nil {
 		return errors.Join(err, g.db.Close())
 	}
@@ -167,21 +173,11 @@ func (s *Store) load() error {
 	return nil
 }
 
-// validate checks that g belongs to this Region, that this build can read it, and that the end of
-// its event log is intact. unflushed is the size of its write-ahead log. It returns g's metadata.
-func (s *Store) validate(g *generation, unflushed uint64) (Meta, error) {
-	m, err := g.meta()
-	if err != nil {
-		return m, err
-	}
-	if err := m.checkOwner(s.cfg.ClusterID, s.cfg.Region); err != nil {
-		return m, err
-	}
-	level := levelOf(s.cfg.Domain, reader{g.db, s.fail})
-	if err := checkLevel(s.cfg.Domain, level); err != nil {
-		return m, err
-	}
-	return m, g.checkContinuity(m, unflushed+1)
+// initialMeta returns the metadata of an empty store.
+func (s *Store) initialMeta() Meta {
+	m := Meta{ClusterID: s.cfg.ClusterID, Region: s.cfg.Region, Life: s.cfg.Life}
+	m.Chain = ChainStart(m.ClusterID, m.Region, m.Life)
+	return m
 }
 
 func (s *Store) create() error {
@@ -193,8 +189,7 @@ func (s *Store) create() error {
 	if err != nil {
 		return err
 	}
-	m := Meta{ClusterID: s.cfg.ClusterID, Region: s.cfg.Region, Life: s.cfg.Life}
-	m.Chain = ChainStart(m.ClusterID, m.Region, m.Life)
+	m := s.initialMeta()
 	if err := g.db.Set(metaKey(), m.encode(), pebble.Sync); err != nil {
 		return errors.Join(err, g.db.Close())
 	}

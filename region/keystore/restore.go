@@ -32,7 +32,10 @@ func (s *Store) Check(r io.Reader) error {
 // that database only after it is validated and durable. It changes nothing if the current state
 // already includes the snapshot. A marker, which is a snapshot without rows that refers to this node's
 // own state, is only checked against that state.
-func (s *Store) Restore(r io.Reader) error {
+func (s *Store) Restore(r io.Reader) error { return s.restore(r, s.install) }
+
+// restore calls install if the state needs the snapshot in r.
+func (s *Store) restore(r io.Reader, install func(*streamReader) error) error {
 	buffered := bufio.NewReader(r)
 	magic, isMarker := stateMagic, false
 	if prefix, err := buffered.Peek(len(markerMagic)); err == nil && string(prefix) == markerMagic {
@@ -48,6 +51,11 @@ func (s *Store) Restore(r io.Reader) error {
 	if s.contains(in.header.Meta) {
 		return nil
 	}
+	return install(in)
+}
+
+// install replaces the state with a snapshot.
+func (s *Store) install(in *streamReader) error {
 	g, err := s.loadSnapshot(in)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)

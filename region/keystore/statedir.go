@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -103,29 +104,38 @@ func (d stateDir) setCurrent(name string) error {
 	return d.syncDir(d.root)
 }
 
+// generations returns the names of the database directories, oldest first.
+func (d stateDir) generations() ([]string, error) {
+	names, err := d.fs.List(d.root)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("list state directory: %w", err)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, ok := generationNumber(name)
+		return !ok
+	}), nil
+}
+
 // next returns a name for a new database directory, numbered after all existing ones.
 func (d stateDir) next() (string, error) {
-	names, err := d.fs.List(d.root)
+	names, err := d.generations()
 	if err != nil {
-		return "", fmt.Errorf("list state directory: %w", err)
+		return "", err
 	}
 	var last uint64
 	for _, name := range names {
-		if n, ok := generationNumber(name); ok {
-			last = max(last, n)
-		}
+		n, _ := generationNumber(name)
+		last = max(last, n)
 	}
 	return fmt.Sprintf("%s%06d", generationTag, last+1), nil
 }
 
 // removeAllExcept deletes every database directory except keep.
 func (d stateDir) removeAllExcept(keep string) error {
-	names, err := d.fs.List(d.root)
-	if err != nil {
-		return fmt.Errorf("list state directory: %w", err)
-	}
+	names, err := d.generations()
 	for _, name := range names {
-		if _, ok := generationNumber(name); ok && name != keep {
+		if name != keep {
 			err = errors.Join(err, d.fs.RemoveAll(d.path(name)))
 		}
 	}

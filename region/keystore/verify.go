@@ -7,10 +7,12 @@ import (
 	"io/fs"
 	"iter"
 	"regexp"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
@@ -34,10 +36,14 @@ type Report struct {
 func (r Report) OK() bool { return r.ChainOK && len(r.Problems) == 0 }
 
 // Checkpoint writes a consistent copy of the open store to dir, which must not exist. Use it to run
-// [Verify] on a live node.
+// [Verify] on a live node. dir must be on the same disk, but outside the store's directory. A failure to write
+// there does not stop the store.
 func (s *Store) Checkpoint(dir string) error {
 	g := s.acquire()
 	defer g.unref()
+	if err := s.checkRoom(g); err != nil {
+		return fmt.Errorf("checkpoint state: %w", err)
+	}
 	to := stateDir{s.cfg.FS, dir}
 	if err := to.prepare(); err != nil {
 		return fmt.Errorf("checkpoint state: %w", err)
@@ -47,6 +53,21 @@ func (s *Store) Checkpoint(dir string) error {
 	}
 	if err := to.setCurrent(g.name); err != nil {
 		return fmt.Errorf("checkpoint state: %w", err)
+	}
+	return nil
+}
+
+// checkRoom returns an error if a checkpoint would take disk space that the store needs for its next flush. A
+// checkpoint links the tables, but copies the write-ahead log.
+func (s *Store) checkRoom(g *generation) error {
+	usage, err := s.cfg.FS.GetDiskUsage(s.dir.root)
+	if err != nil {
+		return nil // the file system does not report its size
+	}
+	copied := g.db.Metrics().WAL.PhysicalSize
+	flush := 2 * s.cfg.MemTableBytes // a table and a new write-ahead log
+	if needed := copied + flush; usage.AvailBytes < needed {
+		return fmt.Errorf("%w: %d KiB are free, and %d KiB are needed", syscall.ENOSPC, usage.AvailBytes>>10, needed>>10)
 	}
 	return nil
 }
@@ -106,6 +127,9 @@ func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err erro
 			}
 			err = failed.err
 		}
+		if fileerr.Inaccessible(err) {
+			return
+		}
 		if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
 			err = fmt.Errorf("table %s is %w: %w", disk.PathBase(info.Path), ErrDamaged, oneLine{info.Details})
 		} else if pebble.IsCorruptionError(err) {
@@ -126,7 +150,7 @@ func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err erro
 		// default listener would pass a stack trace to Fatalf.
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	})
-	if err != nil && inconsistentTable.MatchString(err.Error()) {
+	if err != nil && !fileerr.Inaccessible(err) && inconsistentTable.MatchString(err.Error()) {
 		return fmt.Errorf("the database is %w: %s", ErrDamaged, oneLine{err}.Error())
 	}
 	if err != nil {
@@ -317,11 +341,7 @@ func (v *verifier) evolve(into *pebble.DB, state *Meta, e Stored) bool {
 
 // compare reports differences between the rows on disk and the replayed rows.
 func (v *verifier) compare() {
-	for _, prefix := range []byte(digested) {
-		for key, value := range v.stored.Scan([]byte{prefix, '/'}, nil) {
-			v.Stored.Add(key, value)
-		}
-	}
+	v.Stored = v.stored.digest()
 	if v.Stored != v.Meta.Digest {
 		v.problem("rows have digest %s, but the metadata has %s", v.Stored, v.Meta.Digest)
 	}

@@ -97,9 +97,8 @@ type Config struct {
 // On error, no listener is left open.
 func Load(dir layout.Dir, name string, machine Machine, log *slog.Logger) (c Config, err error) {
 	safe, err := rootlock.OpenSafe(context.Background(), machine.nodeDir(dir, name).Ring(), rootlock.SecretsFromEnv())
-	// If the key ring is missing, continue: other files may be missing too, and load reports that
-	// better.
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	// If the key ring is missing or not accessible, continue: load reports that better.
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
 		return c, fmt.Errorf("open the key ring of %s: %w", name, err)
 	}
 	return load(dir, name, machine, safe, log)
@@ -262,7 +261,9 @@ func checkNodeFile(c *Config) error {
 		const format = "%s belongs to node %s (%s) of cluster %s, not to node %s (%s) of cluster %s; " +
 			"nothing was changed"
 		err := fmt.Errorf(format, c.Dir, f.Name, f.ID, f.ClusterID, c.Node.Name, c.Node.ID, c.Cluster.ID)
-		if f.ClusterID == c.Cluster.ID && f.Name == c.Node.Name { // the directory predates this node's replacement
+		predatesReplacement := f.ClusterID == c.Cluster.ID && f.Name == c.Node.Name
+		isDamaged := f.ID == c.Node.ID // no other node has this ID
+		if predatesReplacement || isDamaged {
 			return c.startupError(err)
 		}
 		return err // not Unusable: the wrong volume may be mounted

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -53,9 +55,9 @@ func populatedDir(t *testing.T) layout.Dir {
 	return dir
 }
 
-// TestFileCorruption corrupts, truncates or deletes each kind of file in a node directory. Three
-// outcomes are acceptable: the node fails with a one-line error; its state is intact and matches
-// its event log; or the damage is in a block not read yet, and reading it fails a checksum.
+// TestFileCorruption corrupts, truncates or deletes each kind of file in a node directory, and starts the
+// node three times. Either every start fails with a one-line error and changes no file, or every start
+// ends with all writes and with a key ring that unwraps all keys.
 func TestFileCorruption(t *testing.T) {
 	seeds := sizetest.Budget(t, 48)
 	dir := populatedDir(t)
@@ -65,32 +67,66 @@ func TestFileCorruption(t *testing.T) {
 	}
 
 	files := slices.DeleteFunc(pathsUnder(t, dir), func(path string) bool { return !corruptible.MatchString(path) })
-	refused, unread, harmless := map[string]int{}, map[string]int{}, map[string]int{}
+	refused, harmless := map[string]int{}, map[string]int{}
 	for seed := range seeds {
 		r := rand.New(rand.NewPCG(uint64(seed), 17))
 		path := files[seed%len(files)]
 		kind, _ := kindOf(path)
 		copied := copyOf(t, dir)
 		how := corrupt(t, filepath.Join(string(copied), path), r)
-		err := runOnce(copied)
-		if err != nil {
-			refused[kind.path]++
-			if text := err.Error(); strings.Contains(text, "\n") || !strings.Contains(text, east) && !strings.Contains(text, "fatal") {
-				t.Errorf("seed %d: %s, %s: unexpected error text: %s", seed, path, how, text)
+		before := imageOf(t, copied)
+		failures := 0
+		const starts = 3
+		for start := range starts {
+			what := fmt.Sprintf("seed %d: %s, %s: start %d", seed, path, how, start+1)
+			err := runOnce(copied)
+			if err == nil {
+				wantComplete(t, what, copied.Node(east), want.Meta)
+				continue
 			}
-			continue
+			failures++
+			if text := err.Error(); strings.Contains(text, "\n") || !strings.Contains(text, east) {
+				t.Errorf("%s: unexpected error text: %s", what, text)
+			}
+			if !maps.Equal(imageOf(t, copied), before) {
+				t.Errorf("%s: files have changed: %v", what, err)
+			}
 		}
-		got, err := keystore.Verify(nil, copied.Node(east).State(), domain(), nil)
-		if err != nil && strings.Contains(err.Error(), "checksum mismatch") { // the corrupt block is detected on first read
-			unread[kind.path]++
-			continue
-		}
-		harmless[kind.path]++
-		if err != nil || !got.OK() || got.Meta.Seq < want.Meta.Seq || got.Meta.Seq == want.Meta.Seq && got.Meta.Digest != want.Meta.Digest {
-			t.Errorf("seed %d: %s, %s: it started, and had %+v (%v), want %+v", seed, path, how, got, err, want)
+		switch failures {
+		case 0:
+			harmless[kind.path]++
+		case starts:
+			refused[kind.path]++
+		default:
+			t.Errorf("seed %d: %s, %s: only %d starts failed", seed, path, how, failures)
 		}
 	}
-	t.Logf("%d files corrupted; rejected at startup %v, detected on read %v, harmless %v", seeds, refused, unread, harmless)
+	t.Logf("%d files corrupted; rejected at startup %v, harmless %v", seeds, refused, harmless)
+}
+
+// imageOf returns the contents of the files in dir, by path.
+func imageOf(t *testing.T, dir layout.Dir) map[string]string {
+	image := map[string]string{}
+	for _, path := range pathsUnder(t, dir) {
+		image[path] = string(must(os.ReadFile(filepath.Join(string(dir), path)))(t))
+	}
+	return image
+}
+
+// wantComplete checks that a stopped node has the history up to want, and can unwrap all of its keys.
+func wantComplete(t *testing.T, what string, d layout.NodeDir, want keystore.Meta) {
+	t.Helper()
+	witness := keystore.ChainWitness{Life: want.Life, Seq: want.Seq, Chain: want.Chain}
+	got, err := keystore.Verify(nil, d.State(), domain(), nil, witness)
+	if err != nil || !got.OK() || got.Meta.Seq < want.Seq {
+		t.Errorf("%s: the node had %+v (%v), want %+v", what, got, err, want)
+	}
+	ring := must(d.Ring().Open())(t)
+	ok(t, keystore.Read(d.State(), func(state rows.Reader) {
+		if check := region.CheckRing(state, ring); check.Unwrapped == 0 || check.Unwrapped != check.Total() {
+			t.Errorf("%s: keys were shredded: %+v", what, check)
+		}
+	}))
 }
 
 // corruptible matches the files from which a node reads its identity and state.

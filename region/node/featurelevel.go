@@ -11,9 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // minFeatureLevel returns the lowest feature level among the Region's Raft members, including
@@ -102,22 +100,4 @@ func (m *members) fetchStatuses(ctx context.Context, list []raftlog.Member) []st
 	}
 	wg.Wait()
 	return results
-}
-
-// startupError adds recovery advice to an error from opening the node's files. The result is
-// [Unusable] unless the cause is a newer file format or a full disk.
-func (c *Config) startupError(err error) error {
-	if errors.Is(err, format.ErrNewer) {
-		return fmt.Errorf("%w; %s", err, c.upgradeAdvice())
-	}
-	if layout.IsDiskFull(err) { // not Unusable, which would advise replacing intact files
-		return fmt.Errorf("%w; the disk is full: make room, then start node %s again", err, c.Node.Name)
-	}
-	return Unusable{fmt.Errorf("%w; %s", err, seeStatus)}
-}
-
-// upgradeAdvice returns the advice for a node whose binary is too old for its data.
-func (c *Config) upgradeAdvice() string {
-	const format = "nothing is wrong with its files: start node %s with the program that the other nodes of %s run"
-	return fmt.Sprintf(format, c.Node.Name, c.Region.Name)
 }

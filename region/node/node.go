@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/region"
@@ -153,7 +154,8 @@ func (n *Node) Close() {
 	n.runCleanups()
 }
 
-// openStore opens the state store, which is Raft's state machine.
+// openStore opens the state store, which is Raft's state machine. Nothing is written to the state or to the Raft
+// log unless both pass inspection, so a failed start leaves a recovery all that there was.
 func (n *Node) openStore() (err error) {
 	c := &n.config
 	disk, dir := c.Machine.state(c.Dir)
@@ -176,9 +178,10 @@ func (n *Node) openStore() (err error) {
 		Logger:       c.Logger,
 		BeforeImages: n.journal != nil,
 		OnApply:      n.onApply,
+		Precheck:     c.inspectLog,
 	})
 	if err != nil {
-		return c.startupError(fmt.Errorf("%s: %w", c.Dir.State(), err))
+		return c.startupError(fmt.Errorf("%s: %w", c.Dir, err))
 	}
 	n.history = &logHistory{config: c, store: n.store}
 	n.auditor.history = n.history
@@ -190,6 +193,17 @@ func (n *Node) openStore() (err error) {
 		}
 	})
 	return nil
+}
+
+// inspectLog checks that the Raft log is intact, and that it continues state.
+func (c *Config) inspectLog(state eventlog.StateMachine) error {
+	mayBeEmpty := c.Joining || !c.Region.Bootstrapped
+	err := raftlog.Inspect(raftlog.Config{Dir: c.Dir.Raft(), ID: c.Node.ID, Join: mayBeEmpty, StateMachine: state})
+	if errors.Is(err, raftlog.ErrLostDisk) {
+		return fmt.Errorf("%w: this node lost its disk, including its Raft votes, and must not rejoin under its old ID",
+			err)
+	}
+	return err
 }
 
 // onApply passes a change of the state store to the components that keep derived state. It can run
@@ -312,11 +326,7 @@ func (n *Node) openLog() (err error) {
 	})
 	if err != nil {
 		transport.Close()
-		advice := "do not repair the Raft log by hand"
-		if errors.Is(err, raftlog.ErrLostDisk) {
-			advice = "this node lost its disk, including its Raft votes, and must not rejoin under its old ID"
-		}
-		return c.startupError(fmt.Errorf("%s: %w: %s", c.Dir.Raft(), err, advice))
+		return c.startupError(fmt.Errorf("%s: %w", c.Dir.Raft(), err))
 	}
 	n.addCleanup(func() {
 		if err := n.log.Close(); err != nil {

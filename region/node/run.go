@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region"
@@ -115,6 +116,24 @@ func (c *Config) exitProcess(err error) {
 	})
 }
 
+// startupError adds recovery advice to an error from opening the node's files. The result is [Unusable]
+// only if the files could be read, because the advice for an unusable node gives them up.
+func (c *Config) startupError(err error) error {
+	if errors.Is(err, format.ErrNewer) {
+		return fmt.Errorf("%w; %s", err, c.upgradeAdvice())
+	}
+	if remedy := fileerr.Remedy(err); remedy != "" {
+		return fmt.Errorf("%w: %w; %s, then start node %s again", fileerr.ErrInaccessible, err, remedy, c.Node.Name)
+	}
+	return Unusable{fmt.Errorf("%w; %s", err, seeStatus)}
+}
+
+// upgradeAdvice returns the advice for a node whose binary is too old for its data.
+func (c *Config) upgradeAdvice() string {
+	const format = "nothing is wrong with its files: start node %s with the program that the other nodes of %s run"
+	return fmt.Sprintf(format, c.Node.Name, c.Region.Name)
+}
+
 // classifyFatal returns the exit code, the reason and the operator advice for a fatal error.
 func (c *Config) classifyFatal(err error) (code int, reason, advice string) {
 	switch {
@@ -125,6 +144,9 @@ func (c *Config) classifyFatal(err error) (code int, reason, advice string) {
 		return ExitOutdated, "its binary is too old for its Region", c.upgradeAdvice()
 	case layout.IsDiskFull(err):
 		return ExitFatal, "its disk is full", "make room, then `meridian start " + c.Node.Name + "`"
+	case fileerr.Inaccessible(err):
+		advice = fileerr.Remedy(err) + ", then `meridian start " + c.Node.Name + "`"
+		return ExitFatal, fileerr.ErrInaccessible.Error(), advice
 	}
 	return ExitFatal, "its files are corrupt or unwritable", seeStatus
 }
@@ -165,7 +187,7 @@ func exit(osExit func(code int), code int, report func()) {
 // that `meridian status` suggests the right repair.
 func recordFailedStart(d layout.NodeDir, err error) {
 	switch {
-	case layout.IsDiskFull(err):
+	case layout.IsDiskFull(err), errors.Is(err, fileerr.ErrInaccessible):
 		writeExitFile(d, ExitFatal)
 	case errors.As(err, new(Unusable)):
 		writeExitFile(d, ExitUnusable)

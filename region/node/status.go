@@ -38,6 +38,7 @@ func (n *Node) Status() control.Status {
 	}
 	raft := n.log.Stats()
 	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
+	s.LastIndex, s.LastTerm = n.log.Last()
 	s.RecentElections = raft.RecentTerms
 	if own, member := n.membership(context.Background()); member && !own.Voter {
 		s.Role = control.Nonvoter

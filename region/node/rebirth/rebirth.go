@@ -13,8 +13,10 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -29,14 +31,25 @@ func Domain(name string) region.Domain {
 // Extract writes a snapshot of a stopped node's state to out, after applying its entire Raft log,
 // including entries not known to be committed. It works on a copy in the directory scratch, which
 // must not exist and is removed afterwards.
+//
+// One of the two stores is enough. Extract ignores a damaged state, and applies a damaged log as far as it can.
+// It fails if a file is not accessible, because that file may hold more.
 func Extract(d layout.NodeDir, clusterID, name, scratch string, out io.Writer) (m keystore.Meta, err error) {
-	return extract(nil, clusterID, name, scratch, out, func(to string) error {
+	copyState := func(to string) error {
 		err := os.CopyFS(to, os.DirFS(d.State()))
 		if errors.Is(err, fs.ErrNotExist) { // never started since Install; the Raft log has the state
 			return nil
 		}
 		return err
-	}, func(sm eventlog.StateMachine) error { return raftlog.Replay(d.Raft(), sm) })
+	}
+	replay := func(sm eventlog.StateMachine) error {
+		err := raftlog.Replay(d.Raft(), sm)
+		if fileerr.Inaccessible(err) || errors.Is(err, format.ErrNewer) || sm.Applied().Index == 0 {
+			return err
+		}
+		return nil
+	}
+	return extract(nil, clusterID, name, scratch, out, copyState, replay)
 }
 
 // ExtractLive is like [Extract] for a running node. disk is the file system that holds store.
@@ -68,6 +81,7 @@ func extract(
 	var fatal firstError
 	store, err := keystore.Open(keystore.Config{
 		FS: disk, Dir: copied, ClusterID: clusterID, Region: name, Domain: Domain(name), Fatal: fatal.set,
+		Salvage: true,
 	})
 	if err != nil {
 		return m, err

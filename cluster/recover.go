@@ -19,9 +19,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region/archive"
@@ -60,7 +62,8 @@ type RecoverOptions struct {
 // reappears.
 //
 // It changes nothing if the Region has a leader. Without Force, it also fails if a majority of the nodes
-// is still readable, but has then stopped the local ones to read them. It is safe to retry after an interruption.
+// is intact, or a node's files are not accessible, but has then stopped the local ones to read them.
+// It is safe to retry after an interruption.
 func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOptions) (Recovery, error) {
 	r := &recoverer{Cluster: c, from: from, result: Recovery{Region: name, Aside: []string{}}, stamp: time.Now()}
 	if _, err := c.Client().Region(name); err != nil {
@@ -185,13 +188,13 @@ func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 	return r.Stop(ctx, local...)
 }
 
-// survivor is a candidate source for a recovery: a node's extracted state, or a backup.
-type survivor struct {
-	name      string
-	file      string
-	meta      keystore.Meta
-	ring      *keyring.Ring
-	idMatches bool // the node's ID matches cluster.json; false after an interrupted recovery
+// candidate is a possible source for a recovery: a node's extracted state, or a backup.
+type candidate struct {
+	name   string
+	file   string
+	meta   keystore.Meta
+	ring   *keyring.Ring
+	intact bool // the node can run with its files; false after an interrupted recovery
 
 	// If the source is a backup, these fields are set instead of those that describe a node.
 	backup backup.Info
@@ -205,8 +208,11 @@ type survivor struct {
 // The old node directories are kept after the recovery, and their key rings can still decrypt keys that
 // are deleted later. chooseSource therefore also sets r.lostFiles, the files that those directories need
 // for a prune to crypto-shred their key rings.
-func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error) {
-	best, readableVoters := r.bestSurvivor(ctx)
+func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error) {
+	best, readableVoters, err := r.bestSurvivor(ctx)
+	if err != nil {
+		return best, err
+	}
 	r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file)
 	if err != nil {
 		r.Note("warning: the old key rings of %s cannot be shredded by a prune: %v",
@@ -226,7 +232,13 @@ func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error)
 				r.region.Name)
 		}
 		return best, nil
-	case hasSurvivor && !r.from.Force: // an empty state or a backup would discard the survivor's data
+	case hasSurvivor && !r.from.Force: // an empty state or an older backup would discard the survivor's data
+		if r.from.Backup != "" && len(r.from.Until) == 0 && !r.from.Partial {
+			saved, err := r.backup(ctx)
+			if err != nil || survivor.BackupAhead(ctx, r.Dir, r.snapshot().ID, saved.backup.File, best.meta) {
+				return saved, err
+			}
+		}
 		return best, fmt.Errorf("node %s survives with log record %d of %s: "+
 			"`meridian recover-region %s --accept-data-loss` recovers from that node; use --force to ignore it",
 			best.name, best.meta.Seq, r.region.Name, r.region.Name)
@@ -237,7 +249,7 @@ func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error)
 }
 
 // emptySource returns the state of a Region without keys, with a newly generated key ring.
-func (r *recoverer) emptySource() (s survivor, err error) {
+func (r *recoverer) emptySource() (s candidate, err error) {
 	s.file = filepath.Join(r.temp, "empty")
 	if s.ring, err = keyring.New(r.snapshot().ID, r.region.Name, rand.Reader); err != nil {
 		return s, err
@@ -253,7 +265,7 @@ func (r *recoverer) emptySource() (s survivor, err error) {
 // backup selects the backup to recover from, and returns it with the key rings to decrypt it. If
 // r.from.Backup is a directory, it takes the Region's newest usable backup there, preferring those that
 // this data directory wrote. Only the result's backup and rings fields are set.
-func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
+func (r *recoverer) backup(ctx context.Context) (s candidate, err error) {
 	accept := func(b backup.Info) error {
 		switch {
 		case b.Region != r.region.Name:
@@ -304,28 +316,32 @@ func (r *recoverer) newestOwn(
 	return newest
 }
 
+// goneError means that a node has nothing to recover from: its files were inspected, or its machine does not
+// respond, and the operator has accepted its loss.
+type goneError struct{ error }
+
 // bestSurvivor extracts the state of every readable node and returns the one with the most recent log.
 // Unreadable nodes are added to r.result.Unread. If no node can be read, best.name is empty.
+// Without Force, it fails if a node cannot be read but is not gone, because that node may have the most.
 //
-// readable counts the readable voters that could still form a quorum: those whose IDs match cluster.json.
-// An interrupted recovery leaves nodes with other IDs.
-func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable int) {
+// readable counts the intact voters, which could still form a quorum.
+func (r *recoverer) bestSurvivor(ctx context.Context) (best candidate, readable int, err error) {
 	for i, n := range r.region.Nodes {
-		s := survivor{name: n.Name, file: filepath.Join(r.temp, fmt.Sprintf("state-%d", i+1))}
+		s := candidate{name: n.Name, file: filepath.Join(r.temp, fmt.Sprintf("state-%d", i+1))}
 		extract := r.extract
 		if n.Remote {
 			extract = r.fetch
 		}
 		if err := extract(ctx, &s, n); err != nil {
+			if !errors.As(err, new(goneError)) && !r.from.Force {
+				return best, 0, fmt.Errorf("node %s may be intact, but cannot be read: %w; %s, "+
+					"or use --force to give up its data", n.Name, err, cmp.Or(fileerr.Remedy(err), "remove the cause"))
+			}
 			r.result.Unread = append(r.result.Unread, fmt.Sprintf("%s: %v", n.Name, err))
 			r.Note("node %s cannot be read: %v", n.Name, err)
-			if !n.Remote && datadir.Exists(r.Dir.Node(n.Name).NodeFile()) {
-				// Record the node as having exited with unusable files, so that repair advice does not count on it.
-				_ = r.node(n.Name).Fail(control.ExitUnusable)
-			}
 			continue
 		}
-		if s.idMatches && !n.ReadReplica {
+		if s.intact && !n.ReadReplica {
 			readable++
 		}
 		// A life is a recovery epoch of the Region: each recovery or restore starts a new one.
@@ -335,16 +351,30 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 			best = s
 		}
 	}
-	return best, readable
+	return best, readable, nil
 }
 
-// fetch downloads the state of a running remote node to s.file.
-func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err error) {
+// fetch writes the state of a remote node to s.file.
+func (r *recoverer) fetch(ctx context.Context, s *candidate, n layout.Node) error {
 	// The node may only be slow, and have the latest writes, so the operator decides whether to give it up.
-	if _, err := r.Client().NodeStatus(ctx, n.Name); errors.Is(err, context.DeadlineExceeded) {
+	_, statusErr := r.Client().NodeStatus(ctx, n.Name)
+	if errors.Is(statusErr, context.DeadlineExceeded) {
 		r.Note("node %s does not respond: waiting up to %.0f minutes for its state; "+
 			"to recover without it, kill it on its machine", n.Name, backup.SnapshotTimeout.Minutes())
 	}
+	err := r.download(ctx, s, n)
+	if err == nil || statusErr == nil {
+		return err
+	}
+	// A node with a damaged store cannot run. The operator can copy its directory to this host instead.
+	if d := r.Dir.Node(n.Name); datadir.Exists(d.Raft()) || datadir.Exists(d.State()) {
+		return r.extract(ctx, s, n)
+	}
+	return goneError{err}
+}
+
+// download writes the state of a running remote node to s.file.
+func (r *recoverer) download(ctx context.Context, s *candidate, n layout.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, backup.SnapshotTimeout)
 	defer cancel()
 	node, err := control.Connect(r.Program.Network, r.Dir, n.Name)
@@ -360,42 +390,42 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 	if err != nil {
 		return err
 	}
-	s.idMatches = true
+	s.intact = true
 	s.meta, err = backup.InspectState(io.TeeReader(state, out))
 	if err := errors.Join(err, out.Close()); err != nil {
 		return err
 	}
+	s.meta.Life = max(s.meta.Life, r.region.Life) // it may not have applied the record that starts its life
 	s.ring, err = r.membership().NodeRing(n)
 	return err
 }
 
 // extract writes the state of a stopped local node to s.file.
-func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error {
-	d := r.Dir.Node(s.name)
-	f, err := layout.ReadNode(d)
-	if err != nil {
+func (r *recoverer) extract(ctx context.Context, s *candidate, n layout.Node) error {
+	v, err := survivor.Inspect(ctx, r.Dir, r.snapshot(), n)
+	switch {
+	case err != nil:
 		return err
+	case !v.Survives:
+		return goneError{cmp.Or(v.Damage, errors.New("the node had not finished joining"))}
+	case v.Locked != nil:
+		return v.Locked
+	case v.Damage != nil:
+		r.Note("node %s cannot start, so only its intact files are used: %v", n.Name, v.Damage)
 	}
-	if f.ClusterID != r.snapshot().ID || f.Name != s.name {
-		return fmt.Errorf("%s is the directory of node %s of cluster %s", d, f.Name, f.ClusterID)
-	}
-	if f.Joining {
-		return errors.New("the node had not finished joining")
-	}
-	if s.ring, err = datadir.OpenRing(d); err != nil {
-		return err
-	}
+	s.ring = v.Ring
+	s.intact = v.Damage == nil
 	out, err := os.OpenFile(s.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	s.idMatches = f.ID == n.ID
-	s.meta, err = rebirth.Extract(d, r.snapshot().ID, r.region.Name, s.file+".scratch", out)
+	s.meta, err = rebirth.Extract(r.Dir.Node(n.Name), r.snapshot().ID, r.region.Name, s.file+".scratch", out)
+	s.meta.Life = max(s.meta.Life, v.Position.Life)
 	return errors.Join(err, out.Close())
 }
 
 // replay writes to file the snapshot from which the Region starts its next life (recovery epoch).
-func (r *recoverer) replay(s survivor, file string, o keystore.RewriteOptions) (done backup.Restored, err error) {
+func (r *recoverer) replay(s candidate, file string, o keystore.RewriteOptions) (done backup.Restored, err error) {
 	o.ClusterID, o.Domain = r.snapshot().ID, rebirth.Domain(r.region.Name)
 	if s.rings != nil {
 		return s.rings.Restore(s.backup, file, o)
@@ -423,7 +453,7 @@ func (c *Cluster) crashPoint(name string) error {
 // rebuild replays the source's log up to the recovery point until, creates new directories for all local
 // nodes from the resulting snapshot, and swaps them in. It then updates the Region in cluster.json. The
 // outcome goes into r.result.
-func (r *recoverer) rebuild(source survivor, until keystore.RewriteOptions) error {
+func (r *recoverer) rebuild(source candidate, until keystore.RewriteOptions) error {
 	snapshotFile := filepath.Join(r.temp, "reborn")
 	restored, err := r.replay(source, snapshotFile, until)
 	if err != nil {

@@ -61,6 +61,11 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if err := c.addBackupStatus(ctx, &s); err != nil {
 		return s, err
 	}
+	for i := range s.Regions {
+		if err := c.addEvidence(ctx, &c.File.Regions[i], &s.Regions[i]); err != nil {
+			return s, err
+		}
+	}
 	s.Diagnosis = s.Advice()
 	return s, nil
 }

@@ -198,8 +198,8 @@ func (c *Client) stableState(ctx context.Context, name string) (path string, rel
 // repairAdvice returns the next step for a node whose files cannot be used.
 func (c *Client) repairAdvice(name string) string {
 	if r, ok := c.File.Region(layout.RegionOf(name)); ok && len(r.Voters()) == 1 && r.Voters()[0].Name == name {
-		return fmt.Sprintf("It is the only voting node of %[1]s, so use a backup: "+
-			"`meridian recover-region %[1]s --accept-data-loss --backup FILE --keyring FOLDER`", r.Name)
+		return fmt.Sprintf("It is the only voting node of %s: run `meridian restart %s`, "+
+			"and then `meridian status` for the recovery that keeps the most", r.Name, name)
 	}
 	return fmt.Sprintf("Next: `meridian replace %s`", name)
 }

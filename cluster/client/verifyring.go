@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
@@ -46,7 +46,7 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	}
 	ring, err := ringFiles.Open()
 	switch {
-	case errors.Is(err, format.ErrNewer), errors.Is(err, fs.ErrPermission):
+	case errors.Is(err, format.ErrNewer), fileerr.Inaccessible(err):
 		return err // the files may be intact
 	case err != nil:
 		n.Problems = append(n.Problems,

@@ -50,12 +50,22 @@ func DiskFull() Advice {
 }
 
 // clusterAdvice returns each Region's problems and then the cluster-wide ones, with the meridian
-// subcommand to run next. If the supervisor or the gateway is down, it reports only that.
+// subcommand to run next. If the supervisor or the gateway is down, it reports only that,
+// or the recoveries that must precede the next start.
 func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
 		problem := "nodes are running, but the supervisor or the gateway is not"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {
 			problem = "not running"
+			// Another start would fail like the last one, and a recovery needs no running cluster.
+			for _, r := range s.Regions {
+				if r.any(func(n NodeStatus) bool { return n.Damage != "" }) && !r.hasQuorum(NodeStatus.mayBeUsable) {
+					list = append(list, r.quorumLossAdvice())
+				}
+			}
+		}
+		if slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" }) {
+			return list
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}
 	}
@@ -174,6 +184,12 @@ func (n NodeStatus) alive() bool { return n.State == Running || n.State == Pause
 // neither lost nor diverged, and its host is reachable.
 func (n NodeStatus) usable() bool { return !n.Lost && n.ExitReason != "diverged" && n.State != Silent }
 
+// mayBeUsable is like usable, but gives a node whose host does not respond the benefit of the doubt.
+func (n NodeStatus) mayBeUsable() bool { return n.usable() || n.silent() }
+
+// inaccessible reports whether the node's files could not be inspected, and so may be intact.
+func (n NodeStatus) inaccessible() bool { return n.Inaccessible != "" }
+
 // down reports whether the node is not running but can simply be started.
 func (n NodeStatus) down() bool { return n.usable() && !n.alive() }
 
@@ -186,10 +202,12 @@ func (n NodeStatus) crashed() bool {
 // Each hint starts with ": ".
 func (r *RegionStatus) exitHints() (text string) {
 	for _, n := range r.Nodes {
-		if why := map[string]string{
+		why := map[string]string{
 			"storage":  "its files could not be read or written: make room on the disk or repair it",
 			"outdated": "its binary is too old: start it with the version that the other nodes run",
-		}[n.ExitReason]; why != "" && n.down() {
+		}[n.ExitReason]
+		why = cmp.Or(n.Inaccessible, why)
+		if why != "" && n.down() {
 			text += ": " + why
 		}
 	}
@@ -231,12 +249,11 @@ func (r *RegionStatus) voters(match func(NodeStatus) bool) (n int) {
 // (Else). A permanent loss of quorum hides all other problems.
 func (r *RegionStatus) advice() (list []Advice) {
 	// A node is silent if it is on another host and does not respond. Give it the benefit of the doubt: it
-	// may still be running, and its files may be intact (usable).
+	// may still be running.
 	mayBeRunning := func(n NodeStatus) bool { return n.State == Running || n.silent() }
-	mayBeUsable := func(n NodeStatus) bool { return n.usable() || n.silent() }
 	// A leader that has lost its quorum does not count, even if it has not stepped down yet.
 	hasLeader := r.Leader != "" && r.hasQuorum(mayBeRunning)
-	if !hasLeader && !r.hasQuorum(mayBeUsable) {
+	if !hasLeader && !r.hasQuorum(NodeStatus.mayBeUsable) {
 		return []Advice{r.quorumLossAdvice()}
 	}
 	impact := r.Region + " keeps serving from its other nodes"
@@ -284,7 +301,7 @@ func (r *RegionStatus) crashFallback(hasLeader bool) (command, cost string) {
 		return "", ""
 	case hasLeader:
 		return "replace " + r.Nodes[first].Name, ""
-	case r.hasQuorum(func(n NodeStatus) bool { return n.usable() && !n.crashed() }):
+	case r.any(NodeStatus.inaccessible), r.hasQuorum(func(n NodeStatus) bool { return n.usable() && !n.crashed() }):
 		return "", ""
 	}
 	return r.recoveryCommand()
@@ -327,6 +344,7 @@ func (r *RegionStatus) silentHostAdvice(hasLeader bool, impact string) Advice {
 	}
 	a.Else = "" // the usual fallback, removing a node, needs a leader
 	if !r.hasQuorum(NodeStatus.usable) {
+		a.Says += ". Recover the Region only if you know that their disks are lost"
 		a.Else, a.ElseCost = r.recoveryCommand()
 	}
 	return a
@@ -363,15 +381,22 @@ func (r *RegionStatus) quorumLossAdvice() Advice {
 	if a.Next, a.Cost = r.recoveryCommand(); a.Cost == costEmpty {
 		a.Says += ". If you have a backup, use --backup FILE --keyring FOLDER instead of --empty"
 	}
+	// A node that cannot be read may have the most recent log. Only the operator can know that it is gone.
+	if unread := r.names(func(n NodeStatus) bool { return n.silent() || n.inaccessible() }); len(unread) > 0 {
+		a.Says += ". First bring back " + strings.Join(unread, ", ") + ", which may have more, unless its disk is lost"
+		a.Else, a.ElseCost = a.Next, a.Cost
+		a.Next, a.Cost = "", ""
+	}
 	return a
 }
 
 // recoveryCommand returns the recover-region command that loses the least data, and describes the
-// loss. It prefers a surviving node, then a backup, then an empty Region.
+// loss. It takes a surviving node or a backup, whichever has more, and otherwise an empty Region.
 func (r *RegionStatus) recoveryCommand() (command, cost string) {
 	command = "recover-region " + r.Region + " --accept-data-loss"
+	survives := func(n NodeStatus) bool { return n.Salvageable || (!n.Lost && !n.silent()) }
 	switch {
-	case r.any(func(n NodeStatus) bool { return !n.Lost && !n.silent() }):
+	case r.any(survives) && !r.BackupAhead:
 		return command, costNewest
 	case r.Backup != nil:
 		keyring := cmp.Or(Quoted(r.Backup.Keyring), "FOLDER")

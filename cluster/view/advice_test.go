@@ -10,8 +10,8 @@ import (
 )
 
 // regionOf builds a RegionStatus with one node per letter: r running, l leader, p paused, s
-// stopped, f failed, x files lost, d diverged, a unreachable remote host, k sealed. An uppercase
-// letter makes the node a read replica.
+// stopped, f failed, x files lost, d diverged, a unreachable remote host, k sealed, h one store
+// damaged, i files not accessible. An uppercase letter makes the node a read replica.
 func regionOf(name, nodes string) RegionStatus {
 	r := RegionStatus{Region: name}
 	for i, letter := range nodes {
@@ -27,6 +27,12 @@ func regionOf(name, nodes string) RegionStatus {
 			n.State, n.ExitCode = Failed, new(1)
 		case "x":
 			n.State, n.Lost = Stopped, true
+		case "h":
+			n.State, n.Damage = Stopped, "bad table"
+			n.Lost, n.Salvageable = true, true
+		case "i":
+			n.State, n.ExitCode = Failed, new(3)
+			n.Inaccessible = "permission denied"
 		case "d":
 			n.State, n.ExitReason = Failed, "diverged"
 		case "a":
@@ -76,6 +82,17 @@ func TestAdvice(t *testing.T) {
 		{"only a read replica is left", "xxxR", nil, recovers},
 		{"all disks are lost", "xxx", nil, recovers + " --empty"},
 		{"all disks are lost, and there is a backup", "xxx", func(s *Status) { s.Regions[0].Backup = backup }, recovers + " --backup s3://backups/east --keyring /safe/east"},
+		{"the only node has one store", "h", func(s *Status) { s.Regions[0].Backup = backup }, recovers},
+		{"the only node has one store, and nothing runs", "h", func(s *Status) { s.SupervisorPID = 0 }, recovers},
+		{"one node has one store, and nothing runs", "hss", func(s *Status) { s.SupervisorPID = 0 }, "up --detach"},
+		{
+			"the backup has more than the survivor", "rxx",
+			func(s *Status) { s.Regions[0].Backup, s.Regions[0].BackupAhead = backup, true },
+			recovers + " --backup s3://backups/east --keyring /safe/east",
+		},
+		{"no files are accessible", "iii", nil, "start east"},
+		{"the last disk is not accessible", "xxi", nil, "|" + recovers},
+		{"the last disk is on an unreachable host", "xxa", nil, "|" + recovers + " --empty"},
 		{"a host is unreachable", "lra", nil, "|remove east/3"},
 		{"two of five hosts are unreachable", "lrraa", nil, "|remove east/4"},
 		{"most hosts are unreachable", "raa", nil, "|" + recovers},

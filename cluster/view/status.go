@@ -95,6 +95,8 @@ type RegionStatus struct {
 	Awaited []layout.Awaited `json:"awaited,omitempty"`
 	// Backup is the newest backup taken from this host, or nil if none is known.
 	Backup *layout.Backup `json:"backup,omitempty"`
+	// BackupAhead means that the Region has lost its quorum, and that Backup has more than any surviving node.
+	BackupAhead bool `json:"backupAhead,omitempty"`
 	// Undestroyed reports incomplete crypto-shredding: deleted key material that some nodes,
 	// usually ones that were offline, could still decrypt from old files.
 	Undestroyed *control.Undestroyed `json:"undestroyed,omitempty"`
@@ -121,6 +123,12 @@ type NodeStatus struct {
 	// Unregistered means that an interrupted recover-region left the node's files. The node cannot
 	// start with them, but the next recover-region continues from them.
 	Unregistered bool `json:"unregistered,omitempty"`
+	// Damage describes the missing or damaged file that has stopped the node, if its files were inspected.
+	Damage string `json:"damage,omitempty"`
+	// Salvageable means that the node is Lost, but that recover-region can use its state or its Raft log.
+	Salvageable bool `json:"salvageable,omitempty"`
+	// Inaccessible says why the node's files could not be inspected. They may be intact.
+	Inaccessible string `json:"inaccessible,omitempty"`
 	// Lost means that the node cannot start because its files are missing or damaged.
 	Lost     bool   `json:"lost,omitempty"`
 	Sealed   string `json:"sealed,omitempty"` // why the node cannot decrypt its key ring; empty if it is not sealed
@@ -200,6 +208,16 @@ func (s *Status) writeConditions(b *strings.Builder) {
 	}
 	if s.ClockOffsetSeconds > 0 {
 		writeLabeled(b, "time", "moved "+FormatSeconds(s.ClockOffsetSeconds)+" ahead")
+	}
+	for _, r := range s.Regions {
+		for _, n := range r.Nodes {
+			if n.Damage != "" {
+				writeLabeled(b, "damaged", n.Name+": "+n.Damage)
+			}
+			if n.inaccessible() {
+				writeLabeled(b, "not accessible", n.Name+": "+n.Inaccessible)
+			}
+		}
 	}
 	writeLabeled(b, "sealed", s.sealed()...)        // nodes that cannot decrypt their keys yet
 	writeLabeled(b, "deletion", s.undestroyed()...) // unfinished crypto-shredding

@@ -1,0 +1,217 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/region/node"
+)
+
+// An agedRegion is a Region whose nodes have keys in tables, in the write-ahead log and on both sides of a
+// Raft snapshot.
+type agedRegion struct {
+	*bubbletest.Cluster
+	t           *testing.T
+	ciphertexts [][]byte
+}
+
+func withAgedRegion(t *testing.T, name string, nodes int, f func(*testing.T, *agedRegion)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			r := &agedRegion{t: t}
+			r.Cluster = bubbletest.New(t, bubbletest.Options{
+				Options: cluster.Options{Regions: []string{east}, Nodes: nodes},
+				Change:  func(c *node.Config) { c.Snapshots.Threshold, c.Snapshots.Interval = 4, time.Second },
+			})
+			r.addKey()
+			r.addKey()
+			time.Sleep(2 * time.Second) // for the snapshot
+			r.addKey()
+			for _, name := range r.File.Nodes() {
+				r.At(name).Keys() // waits until the node has applied them
+			}
+			f(t, r)
+			for _, ciphertext := range r.ciphertexts {
+				r.KMS(east).Trying(testkit.ElectionAttempts).Opens(ciphertext, "kept")
+			}
+		})
+	})
+}
+
+func (r *agedRegion) addKey() {
+	us := r.KMS(east).Trying(testkit.ElectionAttempts)
+	r.ciphertexts = append(r.ciphertexts, us.Seal(us.Make(false), "kept"))
+}
+
+// change stops nodes, and calls f for the last file that matches pattern in each one's directory.
+func (r *agedRegion) change(nodes []string, pattern string, f func(path string) error) {
+	must(r.t, r.Stop(r.t.Context(), nodes...))
+	for _, name := range nodes {
+		paths, _ := filepath.Glob(filepath.Join(string(r.Dir.Node(name)), pattern))
+		if len(paths) == 0 {
+			r.t.Fatalf("%s has no file %s", name, pattern)
+		}
+		must(r.t, f(paths[len(paths)-1]))
+	}
+}
+
+func (r *agedRegion) status() string {
+	s, err := r.Client().Status(r.t.Context())
+	must(r.t, err)
+	return s.Text()
+}
+
+// followNext runs the first `next:` line of the status until the Region is healthy.
+func (r *agedRegion) followNext() {
+	for range 6 {
+		status := r.status()
+		if strings.Contains(status, "\nnext: eval") {
+			return
+		}
+		if _, rest, found := strings.Cut(status, "\nnext: meridian "); found {
+			command, _, _ := strings.Cut(rest, "\n")
+			r.t.Logf("%s: %v", command, r.run(command))
+		}
+		time.Sleep(time.Second)
+	}
+	r.t.Fatalf("the advice does not repair the Region:\n%s", r.status())
+}
+
+func (r *agedRegion) run(command string) error {
+	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
+	defer cancel()
+	return runAdvice(ctx, r.Cluster, command)
+}
+
+func truncateFile(path string) error { return os.Truncate(path, 10) }
+
+// flipBit returns a function that flips a bit of a file. A negative offset counts from its end.
+func flipBit(offset int) func(string) error {
+	return func(path string) error {
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		data[(len(data)+offset)%len(data)] ^= 1
+		return os.WriteFile(path, data, 0o600)
+	}
+}
+
+// TestAdviceKeepsKeysAfterDamage damages one file on some nodes, which leaves a complete copy of the keys.
+func TestAdviceKeepsKeysAfterDamage(t *testing.T) {
+	for _, size := range []struct{ damaged, nodes int }{{1, 1}, {1, 3}, {3, 3}} {
+		t.Run(fmt.Sprintf("%d of %d", size.damaged, size.nodes), func(t *testing.T) {
+			if size.nodes > 1 {
+				sizetest.Slow(t)
+			}
+			for _, tc := range []struct {
+				name, file string
+				damage     func(string) error
+			}{
+				{"truncated table", "state/*/*.sst", truncateFile},
+				{"flipped table", "state/*/*.sst", flipBit(20)},
+				{"flipped MANIFEST", "state/*/MANIFEST-*", flipBit(-20)},
+				{"truncated write-ahead log", "state/*/*.log", truncateFile},
+				{"truncated CURRENT", "state/CURRENT", truncateFile},
+				{"lost state", "state", os.RemoveAll},
+				{"truncated Raft log", "raft/raft.db", truncateFile},
+				{"lost Raft log", "raft", os.RemoveAll},
+				{"flipped snapshot", "raft/snapshots/*/state.bin", flipBit(-20)},
+				{"flipped cluster ID", "node.json", flipBit(41)},
+				{"lost node.json", "node.json", os.Remove},
+			} {
+				withAgedRegion(t, tc.name, size.nodes, func(_ *testing.T, r *agedRegion) {
+					r.change(r.File.Nodes()[:size.damaged], tc.file, tc.damage)
+					r.followNext()
+				})
+			}
+		})
+	}
+	withAgedRegion(t, "only a lagging node has its key ring", 3, func(t *testing.T, r *agedRegion) {
+		must(t, r.Stop(t.Context(), east+"/3"))
+		r.addKey()
+		r.change(r.File.Nodes()[:2], "keystore", truncateFile)
+		r.followNext()
+	})
+}
+
+func TestAdviceKeepsInaccessibleFiles(t *testing.T) {
+	// File modes do not stop root, but a symbolic link to itself does.
+	hide := func(path string) error {
+		if err := os.Rename(path, path+".hidden"); err != nil {
+			return err
+		}
+		return os.Symlink(path, path)
+	}
+	unhide := func(path string) error {
+		if err := os.Remove(path); err != nil {
+			return err
+		}
+		return os.Rename(path+".hidden", path)
+	}
+	chmod := func(mode os.FileMode) func(string) error {
+		return func(path string) error { return os.Chmod(path, mode) }
+	}
+	for _, nodes := range []int{1, 3} {
+		for _, tc := range []struct {
+			file          string
+			block, repair func(string) error
+		}{
+			{"root.key", chmod(0o644), chmod(0o600)},
+			{"node.json", hide, unhide},
+			{"state", hide, unhide},
+			{"raft/raft.db", hide, unhide},
+			{"raft/snapshots/*/meta.json", hide, unhide},
+		} {
+			withAgedRegion(t, fmt.Sprint(filepath.Base(tc.file), " of ", nodes), nodes, func(t *testing.T, r *agedRegion) {
+				r.change(r.File.Nodes(), tc.file, tc.block)
+				err := r.run("start " + east)
+				wantError(t, err, nil, "not accessible")
+				advice := err.Error() + r.status()
+				givesUp := strings.Contains(advice, "recover-region") || strings.Contains(advice, "replace")
+				if givesUp || !strings.Contains(advice, "\nnot accessible: "+east+"/1") {
+					t.Errorf("wrong advice:\n%s", advice)
+				}
+				wantError(t, r.run("recover-region "+east+" --empty"), nil, "may be intact")
+				r.change(r.File.Nodes(), tc.file, tc.repair)
+				r.followNext()
+			})
+		}
+	}
+}
+
+func TestAdviceComparesSurvivorWithBackup(t *testing.T) {
+	const survivor = east + "/3"
+	for _, tc := range []struct{ lags, runs bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
+		withAgedRegion(t, fmt.Sprintf("lags %t runs %t", tc.lags, tc.runs), 3, func(t *testing.T, r *agedRegion) {
+			if tc.lags {
+				must(t, r.Stop(t.Context(), survivor))
+				r.addKey()
+			}
+			safe := t.TempDir()
+			must(t, second(r.Backup(t.Context(), east, filepath.Join(safe, "backup"))))
+			must(t, r.BackupRing(east, safe))
+			if !tc.lags {
+				r.addKey()
+				r.At(survivor).Keys()
+				must(t, r.Kill(t.Context(), survivor)) // only its Raft log is sure to have the key
+			}
+			loseDisk(t, r.Cluster, east+"/1")
+			loseDisk(t, r.Cluster, east+"/2")
+			if tc.runs {
+				must(t, r.Start(t.Context(), survivor))
+			}
+			r.followNext()
+		})
+	}
+}

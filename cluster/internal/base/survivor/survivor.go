@@ -1,0 +1,136 @@
+// Package survivor finds out what is left in the directory of a stopped node, without changing it.
+//
+// `meridian status` and `meridian recover-region` both use it, so that the advice and the command agree. See
+// cluster/DESIGN.md.
+package survivor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/internal/fileerr"
+	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+	"github.com/meridian-kms/meridian/region/rootlock"
+)
+
+// Verdict describes a node directory whose files could all be read, or are known to be missing.
+type Verdict struct {
+	Damage error // why the node cannot start; nil if its files are intact
+
+	// Survives means that a recovery can continue from the node. That takes a key ring, and either its state or its
+	// Raft log. Position is where it would continue, except that Seq can be too low.
+	Survives bool
+	Position keystore.Meta
+
+	Ring   *keyring.Ring // nil if it is lost or locked
+	Locked error         // why the root key provider did not unlock the key ring, which then counts as intact
+}
+
+// Inspect returns the verdict on a stopped node's directory in d. An error means that the files are not accessible
+// or are from a newer release, and so may be intact.
+func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node) (Verdict, error) {
+	dir := d.Node(n.Name)
+	region, _ := c.Region(layout.RegionOf(n.Name))
+	f, fileErr := layout.ReadNode(dir)
+	hasOtherID := fileErr == nil && f.ID != n.ID // the node was replaced, or a recovery was interrupted
+	hasOtherOwner := fileErr == nil && (f.ClusterID != c.ID || f.Name != n.Name)
+	if hasOtherID || hasOtherOwner {
+		fileErr = fmt.Errorf("%s belongs to node %s (%s) of cluster %s", dir, f.Name, f.ID, f.ClusterID)
+	}
+	if hasOtherID && hasOtherOwner {
+		return Verdict{}, fmt.Errorf("the wrong volume may be mounted: %w", fileErr)
+	}
+
+	var v Verdict
+	ringErr := v.openRing(ctx, dir, c.ID, region.Name)
+	store := keystore.Config{Dir: dir.State(), ClusterID: c.ID, Region: region.Name, Domain: rebirth.Domain(region.Name)}
+	store.Precheck = func(state eventlog.StateMachine) error {
+		mayBeEmpty := f.Joining || !region.Bootstrapped
+		return raftlog.Inspect(raftlog.Config{Dir: dir.Raft(), ID: n.ID, Join: mayBeEmpty, StateMachine: state})
+	}
+	_, startErr := keystore.DryRun(store)
+
+	store.Salvage = true // as in rebirth.Extract
+	store.Precheck = func(state eventlog.StateMachine) error { return raftlog.Replay(dir.Raft(), state) }
+	position, replayErr := keystore.DryRun(store)
+
+	for _, err := range []error{fileErr, ringErr, startErr, replayErr} {
+		if fileerr.Inaccessible(err) || errors.Is(err, format.ErrNewer) {
+			return Verdict{}, err
+		}
+	}
+	v.Damage = cmp.Or(fileErr, ringErr, startErr)
+	v.Position = position
+	if fileErr == nil { // the node is of the Region's current life, even if it has not applied the record of that
+		v.Position.Life = max(v.Position.Life, region.Life)
+	}
+	if position.Index == 0 || f.Joining {
+		return v, nil
+	}
+	v.Survives = ringErr == nil
+	if ringErr != nil && fileErr == nil {
+		v.Survives = v.borrowRing(ctx, d, c.ID, region)
+	}
+	return v, nil
+}
+
+// openRing sets v.Ring or v.Locked from the key ring in dir.
+func (v *Verdict) openRing(ctx context.Context, dir layout.NodeDir, clusterID, region string) error {
+	if _, err := dir.Ring().Note(); err != nil {
+		return err
+	}
+	files, err := rootlock.OpenSafe(ctx, dir.Ring(), rootlock.SecretsFromEnv())
+	if err != nil {
+		v.Locked = err
+		return nil
+	}
+	ring, err := files.Open()
+	if err != nil {
+		return err
+	}
+	if ring.ClusterID() != clusterID || ring.Region() != region {
+		return fmt.Errorf("%s belongs to Region %s of cluster %s", dir.Keystore(), ring.Region(), ring.ClusterID())
+	}
+	v.Ring = ring
+	return nil
+}
+
+// borrowRing opens the key ring of any of the Region's current nodes, which all have copies of one ring. It reports
+// whether it found one.
+func (v *Verdict) borrowRing(ctx context.Context, d layout.Dir, clusterID string, region *layout.Region) bool {
+	for _, n := range region.Nodes {
+		f, err := layout.ReadNode(d.Node(n.Name))
+		if err != nil || f.ID != n.ID {
+			continue
+		}
+		if err := v.openRing(ctx, d.Node(n.Name), clusterID, region.Name); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// BackupAhead reports whether a backup is known to be further along the Region's log than a surviving node at the
+// given position. Only the backups that the data directory d wrote are of the same history.
+func BackupAhead(ctx context.Context, d layout.Dir, clusterID, file string, node keystore.Meta) bool {
+	in, err := backup.Open(ctx, file)
+	if err != nil {
+		return false
+	}
+	defer in.Close()
+	saved, err := backup.InspectState(in)
+	if err != nil {
+		return false
+	}
+	isOwn := saved.ClusterID == clusterID && backup.Catalog{Dir: d}.Wrote(saved.Region, file)
+	return isOwn && rebirth.Newer(saved, node)
+}

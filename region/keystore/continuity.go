@@ -3,37 +3,18 @@ package keystore
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// walBytes returns the total size of a database's write-ahead log files, including data already
-// flushed to tables.
-func (d stateDir) walBytes(name string) (bytes uint64, err error) {
-	files, err := d.fs.List(d.path(name))
-	if err != nil {
-		return 0, fmt.Errorf("list database %s: %w", name, err)
-	}
-	for _, file := range files {
-		if !strings.HasSuffix(file, ".log") {
-			continue
-		}
-		info, err := d.fs.Stat(d.fs.PathJoin(d.path(name), file))
-		if err != nil {
-			return 0, fmt.Errorf("stat write-ahead log: %w", err)
-		}
-		bytes += uint64(info.Size())
-	}
-	return bytes, nil
-}
-
 // checkContinuity detects writes missing from the middle of the recovered state. Pebble replays its
 // write-ahead log (WAL) over the tables listed in MANIFEST without checking that they are
 // contiguous, so a truncated MANIFEST puts recent batches on top of old tables. Each applied record
-// adds a row to the event log, so such a gap shows up in the event log's last depth bytes, where
-// depth is the size of the WAL.
-func (g *generation) checkContinuity(m Meta, depth uint64) error {
+// adds a row to the event log, so such a gap shows up just before the rows that came from the WAL.
+//
+// g must be read-only, so that those rows are still in its memtables, whose size then limits the search.
+func (g *generation) checkContinuity(m Meta) error {
+	depth := g.db.Metrics().MemTable.Size + 1 // bytes of the event log that remain to be checked
 	it, err := g.db.NewIter(&pebble.IterOptions{LowerBound: []byte("e/"), UpperBound: prefixEnd([]byte("e/"))})
 	if err != nil {
 		return fmt.Errorf("read event log: %w", err)

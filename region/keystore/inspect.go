@@ -121,11 +121,7 @@ func (s *Store) validate(g *generation) (m Meta, err error) {
 	if err := checkLevel(s.cfg.Domain, level); err != nil {
 		return m, err
 	}
-	unflushed, err := s.dir.walBytes(g.name)
-	if err != nil {
-		return m, err
-	}
-	return m, g.checkContinuity(m, unflushed+1)
+	return m, g.checkContinuity(m)
 }
 
 // recoverRead turns the panic of a failed read into an error. It must be deferred.

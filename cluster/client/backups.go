@@ -1,8 +1,6 @@
 package client
 
 import (
-	"context"
-	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
@@ -13,22 +11,6 @@ import (
 // Backups returns the backup catalog, which lists the newest backup of each Region.
 func (c *Client) Backups() (layout.BackupsFile, error) {
 	return backup.Catalog{Dir: c.Dir}.Read()
-}
-
-// newestBackup returns the backup to show in a Region's status, or nil. If the Region has no node
-// to recover from, the repair advice will recommend this backup, so newestBackup reads the files to
-// find one that is usable.
-func (c *Client) newestBackup(
-	ctx context.Context, r view.RegionStatus, recorded layout.Backup,
-) (*layout.Backup, error) {
-	survives := func(n view.NodeStatus) bool { return !n.Lost && n.State != view.Silent }
-	switch {
-	case !slices.ContainsFunc(r.Nodes, survives):
-		return backup.Catalog{Dir: c.Dir}.NewestUsable(ctx, c.File, r.Region)
-	case recorded.File == "":
-		return nil, nil
-	}
-	return &recorded, nil
 }
 
 // addInheritedFiles reports the backups and key rings that need the operator's attention.

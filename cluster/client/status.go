@@ -58,7 +58,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		s.SupervisorPID = p.PID
 	}
 	s.Regions, s.Waiting = c.regionStatuses(ctx) // Waiting lists the links with pending replication
-	if err := c.addBackupStatus(ctx, &s); err != nil {
+	if err := c.addBackupStatus(&s); err != nil {
 		return s, err
 	}
 	for i := range s.Regions {
@@ -92,15 +92,14 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 }
 
 // addBackupStatus fills in the fields of s that concern backups.
-func (c *Client) addBackupStatus(ctx context.Context, s *view.Status) error {
+func (c *Client) addBackupStatus(s *view.Status) error {
 	backups, err := c.Backups()
 	if err != nil {
 		return err
 	}
 	for i, r := range s.Regions {
-		s.Regions[i].Backup, err = c.newestBackup(ctx, r, backups.Newest[r.Region])
-		if err != nil {
-			return err
+		if newest := backups.Newest[r.Region]; newest.File != "" {
+			s.Regions[i].Backup = &newest // before the advice names a backup, addEvidence finds a usable one
 		}
 	}
 	if b := c.File.Backups; b != nil {

@@ -287,9 +287,10 @@ func (w *writer) requestConsent(
 	}
 	key := arn.Key{Partition: pre.Partition, Region: dst, Account: pre.Account, ID: pre.KeyID}
 	kind := keyengine.Kind{Spec: pre.Spec, Usage: pre.Usage, Origin: pre.Origin}
-	rejection := *apiErr
-	rejection.Denial = keyengine.RemoteDenial(apiErr, check, key, kind, now)
-	return false, &rejection
+	if denial := keyengine.RemoteDenial(apiErr, check, key, kind, now); denial != nil {
+		apiErr = &kmsapi.Error{Code: apiErr.Code, Message: apiErr.Message, Denial: denial}
+	}
+	return false, apiErr
 }
 
 // statusWait limits how long a request waits for a replica's status report.

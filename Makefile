@@ -142,6 +142,10 @@ api: ## check that the exported Go API is compatible with the last release
 generate: ## regenerate the generated files
 	$(GO) generate ./...
 
+.PHONY: models
+models: ## compare the KMS and STS service models with the installed botocore's
+	python3 scripts/models.py
+
 .PHONY: generated
 generated: ## check that the generated files are up to date
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate

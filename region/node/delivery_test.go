@@ -28,7 +28,7 @@ func withLag(t *testing.T, lag lagprofile.Profile) *nodetest.Cluster {
 func slowLog(d time.Duration) func(string) time.Duration {
 	return func(op string) time.Duration {
 		if op == "write entries" {
-			return d
+			return d / 2 // before and after the write
 		}
 		return 0
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"testing"
 	"time"
 )
@@ -34,5 +35,24 @@ func TestServiceThatNeverListensTimesOut(t *testing.T) {
 	exit, err := s.Run(t.Context(), time.Millisecond)
 	if err != nil || !exit.TimedOut || exit.Early {
 		t.Errorf("got %#v, %v", exit, err)
+	}
+}
+
+func TestCanceledRunDoesNotBlameTheService(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s := Service{
+		Argv: []string{"sleep", "3600"}, Load: "exec sleep 3600", Marker: "DIR=" + t.TempDir(),
+		BeforeLoad: func(bool) { cancel() },
+	}
+	exit, err := s.Run(ctx, time.Hour)
+	if err == nil || !exit.TimedOut || exit.Subject() != "load" {
+		t.Errorf("got %#v, %v", exit, err)
+	}
+}
+
+func TestCleanExitAfterTheTimeoutIsNoSuccess(t *testing.T) {
+	if (Exit{Code: 0, TimedOut: true}).OK() {
+		t.Error("a command that handles SIGTERM passes in spite of its timeout")
 	}
 }

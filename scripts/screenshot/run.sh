@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Takes the README's screenshot of the console, showing a replica that waits behind a partition.
+# Takes the manual's screenshot of the console, showing a replica that waits behind a partition.
 # It needs curl (with --aws-sigv4) and Chromium (or the browser named by MERIDIAN_CHROMIUM).
 #
 #   scripts/screenshot/run.sh bin/meridian bin/screenshot docs/console.png

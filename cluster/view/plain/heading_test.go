@@ -51,6 +51,7 @@ func TestHeadingComparesKeyRecords(t *testing.T) {
 	const unobservable = "receives an update"
 	for _, c := range []struct{ before, after, want string }{
 		{`"version":"1.1"`, `"version":"1.2"`, unobservable},
+		{`"version":"1.1"`, `unreadable`, "shared properties are synchronized"},
 		{`"primary":"a"`, `"primary":"b"`, unobservable}, // PrimaryTaken reports it
 		{`"primary":"a"`, `"primary":"c"`, "learns that c is the primary"},
 		{`"members":[{"region":"a"}]`, `"members":[{"region":"a"},{"region":"b"},{"region":"c"}]`, "lists the replica in c"},

@@ -265,7 +265,7 @@ func (o *programFlags) parseFaultLines(cmd *cobra.Command) (err error) {
 		err = errors.New("it is empty")
 	}
 	if err != nil {
-		return fmt.Errorf("--fault takes a line such as '1s outage us-east-1 for 2s'; see also --faults: %w", err)
+		return fmt.Errorf("--fault takes a line such as '1s kill us-east-1 --for 2s'; see also --faults: %w", err)
 	}
 	return nil
 }

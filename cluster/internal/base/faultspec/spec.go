@@ -20,6 +20,7 @@ type Spec struct {
 	Name    string   // in printed schedules, recordings and JSON
 	Command string   // the words of the command, with any flag that selects the kind; empty means Name
 	Aliases []string // other released names
+	Noun    string   // what a report calls it, if Name does not explain itself
 	Effect  string   // a description in Markdown
 	Caveat  string   // how the meaning depends on where the fault is written
 	In      Where

@@ -90,6 +90,7 @@ func LossModes() []string {
 // the order of their parameters.
 var table = []*Spec{{
 	Name: "kill", In: everywhere, Targets: nodeSets, Lasts: true, Stops: true, Exclusive: true,
+	Noun:   "killed node",
 	Effect: "Kills nodes with SIGKILL",
 }, {
 	Name: "pause", In: everywhere, Targets: nodeSets, Lasts: true, Stops: true, Exclusive: true,
@@ -110,6 +111,7 @@ var table = []*Spec{{
 	Name: "cut", Command: "partition", In: everywhere, Targets: link, Lasts: true,
 	Params:  []Param{oneWay},
 	Network: fault.Partition, Symptom: "is partitioned",
+	Noun:   "network partition",
 	Effect: "Blocks all traffic",
 }, {
 	Name: "one-way", Command: "partition --one-way", In: everywhere, Targets: link, Lasts: true,
@@ -123,6 +125,7 @@ var table = []*Spec{{
 	Caveat: "A scenario needs `--count`, the number of 600 ms cycles",
 }, {
 	Name: "isolate", In: Schedule | Scenario, Targets: Targets{"NODE|REGION", 1, 1, Region | Node}, Lasts: true,
+	Noun:   "network isolation",
 	Effect: "Partitions the target from all others",
 }, {
 	Name: "swizzle", In: Schedule, Lasts: true,

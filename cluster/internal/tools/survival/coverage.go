@@ -1,7 +1,6 @@
 package survival
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -131,7 +130,7 @@ func (r *Report) coverageLines(result Result) (texts []string) {
 	var lines []Coverage
 	for _, c := range r.Coverage {
 		if c.Result == result {
-			c.Name = cmp.Or(plainNames[c.Name], c.Name)
+			c.Name = plainName(c.Name)
 			lines = addToLines(lines, c)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
@@ -66,9 +67,7 @@ func isTransient(f chaos.Fault) bool {
 }
 
 // isRule reports whether a fault rule injects the fault. The request log then shows which requests it has hit.
-func isRule(f chaos.Fault) bool {
-	return isTransient(f) || f.Kind == chaos.Outage || f.Kind == chaos.Latency
-}
+func isRule(f chaos.Fault) bool { return faultspec.Lookup(string(f.Kind)).IsRule }
 
 // changesKeys reports whether a fault can make a Region reject a request that it has served before.
 func changesKeys(f chaos.Fault) bool {
@@ -98,12 +97,12 @@ func kindName(f chaos.Fault) string {
 	return string(f.Kind)
 }
 
-// plainNames explains the kinds of fault whose names in a schedule do not explain themselves.
-var plainNames = map[string]string{"kill": "killed node", "isolate": "network isolation", "cut": "network partition"}
+// plainName explains a kind of fault whose name in a schedule does not explain itself, and returns others unchanged.
+func plainName(kind string) string { return cmp.Or(faultspec.Lookup(kind).Noun, kind) }
 
 // describe names a fault and its Region for a reader who does not know the syntax of a schedule.
 func describe(f chaos.Fault) string {
-	name := cmp.Or(plainNames[kindName(f)], kindName(f))
+	name := plainName(kindName(f))
 	if region := impaired(f); region != "" && !isOutage(f) {
 		return name + " in " + region
 	}

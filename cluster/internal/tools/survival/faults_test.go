@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
 func TestClassifyFaults(t *testing.T) {
@@ -35,5 +38,16 @@ func TestClassifyFaults(t *testing.T) {
 		if got.String() != want {
 			t.Errorf("%s: got %s, want %s", line, got.String(), want)
 		}
+	}
+}
+
+func TestOpeningRuleKeepsFilters(t *testing.T) {
+	s, err := chaos.ParseSchedule("0s rule add error --region us-east-1 --operation Sign --count 2 --attempts all --for 1s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := rules.Rule{Effect: rules.Error, Region: "us-east-1", Operation: "Sign", Count: 2, Attempts: "all", Seed: 7}
+	if got := openingRule(s[0], 7); got != want {
+		t.Errorf("got %#v, want %#v", got, want)
 	}
 }

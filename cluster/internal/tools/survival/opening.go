@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
 
@@ -32,14 +33,7 @@ func (r *run) armOpening(ctx context.Context) (ids []string, err error) {
 		if !isOpening(f) {
 			continue
 		}
-		rule, err := r.api.AddRule(ctx, rules.Rule{
-			Effect:      rules.Effect(f.Kind),
-			Region:      f.Places[0],
-			Probability: rules.Probability(f.P),
-			Seed:        r.Seed,
-			Attempts:    f.Attempts,
-			Count:       f.Count,
-		})
+		rule, err := r.api.AddRule(ctx, openingRule(f, r.Seed))
 		if err != nil {
 			r.disarm(ctx, ids...)
 			return nil, fmt.Errorf("inject the first %s: %w", f.Kind, err)
@@ -47,6 +41,18 @@ func (r *run) armOpening(ctx context.Context) (ids []string, err error) {
 		ids = append(ids, rule.ID)
 	}
 	return ids, nil
+}
+
+// openingRule returns the rule of an opening fault. It has the given seed, unless the fault has its own.
+func openingRule(f chaos.Fault, seed uint64) rules.Rule {
+	rule := faultspec.Fault{Spec: faultspec.Lookup(string(f.Kind)), Targets: f.Places, Values: f.Flags}.Rule()
+	rule.Probability = rules.Probability(f.P)
+	rule.Attempts = f.Attempts
+	rule.Count = f.Count
+	if f.Flags["seed"] == "" {
+		rule.Seed = seed
+	}
+	return rule
 }
 
 // disarm removes the rules of opening faults. A rule may already be gone.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 const (
@@ -27,7 +28,8 @@ func (r *Report) stall(q *request) (s span, ok bool) {
 		switch {
 		case f.span().overlap(whole) < 0 || impaired(f.Fault) != q.region || isTransient(f.Fault):
 		case f.Kind == chaos.Latency:
-			s.from += f.By
+			distribution, _ := lagprofile.ParseDist(f.Flags["latency"]) // set if By is not
+			s.from += cmp.Or(f.By, distribution.Longest())
 		case keepsQuorum && strings.Contains(f.Places[0], "/"):
 			s.from = max(s.from, f.begin+electionTime)
 		default:

@@ -87,6 +87,7 @@ func TestParseErrors(t *testing.T) {
 		"lag set instant --latency 1s":  "either a profile or --latency",
 		"lag set --latency 1s --link a": "two Regions",
 		"lag set --latency 8d":          "exceeds the maximum",
+		"lag statsu 1s":                 "did you mean status?",
 		"lag aliases 1s a b":            "within a Region",
 	} {
 		if _, err := parseLine(line, AnySchedule); err == nil || !strings.Contains(err.Error(), want) {

@@ -26,8 +26,8 @@ func (a *app) versionCommand() *cobra.Command {
 }
 
 func (a *app) printVersion() error {
-	fields := map[string]string{"version": buildVersion(), "commit": buildCommit()}
-	return a.show(fields, fmt.Sprintln("meridian", buildVersion()))
+	text := fmt.Sprintln("meridian", buildVersion())
+	return a.show(map[string]string{"version": buildVersion(), "commit": buildCommit()}, text)
 }
 
 // buildCommit returns the Git commit of the source, followed by "-dirty" if that had uncommitted changes.

@@ -12,6 +12,7 @@ func TestRetire(t *testing.T) {
 	denies := must(t)(policy.ParseIdentity(`{"Statement":{"Effect":"Deny","Action":"kms:RetireGrant","Resource":"*"}}`))
 	reads := must(t)(policy.ParseIdentity(`{"Statement":{"Effect":"Allow","Action":"kms:Describe*","Resource":"*"}}`))
 	everyone := must(t)(policy.Parse(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"kms:*","Resource":"*"}}`))
+	nobody := must(t)(policy.Parse(`{"Statement":{"Effect":"Deny","Principal":"*","Action":"kms:*","Resource":"*"}}`))
 	const rootA, rootB = "arn:aws:iam::" + accountA + ":root", "arn:aws:iam::" + accountB + ":root"
 	alice, app := caller("A/user/alice").ARN, caller("A/role/app").ARN
 	foreignRole, foreignSession := caller("B/role/app").ARN, caller("B/session/app/one").ARN
@@ -41,6 +42,7 @@ func TestRetire(t *testing.T) {
 
 		{"a retiring role of the issuing account", "B/session/app/one", policy.Retirement{Retiring: foreignRole, Issuer: rootB}, policy.Policies{}, policy.ByGrant},
 		{"a user whom the key policy allows", "A/user/carol", policy.Retirement{Retiring: alice}, policy.Policies{Resource: everyone}, policy.NoResource},
+		{"a retiring principal whom the key policy denies", "A/user/alice", policy.Retirement{Retiring: alice}, policy.Policies{Resource: nobody}, policy.ByGrant},
 		{"a retiring principal whom a policy denies", "A/user/alice", policy.Retirement{Retiring: alice}, policy.Policies{Identity: []policy.Attached{{Document: denies}}}, policy.ExplicitDeny},
 	} {
 		r := &policy.Request{Principal: caller(c.who), Action: "kms:RetireGrant", Resource: policy.Resource{ARN: "arn:aws:kms:us-east-1:111122223333:key/x", Account: accountA}}

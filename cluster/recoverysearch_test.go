@@ -64,7 +64,8 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 }
 
 // TestRecoverySearch checks that following the repair advice always recovers the cluster. It runs
-// seeded random histories of two kinds: "nodes" loses processes, disks and machines (see disaster),
+// seeded random histories of three kinds: "nodes" loses processes, disks and machines (see disaster),
+// "lagging" leaves only a node that is behind, and mistypes passphrases (see laggingSearch),
 // and "backups" mixes several clusters' backups with deletions, damage, crashes, restores, and copies
 // of data directories (see backupSearch).
 // MERIDIAN_TEST_SIZE sets the number of seeds of each kind, and MERIDIAN_TEST_SEED the first seed.
@@ -80,6 +81,7 @@ func TestRecoverySearch(t *testing.T) {
 		})
 	}
 	run("nodes", searchNodeLosses)
+	run("lagging", searchLaggingSurvivor)
 	run("backups", searchBackups)
 }
 

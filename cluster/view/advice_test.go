@@ -49,6 +49,7 @@ func regionOf(name, nodes string) RegionStatus {
 // fallback command (Advice.Else) follows a "|".
 func TestAdvice(t *testing.T) {
 	const recovers = "recover-region east --accept-data-loss"
+	stopAll := func(s *Status) { s.SupervisorPID, s.Regions[1] = 0, regionOf("west", "sss") }
 	backup := &layout.Backup{File: "s3://backups/east", Keyring: "/safe/east", Time: "2026-01-31T12:00:00Z"}
 	for _, tt := range []struct {
 		what, nodes string
@@ -83,8 +84,8 @@ func TestAdvice(t *testing.T) {
 		{"all disks are lost", "xxx", nil, recovers + " --empty"},
 		{"all disks are lost, and there is a backup", "xxx", func(s *Status) { s.Regions[0].Backup = backup }, recovers + " --backup s3://backups/east --keyring /safe/east"},
 		{"the only node has one store", "h", func(s *Status) { s.Regions[0].Backup = backup }, recovers},
-		{"the only node has one store, and nothing runs", "h", func(s *Status) { s.SupervisorPID = 0 }, recovers},
-		{"one node has one store, and nothing runs", "hss", func(s *Status) { s.SupervisorPID = 0 }, "up --detach"},
+		{"the only node has one store, and nothing runs", "h", stopAll, recovers},
+		{"one node has one store, and nothing runs", "hss", stopAll, "up --detach"},
 		{
 			"the backup has more than the survivor", "rxx",
 			func(s *Status) { s.Regions[0].Backup, s.Regions[0].BackupAhead = backup, true },

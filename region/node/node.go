@@ -168,6 +168,7 @@ func (n *Node) openStore() (err error) {
 	// The domain applies log records to the state. auditTracker wraps it to keep lastAuditable, the newest
 	// record that may have an event for the audit log, up to date.
 	domain := auditTracker{Domain: region.Domain{Place: c.place()}, auditor: n.auditor}
+	var logErr error
 	n.store, err = keystore.Open(keystore.Config{
 		FS:           disk,
 		Dir:          dir,
@@ -178,10 +179,16 @@ func (n *Node) openStore() (err error) {
 		Logger:       c.Logger,
 		BeforeImages: n.journal != nil,
 		OnApply:      n.onApply,
-		Precheck:     c.inspectLog,
+		Precheck: func(state eventlog.StateMachine) error {
+			logErr = c.inspectLog(state)
+			return logErr
+		},
 	})
+	if logErr != nil {
+		return c.startupError(fmt.Errorf("%s: %w", c.Dir.Raft(), logErr))
+	}
 	if err != nil {
-		return c.startupError(fmt.Errorf("%s: %w", c.Dir, err))
+		return c.startupError(fmt.Errorf("%s: %w", c.Dir.State(), err))
 	}
 	n.history = &logHistory{config: c, store: n.store}
 	n.auditor.history = n.history

@@ -106,6 +106,9 @@ func (r *reader) readFile(name string) error {
 	if err == nil {
 		return nil
 	}
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok && syntax.Error() == "unexpected end of JSON input" {
+		err = io.ErrUnexpectedEOF // since Go 1.27, the decoder reports some truncations as syntax errors
+	}
 	tooLarge := r.text.R != nil && r.text.N == 0
 	format := r.otherFormat()
 	switch {
@@ -165,6 +168,9 @@ func (r *reader) read(file io.Reader) (err error) {
 // readValue reads an array of records, an object that holds such an array, or the rest of a file of JSON lines.
 func (r *reader) readValue(mustBeArray bool) error {
 	open, err := r.decoder.Token()
+	if err != nil && !errors.As(err, new(*json.SyntaxError)) {
+		return err // a failed read says nothing about the format
+	}
 	isList := open == json.Delim('[')
 	if isList {
 		err = r.readItems()

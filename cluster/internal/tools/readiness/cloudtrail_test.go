@@ -101,7 +101,7 @@ func TestDamagedInputIsRejected(t *testing.T) {
 		{"PK\x03\x04\x14\x00\xff", "ZIP archive: unzip it"},
 		{"EVENTS\tAKIA\t{}", "--output json"},
 		{`{"keys":[]}`, "expected CloudTrail records"},
-		{jsonText(trailRecord("Encrypt", someKey, "resources", "x")), "Resources"},
+		{jsonText(trailRecord("Encrypt", someKey, "resources", "x")), "cannot unmarshal string"},
 		{`{"Records":[{"a":"` + strings.Repeat("x", maxRecordBytes), "limit of 16 MiB"},
 		{strings.Repeat(`{"Records":`, 1<<20), "expected CloudTrail records"},
 	} {

@@ -11,7 +11,7 @@ export CGO_ENABLED=${CGO_ENABLED:-0}
 GOFLAGS=$(scripts/goflags.sh)
 export GOFLAGS
 
-ldflags="-X main.version=$version"
+ldflags="-X main.version=$version -X github.com/meridian-kms/meridian/cluster/cli.commit=$(scripts/commit.sh)"
 if [ -z "${MERIDIAN_DEBUG_BUILD:-}" ]; then
   ldflags="-s -w $ldflags"
 fi

@@ -1,7 +1,6 @@
 #!/bin/sh
 # Builds DIR/meridian reproducibly for distribution, with its licence notices, and prints its system,
 # such as linux-amd64. GOOS and GOARCH select the system. make, pip and npm all build with this script.
-# MERIDIAN_COMMIT names the commit of a source tree that has no .git.
 #
 #   dist.sh DIR [VERSION]
 set -eu
@@ -15,12 +14,7 @@ dir=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 version=${2:-$(scripts/version.sh)}
 system=$("$go" env GOOS)-$("$go" env GOARCH)
-
-# Go's own VCS information would count the untracked files that package managers leave as changes.
-commit=${MERIDIAN_COMMIT:-}
-if [ -z "$commit" ] && [ -e .git ]; then
-  commit=$(git describe --always --dirty --abbrev=40 --exclude '*' || true)
-fi
+commit=$(scripts/commit.sh)
 ldflags="-s -w -buildid= -X main.version=$version -X github.com/meridian-kms/meridian/cluster/cli.commit=$commit"
 
 export CGO_ENABLED=0 GOWORK=off

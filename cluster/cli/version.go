@@ -11,7 +11,7 @@ import (
 // version is the version that the linker set; see Main.
 var version = ""
 
-// commit is set by the linker in scripts/dist.sh, whose builds lack Go's own VCS information.
+// commit is set by the linker to the output of scripts/commit.sh.
 var commit = ""
 
 func (a *app) versionCommand() *cobra.Command {

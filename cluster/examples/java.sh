@@ -41,7 +41,7 @@ echo "==> mvn install, in a clone"
 rm -rf "$installed"
 git clone --quiet "$1" "$dir/clone"
 # The clone has a commit of its own. With the checkout's, its jar must equal the one in bin/packages.
-MERIDIAN_COMMIT=$(git -C "$root" describe --always --dirty --abbrev=40 --exclude '*') \
+MERIDIAN_COMMIT=$("$root/scripts/commit.sh") \
   "${mvn[@]}" --quiet --file "$dir/clone/cluster/packages/java" install
 cmp "$installed/meridian-kms/$version/meridian-kms-$version.jar" "$root"/bin/packages/*.jar
 cmp "$installed/meridian-kms/$version/meridian-kms-$version-sources.jar" "$root"/bin/packages/sources/*.jar

@@ -53,7 +53,7 @@ func newClone(t *testing.T) clone {
 		"page/page_test.go":      "",
 		"scripts/build.sh":       "#!/bin/sh\n",
 	}
-	for _, name := range []string{"cluster.sh", "dist.sh", "goflags.sh", "unpatched.sh"} {
+	for _, name := range []string{"cluster.sh", "commit.sh", "dist.sh", "goflags.sh", "unpatched.sh"} {
 		files["scripts/"+name] = source(t, "scripts/"+name)
 	}
 	c := clone(t.TempDir())

@@ -22,7 +22,11 @@ func RemoteDenial(err *kmsapi.Error, check kmsapi.Check, key arn.Key, kind Kind,
 		Resource: key.String(),
 		Region:   key.Region,
 		AtMillis: now,
-		Context:  policy.Values{"kms:keyspec": {kind.Spec}, "kms:keyusage": {kind.Usage}, "kms:keyorigin": {kind.Origin}},
+		Context: policy.Values{
+			"kms:keyspec":   {kind.Spec},
+			"kms:keyusage":  {kind.Usage},
+			"kms:keyorigin": {kind.Origin},
+		},
 	}
 }
 

@@ -91,7 +91,8 @@ func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 		explains := a.Fault.costsQuorum(region, nodes) || a.Fault.failsRequestsIn(region)
 		explains = explains || overlapsAnother(a, faults, region)
 		over := f.Start > a.End+int64(recoveryGrace)
-		if a.Fault.Kind == loseRegion && a.Fault.Mode == faultspec.ModeEmpty { // later faults can delay the return of its keys
+		// Later faults can delay the return of an emptied Region's keys.
+		if a.Fault.Kind == loseRegion && a.Fault.Mode == faultspec.ModeEmpty {
 			over = false
 		}
 		if explains && f.End >= a.Begin && !over {

@@ -239,7 +239,8 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 			if node == "majority" {
 				names = inj.majority(region, leader)
 			}
-		case !namesNode && f.spec().Targets.Forms == faultspec.AnyForm: // kill and the like act on nodes, so expand the Region
+		case !namesNode && f.spec().Targets.Forms == faultspec.AnyForm:
+			// kill and the like act on nodes, so expand the Region.
 			names, err = inj.c.Client().Resolve(inj.cleanupCtx, target)
 		default: // a node or Region name, which ResolveLeader only validates
 			var place string

@@ -248,7 +248,13 @@ func (r Role) Find() (Process, bool) {
 		return Process{}, false
 	}
 	info, _ := inspectCached(f.PID) // a process that cannot be inspected counts as not paused
-	return Process{PID: f.PID, start: f.Start, inspectedStart: info.Start, Paused: info.Paused, Shared: f.Shared != ""}, true
+	return Process{
+		PID:            f.PID,
+		start:          f.Start,
+		inspectedStart: info.Start,
+		Paused:         info.Paused,
+		Shared:         f.Shared != "",
+	}, true
 }
 
 // Ended reports whether the role's process exited and left its pid file behind. It reads the file

@@ -132,7 +132,11 @@ func (d *Directory) authorizeSession(
 			Resource:  resource,
 		}
 		if decision := policy.Evaluate(&q, policies); !decision.Allowed {
-			return &kmsapi.Error{Code: AccessDenied, Message: decision.Message(&q), Denial: denial(&q, values, decision)}
+			return &kmsapi.Error{
+				Code:    AccessDenied,
+				Message: decision.Message(&q),
+				Denial:  denial(&q, values, decision),
+			}
 		}
 	}
 	return nil

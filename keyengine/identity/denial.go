@@ -46,7 +46,12 @@ func (d *Directory) DeniedRequest(
 	}
 	if provider := cmp.Or(denial.Context["aws:federatedprovider"]...); provider != "" {
 		// A web identity has no ARN, so explanations name its provider.
-		q.Principal = &policy.Principal{Kind: policy.WebIdentity, ARN: provider, Account: account.id, Provider: provider}
+		q.Principal = &policy.Principal{
+			Kind:     policy.WebIdentity,
+			ARN:      provider,
+			Account:  account.id,
+			Provider: provider,
+		}
 	}
 	q.Resource.Account, q.Resource.Tags = account.id, role.tags
 	own.Resource = role.trust.Document

@@ -56,7 +56,8 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 				x.add(NearMiss{Where: w, Deny: a.rules[i].deny, Failed: failed})
 			case parts == 0 && w == x.By:
 				if r := &a.rules[i]; r.deny && r.notPrincipals && exempts(r.principals, x.e.Principal) {
-					x.Conditions = append(x.Conditions, "NotPrincipal exempts no caller that has a permissions boundary")
+					const reason = "NotPrincipal exempts no caller that has a permissions boundary"
+					x.Conditions = append(x.Conditions, reason)
 				}
 				for j, c := range a.Statements[i].Conditions {
 					x.Conditions = append(x.Conditions, a.rules[i].conditions[j].describe(x.e, &c))

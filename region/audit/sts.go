@@ -39,7 +39,8 @@ func (l *Log) NoteToken(c TokenCall) {
 // another account.
 func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 	e := &entry{
-		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, eventSource: tokenSource, source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
+		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, eventSource: tokenSource,
+		source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
 		requestID: c.RequestID, id: r.config.NewID(), readOnly: true, kind: apiCall, parameters: tokenParameters(c),
 	}
 	account, owner := c.Caller.Who.Account, ""

@@ -67,7 +67,8 @@ func (s *Store) checkRoom(g *generation) error {
 	copied := g.db.Metrics().WAL.PhysicalSize
 	flush := 2 * s.cfg.MemTableBytes // a table and a new write-ahead log
 	if needed := copied + flush; usage.AvailBytes < needed {
-		return fmt.Errorf("%w: %d KiB are free, and %d KiB are needed", syscall.ENOSPC, usage.AvailBytes>>10, needed>>10)
+		return fmt.Errorf("%w: %d KiB are free, and %d KiB are needed",
+			syscall.ENOSPC, usage.AvailBytes>>10, needed>>10)
 	}
 	return nil
 }

@@ -315,7 +315,8 @@ func checkUserSession(
 	defaultSeconds, maxSeconds := int32(defaultUserSeconds), int32(maxUserSeconds)
 	switch {
 	case caller.Temporary:
-		return options, kmsapi.Errorf(identity.AccessDenied, "Cannot call %s with session credentials", outcome.Operation)
+		return options, kmsapi.Errorf(identity.AccessDenied,
+			"Cannot call %s with session credentials", outcome.Operation)
 	case caller.IsService():
 		return options, kmsapi.Errorf(identity.AccessDenied, "Services cannot call %s", outcome.Operation)
 	case caller.IsRoot():

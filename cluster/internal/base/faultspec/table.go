@@ -132,7 +132,11 @@ var table = []*Spec{{
 	Effect: "Cuts the links between Regions one at a time, then heals them in another order",
 }, {
 	Name: "delay", In: everywhere, Targets: link, Lasts: true,
-	Params:  []Param{latency, {Name: "jitter", Type: Duration, Help: "maximum random deviation from --latency"}, oneWay},
+	Params: []Param{
+		latency,
+		{Name: "jitter", Type: Duration, Help: "maximum random deviation from --latency"},
+		oneWay,
+	},
 	Network: fault.Delay, Symptom: "delays messages",
 	Effect: "Delays messages",
 	Caveat: "The default jitter is half the latency in a schedule, and 0 elsewhere",

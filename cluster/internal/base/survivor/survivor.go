@@ -52,7 +52,12 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 
 	var v Verdict
 	ringErr := v.openRing(ctx, dir, c.ID, region.Name)
-	store := keystore.Config{Dir: dir.State(), ClusterID: c.ID, Region: region.Name, Domain: rebirth.Domain(region.Name)}
+	store := keystore.Config{
+		Dir:       dir.State(),
+		ClusterID: c.ID,
+		Region:    region.Name,
+		Domain:    rebirth.Domain(region.Name),
+	}
 	store.Precheck = func(state eventlog.StateMachine) error {
 		mayBeEmpty := f.Joining || !region.Bootstrapped
 		return raftlog.Inspect(raftlog.Config{Dir: dir.Raft(), ID: n.ID, Join: mayBeEmpty, StateMachine: state})

@@ -69,7 +69,8 @@ func audienceOf(s policy.Statement) (a audience) {
 		return a
 	}
 	for _, c := range s.Conditions {
-		namesAccounts := strings.EqualFold(c.Key, "kms:CallerAccount") || strings.EqualFold(c.Key, "aws:PrincipalAccount")
+		namesAccounts := strings.EqualFold(c.Key, "kms:CallerAccount") ||
+			strings.EqualFold(c.Key, "aws:PrincipalAccount")
 		if !namesAccounts || c.Operator != "StringEquals" || hasVariable(c.Values) {
 			continue
 		}

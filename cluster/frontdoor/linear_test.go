@@ -40,7 +40,7 @@ type largeRequest struct {
 	header            string // if set, the repeated part is this header's value; "?" is the query
 	item, separator   string
 	size              int  // the largest size that the server's limits allow
-	manyHeaders       bool // also send one header for each item
+	manyHeaders       bool // also send the headers that the first items name
 	withoutSignatures bool
 }
 
@@ -126,7 +126,9 @@ func (f *faultFixture) allocatedFor(l largeRequest, key string, size int) uint64
 	}
 	if l.manyHeaders {
 		for name := range strings.SplitSeq(part, l.separator) {
-			r.Header.Set(name, "a")
+			if len(r.Header) < size/30 { // grows with the size, up to just under Go 1.27's limit of 500
+				r.Header.Set(name, "a")
+			}
 		}
 	}
 	var before, after runtime.MemStats

@@ -175,6 +175,9 @@ func (g generator) structSchema(t reflect.Type) object {
 		if name == "-" || !f.IsExported() || (f.Anonymous && name == "") {
 			continue
 		}
+		if name == "" {
+			name = f.Name
+		}
 		s := g.schema(f.Type)
 		if text := comments[f.Name]; text != "" && s["$ref"] == nil {
 			s["description"] = text

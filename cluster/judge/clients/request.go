@@ -179,7 +179,9 @@ func splitAtResets(requests []*request, resets []interval) [][]*request {
 		}
 		r.skip("the request overlaps a reset")
 		for i := first; i <= last && r.mayWrite(); i++ {
-			parts[i] = append(parts[i], r.uncertain())
+			possible := r.uncertain()
+			possible.Session = "" // the log starts again at a reset, so the position may be in another part's
+			parts[i] = append(parts[i], possible)
 		}
 	}
 	return parts

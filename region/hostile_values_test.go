@@ -149,7 +149,7 @@ func (h *hostile) strings(s *shape) (all []json.RawMessage) {
 	}
 	for _, v := range append(
 		h.names(),
-		"ключ💥", "a\x00b", "../../etc/passwd", "%s%n%d", "<script>", "' or 1=1", "\r\nX-A: b", "\u202e", "a\u0301", " ", "\t", "\"", `\`, canary,
+		"ключ💥", "a\x00b", "../../etc/passwd", "%s%n%d", "<script>", "' or 1=1", "\r\nX-A: b", "\u202e", "a\u0301", " ", "\t", "\"", `\`, "\x9f not UTF-8\xf1",
 		"default", `{"Version":"2012-10-17","Statement":[]}`, `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}`,
 		strings.Repeat("[", 30_000), "2012-10-17", strings.Repeat("0", 64), strings.Repeat("f", 64), strings.Repeat("A", 1<<17),
 	) {

@@ -21,7 +21,8 @@ func TestClassifyFatal(t *testing.T) {
 		code   int
 		advice string
 	}{
-		{errors.New("input/output error"), ExitFatal, "`meridian status`"},
+		{errors.New("checksum mismatch"), ExitFatal, "`meridian status`"},
+		{errors.New("input/output error"), ExitFatal, "repair or remount the disk"},
 		{errors.New("no space left on device"), ExitFatal, "make room"},
 		{keystore.ErrDiverged, ExitDiverged, "`meridian verify`"},
 		{format.ErrNewer, ExitOutdated, "nothing is wrong with its files"},

@@ -76,6 +76,7 @@ func TestTuningReachesTheServer(t *testing.T) {
 	trial := Settings{Regions: cluster.DefaultRegions()[:2], Nodes: 1, Clients: 8, Schedule: chaos.Schedule{}}.Trial(1)
 	trial.Tuning = Tuning{ReadReplica: true, Straggler: milliseconds(2000), Disk: milliseconds(50)}
 	trial.Tuning.Limits.QueuedCommands = 1
+	trial.For = Duration(40 * time.Second) // only one message in 50 straggles
 	result, err := builtWorker(t).Run(t.Context(), Job{Trial: trial, Account: &Filter{}})
 	if err != nil || result.Word() != "ok" {
 		t.Fatalf("%v\n%s", err, result.Report)

@@ -26,6 +26,11 @@ func TestScenarios(t *testing.T) {
 	var table strings.Builder
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
+			c := c
+			// A custom key store outlives its scenario, and its name and proxy must be unique.
+			if strings.Contains(c.do(t, "scenario", "show", name), "CreateCustomKeyStore") {
+				c = start(t, regions(), nodes)
+			}
 			out, err := c.run("scenario", "run", name, "--world", "cluster", "--fencing")
 			lines := strings.Split(strings.TrimSpace(out), "\n")
 			last := lines[len(lines)-1]

@@ -152,3 +152,21 @@ func TestRecoveringRegionDeclinesOnlyNewReplicas(t *testing.T) {
 		}
 	}
 }
+
+func TestTombstoneOfRebuiltRegionClosesObligation(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
+		A replicate B
+		A -> B record
+		B -> A status
+		A fence B
+		forget B
+		reborn B
+		A -> B record
+		B -> A question
+		B -> C question
+		B -> A status`)
+	if open := Obligations("A", s.local("A")); len(open) > 0 || s.local("B").Suspended {
+		t.Errorf("A has the obligations %v:\n%s", open, &s.out)
+	}
+}

@@ -375,3 +375,13 @@ func TestManyFindings(t *testing.T) {
 		t.Errorf("%d findings and %d more", len(r.Findings), r.More)
 	}
 }
+
+func TestSuspensionWithoutKeyIsStuck(t *testing.T) {
+	s := newFixture(t)
+	s.createReplicated()
+	s.inject("C", "ReceiveRecord", family.FamilySuspended{Awaits: []string{"A"}})
+	found := s.checker.LivenessViolations()
+	if len(found) != 1 || found[0].Invariant != protocol.NothingStuck || found[0].Region != "C" {
+		t.Errorf("got %+v, want that C is stuck", found)
+	}
+}

@@ -80,7 +80,7 @@ func (d *Diagram) draw(e *Entry, text string, details []Entry) error {
 	}
 	d.rows(&b, e, clock, text)
 	for i := range details {
-		d.detailRows(&b, &details[i], e.Key)
+		d.detailRows(&b, &details[i])
 	}
 	_, err := io.WriteString(d.w, b.String())
 	return err
@@ -158,12 +158,12 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock, label string) {
 	}
 }
 
-// detailRows draws an event as an item of the list below a heading. It repeats no key that the heading shows.
-func (d *Diagram) detailRows(b *strings.Builder, e *Entry, headingKey string) {
+// detailRows draws an event as an item of the list below a heading. Each names its key, for grep.
+func (d *Diagram) detailRows(b *strings.Builder, e *Entry) {
 	const indent = 2 // a bullet and a space
 	label := e.Text
-	if d.keys && e.Key != headingKey {
-		label += " " + ShortKey(e.Key)
+	if d.keys && e.Key != "" {
+		label = ShortKey(e.Key) + " " + label
 	}
 	x, width := d.textArea(e.Region)
 	for n, text := range wrap(escape.Line(label), width-indent, width-indent) {

@@ -47,16 +47,16 @@ func TestSkewedClocks(t *testing.T) {
 	const want = `             a                                          b
 2026-01-01
 00:00:00.000 ● #6 ReplicateKey to b (k)                 │
-             │ · ReplicaAdded 1.1 +b                    │
+             │ · k ReplicaAdded 1.1 +b                  │
 00:00:05.000 ├─────────────────────────────────────────▶● #4 replica is Creating +5s
-             │                                          │ · LeavesPassed
-             │                                          │ · ReplicaCreated 1.1
-             │                                          │ · StatusAdvanced 1
-             │                                          │ · KeyCreated
+             │                                          │ · k LeavesPassed
+             │                                          │ · k ReplicaCreated 1.1
+             │                                          │ · k StatusAdvanced 1
+             │                                          │ · k KeyCreated
 00:00:00.000 ● #7 receives a report (clocks differ) ◀───┤
-             │ · StatusReceived 1: Creating at 1.1      │
+             │ · k StatusReceived 1: Creating at 1.1    │
 00:00:00.000 ● #7 receives a report (clocks differ) ◀───┤
-             │ · StatusReceived 1: Creating at 1.1      │
+             │ · k StatusReceived 1: Creating at 1.1    │
 `
 	if out.String() != want {
 		t.Errorf("got:\n%swant:\n%s", &out, want)

@@ -103,7 +103,7 @@ var keyTable = []struct {
 	{"kms:WrappingAlgorithm kms:WrappingKeySpec", typeString, "GetParametersForImport"},
 }
 
-// keyInfo is what keyTable says about one condition key. It is zero for an unsupported key.
+// keyInfo is keyTable's entry for one condition key. It is zero for an unsupported key.
 type keyInfo struct {
 	typ     keyType
 	actions []string // empty means every action

@@ -71,7 +71,7 @@ func lagClasses() []string {
 // NodeFiles returns the files that the fault corrupt can damage. The first is the default.
 func NodeFiles() []string { return []string{"key-ring", "raft-log", "snapshot", "state"} }
 
-// The modes of the fault lose-region, which say what the operator does about the loss.
+// The modes of the fault lose-region. Each is one way for the operator to recover.
 const (
 	ModePromote  = "promote"  // force-promote, after which the Region returns with its disks
 	ModeFence    = "fence"    // likewise, but fence the Region first

@@ -15,7 +15,7 @@ const (
 	shownUses = 20
 )
 
-// A Coverage says what it shows that the command has survived the loss of a Region.
+// A Coverage lists the forms of outage and the calls for which the command has survived the loss of a Region.
 type Coverage struct {
 	Region   string   `json:"region"`
 	Tried    []string `json:"tried"` // forms of outage

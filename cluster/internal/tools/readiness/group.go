@@ -109,7 +109,7 @@ func (c *check) newGroup(r *record) (g *Group, signature string) {
 			q.Context = constrainedPairs(q.NewGrant.Constraints)
 			q.Incomplete = len(q.NewGrant.Operations) == 0
 		}
-		if who.Type == "AWSService" && c.External { // the record does not say for whom, or through what, it acts
+		if who.Type == "AWSService" && c.External { // the record lacks the caller's account and kms:ViaService
 			q.Facts["kms:calleraccount"], q.Facts["kms:viaservice"] = "", ""
 		}
 		u := c.newUse(q)
@@ -144,7 +144,7 @@ func isServiceLinked(r *record) bool {
 	return strings.Contains(r.UserIdentity.SessionContext.SessionIssuer.ARN, ":role/aws-service-role/")
 }
 
-// grantClasses returns what policies and grants can tell about a new grant, apart from its encryption context.
+// grantClasses returns the properties of a new grant that policies and grants test, except its encryption context.
 func (c *check) grantClasses(g *kmsapi.CreateGrantRequest) []string {
 	class := func(key string, value *string) string {
 		name, _ := c.classes.Class(key, text(value))

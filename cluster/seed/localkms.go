@@ -104,17 +104,35 @@ func (r *reader) localListedKey(n *yaml.Node) {
 	k := r.localKey(n)
 	asymmetric := spec(&k.Key) != keyspec.SymmetricDefault
 	untyped := k.Create.KeySpec == nil && k.backing == nil
-	switch {
-	case strings.HasPrefix(spec(&k.Key), "HMAC_"):
+	if strings.HasPrefix(spec(&k.Key), "HMAC_") {
 		r.addHMAC(k)
-	case k.privateKey != nil && (asymmetric || untyped):
-		r.addPair(k)
-	default:
-		if asymmetric && k.backing == nil && !k.External() {
-			r.note(k.Line, "key %s has no PrivateKeyPem, so it gets a random key pair", k.ID)
-		}
-		r.addLocal(r.localSymmetric(k, !asymmetric)) // BackingKeys may also hold a private key, in DER
+		return
 	}
+	if k.privateKey != nil && (asymmetric || untyped) {
+		err := r.checkPEM(k)
+		if err == nil || k.version2 {
+			r.addPair(k)
+			return
+		}
+		// Earlier releases ignored a listed key's PEM, and the files that they loaded must still load.
+		r.note(k.Line, "key %s: ignoring the invalid PrivateKeyPem (%v)", k.ID, err)
+		k.privateKey = nil
+	}
+	if asymmetric && k.backing == nil && !k.External() {
+		r.note(k.Line, "key %s has no PrivateKeyPem, so it gets a random key pair", k.ID)
+	}
+	r.addLocal(r.localSymmetric(k, !asymmetric)) // BackingKeys may also hold a private key, in DER
+}
+
+// checkPEM returns the error that the key's PrivateKeyPem would cause, without failing the file.
+func (r *reader) checkPEM(in localKey) error {
+	trial := reader{primitives: r.primitives}
+	k := Key{Line: in.Line, Create: &kmsapi.CreateKeyRequest{KeySpec: in.Create.KeySpec}}
+	trial.pem(in.privateKey, &k)
+	if k.Material != nil {
+		trial.checkMaterial(&k)
+	}
+	return trial.Err()
 }
 
 // localKey is a key of a local-kms seed file whose material is not decoded yet.
@@ -123,6 +141,7 @@ type localKey struct {
 	nextRotation string
 	backing      []*yaml.Node // oldest first
 	privateKey   *yaml.Node
+	version2     bool // Metadata has no KeyId
 }
 
 // localKey parses a key in either format. Version 2 moved KeyId out of Metadata, and the material into Material.
@@ -148,6 +167,7 @@ func (r *reader) localKey(n *yaml.Node) localKey {
 	}
 	maps.Copy(fields, material)
 	r.localFields(n, "a key", fields)
+	k.version2 = k.ID == ""
 	k.ID = cmp.Or(k.ID, outerID)
 	return k
 }

@@ -154,10 +154,15 @@ func TestVersion2Keys(t *testing.T) {
 
 func TestListedKeyNeedsNoMaterial(t *testing.T) {
 	const pair = "KeySpec: ECC_NIST_P256, KeyUsage: SIGN_VERIFY"
+	truncated := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte{0x30}})
 	for _, tc := range []struct{ metadata, fields, wantNote string }{
 		{pair, "", "random key pair"},
 		{pair, "PrivateKeyPem: ''", "random key pair"},
 		{pair, "PrivateKeyPem: null", "random key pair"},
+		{pair, "PrivateKeyPem: placeholder", "ignoring the invalid PrivateKeyPem"},
+		{pair, "Material: {PrivateKeyPem: [a]}", "random key pair"},
+		{pair, fmt.Sprintf("PrivateKeyPem: %q", truncated), "not valid for key spec ECC_NIST_P256"},
+		{"Description: orders", "PrivateKeyPem: placeholder", "ignoring the invalid PrivateKeyPem"},
 		{pair + ", Origin: EXTERNAL", "", ""},
 		{"KeySpec: HMAC_256", "", ""},
 		{"Description: orders", "", ""},

@@ -1,12 +1,28 @@
 package io.github.meridiankms;
 
+import java.util.Arrays;
+import org.junit.jupiter.api.extension.BeforeAllCallback;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.platform.commons.support.AnnotationSupport;
 
 /** The JUnit Jupiter extension behind {@link MeridianTest}. */
-final class MeridianTestResolver implements ParameterResolver {
+final class MeridianTestResolver implements BeforeAllCallback, ParameterResolver {
+    /** Warns in a Spring test. It is no error, because the test may configure its clients itself. */
+    @Override
+    public void beforeAll(ExtensionContext context) {
+        Class<?> testClass = context.getRequiredTestClass();
+        boolean usesSpring = AnnotationSupport.findRepeatableAnnotations(testClass, ExtendWith.class).stream()
+                .flatMap(annotation -> Arrays.stream(annotation.value()))
+                .anyMatch(extension -> extension.getSimpleName().equals("SpringExtension"));
+        if (usesSpring) {
+            System.err.println("meridian: warning: " + testClass.getName() + ": @MeridianTest does not redirect"
+                    + " Spring's beans, so they may call AWS. Register a MeridianExtension instead");
+        }
+    }
+
     @Override
     public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
         return parameter.getParameter().getType() == Meridian.class;

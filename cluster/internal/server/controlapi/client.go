@@ -183,11 +183,6 @@ func (c *Client) Partition(ctx context.Context, p Partition) error {
 	return c.Do(ctx, http.MethodPost, "/partitions", p, nil)
 }
 
-// RemovePartition heals the partition between two Regions.
-func (c *Client) RemovePartition(ctx context.Context, a, b string) error {
-	return c.Do(ctx, http.MethodDelete, "/partitions?regions="+url.QueryEscape(a+","+b), nil, nil)
-}
-
 // StopRegion stops a Region.
 func (c *Client) StopRegion(ctx context.Context, region string, o Outage) error {
 	return c.Do(ctx, http.MethodPost, "/regions/"+url.PathEscape(region)+"/stop", o, nil)

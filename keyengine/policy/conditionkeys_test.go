@@ -26,13 +26,18 @@ func TestUnsupportedKeys(t *testing.T) {
 		on("kms:*", "kms:RecipientAttestation:NitroTPMPCR12", "x"),
 		on("kms:Sign", "aws:VpcSourceIp", "x"),
 		forCarol,
+		on("kms:*", "sts:ExternalId", "${iam:ResourceTag/team}"),
+		on("kms:*", "sts:RoleSessionName", "${aws:RequestTag/owner}"),
 	)))
-	want := []string{"aws:SourceVpce", "aws:SourceVpc", "kms:ViaServce", "aws:VpcSourceIp", "aws:referer"}
+	want := []string{
+		"aws:SourceVpce", "aws:SourceVpc", "kms:ViaServce", "aws:VpcSourceIp", "aws:referer",
+		"sts:ExternalId", "iam:ResourceTag/team",
+	}
 	if got := doc.UnsupportedKeys(); !slices.Equal(got, want) {
 		t.Errorf("the policy: got %q, want %q", got, want)
 	}
 
-	// An explanation omits statements about other actions and callers, and keys with a given value.
+	// An explanation omits statements about other actions and callers, keys with a given value, and those of STS.
 	r := &policy.Request{
 		Principal: caller("A/user/alice"),
 		Action:    "kms:Decrypt",

@@ -77,7 +77,9 @@ func (x *explanation) noteTraps(r *rule, s *Statement, w Where) {
 	x.Warnings = r.appendWarnings(x.Warnings, w)
 	var buf [1]string
 	for _, key := range s.unsupportedKeys() {
-		if len(x.e.lookup(strings.ToLower(key), &buf)) == 0 {
+		lower := strings.ToLower(key)
+		setBySTS := infoOf(lower).typ != ""
+		if !setBySTS && len(x.e.lookup(lower, &buf)) == 0 {
 			x.Unsupported = appendKey(x.Unsupported, key)
 		}
 	}

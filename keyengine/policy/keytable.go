@@ -3,6 +3,8 @@ package policy
 import (
 	"slices"
 	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // keyType is the type of a condition key, as AWS's Service Authorization Reference spells it.
@@ -139,8 +141,17 @@ func infoOf(key string) keyInfo {
 	return keysByName[key]
 }
 
-// SupportsKey reports whether Meridian sets a condition key in the requests to which it applies.
-func SupportsKey(key string) bool { return infoOf(strings.ToLower(key)).typ != "" }
+// SupportsKey reports whether Meridian sets a condition key in the KMS requests to which it applies.
+func SupportsKey(key string) bool {
+	info := infoOf(strings.ToLower(key))
+	onlySTS := slices.Contains(info.actions, "AssumeRole") && !slices.ContainsFunc(info.actions, isKMSOperation)
+	return info.typ != "" && !onlySTS
+}
+
+func isKMSOperation(name string) bool {
+	_, ok := kmsapi.Lookup(name)
+	return ok
+}
 
 // ActionLacksKey reports whether a lowercase condition key belongs only to other actions. The action's
 // service prefix is optional.

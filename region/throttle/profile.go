@@ -39,12 +39,18 @@ const (
 	CustomKeyStore Quota = "custom-key-store"
 )
 
-// mlkemPairs is the quota shared by all ML-KEM data key pair specs.
-const mlkemPairs Quota = "GenerateDataKeyPair/ML_KEM"
+// Quotas that all data key pair specs of one algorithm share.
+const (
+	mldsaPairs Quota = "GenerateDataKeyPair/ML_DSA"
+	mlkemPairs Quota = "GenerateDataKeyPair/ML_KEM"
+)
 
 // pairQuota returns the quota for generating data key pairs of the given spec.
 func pairQuota(spec kmsapi.DataKeyPairSpec) Quota {
-	if strings.HasPrefix(string(spec), "ML_KEM") {
+	switch {
+	case strings.HasPrefix(string(spec), "ML_DSA"):
+		return mldsaPairs
+	case strings.HasPrefix(string(spec), "ML_KEM"):
 		return mlkemPairs
 	}
 	return Quota("GenerateDataKeyPair/" + string(spec))
@@ -60,6 +66,7 @@ func AWS(region string) Profile {
 		MLKEM:          1000,
 		CustomKeyStore: 1800,
 		mlkemPairs:     100,
+		mldsaPairs:     100, // AWS's rate is unknown, so this is ML-KEM's
 	}
 	operationsByRate := map[float64]string{
 		1: "GetParametersForImport",

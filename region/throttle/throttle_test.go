@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/throttle"
 )
@@ -161,6 +162,17 @@ func TestEveryOperationHasAQuota(t *testing.T) {
 	}
 	if a, b, c := p[throttle.Symmetric], throttle.AWS("eu-central-1")[throttle.Symmetric], throttle.AWS("sa-east-1")[throttle.Symmetric]; a != 100_000 || b != 20_000 || c != 10_000 {
 		t.Errorf("symmetric cryptography: %v, %v, %v", a, b, c)
+	}
+}
+
+func TestEveryKeyPairSpecHasAQuota(t *testing.T) {
+	p := throttle.AWS("us-east-1")
+	for _, spec := range keyspec.All() {
+		in := &kmsapi.GenerateDataKeyPairRequest{KeyPairSpec: new(kmsapi.DataKeyPairSpec(spec.Name))}
+		quota, _ := throttle.QuotasOf(op("GenerateDataKeyPair"), in)
+		if spec.Class == keyspec.Asymmetric && p[quota] == 0 {
+			t.Errorf("%s has no quota %q", spec.Name, quota)
+		}
 	}
 }
 

@@ -40,9 +40,14 @@ type Clock struct {
 // NewClock returns a Clock that follows the local wall clock, plus offset, until its first sample.
 func NewClock(wall func() time.Time, offset func() int64) *Clock {
 	now := wall()
-	c := &Clock{wall: wall, offset: offset, base: now.UnixMilli(), sampled: now}
+	c := &Clock{wall: wall, offset: offset, base: now.UnixMilli(), sampled: startOfMillisecond(now)}
 	c.checked.Store(&now)
 	return c
+}
+
+// startOfMillisecond returns the instant at which t.UnixMilli() began. Unlike Truncate, it keeps the monotonic reading.
+func startOfMillisecond(t time.Time) time.Time {
+	return t.Add(-(time.Duration(t.Nanosecond()) % time.Millisecond))
 }
 
 // Now returns the Region time in Unix milliseconds. The result is never less than last.
@@ -54,30 +59,48 @@ func (c *Clock) Now(last int64) int64 {
 }
 
 // Sample sets the clock to the lower median of a quorum's readings. It sorts readings in place.
-func (c *Clock) Sample(readings []int64) {
+func (c *Clock) Sample(readings []int64) { c.setToMedian(readings, c.wall()) }
+
+// setToMedian is like Sample, for readings that were taken at the local time at.
+func (c *Clock) setToMedian(readings []int64, at time.Time) {
 	slices.Sort(readings)
 	median := readings[(len(readings)-1)/2]
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.base, c.sampled = median, c.wall()
+	c.base, c.sampled = median, startOfMillisecond(at)
 }
 
 // sample sets the clock from this node's wall clock and those returned by readPeers. It returns
 // false, leaving the clock unchanged, if there are fewer than quorum readings in total.
 func (c *Clock) sample(ctx context.Context, readPeers func(context.Context) []int64, quorum int) bool {
-	readings := c.read(ctx, readPeers)
+	readings, at := c.read(ctx, readPeers)
 	if len(readings) < quorum {
 		return false
 	}
-	c.Sample(readings)
+	c.setToMedian(readings, at)
 	return true
 }
 
-// read returns the wall clocks of this node and of the peers that respond within clockTimeout.
-func (c *Clock) read(ctx context.Context, readPeers func(context.Context) []int64) []int64 {
+// read returns the wall clocks of this node and of the peers that respond within clockTimeout, and the local
+// time at which it finished.
+//
+// A peer's reading is already old when it arrives. If this node's clock showed the same time at some point of the
+// round trip, the two agree as far as can be measured, and the current local reading replaces the peer's. Regions
+// on one machine therefore have the same time. A fast local clock gains at most the request's travel time this way.
+func (c *Clock) read(ctx context.Context, readPeers func(context.Context) []int64) (readings []int64, at time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
-	return append(readPeers(ctx), c.wall().UnixMilli())
+	began := time.Now()
+	readings = readPeers(ctx)
+	at = c.wall()
+	rtt := min(time.Since(began), clockTimeout) // neither a jump of the wall clock nor a pause widens the interval
+	sent, received := at.Add(-rtt).UnixMilli(), at.UnixMilli()
+	for i, reading := range readings {
+		if sent <= reading && reading <= received {
+			readings[i] = received
+		}
+	}
+	return append(readings, received), at
 }
 
 // AdvanceClock raises the Region's clock offset to offset milliseconds and must be called on the

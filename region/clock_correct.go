@@ -63,7 +63,7 @@ func (c *Clock) correct(ctx context.Context, readPeers func(context.Context) []i
 	if c.jumped() {
 		c.suspect.Store(true)
 	}
-	readings := c.read(ctx, readPeers)
+	readings, _ := c.read(ctx, readPeers)
 	if len(readings) < quorum {
 		return false
 	}

@@ -50,8 +50,9 @@ func (w *writer) replicateKey(
 	if agreed && w.listsCreatedReplica(call, *in.KeyId, *in.ReplicaRegion) {
 		w.awaitStatus(ctx, call, command)
 	}
+	isRetry := w.isCommitted(call, command)
 	out, err := propose[kmsapi.ReplicateKeyResponse](ctx, w, p, call, command)
-	if err == nil && agreed {
+	if err == nil && (agreed || isRetry) {
 		w.awaitDelivery(ctx, call, command, *in.KeyId, *in.ReplicaRegion)
 	}
 	return out, err
@@ -62,6 +63,9 @@ const deliveryWait = time.Second
 
 // awaitDelivery waits up to deliveryWait until Region dst has applied a committed command. Programs for AWS
 // address that Region next, and expect its key to be Creating or Updating. The request succeeds either way.
+//
+// A request does not wait for a Region that failed to respond to its precheck. The retry of a committed request
+// has no precheck, and waits, because its response is the only one that the client sees.
 func (w *writer) awaitDelivery(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string) {
 	sender, ok := w.relay.(*replication.Relay)
 	if !ok || !w.canAwaitReplicas() {
@@ -135,8 +139,9 @@ func (w *writer) updatePrimaryRegion(
 	if err != nil {
 		return err
 	}
+	isRetry := w.isCommitted(call, command)
 	_, err = propose[struct{}](ctx, w, p, call, command)
-	if err == nil && command.Agreed {
+	if err == nil && (command.Agreed || isRetry) {
 		w.awaitDelivery(ctx, call, command, *in.KeyId, *in.PrimaryRegion)
 	}
 	return err

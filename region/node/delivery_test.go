@@ -1,12 +1,14 @@
 package node_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node"
@@ -89,5 +91,49 @@ func TestUpdatePrimaryRegionWaitsForTarget(t *testing.T) {
 		if role != types.MultiRegionKeyTypePrimary {
 			t.Errorf("the target is still the %s", role)
 		}
+	})
+}
+
+// The first attempt commits, but its client gives up before the target has the change.
+func TestRetryWaitsForTarget(t *testing.T) {
+	const write = 200 * time.Millisecond // in virtual time
+	sameInvocation := func(o *kms.Options) {
+		header := smithyhttp.SetHeaderValue("Amz-Sdk-Invocation-Id", "aa32cd1e-2f4e-4a4c-8a4f-0a6b4b3b9f7d")
+		o.APIOptions = append(o.APIOptions, header)
+	}
+	retry := func(t *testing.T, c *nodetest.Cluster, send func(context.Context) error) {
+		c.SetDisk(west, slowLog(write))
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), write/4)
+		defer cancel()
+		if err := send(ctx); err == nil {
+			t.Fatal("the first attempt did not time out")
+		}
+		ok(t, send(t.Context()))
+		if took := time.Since(began); took < write || took >= time.Second {
+			t.Errorf("the retry returned after %v, but a write in the target takes %v", took, write)
+		}
+	}
+	t.Run("ReplicateKey", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c := withLag(t, lagprofile.Profile{})
+			id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
+			retry(t, c, func(ctx context.Context) error {
+				in := &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: new("eu-west-1")}
+				_, err := c.Client(east).ReplicateKey(ctx, in, sameInvocation)
+				return err
+			})
+		})
+	})
+	t.Run("UpdatePrimaryRegion", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c := withLag(t, lagprofile.Profile{})
+			id := replicated(c, kms.CreateKeyInput{})
+			retry(t, c, func(ctx context.Context) error {
+				in := &kms.UpdatePrimaryRegionInput{KeyId: id, PrimaryRegion: new("eu-west-1")}
+				_, err := c.Client(east).UpdatePrimaryRegion(ctx, in, sameInvocation)
+				return err
+			})
+		})
 	})
 }

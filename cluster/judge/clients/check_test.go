@@ -206,6 +206,17 @@ func TestCheckers(t *testing.T) {
 	if v := Fresh(historyOf(make1, write2, read("b", "eventual", 5_000_004, "one"))); !strings.Contains(strings.Join(v.Notes, " "), "maximum staleness 5ms") {
 		t.Errorf("staleness not reported: %q", v.Notes)
 	}
+	if v := Converged(recovered); !strings.Contains(v.String(), "is still Creating") {
+		t.Errorf("the verdict hides its exception: %v", v)
+	}
+	// The first read after a recovery is unjudged in any case.
+	creatingAgain := member(us, us, 20)
+	creatingAgain.Answer.State = "Creating"
+	readTwice := historyOf(creating, creatingAgain)
+	readTwice.Marks = recovered.Marks
+	if summary := Summary(All(readTwice, Options{})); !strings.Contains(summary, "1 unjudged: a key is still Creating") {
+		t.Errorf("the coverage hides the exception: %s", summary)
+	}
 }
 
 // A Region's view of a shared property must not go back, but may stay as its last read as the primary

@@ -91,6 +91,8 @@ func (a *analysis) checkTransientState(f *family, r *request, stable interval) {
 			return
 		}
 	}
+	r.excuse("a key is still Creating, but a restore may have lost its only material")
+	a.stillCreating[f.id] = true
 }
 
 func (a *analysis) compareMetadata(f *family, first, r *request, since int64) {

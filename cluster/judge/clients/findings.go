@@ -34,6 +34,8 @@ type findings struct {
 	reads     map[string]int           // by consistency level
 	staleness map[string]time.Duration // the maximum, by consistency level
 
+	stillCreating map[string]bool // the IDs of the keys that converged has excused
+
 	retries          []*request // the attempts that a Region must have deduplicated
 	objectCount      int
 	busiest          *object
@@ -48,6 +50,8 @@ func check(h *history.History, o Options, linearize bool) *findings {
 		counts:     map[string]int{},
 		reads:      map[string]int{},
 		staleness:  map[string]time.Duration{},
+
+		stillCreating: map[string]bool{},
 	}
 	parts, requests := analyze(h, f)
 	generated := map[string]*request{} // the CreateKey requests so far, by key ID
@@ -202,6 +206,10 @@ func (f *findings) verdict(checker string) Verdict {
 		v.Notes = []string{fmt.Sprintf("%d keys, aliases, grants, tags and other objects", f.objectCount)}
 		if f.objectCount == 1 {
 			v.Notes = []string{"1 key, alias or grant"}
+		}
+	case converged:
+		for _, id := range sortedKeys(f.stillCreating) {
+			v.Notes = append(v.Notes, "key "+id+" is still Creating: a restore may have lost its only material")
 		}
 	case fresh:
 		for _, level := range sortedKeys(f.reads) {

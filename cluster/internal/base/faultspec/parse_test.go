@@ -140,3 +140,21 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestSplitEscapesAsShell(t *testing.T) {
+	for line, want := range map[string]string{
+		`"a \"b\""`: `a "b"`,
+		`'it'\''s'`: `it's`,
+		`a\ \#b`:    `a #b`,
+		`"a\b\\"`:   `a\b\`,
+		`'a\'`:      `a\`,
+		`a\\b # c\`: `a\b`,
+		`a\`:        `a\`,
+	} {
+		for _, text := range []string{line, quote(want)} {
+			if got, err := Split(text); err != nil || len(got) != 1 || got[0] != want {
+				t.Errorf("%s: got %q, %v; want %q", text, got, err, want)
+			}
+		}
+	}
+}

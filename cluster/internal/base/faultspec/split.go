@@ -6,14 +6,21 @@ import (
 	"unicode"
 )
 
-// Split splits a line into words. As in a shell, single or double quotes keep a word together, and # outside them
-// starts a comment.
+// Split splits a line into words. As in a shell, single or double quotes keep a word together, # outside them
+// starts a comment, and a backslash escapes the next character.
 func Split(line string) (words []string, _ error) {
 	var word strings.Builder
-	var inWord bool // a quoted word can be empty
-	var open rune   // the quote that has yet to be closed
-	for _, r := range line + " " {
+	var inWord bool  // a quoted word can be empty
+	var open rune    // the quote that has yet to be closed
+	var escaped bool // by the previous character
+	for i, r := range line + " " {
 		switch {
+		case escaped:
+			word.WriteRune(r)
+			escaped = false
+		case r == '\\' && escapes(line[i+1:], open):
+			escaped = true
+			inWord = true
 		case open != 0 && r == open:
 			open = 0
 		case open != 0:
@@ -41,9 +48,17 @@ func Split(line string) (words []string, _ error) {
 	return words, nil
 }
 
+// escapes reports whether a backslash before rest is an escape, inside the quote open or, if that is 0, outside any.
+func escapes(rest string, open rune) bool {
+	if rest == "" || open == '\'' {
+		return false
+	}
+	return open == 0 || strings.ContainsAny(rest[:1], "\"\\$`")
+}
+
 // quote returns text as one word for [Split].
 func quote(text string) string {
-	if !strings.ContainsAny(text, `'"#`) && !strings.ContainsFunc(text, unicode.IsSpace) {
+	if !strings.ContainsAny(text, `'"#\`) && !strings.ContainsFunc(text, unicode.IsSpace) {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'"'"'`) + "'"

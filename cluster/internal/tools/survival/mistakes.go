@@ -231,7 +231,7 @@ const retryQuota = 35
 
 // retryMistakes diagnoses a transient fault after which the program has given up calls.
 func (r *Report) retryMistakes(i *Impact) []Mistake {
-	if !isTransient(i.fault.Fault) || i.GivenUp == 0 || i.Failover != nil {
+	if !isTransient(i.fault.Fault) || i.GivenUp == 0 || i.Failover != nil || !i.lastGivenUp.retryable {
 		return nil
 	}
 	failure := i.lastGivenUp

@@ -58,6 +58,9 @@ func TestDiagnosis(t *testing.T) {
 		"no retry": {
 			testRun{faults: firstFails, requests: "0 east throttled #a", exit: 1, end: time.Second}, 1, "no-retry",
 		},
+		"an injected error that must not be retried": {testRun{
+			faults: "1s error us-east-1 --error DisabledException for 5s", requests: "2 east disabled #a", exit: 1,
+		}, 1, ""},
 		"a failover instead of a retry": {
 			testRun{faults: firstFails, requests: "0 east throttled #a; 0.1 west no-node #b", exit: 1}, 0, "",
 		},

@@ -55,6 +55,7 @@ type outcome struct {
 	effect                      rules.Effect // of the fault rule that hit the request, if any
 	maxAttempts                 int          // that the SDK allows itself; 0 if it does not say
 	unavailable                 bool         // the error says nothing about the request, so a retry may succeed
+	retryable                   bool         // throttling, a server error or no response; a rule can inject others
 }
 
 // rejected reports whether a Region has examined the request, and responded with an error.
@@ -80,7 +81,8 @@ func outcomeOf(c rules.Call) outcome {
 		o.err = ""
 	}
 	throttled := o.err == kmsapi.ThrottlingException
-	o.unavailable = madeUp || throttled || c.Status == 0 || c.Status >= http.StatusInternalServerError
+	o.retryable = throttled || c.Status == 0 || c.Status >= http.StatusInternalServerError
+	o.unavailable = madeUp || o.retryable
 	return o
 }
 

@@ -36,6 +36,7 @@ var callResults = map[string]rules.Call{
 	"waiting":   {Injected: rules.Outage},
 	"throttled": {Status: 400, Injected: rules.Throttle, Error: kmsapi.ThrottlingException},
 	"error":     {Status: 500, Injected: rules.Error, Error: kmsapi.KMSInternalException},
+	"disabled":  {Status: 400, Injected: rules.Error, Error: kmsapi.DisabledException},
 	"canceled":  {},
 	"no-node":   {Status: 500, Error: kmsapi.KMSInternalException},
 	"not-found": {Status: 400, Error: kmsapi.NotFoundException},

@@ -3,6 +3,7 @@ package scenario
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,6 +39,16 @@ type faultAction struct{ fault world.Fault }
 func (f *faultAction) needs() []world.Feature { return linkFeature(f.fault) }
 
 func (f *faultAction) run(ctx context.Context, r *runner) error { return r.backend.Fault(ctx, f.fault) }
+
+// isIgnored reports whether a is a fault that has no effect on backend w. In the backend sim, the nodes of a Region
+// share a log and call each other directly, so there are no messages between them to delay, drop or duplicate.
+func isIgnored(a action, w world.World) bool {
+	f, isFault := a.(*faultAction)
+	if !isFault || w.Name() != "sim" {
+		return false
+	}
+	return f.fault.Kind != world.Partition && slices.Contains(f.needs(), world.IntraRegionFaults)
+}
 
 // linkFeature returns the backend feature that a fault requires, which depends on whether both
 // endpoints are in the same Region.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,6 +45,8 @@ type Step struct {
 	Response *Response `json:"response,omitempty"`
 	// Race is set for a "together" block whose search completed.
 	Race *modelcheck.Race `json:"race,omitempty"`
+	// Ignored is set for a fault that has no effect on the backend.
+	Ignored bool `json:"ignored,omitempty"`
 }
 
 // Response is the complete response to a request.
@@ -205,7 +208,11 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 		fmt.Fprintf(out, "%s %s\n", r.report.Verdict, r.report.Reason)
 		return r, *r.report
 	}
-	fmt.Fprintf(out, "passed: %d steps, %s\n", len(r.report.Steps), formatSeconds(w.Now()-r.start))
+	caveat := ""
+	if slices.ContainsFunc(r.report.Steps, func(s Step) bool { return s.Ignored }) {
+		caveat = ", but a fault was ignored: to inject it, use --world inprocess"
+	}
+	fmt.Fprintf(out, "passed: %d steps, %s%s\n", len(r.report.Steps), formatSeconds(w.Now()-r.start), caveat)
 	return r, *r.report
 }
 
@@ -249,6 +256,7 @@ func (r *runner) runSteps(ctx context.Context, steps []step) error {
 			Says:     r.summary,
 			Response: r.response,
 			Race:     r.race,
+			Ignored:  err == nil && isIgnored(st.action, r.backend),
 		}
 		r.response, r.race = nil, nil // so that an enclosing block does not repeat them
 		if err != nil {
@@ -330,6 +338,8 @@ func (r *runner) print(st step, result Step, err error) {
 		printRace(r.out, result.Race)
 	}
 	switch {
+	case result.Ignored:
+		fmt.Fprintf(r.out, "%17signored: sim has no network faults inside a Region, except partitions\n", "")
 	case err == nil:
 		r.printExpectations(st.action)
 	case result.Want != "":

@@ -206,3 +206,52 @@ func TestCanceledRunIsStopped(t *testing.T) {
 		t.Errorf("%+v\n%s", report, &out)
 	}
 }
+
+func runSimulated(t *testing.T, text string) (scenario.Report, *bytes.Buffer) {
+	t.Helper()
+	s, err := scenario.Parse("test", text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	return scenario.Run(t.Context(), s, simulated(t, s, 1), &out), &out
+}
+
+func TestSimulatedFaultsBetweenRegions(t *testing.T) {
+	const (
+		replicate = "\nin us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1"
+		blocked   = replicate + "\nhold 2s eu-west-1 $k is missing"
+		arrives   = "\nwait until eu-west-1 $k is Enabled"
+	)
+	for name, steps := range map[string]string{
+		"sender":             "partition us-east-1/leader eu-west-1" + blocked,
+		"receiver":           "drop us-east-1 eu-west-1/leader 1" + blocked,
+		"two nodes":          "delay us-east-1/leader eu-west-1/leader 1m" + blocked,
+		"follower":           "partition us-east-1/3 eu-west-1" + replicate + arrives,
+		"former leader":      "partition us-east-1/1 eu-west-1" + blocked + "\nkill us-east-1/1" + arrives,
+		"overlapping delays": "delay us-east-1 eu-west-1 10ms\ndelay us-east-1 -> eu-west-1 1m" + blocked,
+		"overlapping drops":  "drop us-east-1 eu-west-1 0.01\ndrop us-east-1 -> eu-west-1 1" + blocked,
+	} {
+		t.Run(name, func(t *testing.T) {
+			report, out := runSimulated(t, "nodes 3\n"+withKey+steps)
+			checkPassed(t, report, out)
+		})
+	}
+}
+
+func TestSimulationAdmitsIgnoredFault(t *testing.T) {
+	for fault, ignored := range map[string]bool{
+		"delay us-east-1/1 us-east-1 1s":      true,
+		"drop us-east-1 us-east-1 1":          true,
+		"duplicate us-east-1/1 us-east-1/2 1": true,
+		"partition us-east-1/1 us-east-1":     false,
+		"drop us-east-1/1 eu-west-1 1":        false,
+	} {
+		report, out := runSimulated(t, "title t\nnodes 3\n"+fault)
+		checkPassed(t, report, out)
+		steps, verdict, _ := strings.Cut(out.String(), "passed:")
+		if strings.Contains(steps, "ignored") != ignored || strings.Contains(verdict, "ignored") != ignored {
+			t.Errorf("%s: want ignored=%v, got:\n%s", fault, ignored, out)
+		}
+	}
+}

@@ -30,6 +30,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {{text: string, refused?: boolean}} [says]
  * @property {{output?: object}} [response]
  * @property {Race} [race]
+ * @property {boolean} [ignored]
  * @typedef {{verdict: string, reason?: string, steps: Step[]}} Report
  * @typedef {{errors?: Problem[], report?: Report}} Result
  */
@@ -133,6 +134,7 @@ const stepResult = (step) => li(
   /^(force-promote|fence) /.test(step.text) ? meridianOnly(`meridian ${step.text}`) : null,
   commandOutput(step.says?.text, step.says?.refused, step.response?.output),
   step.want ? p({ class: 'fail' }, lineLink(step.line), `: expected ${step.want}, got ${step.got}`) : null,
+  step.ignored ? p({ class: 'fail' }, 'Ignored: inside a Region, only partitions are simulated.') : null,
   step.race ? outcomes(step.race, step.line) : null);
 
 /** @returns {string} The heading of the results. */

@@ -12,37 +12,73 @@ import (
 // packet is a replication message or response in flight between two Regions.
 type packet struct {
 	src, dst *simRegion
+	sender   string        // the endpoint of src when it sent the packet
 	at       time.Duration // virtual arrival time
 	seq      uint64        // sequence number; orders packets that arrive together
 	event    relay.Event
 	entries  []relay.Entry // the sender's key summaries, for anti-entropy only
 }
 
+// link is the combined effect of the active faults on the traffic from one node to another.
+type link struct {
+	partitioned     bool
+	latency, jitter time.Duration
+	drop, duplicate float64 // probabilities
+}
+
+// link combines faults as real nodes do: delays add up, and probabilities are independent.
+func (w *World) link(src, dst string) (l link) {
+	for _, f := range w.faults {
+		forward := covers(f.From, src) && covers(f.To, dst)
+		backward := !f.OneWay && covers(f.From, dst) && covers(f.To, src)
+		if !forward && !backward {
+			continue
+		}
+		switch f.Kind {
+		case world.Partition:
+			l.partitioned = true
+		case world.Delay:
+			l.latency += f.Latency
+			l.jitter += f.Jitter
+		case world.Drop:
+			l.drop += (1 - l.drop) * f.P
+		case world.Duplicate:
+			l.duplicate += (1 - l.duplicate) * f.P
+		}
+	}
+	return l
+}
+
+// endpoint returns the name of the leader, which sends and receives all of the Region's replication messages.
+// Without a leader, it returns the Region's name, which only the faults of the whole Region cover.
+func (s *simRegion) endpoint() string {
+	if l := s.leader(); l != nil {
+		return l.name
+	}
+	return s.name
+}
+
+// chance returns true with probability p.
+func (w *World) chance(p float64) bool { return p > 0 && w.random.Float64() < p }
+
 // enqueue schedules a packet for delivery, unless an injected Drop fault discards it.
 func (w *World) enqueue(p packet) {
-	if f, ok := w.findFault(world.Drop, p.src.name, p.dst.name); ok && w.random.Float64() < f.P {
+	p.sender = p.src.endpoint()
+	l := w.link(p.sender, p.dst.endpoint())
+	if w.chance(l.drop) {
 		return
 	}
 	w.sent++
-	p.seq, p.at = w.sent, w.time()+w.latency(p.src.name, p.dst.name)
-	if f, _ := w.findFault(world.Delay, p.src.name, p.dst.name); f.Jitter > 0 {
-		p.at += time.Duration(w.random.Int64N(int64(2*f.Jitter)+1)) - f.Jitter
+	p.seq, p.at = w.sent, w.time()+w.options.Latency+l.latency
+	if l.jitter > 0 {
+		p.at += time.Duration(w.random.Int64N(int64(2*l.jitter)+1)) - l.jitter
 	}
 	w.inFlight = append(w.inFlight, p)
-	if f, ok := w.findFault(world.Duplicate, p.src.name, p.dst.name); ok && w.random.Float64() < f.P {
+	if w.chance(l.duplicate) {
 		w.sent++
 		p.seq = w.sent
 		w.inFlight = append(w.inFlight, p)
 	}
-}
-
-// latency returns the one-way delay between two Regions, including any injected Delay fault.
-func (w *World) latency(src, dst string) time.Duration {
-	d := w.options.Latency
-	if f, ok := w.findFault(world.Delay, src, dst); ok {
-		d += f.Latency
-	}
-	return d
 }
 
 // deliver passes all due packets to their destination Regions in arrival order. Packets on a
@@ -64,7 +100,7 @@ func (w *World) deliver(ctx context.Context) {
 		return int(a.seq - b.seq)
 	})
 	for _, p := range arrived {
-		if w.partitioned(p.src.name, p.dst.name) || w.settings.Pauses(p.src.name, p.dst.name) {
+		if w.partitioned(p.sender, p.dst.endpoint()) || w.settings.Pauses(p.src.name, p.dst.name) {
 			continue
 		}
 		if l := p.dst.leader(); l != nil && !l.inactive() {

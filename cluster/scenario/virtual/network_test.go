@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/replication"
 )
 
 func TestDuplicateQueuesPacketTwice(t *testing.T) {
@@ -19,7 +20,7 @@ func TestDuplicateQueuesPacketTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := len(w.inFlight)
-	w.enqueue(packet{src: &simRegion{name: "us-east-1"}, dst: &simRegion{name: "eu-west-1"}})
+	w.enqueue(packet{src: w.region("us-east-1"), dst: w.region("eu-west-1")})
 	if added := len(w.inFlight) - before; added != 2 {
 		t.Errorf("%d packets were queued, want 2", added)
 	}
@@ -56,11 +57,28 @@ func TestJitterSpreadsArrivals(t *testing.T) {
 	}
 	var deviations []time.Duration
 	for range 20 {
-		w.enqueue(packet{src: &simRegion{name: "us-east-1"}, dst: &simRegion{name: "eu-west-1"}})
+		w.enqueue(packet{src: w.region("us-east-1"), dst: w.region("eu-west-1")})
 		deviations = append(deviations, w.inFlight[len(w.inFlight)-1].at-w.time()-w.options.Latency-delay.Latency)
 	}
 	least, most := slices.Min(deviations), slices.Max(deviations)
 	if least < -delay.Jitter || least >= 0 || most <= 0 || most > delay.Jitter {
 		t.Errorf("the delays deviate by %v to %v", least, most)
+	}
+}
+
+func TestDropAffectsPrecheck(t *testing.T) {
+	w, err := New(Options{Seed: 1, Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	drop := world.Fault{Kind: world.Drop, From: "us-east-1", To: "eu-west-1", P: 1}
+	if err := w.Fault(t.Context(), drop); err != nil {
+		t.Fatal(err)
+	}
+	sender := relayNotifier{w.region("us-east-1").leader()}
+	agreed, rejection := sender.Consent(t.Context(), "eu-west-1", replication.ConsentRequest{})
+	if agreed || rejection != nil {
+		t.Errorf("got a response: agreed %v, error %v", agreed, rejection)
 	}
 }

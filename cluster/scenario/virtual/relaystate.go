@@ -142,10 +142,13 @@ func (r relayNotifier) Consent(
 ) (agreed bool, fault *kmsapi.Error) {
 	w, src := r.region.world, r.region.name
 	other := w.region(dst)
-	if other == nil || w.partitioned(src, dst) || w.settings.Pauses(src, dst) {
+	if other == nil || w.settings.Pauses(src, dst) {
 		return false, nil
 	}
-	if rtt := w.latency(src, dst) + w.latency(dst, src); rtt > precheckTimeout {
+	out, back := w.link(r.name, other.endpoint()), w.link(other.endpoint(), r.name)
+	rtt := 2*w.options.Latency + out.latency + back.latency
+	dropped := w.chance(out.drop)
+	if out.partitioned || dropped || rtt > precheckTimeout {
 		return false, nil
 	}
 	l := other.leader()

@@ -311,23 +311,8 @@ func (w *World) nodesIn(place string) (nodes []*node) {
 	return nodes
 }
 
-// findFault returns the first active fault of the given kind that affects traffic from src to dst.
-func (w *World) findFault(kind world.FaultKind, src, dst string) (world.Fault, bool) {
-	for _, f := range w.faults {
-		forward := covers(f.From, src) && covers(f.To, dst)
-		backward := !f.OneWay && covers(f.From, dst) && covers(f.To, src)
-		if f.Kind == kind && (forward || backward) {
-			return f.Fault, true
-		}
-	}
-	return world.Fault{}, false
-}
-
 // partitioned reports whether a partition blocks traffic from src to dst.
-func (w *World) partitioned(src, dst string) bool {
-	_, cut := w.findFault(world.Partition, src, dst)
-	return cut
-}
+func (w *World) partitioned(src, dst string) bool { return w.link(src, dst).partitioned }
 
 // covers reports whether place names the given node or the Region that contains it.
 func covers(place, node string) bool { return place == node || strings.HasPrefix(node, place+"/") }

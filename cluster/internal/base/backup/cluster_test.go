@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -176,7 +177,8 @@ func (c *testCluster) call(operation string, request fields) any {
 	in := op.New()
 	must(c.t, in.UnmarshalJSON(body))
 	caller := kmsapi.Principal{Account: c.account, ARN: "arn:aws:iam::" + c.account + ":root", AccessKeyID: "test"}
-	out, err := c.kms.Dispatch(c.t.Context(), op, &kmsapi.Call{RequestID: rand.Text(), Caller: caller}, in)
+	requestID := fmt.Sprint("request-", c.raft.store.Meta().Seq) // as with --fixed-ids
+	out, err := c.kms.Dispatch(c.t.Context(), op, &kmsapi.Call{RequestID: requestID, Caller: caller}, in)
 	must(c.t, err)
 	c.advance(time.Second)
 	return out

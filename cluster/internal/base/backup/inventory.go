@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"maps"
 	"math"
@@ -32,12 +33,16 @@ type inventory struct {
 	info       Info
 	nextLeaf   uint64
 	leaves     map[materialID]uint64        // of the stored materials
+	checksums  map[materialID]uint32        // of the stored materials, as wrapped
 	destroyed  map[materialID]int64         // Region time of the last KeyMaterialDestroyed event, or destroyedNow
 	doomed     map[materialID]bool          // pending deletion, or with an expiry date
 	keys       map[materialID]keyengine.Ref // of the materials in the state and in the log
 	importedBy map[materialID]string        // account of each imported material whose ID does not imply it
 	chains     [][chainPrefixBytes]byte     // start of the hash chain value of each retained log record
 	archived   keystore.Archived
+
+	importTerms map[materialID]uint64 // Raft term of the log's first import of each material
+	lifeTerms   map[uint64]uint64     // Raft term in which each life after the first began
 }
 
 func (v *inventory) holds(id materialID) bool {
@@ -104,11 +109,14 @@ func readInventoryFile(file string) (*inventory, error) {
 
 func readInventory(snapshot io.Reader) (*inventory, error) {
 	v := &inventory{
-		leaves:     map[materialID]uint64{},
-		destroyed:  map[materialID]int64{},
-		doomed:     map[materialID]bool{},
-		keys:       map[materialID]keyengine.Ref{},
-		importedBy: map[materialID]string{},
+		leaves:      map[materialID]uint64{},
+		destroyed:   map[materialID]int64{},
+		doomed:      map[materialID]bool{},
+		keys:        map[materialID]keyengine.Ref{},
+		importedBy:  map[materialID]string{},
+		checksums:   map[materialID]uint32{},
+		importTerms: map[materialID]uint64{},
+		lifeTerms:   map[uint64]uint64{},
 	}
 	var rowErr error
 	info, meta, err := inspect(snapshot, func(key, value []byte) {
@@ -129,6 +137,7 @@ func (v *inventory) add(key, value []byte) error {
 			return fmt.Errorf("key material %x: %w", id, err)
 		}
 		v.leaves[materialID(id)] = row.Leaf
+		v.checksums[materialID(id)] = crc32.ChecksumIEEE(row.Wrapped)
 	case string(key) == keyengine.RowLeaf && len(value) == 8:
 		v.nextLeaf = binary.BigEndian.Uint64(value)
 	case bytes.HasPrefix(key, []byte("c/erased/")):
@@ -142,7 +151,7 @@ func (v *inventory) add(key, value []byte) error {
 			return err
 		}
 		v.chains = append(v.chains, [chainPrefixBytes]byte(stored.Chain[:]))
-		return v.addDestructions(stored)
+		return v.addRecord(stored)
 	case bytes.HasPrefix(key, []byte("f/")):
 		return v.addKey(key, value)
 	}
@@ -169,26 +178,46 @@ func (v *inventory) addKey(key, row []byte) error {
 	return nil
 }
 
-// addDestructions notes the key material that a log record reports as destroyed.
-func (v *inventory) addDestructions(stored keystore.Stored) error {
+// addRecord notes the destructions, imports and recoveries in a log record. Records may come in any order.
+func (v *inventory) addRecord(stored keystore.Stored) error {
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
 		return err
 	}
 	for _, encoded := range record.Events {
-		if codec.Name(encoded) != "KeyMaterialDestroyed" {
+		name := codec.Name(encoded)
+		if name != "KeyMaterialDestroyed" && name != "MaterialPlaced" && name != "LifeBegun" {
 			continue
 		}
 		event, err := codec.Decode(encoded)
 		if err != nil {
 			return err
 		}
-		e := event.(keyengine.KeyMaterialDestroyed)
-		for _, id := range e.Materials {
-			v.addDestroyed(e.Account, e.KeyID, id, record.At)
+		switch e := event.(type) {
+		case keyengine.KeyMaterialDestroyed:
+			for _, id := range e.Materials {
+				v.addDestroyed(e.Account, e.KeyID, id, record.At)
+			}
+		case keyengine.FamilyEvent:
+			id := e.Event.(family.MaterialPlaced).Import.ID
+			if first, seen := v.importTerms[id]; !seen || record.Term < first {
+				v.importTerms[id] = record.Term
+			}
+		case keyengine.LifeBegun:
+			v.lifeTerms[e.Life] = record.Term
 		}
 	}
 	return nil
+}
+
+// importedAfter reports whether the log's first import of key material follows the end of the given life.
+func (v *inventory) importedAfter(id materialID, life uint64) bool {
+	for later, term := range v.lifeTerms {
+		if later > life && term <= v.importTerms[id] {
+			return true
+		}
+	}
+	return false
 }
 
 // addDestroyed notes a destruction under both IDs that the material may have been stored with.

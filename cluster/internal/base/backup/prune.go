@@ -110,7 +110,7 @@ func (p *PrunePlan) readRegion(ctx context.Context) (err error) {
 	if state.archived.Seq > 0 {
 		for stored, err := range p.m.archivedRecords(ctx)(state.archived, 1) {
 			if err == nil {
-				err = state.addDestructions(stored)
+				err = state.addRecord(stored)
 			}
 			if err != nil {
 				p.m.Logf("warning: keys of %s whose deletion was archived may not be shredded: %v", p.m.Name, err)
@@ -340,7 +340,12 @@ func (p *PrunePlan) planShred(dir string, r openedRing) error {
 	}
 	c := change{Loss: Loss{Action: actionShredRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering}}
 	for _, e := range r.index {
-		if !p.live.state.holds(e.ID) && p.live.state.destroyed[e.material().scopedID()] > e.Destroyed {
+		deleted := !p.live.state.holds(e.ID) && p.live.state.destroyed[e.material().scopedID()] > e.Destroyed
+		switch {
+		case deleted && e.account == anyAccount && p.live.state.importedAfter(e.ID, max(r.Life, 1)):
+			p.m.Logf("warning: %s keeps the imported material of key %s, which may have been another account's "+
+				"before the recovery; remove the key ring once no backup needs it", r.path, p.keys[e.ID].KeyID)
+		case deleted:
 			r.ring.Destroy(e.Leaf, e.Leaf)
 		}
 		if !r.ring.HasLeaf(e.Leaf) {

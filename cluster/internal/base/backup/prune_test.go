@@ -412,8 +412,9 @@ func TestPruneTellsAccountsApart(t *testing.T) {
 	const first, second = "111111111111", "222222222222"
 	c := newCluster(t, "cluster")
 	c.Schedule = nil
-	dir, early := t.TempDir(), c.dump()
 	c.account = first
+	c.createImported("common")
+	dir, early := t.TempDir(), c.dump()
 	c.createImported("shared")
 	c.manual(dir)
 	inherited := onlyCopy(t, dir)
@@ -432,5 +433,10 @@ func TestPruneTellsAccountsApart(t *testing.T) {
 	wantPlan(t, c, false)
 
 	must(t, os.Remove(filepath.Join(inherited, indexFile+importsSuffix))) // as an earlier release saved it
-	wantAccount(wantPlan(t, c, false, "shred key ring of cluster shared"), anyAccount)
+	c.log = nil
+	wantPlan(t, c, false)
+	c.log.want(t, "may have been another account's")
+	c.account = first
+	c.deleteMaterial("common") // both histories have this import
+	wantPlan(t, c, false, "shred key ring of cluster common")
 }

@@ -16,6 +16,16 @@ import (
 // errOtherHistory is the cached result of extends for a backup whose log has branched off.
 var errOtherHistory = errors.New("the backup is of another history")
 
+// Extends reports whether the backup in file is known to have the whole log of a node's state snapshot, and more.
+func Extends(ctx context.Context, file, snapshot string) bool {
+	state, err := Inspect(ctx, snapshot)
+	if err != nil {
+		return false
+	}
+	longer, _ := extends(ctx, file, state)
+	return longer
+}
+
 // extends reports whether the backup in file has the whole log of backup b, and more. A file that is damaged or
 // gone does not. It reads more than the header only if that leaves the question open.
 func extends(ctx context.Context, file string, b Info) (bool, error) {
@@ -25,7 +35,7 @@ func extends(ctx context.Context, file string, b Info) (bool, error) {
 			return false, nil
 		}
 		permanent := func(err error) bool { return errors.Is(err, errOtherHistory) || unusable(err) }
-		_, err = checks.do(ctx, file, fmt.Sprint("extends ", b.Chain), permanent, func() (Info, error) {
+		_, err = checks.do(ctx, file, "extends "+b.Chain+b.File, permanent, func() (Info, error) {
 			return Info{}, requireHistory(ctx, file, b)
 		})
 	}
@@ -42,18 +52,36 @@ func mayExtend(header keystore.Meta, b Info) bool {
 	return sameRegion && header.Seq > b.Seq && header.At >= b.lastAt
 }
 
-// requireHistory returns errOtherHistory unless the log in file passes through the last record of b.
+// requireHistory returns errOtherHistory unless the log in file passes through the last record of b, with the same
+// key material. The hash chain does not cover that, and with a fixed clock and fixed IDs, a reset can repeat a log.
 func requireHistory(ctx context.Context, file string, b Info) error {
-	return withFile(ctx, file, func(in io.Reader) error {
-		state, err := readInventory(in)
-		if err != nil {
-			return readError(file, err)
-		}
-		if !state.passesThrough(b) {
+	longer, err := loadInventory(ctx, file)
+	if err != nil {
+		return err
+	}
+	if !longer.passesThrough(b) {
+		return errOtherHistory
+	}
+	shorter, err := loadInventory(ctx, b.File)
+	if err != nil {
+		return fmt.Errorf("read %s: %s", b.File, err.Error()) // not wrapped, or file would count as unusable
+	}
+	for id, leaf := range shorter.leaves {
+		sameRow := longer.holds(id) && longer.leaves[id] == leaf
+		if sameRow && longer.checksums[id] != shorter.checksums[id] {
 			return errOtherHistory
 		}
-		return nil
+	}
+	return nil
+}
+
+// loadInventory reads the inventory of a backup. Its errors are those of [Inspect].
+func loadInventory(ctx context.Context, file string) (state *inventory, err error) {
+	err = withFile(ctx, file, func(in io.Reader) error {
+		state, err = readInventory(in)
+		return readError(file, err)
 	})
+	return state, err
 }
 
 // passesThrough reports whether the last record of b, which must be shorter, is in this state's log.

@@ -94,6 +94,21 @@ func TestNewHistoryOutranksAndExpires(t *testing.T) {
 	}
 }
 
+// With a fixed clock and fixed IDs, the two histories differ only in their key material.
+func TestResetThatRepeatsLogOutranks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "a", "b")
+		c.backUp()
+		c.reset()
+		c.create("a")
+		newest := c.backUp()
+		if got := selectOne(t, c.Manager, c.Schedule.To); got != newest {
+			t.Errorf("selected %s, want %s", got, newest)
+		}
+		wantUsable(t, c.Manager, newest, c.scheduledRingDir())
+	})
+}
+
 func TestHandNamedBackupAfterResetWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, dir := newCluster(t, "cluster", "a", "b", "c"), t.TempDir()

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
@@ -214,4 +215,89 @@ func TestAdviceComparesSurvivorWithBackup(t *testing.T) {
 			r.followNext()
 		})
 	}
+}
+
+// backUpAndLoseMajority leaves one node, and a backup that has one more key.
+func (r *agedRegion) backUpAndLoseMajority() (file, rings string) {
+	must(r.t, r.Stop(r.t.Context(), east+"/3"))
+	r.addKey()
+	rings = r.t.TempDir()
+	file = filepath.Join(rings, "backup")
+	must(r.t, second(r.Backup(r.t.Context(), east, file)))
+	must(r.t, r.BackupRing(east, rings))
+	loseDisk(r.t, r.Cluster, east+"/1")
+	loseDisk(r.t, r.Cluster, east+"/2")
+	return file, rings
+}
+
+func TestRecoveryComparesSurvivorWithBackup(t *testing.T) {
+	withAgedRegion(t, "moved backup", 3, func(t *testing.T, r *agedRegion) {
+		file, rings := r.backUpAndLoseMajority()
+		must(t, os.Rename(file, file+"-moved"))
+		must(t, r.run("recover-region "+east+" --backup "+file+"-moved --keyring "+rings))
+	})
+	withAgedRegion(t, "ignored backup", 3, func(t *testing.T, r *agedRegion) {
+		r.backUpAndLoseMajority()
+		var warning string
+		r.Note = func(format string, args ...any) {
+			if strings.Contains(format, "has more than") {
+				warning = fmt.Sprintf(format, args...)
+			}
+		}
+		must(t, r.run("recover-region "+east))
+		_, command, found := strings.Cut(warning, "`meridian recover-region")
+		if !found {
+			t.Fatal("no warning about the backup")
+		}
+		must(t, r.Stop(t.Context(), r.File.Nodes()...))
+		must(t, r.run("recover-region"+strings.TrimSuffix(command, "`")))
+	})
+}
+
+// A removal, also that of a stand-in node, deletes the node's directory before it updates cluster.json.
+func TestAdviceDuringRemoval(t *testing.T) {
+	withAgedRegion(t, "one of two", 2, func(t *testing.T, r *agedRegion) {
+		before, err := layout.ReadCluster(r.Dir)
+		must(t, err)
+		must(t, r.run("remove "+east+"/1"))
+		must(t, layout.WriteFile(r.Dir.ClusterFile(), before, 0o644))
+		if status := r.status(); strings.Contains(status, "recover-region") {
+			t.Errorf("the Region has its quorum, but:\n%s", status)
+		}
+	})
+}
+
+func TestVerifyFindsShreddedKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = east + "/1"
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 1}})
+		key, early := c.KMS(east).Make(false), t.TempDir()
+		dir := c.Dir.Node(name)
+		must(t, c.Stop(t.Context(), name))
+		for _, store := range []string{dir.State(), dir.Raft()} {
+			must(t, os.CopyFS(filepath.Join(early, filepath.Base(store)), os.DirFS(store)))
+		}
+		must(t, c.Start(t.Context(), name))
+		destroyKey(t, c, east, key)
+		must(t, c.Stop(t.Context(), name))
+		rollBack := func(store string) {
+			must(t, os.RemoveAll(store))
+			must(t, os.CopyFS(store, os.DirFS(filepath.Join(early, filepath.Base(store)))))
+		}
+		wantOK := func(want bool) {
+			t.Helper()
+			v, err := c.Client().Verify(t.Context())
+			must(t, err)
+			if v.OK != want || strings.Contains(v.Text(), "cannot decrypt 1 of 1") == want {
+				t.Errorf("want ok=%t, got:\n%s", want, v.Text())
+			}
+		}
+		rollBack(dir.State()) // as after a crash: the Raft log still has the deletion
+		wantOK(true)
+		rollBack(dir.Raft())
+		wantOK(false)
+		must(t, c.Start(t.Context(), name))
+		time.Sleep(10 * time.Second) // for the new leader's first records
+		wantOK(false)
+	})
 }

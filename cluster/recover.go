@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
@@ -231,11 +232,12 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 			return best, fmt.Errorf("no node of %s can be read, so none can supply the state to recover from",
 				r.region.Name)
 		}
+		r.warnOfBackupAhead(ctx, best)
 		return best, nil
 	case hasSurvivor && !r.from.Force: // an empty state or an older backup would discard the survivor's data
 		if r.from.Backup != "" && len(r.from.Until) == 0 && !r.from.Partial {
 			saved, err := r.backup(ctx)
-			if err != nil || survivor.BackupAhead(ctx, r.Dir, r.snapshot().ID, saved.backup.File, best.meta) {
+			if err != nil || r.backupAhead(ctx, saved.backup.File, best) {
 				return saved, err
 			}
 		}
@@ -246,6 +248,31 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 		return r.emptySource()
 	}
 	return r.backup(ctx)
+}
+
+// backupAhead reports whether the backup in file has more than a surviving node. The catalog does not know a file
+// that was moved or downloaded, so only its log can show that.
+func (r *recoverer) backupAhead(ctx context.Context, file string, node candidate) bool {
+	return survivor.BackupAhead(ctx, r.Dir, r.snapshot().ID, file, node.meta) || backup.Extends(ctx, file, node.file)
+}
+
+// backupSearchTimeout keeps unreachable backup storage from blocking a recovery that does not need it.
+const backupSearchTimeout = 30 * time.Second
+
+// warnOfBackupAhead warns if a known backup has more than the node that the Region is recovered from.
+func (r *recoverer) warnOfBackupAhead(ctx context.Context, node candidate) {
+	if len(r.from.Until) > 0 { // the operator does not want the latest state
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupSearchTimeout)
+	defer cancel()
+	saved, err := backup.Catalog{Dir: r.Dir}.NewestUsable(ctx, r.snapshot(), r.region.Name)
+	if err != nil || saved == nil || !survivor.BackupAhead(ctx, r.Dir, r.snapshot().ID, saved.File, node.meta) {
+		return
+	}
+	r.Note("warning: a backup has more than node %s. To use it instead, before clients write again, run "+
+		"`meridian stop %s` and `meridian recover-region %[2]s --accept-data-loss --force --backup %s --keyring %s`",
+		node.name, r.region.Name, view.Quoted(saved.File), cmp.Or(view.Quoted(saved.Keyring), "DIRECTORY"))
 }
 
 // emptySource returns the state of a Region without keys, with a newly generated key ring.
@@ -583,7 +610,7 @@ func (r *recoverer) resume(ctx context.Context) error {
 			"because its key ring still decrypts keys, even those that you delete later", old)
 	}
 	if !process.Supervisor(r.Dir).Alive() {
-		r.Note("the cluster is stopped: start it with `meridian up`")
+		r.Note("the cluster is stopped: start it with `meridian up`, or repeat your `serve --data` command")
 		return nil
 	}
 	return r.Start(ctx, r.result.Nodes...)

@@ -118,6 +118,8 @@ func (a *app) main(args []string) int {
 		return node.ExitUnusable
 	case commandName(cmd) == "node" && (layout.IsDiskFull(err) || errors.Is(err, fileerr.ErrInaccessible)):
 		return node.ExitFatal
+	case errors.Is(err, fileerr.ErrInaccessible) && !layout.IsDiskFull(err): // for serve, 3 would mean a timeout
+		return node.ExitUnusable
 	}
 	return exitFailed
 }

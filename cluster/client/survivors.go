@@ -43,6 +43,7 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 	if isMajority(s.Nodes, func(n view.NodeStatus) bool { return !isOutOfReach(n) }) {
 		return nil
 	}
+	c.markEvicted(ctx, s)
 	best, err := backup.Catalog{Dir: c.Dir}.NewestUsable(ctx, c.File, r.Name)
 	s.Backup = best
 	if err != nil || best == nil {
@@ -52,6 +53,30 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 		s.BackupAhead = survivor.BackupAhead(ctx, c.Dir, c.File.ID, best.File, position)
 	}
 	return nil
+}
+
+// markEvicted gives the role of a non-voter to each lost node that the leader's Raft group no longer has. A removal
+// or replacement takes the node's directory away before it updates cluster.json, which is no loss of quorum.
+func (c *Client) markEvicted(ctx context.Context, s *view.RegionStatus) {
+	if s.Leader == "" {
+		return
+	}
+	leader, err := control.Connect(c.Network, c.Dir, s.Leader)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	members, err := leader.Members(ctx)
+	if err != nil {
+		return
+	}
+	for i, n := range s.Nodes {
+		isMember := slices.ContainsFunc(members, func(m control.Member) bool { return m.ID == n.ID })
+		if n.Lost && !isMember {
+			s.Nodes[i].Role = control.Nonvoter
+		}
+	}
 }
 
 func isOutOfReach(n view.NodeStatus) bool { return n.Lost || n.State == view.Silent }

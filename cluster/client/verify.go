@@ -136,7 +136,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 		n.Problems = append(n.Problems,
 			fmt.Sprintf("the node's state belongs to a different cluster (%q)", replay.Meta.ClusterID))
 	}
-	return n, c.verifyRing(ctx, &n, path)
+	return n, c.verifyRing(ctx, &n, path, replay.Meta)
 }
 
 // verifyAuditLog checks the audit log of node n against the signed log heads, and adds the result to n. It

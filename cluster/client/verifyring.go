@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/fileerr"
@@ -24,8 +25,8 @@ const ringCheckTimeout = 10 * time.Minute
 // verifyRing checks that the key ring of node n, its set of key-encryption keys, unwraps the key material in
 // statePath, and records the result in n. It prefers the ring on disk, which the node needs for its next
 // start. If that ring is on another machine or locked, the running node does the check with the ring in its
-// memory.
-func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string) error {
+// memory. at is the position of the state in statePath.
+func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string, at keystore.Meta) error {
 	node, _ := c.File.Node(n.Name)
 	ringFiles := c.Dir.Node(n.Name).Ring()
 	// A ring is locked if its root key is encrypted, for example with a passphrase. The key's file then has a
@@ -33,7 +34,7 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	lockNote, _ := ringFiles.Note() // Open reports an unreadable root key below
 	locked := lockNote != ""
 	if node.Remote || (locked && process.Node(c.Dir, n.Name).Alive()) {
-		return c.verifyRingOnNode(ctx, n)
+		return c.verifyRingOnNode(ctx, n, at)
 	}
 	if locked { // and the node is stopped, so try the secrets in this process's environment
 		var err error
@@ -53,10 +54,12 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 			fmt.Sprintf("its key ring cannot be opened: %v. %s", err, c.repairAdvice(n.Name)))
 		return nil
 	}
-	return keystore.Read(statePath, func(state rows.Reader) { c.recordRingCheck(n, region.CheckRing(state, ring)) })
+	return keystore.Read(statePath, func(state rows.Reader) {
+		c.recordRingCheck(ctx, n, at, region.CheckRing(state, ring))
+	})
 }
 
-func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification) error {
+func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification, at keystore.Meta) error {
 	node, err := control.Connect(c.Network, c.Dir, n.Name)
 	if err != nil {
 		return err
@@ -72,12 +75,18 @@ func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification)
 	if err != nil {
 		return fmt.Errorf("check key ring: %w", err)
 	}
-	c.recordRingCheck(n, region.RingCheck(check))
+	c.recordRingCheck(ctx, n, at, region.RingCheck(check))
 	return nil
 }
 
-func (c *Client) recordRingCheck(n *view.NodeVerification, check region.RingCheck) {
+func (c *Client) recordRingCheck(
+	ctx context.Context, n *view.NodeVerification, at keystore.Meta, check region.RingCheck,
+) {
 	n.Unwrapped = check.Unwrapped
+	if check.Destroyed > 0 && c.logEndsAt(ctx, n.Name, at) { // no later deletion can explain it
+		check.Failed += check.Destroyed
+		check.Destroyed = 0
+	}
 	if check.Failed > 0 {
 		n.Problems = append(n.Problems, fmt.Sprintf(
 			"its key ring cannot decrypt %d of %d key materials. If another node of the Region is good, "+
@@ -92,4 +101,16 @@ func (c *Client) recordRingCheck(n *view.NodeVerification, check region.RingChec
 			"this is expected only if keys were just deleted",
 			n.Name, check.Destroyed, check.Total())
 	}
+}
+
+// logEndsAt reports whether a node's Raft log is known to have no entry after the given state. A node that is
+// joining does not count, because it gets its key ring before its log.
+func (c *Client) logEndsAt(ctx context.Context, name string, state keystore.Meta) bool {
+	node, _ := c.File.Node(name)
+	if node.Remote || process.Node(c.Dir, name).Alive() {
+		s, err := c.NodeStatus(ctx, name)
+		return err == nil && s.Ready && s.Seq == state.Seq && s.LastIndex == state.Index
+	}
+	v, err := survivor.Inspect(ctx, c.Dir, c.File, *node)
+	return err == nil && v.Damage == nil && v.Survives && v.Position.Index == state.Index
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -34,6 +35,9 @@ const (
 	costEmpty  = "all of the Region's single-Region keys, and any multi-Region key data that no other Region has"
 )
 
+// notRunning is the problem of a cluster that is stopped.
+const notRunning = "not running"
+
 // Advice returns the cluster's problems and their remedies, in the order in which to apply them. It
 // is a pure function of s.
 func (s *Status) Advice() []Advice {
@@ -56,7 +60,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
 		problem := "nodes are running, but the supervisor or the gateway is not"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {
-			problem = "not running"
+			problem = notRunning
 			// Another start would fail like the last one, and a recovery needs no running cluster.
 			for _, r := range s.Regions {
 				if r.any(func(n NodeStatus) bool { return n.Damage != "" }) && !r.hasQuorum(NodeStatus.mayBeUsable) {
@@ -238,7 +242,8 @@ func (r *RegionStatus) names(match func(NodeStatus) bool) (names []string) {
 // voters counts the Raft voters that satisfy match.
 func (r *RegionStatus) voters(match func(NodeStatus) bool) (n int) {
 	for _, node := range r.Nodes {
-		if !node.ReadReplica && match(node) {
+		evicted := node.Lost && node.Role == control.Nonvoter
+		if !node.ReadReplica && !evicted && match(node) {
 			n++
 		}
 	}

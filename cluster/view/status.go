@@ -247,6 +247,9 @@ func (s *Status) writeAdvice(b *strings.Builder) {
 			}
 		}
 	}
+	if len(advice) == 1 && advice[0].Says == notRunning { // the directory does not record which command ran it
+		writeLabeled(b, "stopped", "if `serve --data` ran this cluster, repeat that command instead of `up`")
+	}
 	next := s.commands(advice)
 	if len(advice) == 0 { // the cluster is healthy, so the next step is to point clients at it
 		next = append(next, `eval "$(`+s.program()+` env)"`)

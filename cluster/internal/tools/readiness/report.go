@@ -137,14 +137,20 @@ func (c *check) summarize() {
 			addToSet(c.Warnings, k.key.String(), c.differences(k, c.target.find(k.key))...)
 		}
 	}
-	slices.Sort(c.Notes)
-	c.Notes = slices.Compact(c.Notes)
+	// Auxiliary requests can fail the check, but cannot pass it: the log may lack the clients' requests.
+	clientWorks := slices.ContainsFunc(c.Groups, func(g *Group) bool { return g.Result == Works && !g.auxiliary() })
 	switch {
 	case c.Requests[Fails] > 0:
 		c.Result = Fails
-	case c.Requests[unknown] == 0 && c.Requests[Works] > 0:
+	case c.Requests[unknown] > 0:
+		c.Result = unknown
+	case clientWorks:
 		c.Result = Works
+	case c.Requests[Works] > 0:
+		c.Notes = append(c.Notes, "the result is unknown: apart from CreateGrant, no client has used a key")
 	}
+	slices.Sort(c.Notes)
+	c.Notes = slices.Compact(c.Notes)
 }
 
 func addToSet(sets map[string][]string, name string, values ...string) {

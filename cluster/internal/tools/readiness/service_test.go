@@ -27,15 +27,15 @@ func TestCreateGrant(t *testing.T) {
 		id := f.keyWith(direct, unless("ForAnyValue:StringNotEquals", "kms:GrantOperations", "Decrypt"))
 		f.expect(f.check(create(id, "Decrypt"), create(id, "Encrypt")), "fails key-policy", "1 would work, 1 would fail")
 
+		works := trailRecord("Encrypt", f.keyWith(direct, direct))
 		for _, inWest := range [][]object{
 			only("Bool", "kms:GrantIsForAWSResource", "true"),
 			only("StringEquals", "kms:GranteePrincipal", "ec2."+west+".amazonaws.com"),
 			only("StringLike", "kms:EncryptionContext:aws:ebs:id", "vol-*"),
 		} {
-			f.expect(f.check(create(f.keyWith(direct, inWest), "Decrypt", viaEC2...)), "works")
+			f.expect(f.check(works, create(f.keyWith(direct, inWest), "Decrypt", viaEC2...)), "works", "2 would work")
 		}
 
-		works := trailRecord("Encrypt", f.keyWith(direct, direct))
 		denied := unless("Null", "kms:GranteePrincipal", "false")
 		for _, id := range []string{
 			f.keyWith(direct, unless("StringNotEquals", "aws:SourceVpce", "vpce-1")),
@@ -46,7 +46,7 @@ func TestCreateGrant(t *testing.T) {
 		}
 
 		signing := f.createKey(object{"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}, keyPolicy())
-		f.expect(f.check(create(signing, "Sign")), "works")
+		f.expect(f.check(create(signing, "Sign")), "unknown", "1 would work", "no client has used a key")
 		f.admin(west, "DisableKey", object{"KeyId": signing})
 		f.expect(f.check(create(signing, "Sign")), "fails replica-state")
 	})
@@ -71,6 +71,8 @@ func TestServicesOwnRequests(t *testing.T) {
 		if r := f.check(write(good, global)); len(r.Warnings) > 0 {
 			t.Errorf("a correct replica has the warnings %v", r.Warnings)
 		}
+		works := trailRecord("Encrypt", f.keyWith(direct, direct))
+		f.expect(f.check(write(good, inEast)), "unknown", "1 would work", "no client has used a key")
 		f.expect(f.check(write(good, "AWS Internal")), "unknown", "1 not evaluated")
 		for _, c := range []struct {
 			replica    []object
@@ -83,7 +85,7 @@ func TestServicesOwnRequests(t *testing.T) {
 			{service(inWest, "aws:SourceArn", west), "works", "although the answer depends on aws:SourceArn"},
 		} {
 			id := f.keyWith(own, c.replica)
-			f.expect(f.check(write(good, inEast), write(id, inEast), write(id, global)), c.want, c.text)
+			f.expect(f.check(works, write(id, inEast), write(id, global)), c.want, c.text)
 		}
 
 		// The service gets its grant in the other Region when its resource is created there.
@@ -92,7 +94,7 @@ func TestServicesOwnRequests(t *testing.T) {
 			"KeyId": id, "GranteePrincipal": inEast, "Operations": []string{"Encrypt"},
 			"Constraints": object{"EncryptionContextSubset": object{"aws:logs:arn": logGroup(east)}},
 		})
-		f.expect(f.check(write(good, inEast), write(id, inEast)), "works", "although a grant allows")
+		f.expect(f.check(works, write(id, inEast)), "works", "although a grant allows")
 		f.admin(west, "DisableKey", object{"KeyId": id})
 		f.expect(f.check(write(id, inEast)), "fails replica-state", "0 assumed, 1 failing")
 	})

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/view"
 )
 
 const (
@@ -31,12 +32,17 @@ type Use struct {
 	// Unserved is set if, in some run, no other Region has served the call. It may be a probe, be served from a
 	// cache, or be lost unnoticed.
 	Unserved bool `json:"unserved,omitempty"`
+	// Untested counts the repetitions of the call that an outage may have spared.
+	Untested int `json:"untested,omitempty"`
 }
 
 func (u Use) String() string {
 	text := strings.TrimSpace(u.Operation + " " + u.Key)
 	if u.Unserved {
 		text += " (no other Region served it)"
+	}
+	if u.Untested > 0 {
+		text += " (" + view.Count(u.Untested, "repetition") + " not tested)"
 	}
 	return text
 }
@@ -46,6 +52,13 @@ type useSite struct {
 	Use
 	fields    string
 	underLoad bool
+}
+
+// An occurrence identifies a call across runs. Identical calls can come from different code, of which only some
+// fails over, so it includes how far the command has got. The retries of a failed call are the same occurrence.
+type occurrence struct {
+	useSite
+	completed int // earlier calls of the operation that got past the outage, or preceded it
 }
 
 // An outageLog collects the results of the outages that the command must survive.
@@ -61,8 +74,12 @@ type outageForm struct {
 	failed   bool // a run has not passed
 	skips    map[int]bool
 	met      map[useSite]bool
+	metCalls map[occurrence]bool
 	unserved map[Use]bool
 }
+
+// spares reports whether the outages have met only other calls of o's site.
+func (f *outageForm) spares(o occurrence) bool { return f.met[o.useSite] && !f.metCalls[o] }
 
 func newOutageLog(baseline, other []Call) outageLog {
 	l := outageLog{baseline: baseline, stable: map[string]bool{}}
@@ -80,6 +97,20 @@ func (l *outageLog) siteOf(c Call) useSite {
 	return site
 }
 
+// occurrences identifies each call of a run. It counts the calls to region until that is down, and then the others.
+func (l *outageLog) occurrences(calls []Call, region string) (list []occurrence) {
+	completed := map[string]int{} // by operation
+	down := false
+	for _, c := range calls {
+		list = append(list, occurrence{l.siteOf(c), completed[c.Operation]})
+		down = down || c.Faulted
+		if (!down && c.Region == region) || (down && c.Region != region) {
+			completed[c.Operation]++
+		}
+	}
+	return list
+}
+
 // form returns the results of a fault without Skip, or nil if it was not tried.
 func (l *outageLog) form(f Fault) *outageForm {
 	for _, form := range l.forms {
@@ -95,40 +126,62 @@ func (l *outageLog) add(r *Run, calls []Call) {
 	f.Skip = 0
 	form := l.form(f)
 	if form == nil {
-		form = &outageForm{Fault: f, skips: map[int]bool{}, met: map[useSite]bool{}, unserved: map[Use]bool{}}
+		form = &outageForm{
+			Fault:    f,
+			skips:    map[int]bool{},
+			met:      map[useSite]bool{},
+			metCalls: map[occurrence]bool{},
+			unserved: map[Use]bool{},
+		}
 		l.forms = append(l.forms, form)
 	}
 	form.skips[r.Fault.Skip] = true
 	form.failed = form.failed || (r.Verdict != Passed && r.Verdict != Note)
 	served := lastElsewhere(calls, f.Region, Call.succeeded)
-	for _, c := range calls {
-		if c.Faulted {
-			site := l.siteOf(c)
-			form.met[site] = true
-			form.unserved[site.Use] = form.unserved[site.Use] || served(c) < 0
+	for i, o := range l.occurrences(calls, f.Region) {
+		if calls[i].Faulted {
+			form.met[o.useSite] = true
+			form.metCalls[o] = true
+			form.unserved[o.Use] = form.unserved[o.Use] || served(calls[i]) < 0
 		}
 	}
 }
 
-// unmet yields an outage for each call of the baseline whose site that form of outage has not met. It considers the
-// runs that are added meanwhile, and leaves a form once it has failed.
+// unmet yields outages at the calls of the baseline that a form of outage has not met. It considers the runs that are
+// added meanwhile, and leaves a form once it has failed.
 func (l *outageLog) unmet(yield func(candidate) bool) {
 	for _, form := range l.forms {
-		tried := map[useSite]bool{}
-		f := form.Fault
-		for i, c := range l.baseline {
-			if c.Region != f.Region {
-				continue
+		calls := l.occurrences(l.baseline, form.Region)
+		last := map[useSite]int{}
+		for i, o := range calls {
+			if l.baseline[i].Region == form.Region {
+				last[o.useSite] = i
 			}
-			site := l.siteOf(c)
-			open := !form.met[site] && !tried[site] && !form.skips[f.Skip] && c.Injected == ""
-			if open && !form.failed && len(tried) < maxAddedOutages {
-				tried[site] = true
-				if !yield(candidate{Fault: f, call: i}) {
-					return
+		}
+		triedSites := map[useSite]bool{}
+		atNewSite := func(i int) bool { return !form.met[calls[i].useSite] && !triedSites[calls[i].useSite] }
+		spared := func(i int) bool { return form.spares(calls[i]) }
+		sparedLast := func(i int) bool { return spared(i) && last[calls[i].useSite] == i }
+
+		// A loop must not use up the runs, so new sites come first, and then the last call of each site.
+		added := 0
+		for _, wanted := range []func(int) bool{atNewSite, sparedLast, spared} {
+			f := form.Fault
+			for i, c := range l.baseline {
+				if c.Region != f.Region {
+					continue
 				}
+				open := wanted(i) && !form.skips[f.Skip] && c.Injected == ""
+				if open && !form.failed && added < maxAddedOutages {
+					added++
+					triedSites[calls[i].useSite] = true
+					form.skips[f.Skip] = true
+					if !yield(candidate{Fault: f, call: i}) {
+						return
+					}
+				}
+				f.Skip++
 			}
-			f.Skip++
 		}
 	}
 }
@@ -158,8 +211,13 @@ func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
 
 	var uses []Use
 	missed := map[Use]bool{}
-	for _, call := range filter(l.baseline, func(call Call) bool { return call.Region == region }) {
-		site := l.siteOf(call)
+	untested := map[Use]int{}
+	inRegion := filter(l.baseline, func(call Call) bool { return call.Region == region })
+	for _, o := range l.occurrences(inRegion, region) {
+		site := o.useSite
+		if slices.ContainsFunc(forms, func(f *outageForm) bool { return f.spares(o) }) {
+			untested[site.Use]++
+		}
 		earlier, listed := missed[site.Use]
 		if !listed {
 			uses = append(uses, site.Use)
@@ -171,8 +229,10 @@ func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
 			c.NotMet = append(c.NotMet, u)
 			continue
 		}
-		u.Unserved = slices.ContainsFunc(forms, func(f *outageForm) bool { return f.unserved[u] })
-		c.Met = append(c.Met, u)
+		met := u
+		met.Untested = untested[u]
+		met.Unserved = slices.ContainsFunc(forms, func(f *outageForm) bool { return f.unserved[u] })
+		c.Met = append(c.Met, met)
 	}
 	return c
 }

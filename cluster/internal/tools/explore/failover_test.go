@@ -39,6 +39,9 @@ func (p pair) serve() {
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		encrypt("alias/orders", bug != "only-start-up")
 		encrypt("alias/invoices", bug != "second-key")
+		if bug == "repetition" {
+			encrypt("alias/invoices", false)
+		}
 	})}
 	panic(server.Serve(l))
 }
@@ -65,6 +68,7 @@ func TestServiceInAnOutage(t *testing.T) {
 		{"start-up", replicated, "no-failover", "The service exited early with code 1."},
 		{"only-start-up", replicated, "no-failover", "--fault outage:us-east-1,skip=1 "},
 		{"second-key", replicated, "no-failover", "sent nowhere else: Encrypt alias/invoices."},
+		{"repetition", replicated, "no-failover", "--fault outage:us-east-1,skip=3 "},
 		{"replica", "[]", "no-replica", "Encrypt alias/invoices went to eu-west-1"},
 		{"alias", "[{region: eu-west-1}]", "alias-not-replicated", "The load exited with code 1."},
 	} {
@@ -123,4 +127,30 @@ func TestPassShowsWhatItCostAndWhatWasLost(t *testing.T) {
 		}
 	}
 	wantIDs(t, "added runs", slices.Collect(log.unmet), "", "hang:us-east-1,skip=2")
+}
+
+func TestSparedRepetitionsGetTheirOwnOutage(t *testing.T) {
+	home := Call{Operation: "Sign", Region: east, Status: 200}
+	failed := Call{Operation: "Sign", Region: east, Status: 500, Faulted: true}
+	away := Call{Operation: "Sign", Region: west, Status: 200}
+	baseline := []Call{home, home, home}
+	for _, c := range []struct {
+		name, met string
+		calls     []Call
+		added     string
+	}{
+		{"plain failover", "Sign", []Call{failed, away, failed, away, failed, away}, ""},
+		{
+			"retries, then a breaker", "Sign (2 repetitions not tested)",
+			[]Call{failed, failed, failed, away, away, away},
+			"outage:us-east-1,skip=2 outage:us-east-1,skip=1",
+		},
+	} {
+		log := newOutageLog(baseline, baseline)
+		log.add(&Run{Fault: fault("outage:" + east), Verdict: Passed}, c.calls)
+		if met := log.coverage()[0].Met[0].String(); met != c.met {
+			t.Errorf("%s: met by %q, want %q", c.name, met, c.met)
+		}
+		wantIDs(t, c.name, slices.Collect(log.unmet), "", c.added)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/fdlimit"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/mux"
 	"github.com/meridian-kms/meridian/region/trust"
@@ -125,7 +126,7 @@ func (p *Port) Close() error {
 
 func (p *Port) accept() {
 	for {
-		conn, err := p.listener.Accept()
+		conn, err := fdlimit.Accept(p.listener)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/fdlimit"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 
 // processSockets is shared by all servers, as the descriptors are. A request may need a second descriptor to be
 // forwarded, so clients get half of those that are not reserved.
-var processSockets = newSocketBudget(max(minSockets, (openFileLimit()-reservedFiles)/2))
+var processSockets = newSocketBudget(max(minSockets, (fdlimit.Max()-reservedFiles)/2))
 
 // A socketBudget limits the file descriptors that accepted connections hold. Without it, clients could take them
 // all, and a node exits if its store cannot open a file.

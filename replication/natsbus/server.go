@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/meridian-kms/meridian/internal/fdlimit"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -136,7 +137,7 @@ func (s *Server) conn() (*nats.Conn, <-chan struct{}, error) {
 // is closed.
 func (s *Server) accept() {
 	for {
-		client, err := s.listener.Accept()
+		client, err := fdlimit.Accept(s.listener)
 		if err != nil {
 			return
 		}
@@ -228,7 +229,7 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 		NoSystemAccount: true,
 
 		MaxPayload:     maxPayload,
-		MaxConn:        maxClients,
+		MaxConn:        min(maxClients, fdlimit.Max()/2), // leaves descriptors for the stores
 		MaxSubs:        maxSubscriptions,
 		MaxControlLine: 1024, // bytes
 

@@ -110,7 +110,7 @@ func (c *Cluster) paused(ctx context.Context, name string) bool {
 // stopRemote stops a remote node and waits until its process has exited. A changed start time
 // counts as an exit, because the machine may restart the node immediately.
 func (c *Cluster) stopRemote(ctx context.Context, name string, end func(*control.Client, context.Context) error) error {
-	before, err := c.Client().NodeStatus(ctx, name)
+	before, err := c.remoteStatus(ctx, name)
 	if isDialError(err) {
 		c.Note("remote node %s does not respond", name)
 		return nil
@@ -125,6 +125,17 @@ func (c *Cluster) stopRemote(ctx context.Context, name string, end func(*control
 	})
 }
 
+// remoteStatus returns a remote node's status. It waits for a node that accepts connections but is slow to respond,
+// because no signal can reach that node instead.
+func (c *Cluster) remoteStatus(ctx context.Context, name string) (status control.Status, err error) {
+	process.Poll(shutdownTimeout, func() bool {
+		status, err = c.Client().NodeStatus(ctx, name)
+		slow := errors.Is(err, context.DeadlineExceeded) && !isDialError(err)
+		return !slow || ctx.Err() != nil
+	})
+	return status, err
+}
+
 // remoteAction sends an admin request to a remote node and polls until done reports that it took
 // effect.
 func (c *Cluster) remoteAction(
@@ -134,7 +145,7 @@ func (c *Cluster) remoteAction(
 	if err != nil {
 		return err
 	}
-	reqCtx, cancel := context.WithTimeout(ctx, adminTimeout)
+	reqCtx, cancel := context.WithTimeout(ctx, shutdownTimeout)
 	defer cancel()
 	if err := act(node, reqCtx); err != nil {
 		return fmt.Errorf("%s node %s on its machine: %w", verb, name, err)
@@ -152,7 +163,7 @@ func (c *Cluster) setRemotePaused(ctx context.Context, name string, paused bool)
 	if paused {
 		verb, act = "pause", requestPause
 	}
-	before, err := c.Client().NodeStatus(ctx, name)
+	before, err := c.remoteStatus(ctx, name)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: remote node %s does not respond: cannot %s it", ErrUnknown, name, verb)
@@ -175,6 +186,8 @@ func (c *Cluster) setRemotePaused(ctx context.Context, name string, paused bool)
 // requestPause asks a remote node to pause. A timeout is not an error, because the node may be
 // suspended before it has sent its response. The caller must check the node's status.
 func requestPause(node *control.Client, ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
 	err := node.Pause(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil

@@ -181,3 +181,26 @@ func TestKillDoesNotTakeFailingRemoteNodeForDown(t *testing.T) {
 		t.Errorf("Kill of a node that is down returned %v", err)
 	}
 }
+
+func TestStopWaitsForSlowRemoteNode(t *testing.T) {
+	t.Parallel()
+	mux := http.NewServeMux()
+	c, node := withFakeRemote(t, mux)
+	id := c.File.ID
+	var requests atomic.Int32
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, r *http.Request) {
+		if n := requests.Add(1); n == 1 {
+			<-r.Context().Done()
+			return
+		}
+		_ = json.NewEncoder(w).Encode(control.Status{ClusterID: id, Name: fakeRemote})
+	})
+	var stopped atomic.Bool
+	mux.HandleFunc("POST /v1/shutdown", func(http.ResponseWriter, *http.Request) {
+		stopped.Store(true)
+		node.Listener.Close()
+	})
+	if err := c.Stop(t.Context(), fakeRemote); err != nil || !stopped.Load() {
+		t.Errorf("Stop returned %v; the node has stopped: %t", err, stopped.Load())
+	}
+}

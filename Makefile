@@ -337,6 +337,10 @@ hostile: ## send random malformed requests to a Region for HOSTILE_TIME
 chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write CHAOS_REPORT
 	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
 
+.PHONY: reach
+reach: ## list the protocol's branches that 200 CPU-seconds of the default simulated search, from SEARCH_SEED, rarely execute
+	MERIDIAN_REACH=1 MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GOTEST) -count=1 -v -run '^TestReach$$' -timeout 0 ./cluster/internal/tools/simulator
+
 .PHONY: detection
 detection: ## measure how many injected bugs the default simulated search finds (up to 200 CPU-seconds for each)
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/tools/simulator | grep --line-buffered -v '^ *=== '

@@ -21,16 +21,22 @@ func buildDefects(t *testing.T) (worker string) {
 	for _, d := range defects {
 		edits[d.name] = [][3]string{{root + d.file, d.text, d.replacement}}
 	}
-	worker = filepath.Join(t.TempDir(), WorkerName)
-	overlay := mutanttest.Overlay(t, edits)
+	return buildWorker(t, "-overlay", mutanttest.Overlay(t, edits))
+}
+
+// buildWorker compiles the worker with additional flags of `go build`. It skips the test if the simulator does not
+// support this release of Go.
+func buildWorker(t *testing.T, flags ...string) (worker string) {
 	unsupported, _ := exec.Command("go", "run", root+"scripts/simgo", "check").Output() // the build reports errors
 	if len(unsupported) > 0 {
 		t.Skipf("%s", unsupported)
 	}
-	build := exec.CommandContext(t.Context(), "go", "run", root+"scripts/simgo",
-		"build", "-overlay", overlay, "-o", worker, "./worker")
+	worker = filepath.Join(t.TempDir(), WorkerName)
+	build := exec.CommandContext(t.Context(), "go", "run", root+"scripts/simgo", "build", "-o", worker)
+	build.Args = append(build.Args, flags...)
+	build.Args = append(build.Args, "./worker")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("compile the mutants: %v\n%s", err, out)
+		t.Fatalf("compile the worker: %v\n%s", err, out)
 	}
 	return worker
 }

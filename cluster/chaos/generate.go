@@ -29,8 +29,9 @@ const (
 	streamLinks
 	streamClients
 
-	streamRequests    = -1
-	streamNodeClients = -2
+	streamRequests      = -1
+	streamNodeClients   = -2
+	streamFamilyClients = -3
 )
 
 func newRand(seed uint64, stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }

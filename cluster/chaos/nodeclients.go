@@ -16,7 +16,6 @@ import (
 const (
 	nodeReaderPace = 300 * time.Millisecond
 	nodeWriterPace = 700 * time.Millisecond
-	familyPace     = 500 * time.Millisecond
 )
 
 // hastyTimeout is how long a hasty client waits for a response.
@@ -65,18 +64,6 @@ var (
 		{1, Local, "ListResourceTags", false},
 		{1, Local, "TagResource", false},
 	}
-	// Every Region sends these to one multi-Region key, so that they race with one another's replication.
-	familyWrites = []weighted{
-		{3, Churn, "ReplicateKey", false},
-		{3, Churn, "UpdatePrimaryRegion", false},
-		{1, Churn, "RotateKeyOnDemand", false},
-		{1, Churn, "EnableKeyRotation", false},
-		{2, Churn, "ScheduleKeyDeletion", false},
-		{3, Churn, "CancelKeyDeletion", false},
-		{1, Churn, "DisableKey", false},
-		{4, Churn, "EnableKey", false},
-		{2, Churn, "DescribeKey", false},
-	}
 	importerRequests = []weighted{
 		{5, expiringKeys, "ImportKeyMaterial", false},
 		{1, expiringKeys, "DeleteImportedKeyMaterial", false},
@@ -94,8 +81,8 @@ var (
 // that cannot respond. Here, the writers on the majority's side keep changing the few keys that the reader of a
 // partitioned node keeps asking for, and any stale response shows.
 //
-// Each Region also gets roaming readers if it has several nodes, a writer of a multi-Region key if there are other
-// Regions, an importer of key material, and a lister.
+// Each Region also gets roaming readers if it has several nodes, an importer of key material, a lister and, if there
+// are other Regions, the clients of startFamilyClients.
 //
 // A run with a single random client is a quiet one. A Region then has only one writer, which changes a key
 // whenever it has just read it, and readers that give up quickly. That shows more of a deposed leader: one that has a
@@ -106,7 +93,14 @@ func (r *run) startNodeClients(ctx context.Context, wg *sync.WaitGroup) {
 	quiet := r.Clients == 1
 	shape := r.report.Shape
 	stream := MaxClients // numbers the random streams, after those of the other clients
+	replicates := len(shape.Regions) > 1 && !quiet
+	if replicates {
+		r.startFamilyClients(ctx, wg)
+	}
 	for home, region := range r.c.File.Regions {
+		if replicates && len(region.Nodes) == 1 { // such a cluster tests only replication
+			continue
+		}
 		newClient := func(name string, number int) *client {
 			return r.factory.newClient(name, defaultConsistency, number, r.keys)
 		}
@@ -155,9 +149,6 @@ func (r *run) startNodeClients(ctx context.Context, wg *sync.WaitGroup) {
 		lister := newClient("lister "+region.Name, throughGateway)
 		lister.generator.ChangeLists = true
 		start(lister, listerRequests, 2*nodeWriterPace)
-		if len(shape.Regions) > 1 {
-			start(newClient("family "+region.Name, throughGateway), familyWrites, familyPace)
-		}
 	}
 }
 

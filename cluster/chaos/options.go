@@ -35,9 +35,13 @@ type Options struct {
 	For     time.Duration // duration of the load and fault phase
 	Clients int
 	Pace    time.Duration // mean delay between a client's requests
-	// NodeClients adds clients of a few keys: a reader and a writer for each node, and up to five for each Region.
+	// NodeClients adds clients of a few keys: a reader and a writer for each node, and up to four for each Region.
 	// If Clients is 1, it adds only the readers, and one writer for each Region.
 	// Operations does not limit them, and a run with Drive has none.
+	//
+	// With several Regions and Clients, it also adds a group of clients of multi-Region keys for each of
+	// UpdatePrimaryRegion, ScheduleKeyDeletion and ImportKeyMaterial that Operations allows. A Region of one node then
+	// has only those.
 	NodeClients bool
 	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
 	Schedule Schedule

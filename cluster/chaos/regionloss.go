@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	clusterclient "github.com/meridian-kms/meridian/cluster/client"
@@ -29,6 +30,7 @@ func generateRegionLoss(l *lane) Fault {
 // that was lost could be used a second time.
 func (inj *injector) loseRegion(f Fault, regions []string) error {
 	lost := regions[0]
+	left := f.For * 3 / 4 // for the loss itself
 	nodes, err := inj.c.Client().Resolve(inj.cleanupCtx, lost)
 	if err != nil {
 		return err
@@ -41,19 +43,21 @@ func (inj *injector) loseRegion(f Fault, regions []string) error {
 		if err := inj.backUp(lost, source.Backup); err != nil {
 			return err
 		}
+		sleep(inj.ctx, f.For/2) // the backup also lacks changes that the other Regions have seen
+		left -= f.For / 2
 	}
 	rotate := func() { _ = inj.rotate(f, nil) } // other faults may keep a primary from responding
 	rotate()
 	partition, links := fault.Rule{Kind: fault.Partition}, inj.linksOf(regions)
 	err = inj.bounded(inj.rulesOn(partition, links...))
 	rotate()
-	sleep(inj.ctx, f.For/2)
+	sleep(inj.ctx, f.For/4)
 	if f.Mode == faultspec.ModeSplit {
 		err = errors.Join(err, inj.splitBrain(lost))
 		rotate()
-		sleep(inj.ctx, f.For/2)
+		sleep(inj.ctx, left)
 	} else {
-		err = errors.Join(err, inj.killAndRecover(f, nodes, source))
+		err = errors.Join(err, inj.killAndRecover(f, nodes, source, left))
 	}
 	err = errors.Join(err, inj.bounded(inj.rulesOff(partition, links...)))
 	rotate()
@@ -75,7 +79,7 @@ func (inj *injector) splitBrain(lost string) error {
 }
 
 // killAndRecover kills the nodes of a Region, and then restarts them after a takeover, or rebuilds them from source.
-func (inj *injector) killAndRecover(f Fault, nodes []string, source cluster.RecoverOptions) error {
+func (inj *injector) killAndRecover(f Fault, nodes []string, source cluster.RecoverOptions, down time.Duration) error {
 	lost := f.Places[0]
 	kill := inj.nodes((*cluster.Cluster).Kill, nodes)
 	switch f.Mode {
@@ -91,9 +95,9 @@ func (inj *injector) killAndRecover(f Fault, nodes []string, source cluster.Reco
 			}
 			return inj.takeOver(ctx, lost, f.Mode == faultspec.ModeFence)
 		}
-		return inj.during(f.For/2, takeOver, inj.start(nodes))
+		return inj.during(down, takeOver, inj.start(nodes))
 	}
-	return inj.during(f.For/2, kill, func(ctx context.Context) error {
+	return inj.during(down, kill, func(ctx context.Context) error {
 		if f.Mode == faultspec.ModeSurvivor {
 			if _, err := inj.breakHardware(ctx, f, nodes); err != nil { // destroys all disks but one
 				return err

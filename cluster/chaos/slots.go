@@ -60,6 +60,7 @@ func (s *slot) markDeleted(key *requestgen.Key) {
 type keyPool struct {
 	regions map[string]map[Class][]*slot
 	shared  map[Class][]*slot
+	planned []*slot // see startFamilyClients; each is empty until a client has created its key
 }
 
 func newKeyPool(regions []string) *keyPool {
@@ -90,6 +91,11 @@ func (p *keyPool) in(region string) (slots []*slot) {
 	for _, class := range classes {
 		slots = append(slots, p.regions[region][class]...)
 		slots = append(slots, p.shared[class]...)
+	}
+	for _, s := range p.planned {
+		if s.key != nil {
+			slots = append(slots, s)
+		}
 	}
 	return slots
 }

@@ -86,5 +86,11 @@ func (b *builder) policy() string {
 			statements = append(statements, statement("guest", effect, `{"AWS":"`+guest+`"}`, actions, ""))
 		}
 	}
+	switch b.step.Variant {
+	case DenyHandoff:
+		statements = append(statements, statement("handoff", "Deny", `"*"`, `"kms:UpdatePrimaryRegion"`, ""))
+	case LockOut:
+		statements = append(statements, statement("lockout", "Deny", `"*"`, `"kms:PutKeyPolicy"`, ""))
+	}
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
 }

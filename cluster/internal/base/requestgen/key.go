@@ -45,6 +45,7 @@ type Key struct {
 
 	mu       sync.Mutex
 	primary  string
+	added    []string            // the IDs of the materials that NewMaterial has imported, whose numbers count from 1
 	saved    map[string][]string // values from responses, oldest first, by the request field that takes them
 	wrapping map[string]Response // of GetParametersForImport, by Region
 }
@@ -137,4 +138,23 @@ func (k *Key) setImportParameters(region string, p Response) {
 		k.wrapping = map[string]Response{}
 	}
 	k.wrapping[region] = p
+}
+
+// latestMaterial returns the number and ID of the material that NewMaterial imported last, or zero values.
+func (k *Key) latestMaterial() (number int, id string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.added) == 0 {
+		return 0, ""
+	}
+	return len(k.added), k.added[len(k.added)-1]
+}
+
+// addMaterial notes that the material with the given number was imported, unless another client was first.
+func (k *Key) addMaterial(number int, id string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if number > len(k.added) {
+		k.added = append(k.added, id)
+	}
 }

@@ -18,6 +18,15 @@ const day = 24 * time.Hour
 
 // chooseMaterial returns the number of the material to import. Number 0 is the one that [Generator.Create] imports.
 func (b *builder) chooseMaterial() int {
+	latest, _ := b.key.latestMaterial()
+	switch b.step.Variant {
+	case NewMaterial:
+		return latest + 1
+	case LatestMaterial:
+		return latest
+	case AnyMaterial:
+		return b.random.IntN(latest + 1)
+	}
 	if b.unusual(0.6) {
 		return oneOf(b, 1, 1, 2)
 	}
@@ -27,7 +36,8 @@ func (b *builder) chooseMaterial() int {
 // importMaterial imports the key's material number n. It usually reuses the Region's import parameters until they
 // expire, because each request for them generates an RSA key.
 func (b *builder) importMaterial(ctx context.Context, n int) Response {
-	expires := b.unusual(0.3)
+	hasVariant := b.step.Variant != 0
+	expires := b.unusual(0.3) || (hasVariant && b.chance(0.15))
 	parameters := b.key.importParameters(b.Region)
 	if !parameters.OK || expires || b.unusual(0.8) {
 		in := object{"KeyId": b.key.ID, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
@@ -46,7 +56,10 @@ func (b *builder) importMaterial(ctx context.Context, n int) Response {
 	in["EncryptedKeyMaterial"] = wrapped
 	in["ImportToken"] = parameters.Text("ImportToken")
 	in["ExpirationModel"] = "KEY_MATERIAL_DOES_NOT_EXPIRE"
-	if n > 0 && b.chance(0.6) {
+	if hasVariant && b.chance(0.3) {
+		in["KeyMaterialDescription"] = b.step.Text
+	}
+	if b.step.Variant == NewMaterial || (n > 0 && b.unusual(0.6)) {
 		in["ImportType"] = "NEW_KEY_MATERIAL"
 	}
 	if expires {
@@ -57,6 +70,9 @@ func (b *builder) importMaterial(ctx context.Context, n int) Response {
 		in["ValidTo"] = regionTime + oneOf(b, -time.Hour, 3*time.Second, 30*time.Minute, 20*day).Seconds()
 	}
 	response := b.send(ctx)
+	if response.OK && b.step.Variant == NewMaterial {
+		b.key.addMaterial(n, response.Text("KeyMaterialId"))
+	}
 	if response.Code == kmsapi.ExpiredImportTokenException {
 		b.key.setImportParameters(b.Region, Response{})
 	}

@@ -173,6 +173,9 @@ func (b *builder) addChange() {
 	case "ReplicateKey":
 		in["ReplicaRegion"] = b.step.Other
 		b.addSettings()
+		if b.step.Variant == LockOut {
+			in["Policy"] = b.policy()
+		}
 	case "UpdatePrimaryRegion":
 		in["PrimaryRegion"] = b.step.Other
 	case "UpdateKeyDescription":
@@ -199,6 +202,9 @@ func (b *builder) addChange() {
 	case "DeleteImportedKeyMaterial":
 		if b.unusual(0.5) {
 			in["KeyMaterialId"] = b.saved("KeyMaterialId")
+		}
+		if _, id := b.key.latestMaterial(); id != "" && b.step.Variant == LatestMaterial {
+			in["KeyMaterialId"] = id
 		}
 	}
 }

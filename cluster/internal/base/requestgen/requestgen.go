@@ -65,7 +65,20 @@ type Step struct {
 	Plaintext []byte // for Encrypt
 	Pick      int    // selects a saved ciphertext, signature or grant; 0 is the latest
 	Seed      uint64 // decides the generator's choices
+	Variant   Variant
 }
+
+// A Variant asks for parameters that the generator's own choices rarely or never give.
+type Variant int
+
+// The variants, and the operations to which they apply.
+const (
+	DenyHandoff    Variant = iota + 1 // PutKeyPolicy: the policy denies UpdatePrimaryRegion
+	LockOut                           // ReplicateKey: the replica's policy fails the lockout safety check
+	NewMaterial                       // ImportKeyMaterial: material that the key has never had
+	LatestMaterial                    // ImportKeyMaterial, DeleteImportedKeyMaterial: the material that was added last
+	AnyMaterial                       // ImportKeyMaterial: any material that was added
+)
 
 // maxPages limits the requests for one list, which is long in a cluster that has other keys.
 const maxPages = 5

@@ -13,8 +13,9 @@ import (
 
 // The kinds of simulated fault to which this package refers.
 const (
-	powerLoss chaos.Kind = "power-loss"
-	starve    chaos.Kind = "starve"
+	powerLoss  chaos.Kind = "power-loss"
+	starve     chaos.Kind = "starve"
+	loseRegion chaos.Kind = "lose-region"
 )
 
 const (
@@ -40,7 +41,7 @@ var likelyKinds = []struct {
 	{"skew", 45, 15},
 	{"slow-disk", 30, 10},
 	{chaos.Clock, 40, 0},
-	{"lose-region", 40, 0},
+	{loseRegion, 40, 0},
 }
 
 // generateFaults returns a schedule with the given kinds of fault or, if kinds is nil, with a few random ones.
@@ -73,15 +74,17 @@ func (t *Trial) generateFaults(r *rand.Rand, kinds []chaos.Kind) (schedule chaos
 				f.For = end - f.At
 			}
 			if f.Kind == chaos.Clock && r.IntN(4) > 0 { // far enough for deletions and automatic rotations
-				f.By = time.Duration(7+r.IntN(394)) * 24 * time.Hour
+				f.By = time.Duration(7+r.IntN(394)) * day
 			}
 			schedule = append(schedule, f)
 		}
 		at = over + 200*time.Millisecond + upTo(r, 2*time.Second)
 	}
-	slices.SortStableFunc(schedule, func(a, b chaos.Fault) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(schedule, byStart)
 	return schedule
 }
+
+func byStart(a, b chaos.Fault) int { return cmp.Compare(a.At, b.At) }
 
 // sampleFaults returns random faults of each kind that suits the trial's cluster.
 func (t *Trial) sampleFaults() map[chaos.Kind]chaos.Schedule {

@@ -2,6 +2,7 @@ package simulator
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -51,11 +52,12 @@ func TestReach(t *testing.T) {
 	budget := sizetest.Duration(t, 200*time.Second)
 	first := uint64(sizetest.Seed(t, int(time.Now().Unix())))
 	branches := reach{}
+	races := map[string]int{} // the number of seeds that had each
 	summary := newSummary()
 	for seed := first; summary.CPU < budget; seed++ {
 		counters := t.TempDir()
 		runner := Runner{Worker: worker, Env: []string{"GOCOVERDIR=" + counters}}
-		result, err := runner.Run(t.Context(), Job{Trial: Settings{}.Trial(seed)})
+		result, err := runner.Run(t.Context(), Job{Trial: Settings{}.Trial(seed), Races: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,6 +67,16 @@ func TestReach(t *testing.T) {
 		}
 		summary.add(result, false)
 		branches.add(t, coverProfile(t, counters))
+		var counts map[string]int
+		if err := json.Unmarshal(result.Files[RacesFile], &counts); err != nil {
+			t.Errorf("seed %d: %s: %v", seed, RacesFile, err)
+		}
+		for name, count := range counts {
+			races[name] += min(count, 1)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(races)) {
+		fmt.Printf("%3d seeds: %s\n", races[name], name)
 	}
 	fmt.Print(branches.report(t, root))
 	fmt.Printf("%d seeds in %s of CPU time, from seed %d\n", summary.Seeds, summary.CPU.Round(time.Second), first)

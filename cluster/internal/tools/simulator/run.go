@@ -37,6 +37,7 @@ const (
 	ReportFile    = "report.html"
 	AccountFile   = "account.txt"
 	DecisionsFile = "decisions.txt"
+	RacesFile     = "races.json"
 )
 
 // A Job is a trial and the optional files to write about it, which do not affect the run.
@@ -45,6 +46,7 @@ type Job struct {
 	Report    bool
 	Account   *Filter
 	Decisions bool
+	Races     bool
 	Profile   string   // path of a CPU profile
 	Args      []string // the command line, for the report
 	Version   string
@@ -215,7 +217,8 @@ var crashLine = regexp.MustCompile(`(?m)^(panic: |fatal error: |\s+\w+\.go:\d+: 
 func readResult(dir string, t Trial, output []byte, exitErr error) (*Result, error) {
 	empty := &chaos.Report{Seed: t.Seed, For: time.Duration(t.For).String()}
 	result := &Result{Report: empty, Files: map[string][]byte{}}
-	for _, name := range []string{ResultFile, RecordingFile, LogFile, ReportFile, AccountFile, DecisionsFile} {
+	names := []string{ResultFile, RecordingFile, LogFile, ReportFile, AccountFile, DecisionsFile, RacesFile}
+	for _, name := range names {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err

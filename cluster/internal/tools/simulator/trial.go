@@ -109,6 +109,13 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.NodeClients = true
 		t.For = Duration(endOf(s.Schedule) + 5*time.Second)
 	}
+	focus := focusOf(seed)
+	if s.Schedule != nil || s.Kinds != nil || len(s.Regions) == 1 {
+		focus = nil
+	}
+	if focus != nil {
+		focus.shape(r, &t)
+	}
 	t.Seed = seed
 	t.Plant = s.Plant // injects a fake lost write, to test the checkers
 	t.Nodes = cmp.Or(s.Nodes, t.Nodes)
@@ -121,13 +128,19 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.Pace = milliseconds(5000)
 		t.For = max(t.For, Duration(30*time.Second))
 	}
+	if s.Schedule == nil && focus == nil && len(t.Regions) > 1 {
+		t.keepOnly(pick(r, handoffs, deletions, imports))
+	}
 	t.For = cmp.Or(Duration(s.For), t.For) // length of the run
 	t.Clients = cmp.Or(s.Clients, t.Clients)
 	t.Pace = cmp.Or(Duration(s.Pace), t.Pace) // mean delay between a client's requests
 	t.Lag = cmp.Or(s.Lag, t.Lag)              // replication delays
 
 	schedule := s.Schedule
-	if schedule == nil {
+	switch {
+	case focus != nil:
+		schedule = focus.faults(r, &t)
+	case schedule == nil:
 		schedule = t.generateFaults(r, s.Kinds)
 	}
 	t.Faults = lines(schedule) // as text, one fault per line
@@ -150,7 +163,7 @@ func lines(schedule chaos.Schedule) []string {
 func randomTrial(r *rand.Rand) Trial {
 	t := Trial{
 		Format:     format,
-		Regions:    cluster.DefaultRegions()[:pick(r, 1, 1, 1, 1, 1, 2, 2, 3)],
+		Regions:    cluster.DefaultRegions()[:pick(r, 1, 1, 1, 1, 1, 1, pick(r, 2, 2, 3))],
 		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 3, 3, 5),
 		For:        Duration(pick[time.Duration](r, 12, 15, 15, 20, 20, 25, 30, 50) * time.Second),
 		Clients:    pick(r, 2, 2, 3, 5, 8),

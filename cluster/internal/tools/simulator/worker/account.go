@@ -140,14 +140,18 @@ func (w *world) eventLines() (lines []accountLine) {
 	return lines
 }
 
-// recordedLines returns the faults, requests and responses of the recording, and the attempts of the requests.
-func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, err error) {
+func (w *world) readRecording() (*history.History, error) {
 	file, err := os.Open(filepath.Join(w.dir, simulator.RecordingFile))
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	h, err := history.Read(file)
+	return history.Read(file)
+}
+
+// recordedLines returns the faults, requests and responses of the recording, and the attempts of the requests.
+func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, err error) {
+	h, err := w.readRecording()
 	if err != nil {
 		return nil, err
 	}

@@ -103,6 +103,13 @@ func work(t *testing.T, dir string) {
 			page := report.Output{Writer: out, Args: job.Args, Version: job.Version, Rerun: job.Trial.Rerun()}
 			return result.WriteHTML(page)
 		})
+		save(played && job.Races, simulator.RacesFile, func(out io.Writer) error {
+			recording, err := w.readRecording()
+			if err != nil {
+				return err
+			}
+			return json.NewEncoder(out).Encode(w.countRaces(recording.Entries, result.Faults))
+		})
 		save(true, simulator.ResultFile, func(out io.Writer) error { return json.NewEncoder(out).Encode(result) })
 	})
 }

@@ -1,0 +1,198 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// This file has the clients that exercise the replication protocol. A random sequence of requests leaves a
+// multi-Region key disabled or pending deletion most of the time, and rarely completes a change that takes several
+// requests in order. So each of these clients reads its Region's key, and then sends a request that suits its state.
+
+// A move is a request of such a client, with its relative frequency.
+type move struct {
+	weight  int
+	op      string // empty to leave the key alone
+	variant requestgen.Variant
+}
+
+// A plan describes a group of multi-Region keys, each of which has one client in every Region.
+type plan struct {
+	client    string
+	operation string // the plan runs if the workload has this operation
+	class     Class
+	keys      int
+	pace      time.Duration
+	// moves holds the requests for each key state, where PRIMARY and REPLICA stand for Enabled. A key in a state that
+	// is not listed gets any of them.
+	moves map[string][]move
+}
+
+var plans = []plan{{
+	client: "mover", operation: "UpdatePrimaryRegion", class: Mobile, keys: 6, pace: 400 * time.Millisecond,
+	moves: map[string][]move{
+		"PRIMARY": {
+			{weight: 20, op: "UpdatePrimaryRegion"},
+			{weight: 3, op: "RotateKeyOnDemand"},
+			{weight: 1, op: "ReplicateKey"},
+			{weight: 2, op: "EnableKeyRotation"},
+			{weight: 2, op: "PutKeyPolicy"},
+		},
+		"REPLICA": {
+			{weight: 5, op: "Encrypt"},
+			{weight: 5, op: "Decrypt"},
+			{weight: 4, op: "DisableKey"},
+			{weight: 1, op: "ScheduleKeyDeletion"},
+			{weight: 7, op: "PutKeyPolicy"},
+			{weight: 1, op: "PutKeyPolicy", variant: requestgen.DenyHandoff},
+		},
+		"Disabled":               {{weight: 1, op: "EnableKey"}},
+		"PendingDeletion":        {{weight: 1, op: "CancelKeyDeletion"}},
+		"PendingReplicaDeletion": {{weight: 1, op: "CancelKeyDeletion"}},
+	},
+}, {
+	client: "deleter", operation: "ScheduleKeyDeletion", class: Churn, keys: 8, pace: 700 * time.Millisecond,
+	moves: map[string][]move{
+		"PRIMARY": {
+			{weight: 8, op: "ReplicateKey"},
+			{weight: 2, op: "ReplicateKey", variant: requestgen.LockOut},
+			{weight: 4, op: "RotateKeyOnDemand"},
+			{weight: 3, op: "ScheduleKeyDeletion"},
+			{weight: 2, op: "UpdatePrimaryRegion"},
+			{weight: 1, op: "Encrypt"},
+		},
+		"REPLICA":                {{weight: 1, op: "ScheduleKeyDeletion"}, {weight: 2, op: "Decrypt"}},
+		"Creating":               {{weight: 1, op: "ScheduleKeyDeletion"}, {weight: 2, op: "Decrypt"}},
+		"Disabled":               {{weight: 1, op: "EnableKey"}},
+		"PendingDeletion":        {{weight: 1, op: "CancelKeyDeletion"}, {weight: 9}},
+		"PendingReplicaDeletion": {{weight: 1, op: "CancelKeyDeletion"}, {weight: 9}},
+	},
+}, {
+	client: "rotator", operation: "ImportKeyMaterial", class: Imported, keys: 3, pace: 400 * time.Millisecond,
+	moves: map[string][]move{
+		"PRIMARY": {
+			{weight: 5, op: "ImportKeyMaterial", variant: requestgen.NewMaterial},
+			{weight: 1, op: "ImportKeyMaterial", variant: requestgen.LatestMaterial},
+			{weight: 7, op: "RotateKeyOnDemand"},
+			{weight: 2, op: "DeleteImportedKeyMaterial", variant: requestgen.LatestMaterial},
+			{weight: 1, op: "UpdatePrimaryRegion"},
+			{weight: 1, op: "ReplicateKey"},
+			{weight: 2, op: "Encrypt"},
+		},
+		"REPLICA": {
+			{weight: 10, op: "ImportKeyMaterial", variant: requestgen.LatestMaterial},
+			{weight: 1, op: "DeleteImportedKeyMaterial", variant: requestgen.LatestMaterial},
+			{weight: 1, op: "ScheduleKeyDeletion"},
+			{weight: 6, op: "Decrypt"},
+		},
+		"PendingImport": {
+			{weight: 1, op: "ImportKeyMaterial", variant: requestgen.LatestMaterial},
+			{weight: 2, op: "ImportKeyMaterial", variant: requestgen.AnyMaterial},
+		},
+		"Disabled":               {{weight: 1, op: "EnableKey"}},
+		"PendingDeletion":        {{weight: 1, op: "CancelKeyDeletion"}},
+		"PendingReplicaDeletion": {{weight: 1, op: "CancelKeyDeletion"}},
+	},
+}}
+
+// choose returns a random move for a key in the given state. One in ten ignores the state, to test the rejections.
+func (p *plan) choose(r *rand.Rand, state string) move {
+	moves := p.moves[state]
+	if moves == nil || r.IntN(10) == 0 {
+		moves = slices.Concat(p.moves["PRIMARY"], p.moves["REPLICA"], p.moves["Disabled"], p.moves["PendingDeletion"])
+	}
+	var lots []move
+	for _, m := range moves {
+		lots = append(lots, slices.Repeat([]move{m}, m.weight)...)
+	}
+	return lots[r.IntN(len(lots))]
+}
+
+// startFamilyClients starts the clients of the plans that the workload's operations select. They create their own
+// keys.
+func (r *run) startFamilyClients(ctx context.Context, wg *sync.WaitGroup) {
+	const defaultConsistency, throughGateway = "", 0
+	seeds := newRand(r.Seed, streamFamilyClients)
+	for _, p := range plans {
+		if len(r.Operations) > 0 && !slices.Contains(r.Operations, p.operation) {
+			continue
+		}
+		for i := range p.keys {
+			at := &slot{class: p.class, account: accountOf(p.class, i)}
+			r.keys.planned = append(r.keys.planned, at)
+			for _, region := range r.report.Shape.Regions {
+				name := fmt.Sprintf("%s %d %s", p.client, i+1, region)
+				c := familyClient{
+					client: r.factory.newClient(name, defaultConsistency, throughGateway, r.keys),
+					plan:   &p,
+					slot:   at,
+					region: region,
+					random: newRand(seeds.Uint64(), streamFamilyClients),
+				}
+				wg.Go(func() { c.follow(ctx) })
+			}
+		}
+	}
+}
+
+// A familyClient follows a plan for one key in one Region.
+type familyClient struct {
+	*client
+	plan   *plan
+	slot   *slot
+	region string
+	random *rand.Rand
+}
+
+// follow makes moves until ctx is done. It lets the request in flight complete.
+func (c *familyClient) follow(ctx context.Context) {
+	for ctx.Err() == nil {
+		c.makeMove(context.WithoutCancel(ctx))
+		sleep(ctx, time.Duration(c.random.Int64N(int64(2*c.plan.pace))))
+	}
+}
+
+func (c *familyClient) makeMove(ctx context.Context) {
+	seed := c.random.Uint64()
+	text := fmt.Sprintf("move %x", seed)
+	key, renew := c.slot.use()
+	if renew {
+		c.slot.setKey(c.createKey(ctx, c.slot, c.region, text))
+		return
+	}
+	if key == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	read := c.generator.Do(ctx, key, requestgen.Step{Operation: "DescribeKey", Region: c.region})
+	if read.Code == kmsapi.NotFoundException && key.Primary() == c.region {
+		c.slot.markDeleted(key)
+	}
+	state := read.Text("KeyMetadata.KeyState")
+	if state == "Enabled" {
+		state = read.Text("KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType")
+	}
+	m := c.plan.choose(c.random, state)
+	if m.op == "" {
+		return
+	}
+	others := slices.DeleteFunc(slices.Clone(c.regions), func(name string) bool { return name == c.region })
+	c.generator.Do(ctx, key, requestgen.Step{
+		Operation: m.op,
+		Variant:   m.variant,
+		Region:    c.region,
+		Other:     others[c.random.IntN(len(others))],
+		Text:      text,
+		Plaintext: []byte(text),
+		Pick:      c.random.IntN(1 << 16),
+		Seed:      seed,
+	})
+}

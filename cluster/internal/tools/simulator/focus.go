@@ -1,0 +1,179 @@
+package simulator
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// This file steers some seeds toward the rules of the replication protocol. Bursts of random faults reach few of them,
+// because the Regions are rarely connected for long enough to get past the first message of an exchange. `make reach`
+// shows what the seeds still miss.
+
+// Each of these operations starts a group of clients; see chaos.Options.NodeClients.
+const (
+	handoffs  = "UpdatePrimaryRegion"
+	deletions = "ScheduleKeyDeletion"
+	imports   = "ImportKeyMaterial"
+)
+
+const day = 24 * time.Hour
+
+// A focus pairs a group of clients with the faults that its rules need.
+type focus struct {
+	operation string
+	lanes     []lane // they overlap
+}
+
+// A lane is a sequence of faults with pauses between them.
+type lane struct {
+	pause time.Duration // the mean
+	// episodes take turns. Each returns some faults, whose times count from its beginning.
+	episodes []episode
+}
+
+// An episode strikes the first Region, or its link to the second.
+type episode func(r *rand.Rand, region, peer string) chaos.Schedule
+
+var (
+	takeovers  = []episode{loss(faultspec.ModeSplit), loss(faultspec.ModeFence), loss(faultspec.ModeSplit)}
+	recoveries = []episode{loss(faultspec.ModeBackup), loss(faultspec.ModeEmpty), loss(faultspec.ModeBackup)}
+	anyLosses  = []episode{
+		loss(faultspec.ModeFence), loss(faultspec.ModeBackup), loss(faultspec.ModeSplit),
+		loss(faultspec.ModeSurvivor), loss(faultspec.ModePromote), loss(faultspec.ModeEmpty),
+	}
+
+	interruptions = lane{2500 * time.Millisecond, []episode{killLeader, longPartition, killLeader}}
+	// A clock advance stops at the time limit of every handoff, so it never gets as far as a deletion while
+	// primaries keep moving.
+	weeks = lane{1500 * time.Millisecond, []episode{advance(8 * day)}}
+)
+
+var focuses = []focus{
+	{handoffs, []lane{interruptions}},
+	{deletions, []lane{weeks, {3 * time.Second, []episode{partition, partition, killLeader}}}},
+	{deletions, []lane{weeks, {2 * time.Second, takeovers}}},
+	{imports, []lane{{4 * time.Second, []episode{longPartition, killLeader, loss(faultspec.ModeBackup)}}}},
+	{handoffs, []lane{interruptions}},
+	{deletions, []lane{weeks, {2 * time.Second, recoveries}}},
+	{handoffs, []lane{{2 * time.Second, anyLosses}}},
+}
+
+// focusOf returns the focus of every third seed, and nil for the others. The focuses take turns, because a random
+// choice would leave one out of many a short search.
+func focusOf(seed uint64) *focus {
+	if seed%3 != 0 {
+		return nil
+	}
+	return &focuses[seed/3%uint64(len(focuses))]
+}
+
+// shape gives the trial a cluster and a workload that spend their CPU time on the focus.
+func (f *focus) shape(r *rand.Rand, t *Trial) {
+	t.Regions = cluster.DefaultRegions()[:pick(r, 2, 2, 3)]
+	t.Nodes = 1
+	t.For = Duration(30 * time.Second)
+	t.Clients = 2
+	t.Pace = milliseconds(1000)
+	t.NodeClients = true
+	t.keepOnly(f.operation)
+	t.Tuning.ReadReplica = false
+	t.Tuning.Straggler /= 5
+	t.Lag = nil
+	if r.IntN(2) == 0 || f.operation == imports {
+		t.Lag = briefLag(r)
+	}
+}
+
+// keepOnly leaves the workload one of the three operations that start a group of clients.
+func (t *Trial) keepOnly(operation string) {
+	startsClients := func(op string) bool { return op == handoffs || op == deletions || op == imports }
+	t.Operations = slices.DeleteFunc(t.Operations, startsClients)
+	t.Operations = append(t.Operations, operation)
+	slices.Sort(t.Operations)
+}
+
+// briefLag returns a profile under which replicas are Creating and rotations take time. Unlike those of the presets,
+// its delays end within a run.
+func briefLag(r *rand.Rand) *lagprofile.Profile {
+	delay := func() lagprofile.Dist { return lagprofile.Fixed(500*time.Millisecond + upTo(r, time.Second)) }
+	return &lagprofile.Profile{
+		Name:     "brief",
+		Classes:  map[lagprofile.Class]lagprofile.Dist{lagprofile.Creation: delay(), lagprofile.Material: delay()},
+		Rotation: delay(),
+	}
+}
+
+// faults returns a schedule for the trial's cluster, which must have several Regions.
+func (f *focus) faults(r *rand.Rand, t *Trial) chaos.Schedule {
+	schedule := f.slowLinks(r, t)
+	end := time.Duration(t.For) - faultMargin
+	for _, l := range f.lanes {
+		turn := r.IntN(len(l.episodes))
+		for at := faultMargin + l.pause; at < end; at += l.pause/2 + upTo(r, l.pause) {
+			order := r.Perm(len(t.Regions))
+			faults := l.episodes[turn%len(l.episodes)](r, t.Regions[order[0]], t.Regions[order[1]])
+			for _, fault := range faults {
+				fault.At = min(at+fault.At, end)
+				fault.For = min(fault.For, end-fault.At)
+				schedule = append(schedule, fault)
+			}
+			at += endOf(faults)
+			turn++
+		}
+	}
+	slices.SortStableFunc(schedule, byStart)
+	return schedule
+}
+
+// slowLinks returns faults that delay each link between Regions throughout the load. Without them, an exchange takes
+// no virtual time, so no request or fault falls between two of its messages.
+func (f *focus) slowLinks(r *rand.Rand, t *Trial) (schedule chaos.Schedule) {
+	for i, a := range t.Regions {
+		for _, b := range t.Regions[:i] {
+			latency := 150*time.Millisecond + upTo(r, 150*time.Millisecond)
+			if f.operation != handoffs { // each step of a clock advance waits for replication
+				latency /= 5
+			}
+			delay := chaos.Fault{Kind: chaos.Delay, Places: []string{a, b}, By: latency, For: time.Duration(t.For)}
+			schedule = append(schedule, delay)
+		}
+	}
+	return schedule
+}
+
+func killLeader(_ *rand.Rand, region, _ string) chaos.Schedule {
+	return chaos.Schedule{{Kind: chaos.Kill, Places: []string{region + "/leader"}, For: 100 * time.Millisecond}}
+}
+
+func partition(r *rand.Rand, region, peer string) chaos.Schedule {
+	kind := pick(r, chaos.Cut, chaos.Cut, chaos.OneWay)
+	return chaos.Schedule{{Kind: kind, Places: []string{region, peer}, For: 3*time.Second + upTo(r, 4*time.Second)}}
+}
+
+// longPartition outlasts the time limit of a handoff, which is in Region time.
+func longPartition(r *rand.Rand, region, _ string) chaos.Schedule {
+	return chaos.Schedule{
+		{Kind: chaos.Isolate, Places: []string{region}, For: 1500*time.Millisecond + upTo(r, 2*time.Second)},
+		{Kind: chaos.Clock, At: 500 * time.Millisecond, By: 40 * time.Second},
+	}
+}
+
+func advance(by time.Duration) episode {
+	return func(*rand.Rand, string, string) chaos.Schedule { return chaos.Schedule{{Kind: chaos.Clock, By: by}} }
+}
+
+func loss(mode string) episode {
+	return func(r *rand.Rand, region, _ string) chaos.Schedule {
+		lasts := time.Second + upTo(r, 3*time.Second)
+		if mode == faultspec.ModeSplit { // both sides get time to diverge
+			lasts += 3 * time.Second
+		}
+		return chaos.Schedule{{Kind: loseRegion, Places: []string{region}, Mode: mode, For: lasts}}
+	}
+}

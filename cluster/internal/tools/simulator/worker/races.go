@@ -1,0 +1,153 @@
+package main
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// This file counts the races of ReplicateKey and UpdatePrimaryRegion that a run had. Coverage cannot show them,
+// because the same code runs whichever step of the protocol a request or a fault meets.
+
+// A handoffStep is the time during which one of the four messages of a handoff is under way.
+type handoffStep struct {
+	period
+	name     string
+	key      string
+	from, to string           // the old and the new primary Region
+	ages     [2]time.Duration // of the handoff when the step began and ended, in Region time
+}
+
+// stepAfter names the step that an event begins.
+var stepAfter = map[string]string{
+	"HandoffBegun":        "1 proposal",
+	"Frozen":              "2 consent",
+	"PrimaryRelinquished": "3 offer",
+	"PrimaryTaken":        "4 takeover",
+}
+
+// stepEnds lists the other events that end a step, if the old primary logs them.
+var stepEnds = []string{"Thawed", "HandoffAborted", "Returned", "PrimaryForced", "PrimaryResumed"}
+
+// handoffSteps returns the steps that the events show from beginning to end.
+func handoffSteps(events []event) (steps []handoffStep) {
+	events = slices.Clone(events)
+	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
+	open := map[string]handoffStep{} // by key
+	dates := map[string]time.Time{}
+	for _, e := range events {
+		step, isOpen := open[e.Key]
+		date, _ := time.Parse(time.RFC3339, e.Time) // checkRegionTime reports an invalid one
+		next := stepAfter[e.Type]
+		ends := next != "" || (e.Region == step.from && slices.Contains(stepEnds, e.Type))
+		if isOpen && ends {
+			step.end = e.at
+			step.ages[1] = date.Sub(dates[e.Key])
+			steps = append(steps, step)
+			delete(open, e.Key)
+		}
+		if e.Type == "HandoffBegun" {
+			step = handoffStep{key: e.Key, from: e.Region, to: handoffTarget(e)}
+			dates[e.Key] = date
+		}
+		if next != "" && step.key != "" {
+			step.name = next
+			step.begin = e.at
+			step.ages[0] = step.ages[1]
+			open[e.Key] = step
+		}
+	}
+	return steps
+}
+
+func handoffTarget(begun event) string {
+	var data struct {
+		Record struct{ Handoff struct{ To string } }
+	}
+	_ = json.Unmarshal(begun.Data, &data) // without a target, the step meets nothing there
+	return data.Record.Handoff.To
+}
+
+// handoffLimit is the Region time after which a primary aborts a handoff.
+const handoffLimit = 30 * time.Second
+
+// countRaces returns how often each race occurred, and has an entry for those that did not.
+func (w *world) countRaces(requests []history.Entry, faults []chaos.Applied) map[string]int {
+	sent := map[[2]string][]logLine{} // by key and Region
+	for _, r := range requests {
+		if r.Operation != "DescribeKey" {
+			place := [2]string{r.Ask.Key, r.Region}
+			sent[place] = append(sent[place], logLine{at: w.began.Add(time.Duration(r.Start))})
+		}
+	}
+	losses := w.leaderLosses()
+	steps := handoffSteps(w.events)
+	for _, name := range stepAfter {
+		steps = append(steps, handoffStep{name: name})
+	}
+	races := map[string]int{"ReplicateKey returns before its replica exists": w.countLateReplicas(requests)}
+	for _, s := range steps {
+		prefix := "handoff step " + s.name + ": "
+		during := []period{s.period}
+		races[prefix+"request to the old primary"] += countWithin(sent[[2]string{s.key, s.from}], during)
+		races[prefix+"request to the new primary"] += countWithin(sent[[2]string{s.key, s.to}], during)
+		races[prefix+"old primary loses its leader"] += countWithin(losses[s.from], during)
+		races[prefix+"new primary loses its leader"] += countWithin(losses[s.to], during)
+		races[prefix+"partition beyond the time limit"] += w.countLongPartitions(s, faults)
+	}
+	return races
+}
+
+// countLongPartitions counts the partitions between a step's Regions during which it exceeded the time limit.
+func (w *world) countLongPartitions(s handoffStep, faults []chaos.Applied) (n int) {
+	between := slices.DeleteFunc(slices.Clone(faults), func(a chaos.Applied) bool {
+		return slices.ContainsFunc(a.Fault.Places, func(place string) bool { return place != s.from && place != s.to })
+	})
+	expired := s.ages[0] < handoffLimit && s.ages[1] >= handoffLimit
+	for _, p := range w.faultPeriods(between, chaos.Cut, chaos.Isolate) {
+		if expired && p.begin.Before(s.end) && p.end.After(s.begin) {
+			n++
+		}
+	}
+	return n
+}
+
+// leaderLosses returns the moments at which a leader crashed or stepped down, by Region.
+func (w *world) leaderLosses() map[string][]logLine {
+	losses := map[string][]logLine{}
+	leading := map[string]bool{} // by node
+	for _, l := range w.log.lines {
+		switch {
+		case strings.Contains(l.text, "msg=leading "):
+			leading[l.node] = true
+		case leading[l.node] && leaderLossText.MatchString(l.text):
+			leading[l.node] = false
+			region := layout.RegionOf(l.node)
+			losses[region] = append(losses[region], l)
+		}
+	}
+	return losses
+}
+
+var leaderLossText = regexp.MustCompile(`no longer leading|the process dies|the power is off`)
+
+// countLateReplicas counts the successful ReplicateKey requests during which no replica of the key was created.
+func (w *world) countLateReplicas(requests []history.Entry) (n int) {
+	for _, r := range requests {
+		createsReplica := func(e event) bool {
+			at := e.at.Sub(w.began).Milliseconds()
+			during := at >= r.Start/1e6 && at <= r.End/1e6
+			return e.Type == "ReplicaCreated" && e.Key == r.Ask.Key && during
+		}
+		if r.Operation == "ReplicateKey" && r.Outcome == history.OK && !slices.ContainsFunc(w.events, createsReplica) {
+			n++
+		}
+	}
+	return n
+}

@@ -100,7 +100,8 @@ func (in *Inspection) readRegion(ctx context.Context, r *layout.Region) error {
 }
 
 // feedAuditor streams a node's unread log records to the invariant checker. It marks the Region's
-// log as complete only if the node is the leader, because a follower may lag.
+// log as complete only if the node is the leader, because a follower may lag. After a recovery, the log must also
+// show the new life (recovery epoch), which is the checker's only evidence that records were lost.
 func (in *Inspection) feedAuditor(ctx context.Context, node *control.Client, s control.Status) error {
 	in.auditor.Begin(s.Region)
 	for record, err := range node.Records(ctx, in.auditor.Next(s.Region)) {
@@ -111,7 +112,11 @@ func (in *Inspection) feedAuditor(ctx context.Context, node *control.Client, s c
 			return fmt.Errorf("read the log of %s: %w", s.Region, err)
 		}
 	}
-	if s.Role == control.Leader {
+	region, err := in.client.reloaded().Region(s.Region) // a recovery may have begun during the read
+	if err != nil {
+		return err
+	}
+	if s.Role == control.Leader && s.Life >= region.Life {
 		in.auditor.End(s.Region)
 	}
 	return nil

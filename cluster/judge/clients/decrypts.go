@@ -73,6 +73,8 @@ func (a *analysis) mustAccept(origin, r *request) bool {
 	switch {
 	case r.End >= f.restored:
 		return false
+	case r.End >= f.guaranteedUntil && r.End >= origin.key.deletionDue:
+		return false // the Region may have deleted the material's only copy, and have a new replica by now
 	case r.Region != origin.Region && (r.End >= f.guaranteedUntil || (!f.multi && a.detailed)):
 		return false // the Region may lack the material, or have another key with a chosen ID
 	case r.Ask.Signature != "" || r.Ask.Algorithm != "":

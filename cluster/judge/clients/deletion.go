@@ -7,7 +7,7 @@ import (
 
 // This file models a key's deletion date as a register, which ScheduleKeyDeletion sets and CancelKeyDeletion clears.
 
-// findDeletionDates builds the register m.deletion, and derives m.deletable from it.
+// findDeletionDates builds the register m.deletion, and derives m.deletionDue and m.deletable from it.
 func (a *analysis) findDeletionDates(m *member) {
 	const shortestPeriod = 7 * day
 	f := m.family
@@ -21,23 +21,24 @@ func (a *analysis) findDeletionDates(m *member) {
 	for _, r := range cancellations {
 		settings = append(settings, setting{step: stepOf(r)})
 	}
-	m.deletable = f.guaranteedUntil
+	m.deletionDue = never
 	for _, r := range m.writesIn("ScheduleKeyDeletion") {
 		due := a.deletionDate(m, r)
 		settings = append(settings, setting{stepOf(r), due})
 		if !isCanceled(due, cancellations) {
-			m.deletable = min(m.deletable, due.earliest)
+			m.deletionDue = min(m.deletionDue, due.earliest)
 		}
 	}
 	m.deletion = newDeadlines(initial, unknown, m.gaps, settings)
 	if len(m.gaps) > 0 {
-		m.deletable = min(m.deletable, m.gaps[0].start)
+		m.deletionDue = min(m.deletionDue, m.gaps[0].start)
 	}
 	// A key from before the history may be about to be deleted, unless a response shows otherwise. After
 	// a ReplicateKey, that response may be about a new replica.
 	if f.creation == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
-		m.deletable = always
+		m.deletionDue = always
 	}
+	m.deletable = min(m.deletionDue, f.guaranteedUntil)
 }
 
 // isCanceled reports whether one of cancellations, which are in order of completion, certainly removes a deletion date

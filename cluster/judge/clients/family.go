@@ -64,9 +64,10 @@ type member struct {
 
 	currentSince map[string]int64 // by material ID, when the first response that shows it as current ended
 
-	firstSeen int64 // the end of the first successful request for the key in this Region
-	deletable int64 // from when the key may have been deleted
-	refusable int64 // from when its Region may have declined to create it
+	firstSeen   int64 // the end of the first successful request for the key in this Region
+	deletionDue int64 // from when a scheduled deletion may have taken effect
+	deletable   int64 // from when the key may have been deleted, also by a restore or takeover
+	refusable   int64 // from when its Region may have declined to create it
 	// incompleteFrom is from when its deletion may have been canceled before it received its key material.
 	incompleteFrom int64
 	neverExists    bool // its ID was generated for a key in another account or Region, or before a reset

@@ -260,6 +260,22 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			kmstest.OK(s.t, err)
 			loseDisable(s, key)
 		}, acknowledgeLost, stillEncrypts},
+		"a Region's own ciphertext after a takeover": {func(s server) {
+			key, _ := create(s, true)
+			blob := s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
+			_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
+			kmstest.OK(s.t, err)
+			s.converge()
+			s.ok(east, "Decrypt", input{"CiphertextBlob": blob})
+		}, failLast(kmsapi.InvalidCiphertextException), "rejected a valid ciphertext"},
+		"a ciphertext of a re-created replica": {func(s server) {
+			key, in := create(s, true)
+			blob := s.ok(west, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
+			s.ok(west, "ScheduleKeyDeletion", in)
+			s.advance(32 * 24 * time.Hour)
+			s.replicate(key)
+			s.ok(west, "Decrypt", input{"CiphertextBlob": blob})
+		}, failLast(kmsapi.InvalidCiphertextException), "rejected a valid ciphertext"},
 		"after a restore": {func(s server) {
 			key, _ := create(s, true)
 			kmstest.OK(s.t, s.restore(west, func() {}))

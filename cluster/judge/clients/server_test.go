@@ -412,6 +412,21 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			kmstest.OK(s.t, err)
 			s.ok(west, "RotateKeyOnDemand", in)
 		}},
+		"a key that is deleted and re-created in a split brain": {"", func(s server, key string, in input) {
+			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+			_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
+			kmstest.OK(s.t, err)
+			_, err = s.FenceLost(s.t.Context(), west, true)
+			kmstest.OK(s.t, err)
+			s.ok(east, "RotateKeyOnDemand", in)
+			blob := s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
+			s.ok(east, "ScheduleKeyDeletion", in)
+			s.advance(32 * 24 * time.Hour)
+			s.ok(west, "ReplicateKey", input{"KeyId": key, "ReplicaRegion": east})
+			kmstest.OK(s.t, s.Heal(s.t.Context(), "", ""))
+			s.converge()
+			s.want(kmsapi.InvalidCiphertextException, east, "Decrypt", input{"CiphertextBlob": blob})
+		}},
 		"a handoff that times out": {"", func(s server, key string, in input) {
 			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 			s.ok(east, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": west})

@@ -26,9 +26,9 @@ type move struct {
 // A plan describes a group of multi-Region keys, each of which has one client in every Region.
 type plan struct {
 	client    string
-	operation string // the plan runs if the workload has this operation
-	class     Class
-	keys      int
+	operation string  // the plan runs if the workload has this operation
+	classes   []Class // they take turns; only a key of class Churn begins without replicas
+	keys      int     // fewer if other plans run too, or if Regions have several nodes, which costs more CPU time
 	pace      time.Duration
 	// moves holds the requests for each key state, where PRIMARY and REPLICA stand for Enabled. A key in a state that
 	// is not listed gets any of them.
@@ -36,7 +36,8 @@ type plan struct {
 }
 
 var plans = []plan{{
-	client: "mover", operation: "UpdatePrimaryRegion", class: Mobile, keys: 6, pace: 400 * time.Millisecond,
+	client: "mover", operation: "UpdatePrimaryRegion", classes: []Class{Mobile},
+	keys: 6, pace: 400 * time.Millisecond,
 	moves: map[string][]move{
 		"PRIMARY": {
 			{weight: 20, op: "UpdatePrimaryRegion"},
@@ -58,24 +59,27 @@ var plans = []plan{{
 		"PendingReplicaDeletion": {{weight: 1, op: "CancelKeyDeletion"}},
 	},
 }, {
-	client: "deleter", operation: "ScheduleKeyDeletion", class: Churn, keys: 8, pace: 700 * time.Millisecond,
+	client: "deleter", operation: "ScheduleKeyDeletion", classes: []Class{Churn, Mobile, Mobile},
+	keys: 9, pace: 700 * time.Millisecond,
 	moves: map[string][]move{
 		"PRIMARY": {
-			{weight: 8, op: "ReplicateKey"},
-			{weight: 2, op: "ReplicateKey", variant: requestgen.LockOut},
-			{weight: 4, op: "RotateKeyOnDemand"},
-			{weight: 3, op: "ScheduleKeyDeletion"},
-			{weight: 2, op: "UpdatePrimaryRegion"},
+			{weight: 5, op: "ReplicateKey"},
+			{weight: 4, op: "ReplicateKey", variant: requestgen.LockOut},
+			{weight: 3, op: "RotateKeyOnDemand"},
+			{weight: 1, op: "EnableKeyRotation"},
+			{weight: 2, op: "ScheduleKeyDeletion"},
+			{weight: 5, op: "UpdatePrimaryRegion"},
 			{weight: 1, op: "Encrypt"},
 		},
-		"REPLICA":                {{weight: 1, op: "ScheduleKeyDeletion"}, {weight: 2, op: "Decrypt"}},
+		"REPLICA":                {{weight: 1, op: "ScheduleKeyDeletion"}, {weight: 3, op: "Decrypt"}},
 		"Creating":               {{weight: 1, op: "ScheduleKeyDeletion"}, {weight: 2, op: "Decrypt"}},
 		"Disabled":               {{weight: 1, op: "EnableKey"}},
 		"PendingDeletion":        {{weight: 1, op: "CancelKeyDeletion"}, {weight: 9}},
 		"PendingReplicaDeletion": {{weight: 1, op: "CancelKeyDeletion"}, {weight: 9}},
 	},
 }, {
-	client: "rotator", operation: "ImportKeyMaterial", class: Imported, keys: 3, pace: 400 * time.Millisecond,
+	client: "rotator", operation: "ImportKeyMaterial", classes: []Class{Imported},
+	keys: 3, pace: 400 * time.Millisecond,
 	moves: map[string][]move{
 		"PRIMARY": {
 			{weight: 5, op: "ImportKeyMaterial", variant: requestgen.NewMaterial},
@@ -102,6 +106,11 @@ var plans = []plan{{
 	},
 }}
 
+func (p *plan) newSlot(i int) *slot {
+	class := p.classes[i%len(p.classes)]
+	return &slot{class: class, account: accountOf(class, i)}
+}
+
 // choose returns a random move for a key in the given state. One in ten ignores the state, to test the rejections.
 func (p *plan) choose(r *rand.Rand, state string) move {
 	moves := p.moves[state]
@@ -120,12 +129,13 @@ func (p *plan) choose(r *rand.Rand, state string) move {
 func (r *run) startFamilyClients(ctx context.Context, wg *sync.WaitGroup) {
 	const defaultConsistency, throughGateway = "", 0
 	seeds := newRand(r.Seed, streamFamilyClients)
-	for _, p := range plans {
-		if len(r.Operations) > 0 && !slices.Contains(r.Operations, p.operation) {
-			continue
-		}
-		for i := range p.keys {
-			at := &slot{class: p.class, account: accountOf(p.class, i)}
+	selected := slices.DeleteFunc(slices.Clone(plans), func(p plan) bool {
+		return len(r.Operations) > 0 && !slices.Contains(r.Operations, p.operation)
+	})
+	cost := len(selected) * len(r.c.File.Regions[0].Nodes)
+	for _, p := range selected {
+		for i := range max(p.keys/cost, 1) {
+			at := p.newSlot(i)
 			r.keys.planned = append(r.keys.planned, at)
 			for _, region := range r.report.Shape.Regions {
 				name := fmt.Sprintf("%s %d %s", p.client, i+1, region)

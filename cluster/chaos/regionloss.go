@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -46,7 +45,9 @@ func (inj *injector) loseRegion(f Fault, regions []string) error {
 		sleep(inj.ctx, f.For/2) // the backup also lacks changes that the other Regions have seen
 		left -= f.For / 2
 	}
-	rotate := func() { _ = inj.rotate(f, nil) } // other faults may keep a primary from responding
+	// Each request waits for the lost Region. One after another, they would take longer than the fault.
+	const concurrency = 32
+	rotate := func() { _ = inj.atPrimaries(concurrency, rotateKey) } // other faults may keep a primary from responding
 	rotate()
 	partition, links := fault.Rule{Kind: fault.Partition}, inj.linksOf(regions)
 	err = inj.bounded(inj.rulesOn(partition, links...))
@@ -120,7 +121,7 @@ func (inj *injector) backUp(region, path string) error {
 }
 
 // takeOver promotes a replica of each multi-Region key whose primary is in the lost Region. It skips the keys that
-// reject the promotion.
+// reject the promotion. In a split brain, half of the keys have all their replicas promoted, as by rival operators.
 func (inj *injector) takeOver(ctx context.Context, lost string, fence bool) error {
 	if fence {
 		if _, err := inj.c.FenceLost(ctx, lost, true); err != nil {
@@ -129,16 +130,23 @@ func (inj *injector) takeOver(ctx context.Context, lost string, fence bool) erro
 	}
 	held, silent := inj.c.Client().EveryKey(ctx, 0)
 	keys := view.KeysOf(inj.c.File.Names(), silent, held.States)
-	for _, key := range keys.Rows {
-		key.Members[slices.Index(keys.Regions, lost)] = nil // in a split brain, it responds too
-		successor := slices.IndexFunc(key.Members, func(m *view.KeyCell) bool { return m != nil && !m.Promised })
-		if key.Primary != lost || !arn.IsMultiRegion(key.Key) || successor < 0 {
+	for i, key := range keys.Rows {
+		if key.Primary != lost || !arn.IsMultiRegion(key.Key) {
 			continue
 		}
 		name := clusterclient.KeyName{ID: key.Key, Account: key.Account}
-		_, err := inj.c.ForcePromote(ctx, name, keys.Regions[successor], true)
-		if err != nil && !errors.As(err, new(*control.Fault)) {
-			return fmt.Errorf("%w: key %s: %w", cluster.ErrUnknown, key.Key, err)
+		contested := inj.a.Fault.Mode == faultspec.ModeSplit && i%2 == 0
+		for j, member := range key.Members {
+			if member == nil || member.Promised || keys.Regions[j] == lost { // in a split brain, it responds too
+				continue
+			}
+			_, err := inj.c.ForcePromote(ctx, name, keys.Regions[j], true)
+			if err != nil && !errors.As(err, new(*control.Fault)) {
+				return fmt.Errorf("%w: key %s: %w", cluster.ErrUnknown, key.Key, err)
+			}
+			if !contested {
+				break
+			}
 		}
 	}
 	return nil

@@ -43,25 +43,20 @@ type episode func(r *rand.Rand, region, peer string) chaos.Schedule
 var (
 	takeovers  = []episode{loss(faultspec.ModeSplit), loss(faultspec.ModeFence), loss(faultspec.ModeSplit)}
 	recoveries = []episode{loss(faultspec.ModeBackup), loss(faultspec.ModeEmpty), loss(faultspec.ModeBackup)}
-	anyLosses  = []episode{
-		loss(faultspec.ModeFence), loss(faultspec.ModeBackup), loss(faultspec.ModeSplit),
-		loss(faultspec.ModeSurvivor), loss(faultspec.ModePromote), loss(faultspec.ModeEmpty),
-	}
 
-	interruptions = lane{2500 * time.Millisecond, []episode{killLeader, longPartition, killLeader}}
 	// A clock advance stops at the time limit of every handoff, so it never gets as far as a deletion while
 	// primaries keep moving.
 	weeks = lane{1500 * time.Millisecond, []episode{advance(8 * day)}}
 )
 
 var focuses = []focus{
-	{handoffs, []lane{interruptions}},
-	{deletions, []lane{weeks, {3 * time.Second, []episode{partition, partition, killLeader}}}},
-	{deletions, []lane{weeks, {2 * time.Second, takeovers}}},
+	{handoffs, []lane{{2500 * time.Millisecond, []episode{killLeader, longPartition, killLeader}}}},
+	{deletions, []lane{{2 * time.Second, []episode{weekApart}}, {10 * time.Second, []episode{killLeader}}}},
+	{deletions, []lane{weeks, {3 * time.Second, takeovers}}},
 	{imports, []lane{{4 * time.Second, []episode{longPartition, killLeader, loss(faultspec.ModeBackup)}}}},
-	{handoffs, []lane{interruptions}},
-	{deletions, []lane{weeks, {2 * time.Second, recoveries}}},
-	{handoffs, []lane{{2 * time.Second, anyLosses}}},
+	{handoffs, []lane{{3 * time.Second, []episode{longPartition, killLeader, longPartition}}}},
+	{deletions, []lane{weeks, {4 * time.Second, recoveries}}},
+	{handoffs, []lane{{3 * time.Second, []episode{lateFence, loss(faultspec.ModeBackup), anyLoss}}}},
 }
 
 // focusOf returns the focus of every third seed, and nil for the others. The focuses take turns, because a random
@@ -77,7 +72,7 @@ func focusOf(seed uint64) *focus {
 func (f *focus) shape(r *rand.Rand, t *Trial) {
 	t.Regions = cluster.DefaultRegions()[:pick(r, 2, 2, 3)]
 	t.Nodes = 1
-	t.For = Duration(30 * time.Second)
+	t.For = Duration(time.Minute / time.Duration(len(t.Regions)))
 	t.Clients = 2
 	t.Pace = milliseconds(1000)
 	t.NodeClients = true
@@ -98,14 +93,18 @@ func (t *Trial) keepOnly(operation string) {
 	slices.Sort(t.Operations)
 }
 
-// briefLag returns a profile under which replicas are Creating and rotations take time. Unlike those of the presets,
-// its delays end within a run.
+// briefLag returns a profile under which replicas are Creating and most rotations take time. Unlike those of the
+// presets, its delays end within a run.
 func briefLag(r *rand.Rand) *lagprofile.Profile {
 	delay := func() lagprofile.Dist { return lagprofile.Fixed(500*time.Millisecond + upTo(r, time.Second)) }
 	return &lagprofile.Profile{
-		Name:     "brief",
-		Classes:  map[lagprofile.Class]lagprofile.Dist{lagprofile.Creation: delay(), lagprofile.Material: delay()},
-		Rotation: delay(),
+		Name:    "brief",
+		Classes: map[lagprofile.Class]lagprofile.Dist{lagprofile.Creation: delay(), lagprofile.Material: delay()},
+		Rotation: lagprofile.Dist{
+			Shape:  lagprofile.Percentiles,
+			Points: []float64{0, 40, 50, 100},
+			Values: []time.Duration{0, 0, time.Second, 2 * time.Second},
+		},
 	}
 }
 
@@ -119,9 +118,11 @@ func (f *focus) faults(r *rand.Rand, t *Trial) chaos.Schedule {
 			order := r.Perm(len(t.Regions))
 			faults := l.episodes[turn%len(l.episodes)](r, t.Regions[order[0]], t.Regions[order[1]])
 			for _, fault := range faults {
-				fault.At = min(at+fault.At, end)
-				fault.For = min(fault.For, end-fault.At)
-				schedule = append(schedule, fault)
+				fault.At += at
+				if fault.At < end {
+					fault.For = min(fault.For, end-fault.At)
+					schedule = append(schedule, fault)
+				}
 			}
 			at += endOf(faults)
 			turn++
@@ -151,9 +152,13 @@ func killLeader(_ *rand.Rand, region, _ string) chaos.Schedule {
 	return chaos.Schedule{{Kind: chaos.Kill, Places: []string{region + "/leader"}, For: 100 * time.Millisecond}}
 }
 
-func partition(r *rand.Rand, region, peer string) chaos.Schedule {
+// weekApart lets a deletion's waiting period begin and end while two Regions cannot tell each other.
+func weekApart(r *rand.Rand, region, peer string) chaos.Schedule {
 	kind := pick(r, chaos.Cut, chaos.Cut, chaos.OneWay)
-	return chaos.Schedule{{Kind: kind, Places: []string{region, peer}, For: 3*time.Second + upTo(r, 4*time.Second)}}
+	return chaos.Schedule{
+		{Kind: kind, Places: []string{region, peer}, For: 9*time.Second + upTo(r, 2*time.Second)},
+		{Kind: chaos.Clock, At: 1500 * time.Millisecond, By: 8 * day},
+	}
 }
 
 // longPartition outlasts the time limit of a handoff, which is in Region time.
@@ -171,9 +176,22 @@ func advance(by time.Duration) episode {
 func loss(mode string) episode {
 	return func(r *rand.Rand, region, _ string) chaos.Schedule {
 		lasts := time.Second + upTo(r, 3*time.Second)
-		if mode == faultspec.ModeSplit { // both sides get time to diverge
-			lasts += 3 * time.Second
+		if mode == faultspec.ModeSplit || mode == faultspec.ModeBackup { // time to diverge, or for the backup to age
+			lasts += 5 * time.Second
 		}
 		return chaos.Schedule{{Kind: loseRegion, Places: []string{region}, Mode: mode, For: lasts}}
+	}
+}
+
+func anyLoss(r *rand.Rand, region, peer string) chaos.Schedule {
+	return loss(pick(r, faultspec.LossModes()...))(r, region, peer)
+}
+
+// lateFence fences a Region only after handoffs to it have had time to begin.
+func lateFence(_ *rand.Rand, region, _ string) chaos.Schedule {
+	places := []string{region}
+	return chaos.Schedule{
+		{Kind: chaos.Isolate, Places: places, For: 3 * time.Second},
+		{Kind: loseRegion, At: 2 * time.Second, Places: places, Mode: faultspec.ModeFence, For: 2 * time.Second},
 	}
 }

@@ -61,7 +61,10 @@ func TestSeedsWidenTheSearch(t *testing.T) {
 		schedule, _ := trial.Schedule()
 		for _, f := range schedule {
 			isolatesRegion := f.Kind == chaos.Isolate && !strings.Contains(f.Places[0], "/")
-			note("a partition that outlasts a handoff", isolatesRegion && f.For > 30*time.Second)
+			passesLimit := func(c chaos.Fault) bool {
+				return c.Kind == chaos.Clock && c.By > 30*time.Second && f.At < c.At && c.At < f.At+f.For
+			}
+			note("a partition that outlasts a handoff", isolatesRegion && slices.ContainsFunc(schedule, passesLimit))
 			note("a clock advance that deletes keys", f.Kind == chaos.Clock && f.By >= 7*24*time.Hour)
 			note("a clock advance that deletes none", f.Kind == chaos.Clock && f.By < 7*24*time.Hour)
 			changesMembers := f.Kind == chaos.Add || f.Kind == chaos.Remove || f.Kind == chaos.Replace

@@ -189,7 +189,7 @@ func randomTrial(r *rand.Rand) Trial {
 	case len(t.Regions) > 1 && r.IntN(2*len(t.Regions)) > 0:
 		t.Nodes = 1
 	}
-	if len(t.Regions)*t.Nodes > 3 { // costly
+	if len(t.Regions)*t.Nodes > 3 || len(t.Regions) > 2 { // costly
 		t.For = min(t.For, Duration(15*time.Second))
 	}
 	t.Tuning.ReadReplica = len(t.Regions) == 1 && r.IntN(5) == 0

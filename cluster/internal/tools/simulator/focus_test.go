@@ -1,0 +1,58 @@
+package simulator
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+)
+
+func TestShortSearchHasEveryFocus(t *testing.T) {
+	for first := range uint64(50) {
+		seeds := map[*focus]int{}
+		for i := range uint64(3 * len(focuses)) {
+			seeds[focusOf(first+i)]++
+		}
+		if len(seeds) != len(focuses)+1 || seeds[nil] != 2*len(focuses) {
+			t.Errorf("from seed %d, the focuses have %v seeds", first, seeds)
+		}
+	}
+}
+
+func TestFocusRespectsTheSettings(t *testing.T) {
+	regions := cluster.DefaultRegions()
+	for _, s := range []Settings{
+		{Regions: regions[:1], Nodes: 3, For: 20 * time.Second},
+		{Regions: regions[1:], Nodes: 3, For: 9 * time.Second},
+		{Regions: regions, Nodes: 1, For: time.Second},
+		{Regions: regions, Nodes: 1, For: 5 * time.Minute},
+	} {
+		for i := range uint64(2 * len(focuses)) {
+			trial := s.Trial(3 * i)
+			schedule, err := trial.Schedule()
+			if err != nil || endOf(schedule) > s.For || trial.Nodes != s.Nodes || !slices.Equal(trial.Regions, s.Regions) {
+				t.Errorf("%+v gave %+v, %v", s, trial, err)
+			}
+		}
+	}
+}
+
+func TestFocusHasItsClientsAndSlowLinks(t *testing.T) {
+	for i := range uint64(5 * len(focuses)) {
+		trial := Settings{}.Trial(3 * i)
+		for _, operation := range []string{handoffs, deletions, imports} {
+			want := operation == focusOf(trial.Seed).operation
+			if slices.Contains(trial.Operations, operation) != want || !trial.NodeClients {
+				t.Errorf("seed %d has the workload %v", trial.Seed, trial.Operations)
+			}
+		}
+		schedule, _ := trial.Schedule()
+		links := len(trial.Regions) * (len(trial.Regions) - 1) / 2
+		firstOther := slices.IndexFunc(schedule, func(f chaos.Fault) bool { return f.Kind != chaos.Delay })
+		if links == 0 || firstOther != links || !slices.IsSortedFunc(schedule, byStart) {
+			t.Errorf("seed %d has %d links and the faults %q", trial.Seed, links, trial.Faults)
+		}
+	}
+}

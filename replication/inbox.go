@@ -3,17 +3,12 @@ package replication
 import (
 	"sync"
 
-	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// maxChanged limits how many changed keys are buffered between steps of the state machine. Further
-// changes are dropped, and anti-entropy finds them later.
-const maxChanged = 1 << 16
-
 // inbox queues events for the state machine, and never blocks a producer. It is bounded
-// nonetheless: key changes are deduplicated and capped, and other events come from tasks that each
+// nonetheless: key changes are deduplicated, and other events come from tasks that each
 // report once.
 type inbox struct {
 	wake chan struct{} // signaled when the inbox is not empty
@@ -41,7 +36,7 @@ func (i *inbox) changed(refs []keyengine.Ref) {
 	}
 	i.mu.Lock()
 	for _, ref := range refs {
-		if _, queued := i.known[ref]; !queued && len(i.refs) < tuning.Min(tuning.Lowered.QueuedKeys, maxChanged) {
+		if _, queued := i.known[ref]; !queued {
 			i.known[ref] = struct{}{}
 			i.refs = append(i.refs, ref)
 		}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -216,5 +217,40 @@ func TestFullQueuesDoNotDeadlock(t *testing.T) {
 	c.run(10 * time.Minute)
 	if text := c.divergence(); text != "" {
 		t.Error(text)
+	}
+}
+
+// TestFullQueueHidesNoWork checks what a wait for convergence relies on.
+func TestFullQueueHidesNoWork(t *testing.T) {
+	const keys = 5
+	c := newTestCluster(t, 1)
+	var refs Changed
+	for i := range keys {
+		refs = append(refs, c.create("east", i))
+	}
+	c.run(time.Minute)
+	tuning.Lowered.QueuedKeys = 2
+	defer func() { tuning.Lowered.QueuedKeys = 0 }()
+	for _, tc := range []struct {
+		from, to string
+		command  family.Command
+	}{
+		{"west", "east", family.Disable{}},
+		{"east", "west", family.Rotate{Material: c.material()}},
+	} {
+		g := c.regions[tc.from]
+		for _, ref := range refs {
+			c.decide(g, ref, tc.command)
+		}
+		g.relay.Step(c.now, refs)
+		var b Backlog
+		g.relay.FinishBacklog(&b)
+		pending := slices.DeleteFunc(b.Pending, func(key PendingKey) bool { return key.To != tc.to })
+		if len(pending) != keys {
+			t.Errorf("%s lists %d of %d changed keys as pending", tc.from, len(pending), keys)
+		}
+	}
+	if queued := len(c.regions["east"].relay.linkTo("west").queue.items); queued != 2 {
+		t.Errorf("the primary has queued %d keys, want the limit of 2", queued)
 	}
 }

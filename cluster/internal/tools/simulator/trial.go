@@ -222,7 +222,7 @@ func randomLimits(r *rand.Rand) tuning.Limits {
 		CompareInterval: millis(2000, 10_000),
 		ClockInterval:   millis(300, 1500),
 	}
-	if limits.QueuedKeys > 0 { // only anti-entropy finds a dropped report, and the Regions must converge in time
+	if limits.QueuedKeys > 0 { // only anti-entropy unblocks two full queues, and the Regions must converge in time
 		limits.CompareInterval = 2 * time.Second
 	}
 	return limits

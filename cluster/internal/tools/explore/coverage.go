@@ -12,6 +12,9 @@ import (
 const (
 	// maxAddedOutages limits the runs that are added for each form of outage, as for a loop over many keys.
 	maxAddedOutages = 10
+	// maxTimeouts is the number of timeouts after which silence is tried only at new sites and last calls. Each other
+	// run could cost one more timeout for every call of the command.
+	maxTimeouts = 50
 	// shownUses limits each list of operations and keys in a text.
 	shownUses = 20
 )
@@ -42,7 +45,7 @@ func (u Use) String() string {
 		text += " (no other Region served it)"
 	}
 	if u.Untested > 0 {
-		text += " (" + view.Count(u.Untested, "repetition") + " not tested)"
+		text += " (up to " + view.Count(u.Untested, "repetition") + " not tested)"
 	}
 	return text
 }
@@ -56,6 +59,7 @@ type useSite struct {
 
 // An occurrence identifies a call across runs. Identical calls can come from different code, of which only some
 // fails over, so it includes how far the command has got. The retries of a failed call are the same occurrence.
+// Concurrent calls, and calls that go nowhere else, look like retries, so some count as spared although they failed.
 type occurrence struct {
 	useSite
 	completed int // earlier calls of the operation that got past the outage, or preceded it
@@ -72,6 +76,7 @@ type outageLog struct {
 type outageForm struct {
 	Fault         // without Skip
 	failed   bool // a run has not passed
+	timeouts int  // requests that the command has abandoned in a silent Region, in all runs
 	skips    map[int]bool
 	met      map[useSite]bool
 	metCalls map[occurrence]bool
@@ -144,6 +149,9 @@ func (l *outageLog) add(r *Run, calls []Call) {
 			form.metCalls[o] = true
 			form.unserved[o.Use] = form.unserved[o.Use] || served(calls[i]) < 0
 		}
+		if calls[i].held > 0 {
+			form.timeouts++
+		}
 	}
 }
 
@@ -160,8 +168,8 @@ func (l *outageLog) unmet(yield func(candidate) bool) {
 		}
 		triedSites := map[useSite]bool{}
 		atNewSite := func(i int) bool { return !form.met[calls[i].useSite] && !triedSites[calls[i].useSite] }
-		spared := func(i int) bool { return form.spares(calls[i]) }
-		sparedLast := func(i int) bool { return spared(i) && last[calls[i].useSite] == i }
+		sparedLast := func(i int) bool { return form.spares(calls[i]) && last[calls[i].useSite] == i }
+		spared := func(i int) bool { return form.spares(calls[i]) && form.timeouts < maxTimeouts }
 
 		// A loop must not use up the runs, so new sites come first, and then the last call of each site.
 		added := 0
@@ -184,6 +192,12 @@ func (l *outageLog) unmet(yield func(candidate) bool) {
 			}
 		}
 	}
+}
+
+// hasMetSite reports whether the form of an outage from unmet has already met another call of the same site.
+func (l *outageLog) hasMetSite(c candidate) bool {
+	c.Skip = 0
+	return l.form(c.Fault).met[l.siteOf(l.baseline[c.call])]
 }
 
 // coverage returns a Coverage for each Region whose outages have all passed.

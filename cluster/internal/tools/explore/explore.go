@@ -253,7 +253,7 @@ func (s *search) tryFaults(ctx context.Context) error {
 	}
 	for i := 0; i < len(queue); i++ {
 		c := queue[i]
-		o, err := s.tryFault(ctx, c.Fault)
+		o, err := s.tryFault(ctx, c.Fault, maxTriesVarying)
 		if err != nil {
 			return err
 		}
@@ -278,7 +278,11 @@ func (s *search) tryFaults(ctx context.Context) error {
 // failure, as with a circuit breaker, has not shown that its other calls could handle that failure.
 func (s *search) tryUnmetCalls(ctx context.Context) error {
 	for c := range s.outages.unmet {
-		o, err := s.tryFault(ctx, c.Fault)
+		maxTries := maxTriesVarying
+		if s.outages.hasMetSite(c) { // the number of repetitions may vary, as for a periodic probe
+			maxTries = 1
+		}
+		o, err := s.tryFault(ctx, c.Fault, maxTries)
 		if err != nil {
 			return err
 		}
@@ -301,8 +305,8 @@ func (s *search) addRun(c candidate, o *observation) *Run {
 	return r
 }
 
-// tryFault runs the command with a fault, and repeats that a few times while no request matches it.
-func (s *search) tryFault(ctx context.Context, f Fault) (*observation, error) {
+// tryFault runs the command with a fault, up to maxTries times while no request matches it.
+func (s *search) tryFault(ctx context.Context, f Fault, maxTries int) (*observation, error) {
 	for tries := 1; ; tries++ {
 		o, err := s.run(ctx, f, func(t *trial) error {
 			failed := t.hits > 0 && !t.exit.OK() && !t.exit.TimedOut
@@ -317,7 +321,7 @@ func (s *search) tryFault(ctx context.Context, f Fault) (*observation, error) {
 			return o, err
 		}
 		s.varies = s.varies || !sameRequests(o.calls, s.report.Calls)
-		if tries >= maxTriesVarying || (tries >= maxTriesSteady && !s.varies) || o.exit.TimedOut {
+		if tries >= maxTries || (tries >= maxTriesSteady && !s.varies) || o.exit.TimedOut {
 			return o, nil
 		}
 	}

@@ -36,7 +36,7 @@ func (r *Report) explainFailover(run *Run, o *observation) {
 		if rejected.ID != "" {
 			r.remark(causeOfMistake(rejected), "The command did not fail, although:", rejected.Evidence)
 		}
-		r.remark(slowFailover, "With "+run.Fault.String()+":", waits(o.calls)...)
+		r.remarkWaits(run.Fault, o.calls)
 	case errors.Is(o.stoppedBy, errWaited): // it lacks a timeout
 	case rejected.ID != "":
 		run.Mistake = rejected
@@ -48,6 +48,16 @@ func (r *Report) explainFailover(run *Run, o *observation) {
 			run.Mistake = m
 		}
 	}
+}
+
+// remarkWaits adds a note on the operations that have waited for a silent Region, unless an earlier one has them.
+func (r *Report) remarkWaits(f Fault, calls []Call) {
+	unreported := filter(calls, func(c Call) bool {
+		same := func(other Call) bool { return other.Operation == c.Operation && other.Region == c.Region }
+		return c.held > 0 && !slices.ContainsFunc(r.waited, same)
+	})
+	r.waited = append(r.waited, unreported...)
+	r.remark(slowFailover, "With "+f.String()+":", waits(unreported)...)
 }
 
 // remark adds a note, unless it has no details or repeats another.

@@ -141,7 +141,7 @@ func TestSparedRepetitionsGetTheirOwnOutage(t *testing.T) {
 	}{
 		{"plain failover", "Sign", []Call{failed, away, failed, away, failed, away}, ""},
 		{
-			"retries, then a breaker", "Sign (2 repetitions not tested)",
+			"retries, then a breaker", "Sign (up to 2 repetitions not tested)",
 			[]Call{failed, failed, failed, away, away, away},
 			"outage:us-east-1,skip=2 outage:us-east-1,skip=1",
 		},
@@ -152,5 +152,43 @@ func TestSparedRepetitionsGetTheirOwnOutage(t *testing.T) {
 			t.Errorf("%s: met by %q, want %q", c.name, met, c.met)
 		}
 		wantIDs(t, c.name, slices.Collect(log.unmet), "", c.added)
+	}
+}
+
+// Without calls to another Region, the calls of a program with a cache look like the retries of one call.
+func TestRepetitionsDoNotMultiplyTimeouts(t *testing.T) {
+	baseline := slices.Repeat([]Call{{Operation: "Decrypt", Region: east, Status: 200}}, 300)
+	for kind, want := range map[Kind]int{SilentRegion: 1, Outage: maxAddedOutages} {
+		failed := Call{Operation: "Decrypt", Region: east, Faulted: true}
+		if kind == SilentRegion {
+			failed.held = time.Second
+		}
+		log := newOutageLog(baseline, baseline)
+		run := func(f Fault) {
+			rest := slices.Repeat([]Call{failed}, len(baseline)-f.Skip)
+			log.add(&Run{Fault: f, Verdict: Passed}, slices.Concat(baseline[:f.Skip], rest))
+		}
+		run(Fault{Kind: kind, Region: east})
+		var skips []int
+		for c := range log.unmet {
+			run(c.Fault)
+			skips = append(skips, c.Skip)
+		}
+		if len(skips) != want || skips[0] != len(baseline)-1 {
+			t.Errorf("%s: added runs at %v, want %d, starting with the last call", kind, skips, want)
+		}
+	}
+}
+
+func TestWaitsAreNotedOncePerOperation(t *testing.T) {
+	r := new(Report)
+	for skip, operation := range []string{"Sign", "Sign", "Verify"} {
+		o := &observation{recording: newRecording(Fault{Kind: SilentRegion, Region: east, Skip: skip}, nil)}
+		o.calls = []Call{{Operation: operation, Region: east, Faulted: true, held: time.Second}}
+		r.explainFailover(&Run{Fault: o.fault, Verdict: Passed}, o)
+	}
+	r.Accept(nil)
+	if len(r.Notes) != 2 || !strings.Contains(r.String(), "Verify waited") {
+		t.Errorf("want one note for each operation: %s", r)
 	}
 }

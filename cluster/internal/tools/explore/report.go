@@ -35,6 +35,7 @@ type Report struct {
 	Runs           []*Run `json:"runs"`
 
 	remarks   []*Finding // the notes on the baseline and on runs that have passed
+	waited    []Call     // the calls whose waits the remarks describe
 	unreached bool       // Problem is only that some runs were inconclusive
 	leftOut   []Kind     // by Options.Only and Options.Exclude
 }

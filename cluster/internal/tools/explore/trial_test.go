@@ -50,7 +50,7 @@ func TestUnmatchedFaultIsTriedAFewTimes(t *testing.T) {
 		counter := filepath.Join(t.TempDir(), "counter")
 		s := shellSearch(t, "echo >> "+report.CommandLine(counter)+"; exit 1")
 		s.report.Calls, s.report.Idempotent = c.baseline, true
-		_, err := s.tryFault(t.Context(), fault(c.id))
+		_, err := s.tryFault(t.Context(), fault(c.id), maxTriesVarying)
 		must(t, err)
 		if text, _ := os.ReadFile(counter); len(text) != c.want {
 			t.Errorf("%+v: the command ran %d times", c, len(text))
@@ -72,7 +72,7 @@ func TestOnlyAFailedIdempotentCommandIsRerun(t *testing.T) {
 		o := replicated(t)
 		o.Command = program("enable-rotation")
 		s := &search{Options: &o, timeout: o.Timeout, report: &Report{Idempotent: c.idempotent}}
-		result, err := s.tryFault(t.Context(), fault(c.id))
+		result, err := s.tryFault(t.Context(), fault(c.id), maxTriesVarying)
 		must(t, err)
 		if result.hits == 0 || (result.rerun != nil) != c.want {
 			t.Errorf("%+v: got %d hits and the rerun %v", c, result.hits, result.rerun)

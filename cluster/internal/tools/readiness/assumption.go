@@ -29,7 +29,8 @@ type Totals struct {
 // A premise identifies an Assumption.
 type premise struct{ name, message string }
 
-// undecided names the assumption that an auxiliary request works in spite of an obstacle that is not proved.
+// undecided names the assumption that an auxiliary request works in spite of an obstacle that is not proved, or
+// is no longer needed if the source Region rejects it too.
 const undecided = "undecided"
 
 func (d *diagnosis) assume(name, format string, args ...any) {

@@ -28,7 +28,11 @@ func (d *diagnosis) found(result, cause, fix, format string, args ...any) {
 	f, g := &Finding{Result: result, Cause: cause, Key: d.ARN, Message: fmt.Sprintf(format, args...), Fix: fix}, d.group
 	failsOnlyInTarget := result == Fails && cause != "fails-in-both" && d.before.Allowed
 	if g.auxiliary() && !failsOnlyInTarget {
-		d.assume(undecided, "these work, although %s", f.Message)
+		if result == Fails && d.lackingFacts() == "" {
+			d.assume(undecided, "these are no longer needed, because %s now rejects them: %s", d.Region, f.Message)
+		} else {
+			d.assume(undecided, "these work, although %s", f.Message)
+		}
 		if g.Result != Fails {
 			g.Result = apart
 		}

@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"encoding/json"
 	"slices"
 	"testing"
 )
@@ -36,14 +37,14 @@ func TestCreateGrant(t *testing.T) {
 			f.expect(f.check(works, create(f.keyWith(direct, inWest), "Decrypt", viaEC2...)), "works", "2 would work")
 		}
 
-		denied := unless("Null", "kms:GranteePrincipal", "false")
 		for _, id := range []string{
 			f.keyWith(direct, unless("StringNotEquals", "aws:SourceVpce", "vpce-1")),
 			f.keyWith(direct, unless("StringNotEquals", "kms:EncryptionContext:aws:ebs:id", "vol-1")),
-			f.keyWith(denied, denied),
 		} {
 			f.expect(f.check(works, create(id, "Decrypt", viaEC2...)), "works", "1 would work", "these work, although")
 		}
+		denied := unless("Null", "kms:GranteePrincipal", "false")
+		f.expect(f.check(works, create(f.keyWith(denied, denied), "Decrypt", viaEC2...)), "works", "no longer needed")
 
 		signing := f.createKey(object{"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"}, keyPolicy())
 		f.expect(f.check(create(signing, "Sign")), "unknown", "1 would work", "no client has used a key")
@@ -88,6 +89,10 @@ func TestServicesOwnRequests(t *testing.T) {
 			f.expect(f.check(works, write(id, inEast), write(id, global)), c.want, c.text)
 		}
 
+		for _, id := range []string{f.keyWith(nil, nil), f.createKey(object{"Policy": keyPolicy()}, "")} {
+			f.expect(f.check(works, write(id, inEast)), "works", "no longer needed, because "+east+" now rejects them")
+		}
+
 		// The service gets its grant in the other Region when its resource is created there.
 		id := f.keyWith(nil, nil)
 		f.admin(east, "CreateGrant", object{
@@ -98,6 +103,33 @@ func TestServicesOwnRequests(t *testing.T) {
 		f.admin(west, "DisableKey", object{"KeyId": id})
 		f.expect(f.check(write(id, inEast)), "fails replica-state", "0 assumed, 1 failing")
 	})
+}
+
+func TestOnlyCloudTrailLacksFactsOfAService(t *testing.T) {
+	client := trailRecord("Encrypt", "mrk-1")
+	service := trailRecord("Encrypt", "mrk-1",
+		"userIdentity", object{"type": "AWSService", "invokedBy": "logs.amazonaws.com"})
+	for _, c := range []struct {
+		name              string
+		record            object
+		external, unknown bool
+	}{
+		{"service in CloudTrail", service, true, true},
+		{"service in the audit log", service, false, false},
+		{"client in CloudTrail", client, true, false},
+	} {
+		var r record
+		if err := json.Unmarshal([]byte(jsonText(c.record)), &r); err != nil {
+			t.Fatal(err)
+		}
+		g, _ := newCheck(nil, Options{Region: east, ReadyIn: west, External: c.external}).newGroup(&r)
+		for _, key := range []string{"kms:calleraccount", "kms:viaservice"} {
+			value, listed := g.Keys[0].request.Facts[key]
+			if got := listed && value == ""; got != c.unknown {
+				t.Errorf("%s: %s is unknown: %t, want %t", c.name, key, got, c.unknown)
+			}
+		}
+	}
 }
 
 func TestLostBucketIsAMissingFact(t *testing.T) {

@@ -54,8 +54,16 @@ func impaired(f chaos.Fault) string {
 // isOutage reports whether a fault takes a Region down.
 func isOutage(f chaos.Fault) bool {
 	region := impaired(f)
-	stopsService := f.Kind == chaos.Kill || f.Kind == chaos.Pause || f.Kind == chaos.Outage
+	stopsService := f.Kind == chaos.Kill || f.Kind == chaos.Pause || (f.Kind == chaos.Outage && !isPartialOutage(f))
 	return stopsService && region != "" && (f.Places[0] == region || f.Places[0] == region+"/majority")
+}
+
+// isPartialOutage reports whether a fault is an outage rule that spares some of a client's requests.
+func isPartialOutage(f chaos.Fault) bool {
+	rule := rules.Rule{Attempts: f.Attempts}
+	sampled := 0 < f.P && f.P < 1
+	filtered := f.Flags["operation"] != "" || f.Flags["key"] != ""
+	return f.Kind == chaos.Outage && (rule.SparesRetries() || f.Count > 0 || sampled || filtered)
 }
 
 // isSilence reports whether a fault makes a Region hold requests without a response.
@@ -63,6 +71,9 @@ func isSilence(f chaos.Fault) bool { return f.Kind == chaos.Outage && f.Mode == 
 
 // isTransient reports whether a fault fails single requests, which a client should retry.
 func isTransient(f chaos.Fault) bool {
+	if isPartialOutage(f) {
+		return !isSilence(f)
+	}
 	return f.Kind == chaos.Throttle || f.Kind == chaos.Error || f.Kind == chaos.LostResponse
 }
 
@@ -93,6 +104,9 @@ func formOf(outage chaos.Fault) string {
 func kindName(f chaos.Fault) string {
 	if isOutage(f) {
 		return fmt.Sprintf("outage of %s (%s)", impaired(f), formOf(f))
+	}
+	if isPartialOutage(f) {
+		return "partial outage"
 	}
 	return string(f.Kind)
 }

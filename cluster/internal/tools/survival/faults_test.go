@@ -28,6 +28,15 @@ func TestClassifyFaults(t *testing.T) {
 		"0s error us-east-1 for 1s":                 "error|us-east-1|.xx..",
 		"1s error us-east-1 count 1 for 1s":         "error|us-east-1|.xx..",
 		"0s latency us-east-1 by 1s for 1s":         "latency|us-east-1|.x...",
+
+		"0s outage us-east-1 attempts all for 1s":      "outage of us-east-1 (errors)|us-east-1|.x...",
+		"0s outage us-east-1 p 1 for 1s":               "outage of us-east-1 (errors)|us-east-1|.x...",
+		"0s outage us-east-1 attempts first for 1s":    "partial outage|us-east-1|.xx..",
+		"0s outage us-east-1 p 0.5 for 1s":             "partial outage|us-east-1|.xx..",
+		"0s outage us-east-1 mode hang count 1 for 1s": "partial outage|us-east-1|.x...",
+
+		"0s rule add outage --region us-east-1 --operation Sign --for 1s": "partial outage|us-east-1|.xx..",
+		"0s rule add outage --region us-east-1 --key alias/a --for 1s":    "partial outage|us-east-1|.xx..",
 	} {
 		f := schedule(t, line)[0]
 		var got strings.Builder

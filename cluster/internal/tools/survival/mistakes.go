@@ -69,6 +69,9 @@ func (r *Report) explain(i *Impact, o *Options) (found []Mistake) {
 	if rejected := r.trace.rejectedRequests(i.fault); rejected != nil || i.firstFailure == nil {
 		return rejected
 	}
+	if isPartialOutage(i.fault.Fault) && lacksTimeout(i, o) {
+		return []Mistake{r.noTimeoutMistake(i)}
+	}
 	if !isOutage(i.fault.Fault) {
 		return r.retryMistakes(i)
 	}

@@ -340,7 +340,7 @@ func (r *Report) untestedRegion(o *Options) string {
 // harmless complains of a run that even a client without retries would have passed, unless the user asked for
 // just that.
 func (r *Report) harmless(o *Options) string {
-	canFail := func(f chaos.Fault) bool { return isTransient(f) || isOutage(f) }
+	canFail := func(f chaos.Fault) bool { return isTransient(f) || isOutage(f) || isPartialOutage(f) }
 	ran := map[string]bool{}
 	for _, i := range r.Faults {
 		if i.lastFailure != nil || (i.Met && canFail(i.fault.Fault)) {

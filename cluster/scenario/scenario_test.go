@@ -153,6 +153,13 @@ wait until eu-west-1 $k is Enabled
 partition eu-west-1/leader us-east-1
 heal eu-west-1/leader us-east-1
 wait until converged
+# The former leader must be healed, or the Region has no quorum without the new one.
+partition eu-west-1/leader eu-west-1
+hold 5s us-east-1 answers
+wait until eu-west-1 answers
+heal eu-west-1 eu-west-1/leader
+kill eu-west-1/leader
+wait until eu-west-1 answers
 kill us-east-1/1 us-east-1/2
 wait until us-east-1 silent`)
 	if err != nil {

@@ -40,10 +40,11 @@ type World struct {
 	file          *layout.Cluster // initial layout; safe to read while the cluster is being changed
 	client        *http.Client
 	start         time.Time
-	stoppedNodes  []string              // killed or paused nodes, which Close restarts
-	shutdown      <-chan struct{}       // see SkipRestartsAfter; may be nil
-	faults        []fault.Rule          // injected faults, which Close removes
-	savedSettings *replication.Settings // settings for Close to restore; nil if unchanged
+	stoppedNodes  []string                   // killed or paused nodes, which Close restarts
+	shutdown      <-chan struct{}            // see SkipRestartsAfter; may be nil
+	faults        []fault.Rule               // injected faults, which Close removes
+	leaderFaults  map[[2]string][]fault.Rule // those that name REGION/leader, by linkName
+	savedSettings *replication.Settings      // settings for Close to restore; nil if unchanged
 	proxies       xksproxy.Fleet
 }
 
@@ -55,14 +56,15 @@ func Running(c *cluster.Cluster, fencing bool) *World {
 	transport := network.HTTP(c.Program.Network)
 	transport.MaxIdleConnsPerHost = 8
 	return &World{
-		c:       c,
-		name:    "cluster",
-		fencing: fencing,
-		cleanup: func() error { return nil },
-		file:    c.File,
-		client:  &http.Client{Timeout: requestTimeout, Transport: transport},
-		start:   time.Now(),
-		proxies: xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
+		c:            c,
+		name:         "cluster",
+		fencing:      fencing,
+		leaderFaults: map[[2]string][]fault.Rule{},
+		cleanup:      func() error { return nil },
+		file:         c.File,
+		client:       &http.Client{Timeout: requestTimeout, Transport: transport},
+		start:        time.Now(),
+		proxies:      xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
 	}
 }
 
@@ -126,6 +128,10 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 		r.Until = time.Now().Add(f.For)
 	}
 	w.faults = append(w.faults, r)
+	if a != f.From || b != f.To {
+		link := linkName(f.From, f.To)
+		w.leaderFaults[link] = append(w.leaderFaults[link], r)
+	}
 	return w.c.AddFault(ctx, r)
 }
 
@@ -133,14 +139,29 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 // world.World.
 func (w *World) Heal(ctx context.Context, a, b string) error {
 	if a == "" && b == "" {
+		clear(w.leaderFaults)
 		return w.c.Heal(ctx, a, b)
 	}
+	// REGION/leader may have been another node when the fault was injected.
+	named := w.leaderFaults[linkName(a, b)]
+	delete(w.leaderFaults, linkName(a, b))
+	for _, r := range named {
+		if err := w.c.RemoveFault(ctx, r.ID()); err != nil {
+			return err
+		}
+	}
 	a, b, err := w.resolveLink(ctx, a, b)
+	if err != nil && len(named) > 0 { // the Region has not elected another leader yet
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	return w.c.Heal(ctx, a, b)
 }
+
+// linkName is the same for both directions of a link.
+func linkName(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
 // resolveLink replaces REGION/leader at either end of a link with the name of that node.
 func (w *World) resolveLink(ctx context.Context, from, to string) (a, b string, err error) {

@@ -237,6 +237,7 @@ func (w *World) region(region string) *simRegion {
 type activeFault struct {
 	world.Fault
 	since time.Duration // virtual time
+	named [2]string     // the ends as given, which may be REGION/leader
 }
 
 // joins reports whether the fault is between a and b, in either direction.
@@ -246,6 +247,7 @@ func (f activeFault) joins(a, b string) bool {
 
 // Fault injects a network fault. It implements world.World.
 func (w *World) Fault(_ context.Context, f world.Fault) error {
+	named := [2]string{f.From, f.To}
 	f.From, f.To = w.resolveLeader(f.From), w.resolveLeader(f.To)
 	for _, place := range []string{f.From, f.To} {
 		if _, err := w.resolveTarget(place); err != nil {
@@ -256,7 +258,7 @@ func (w *World) Fault(_ context.Context, f world.Fault) error {
 		sameDirection := old.OneWay == f.OneWay && (!f.OneWay || old.From == f.From)
 		return old.Kind == f.Kind && old.joins(f.From, f.To) && sameDirection
 	})
-	w.faults = append(w.faults, activeFault{Fault: f, since: w.time()})
+	w.faults = append(w.faults, activeFault{Fault: f, since: w.time(), named: named})
 	w.applyFaults()
 	return nil
 }
@@ -273,6 +275,8 @@ func (w *World) resolveLeader(place string) string {
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.World.
 func (w *World) Heal(_ context.Context, a, b string) error {
+	// REGION/leader may have been another node when the fault was injected.
+	w.removeFaults(func(f activeFault) bool { return f.named == [2]string{a, b} || f.named == [2]string{b, a} })
 	a, b = w.resolveLeader(a), w.resolveLeader(b)
 	w.removeFaults(func(f activeFault) bool { return (a == "" && b == "") || f.joins(a, b) })
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -40,13 +41,22 @@ and the clock stay as they are.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			request.Between = args
+			var before []controlapi.Fault
+			if len(args) > 0 {
+				before, _ = a.listFaults(ctx) // only for the message, so an error must not prevent the healing
+			}
 			if err := a.sendHeal(ctx, request); err != nil {
 				return err
 			}
-			a.note("healed")
 			left, err := a.listFaults(ctx)
 			if err != nil {
 				return err
+			}
+			unchanged := slices.EqualFunc(before, left, func(x, y controlapi.Fault) bool { return x.ID == y.ID })
+			if len(args) > 0 && unchanged {
+				a.note("nothing to heal: no fault is between exactly %s and %s now", args[0], args[1])
+			} else {
+				a.note("healed")
 			}
 			a.noteLeft(ctx, left)
 			return a.showNetworkFaults(left)

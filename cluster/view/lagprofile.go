@@ -26,7 +26,7 @@ func Profile(p *lagprofile.Profile) string {
 		}
 		list("all", p.Classes)
 		if p.Announcement.Longest() > 0 {
-			row("all\tannouncement\t%v", p.Announcement)
+			row("all\t%s\t%v for announcements", lagprofile.Primary, p.Announcement)
 		}
 		for _, r := range p.Links {
 			arrow := "->"

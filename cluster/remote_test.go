@@ -85,13 +85,10 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	}
 	give := func(next string) { // assigns the machine a new node ID, as a recovery would
 		t.Helper()
-		if err := c.update(func(f *layout.Cluster) error {
-			n, _ := f.Node(name)
-			n.ID = next
-			waits, err := layout.ReadNode(c.Dir.Node(name))
-			waits.ID, waits.TakenBy = next, ""
-			return errors.Join(err, layout.WriteNode(c.Dir.Node(name), waits))
-		}); err != nil {
+		updateErr := c.membership().UpdateRegion("us-east-1", func(r *layout.Region) { r.Nodes[2].ID = next })
+		waits, err := layout.ReadNode(c.Dir.Node(name))
+		waits.ID, waits.TakenBy = next, ""
+		if err := errors.Join(updateErr, err, layout.WriteNode(c.Dir.Node(name), waits)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -448,3 +448,23 @@ func TestWrongRegionKeepsNode(t *testing.T) {
 		}
 	})
 }
+
+func TestOutdatedCoordinatorKeepsLaterNode(t *testing.T) {
+	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
+		outdated := c.file()
+		dir := c.joinFrom(machineA)
+		id := c.node(2).ID
+		must(t, layout.WriteCluster(c.dir, outdated))
+		token, end := c.serveJoins(c.handleJoin)
+		defer end()
+		var notes strings.Builder
+		note := func(format string, args ...any) { fmt.Fprintf(&notes, format, args...) }
+		_, name, err := JoinWithRetry(t.Context(), string(dir), token, c.request(machineA), note)
+		must(t, err)
+		f, err := layout.ReadNode(dir.Node(name))
+		must(t, err)
+		if f.ID != id || !matches("warning: * no record of the node*", notes.String()) {
+			t.Errorf("the machine had %s and has %s, with the note: %s", id, f.ID, &notes)
+		}
+	})
+}

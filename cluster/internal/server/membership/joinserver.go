@@ -221,7 +221,7 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 // HandleJoin answers a machine that wants to run a node of a Region. If the machine's node is still in the
 // cluster, the response has only its name. Otherwise it has the files of a node: one that was already prepared
 // for that machine, a replacement for one that the machine lost, or a new one. A machine with a node of another
-// cluster is rejected before anything changes.
+// cluster, or one that this host has no record of, is rejected before anything changes.
 //
 // HandleJoin fails instead of waiting for the Region's lock, so that it never delays a recovery; the machine
 // retries.
@@ -244,6 +244,10 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 			if n, _ := m.File.Node(name); n.ID == req.Has {
 				return JoinResponse{Node: name}, nil
 			}
+		}
+		if err := m.checkRemoved(req); err != nil {
+			m.Logf("warning: the machine %s keeps its node and does not join: %v", req.Host, err)
+			return resp, err
 		}
 	}
 	// Adding a node to a running Raft group needs a leader, so fail early without one. The exception is a

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
@@ -65,8 +66,9 @@ func (m *Manager) UpdateRegion(name string, change func(*layout.Region)) error {
 		if !ok {
 			return fmt.Errorf("%s no longer lists Region %s", m.Dir.ClusterFile(), name)
 		}
+		before := slices.Clone(region.Nodes)
 		change(region)
-		return nil
+		return m.recordRemoved(before, region.Nodes)
 	})
 	if err == nil {
 		m.File = file

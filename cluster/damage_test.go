@@ -301,3 +301,51 @@ func TestVerifyFindsShreddedKey(t *testing.T) {
 		wantOK(false)
 	})
 }
+
+// A saved key ring also decrypts the keys that were created after it, but only until the next recovery.
+func TestAdviceUsesSavedKeyRing(t *testing.T) {
+	withAgedRegion(t, "only node", 1, func(t *testing.T, r *agedRegion) {
+		safe := t.TempDir()
+		must(t, second(r.Backup(t.Context(), east, filepath.Join(safe, "backup"))))
+		must(t, r.BackupRing(east, safe))
+		r.addKey()
+		r.change(r.File.Nodes(), "keystore", truncateFile)
+		r.followNext()
+
+		ring := r.Dir.Node(east + "/1").Keystore()
+		r.change(r.File.Nodes(), "keystore", func(string) error { return os.Rename(ring, ring+".hidden") })
+		wantError(t, r.run("start "+east), nil, "key ring")
+		if status := r.status(); !strings.Contains(status, " --backup ") {
+			t.Errorf("the saved key ring is of an earlier life, but:\n%s", status)
+		}
+		must(t, os.Rename(ring+".hidden", ring))
+		r.followNext()
+	})
+}
+
+func TestAdviceWaitsForUnmountedBackup(t *testing.T) {
+	withAgedRegion(t, "only node", 1, func(t *testing.T, r *agedRegion) {
+		backups, rings := t.TempDir(), t.TempDir()
+		must(t, second(r.Backup(t.Context(), east, filepath.Join(backups, "backup"))))
+		must(t, r.BackupRing(east, rings))
+		loseDisk(t, r.Cluster, east+"/1")
+		wantMount := func(dir string) {
+			t.Helper()
+			status := r.status()
+			if strings.Contains(status, "\nnext:") || !strings.Contains(status, "First mount "+dir) {
+				t.Errorf("%s is not mounted, but:\n%s", dir, status)
+			}
+		}
+		for _, dir := range []string{backups, rings} {
+			must(t, os.Rename(dir, dir+".disk"))
+			if dir == backups {
+				wantMount(dir)
+			}
+			must(t, os.Mkdir(dir, 0o700)) // an empty mount point
+			wantMount(dir)
+			must(t, os.Remove(dir))
+			must(t, os.Rename(dir+".disk", dir))
+		}
+		r.followNext()
+	})
+}

@@ -44,8 +44,10 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 		return nil
 	}
 	c.markEvicted(ctx, s)
-	best, err := backup.Catalog{Dir: c.Dir}.NewestUsable(ctx, c.File, r.Name)
+	catalog := backup.Catalog{Dir: c.Dir}
+	best, err := catalog.NewestUsable(ctx, c.File, r.Name)
 	s.Backup = best
+	s.MissingBackupDir = catalog.MissingDir(ctx, c.File, r.Name, best)
 	if err != nil || best == nil {
 		return err
 	}

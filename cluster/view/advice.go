@@ -59,16 +59,18 @@ func DiskFull() Advice {
 func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
 		problem := "nodes are running, but the supervisor or the gateway is not"
+		needsMount := false
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {
 			problem = notRunning
 			// Another start would fail like the last one, and a recovery needs no running cluster.
 			for _, r := range s.Regions {
 				if r.any(func(n NodeStatus) bool { return n.Damage != "" }) && !r.hasQuorum(NodeStatus.mayBeUsable) {
 					list = append(list, r.quorumLossAdvice())
+					needsMount = needsMount || r.MissingBackupDir != ""
 				}
 			}
 		}
-		if slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" }) {
+		if needsMount || slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" }) {
 			return list
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}
@@ -387,8 +389,16 @@ func (r *RegionStatus) quorumLossAdvice() Advice {
 		a.Says += ". If you have a backup, use --backup FILE --keyring FOLDER instead of --empty"
 	}
 	// A node that cannot be read may have the most recent log. Only the operator can know that it is gone.
-	if unread := r.names(func(n NodeStatus) bool { return n.silent() || n.inaccessible() }); len(unread) > 0 {
+	unread := r.names(func(n NodeStatus) bool { return n.silent() || n.inaccessible() })
+	if len(unread) > 0 {
 		a.Says += ". First bring back " + strings.Join(unread, ", ") + ", which may have more, unless its disk is lost"
+	}
+	// The same holds for a backup, if the Region would otherwise start empty or from an older one.
+	needsMount := r.MissingBackupDir != "" && a.Cost != costNewest
+	if needsMount {
+		a.Says += ". First mount " + r.MissingBackupDir + ", which had a backup or its key ring, unless it is lost"
+	}
+	if len(unread) > 0 || needsMount {
 		a.Else, a.ElseCost = a.Next, a.Cost
 		a.Next, a.Cost = "", ""
 	}

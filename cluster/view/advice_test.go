@@ -49,6 +49,7 @@ func regionOf(name, nodes string) RegionStatus {
 // fallback command (Advice.Else) follows a "|".
 func TestAdvice(t *testing.T) {
 	const recovers = "recover-region east --accept-data-loss"
+	unmount := func(s *Status) { s.Regions[0].MissingBackupDir = "/backups" }
 	stopAll := func(s *Status) { s.SupervisorPID, s.Regions[1] = 0, regionOf("west", "sss") }
 	backup := &layout.Backup{File: "s3://backups/east", Keyring: "/safe/east", Time: "2026-01-31T12:00:00Z"}
 	for _, tt := range []struct {
@@ -90,6 +91,16 @@ func TestAdvice(t *testing.T) {
 			"the backup has more than the survivor", "rxx",
 			func(s *Status) { s.Regions[0].Backup, s.Regions[0].BackupAhead = backup, true },
 			recovers + " --backup s3://backups/east --keyring /safe/east",
+		},
+		{"a node survives, and the backups are not mounted", "rxx", unmount, recovers},
+		{
+			"the backups are not mounted, and nothing runs", "h",
+			func(s *Status) {
+				stopAll(s)
+				unmount(s)
+				s.Regions[0].Nodes[0].Salvageable = false
+			},
+			"|" + recovers + " --empty",
 		},
 		{"no files are accessible", "iii", nil, "start east"},
 		{"the last disk is not accessible", "xxi", nil, "|" + recovers},

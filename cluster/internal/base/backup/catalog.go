@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
+	"github.com/meridian-kms/meridian/region/storage"
 )
 
 // maxEarlier bounds the earlier backups that the catalog remembers for a Region. Scheduled backups
@@ -168,6 +169,55 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		}
 	}
 	return cmp.Or(own.backup, inherited.backup, unchecked.backup), nil
+}
+
+// MissingDir returns a directory that should hold a newer backup than best, or its key ring, but that may not be
+// mounted. It returns "" if there is none. best is the result of [Catalog.NewestUsable].
+func (c Catalog) MissingDir(ctx context.Context, cluster *layout.Cluster, region string, best *layout.Backup) string {
+	newestFirst, _, _ := c.known(ctx, cluster, region) // NewestUsable has reported any error
+	for _, b := range newestFirst {
+		if best != nil && b.File == best.File {
+			break
+		}
+		dir := b.Keyring
+		if !storage.Remote(b.File) && !exists(b.File) {
+			dir = filepath.Dir(b.File)
+		}
+		if dir != "" && mayBeUnmounted(dir) {
+			return dir
+		}
+	}
+	return ""
+}
+
+// mayBeUnmounted reports whether dir is missing, or is empty like a mount point.
+func mayBeUnmounted(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && len(entries) == 0)
+}
+
+// CurrentRings returns the directories of the key rings that this data directory has saved since the Region's last
+// recovery or reset. Each decrypts all of the Region's keys, because it also derives the later wrapping keys. A ring
+// that a copy of the data directory saved may have shredded some.
+func (c Catalog) CurrentRings(cluster *layout.Cluster, region string) (paths []string) {
+	catalog, catalogErr := c.Read()
+	s, ownerErr := readSuccession(c.Dir, cluster)
+	o := ownerOf(cluster, s, region)
+	saves, recordErr := readRecord(c.Dir, o)
+	if cmp.Or(catalogErr, ownerErr, recordErr) != nil {
+		return nil
+	}
+	o.record = saves
+	m := &Manager{Name: region, Schedule: cluster.Backups}
+	for _, dir := range m.knownRingDirs(catalog) {
+		rings, _ := savedRings(dir) // another directory may be readable
+		for _, ring := range rings {
+			if o.recorded(ring) && o.isCurrent(ring.version()) {
+				paths = append(paths, ring.path)
+			}
+		}
+	}
+	return paths
 }
 
 // choice is the best backup so far of a search that goes from the newest to the oldest.

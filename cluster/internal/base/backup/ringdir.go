@@ -113,6 +113,16 @@ func savedRings(dir string) (rings []savedRing, err error) {
 	return rings, err
 }
 
+// version identifies the ring by the cluster.json that was saved with it. It returns nil if that is missing.
+func (s savedRing) version() *ringVersion {
+	files, _ := readFiles(s.path, clusterFile)
+	savedWith := parseCluster(files)
+	if savedWith == nil {
+		return nil
+	}
+	return new(ownerOf(savedWith, succession{}, s.Region).ringVersion())
+}
+
 // sharesFile reports whether the file with the given name in dir is a link to that of s, or a copy of it.
 func (s savedRing) sharesFile(dir, name string) bool {
 	own, err := os.Stat(s.file(name))

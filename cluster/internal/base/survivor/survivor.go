@@ -83,7 +83,7 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 	}
 	v.Survives = ringErr == nil
 	if ringErr != nil && fileErr == nil {
-		v.Survives = v.borrowRing(ctx, d, c.ID, region)
+		v.Survives = v.borrowRing(ctx, d, c, region)
 	}
 	return v, nil
 }
@@ -109,15 +109,21 @@ func (v *Verdict) openRing(ctx context.Context, dir layout.NodeDir, clusterID, r
 	return nil
 }
 
-// borrowRing opens the key ring of any of the Region's current nodes, which all have copies of one ring. It reports
-// whether it found one.
-func (v *Verdict) borrowRing(ctx context.Context, d layout.Dir, clusterID string, region *layout.Region) bool {
+// borrowRing opens the key ring of any of the Region's current nodes, which all have copies of one ring, or else a
+// saved copy. It reports whether it found one.
+func (v *Verdict) borrowRing(ctx context.Context, d layout.Dir, c *layout.Cluster, region *layout.Region) bool {
 	for _, n := range region.Nodes {
 		f, err := layout.ReadNode(d.Node(n.Name))
 		if err != nil || f.ID != n.ID {
 			continue
 		}
-		if err := v.openRing(ctx, d.Node(n.Name), clusterID, region.Name); err == nil {
+		if err := v.openRing(ctx, d.Node(n.Name), c.ID, region.Name); err == nil {
+			return true
+		}
+	}
+	saved := backup.Catalog{Dir: d}.CurrentRings(c, region.Name)
+	for _, dir := range saved {
+		if err := v.openRing(ctx, layout.NodeDir(dir), c.ID, region.Name); err == nil {
 			return true
 		}
 	}

@@ -439,3 +439,67 @@ func TestExpiryErasesOnlyDueMaterial(t *testing.T) {
 		t.Errorf("A holds %v, want only m2", held)
 	}
 }
+
+// TestDecliningOrphanKeepsLastCopy replicates a key to a Region whose orphan holds material that the primary lacks.
+func TestDecliningOrphanKeepsLastCopy(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
+		A replicate B
+		A -> B record
+		B finish
+		B -> A status
+		save A
+		A rotate m2
+		A -> B record
+		save B
+		B schedule-deletion 7
+		wait 7d
+		B tick
+		restore A
+		reborn A
+		A -> B question
+		A -> C question
+		A -> B record
+		A -> B question
+		B -> A status
+		restore B
+		reborn B
+		B -> A question
+		B -> C question
+		A replicate B
+		A -> B record refuse`)
+	if b := s.local("B"); !b.Orphan || b.Inc != s.local("A").Shared.Version {
+		t.Fatalf("B has not declined as an orphan: %s", s.show("B"))
+	}
+	s.run("B -> A status")
+	if !has(s.local("A").Held, material("m2")) {
+		t.Error("the last copy of the key material was lost")
+	}
+}
+
+// TestResponseCountsOnlyWithItsMaterial checks that a restored primary does not drop material that a replica has
+// reported but not yet sent.
+func TestResponseCountsOnlyWithItsMaterial(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
+		A replicate B
+		A -> B record
+		B finish
+		B -> A status
+		save A
+		A rotate m2
+		A -> B record
+		restore A
+		reborn A
+		A -> C question
+		B -> A record bare`)
+	b := s.local("B")
+	s.apply("A", Hear{From: "B", Life: 2, Version: b.Shared.Version, Held: b.Held})
+	if !s.local("A").Suspended {
+		t.Fatal("A has resumed without B's material")
+	}
+	s.run("A -> B question")
+	if a := s.local("A"); a.Suspended || !has(a.Held, material("m2")) {
+		t.Errorf("A has not resumed with B's material: %s", s.show("A"))
+	}
+}

@@ -175,7 +175,7 @@ func cachedPrimitive[C any](m *unwrapped, prepare func() (C, error)) (C, error) 
 }
 
 // withCurrent is withMaterial for the key's current material. If that material was deleted after
-// the key lookup, it returns the matching API error.
+// the key lookup, or before a restore, it returns the matching API error.
 func withCurrent[C any](cr *cryptographer, key *keyengine.UsableKey, prepare prepareFunc[C], use func(C) error) error {
 	err := withMaterial(cr, key, key.Current, prepare, use)
 	if !errors.Is(err, errNoMaterial) {
@@ -183,6 +183,15 @@ func withCurrent[C any](cr *cryptographer, key *keyengine.UsableKey, prepare pre
 	}
 	if key.Origin != family.OriginAWS { // the imported material was concurrently deleted
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is pending import.", key.ARN)
+	}
+	var restoredWithout bool
+	cr.cachedSnapshot(func(v *keyengine.View) {
+		member, found := v.Family(key.Ref)
+		restoredWithout = found && member.Live() && slices.Contains(v.Unstored(member.Held), key.Current)
+	})
+	if restoredWithout {
+		return kmsapi.Errorf(kmsapi.KMSInvalidStateException,
+			"%s was restored without its current key material.", key.ARN)
 	}
 	// The key itself was concurrently deleted.
 	return kmsapi.Errorf(kmsapi.NotFoundException, "Key '%s' does not exist", key.ARN)

@@ -427,6 +427,17 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			s.converge()
 			s.want(kmsapi.InvalidCiphertextException, east, "Decrypt", input{"CiphertextBlob": blob})
 		}},
+		"a key that is restored without its material": {history.KindRecover, func(s server, _ string, _ input) {
+			key := s.ok(east, "CreateKey", input{"MultiRegion": true})("KeyMetadata.KeyId")
+			kmstest.OK(s.t, s.restore(east, func() {
+				s.ok(east, "ScheduleKeyDeletion", input{"KeyId": key})
+				s.advance(32 * 24 * time.Hour)
+				time.Sleep(5 * time.Second) // for the shredding
+			}))
+			s.converge()
+			s.ok(east, "DescribeKey", input{"KeyId": key})
+			s.want(kmsapi.KMSInvalidStateException, east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})
+		}},
 		"a handoff that times out": {"", func(s server, key string, in input) {
 			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 			s.ok(east, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": west})

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -22,7 +23,7 @@ func (a *analysis) checkDecrypts() {
 		case r.ok() && plaintextDiffers && a.mustAccept(origin, r):
 			a.report(decrypts, "a ciphertext decrypted to the wrong plaintext", origin, r)
 		case r.ok(): // passes
-		case !a.mustAccept(origin, r):
+		case !a.mustAccept(origin, r) || mayHaveDeletedOnlyCopy(origin, r):
 			continue
 		case r.Code == kmsapi.InvalidCiphertextException:
 			a.report(decrypts, "a ciphertext must decrypt wherever its key is usable, but "+
@@ -39,6 +40,18 @@ func (a *analysis) checkDecrypts() {
 		r.judged = true
 		a.counts[decrypts]++
 	}
+}
+
+// mayHaveDeletedOnlyCopy reports whether the key that served origin may have been deleted and replicated again
+// before r, and after a takeover. No other Region need have had its material then.
+func mayHaveDeletedOnlyCopy(origin, r *request) bool {
+	m := origin.key
+	if r.End < m.family.guaranteedUntil || r.End < m.deletionDue {
+		return false
+	}
+	// In a split brain, the other primary can replicate the key even before it is deleted here.
+	recreates := func(w *request) bool { return w.Start <= r.End && w.lastEffect() >= m.family.guaranteedUntil }
+	return r.End >= m.family.knownUntil || slices.ContainsFunc(m.replications(), recreates)
 }
 
 // namesKeyOf reports whether r is a Decrypt that names, by ID or ARN, the key that served origin.
@@ -73,8 +86,6 @@ func (a *analysis) mustAccept(origin, r *request) bool {
 	switch {
 	case r.End >= f.restored:
 		return false
-	case r.End >= f.guaranteedUntil && r.End >= origin.key.deletionDue:
-		return false // the Region may have deleted the material's only copy, and have a new replica by now
 	case r.Region != origin.Region && (r.End >= f.guaranteedUntil || (!f.multi && a.detailed)):
 		return false // the Region may lack the material, or have another key with a chosen ID
 	case r.Ask.Signature != "" || r.Ask.Algorithm != "":

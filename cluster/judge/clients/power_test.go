@@ -71,6 +71,26 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 		}
 		return key, input{"KeyId": key}
 	}
+	takeOver := func(s server, key string) {
+		_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
+		kmstest.OK(s.t, err)
+		s.converge()
+	}
+	recreate := func(s server, key string) {
+		s.ok(west, "ScheduleKeyDeletion", input{"KeyId": key})
+		s.advance(32 * 24 * time.Hour)
+		s.replicate(key)
+	}
+	decryptAfter := func(steps ...func(server, string)) func(server) {
+		return func(s server) {
+			key, _ := create(s, true)
+			blob := s.ok(west, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
+			for _, step := range steps {
+				step(s, key)
+			}
+			s.ok(west, "Decrypt", input{"CiphertextBlob": blob})
+		}
+	}
 	loseGrant := func(s server) string {
 		key, _ := create(s, false)
 		s.lose(east, "CreateGrant", input{
@@ -260,22 +280,26 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			kmstest.OK(s.t, err)
 			loseDisable(s, key)
 		}, acknowledgeLost, stillEncrypts},
-		"a Region's own ciphertext after a takeover": {func(s server) {
-			key, _ := create(s, true)
-			blob := s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
-			_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
-			kmstest.OK(s.t, err)
-			s.converge()
-			s.ok(east, "Decrypt", input{"CiphertextBlob": blob})
-		}, failLast(kmsapi.InvalidCiphertextException), "rejected a valid ciphertext"},
-		"a ciphertext of a re-created replica": {func(s server) {
-			key, in := create(s, true)
-			blob := s.ok(west, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
-			s.ok(west, "ScheduleKeyDeletion", in)
-			s.advance(32 * 24 * time.Hour)
-			s.replicate(key)
-			s.ok(west, "Decrypt", input{"CiphertextBlob": blob})
-		}, failLast(kmsapi.InvalidCiphertextException), "rejected a valid ciphertext"},
+		"a ciphertext after a takeover": {
+			decryptAfter(takeOver), failLast(kmsapi.InvalidCiphertextException), "rejected a valid ciphertext",
+		},
+		"a ciphertext of a re-created replica": {
+			decryptAfter(recreate), failLast(kmsapi.InvalidCiphertextException), "rejected a valid ciphertext",
+		},
+		"a ciphertext after a takeover and a rejected deletion": {
+			decryptAfter(takeOver, func(s server, key string) {
+				s.lose(west, "ScheduleKeyDeletion", input{"KeyId": key})
+				s.advance(32 * 24 * time.Hour)
+			}),
+			func(h *history.History) {
+				failLast(kmsapi.InvalidCiphertextException)(h)
+				acknowledgeLost(h)
+			},
+			"rejected a valid ciphertext",
+		},
+		"a plaintext of a re-created replica after a takeover": {
+			decryptAfter(recreate, takeOver), editLast(func(e *history.Entry) { e.Answer.Plain = "00" }), "wrong plaintext",
+		},
 		"after a restore": {func(s server) {
 			key, _ := create(s, true)
 			kmstest.OK(s.t, s.restore(west, func() {}))

@@ -468,3 +468,24 @@ func TestOutdatedCoordinatorKeepsLaterNode(t *testing.T) {
 		}
 	})
 }
+
+// Earlier releases did not record the nodes that a recovery dropped.
+func TestNodeOfEarlierLifeIsReplaced(t *testing.T) {
+	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
+		dir := c.joinFrom(machineA)
+		id := c.node(2).ID
+		_, err := c.manager().Remove(t.Context(), nodeName(2), true)
+		must(t, err)
+		must(t, os.RemoveAll(c.manager().removedDir()))
+		must(t, c.manager().UpdateRegion("us-east-1", func(r *layout.Region) { r.NewLife(0) }))
+		token, end := c.serveJoins(c.handleJoin)
+		defer end()
+		_, name, err := JoinWithRetry(t.Context(), string(dir), token, c.request(machineA), t.Logf)
+		must(t, err)
+		f, err := layout.ReadNode(dir.Node(name))
+		must(t, err)
+		if f.ID == id {
+			t.Error("the machine has kept a node from before the recovery")
+		}
+	})
+}

@@ -59,10 +59,15 @@ var focuses = []focus{
 	{handoffs, []lane{{3 * time.Second, []episode{lateFence, loss(faultspec.ModeBackup), anyLoss}}}},
 }
 
-// focusOf returns the focus of every third seed, and nil for the others. The focuses take turns, because a random
-// choice would leave one out of many a short search.
-func focusOf(seed uint64) *focus {
-	if seed%3 != 0 {
+// shortestFocus is the duration that a run needs for the first episodes.
+const shortestFocus = 15 * time.Second
+
+// focus returns the focus of every third seed, and nil for the others or if the settings rule it out. The focuses take
+// turns, because a random choice would leave one out of many a short search.
+func (s Settings) focus(seed uint64) *focus {
+	choosesFaults := s.Schedule != nil || s.Kinds != nil
+	tooSmall := len(s.Regions) == 1 || s.Clients == 1 || (s.For > 0 && s.For < shortestFocus)
+	if seed%3 != 0 || choosesFaults || tooSmall {
 		return nil
 	}
 	return &focuses[seed/3%uint64(len(focuses))]
@@ -111,6 +116,10 @@ func briefLag(r *rand.Rand) *lagprofile.Profile {
 // faults returns a schedule for the trial's cluster, which must have several Regions.
 func (f *focus) faults(r *rand.Rand, t *Trial) chaos.Schedule {
 	schedule := f.slowLinks(r, t)
+	if r.IntN(2) == 0 {
+		duplicate := chaos.Fault{Kind: chaos.Duplicate, Places: t.Regions[:2], P: 0.2, For: time.Duration(t.For)}
+		schedule = append(schedule, duplicate)
+	}
 	end := time.Duration(t.For) - faultMargin
 	for _, l := range f.lanes {
 		turn := r.IntN(len(l.episodes))

@@ -13,7 +13,7 @@ func TestShortSearchHasEveryFocus(t *testing.T) {
 	for first := range uint64(50) {
 		seeds := map[*focus]int{}
 		for i := range uint64(3 * len(focuses)) {
-			seeds[focusOf(first+i)]++
+			seeds[Settings{}.focus(first+i)]++
 		}
 		if len(seeds) != len(focuses)+1 || seeds[nil] != 2*len(focuses) {
 			t.Errorf("from seed %d, the focuses have %v seeds", first, seeds)
@@ -25,7 +25,7 @@ func TestFocusRespectsTheSettings(t *testing.T) {
 	regions := cluster.DefaultRegions()
 	for _, s := range []Settings{
 		{Regions: regions[:1], Nodes: 3, For: 20 * time.Second},
-		{Regions: regions[1:], Nodes: 3, For: 9 * time.Second},
+		{Regions: regions[1:], Nodes: 3, For: shortestFocus},
 		{Regions: regions, Nodes: 1, For: time.Second},
 		{Regions: regions, Nodes: 1, For: 5 * time.Minute},
 	} {
@@ -43,7 +43,7 @@ func TestFocusHasItsClientsAndSlowLinks(t *testing.T) {
 	for i := range uint64(5 * len(focuses)) {
 		trial := Settings{}.Trial(3 * i)
 		for _, operation := range []string{handoffs, deletions, imports} {
-			want := operation == focusOf(trial.Seed).operation
+			want := operation == Settings{}.focus(trial.Seed).operation
 			if slices.Contains(trial.Operations, operation) != want || !trial.NodeClients {
 				t.Errorf("seed %d has the workload %v", trial.Seed, trial.Operations)
 			}
@@ -53,6 +53,20 @@ func TestFocusHasItsClientsAndSlowLinks(t *testing.T) {
 		firstOther := slices.IndexFunc(schedule, func(f chaos.Fault) bool { return f.Kind != chaos.Delay })
 		if links == 0 || firstOther != links || !slices.IsSortedFunc(schedule, byStart) {
 			t.Errorf("seed %d has %d links and the faults %q", trial.Seed, links, trial.Faults)
+		}
+	}
+}
+
+func TestSettingsThatLeaveNoFocus(t *testing.T) {
+	const seed = 9
+	for _, s := range []Settings{{For: 5 * time.Second}, {Clients: 1}, {Kinds: []chaos.Kind{chaos.Kill}}} {
+		if s.focus(seed) != nil {
+			t.Errorf("%+v has a focus", s)
+		}
+	}
+	for _, s := range []Settings{{For: shortestFocus}, {Clients: 2}, {Regions: []string{}}} {
+		if s.focus(seed) == nil || len(s.Trial(seed).Regions) < 2 {
+			t.Errorf("%+v has no focus", s)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 
 func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
 	seen := map[chaos.Kind]bool{}
-	for seed := range uint64(200) {
+	for seed := range uint64(400) {
 		trial := Settings{}.Trial(seed)
 		text, _ := json.Marshal(trial)
 		again, err := ParseTrial(text)

@@ -109,17 +109,14 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.NodeClients = true
 		t.For = Duration(endOf(s.Schedule) + 5*time.Second)
 	}
-	focus := focusOf(seed)
-	if s.Schedule != nil || s.Kinds != nil || len(s.Regions) == 1 {
-		focus = nil
-	}
+	focus := s.focus(seed)
 	if focus != nil {
 		focus.shape(r, &t)
 	}
 	t.Seed = seed
 	t.Plant = s.Plant // injects a fake lost write, to test the checkers
 	t.Nodes = cmp.Or(s.Nodes, t.Nodes)
-	if s.Regions != nil {
+	if len(s.Regions) > 0 {
 		t.Regions = s.Regions
 	}
 	mayBeQuiet := s.Schedule == nil && len(t.Regions) == 1 && t.Nodes > 1

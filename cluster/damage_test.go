@@ -323,6 +323,28 @@ func TestAdviceUsesSavedKeyRing(t *testing.T) {
 	})
 }
 
+func TestRecoveryUsesExportedKeyRing(t *testing.T) {
+	withAgedRegion(t, "only node", 1, func(t *testing.T, r *agedRegion) {
+		saved, ring := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "ring")
+		var exported strings.Builder
+		must(t, r.ExportRing(t.Context(), east, &exported))
+		must(t, os.WriteFile(ring, []byte(exported.String()), 0o600))
+		must(t, second(r.Backup(t.Context(), east, saved)))
+		r.addKey()
+		r.change(r.File.Nodes(), "keystore", truncateFile)
+		command := "recover-region " + east + " --accept-data-loss --keyring " + ring
+		wantError(t, r.run(command+" --backup "+saved), nil, "`meridian "+command+"` recovers from that node")
+		must(t, r.run(command))
+		r.followNext()
+
+		own := r.Dir.Node(east + "/1").Keystore()
+		r.change(r.File.Nodes(), "keystore", func(string) error { return os.Rename(own, own+".hidden") })
+		wantError(t, r.run(command), nil, "no node of") // the exported ring is of an earlier life by now
+		must(t, os.Rename(own+".hidden", own))
+		r.followNext()
+	})
+}
+
 func TestAdviceWaitsForUnmountedBackup(t *testing.T) {
 	withAgedRegion(t, "only node", 1, func(t *testing.T, r *agedRegion) {
 		backups, rings := t.TempDir(), t.TempDir()
@@ -338,9 +360,7 @@ func TestAdviceWaitsForUnmountedBackup(t *testing.T) {
 		}
 		for _, dir := range []string{backups, rings} {
 			must(t, os.Rename(dir, dir+".disk"))
-			if dir == backups {
-				wantMount(dir)
-			}
+			wantMount(dir)
 			must(t, os.Mkdir(dir, 0o700)) // an empty mount point
 			wantMount(dir)
 			must(t, os.Remove(dir))

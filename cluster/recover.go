@@ -241,9 +241,14 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 				return saved, err
 			}
 		}
+		command := "meridian recover-region " + r.region.Name + " --accept-data-loss"
+		if !best.intact { // it may have lost its key ring
+			for _, location := range r.from.Keys {
+				command += " --keyring " + view.Quoted(location)
+			}
+		}
 		return best, fmt.Errorf("node %s survives with log record %d of %s: "+
-			"`meridian recover-region %s --accept-data-loss` recovers from that node; use --force to ignore it",
-			best.name, best.meta.Seq, r.region.Name, r.region.Name)
+			"`%s` recovers from that node; use --force to ignore it", best.name, best.meta.Seq, r.region.Name, command)
 	case r.from.Empty:
 		return r.emptySource()
 	}
@@ -429,7 +434,7 @@ func (r *recoverer) download(ctx context.Context, s *candidate, n layout.Node) e
 
 // extract writes the state of a stopped local node to s.file.
 func (r *recoverer) extract(ctx context.Context, s *candidate, n layout.Node) error {
-	v, err := survivor.Inspect(ctx, r.Dir, r.snapshot(), n)
+	v, err := survivor.Inspect(ctx, r.Dir, r.snapshot(), n, r.from.Keys...)
 	switch {
 	case err != nil:
 		return err

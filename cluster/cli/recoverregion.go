@@ -61,7 +61,7 @@ repair a Region needs. If the command is interrupted, run it again.`,
 		"recover even if a majority of nodes is running or readable, or a node has newer data than the backup")
 	f.StringVar(&from.Backup, "backup", "",
 		"recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
-	f.StringSliceVar(&from.Keys, "keyring", nil, "with --backup, the location of the Region's key ring (see restore)")
+	f.StringSliceVar(&from.Keys, "keyring", nil, "the Region's key ring, for --backup or a damaged node (see restore)")
 	f.StringSliceVar(&from.Until, "until", nil,
 		"with --backup, recover up to a time (RFC 3339) or a log record (REGION=SEQ)")
 	f.BoolVar(&from.Partial, "partial", false, "with --backup, leave out key material that the key ring cannot decrypt")

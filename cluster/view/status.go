@@ -97,7 +97,7 @@ type RegionStatus struct {
 	Backup *layout.Backup `json:"backup,omitempty"`
 	// BackupAhead means that the Region has lost its quorum, and that Backup has more than any surviving node.
 	BackupAhead bool `json:"backupAhead,omitempty"`
-	// MissingBackupDir is a missing or empty directory that had a newer backup than Backup, or its key ring. It is
+	// MissingBackupDir is a missing or empty directory that had Backup or a newer one, or its key ring. It is
 	// set only if the Region has lost its quorum.
 	MissingBackupDir string `json:"missingBackupDir,omitempty"`
 	// Undestroyed reports incomplete crypto-shredding: deleted key material that some nodes,

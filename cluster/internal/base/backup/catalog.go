@@ -171,13 +171,14 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 	return cmp.Or(own.backup, inherited.backup, unchecked.backup), nil
 }
 
-// MissingDir returns a directory that should hold a newer backup than best, or its key ring, but that may not be
+// MissingDir returns a directory that should hold best or a newer backup, or its key ring, but that may not be
 // mounted. It returns "" if there is none. best is the result of [Catalog.NewestUsable].
 func (c Catalog) MissingDir(ctx context.Context, cluster *layout.Cluster, region string, best *layout.Backup) string {
 	newestFirst, _, _ := c.known(ctx, cluster, region) // NewestUsable has reported any error
 	for _, b := range newestFirst {
-		if best != nil && b.File == best.File {
-			break
+		isBest := best != nil && b.File == best.File
+		if isBest {
+			b = *best // its key ring may have been found elsewhere
 		}
 		dir := b.Keyring
 		if !storage.Remote(b.File) && !exists(b.File) {
@@ -185,6 +186,9 @@ func (c Catalog) MissingDir(ctx context.Context, cluster *layout.Cluster, region
 		}
 		if dir != "" && mayBeUnmounted(dir) {
 			return dir
+		}
+		if isBest {
+			break
 		}
 	}
 	return ""

@@ -120,6 +120,21 @@ func (r *Rings) add(region string, s source, err error) {
 	r.byRegion[region] = append(r.byRegion[region], s)
 }
 
+// Current returns a ring that was saved since the Region's last recovery or reset, or nil.
+func (r *Rings) Current(c *layout.Cluster, region string) *keyring.Ring {
+	o := ownerOf(c, succession{}, region)
+	for _, s := range r.load(region) {
+		if s.cluster == nil || s.ClusterID != c.ID || s.Region != region {
+			continue
+		}
+		saved := ownerOf(s.cluster, succession{}, region).ringVersion()
+		if o.isCurrent(&saved) {
+			return s.ring
+		}
+	}
+	return nil
+}
+
 // unopenedFor describes the key rings that may decrypt b, but are locked or not accessible.
 func (r *Rings) unopenedFor(b Info) (found []manifest) {
 	r.load(b.Region)

@@ -36,8 +36,8 @@ type Verdict struct {
 }
 
 // Inspect returns the verdict on a stopped node's directory in d. An error means that the files are not accessible
-// or are from a newer release, and so may be intact.
-func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node) (Verdict, error) {
+// or are from a newer release, and so may be intact. rings names more locations of the Region's key ring.
+func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node, rings ...string) (Verdict, error) {
 	dir := d.Node(n.Name)
 	region, _ := c.Region(layout.RegionOf(n.Name))
 	f, fileErr := layout.ReadNode(dir)
@@ -83,7 +83,7 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 	}
 	v.Survives = ringErr == nil
 	if ringErr != nil && fileErr == nil {
-		v.Survives = v.borrowRing(ctx, d, c, region)
+		v.Survives = v.borrowRing(ctx, d, c, region, rings)
 	}
 	return v, nil
 }
@@ -111,7 +111,9 @@ func (v *Verdict) openRing(ctx context.Context, dir layout.NodeDir, clusterID, r
 
 // borrowRing opens the key ring of any of the Region's current nodes, which all have copies of one ring, or else a
 // saved copy. It reports whether it found one.
-func (v *Verdict) borrowRing(ctx context.Context, d layout.Dir, c *layout.Cluster, region *layout.Region) bool {
+func (v *Verdict) borrowRing(
+	ctx context.Context, d layout.Dir, c *layout.Cluster, region *layout.Region, named []string,
+) bool {
 	for _, n := range region.Nodes {
 		f, err := layout.ReadNode(d.Node(n.Name))
 		if err != nil || f.ID != n.ID {
@@ -127,7 +129,8 @@ func (v *Verdict) borrowRing(ctx context.Context, d layout.Dir, c *layout.Cluste
 			return true
 		}
 	}
-	return false
+	v.Ring = backup.NewRings(ctx, named).Current(c, region.Name)
+	return v.Ring != nil
 }
 
 // BackupAhead reports whether a backup is known to be further along the Region's log than a surviving node at the

@@ -37,7 +37,7 @@ type plan struct {
 
 var plans = []plan{{
 	client: "mover", operation: "UpdatePrimaryRegion", classes: []Class{Mobile},
-	keys: 6, pace: 400 * time.Millisecond,
+	keys: 9, pace: 400 * time.Millisecond,
 	moves: map[string][]move{
 		"PRIMARY": {
 			{weight: 20, op: "UpdatePrimaryRegion"},

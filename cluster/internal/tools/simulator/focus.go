@@ -46,15 +46,15 @@ var (
 
 	// A clock advance stops at the time limit of every handoff, so it never gets as far as a deletion while
 	// primaries keep moving.
-	weeks = lane{1500 * time.Millisecond, []episode{advance(8 * day)}}
+	weeks = lane{1500 * time.Millisecond, []episode{advance(8 * day), advance(8 * day), advance(91 * day)}}
 )
 
 var focuses = []focus{
-	{handoffs, []lane{{2500 * time.Millisecond, []episode{killLeader, longPartition, killLeader}}}},
+	{handoffs, []lane{{2500 * time.Millisecond, []episode{killLeader, killLeader, killLeader, longPartition}}}},
 	{deletions, []lane{{2 * time.Second, []episode{weekApart}}, {10 * time.Second, []episode{killLeader}}}},
 	{deletions, []lane{weeks, {3 * time.Second, takeovers}}},
 	{imports, []lane{{4 * time.Second, []episode{longPartition, killLeader, loss(faultspec.ModeBackup)}}}},
-	{handoffs, []lane{{3 * time.Second, []episode{longPartition, killLeader, longPartition}}}},
+	{handoffs, []lane{{3500 * time.Millisecond, []episode{longPartition}}}},
 	{deletions, []lane{weeks, {4 * time.Second, recoveries}}},
 	{handoffs, []lane{{3 * time.Second, []episode{lateFence, loss(faultspec.ModeBackup), anyLoss}}}},
 }
@@ -62,8 +62,8 @@ var focuses = []focus{
 // shortestFocus is the duration that a run needs for the first episodes.
 const shortestFocus = 15 * time.Second
 
-// focus returns the focus of every third seed, and nil for the others or if the settings rule it out. The focuses take
-// turns, because a random choice would leave one out of many a short search.
+// focus returns the focus of every third seed, and nil for the others or if the settings rule it out.
+// The focuses take turns.
 func (s Settings) focus(seed uint64) *focus {
 	choosesFaults := s.Schedule != nil || s.Kinds != nil
 	tooSmall := len(s.Regions) == 1 || s.Clients == 1 || (s.For > 0 && s.For < shortestFocus)
@@ -116,10 +116,7 @@ func briefLag(r *rand.Rand) *lagprofile.Profile {
 // faults returns a schedule for the trial's cluster, which must have several Regions.
 func (f *focus) faults(r *rand.Rand, t *Trial) chaos.Schedule {
 	schedule := f.slowLinks(r, t)
-	if r.IntN(2) == 0 {
-		duplicate := chaos.Fault{Kind: chaos.Duplicate, Places: t.Regions[:2], P: 0.2, For: time.Duration(t.For)}
-		schedule = append(schedule, duplicate)
-	}
+	schedule = append(schedule, f.unreliableLink(r, t)...)
 	end := time.Duration(t.For) - faultMargin
 	for _, l := range f.lanes {
 		turn := r.IntN(len(l.episodes))
@@ -157,6 +154,18 @@ func (f *focus) slowLinks(r *rand.Rand, t *Trial) (schedule chaos.Schedule) {
 	return schedule
 }
 
+// unreliableLink sometimes returns a fault that duplicates or drops single messages throughout the load.
+func (f *focus) unreliableLink(r *rand.Rand, t *Trial) chaos.Schedule {
+	fault := pick(r, chaos.Fault{}, chaos.Fault{Kind: chaos.Duplicate, P: 0.2}, chaos.Fault{Kind: chaos.Drop, P: 0.02})
+	stallsClock := fault.Kind == chaos.Drop && f.operation == deletions
+	if fault.Kind == "" || stallsClock {
+		return nil
+	}
+	fault.Places = t.Regions[:2]
+	fault.For = time.Duration(t.For)
+	return chaos.Schedule{fault}
+}
+
 func killLeader(_ *rand.Rand, region, _ string) chaos.Schedule {
 	return chaos.Schedule{{Kind: chaos.Kill, Places: []string{region + "/leader"}, For: 100 * time.Millisecond}}
 }
@@ -170,10 +179,11 @@ func weekApart(r *rand.Rand, region, peer string) chaos.Schedule {
 	}
 }
 
-// longPartition outlasts the time limit of a handoff, which is in Region time.
+// longPartition outlasts the time limit of a handoff, which is in Region time. The clock advances only once the
+// Regions have noticed that the link is down.
 func longPartition(r *rand.Rand, region, _ string) chaos.Schedule {
 	return chaos.Schedule{
-		{Kind: chaos.Isolate, Places: []string{region}, For: 1500*time.Millisecond + upTo(r, 2*time.Second)},
+		{Kind: chaos.Isolate, Places: []string{region}, For: 4500*time.Millisecond + upTo(r, time.Second)},
 		{Kind: chaos.Clock, At: 500 * time.Millisecond, By: 40 * time.Second},
 	}
 }

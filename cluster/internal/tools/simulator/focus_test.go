@@ -21,6 +21,25 @@ func TestShortSearchHasEveryFocus(t *testing.T) {
 	}
 }
 
+func TestShortSearchHasEveryKindOfRun(t *testing.T) {
+	seeds := map[string]int{}
+	for seed := range uint64(36) {
+		trial := Settings{}.Trial(seed)
+		switch {
+		case Settings{}.focus(seed) != nil:
+		case len(trial.Regions) > 1:
+			seeds["several Regions"]++
+		case trial.isQuiet():
+			seeds["quiet"]++
+		default:
+			seeds["busy"]++
+		}
+	}
+	if seeds["several Regions"] < 2 || seeds["quiet"] < 6 || seeds["busy"] < 10 {
+		t.Errorf("without a focus, the seeds are %v", seeds)
+	}
+}
+
 func TestFocusRespectsTheSettings(t *testing.T) {
 	regions := cluster.DefaultRegions()
 	for _, s := range []Settings{

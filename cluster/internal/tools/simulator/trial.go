@@ -98,10 +98,13 @@ type Settings struct {
 // Trial returns the simulated test for a seed: a random cluster, workload and fault schedule, overridden
 // by the settings that are not zero. Each seed has only a few kinds of fault and a random part of the
 // operations (swarm testing), which reaches states that a uniform mix of all does not.
+//
+// The number of a seed decides whether its run has a focus, has several Regions, or is quiet. Random choices would
+// leave one of those out of many a short search.
 func (s Settings) Trial(seed uint64) Trial {
 	const stream = 1 << 32 // separates this generator from the others that use the seed
 	r := rand.New(rand.NewPCG(seed, stream))
-	t := randomTrial(r)
+	t := randomTrial(r, seed%9 == 1)
 	if s.Schedule != nil { // the user's schedule implies the default cluster and workload mix
 		t.Regions, t.Nodes = cluster.DefaultRegions(), cluster.DefaultNodes
 		t.Tuning, t.Lag = Tuning{}, nil
@@ -120,7 +123,7 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.Regions = s.Regions
 	}
 	mayBeQuiet := s.Schedule == nil && len(t.Regions) == 1 && t.Nodes > 1
-	if mayBeQuiet && r.IntN(2) == 0 { // a quiet run is cheap, so it can be longer
+	if mayBeQuiet && seed%2 == 0 { // a quiet run is cheap, so it can be longer
 		t.Clients, t.NodeClients = 1, true
 		t.Pace = milliseconds(5000)
 		t.For = max(t.For, Duration(30*time.Second))
@@ -157,10 +160,14 @@ func lines(schedule chaos.Schedule) []string {
 // a value gives it more weight. One Region runs the same Raft, lease and cache code as three, at a third of
 // the cost, and Regions of one node run the same replication code as those of three. A zero in Tuning keeps the
 // node's default.
-func randomTrial(r *rand.Rand) Trial {
+func randomTrial(r *rand.Rand, replicates bool) Trial {
+	regions := pick(r, 2, 2, 3)
+	if !replicates {
+		regions = 1
+	}
 	t := Trial{
 		Format:     format,
-		Regions:    cluster.DefaultRegions()[:pick(r, 1, 1, 1, 1, 1, 1, pick(r, 2, 2, 3))],
+		Regions:    cluster.DefaultRegions()[:regions],
 		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 3, 3, 5),
 		For:        Duration(pick[time.Duration](r, 12, 15, 15, 20, 20, 25, 30, 50) * time.Second),
 		Clients:    pick(r, 2, 2, 3, 5, 8),

@@ -24,46 +24,61 @@ type handoffStep struct {
 	ages     [2]time.Duration // of the handoff when the step began and ended, in Region time
 }
 
-// stepAfter names the step that an event begins.
-var stepAfter = map[string]string{
-	"HandoffBegun":        "1 proposal",
-	"Frozen":              "2 consent",
-	"PrimaryRelinquished": "3 offer",
-	"PrimaryTaken":        "4 takeover",
+// stages lists the steps, each with the event that completes it, and whether the new primary logs that.
+var stages = []struct {
+	name, event string
+	atTarget    bool
+}{
+	{"1 proposal", "Frozen", true},
+	{"2 consent", "PrimaryRelinquished", false},
+	{"3 offer", "PrimaryTaken", true},
+	{"4 takeover", "Thawed", false},
 }
 
-// stepEnds lists the other events that end a step, if the old primary logs them.
-var stepEnds = []string{"Thawed", "HandoffAborted", "Returned", "PrimaryForced", "PrimaryResumed"}
+// handoffEnds lists the events of the old primary that end a handoff at any step. Frozen belongs to the next one.
+var handoffEnds = []string{"Thawed", "Frozen", "HandoffAborted", "Returned", "PrimaryForced", "PrimaryResumed"}
 
 // handoffSteps returns the steps that the events show from beginning to end.
 func handoffSteps(events []event) (steps []handoffStep) {
 	events = slices.Clone(events)
 	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
-	open := map[string]handoffStep{} // by key
-	dates := map[string]time.Time{}
-	for _, e := range events {
-		step, isOpen := open[e.Key]
-		date, _ := time.Parse(time.RFC3339, e.Time) // checkRegionTime reports an invalid one
-		next := stepAfter[e.Type]
-		ends := next != "" || (e.Region == step.from && slices.Contains(stepEnds, e.Type))
-		if isOpen && ends {
-			step.end = e.at
-			step.ages[1] = date.Sub(dates[e.Key])
-			steps = append(steps, step)
-			delete(open, e.Key)
-		}
+	for i, e := range events {
 		if e.Type == "HandoffBegun" {
-			step = handoffStep{key: e.Key, from: e.Region, to: handoffTarget(e)}
-			dates[e.Key] = date
-		}
-		if next != "" && step.key != "" {
-			step.name = next
-			step.begin = e.at
-			step.ages[0] = step.ages[1]
-			open[e.Key] = step
+			steps = append(steps, stepsOf(e, events[i+1:])...)
 		}
 	}
 	return steps
+}
+
+// stepsOf follows one handoff through the later events.
+func stepsOf(begun event, later []event) (steps []handoffStep) {
+	step := handoffStep{key: begun.Key, from: begun.Region, to: handoffTarget(begun)}
+	step.end = begun.at
+	for _, e := range later {
+		stage := stages[len(steps)]
+		region := step.from
+		if stage.atTarget {
+			region = step.to
+		}
+		completes := e.Region == region && e.Type == stage.event
+		ends := e.Region == step.from && slices.Contains(handoffEnds, e.Type)
+		if e.Key != step.key || (!completes && !ends) {
+			continue
+		}
+		step.name = stage.name
+		step.period = period{step.end, e.at}
+		step.ages = [2]time.Duration{step.ages[1], dateOf(e).Sub(dateOf(begun))}
+		steps = append(steps, step)
+		if ends {
+			break
+		}
+	}
+	return steps
+}
+
+func dateOf(e event) time.Time {
+	date, _ := time.Parse(time.RFC3339, e.Time) // checkRegionTime reports an invalid one
+	return date
 }
 
 func handoffTarget(begun event) string {
@@ -88,8 +103,8 @@ func (w *world) countRaces(requests []history.Entry, faults []chaos.Applied) map
 	}
 	losses := w.leaderLosses()
 	steps := handoffSteps(w.events)
-	for _, name := range stepAfter {
-		steps = append(steps, handoffStep{name: name})
+	for _, stage := range stages {
+		steps = append(steps, handoffStep{name: stage.name})
 	}
 	races := map[string]int{"ReplicateKey returns before its replica exists": w.countLateReplicas(requests)}
 	for _, s := range steps {

@@ -33,7 +33,7 @@ func TestCountRaces(t *testing.T) {
 	w.events = []event{
 		logged(10, from, "HandoffBegun"), logged(30, from, "PrimaryRelinquished"), logged(60, from, "Thawed"),
 		logged(4, to, "ReplicaCreated"), logged(20, to, "Frozen"), logged(50, to, "PrimaryTaken"),
-		logged(51, to, "Thawed"),
+		logged(51, to, "Thawed"), logged(52, to, "HandoffBegun"),
 	}
 	w.log.lines = []logLine{
 		{at: at(1), node: to + "/1", text: "msg=leading term=1"},

@@ -221,8 +221,14 @@ func (s *backupSearch) anyBackup(match func(*knownBackup) bool) *knownBackup {
 }
 
 // recoverFromAnyBackup loses a Region and recovers it from any backup with its cluster ID, even a twin's.
+// The exception is a backup with a key record that only the twin's primary wrote, which raises an alarm (rule R14).
 func (s *backupSearch) recoverFromAnyBackup() {
-	b := s.anyBackup(func(b *knownBackup) bool { return b.clusterID == s.c.File.ID })
+	replica := regionKey{west, s.shared}
+	b := s.anyBackup(func(b *knownBackup) bool {
+		hasReplica := slices.Contains(b.live, replica) || slices.Contains(b.pending, replica)
+		mayHaveTwinsRecord := b.region == west && b.from != s.searchCluster && !hasReplica
+		return b.clusterID == s.c.File.ID && !mayHaveTwinsRecord
+	})
 	if b == nil {
 		return
 	}

@@ -72,6 +72,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 		return key, input{"KeyId": key}
 	}
 	takeOver := func(s server, key string) {
+		time.Sleep(time.Millisecond) // so that the recording shows that ReplicateKey came first
 		_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
 		kmstest.OK(s.t, err)
 		s.converge()

@@ -28,8 +28,10 @@ func TestAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	settings := simulator.Settings{Regions: cluster.DefaultRegions()[:2], Clients: 2, Schedule: schedule}
+	trial := settings.Trial(1)
+	trial.Operations = []string{"DescribeKey", "Encrypt"} // only the schedule moves a primary
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: settings.Trial(1)})
+		w := newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: trial})
 		result := w.play()
 		w.log.close()
 		if result.Report == nil {
@@ -84,7 +86,7 @@ func checkAccount(t *testing.T, account, key string) {
 	for line := range strings.Lines(account) {
 		fields := strings.Fields(line)
 		at, _ := strconv.ParseFloat(fields[0], 64)
-		aboutKeys := !strings.Contains("fault election log", fields[1])
+		aboutKeys := !strings.Contains("fault election log attempt", fields[1]) // only its request names the key
 		if at < last || at > 20 || (aboutKeys && !strings.Contains(line, key) && !strings.Contains(line, "alias/")) {
 			t.Fatalf("after %.3f s, the account has %s", last, line)
 		}

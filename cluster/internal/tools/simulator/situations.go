@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // The rare situations that a search is meant to reach.
@@ -63,6 +65,9 @@ func (t *Trial) aim(r *rand.Rand) []chaos.Kind {
 			t.Aim = s.name
 			t.Tuning.PowerLossAt = s.tuning.PowerLossAt
 			t.Tuning.SnapshotEvery = cmp.Or(s.tuning.SnapshotEvery, t.Tuning.SnapshotEvery)
+			if s.name == SnapshotInRotation && t.Lag == nil { // a node installs one only after the burst has ended
+				t.Lag = &lagprofile.Profile{Name: "slow-rotation", Rotation: lagprofile.Fixed(15 * time.Second)}
+			}
 			return slices.Clone(s.kinds)
 		}
 	}

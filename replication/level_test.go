@@ -143,3 +143,24 @@ func TestUnreadableMessageSuggestsUpgrade(t *testing.T) {
 		}
 	})
 }
+
+// TestRejoinWaitsForUpgrade checks that a fenced replica logs no event that an older node could not apply.
+func TestRejoinWaitsForUpgrade(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		converged := func() bool { return fx.converged(ref, east, west) }
+		fx.within(time.Minute, "the replica exists", converged)
+		time.Sleep(time.Second) // for the primary's response to the replica's report
+		before := fx.member(west, ref).Shared.Version
+		fx.do(east, keyengine.FenceLost{Ref: ref, Region: west})
+		time.Sleep(10 * time.Second)
+		if got := fx.member(west, ref).Shared.Version; got != before {
+			t.Errorf("the replica has accepted record %v before its upgrade", got)
+		}
+		fx.upgrade()
+		fx.within(time.Minute, "the replica has rejoined", func() bool {
+			return fx.member(east, ref).Shared.Lists(west, fx.member(west, ref).Inc)
+		})
+	})
+}

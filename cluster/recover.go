@@ -241,14 +241,15 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 				return saved, err
 			}
 		}
-		command := "meridian recover-region " + r.region.Name + " --accept-data-loss"
+		command := []string{"meridian recover-region", r.region.Name, "--accept-data-loss"}
 		if !best.intact { // it may have lost its key ring
 			for _, location := range r.from.Keys {
-				command += " --keyring " + view.Quoted(location)
+				command = append(command, "--keyring", view.Quoted(location))
 			}
 		}
 		return best, fmt.Errorf("node %s survives with log record %d of %s: "+
-			"`%s` recovers from that node; use --force to ignore it", best.name, best.meta.Seq, r.region.Name, command)
+			"`%s` recovers from that node; use --force to ignore it",
+			best.name, best.meta.Seq, r.region.Name, strings.Join(command, " "))
 	case r.from.Empty:
 		return r.emptySource()
 	}

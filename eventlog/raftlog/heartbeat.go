@@ -53,11 +53,18 @@ func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 
 // awaitHeartbeat holds up Raft's main loop, which has just made this node a candidate, until no transport
 // goroutine handles a heartbeat for the former follower. That goroutine could otherwise see the candidate, and
-// store the heartbeat's term after the main loop has stored the next one. No other case makes that goroutine
-// write, so Raft's shutdown, which waits only for the main loop, also waits for all writes.
+// store the heartbeat's term after the main loop has stored the next one.
 func (l *Log) awaitHeartbeat() {
 	l.heartbeatLock <- struct{}{}
 	<-l.heartbeatLock
+}
+
+// beginShutdown shuts Raft down between two heartbeats. A transport goroutine that saw the node leave the role of
+// follower would store the term, and Raft does not wait for that goroutine before the stores are closed.
+func (l *Log) beginShutdown() raft.Future {
+	l.heartbeatLock <- struct{}{}
+	defer func() { <-l.heartbeatLock }()
+	return l.raft.Shutdown()
 }
 
 // noteTerm records that term has a leader, so that this node stops announcing that of an earlier term.

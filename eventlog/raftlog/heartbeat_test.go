@@ -138,3 +138,24 @@ func TestHeartbeatDuringCandidacy(t *testing.T) {
 		}
 	})
 }
+
+// TestHeartbeatDuringShutdown closes the log while a follower handles a heartbeat. Raft must not store the term in
+// the closed log, because it panics if that fails.
+func TestHeartbeatDuringShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := new(pausingTransport)
+		change := func(c *raftlog.Config) { p.Transport, c.Transport = c.Transport, p }
+		s, err := start(logtest.NewNetwork(nil), "n1", vfs.NewMem(), options{bootstrap: members(3), change: change})
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-p.send("n2", 4)
+		p.pause.Store(true)
+		response := p.send("n2", 4)
+		mustStop(t, s)
+		if len(response) == 0 {
+			t.Error("the log was closed before the heartbeat was handled")
+		}
+		<-response
+	})
+}

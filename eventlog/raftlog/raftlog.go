@@ -321,7 +321,7 @@ func (l *Log) Close() error {
 		l.drain(drained)
 		l.stores.guard.stalls.closed.Store(true)
 		<-l.watcherDone
-		shutdown := l.raft.Shutdown()
+		shutdown := l.beginShutdown()
 		closeErr := l.cfg.Transport.Close() // before waiting for the shutdown, which waits for outgoing RPCs
 		err = errors.Join(closeErr, shutdown.Error())
 		close(l.stopped)

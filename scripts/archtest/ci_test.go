@@ -41,7 +41,7 @@ func TestCINamesEveryTestTarget(t *testing.T) {
 	}
 }
 
-// TestWorkflowRunsEveryStep checks that GitHub's parallel jobs run each step of .ci/run once.
+// TestWorkflowRunsEveryStep checks that GitHub's parallel jobs run each step of .ci/run once, and the model checker.
 func TestWorkflowRunsEveryStep(t *testing.T) {
 	sortedWords := func(path, pattern string) []string {
 		text, err := os.ReadFile(path)
@@ -56,7 +56,8 @@ func TestWorkflowRunsEveryStep(t *testing.T) {
 	}
 	steps := sortedWords("../../.ci/run", `(?m)^steps=\(([^)]+)\)`)
 	jobs := sortedWords("../../.github/workflows/ci.yml", `(?m)^ +targets: (.+)$`)
-	if len(steps) == 0 || !slices.Equal(steps, jobs) {
+	want := slices.Sorted(slices.Values(append(steps, "modelcheck")))
+	if len(steps) == 0 || !slices.Equal(want, jobs) {
 		t.Errorf("the workflow runs %v, but .ci/run runs %v", jobs, steps)
 	}
 }

@@ -23,7 +23,7 @@ func (a *analysis) checkDecrypts() {
 		case r.ok() && plaintextDiffers && a.mustAccept(origin, r):
 			a.report(decrypts, "a ciphertext decrypted to the wrong plaintext", origin, r)
 		case r.ok(): // passes
-		case !a.mustAccept(origin, r) || mayHaveDeletedOnlyCopy(origin, r):
+		case !a.mustAccept(origin, r) || mayHaveErasedOnlyCopy(origin, r):
 			continue
 		case r.Code == kmsapi.InvalidCiphertextException:
 			a.report(decrypts, "a ciphertext must decrypt wherever its key is usable, but "+
@@ -42,11 +42,17 @@ func (a *analysis) checkDecrypts() {
 	}
 }
 
-// mayHaveDeletedOnlyCopy reports whether the key that served origin may have been deleted and replicated again
-// before r, and after a takeover. No other Region need have had its material then.
-func mayHaveDeletedOnlyCopy(origin, r *request) bool {
+// mayHaveErasedOnlyCopy reports whether the Region that served origin may have erased the material before r. After a
+// takeover, no other Region need have had it. A Region erases imported material when it rejoins under a key record
+// that lacks it, and any material when its key is deleted, which can then be replicated again.
+func mayHaveErasedOnlyCopy(origin, r *request) bool {
 	m := origin.key
-	if r.End < m.family.guaranteedUntil || r.End < m.deletionDue {
+	switch {
+	case r.End < m.family.guaranteedUntil:
+		return false
+	case m.family.mayImport:
+		return true
+	case r.End < m.deletionDue:
 		return false
 	}
 	// In a split brain, the other primary can replicate the key even before it is deleted here.

@@ -154,6 +154,15 @@ func (s server) materialInput(region, key string, n byte) input {
 	}
 }
 
+// splitBrain partitions the Regions, and makes each of them the only member of a key whose primary is in east.
+func (s server) splitBrain(key string) {
+	kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+	_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
+	kmstest.OK(s.t, err)
+	_, err = s.FenceLost(s.t.Context(), west, true)
+	kmstest.OK(s.t, err)
+}
+
 func violations(t *testing.T, text []byte) (found []string) {
 	h, err := history.Read(bytes.NewReader(text))
 	kmstest.OK(t, err)
@@ -413,11 +422,7 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			s.ok(west, "RotateKeyOnDemand", in)
 		}},
 		"a key that is deleted and re-created in a split brain": {"", func(s server, key string, in input) {
-			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
-			_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
-			kmstest.OK(s.t, err)
-			_, err = s.FenceLost(s.t.Context(), west, true)
-			kmstest.OK(s.t, err)
+			s.splitBrain(key)
 			s.ok(east, "RotateKeyOnDemand", in)
 			blob := s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
 			s.ok(east, "ScheduleKeyDeletion", in)
@@ -437,6 +442,31 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			s.converge()
 			s.ok(east, "DescribeKey", input{"KeyId": key})
 			s.want(kmsapi.KMSInvalidStateException, east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})
+		}},
+		"imported material that a split brain overrules": {"", func(s server, _ string, _ input) {
+			key := s.ok(east, "CreateKey", input{"MultiRegion": true, "Origin": "EXTERNAL"})("KeyMetadata.KeyId")
+			s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
+			s.replicate(key)
+			s.ok(west, "ImportKeyMaterial", s.importInput(west, key))
+			importNew := func(region string) {
+				in := s.materialInput(region, key, 1)
+				in["ImportType"] = "NEW_KEY_MATERIAL"
+				s.ok(region, "ImportKeyMaterial", in)
+			}
+			s.splitBrain(key)
+			importNew(east)
+			s.ok(east, "RotateKeyOnDemand", input{"KeyId": key})
+			blob := s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
+			kmstest.OK(s.t, s.Heal(s.t.Context(), "", ""))
+			s.converge()
+			s.want(kmsapi.InvalidCiphertextException, east, "Decrypt", input{"CiphertextBlob": blob})
+
+			importNew(west)
+			s.converge()
+			s.ok(east, "ImportKeyMaterial", s.materialInput(east, key, 1))
+			s.ok(west, "RotateKeyOnDemand", input{"KeyId": key})
+			s.converge()
+			s.ok(east, "Decrypt", input{"CiphertextBlob": blob})
 		}},
 		"a handoff that times out": {"", func(s server, key string, in input) {
 			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -30,9 +31,9 @@ func (w *world) verifyStates(faults []chaos.Applied) clients.Verdict {
 		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
 		found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
 		// A restore must not bring back material that was deleted after the backup, although the key still lists it.
-		if wasRestored(place.Region, faults) && slices.ContainsFunc(found.Problems, isMissingMaterial) {
+		if mayLackMaterial(place.Region, faults) && slices.ContainsFunc(found.Problems, isMissingMaterial) {
 			found.Problems = slices.DeleteFunc(found.Problems, isMissingMaterial)
-			v.Notes = append(v.Notes, "unjudged: key material is missing on "+name+", which was restored from a backup")
+			v.Notes = append(v.Notes, "unjudged: key material is missing on "+name+" after a restore from a backup")
 		}
 		if err != nil || !found.OK() {
 			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q",
@@ -50,11 +51,15 @@ func (w *world) verifyStates(faults []chaos.Applied) clients.Verdict {
 	return v
 }
 
-// wasRestored reports whether one of the faults recovered the Region from a backup.
-func wasRestored(region string, faults []chaos.Applied) bool {
-	return slices.ContainsFunc(faults, func(a chaos.Applied) bool {
-		return a.Fault.Kind == loseRegion && a.Fault.Mode == "backup" && a.Fault.Places[0] == region
-	})
+// mayLackMaterial reports whether the faults can have left a Region with the ID of a material but not its bytes. That
+// takes a restore from a backup, whose IDs any other Region copies when it recovers.
+func mayLackMaterial(region string, faults []chaos.Applied) bool {
+	recoveries := []string{faultspec.ModeBackup, faultspec.ModeSurvivor, faultspec.ModeEmpty}
+	restores := func(a chaos.Applied) bool { return a.Fault.Kind == loseRegion && a.Fault.Mode == faultspec.ModeBackup }
+	recovers := func(a chaos.Applied) bool {
+		return a.Fault.Kind == loseRegion && a.Fault.Places[0] == region && slices.Contains(recoveries, a.Fault.Mode)
+	}
+	return slices.ContainsFunc(faults, restores) && slices.ContainsFunc(faults, recovers)
 }
 
 func isMissingMaterial(problem string) bool {

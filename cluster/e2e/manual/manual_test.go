@@ -124,6 +124,9 @@ func subtestName(n int, e example) string {
 	return fmt.Sprint(n)
 }
 
+// servicePort is held by the example that runs the sample service, which has a fixed port.
+var servicePort sync.Mutex
+
 // checkExample runs e and compares its output with the page. With -update, it returns the
 // differences instead of reporting them.
 func checkExample(t *testing.T, p *page, e example) []correction {
@@ -134,6 +137,10 @@ func checkExample(t *testing.T, p *page, e example) []correction {
 	requireTools(t, e)
 	sizetest.TrackSources(t)
 	ok(t, installBinary())
+	if e.uses("service.py") {
+		servicePort.Lock()
+		defer servicePort.Unlock()
+	}
 	var corrections []correction
 	for i, result := range runExample(t, e) {
 		s := e.steps[i]

@@ -325,15 +325,13 @@ func TestAdviceUsesSavedKeyRing(t *testing.T) {
 
 func TestRecoveryUsesExportedKeyRing(t *testing.T) {
 	withAgedRegion(t, "only node", 1, func(t *testing.T, r *agedRegion) {
-		saved, ring := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "ring")
-		var exported strings.Builder
-		must(t, r.ExportRing(t.Context(), east, &exported))
-		must(t, os.WriteFile(ring, []byte(exported.String()), 0o600))
+		saved, ring := filepath.Join(t.TempDir(), "backup"), r.exportRing()
 		must(t, second(r.Backup(t.Context(), east, saved)))
 		r.addKey()
 		r.change(r.File.Nodes(), "keystore", truncateFile)
 		command := "recover-region " + east + " --accept-data-loss --keyring " + ring
 		wantError(t, r.run(command+" --backup "+saved), nil, "`meridian "+command+"` recovers from that node")
+		wantError(t, r.run(command+"-mistyped"), nil, "check its path")
 		must(t, r.run(command))
 		r.followNext()
 
@@ -342,6 +340,50 @@ func TestRecoveryUsesExportedKeyRing(t *testing.T) {
 		wantError(t, r.run(command), nil, "no node of") // the exported ring is of an earlier life by now
 		must(t, os.Rename(own+".hidden", own))
 		r.followNext()
+	})
+}
+
+func (r *agedRegion) exportRing() (file string) {
+	file = filepath.Join(r.t.TempDir(), "ring")
+	var exported strings.Builder
+	must(r.t, r.ExportRing(r.t.Context(), east, &exported))
+	must(r.t, os.WriteFile(file, []byte(exported.String()), 0o600))
+	return file
+}
+
+func TestCompleteBackupReplacesDamagedNode(t *testing.T) {
+	for _, tc := range []struct {
+		file  string
+		until []string
+	}{{"keystore", nil}, {"raft/raft.db", []string{"2100-01-01T00:00:00Z"}}} {
+		withAgedRegion(t, filepath.Base(tc.file), 1, func(t *testing.T, r *agedRegion) {
+			saved := filepath.Join(t.TempDir(), "backup")
+			must(t, second(r.Backup(t.Context(), east, saved)))
+			from := cluster.RecoverOptions{Backup: saved, Keys: []string{r.exportRing()}, Until: tc.until}
+			r.change(r.File.Nodes(), tc.file, truncateFile)
+			must(t, second(r.RecoverRegion(t.Context(), east, from)))
+		})
+	}
+}
+
+// A copy of the data directory shreds keys that the original still has.
+func TestRecoveryMergesNamedKeyRings(t *testing.T) {
+	withAgedRegion(t, "only node", 1, func(t *testing.T, r *agedRegion) {
+		own, original := r.exportRing(), filepath.Join(t.TempDir(), "node")
+		key := r.KMS(east).Make(false)
+		r.ciphertexts = append(r.ciphertexts, r.KMS(east).Seal(key, "kept"))
+		r.change(r.File.Nodes(), ".", func(dir string) error { return os.CopyFS(original, os.DirFS(dir)) })
+		must(t, r.Start(t.Context(), east+"/1"))
+		destroyKey(t, r.Cluster, east, key)
+		ofCopy := r.exportRing()
+		for _, store := range []string{"state", "raft"} {
+			r.change(r.File.Nodes(), store, func(dir string) error {
+				must(t, os.RemoveAll(dir))
+				return os.CopyFS(dir, os.DirFS(filepath.Join(original, store)))
+			})
+		}
+		r.change(r.File.Nodes(), "keystore", truncateFile)
+		must(t, second(r.RecoverRegion(t.Context(), east, cluster.RecoverOptions{Keys: []string{ofCopy, own}})))
 	})
 }
 

@@ -66,16 +66,23 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 			readableVoters, voters, r.region.Name, r.region.Name)
 	case wantsSurvivor:
 		if !hasSurvivor {
-			return best, fmt.Errorf("no node of %s can be read, so none can supply the state to recover from",
-				r.region.Name)
+			return best, r.noSurvivorError(ctx)
 		}
 		r.warnOfBackupAhead(ctx, best)
 		return best, nil
 	case hasSurvivor && !r.from.Force: // an empty state or an older backup would discard the survivor's data
-		if r.from.Backup != "" && len(r.from.Until) == 0 && !r.from.Partial {
+		if r.from.Backup != "" && !r.from.Partial {
 			saved, err := r.backup(ctx)
-			if err != nil || r.backupAhead(ctx, saved.backup.File, best) {
+			if err != nil {
 				return saved, err
+			}
+			if len(r.from.Until) == 0 && r.backupAhead(ctx, saved.backup.File, best) {
+				return saved, nil
+			}
+			// A node is nearly always ahead of its backup, because even the use of a key is logged.
+			allDamaged := readableVoters == 0 && !best.intact
+			if allDamaged && backup.HasAllMaterial(ctx, saved.backup.File, best.file) {
+				return saved, nil
 			}
 		}
 		command := []string{"meridian recover-region", r.region.Name, "--accept-data-loss"}
@@ -91,6 +98,15 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 		return r.emptySource()
 	}
 	return r.backup(ctx)
+}
+
+func (r *recoverer) noSurvivorError(ctx context.Context) error {
+	err := fmt.Errorf("no node of %s can be read, so none can supply the state to recover from", r.region.Name)
+	if len(r.from.Keys) > 0 && backup.NewRings(ctx, r.from.Keys).Current(r.snapshot(), r.region.Name) == nil {
+		return fmt.Errorf("%w. No key ring from after the last recovery could be opened with --keyring: "+
+			"first check its path and any passphrase", err)
+	}
+	return err
 }
 
 // backupAhead reports whether the backup in file has more than a surviving node. The catalog does not know a file

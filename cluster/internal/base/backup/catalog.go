@@ -224,6 +224,21 @@ func (c Catalog) CurrentRings(cluster *layout.Cluster, region string) (paths []s
 	return paths
 }
 
+// HasAllMaterial reports whether the backup in file is known to store all the key material of a state snapshot.
+func HasAllMaterial(ctx context.Context, file, snapshot string) bool {
+	saved, savedErr := loadInventory(ctx, file)
+	state, stateErr := loadInventory(ctx, snapshot)
+	if savedErr != nil || stateErr != nil {
+		return false
+	}
+	for id, checksum := range state.checksums {
+		if !saved.holds(id) || saved.checksums[id] != checksum {
+			return false
+		}
+	}
+	return true
+}
+
 // choice is the best backup so far of a search that goes from the newest to the oldest.
 type choice struct {
 	backup *layout.Backup // nil if there is none yet

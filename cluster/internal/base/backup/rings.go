@@ -120,19 +120,24 @@ func (r *Rings) add(region string, s source, err error) {
 	r.byRegion[region] = append(r.byRegion[region], s)
 }
 
-// Current returns a ring that was saved since the Region's last recovery or reset, or nil.
+// Current returns a ring that was saved since the Region's last recovery or reset, or nil. It merges the copies of
+// that ring; see mergeGenerations.
 func (r *Rings) Current(c *layout.Cluster, region string) *keyring.Ring {
 	o := ownerOf(c, succession{}, region)
+	var current []source
 	for _, s := range r.load(region) {
 		if s.cluster == nil || s.ClusterID != c.ID || s.Region != region {
 			continue
 		}
 		saved := ownerOf(s.cluster, succession{}, region).ringVersion()
 		if o.isCurrent(&saved) {
-			return s.ring
+			current = append(current, s)
 		}
 	}
-	return nil
+	if len(current) == 0 {
+		return nil
+	}
+	return mergeGenerations(current)[0].ring
 }
 
 // unopenedFor describes the key rings that may decrypt b, but are locked or not accessible.

@@ -131,9 +131,10 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		return nil, err
 	}
 	rings := ringsByDir(ctx, ringDirs)
+	allRings := NewRings(ctx, ringDirs)
 	var own, inherited, unchecked choice
 	for _, b := range newestFirst {
-		if !own.yieldsTo(ctx, b.File) {
+		if !own.yieldsTo(allRings, b.File) {
 			continue
 		}
 		info, err := inspectCached(ctx, b.File)
@@ -153,7 +154,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		if info.ClusterID == cluster.ID && c.Wrote(region, b.File) {
 			best = &own
 		}
-		if !best.yieldsTo(ctx, b.File) {
+		if !best.yieldsTo(allRings, b.File) {
 			continue
 		}
 		dirs := append([]string{b.Keyring}, ringDirs...) // b.Keyring is the directory that was recorded for b
@@ -164,7 +165,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 			continue
 		}
 		mayHaveRing := rings[b.Keyring] == nil || len(rings[b.Keyring].unopenedFor(info)) > 0
-		if mayHaveRing && unchecked.yieldsTo(ctx, b.File) {
+		if mayHaveRing && unchecked.yieldsTo(allRings, b.File) {
 			unchecked = choice{&b, info}
 		}
 	}
@@ -224,21 +225,6 @@ func (c Catalog) CurrentRings(cluster *layout.Cluster, region string) (paths []s
 	return paths
 }
 
-// HasAllMaterial reports whether the backup in file is known to store all the key material of a state snapshot.
-func HasAllMaterial(ctx context.Context, file, snapshot string) bool {
-	saved, savedErr := loadInventory(ctx, file)
-	state, stateErr := loadInventory(ctx, snapshot)
-	if savedErr != nil || stateErr != nil {
-		return false
-	}
-	for id, checksum := range state.checksums {
-		if !saved.holds(id) || saved.checksums[id] != checksum {
-			return false
-		}
-	}
-	return true
-}
-
 // choice is the best backup so far of a search that goes from the newest to the oldest.
 type choice struct {
 	backup *layout.Backup // nil if there is none yet
@@ -246,11 +232,11 @@ type choice struct {
 }
 
 // yieldsTo reports whether the older backup in file would be a better choice.
-func (c choice) yieldsTo(ctx context.Context, file string) bool {
+func (c choice) yieldsTo(rings *Rings, file string) bool {
 	if c.backup == nil {
 		return true
 	}
-	longer, _ := extends(ctx, file, c.info) // a recovery could not read the file either
+	longer, _ := rings.outranks(file, c.info) // a recovery could not read the file either
 	return longer
 }
 

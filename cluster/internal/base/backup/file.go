@@ -278,7 +278,7 @@ func Select(
 		}
 		return accept(b)
 	}
-	chosen, skipped, err := newestPerRegion(ctx, entries, onlyRegion, check, logf)
+	chosen, skipped, err := newestPerRegion(ctx, entries, onlyRegion, rings, check, logf)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -301,7 +301,7 @@ func Select(
 // The name of a scheduled backup gives its Region (entry.region) and time, so the header is enough for most.
 // For any other file, entry.region is empty, and the time is only that of its last modification.
 func newestPerRegion(
-	ctx context.Context, entries []entry, onlyRegion string, check func(Info) error, logf Logf,
+	ctx context.Context, entries []entry, onlyRegion string, rings *Rings, check func(Info) error, logf Logf,
 ) (chosen []Info, skipped map[string]error, err error) {
 	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) }) // newest first
 	skipped = map[string]error{}
@@ -317,7 +317,7 @@ func newestPerRegion(
 			continue
 		}
 		if hasScheduled[e.region] {
-			longer, err := extends(ctx, e.path, chosen[indexOf(e.region)])
+			longer, err := rings.outranks(e.path, chosen[indexOf(e.region)])
 			if err != nil { // old files may be in cold storage, which must not stop a restore
 				logf("warning: cannot tell whether %s has more than the newer backup: %v", e.path, err)
 			}
@@ -354,7 +354,7 @@ func newestPerRegion(
 			chosen = append(chosen, info)
 			continue
 		}
-		chosen[i], err = better(ctx, chosen[i], info)
+		chosen[i], err = better(rings, chosen[i], info)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -364,11 +364,11 @@ func newestPerRegion(
 
 // better returns the one to restore of two backups of a Region, given in the order of their files' times. Those
 // count last, because copying resets them.
-func better(ctx context.Context, newer, older Info) (Info, error) {
+func better(rings *Rings, newer, older Info) (Info, error) {
 	if older.ClusterID == newer.ClusterID && compareHistories(older, newer) > 0 {
 		return older, nil
 	}
-	longer, err := extends(ctx, older.File, newer)
+	longer, err := rings.outranks(older.File, newer)
 	if longer {
 		return older, nil
 	}

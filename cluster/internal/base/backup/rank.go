@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/meridian-kms/meridian/region/keystore"
 )
@@ -24,6 +25,56 @@ func Extends(ctx context.Context, file, snapshot string) bool {
 	}
 	longer, _ := extends(ctx, file, state)
 	return longer
+}
+
+// HasAllMaterial reports whether the backup in file is known to store all the key material of a state snapshot.
+func HasAllMaterial(ctx context.Context, file, snapshot string) bool {
+	saved, savedErr := loadInventory(ctx, file)
+	state, stateErr := loadInventory(ctx, snapshot)
+	if savedErr != nil || stateErr != nil {
+		return false
+	}
+	for id, checksum := range state.checksums {
+		if !saved.holds(id) || saved.checksums[id] != checksum {
+			return false
+		}
+	}
+	return true
+}
+
+// outranks is like extends, but also consults the saved key rings. With a fixed clock and fixed IDs, a reset can repeat
+// a log, and if two backups have no key material in common, only their key rings show that.
+func (r *Rings) outranks(file string, b Info) (bool, error) {
+	longer, err := extends(r.ctx, file, b)
+	if !longer {
+		return false, err
+	}
+	header, err := readHeader(r.ctx, file)
+	if err != nil {
+		return false, err
+	}
+	return !r.resetSeparates(b, header.Seq), nil
+}
+
+// resetSeparates reports whether a reset is known to lie between b and any backup that has log record seq.
+//
+// Each backup has a key ring that was saved at or after its position, and a reset changes the signing key. So that is
+// the case if the rings that were saved with b share no signing key with those that reach seq.
+func (r *Rings) resetSeparates(b Info, seq uint64) bool {
+	var ofShorter, ofLonger []string // signing keys
+	for _, s := range r.load(b.Region) {
+		if s.Region != b.Region || s.ClusterID != b.ClusterID {
+			continue
+		}
+		signingKey := string(s.ring.Public().Signing)
+		if s.position == b.head() {
+			ofShorter = append(ofShorter, signingKey)
+		} else if s.Seq >= seq {
+			ofLonger = append(ofLonger, signingKey)
+		}
+	}
+	isShared := func(key string) bool { return slices.Contains(ofLonger, key) }
+	return len(ofShorter) > 0 && len(ofLonger) > 0 && !slices.ContainsFunc(ofShorter, isShared)
 }
 
 // extends reports whether the backup in file has the whole log of backup b, and more. A file that is damaged or

@@ -21,8 +21,11 @@ func (c *testCluster) rewind() func() {
 }
 
 // reset starts a new log with a new key ring in the same life, as `meridian reset` does.
-func (c *testCluster) reset() {
-	c.clock = 0
+func (c *testCluster) reset() { c.resetAt(time.Now()) }
+
+// resetAt is like reset, but also sets Region time.
+func (c *testCluster) resetAt(at time.Time) {
+	c.clock = time.Until(at)
 	c.fake.replaceRing(c.t, east)
 	editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Regions[0].SigningKey = c.fake.ring.Public().Signing })
 	c.start(emptyState(c.t, c.fake.clusterID, east), c.fake.ring)
@@ -96,16 +99,39 @@ func TestNewHistoryOutranksAndExpires(t *testing.T) {
 
 // With a fixed clock and fixed IDs, the two histories differ only in their key material.
 func TestResetThatRepeatsLogOutranks(t *testing.T) {
+	for name, recreated := range map[string][]string{"a common key": {"a"}, "no common key": nil} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				c := newCluster(t, "cluster", "a", "b")
+				c.backUp()
+				c.create("c")
+				c.backUp()
+				c.resetAt(start)
+				c.create(recreated...)
+				newest := c.backUp()
+				if got := selectOne(t, c.Manager, c.Schedule.To); got != newest {
+					t.Errorf("selected %s, want %s", got, newest)
+				}
+				wantUsable(t, c.Manager, newest, c.scheduledRingDir())
+			})
+		})
+	}
+}
+
+func TestResetDoesNotPromoteLaggingBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "cluster", "a", "b")
+		c := newCluster(t, "cluster", "a", "b", "c")
 		c.backUp()
 		c.reset()
+		lag := c.rewind()
 		c.create("a")
-		newest := c.backUp()
-		if got := selectOne(t, c.Manager, c.Schedule.To); got != newest {
-			t.Errorf("selected %s, want %s", got, newest)
+		complete := c.backUp()
+		lag()
+		c.backUp()
+		if got := selectOne(t, c.Manager, c.Schedule.To); got != complete {
+			t.Errorf("selected %s, want %s", got, complete)
 		}
-		wantUsable(t, c.Manager, newest, c.scheduledRingDir())
 	})
 }
 

@@ -157,7 +157,7 @@ func knownLife(d layout.Dir, region string) uint64 {
 		return 0
 	}
 	if r, ok := c.Region(region); ok {
-		return r.Life
+		return max(r.Life, 1) // the file omits the first life
 	}
 	return 0
 }

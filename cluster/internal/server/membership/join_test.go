@@ -489,3 +489,23 @@ func TestNodeOfEarlierLifeIsReplaced(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeOfUnknownLifeIsKept(t *testing.T) {
+	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
+		must(t, c.manager().UpdateRegion("us-east-1", func(r *layout.Region) { r.NewLife(0) }))
+		outdated := c.file()
+		dir := c.joinFrom(machineA)
+		id := c.node(2).ID
+		must(t, layout.WriteCluster(c.dir, outdated))
+		must(t, os.Truncate(dir.ClusterFile(), 10))
+		token, end := c.serveJoins(c.handleJoin)
+		defer end()
+		_, name, err := JoinWithRetry(t.Context(), string(dir), token, c.request(machineA), t.Logf)
+		must(t, err)
+		f, err := layout.ReadNode(dir.Node(name))
+		must(t, err)
+		if f.ID != id {
+			t.Error("the machine has given up its node")
+		}
+	})
+}

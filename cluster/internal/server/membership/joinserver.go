@@ -46,7 +46,7 @@ type JoinRequest struct {
 	// Has is the ID of the node whose directory the machine already holds, if any.
 	Has string `json:"has,omitempty"`
 	// ClusterID is the cluster of that node, and Life is its Region's life (recovery epoch) as the machine
-	// knows it. Earlier releases send neither.
+	// knows it, or 0. Earlier releases send neither.
 	ClusterID string `json:"clusterId,omitempty"`
 	Life      uint64 `json:"life,omitempty"`
 	// Network connects to the coordinator host. Nil means TCP.
@@ -67,7 +67,7 @@ func (req *JoinRequest) checkCoordinator(c *layout.Cluster) error {
 		return foreignError{fmt.Errorf("the node belongs to cluster %.40q, but the coordinator runs cluster %q",
 			req.ClusterID, c.ID)}
 	}
-	if r, ok := c.Region(req.Region); ok && r.Life < req.Life {
+	if r, ok := c.Region(req.Region); ok && max(r.Life, 1) < req.Life {
 		return foreignError{fmt.Errorf("the coordinator's data directory predates the last recovery of %s", r.Name)}
 	}
 	return nil

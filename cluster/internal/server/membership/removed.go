@@ -42,7 +42,9 @@ func (m *Manager) checkRemoved(req JoinRequest) error {
 	if req.ClusterID != m.File.ID { // see JoinRequest.checkCoordinator
 		return nil
 	}
-	if r, ok := m.File.Region(req.Region); ok && req.Life < r.Life { // a recovery drops every remote node
+	r, ok := m.File.Region(req.Region)
+	predatesRecovery := ok && req.Life != 0 && req.Life < r.Life
+	if predatesRecovery { // a recovery drops every remote node
 		return nil
 	}
 	removed, err := os.ReadDir(m.removedDir())

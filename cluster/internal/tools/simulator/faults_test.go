@@ -50,6 +50,14 @@ func TestLostRegionReturns(t *testing.T) {
 	}
 }
 
+// Half of the fault passes between the backup and the loss, so that the backup is out of date.
+func TestLossFromBackupTakesItsTime(t *testing.T) {
+	loss := playSchedule(t, 2, 1, "1s lose-region us-east-1 mode backup for 4s").Faults[0]
+	if took := time.Duration(loss.End - loss.Begin); took < loss.Fault.For {
+		t.Errorf("the fault took %v of virtual time, want at least %v", took, loss.Fault.For)
+	}
+}
+
 // TestFencedRegionIsRebuilt leaves a Region without the keys in which it was fenced.
 func TestFencedRegionIsRebuilt(t *testing.T) {
 	playSchedule(t, 2, 1, `

@@ -19,27 +19,41 @@ func (a *analysis) checkDecrypts() {
 		}
 		want := a.plaintextOf(origin)
 		plaintextDiffers := want != "" && r.Answer.Plain != "" && r.Answer.Plain != want // "" is unknown
+		rejection := a.describeRejection(origin, r)
 		switch {
 		case r.ok() && plaintextDiffers && a.mustAccept(origin, r):
 			a.report(decrypts, "a ciphertext decrypted to the wrong plaintext", origin, r)
 		case r.ok(): // passes
-		case !a.mustAccept(origin, r) || mayHaveErasedOnlyCopy(origin, r):
+		case rejection == "" || !a.mustAccept(origin, r):
 			continue
-		case r.Code == kmsapi.InvalidCiphertextException:
-			a.report(decrypts, "a ciphertext must decrypt wherever its key is usable, but "+
-				r.Operation+" rejected a valid ciphertext as invalid", origin, r)
-		case r.Code == kmsapi.IncorrectKeyException && a.namesKeyOf(origin, r):
-			a.report(decrypts, "a ciphertext must decrypt wherever its key is usable, but "+
-				"Decrypt rejected one of the key that it named as that of another key", origin, r)
-		case r.Code == kmsapi.KMSInvalidSignatureException || r.Code == kmsapi.KMSInvalidMacException:
-			a.report(decrypts, "a signature or MAC must be valid wherever its key is usable, but "+
-				r.Operation+" rejected one that the key had produced", origin, r)
+		case mayHaveErasedOnlyCopy(origin, r):
+			r.excuse("a takeover may have erased the only copy of the key material")
+			continue
+		case mayHaveDeletedPending(origin, r):
+			r.excuse("a client may have deleted the imported material before the Region learned of its rotation")
+			continue
 		default:
-			continue
+			a.report(decrypts, rejection, origin, r)
 		}
 		r.judged = true
 		a.counts[decrypts]++
 	}
+}
+
+// describeRejection returns the violation to report if r rejected the output of origin as invalid, and otherwise "".
+func (a *analysis) describeRejection(origin, r *request) string {
+	switch {
+	case r.Code == kmsapi.InvalidCiphertextException:
+		return "a ciphertext must decrypt wherever its key is usable, but " +
+			r.Operation + " rejected a valid ciphertext as invalid"
+	case r.Code == kmsapi.IncorrectKeyException && origin.key != nil && a.namesKeyOf(origin, r):
+		return "a ciphertext must decrypt wherever its key is usable, but " +
+			"Decrypt rejected one of the key that it named as that of another key"
+	case r.Code == kmsapi.KMSInvalidSignatureException || r.Code == kmsapi.KMSInvalidMacException:
+		return "a signature or MAC must be valid wherever its key is usable, but " +
+			r.Operation + " rejected one that the key had produced"
+	}
+	return ""
 }
 
 // mayHaveErasedOnlyCopy reports whether the Region that served origin may have erased the material before r. After a
@@ -50,7 +64,7 @@ func mayHaveErasedOnlyCopy(origin, r *request) bool {
 	switch {
 	case r.End < m.family.guaranteedUntil:
 		return false
-	case m.family.mayImport:
+	case m.family.mayImport && !m.family.sharedOnlyImport(origin.End):
 		return true
 	case r.End < m.deletionDue:
 		return false
@@ -58,6 +72,45 @@ func mayHaveErasedOnlyCopy(origin, r *request) bool {
 	// In a split brain, the other primary can replicate the key even before it is deleted here.
 	recreates := func(w *request) bool { return w.Start <= r.End && w.lastEffect() >= m.family.guaranteedUntil }
 	return r.End >= m.family.knownUntil || slices.ContainsFunc(m.replications(), recreates)
+}
+
+// sharedOnlyImport reports whether the key had only one imported material until time t, and every Region had it before
+// the first takeover. Every key record then lists that material.
+func (f *family) sharedOnlyImport(t int64) bool {
+	addsMaterial := func(w *request) bool { return w.Ask.NewMaterial && w.Start <= t }
+	if len(f.imports) == 0 || t >= f.knownUntil || slices.ContainsFunc(f.writes["ImportKeyMaterial"], addsMaterial) {
+		return false
+	}
+	precedesTakeover := func(w *request) bool { return w.ok() && w.End < f.guaranteedUntil }
+	for _, m := range f.members {
+		if !slices.ContainsFunc(m.writesIn("ImportKeyMaterial"), precedesTakeover) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayHaveDeletedPending reports whether a client may have deleted the imported material of origin in the Region of r,
+// and not imported it again. Until that Region learns of the rotation, the material is only pending there, so the key
+// stays usable without it.
+func mayHaveDeletedPending(origin, r *request) bool {
+	f := origin.key.family
+	if r.Region == origin.Region || !f.mayNeedSeveral(origin.End) {
+		return false
+	}
+	for _, deletion := range f.writes["DeleteImportedKeyMaterial"] {
+		if deletion.Region != r.Region || deletion.Start > r.End {
+			continue
+		}
+		undoes := func(w *request) bool {
+			sameCopy := w.Region == r.Region && w.Answer.Material == deletion.Answer.Material
+			return w.ok() && sameCopy && deletion.End < w.Start && w.End < r.Start
+		}
+		if !deletion.ok() || !slices.ContainsFunc(f.writes["ImportKeyMaterial"], undoes) {
+			return true
+		}
+	}
+	return false
 }
 
 // namesKeyOf reports whether r is a Decrypt that names, by ID or ARN, the key that served origin.

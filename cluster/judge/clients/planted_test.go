@@ -310,6 +310,67 @@ func TestResponsesFitTheirRequests(t *testing.T) {
 	})
 }
 
+func TestRejectedCiphertextOfImportedKey(t *testing.T) {
+	create := func(s server) (key string) {
+		key, _ = s.create(input{"Origin": "EXTERNAL", "MultiRegion": true})
+		s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
+		s.replicate(key)
+		s.ok(west, "ImportKeyMaterial", s.importInput(west, key))
+		return key
+	}
+	encrypt := func(s server, key string) (decrypt input) {
+		blob := s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
+		return input{"CiphertextBlob": blob}
+	}
+	// afterRotation rotates to a second material during a partition, so that it stays pending in west.
+	afterRotation := func(use func(s server, key string, material, decrypt input)) func(server) {
+		return func(s server) {
+			key := create(s)
+			in := s.materialInput(east, key, 1)
+			in["ImportType"] = "NEW_KEY_MATERIAL"
+			id := s.ok(east, "ImportKeyMaterial", in)("KeyMaterialId")
+			s.converge()
+			s.ok(west, "ImportKeyMaterial", s.materialInput(west, key, 1))
+			s.converge()
+			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+			s.ok(east, "RotateKeyOnDemand", input{"KeyId": key})
+			use(s, key, input{"KeyId": key, "KeyMaterialId": id}, encrypt(s, key))
+		}
+	}
+	reject := failLast(kmsapi.InvalidCiphertextException)
+	runPlanted(t, setup{}, map[string]plantedCase{
+		"a takeover after every Region had the only material": {func(s server) {
+			key := create(s)
+			time.Sleep(time.Second)
+			s.splitBrain(key)
+			s.ok(east, "Decrypt", encrypt(s, key))
+		}, reject, "rejected a valid ciphertext"},
+		"a takeover and a rotation": {afterRotation(func(s server, key string, _, decrypt input) {
+			time.Sleep(time.Second)
+			s.splitBrain(key)
+			s.ok(east, "Decrypt", decrypt)
+		}), reject, "1 unjudged: a takeover may have erased"},
+		"pending material that is deleted": {afterRotation(func(s server, _ string, material, decrypt input) {
+			s.ok(west, "DeleteImportedKeyMaterial", material)
+			s.want(kmsapi.InvalidCiphertextException, west, "Decrypt", decrypt)
+		}), nil, "1 unjudged: a client may have deleted"},
+		"pending material that is deleted elsewhere": {afterRotation(func(s server, _ string, material, decrypt input) {
+			s.ok(east, "DeleteImportedKeyMaterial", material)
+			s.ok(west, "Decrypt", decrypt)
+		}), reject, "rejected a valid ciphertext"},
+		"pending material that is imported again": {afterRotation(func(s server, key string, material, decrypt input) {
+			s.ok(west, "DeleteImportedKeyMaterial", material)
+			s.ok(west, "ImportKeyMaterial", s.materialInput(west, key, 1))
+			s.ok(west, "Decrypt", decrypt)
+		}), reject, "rejected a valid ciphertext"},
+		"the only material that is deleted": {func(s server) {
+			key := create(s)
+			s.ok(west, "DeleteImportedKeyMaterial", input{"KeyId": key})
+			s.want(kmsapi.KMSInvalidStateException, west, "Decrypt", encrypt(s, key))
+		}, reject, "rejected a valid ciphertext"},
+	})
+}
+
 func TestIsolation(t *testing.T) {
 	leak := func(use func(s server, in input)) func(server) {
 		return func(s server) {

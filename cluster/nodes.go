@@ -92,7 +92,7 @@ func (c *Cluster) isRemote(name string) bool {
 }
 
 // isDialError reports whether err is a failure to connect, meaning that the node or its machine is
-// down.
+// down or unreachable.
 func isDialError(err error) bool {
 	var failed *net.OpError
 	return errors.As(err, &failed) && failed.Op == "dial"
@@ -111,8 +111,13 @@ func (c *Cluster) paused(ctx context.Context, name string) bool {
 // counts as an exit, because the machine may restart the node immediately.
 func (c *Cluster) stopRemote(ctx context.Context, name string, end func(*control.Client, context.Context) error) error {
 	before, err := c.remoteStatus(ctx, name)
-	if isDialError(err) {
-		c.Note("remote node %s does not respond", name)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		c.Note("remote node %s is not running", name)
+		return nil
+	}
+	if isDialError(err) { // not an error, because scripts stop the nodes of machines that are off
+		c.Note("warning: remote node %s does not respond. Unless its machine is off, it may still be running: %v",
+			name, err)
 		return nil
 	}
 	if err != nil {

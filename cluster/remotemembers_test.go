@@ -3,14 +3,18 @@ package cluster_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
@@ -63,4 +67,33 @@ func TestAddUnderRemoteLeader(t *testing.T) {
 		}
 		must(t, second(c.Add(t.Context(), east, false)))
 	})
+}
+
+// failingNetwork fails every dial with err.
+type failingNetwork struct {
+	network.Network
+	err error
+}
+
+func (n failingNetwork) DialContext(context.Context, string, string) (net.Conn, error) {
+	return nil, &net.OpError{Op: "dial", Err: n.err}
+}
+
+func TestStopWarnsOfUnreachableNode(t *testing.T) {
+	const name = east + "/3"
+	var note string
+	logf := func(format string, args ...any) { note = fmt.Sprintf(format, args...) }
+	o := cluster.Options{Regions: []string{east}, Hosts: map[string]string{name: "c.example.com"}, AnyPort: true}
+	c, err := cluster.Prepare(t.TempDir(), o, process.Program{}, logf)
+	must(t, err)
+	for cause, want := range map[error]string{
+		syscall.EHOSTUNREACH: "may still be running",
+		syscall.ECONNREFUSED: "is not running",
+	} {
+		c.Program.Network = failingNetwork{err: cause}
+		must(t, c.Stop(t.Context(), name))
+		if !strings.Contains(note, want) {
+			t.Errorf("%v: got %q, want %q", cause, note, want)
+		}
+	}
 }

@@ -33,7 +33,7 @@ type Clock struct {
 	sampled time.Time // local time of the last sample, with its monotonic reading
 
 	checked    atomic.Pointer[time.Time] // local time at which the last finished call of correct began
-	suspect    atomic.Bool               // the wall clock has jumped, and no quorum has responded since
+	suspect    atomic.Bool               // no quorum has responded since startup, or since the wall clock jumped
 	correcting singleflight.Group
 }
 

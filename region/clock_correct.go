@@ -15,6 +15,18 @@ const (
 	jumpPollInterval = time.Second
 )
 
+// initClock sets Region time before a follower serves its first request. Until then, the node has only its own wall
+// clock, and one that is ahead would expire imported key material early. Without a quorum, watchClock tries again.
+func (r *Region) initClock(ctx context.Context) {
+	if r.proposer.Load() != nil { // a leader has just sampled the clocks
+		return
+	}
+	sampled := r.sampleClock(ctx)
+	if !sampled {
+		r.clock.suspect.Store(true)
+	}
+}
+
 // watchClock corrects Region time after each jump of the wall clock, until ctx is done. A follower also corrects
 // it periodically, because it does not notice when the other nodes' clocks are set.
 func (r *Region) watchClock(ctx context.Context) {

@@ -104,3 +104,16 @@ func TestFollowerFollowsOtherClocks(t *testing.T) {
 		fx.wantAhead(time.Minute, weekend)
 	})
 }
+
+func TestFollowerStartsWithWrongClock(t *testing.T) {
+	for _, off := range []time.Duration{weekend, -weekend} {
+		synctest.Test(t, func(t *testing.T) {
+			fx := newFixture(t, 0, off)
+			fx.lead(0)
+			for !fx.nodes[1].Ready() {
+				time.Sleep(time.Millisecond)
+			}
+			fx.wantAhead(0, 0)
+		})
+	}
+}

@@ -41,7 +41,7 @@ type Recovery struct {
 // RecoverOptions selects the state from which RecoverRegion rebuilds a Region. The zero value
 // selects the surviving node with the most recent log.
 type RecoverOptions struct {
-	Force  bool     // proceed even if a majority or a better source survives
+	Force  bool     // proceed even if a majority or a better source survives, or the backup has diverged
 	Empty  bool     // start without any keys
 	Backup string   // backup file, or a directory for its newest usable backup
 	Keys   []string // key ring locations, as in RestoreOptions
@@ -150,7 +150,7 @@ func (r *recoverer) run(ctx context.Context) error {
 			}
 		}
 	}
-	if err := r.rebuild(source, until); err != nil {
+	if err := r.rebuild(ctx, source, until); err != nil {
 		return err
 	}
 	return r.resume(ctx)
@@ -211,11 +211,16 @@ func (c *Cluster) crashPoint(name string) error {
 // rebuild replays the source's log up to the recovery point until, creates new directories for all local
 // nodes from the resulting snapshot, and swaps them in. It then updates the Region in cluster.json. The
 // outcome goes into r.result.
-func (r *recoverer) rebuild(source candidate, until keystore.RewriteOptions) error {
+func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystore.RewriteOptions) error {
 	snapshotFile := filepath.Join(r.temp, "reborn")
 	restored, err := r.replay(source, snapshotFile, until)
 	if err != nil {
 		return err
+	}
+	if source.rings != nil && !r.isOwn(source.backup) {
+		if err := r.checkNotDiverged(ctx, source.backup.File, snapshotFile); err != nil {
+			return err
+		}
 	}
 	// Warn of lost key material, and of deletions that are due as soon as the Region starts.
 	restored.Survey.Report(time.Duration(r.snapshot().ClockOffsetSeconds)*time.Second, r.Note)

@@ -169,25 +169,26 @@ func (r *recoverer) backup(ctx context.Context) (s candidate, err error) {
 	if err != nil {
 		return s, err
 	}
-	isOwn := func(b backup.Info) bool {
-		return b.ClusterID == r.snapshot().ID && backup.Catalog{Dir: r.Dir}.Wrote(b.Region, b.File)
-	}
 	s.backup = chosen[0] // Select returns one backup per Region, and was asked for one Region
-	if !isOwn(s.backup) {
+	if !r.isOwn(s.backup) {
 		// Another cluster or a copy that shares the directory can have newer backups than this one.
-		s.backup = r.newestOwn(ctx, s.rings, s.backup, accept, isOwn)
+		s.backup = r.newestOwn(ctx, s.rings, s.backup, accept)
 	}
 	return s, accept(s.backup) // Select does not call accept for a single file
+}
+
+// isOwn reports whether this data directory is known to have written b.
+func (r *recoverer) isOwn(b backup.Info) bool {
+	return b.ClusterID == r.snapshot().ID && backup.Catalog{Dir: r.Dir}.Wrote(b.Region, b.File)
 }
 
 // newestOwn returns the newest usable backup that this data directory wrote, or else that has its cluster
 // ID, or else the given one.
 func (r *recoverer) newestOwn(
 	ctx context.Context, rings *backup.Rings, newest backup.Info, accept func(backup.Info) error,
-	isOwn func(backup.Info) bool,
 ) backup.Info {
 	sameID := func(b backup.Info) bool { return b.ClusterID == r.snapshot().ID }
-	for _, wanted := range []func(backup.Info) bool{isOwn, sameID} {
+	for _, wanted := range []func(backup.Info) bool{r.isOwn, sameID} {
 		acceptWanted := func(b backup.Info) error {
 			if !wanted(b) {
 				return errors.New("another cluster wrote it")

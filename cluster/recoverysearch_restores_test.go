@@ -221,7 +221,7 @@ func (s *backupSearch) anyBackup(match func(*knownBackup) bool) *knownBackup {
 }
 
 // recoverFromAnyBackup loses a Region and recovers it from any backup with its cluster ID, even a twin's.
-// The exception is a backup with a key record that only the twin's primary wrote, which raises an alarm (rule R14).
+// The exception is a backup with a key record that only the twin's primary wrote, which the recovery rejects.
 func (s *backupSearch) recoverFromAnyBackup() {
 	replica := regionKey{west, s.shared}
 	b := s.anyBackup(func(b *knownBackup) bool {

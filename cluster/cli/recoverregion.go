@@ -58,7 +58,7 @@ repair a Region needs. If the command is interrupted, run it again.`,
 	f := cmd.Flags()
 	f.BoolVar(&accept, "accept-data-loss", false, "confirm that writes stored only on the lost nodes may be lost")
 	f.BoolVar(&from.Force, "force", false,
-		"recover even if a majority of nodes is running or readable, or a node has newer data than the backup")
+		"recover even if a majority is running or readable, or the backup is older than a node or has diverged")
 	f.StringVar(&from.Backup, "backup", "",
 		"recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
 	f.StringSliceVar(&from.Keys, "keyring", nil, "the Region's key ring, for --backup or a damaged node (see restore)")

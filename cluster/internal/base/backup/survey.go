@@ -84,6 +84,9 @@ func keyARNs(region string, refs []keyengine.Ref) []string {
 	return slices.Compact(arns)
 }
 
+// ListKeys formats the ARNs of a Region's keys as indented lines, for the end of a message.
+func ListKeys(region string, refs []keyengine.Ref) string { return listKeys(keyARNs(region, refs)) }
+
 // listKeys formats the first maxListed ARNs as indented lines.
 func listKeys(arns []string) string {
 	text := "\n  " + strings.Join(arns[:min(len(arns), maxListed)], "\n  ")

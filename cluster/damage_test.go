@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
@@ -364,6 +366,20 @@ func TestCompleteBackupReplacesDamagedNode(t *testing.T) {
 			must(t, second(r.RecoverRegion(t.Context(), east, from)))
 		})
 	}
+}
+
+func TestBackupDoesNotUndoCancelledDeletion(t *testing.T) {
+	withAgedRegion(t, "only node", 1, func(t *testing.T, r *agedRegion) {
+		us, saved := r.KMS(east), filepath.Join(t.TempDir(), "backup")
+		key := us.Make(false)
+		must(t, second(us.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key})))
+		must(t, second(r.Backup(t.Context(), east, saved)))
+		must(t, second(us.CancelKeyDeletion(t.Context(), &kms.CancelKeyDeletionInput{KeyId: &key})))
+		command := "recover-region " + east + " --accept-data-loss --keyring " + r.exportRing()
+		r.change(r.File.Nodes(), "keystore", truncateFile)
+		wantError(t, r.run(command+" --backup "+saved), nil, "recovers from that node")
+		must(t, r.run(command))
+	})
 }
 
 // A copy of the data directory shreds keys that the original still has.

@@ -27,7 +27,8 @@ func Extends(ctx context.Context, file, snapshot string) bool {
 	return longer
 }
 
-// HasAllMaterial reports whether the backup in file is known to store all the key material of a state snapshot.
+// HasAllMaterial reports whether the backup in file is known to store all the key material of a state snapshot,
+// and to bring back no deletion or expiry that the state has cancelled.
 func HasAllMaterial(ctx context.Context, file, snapshot string) bool {
 	saved, savedErr := loadInventory(ctx, file)
 	state, stateErr := loadInventory(ctx, snapshot)
@@ -35,7 +36,8 @@ func HasAllMaterial(ctx context.Context, file, snapshot string) bool {
 		return false
 	}
 	for id, checksum := range state.checksums {
-		if !saved.holds(id) || saved.checksums[id] != checksum {
+		cancelled := saved.doomed[id] && !state.doomed[id]
+		if !saved.holds(id) || saved.checksums[id] != checksum || cancelled {
 			return false
 		}
 	}
@@ -67,7 +69,8 @@ func (r *Rings) resetSeparates(b Info, seq uint64) bool {
 			continue
 		}
 		signingKey := string(s.ring.Public().Signing)
-		if s.position == b.head() {
+		fixedClock := s.cluster != nil && s.cluster.Fixed.Clock != nil // otherwise no log repeats
+		if fixedClock && s.position == b.head() {
 			ofShorter = append(ofShorter, signingKey)
 		} else if s.Seq >= seq {
 			ofLonger = append(ofLonger, signingKey)

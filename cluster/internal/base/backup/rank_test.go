@@ -31,6 +31,10 @@ func (c *testCluster) resetAt(at time.Time) {
 	c.start(emptyState(c.t, c.fake.clusterID, east), c.fake.ring)
 }
 
+func (c *testCluster) fixClock(at time.Time) {
+	editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Fixed.Clock = &at })
+}
+
 func TestShorterLogNeitherOutranksNorExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "cluster", "early")
@@ -107,6 +111,7 @@ func TestResetThatRepeatsLogOutranks(t *testing.T) {
 				c.backUp()
 				c.create("c")
 				c.backUp()
+				c.fixClock(start)
 				c.resetAt(start)
 				c.create(recreated...)
 				newest := c.backUp()
@@ -123,6 +128,7 @@ func TestResetDoesNotPromoteLaggingBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "cluster", "a", "b", "c")
 		c.backUp()
+		c.fixClock(time.Now())
 		c.reset()
 		lag := c.rewind()
 		c.create("a")
@@ -131,6 +137,24 @@ func TestResetDoesNotPromoteLaggingBackup(t *testing.T) {
 		c.backUp()
 		if got := selectOne(t, c.Manager, c.Schedule.To); got != complete {
 			t.Errorf("selected %s, want %s", got, complete)
+		}
+	})
+}
+
+// The only key ring that reaches the complete backup's position is from before the reset.
+func TestBackupWithoutOwnRingOutranks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "a", "b", "c")
+		c.backUp()
+		c.reset()
+		lag := c.rewind()
+		c.create("a")
+		complete := c.dump()
+		lag()
+		stale := runScheduled(t, c.Manager)
+		longer, err := NewRings(t.Context(), []string{c.Schedule.Keyring}).outranks(complete, stale)
+		if !longer {
+			t.Errorf("the complete backup does not outrank the stale one: %v", err)
 		}
 	})
 }

@@ -217,7 +217,7 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 	if err != nil {
 		return err
 	}
-	if source.rings != nil && !r.isOwn(source.backup) {
+	if source.rings != nil {
 		if err := r.checkNotDiverged(ctx, source.backup.File, snapshotFile); err != nil {
 			return err
 		}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // This file keeps a recovery from damaging keys in the Regions that survived.
@@ -21,22 +23,21 @@ import (
 // named as its writer never wrote. With Force, it only warns.
 func (r *recoverer) checkNotDiverged(ctx context.Context, file, snapshot string) error {
 	records, err := backup.KeyRecords(snapshot)
-	if err != nil || len(records) == 0 {
+	if err != nil {
 		return err
 	}
-	lives := r.livesOfReadyPeers(ctx)
-	held, _ := r.Client().Holdings(ctx) // a Region that does not respond gives no evidence
-	if ctx.Err() != nil {
-		return ctx.Err()
+	writers := map[string]bool{}
+	for _, saved := range records {
+		writers[saved.Writer] = true
 	}
 	var diverged []keyengine.Ref
-	for _, current := range held.States {
-		ref := keyengine.Ref{Account: current.Shared.Account, KeyID: current.KeyID}
-		saved := records[ref]
-		life, ready := lives[current.Region]
-		if ready && saved != nil && saved.Writer == current.Region && neverWrote(current.Shared, life, saved) {
-			diverged = append(diverged, ref)
+	for _, peer := range r.snapshot().Regions {
+		if writers[peer.Name] && peer.Name != r.region.Name {
+			diverged = append(diverged, r.divergedFrom(ctx, &peer, records)...)
 		}
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
 	}
 	if len(diverged) == 0 {
 		return nil
@@ -47,25 +48,40 @@ func (r *recoverer) checkNotDiverged(ctx context.Context, file, snapshot string)
 		r.Note("warning: %s", problem)
 		return nil
 	}
-	return fmt.Errorf("%s\nuse a backup from before the copy or one that this cluster made, "+
+	return fmt.Errorf("%s\nUse a backup from before the copy or one that this cluster made, "+
 		"or add --force to recover anyway", problem)
 }
 
-// livesOfReadyPeers returns the life (recovery epoch) of each other Region whose leader is ready. Any other node may
-// not have applied all the key records that its Region wrote.
-func (r *recoverer) livesOfReadyPeers(ctx context.Context) map[string]uint64 {
-	lives := map[string]uint64{}
-	for _, peer := range r.snapshot().Regions {
-		if peer.Name == r.region.Name {
-			continue
+// peerQueryTimeout keeps an unresponsive peer from blocking a recovery.
+const peerQueryTimeout = 5 * time.Second
+
+// divergedFrom returns the keys whose record names peer as its writer, although peer never wrote it. Only a leader
+// that is ready gives evidence of that, because any other node may be behind.
+func (r *recoverer) divergedFrom(
+	ctx context.Context, peer *layout.Region, records map[keyengine.Ref]*control.SharedState,
+) (diverged []keyengine.Ref) {
+	statuses := r.Client().Statuses(ctx, peer)
+	name, _ := client.LeaderOf(statuses)
+	if !statuses[name].Ready {
+		return nil
+	}
+	leader, err := control.Connect(r.Program.Network, r.Dir, name)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := leader.WhileReady(ctx, peerQueryTimeout)
+	defer cancel()
+	for line, err := range leader.Holdings(ctx) {
+		if err != nil || line.Key == nil { // the last line is a summary
+			break
 		}
-		statuses := r.Client().Statuses(ctx, &peer)
-		leader, _ := client.LeaderOf(statuses)
-		if statuses[leader].Ready {
-			lives[peer.Name] = peer.Life
+		ref := keyengine.Ref{Account: line.Key.Shared.Account, KeyID: line.Key.KeyID}
+		saved := records[ref]
+		if saved != nil && saved.Writer == peer.Name && neverWrote(line.Key.Shared, peer.Life, saved) {
+			diverged = append(diverged, ref)
 		}
 	}
-	return lives
+	return diverged
 }
 
 // neverWrote reports whether a Region in the given life, whose key record is current, cannot have written saved.

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -39,12 +40,15 @@ func TestRecoverFromBackupOfClone(t *testing.T) {
 				t := f.t
 				f.user(east).Replicate(f.key, f.user(west))
 				f.converge()
+				file := f.backup(west) // the clone reuses the name
+				must(t, os.Remove(file))
 				must(t, f.c.Stop(t.Context(), f.c.File.LocalNodes()...))
 				original := nodetest.TempDir(t)
 				copyTree(t, string(f.c.Dir), original)
 				must(t, f.c.Start(t.Context(), f.c.File.LocalNodes()...))
 				tc.inClone(f)
-				from := cluster.RecoverOptions{Backup: f.backup(west), Keys: []string{f.rings}}
+				must(t, second(f.c.Backup(t.Context(), west, file)))
+				from := cluster.RecoverOptions{Backup: file, Keys: []string{f.rings}}
 				must(t, f.c.BackupRing(west, filepath.Join(f.rings, west)))
 				must(t, f.c.Close())
 

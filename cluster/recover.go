@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -82,6 +83,9 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 	end := c.faultHistory().During(faultlog.Action(faultlog.Recover, name, name+" is recovered"))
 	err = r.run(ctx)
 	end(err)
+	if errors.Is(err, errDiverged) { // the general advice may name the same backup
+		return r.result, err
+	}
 	return r.result, c.withAdvice(ctx, asUsage(err), name)
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"time"
@@ -18,6 +19,8 @@ import (
 //
 // The replication protocol assumes that a Region has seen every key record that was written in its name. A clone of
 // the data directory writes records under the same names, and its backups contain them.
+
+var errDiverged = errors.New("the backup is from a copy of this cluster that has diverged")
 
 // checkNotDiverged fails if the state in snapshot, which is from the backup in file, has a key record that the Region
 // named as its writer never wrote. With Force, it only warns.
@@ -42,13 +45,13 @@ func (r *recoverer) checkNotDiverged(ctx context.Context, file, snapshot string)
 	if len(diverged) == 0 {
 		return nil
 	}
-	problem := fmt.Sprintf("%s is from a copy of this cluster that has diverged. These keys would permanently "+
-		"reject changes, or differ between Regions:%s", file, backup.ListKeys(r.region.Name, diverged))
+	problem := fmt.Errorf("%s: %w. These keys would permanently reject changes, or differ between Regions:%s",
+		file, errDiverged, backup.ListKeys(r.region.Name, diverged))
 	if r.from.Force {
-		r.Note("warning: %s", problem)
+		r.Note("warning: %v", problem)
 		return nil
 	}
-	return fmt.Errorf("%s\nUse a backup from before the copy or one that this cluster made, "+
+	return fmt.Errorf("%w\nUse a backup from before the copy or one that this cluster made, "+
 		"or add --force to recover anyway", problem)
 }
 

@@ -1,8 +1,10 @@
 package cluster_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -56,7 +58,11 @@ func TestRecoverFromBackupOfClone(t *testing.T) {
 				tc.inOriginal(f)
 				loseDisk(t, f.c, west+"/1")
 				if tc.wantRejected {
-					wantError(t, second(f.c.RecoverRegion(t.Context(), west, from)), nil, f.key, "--force")
+					_, err := f.c.RecoverRegion(t.Context(), west, from)
+					wantError(t, err, nil, f.key)
+					if !strings.HasSuffix(fmt.Sprint(err), "--force to recover anyway") {
+						t.Errorf("the error does not end with its own advice: %v", err)
+					}
 					from.Force = true
 				}
 				must(t, second(f.c.RecoverRegion(t.Context(), west, from)))

@@ -16,7 +16,7 @@ type Limits struct {
 	QueuedCommands int `json:"queuedCommands,omitempty"` // commands in the leader's queue
 	RoundKeys      int `json:"roundKeys,omitempty"`      // keys per round of scheduled work or of shredding
 	CachedKeys     int `json:"cachedKeys,omitempty"`     // key materials, and about as many keys, in a node's caches
-	QueuedKeys     int `json:"queuedKeys,omitempty"`     // keys in each queue of replication
+	QueuedKeys     int `json:"queuedKeys,omitempty"`     // changed keys that anti-entropy remembers
 	PendingWrites  int `json:"pendingWrites,omitempty"`  // log writes that replication has in flight
 	DigestEntries  int `json:"digestEntries,omitempty"`  // keys per page of anti-entropy
 

@@ -2,11 +2,10 @@ package relay
 
 import (
 	"maps"
-	"slices"
+	"strconv"
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
@@ -205,52 +204,49 @@ func TestFencedRegionLosesItsKeys(t *testing.T) {
 	}
 }
 
-// TestFullQueuesDoNotDeadlock fills both queues of a link with keys that wait for the other Region's reports.
-func TestFullQueuesDoNotDeadlock(t *testing.T) {
-	tuning.Lowered.QueuedKeys = 2
-	defer func() { tuning.Lowered.QueuedKeys = 0 }()
-	c := newTestCluster(t, 1)
-	for i := range 4 {
-		c.create("east", i)
-		c.create("west", i)
-	}
-	c.run(10 * time.Minute)
-	if text := c.divergence(); text != "" {
-		t.Error(text)
-	}
-}
-
-// TestFullQueueHidesNoWork checks what a wait for convergence relies on.
-func TestFullQueueHidesNoWork(t *testing.T) {
-	const keys = 5
-	c := newTestCluster(t, 1)
-	var refs Changed
-	for i := range keys {
-		refs = append(refs, c.create("east", i))
-	}
-	c.run(time.Minute)
-	tuning.Lowered.QueuedKeys = 2
-	defer func() { tuning.Lowered.QueuedKeys = 0 }()
-	for _, tc := range []struct {
+// TestLargeBacklogIsSentOnce lets a peer acknowledge every message, but send no update of its own, as when it is
+// recovering. Keys that wait for the peer must not hold up the others, and no acknowledgment may be forgotten too soon.
+func TestLargeBacklogIsSentOnce(t *testing.T) {
+	const keys = maxAcks + 1000
+	for name, tc := range map[string]struct {
 		from, to string
 		command  family.Command
 	}{
-		{"west", "east", family.Disable{}},
-		{"east", "west", family.Rotate{Material: c.material()}},
+		"status reports": {"west", "east", family.Disable{}},
+		"key records":    {"east", "west", family.Rotate{Material: family.MaterialID{9}}},
 	} {
-		g := c.regions[tc.from]
-		for _, ref := range refs {
-			c.decide(g, ref, tc.command)
-		}
-		g.relay.Step(c.now, refs)
-		var b Backlog
-		g.relay.FinishBacklog(&b)
-		pending := slices.DeleteFunc(b.Pending, func(key PendingKey) bool { return key.To != tc.to })
-		if len(pending) != keys {
-			t.Errorf("%s lists %d of %d changed keys as pending", tc.from, len(pending), keys)
-		}
-	}
-	if queued := len(c.regions["east"].relay.linkTo("west").queue.items); queued != 2 {
-		t.Errorf("the primary has queued %d keys, want the limit of 2", queued)
+		t.Run(name, func(t *testing.T) {
+			c := newTestCluster(t, 1)
+			model := c.create("east", 0)
+			c.run(time.Minute)
+			g := c.regions[tc.from]
+			c.decide(g, model, tc.command)
+			state := g.families[model]
+			var changed Changed
+			for i := range keys {
+				ref := keyengine.Ref{KeyID: strconv.Itoa(i)}
+				g.families[ref] = state
+				changed = append(changed, ref)
+			}
+			sent := map[keyengine.Ref]bool{}
+			for events := []Event{changed}; len(events) > 0; {
+				work := g.relay.Step(c.now, events...)
+				events = nil
+				for _, m := range work.Messages {
+					if m.To != tc.to || m.Ref.KeyID == "" {
+						continue
+					}
+					if sent[m.Ref] {
+						t.Fatalf("key %s was sent again", m.Ref.KeyID)
+					}
+					sent[m.Ref] = true
+					ack := &Answer{From: m.To, To: m.From, Life: 1, ID: m.ID, Version: state.Shared.Version}
+					events = append(events, ack)
+				}
+			}
+			if len(sent) != keys {
+				t.Errorf("%d of %d keys were sent", len(sent), keys)
+			}
+		})
 	}
 }

@@ -211,7 +211,7 @@ func randomLimits(r *rand.Rand) tuning.Limits {
 	}
 	count := func(low, high int) int { return pick(r, 0, 0, 0, low, high) }
 	millis := func(low, high int) time.Duration { return time.Duration(count(low, high)) * time.Millisecond }
-	limits := tuning.Limits{
+	return tuning.Limits{
 		RecordCommands:  count(1, 3),
 		QueuedCommands:  count(4, 16),
 		RoundKeys:       count(1, 2),
@@ -226,10 +226,6 @@ func randomLimits(r *rand.Rand) tuning.Limits {
 		CompareInterval: millis(2000, 10_000),
 		ClockInterval:   millis(300, 1500),
 	}
-	if limits.QueuedKeys > 0 { // only anti-entropy unblocks two full queues, and the Regions must converge in time
-		limits.CompareInterval = 2 * time.Second
-	}
-	return limits
 }
 
 func milliseconds(n int) Duration { return Duration(time.Duration(n) * time.Millisecond) }

@@ -117,3 +117,18 @@ func TestFollowerStartsWithWrongClock(t *testing.T) {
 		})
 	}
 }
+
+func TestFollowerStartsWithoutClockQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newFixture(t, 0, weekend)
+		follower := fx.nodes[1]
+		others := follower.OtherNodes
+		follower.SetNeighbours(region.Neighbours{Voters: 3, Others: others})
+		fx.lead(0)
+		for !follower.Ready() {
+			time.Sleep(time.Millisecond)
+		}
+		follower.SetNeighbours(region.Neighbours{Voters: 3, Others: others, OtherVoters: others})
+		fx.wantAhead(2*time.Second, 0)
+	})
+}

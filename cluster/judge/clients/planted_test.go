@@ -345,6 +345,23 @@ func TestRejectedCiphertextOfImportedKey(t *testing.T) {
 			s.splitBrain(key)
 			s.ok(east, "Decrypt", encrypt(s, key))
 		}, reject, "rejected a valid ciphertext"},
+		"a takeover before every Region had the only material": {func(s server) {
+			key, _ := s.create(input{"Origin": "EXTERNAL", "MultiRegion": true})
+			s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
+			s.replicate(key)
+			time.Sleep(time.Second)
+			_, err := s.FenceLost(s.t.Context(), west, true)
+			kmstest.OK(s.t, err)
+			s.ok(east, "Decrypt", encrypt(s, key))
+		}, reject, "1 unjudged: a takeover may have erased"},
+		"a ciphertext of an unknown key": {
+			func(s server) { s.ok(east, "Decrypt", encrypt(s, create(s))) },
+			both(failLast(kmsapi.IncorrectKeyException), func(h *history.History) {
+				origin := &h.Entries[len(h.Entries)-2]
+				origin.Ask.Key, origin.Answer.Key = "", ""
+			}),
+			"Encrypt returned no key ID",
+		},
 		"a takeover and a rotation": {afterRotation(func(s server, key string, _, decrypt input) {
 			time.Sleep(time.Second)
 			s.splitBrain(key)

@@ -125,7 +125,8 @@ func wellKnown() []string {
 	}
 }
 
-// maxLines is the maximum length of a Go file, unless it is generated.
+// maxLines is the maximum length of a Go file, unless it is generated. Blank lines do not count, so that
+// the limit does not discourage paragraphs.
 const maxLines = 600
 
 // FilesAreShort limits Go files to maxLines lines, to keep each file on one subject.
@@ -135,7 +136,7 @@ func FilesAreShort(t *Tree) []string {
 		for _, s := range p.Sources {
 			if !s.Generated && s.Lines > maxLines {
 				violations = append(violations,
-					fmt.Sprintf("%s: %d lines, limit is %d: split the file by subject", s.Path, s.Lines, maxLines))
+					fmt.Sprintf("%s: %d nonblank lines, limit is %d: split the file by subject", s.Path, s.Lines, maxLines))
 			}
 		}
 	}

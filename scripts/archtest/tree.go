@@ -32,7 +32,7 @@ type Source struct {
 	Path      string
 	Test      bool // *_test.go
 	Generated bool // carries the standard header of a generated file
-	Lines     int
+	Lines     int // without blank ones
 	Syntax    *ast.File
 	set       *token.FileSet
 }
@@ -74,10 +74,20 @@ func parse(fsys fs.FS, name string) (*Source, error) {
 		Path:      name,
 		Test:      strings.HasSuffix(name, "_test.go"),
 		Generated: ast.IsGenerated(syntax),
-		Lines:     bytes.Count(text, []byte("\n")),
+		Lines:     countNonblankLines(text),
 		Syntax:    syntax,
 		set:       set,
 	}, nil
+}
+
+func countNonblankLines(text []byte) int {
+	count := 0
+	for line := range bytes.Lines(text) {
+		if len(bytes.TrimSpace(line)) > 0 {
+			count++
+		}
+	}
+	return count
 }
 
 // At returns the position of a syntax node as "file:line".

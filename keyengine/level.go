@@ -34,10 +34,12 @@ const (
 	Level16 = 16
 	// Level17 stores imported key material separately for each account that uses the same key ID.
 	Level17 = 17
+	// Level18 accepts key policies that have a condition without values, and lets a new life end an alarm.
+	Level18 = 18
 )
 
 // FeatureLevel is the highest feature level that this binary supports.
-const FeatureLevel = Level17 + testLevels
+const FeatureLevel = Level18 + testLevels
 
 // RaiseLevel is the command that irreversibly raises the Region's feature level. Every node in the
 // Region must already support the level. Raising to the current level or a lower one is a no-op.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import collections
 import contextlib
 import hashlib
 import os
@@ -23,6 +24,8 @@ OPTIONS = ("regions", "seed_file", "identity_file", "flags", "private", "account
 _shared: dict[tuple[str | None, ServerOptions], Address] = {}  # by MERIDIAN_ENDPOINT and options
 _shared_cleanup = contextlib.ExitStack()
 atexit.register(_shared_cleanup.close)
+
+_accounts_issued: collections.Counter[str] = collections.Counter()  # by test ID
 
 
 def start(
@@ -58,7 +61,8 @@ def for_test(test: unittest.TestCase, **options: Any) -> Meridian:
     if not hasattr(test, "addCleanup"):
         raise TypeError("the first argument of for_test must be a unittest.TestCase")
     check_options(options)
-    options.setdefault("account", new_account(test.id()))
+    if "account" not in options:
+        options["account"] = new_account(test.id())
     if options.get("private"):
         meridian = start(**options)
     else:
@@ -85,9 +89,14 @@ def shared_server(options: ServerOptions, cleanup: contextlib.ExitStack) -> Addr
 
 
 def new_account(test: str) -> str:
+    """Return another account on each call, so that a rerun does not find the keys of the failed run."""
+    count = _accounts_issued[test]
+    _accounts_issued[test] += 1
+    name = f"{test}\n{count}" if count else test
+
     # secrets, unlike random, is unaffected by tests that seed the global generator.
     seed = os.environ.get("MERIDIAN_ACCOUNT_SEED") or secrets.token_hex()
-    digest = hashlib.sha256(f"{seed}\n{test}".encode()).digest()
+    digest = hashlib.sha256(f"{seed}\n{name}".encode()).digest()
     return f"{int.from_bytes(digest[:8], 'big') % 10**12:012}"
 
 

@@ -126,6 +126,16 @@ def test_account_seed_repeats_accounts(attached, monkeypatch, pytester):
     assert again == [a, b]
 
 
+def test_account_seed_gives_a_rerun_a_new_account(attached, monkeypatch, pytester):
+    monkeypatch.setenv("MERIDIAN_ACCOUNT_SEED", "1")
+    attached("""
+        def test_a(meridian): print(meridian.account, file=open("accounts", "a"))
+    """, "--keep-duplicates", "test_inner.py", "test_inner.py")
+    first, rerun = (pytester.path / "accounts").read_text().split()
+    assert first == "842300209232"  # as in every release, because users' snapshots contain it
+    assert rerun != first
+
+
 def test_files_and_sharing(attached, pytester):
     pytester.makefile(".yaml", keys=f"keys: [{{keyId: {SEEDED_KEY}, aliases: [alias/seeded]}}]")
     pytester.makefile(".yaml", identity="developmentKeys: false")

@@ -32,7 +32,7 @@ func TestAnotherRegionReadsTheOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	meridian.WaitConverged() // as at AWS, a new replica is not usable at once
+	meridian.WaitConverged() // at AWS, and here under lag, a new replica is not usable at once
 
 	encrypted, err := primary.Encrypt(ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("a book")})
 	if err != nil {

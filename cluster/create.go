@@ -399,7 +399,10 @@ func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand
 		}
 		regionDir := filepath.Join(string(c.Dir), r.Name)
 		if datadir.Exists(regionDir) { // left by a command that was killed before updating cluster.json
-			aside := regionDir + datadir.LostSuffix + time.Now().UTC().Format(datadir.AsideStamp)
+			aside, err := datadir.AsidePath(regionDir+datadir.LostSuffix, time.Now())
+			if err != nil {
+				return err
+			}
 			if err := os.Rename(regionDir, aside); err != nil {
 				return err
 			}

@@ -20,7 +20,10 @@ const asidePrefix = ".lost-"
 // mount point. The join marker moves first, which lets FinishMoveAside detect and complete an
 // interrupted move.
 func MoveJoinedAside(d layout.Dir) (aside string, err error) {
-	aside = filepath.Join(string(d), asidePrefix+time.Now().UTC().Format(AsideStamp))
+	aside, err = AsidePath(filepath.Join(string(d), asidePrefix), time.Now())
+	if err != nil {
+		return "", err
+	}
 	if err := os.Mkdir(aside, 0o700); err != nil {
 		return "", err
 	}

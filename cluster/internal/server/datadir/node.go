@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
@@ -61,8 +62,28 @@ func SyncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// AsideStamp is the timestamp format in the names of directories that were moved aside.
-const AsideStamp = "20060102T150405.000Z"
+// asideStamp is the timestamp format in the names of directories that were moved aside.
+const asideStamp = "20060102T150405.000Z"
+
+// AsidePath returns the path for something that is moved aside at the given time: prefix, followed by a timestamp.
+// The path sorts after every existing one with that prefix, even if the clock has not advanced or was set back.
+// The caller must exclude concurrent moves with the same prefix.
+func AsidePath(prefix string, at time.Time) (string, error) {
+	entries, err := os.ReadDir(filepath.Dir(prefix))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+
+	at = at.Truncate(time.Millisecond)
+	for _, e := range entries {
+		stamp, hasPrefix := strings.CutPrefix(e.Name(), filepath.Base(prefix))
+		taken, err := time.Parse(asideStamp, stamp)
+		if hasPrefix && err == nil && !at.After(taken) {
+			at = taken.Add(time.Millisecond)
+		}
+	}
+	return prefix + at.UTC().Format(asideStamp), nil
+}
 
 // Suffixes for node directories that were moved aside. A timestamp follows the suffix.
 const (
@@ -76,7 +97,10 @@ func MoveAside(dir, suffix string, at time.Time) (lost string, err error) {
 	if err := ArchiveAuditLog(dir, at); err != nil {
 		return "", err
 	}
-	lost = dir + suffix + at.UTC().Format(AsideStamp)
+	lost, err = AsidePath(dir+suffix, at)
+	if err != nil {
+		return "", err
+	}
 	err = os.Rename(dir, lost)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -98,8 +122,11 @@ func ArchiveAuditLog(nodeDir string, at time.Time) error {
 	if err := labelAuditLog(layout.NodeDir(nodeDir)); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
-	name := filepath.Base(nodeDir) + "-" + at.UTC().Format(AsideStamp)
-	if err := os.Rename(from, filepath.Join(archive, name)); err != nil {
+	to, err := AsidePath(filepath.Join(archive, filepath.Base(nodeDir)+"-"), at)
+	if err != nil {
+		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
+	}
+	if err := os.Rename(from, to); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
 	return nil

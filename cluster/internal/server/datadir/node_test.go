@@ -59,3 +59,33 @@ func TestMoveAsideKeepsAuditLog(t *testing.T) {
 	}
 	wantFiles(t, d, "r/1.lost-"+stamp+"/node.json r/2.lost-"+stamp+"/node.json r/audit/1-"+stamp+"/log")
 }
+
+func TestAsidePathIsUniqueAndOrdered(t *testing.T) {
+	at := time.Date(2026, 1, 2, 3, 4, 5, 500, time.UTC)
+	for _, c := range []struct{ name, existing, want string }{
+		{"earlier move", "1.lost-20260102T030404.999Z", "20260102T030405.000Z"},
+		{"same millisecond", "1.lost-20260102T030405.000Z", "20260102T030405.001Z"},
+		{"clock set back", "1.lost-20260102T030405.000Z 1.lost-20300101T000000.999Z", "20300101T000001.000Z"},
+		{"other names", "11.lost-20300101T000000.000Z 20300101T000000.000Z 1.lost-notes", "20260102T030405.000Z"},
+	} {
+		dir := t.TempDir()
+		writeFiles(t, layout.Dir(dir), c.existing)
+		prefix := filepath.Join(dir, "1"+LostSuffix)
+		got, err := AsidePath(prefix, at)
+		must(t, err)
+		if want := prefix + c.want; got != want {
+			t.Errorf("%s: AsidePath = %s, want %s", c.name, got, want)
+		}
+	}
+}
+
+func TestMoveAsideTwiceInOneMillisecond(t *testing.T) {
+	d, at := layout.Dir(t.TempDir()), time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	for range 2 {
+		writeFiles(t, d, "r/1/node.json "+filepath.Join(layout.NodeDir("r/1").Audit(), "log"))
+		_, err := MoveAside(string(d.Node("r/1")), LostSuffix, at)
+		must(t, err)
+	}
+	wantFiles(t, d, "r/1.lost-20260102T030405.000Z/node.json r/1.lost-20260102T030405.001Z/node.json "+
+		"r/audit/1-20260102T030405.000Z/log r/audit/1-20260102T030405.001Z/log")
+}

@@ -22,15 +22,15 @@ import (
 // writable memory.
 func scanMemory(t *testing.T, pid int, canary leak.Canary) (places []string) {
 	t.Helper()
-	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
-	ok(t, err)
-	defer maps.Close()
 	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
 	if errors.Is(err, os.ErrPermission) {
 		t.Skip("only root can read a node's memory")
 	}
 	ok(t, err)
 	defer memory.Close()
+	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
+	ok(t, err)
+	defer maps.Close()
 	for lines := bufio.NewScanner(maps); lines.Scan(); {
 		fields := strings.Fields(lines.Text())
 		from, to, _ := strings.Cut(fields[0], "-")

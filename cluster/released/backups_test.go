@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -84,14 +83,14 @@ func prune(t *testing.T, c *bubbletest.Cluster) (done []cluster.PrunedFile) {
 	return done
 }
 
-// afterRetention runs test in virtual time, a year after the real time and so after every release's
+// afterRetention runs test in virtual time, a year after the last recording and so after every release's
 // backups have expired.
 func afterRetention(t *testing.T, test func(*testing.T)) {
-	now := time.Now()
-	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(now.AddDate(1, 0, 0)))
-		test(t)
-	})
+	var dates []time.Time
+	for _, releaseDir := range releaseDirs(t) {
+		dates = append(dates, recordedAt(t, releaseDir))
+	}
+	runAt(t, slices.MaxFunc(dates, time.Time.Compare).AddDate(1, 0, 0), test)
 }
 
 // Before there were manifests, a key ring directory held root.key, keystore and, from ece314d1 on,

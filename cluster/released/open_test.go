@@ -24,14 +24,19 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// forEachRelease runs test as a subtest for each release's testdata directory.
-func forEachRelease(t *testing.T, test func(t *testing.T, releaseDir string)) {
+// releaseDirs returns each release's testdata directory.
+func releaseDirs(t *testing.T) []string {
 	dirs, err := filepath.Glob("testdata/*")
 	kmstest.OK(t, err)
 	if len(dirs) < 2 {
 		t.Fatalf("found releases %q, want at least 2", dirs)
 	}
-	for _, releaseDir := range dirs {
+	return dirs
+}
+
+// forEachRelease runs test as a subtest for each release's testdata directory.
+func forEachRelease(t *testing.T, test func(t *testing.T, releaseDir string)) {
+	for _, releaseDir := range releaseDirs(t) {
 		t.Run(filepath.Base(releaseDir), func(t *testing.T) { test(t, releaseDir) })
 	}
 }
@@ -53,10 +58,89 @@ func TestReleasedBackupRestores(t *testing.T) {
 		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), keys)
 		o := cluster.RestoreOptions{Backups: []string{filepath.Join(releaseDir, "us.backup")}, Keys: []string{keys}, Nodes: 1}
 		elsewhere := process.Program{Network: memnet.New().Host()} // in-memory network: the backup's ports may be in use on this host
-		_, _, err := cluster.Restore(t.Context(), dir, o, elsewhere, t.Logf)
-		kmstest.OK(t, err)
+		// The restore creates a certificate authority, which must be valid at checkCluster's date.
+		runAt(t, recordedAt(t, releaseDir).Add(time.Hour), func(t *testing.T) {
+			_, _, err := cluster.Restore(t.Context(), dir, o, elsewhere, t.Logf)
+			kmstest.OK(t, err)
+		})
 		checkCluster(t, releaseDir, dir)
 	})
+}
+
+// After five years on a shelf, a release's data directory must delete the keys that fell due, and keep the others
+// usable, despite their overdue rotations.
+func TestReleasedDataOpensFiveYearsLater(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
+		dir := nodetest.TempDir(t)
+		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), dir)
+		file, err := layout.ReadCluster(layout.Dir(dir))
+		kmstest.OK(t, err)
+
+		runAt(t, recordedAt(t, releaseDir).AddDate(5, 0, 0), func(t *testing.T) {
+			c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: cluster.Options{Port: file.Port}})
+			time.Sleep(10 * time.Second) // the leaders do the overdue work
+			for _, old := range read[exchange](t, filepath.Join(releaseDir, "answers.jsonl")) {
+				switch old.Operation {
+				case "Decrypt", "Verify", "GenerateMac", "DeriveSharedSecret", "GetPublicKey":
+					replay(t, c, old)
+				case "DescribeKey":
+					checkAgedKey(t, c, old)
+				}
+			}
+			c.Verify()
+		})
+	})
+}
+
+// checkAgedKey takes a recorded DescribeKey. It checks that the key is gone if it was pending deletion, and that it
+// still encrypts if it could then.
+func checkAgedKey(t *testing.T, c *bubbletest.Cluster, described exchange) {
+	t.Helper()
+	user := c.KMS(described.Region)
+	key := described.Input["KeyId"].(string)
+	metadata, _ := described.Output["KeyMetadata"].(object)
+	switch {
+	case metadata["KeyState"] == "PendingDeletion":
+		_, err := user.Describe(key)
+		kmstest.Refused(t, err, "NotFoundException")
+	case metadata["KeyState"] == "Enabled" && metadata["KeySpec"] == "SYMMETRIC_DEFAULT":
+		user.Opens(user.Seal(key, "hello"), "hello")
+	}
+}
+
+// recordedAt returns when the recording of a release began. Tests take their date from it, because each recording has
+// a key whose deletion falls due three weeks later.
+func recordedAt(t *testing.T, releaseDir string) time.Time {
+	t.Helper()
+	first := read[timeline.Entry](t, filepath.Join(releaseDir, "events.jsonl"))[0]
+	at, err := time.Parse(time.RFC3339, first.Time)
+	kmstest.OK(t, err)
+	return at
+}
+
+// runAt runs test in virtual time that starts at the given date.
+func runAt(t *testing.T, date time.Time, test func(*testing.T)) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(date))
+		test(t)
+	})
+}
+
+// replay sends a recorded request, and compares the response with the recorded one.
+func replay(t *testing.T, c *bubbletest.Cluster, old exchange) {
+	t.Helper()
+	for _, correction := range corrections {
+		correction.apply(&old)
+	}
+	now, err := old.send(c.HTTP, "http://"+c.File.Addr(c.File.Port))
+	kmstest.OK(t, err)
+	if now.Error != old.Error {
+		t.Errorf("%s %v in %s: error code %q, but the release returned %q",
+			old.Operation, old.Input, old.Region, now.Error, old.Error)
+	}
+	for _, difference := range regressions(old.Output, now.Output, old.Operation) {
+		t.Errorf("%v in %s: %s", old.Input, old.Region, difference)
+	}
 }
 
 // checkCluster starts the cluster in dir and compares its responses and events with those recorded
@@ -66,27 +150,15 @@ func checkCluster(t *testing.T, releaseDir, dir string) {
 	events := read[timeline.Entry](t, filepath.Join(releaseDir, "events.jsonl"))
 	file, err := layout.ReadCluster(layout.Dir(dir))
 	kmstest.OK(t, err)
-	now := time.Now()
-	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(now)) // synctest's clock starts in 2000, before the data was written
+	runAt(t, recordedAt(t, releaseDir).Add(2*time.Hour), func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: cluster.Options{Port: file.Port}})
 		sent := 0
 		for _, old := range recorded {
 			if _, exists := c.File.Region(old.Region); !exists { // skip Regions that are not in the backup
 				continue
 			}
-			for _, c := range corrections {
-				c.apply(&old)
-			}
-			now, err := old.send(c.HTTP, "http://"+c.File.Addr(c.File.Port))
-			kmstest.OK(t, err)
+			replay(t, c, old)
 			sent++
-			if now.Error != old.Error {
-				t.Errorf("%s %v in %s: error code %q, but the release returned %q", old.Operation, old.Input, old.Region, now.Error, old.Error)
-			}
-			for _, difference := range regressions(old.Output, now.Output, old.Operation) {
-				t.Errorf("%v in %s: %s", old.Input, old.Region, difference)
-			}
 		}
 		if sent < 50 {
 			t.Errorf("replayed %d requests, want at least 50", sent)

@@ -448,7 +448,8 @@ site: ## build the static site bin/site, which runs the engine as WebAssembly (n
 
 .PHONY: simulator
 simulator: ## build bin/meridian-simulator for `chaos --simulate`; its runtime is patched, so never distribute it
-	$(GO) run ./scripts/simgo build -o bin/meridian-simulator ./cluster/internal/tools/simulator/worker
+	$(GO) run ./scripts/simgo build -ldflags "-X main.commit=$$(scripts/commit.sh)" -o bin/meridian-simulator \
+		./cluster/internal/tools/simulator/worker
 
 .PHONY: screenshot
 screenshot: build ## regenerate docs/console.png (needs Chromium and curl)

@@ -27,15 +27,22 @@ stale() {
     [ ! -x "$1" ] || [ -n "$(cd "$here" && inputs_newer_than "$1")" ]
 }
 
-if [ -n "${MERIDIAN_DEBUG_BUILD:-}" ] || stale "$program"; then
+# The simulator is always built together with the program, which warns if their commits differ.
+build_simulator=false
+simulates=' --(simulate|replay)[ =]'
+if [[ " $* " =~ $simulates ]] && { stale "$simulator" || stale "$program" || [ "$program" -nt "$simulator" ]; }; then
+    build_simulator=true
+fi
+
+if [ -n "${MERIDIAN_DEBUG_BUILD:-}" ] || $build_simulator || stale "$program"; then
     echo "building bin/meridian" >&2
     CGO_ENABLED=0 "$here/scripts/build.sh" || exit 1
 fi
-simulates=' --(simulate|replay)[ =]'
-if [[ " $* " =~ $simulates ]] && stale "$simulator"; then
+if $build_simulator; then
     echo "building bin/meridian-simulator, which takes a few minutes the first time" >&2
     (cd "$here" && CGO_ENABLED=0 GOFLAGS=$(scripts/goflags.sh) \
-        go run ./scripts/simgo build -o "$simulator" ./cluster/internal/tools/simulator/worker) || exit 1
+        go run ./scripts/simgo build -ldflags "-X main.commit=$(scripts/commit.sh)" -o "$simulator" \
+        ./cluster/internal/tools/simulator/worker) || exit 1
     touch "$simulator"
 fi
 exec "$program" "$@"

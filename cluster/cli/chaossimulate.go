@@ -187,6 +187,7 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 		return noVerdict(err)
 	}
 	runner := simulator.Runner{Worker: worker}
+	a.warnOfStaleSimulator(ctx, runner)
 	if flags.seeds > 0 {
 		return a.searchSeeds(ctx, runner, settings, o)
 	}
@@ -205,6 +206,16 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	}
 	outputErr := errors.Join(a.writeSimulationFiles(result, o), a.show(result, simulationText(result)))
 	return a.concludeSimulation(ctx, runner, result, o, outputErr)
+}
+
+// warnOfStaleSimulator compares the simulator's commit with this program's, if that is known.
+func (a *app) warnOfStaleSimulator(ctx context.Context, runner simulator.Runner) {
+	if buildCommit() == unknownCommit {
+		return
+	}
+	if warning := runner.CommitWarning(ctx, buildCommit()); warning != "" {
+		a.note("warning: %s", warning)
+	}
 }
 
 // noteSimulatedFaults prints when each fault began and ended, as a run in real time does while it lasts.

@@ -14,6 +14,8 @@ var version = ""
 // commit is set by the linker to the output of scripts/commit.sh.
 var commit = ""
 
+const unknownCommit = "unknown"
+
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
@@ -33,7 +35,7 @@ func (a *app) printVersion() error {
 // buildCommit returns the Git commit of the source, followed by "-dirty" if that had uncommitted changes.
 func buildCommit() string {
 	revision, dirty := vcsRevision()
-	return cmp.Or(commit, revision+dirty, "unknown")
+	return cmp.Or(commit, revision+dirty, unknownCommit)
 }
 
 // buildVersion returns the version set by the linker, falling back to the VCS revision and then the

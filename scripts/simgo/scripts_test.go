@@ -121,6 +121,8 @@ func TestSimulatorIsBuiltWhenFirstNeeded(t *testing.T) {
 		c.setAge(t, "bin/meridian-simulator", 2*time.Hour) // older than main.go
 		check(args, true)
 	}
+	c.setAge(t, "bin/meridian-simulator", 2*time.Minute) // older only than bin/meridian, whose commit may differ
+	check("chaos --simulate", true)
 }
 
 // TestPatchIsNeverDistributed checks that dist.sh rejects a patched binary, and that the releases, packages

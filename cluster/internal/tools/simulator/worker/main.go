@@ -31,11 +31,19 @@ import (
 // maxDecisions limits the decisions that are kept in order to locate a difference between two runs.
 const maxDecisions = 4 << 20
 
+// commit is set by the linker to the output of scripts/commit.sh.
+var commit = ""
+
 func main() {
 	if !seeded.Available() || len(os.Args) != 2 {
 		fmt.Fprintln(os.Stderr, "build this program with `make simulator`, and run it with `meridian chaos --simulate`")
 		os.Exit(2)
 	}
+	if os.Args[1] == simulator.CommitFlag {
+		fmt.Println(commit)
+		return
+	}
+
 	dir := os.Args[1]
 	os.Args = os.Args[:1]
 	matchAll := func(_, _ string) (bool, error) { return true, nil }

@@ -52,20 +52,20 @@ func TestRelaySeesOnlyMultiRegionKeys(t *testing.T) {
 	}
 }
 
-// consentRelay is a fake Relay that calls a function in place of asking the other Region.
-type consentRelay struct {
+// precheckRelay is a fake Relay that calls a function in place of asking the other Region.
+type precheckRelay struct {
 	recordingRelay
 	ask func() *kmsapi.Error
 }
 
-func (r *consentRelay) Precheck(context.Context, string, replication.ConsentRequest) *kmsapi.Error {
+func (r *precheckRelay) Precheck(context.Context, string, replication.ConsentRequest) *kmsapi.Error {
 	return r.ask()
 }
 
 // A request's earlier attempt can commit while its retry waits for the replica Region, which then reports
 // the replica that this very request has created.
 func TestRetryIsNotRejectedForItsOwnReplica(t *testing.T) {
-	relay := new(consentRelay)
+	relay := new(precheckRelay)
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(replication.Region) region.Relay { return relay },

@@ -1,0 +1,138 @@
+package region
+
+import (
+	"context"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/replication"
+)
+
+// precheck asks the target Region whether it would accept command, a ReplicateKey or UpdatePrimaryRegion.
+// There are three outcomes:
+//   - agreed is true: the target accepts the command.
+//   - err is set: this Region or the target rejects the command, and the caller must not propose it.
+//   - Neither: the target did not respond in time or did not need to be asked. The caller proposes the command.
+//
+// The retry of a committed request is never rejected, so that proposing it returns the original response.
+func (w *writer) precheck(
+	ctx context.Context, call *kmsapi.Call, command keyengine.Command, write crossRegionWrite,
+) (agreed bool, err error) {
+	if w.relay == nil || w.isCommitted(call, command) { // without a relay, replication is not configured
+		return false, nil
+	}
+	agreed, err = w.checkBothRegions(ctx, call, command, write)
+	if err != nil && w.isCommitted(call, command) { // an earlier attempt committed meanwhile, and may be the cause
+		return false, nil
+	}
+	return agreed, err
+}
+
+// checkBothRegions tries command on this Region's state, and then sends the precheck, with the key's
+// properties, to the target Region. Its results are those of precheck.
+//
+// If the trial fails, checkBothRegions returns the error itself: if the caller proposed the command anyway, it
+// could succeed on newer state without the target having been asked.
+func (w *writer) checkBothRegions(
+	ctx context.Context, call *kmsapi.Call, command keyengine.Command, write crossRegionWrite,
+) (agreed bool, err error) {
+	view, facts := w.view(), w.facts(call)
+	ref, spec, localErr := view.Resolve(facts, command.Operation(), write.keyID)
+	if localErr == nil {
+		_, localErr = keyengine.Decide(view, facts, command) // a trial run
+	}
+	// A rejection may rest only on the last reported state of the target's replica, such as "not Enabled". That
+	// report may be stale, so the target is still asked, and its agreement overrules the rejection.
+	overrulable := localErr != nil && keyengine.RejectedByStatus(view, facts, command)
+	if localErr != nil && !overrulable { // final, unless this node lost leadership and so read stale state
+		return false, w.rejectUnlessDeposed(ctx, localErr)
+	}
+	if write.target == w.Place.Region { // UpdatePrimaryRegion to the current primary changes nothing
+		return false, nil
+	}
+
+	query := write.query
+	query.Partition = w.Place.Partition
+	query.Account, query.KeyID = ref.Account, ref.KeyID
+	query.Spec = spec
+	if key, ok := view.Family(ref); ok {
+		query.Usage, query.Origin = key.Shared.Usage, key.Shared.Origin
+		// A new replica gets its material from this Region, unless the material is imported. If the bytes of
+		// any material that the key lists (Held) are missing here, the replica would stay Creating forever.
+		mustSendMaterial := query.Operation == replication.PreReplicate && !key.Shared.External()
+		if mustSendMaterial && len(view.Unstored(key.Held)) > 0 {
+			return false, kmsapi.Errorf(kmsapi.KMSInvalidStateException,
+				"Key %s cannot be replicated, because it was restored without some of its key material.", ref.KeyID)
+		}
+	}
+
+	if overrulable {
+		return w.askToOverrule(ctx, write.target, query, localErr)
+	}
+	agreed, remoteErr := w.sendPrecheck(ctx, write.target, query)
+	if remoteErr != nil {
+		return false, remoteErr
+	}
+	return agreed, nil
+}
+
+// askToOverrule sends query to Region dst for a command that this Region rejects, with localErr,
+// only because of dst's last status report. It returns an error unless dst agrees to the command.
+func (w *writer) askToOverrule(
+	ctx context.Context, dst string, query replication.ConsentRequest, localErr error,
+) (agreed bool, err error) {
+	agreed, remoteErr := w.sendPrecheck(ctx, dst, query)
+	if agreed {
+		return true, nil
+	}
+	// dst's own error is more current than its report. NotFoundException is the exception, because dst
+	// also returns it for a replica that is still being created.
+	if remoteErr != nil && remoteErr.Code != kmsapi.NotFoundException {
+		return false, remoteErr
+	}
+	return false, w.rejectUnlessDeposed(ctx, localErr)
+}
+
+// rejectUnlessDeposed returns rejection, unless this node is no longer the leader and so decided from stale
+// state.
+func (w *writer) rejectUnlessDeposed(ctx context.Context, rejection error) error {
+	if _, deposed := w.Position(ctx); deposed != nil {
+		return deposed
+	}
+	return rejection
+}
+
+// sendPrecheck sends query to Region dst. It returns true if dst agrees, an error if dst rejects
+// the operation, and neither if dst's decision is unknown.
+func (w *writer) sendPrecheck(
+	ctx context.Context, dst string, query replication.ConsentRequest,
+) (agreed bool, apiErr *kmsapi.Error) {
+	now := w.Now()
+	if c, ok := w.relay.(agreementReporter); ok {
+		agreed, apiErr = c.Consent(ctx, dst, query)
+	} else {
+		apiErr = w.relay.Precheck(ctx, dst, query)
+	}
+	if apiErr == nil {
+		return agreed, nil
+	}
+
+	check := kmsapi.CheckPrimary
+	if query.Operation == replication.PreReplicate {
+		check = kmsapi.CheckReplica
+	}
+	key := arn.Key{Partition: query.Partition, Region: dst, Account: query.Account, ID: query.KeyID}
+	kind := keyengine.Kind{Spec: query.Spec, Usage: query.Usage, Origin: query.Origin}
+	if denial := keyengine.RemoteDenial(apiErr, check, key, kind, now); denial != nil {
+		apiErr = &kmsapi.Error{Code: apiErr.Code, Message: apiErr.Message, Denial: denial}
+	}
+	return false, apiErr
+}
+
+// agreementReporter is a [Relay] that can tell a peer's agreement from its silence.
+type agreementReporter interface {
+	Consent(ctx context.Context, dst string, query replication.ConsentRequest) (agreed bool, apiErr *kmsapi.Error)
+}
+
+var _ agreementReporter = (*replication.Relay)(nil)

@@ -63,9 +63,9 @@ func (w *writer) clusterLevel() uint32 {
 // a client sent to another Region. It sets facts, the key engine's inputs, to the original caller, that
 // caller's IAM policies in this Region, and the request's context and time.
 //
-// It runs up to twice per request: when the other Region asks in advance, and when the committed change
+// It runs up to twice per request: for the other Region's precheck, and when the committed change
 // arrives by replication (pre.Arrived). It leaves facts without an authorization request (Asker), so that the
-// engine skips authorization, if the advance check already passed or if pre names no caller.
+// engine skips authorization, if the precheck already passed or if pre names no caller.
 func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
 	callerARN := pre.Init.By
 	var caller *identity.Caller

@@ -93,7 +93,7 @@ const (
 	CodeRetry                   // temporary failure, such as a failed Raft proposal
 	CodeKey                     // response to a probe, in Key
 	CodeDigest                  // anti-entropy response, in Digest
-	CodeConsent                 // consent granted if FaultCode is empty, else denied for Reason
+	CodeConsent                 // precheck passed if FaultCode is empty, else denied for Reason
 	CodeBatch                   // one response per batch part, in Parts
 )
 

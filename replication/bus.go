@@ -14,7 +14,7 @@ const (
 	KindStatus Kind = "st"  // a replica's status report to the primary
 	KindDigest Kind = "dig" // an anti-entropy digest
 	KindKey    Kind = "key" // a link probe, which announces the sender's public sealing key
-	KindPre    Kind = "pre" // a consent request for a new replica or a handoff
+	KindPre    Kind = "pre" // a precheck for a new replica or a handoff
 	KindAsk    Kind = "ask" // a query from a Region that is recovering from log loss
 	KindBatch  Kind = "par" // a batch of KindRecord, KindStatus and KindAsk messages
 )

@@ -75,7 +75,7 @@ func TestLagDelaysHandoff(t *testing.T) {
 		took = fx.within(time.Minute, "neither acts as the primary", func() bool {
 			return fx.member(east, ref).Shared.Primary == west && fx.member(west, ref).Shared.Primary == east
 		})
-		fx.checkDuration("the consent", took, time.Second)
+		fx.checkDuration("the precheck", took, time.Second)
 		took = fx.within(time.Minute, "west is primary", func() bool { return fx.member(west, ref).Shared.Writer == west })
 		fx.checkDuration("the transfer of the primary role", took, 4*time.Second)
 		fx.within(time.Minute, "all agree", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })

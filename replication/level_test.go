@@ -102,10 +102,10 @@ func TestRecordsUseLowestClusterLevel(t *testing.T) {
 	})
 }
 
-// TestConsentFallsBackForOlderRegion checks that a consent request that an older Region cannot
+// TestPrecheckFallsBackForOlderRegion checks that a precheck that an older Region cannot
 // decode is retried with only the client's ARN. A Region at the same feature level is not retried,
 // and the client gets KMSInternalException.
-func TestConsentFallsBackForOlderRegion(t *testing.T) {
+func TestPrecheckFallsBackForOlderRegion(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		ref, relay := fx.create(east), fx.regions[east].relay
@@ -114,14 +114,14 @@ func TestConsentFallsBackForOlderRegion(t *testing.T) {
 		no := &kmsapi.Error{Code: kmsapi.AccessDeniedException, Message: "not this one"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
-			t.Errorf("consent from an older Region: got %v, want its denial", f)
+			t.Errorf("precheck at an older Region: got %v, want its denial", f)
 		}
 		for _, region := range []string{east, west} {
 			fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
 		}
 		time.Sleep(10 * time.Second)
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
-			t.Errorf("consent at the same level: got %v, want KMSInternalException", f)
+			t.Errorf("precheck at the same level: got %v, want KMSInternalException", f)
 		}
 	})
 }

@@ -214,7 +214,7 @@ func (s *session) serveDirectly(ctx context.Context, e *Envelope) (*AnswerBody, 
 	if err != nil {
 		return nil, err
 	}
-	return s.serveConsent(ctx, e.Src, b), nil
+	return s.servePrecheck(ctx, e.Src, b), nil
 }
 
 func (s *session) decodeProbe(e *Envelope, m *relay.Message) error {

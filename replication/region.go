@@ -49,9 +49,12 @@ const (
 	PreUpdatePrimary ConsentOperation = "UpdatePrimaryRegion"
 )
 
-// ConsentRequest asks a Region whether it would create a replica, or accept the primary role, for a
+// ConsentRequest is a precheck. It asks a Region whether it would create a replica, or accept the primary role, for a
 // given client. The primary sends it before committing the operation, so that a denial reaches the
 // client as an API error.
+//
+// In this package's exported names, "Consent" means the precheck. Everywhere else, consent is the promise that
+// the target of a handoff writes to its log (rule R4 of package family).
 type ConsentRequest struct {
 	Operation ConsentOperation `cbor:"1,keyasint"`
 	Partition string           `cbor:"2,keyasint"`

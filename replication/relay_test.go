@@ -337,7 +337,7 @@ func TestReplicaDeletionReachesPrimary(t *testing.T) {
 	})
 }
 
-func TestConsent(t *testing.T) {
+func TestPrecheck(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		ref := fx.create(east)
@@ -349,7 +349,7 @@ func TestConsent(t *testing.T) {
 		no := &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
-			t.Errorf("consent denial returned %v", f)
+			t.Errorf("a denied precheck returned %v", f)
 		}
 		fx.network.Cut(east, west, true)
 		begin := time.Now()
@@ -362,9 +362,9 @@ func TestConsent(t *testing.T) {
 	})
 }
 
-// TestConsentWaitsForElection checks that a Region is not skipped while either side is changing its
+// TestPrecheckWaitsForElection checks that a Region is not skipped while either side is changing its
 // leader, and that a missing decision is not taken for agreement.
-func TestConsentWaitsForElection(t *testing.T) {
+func TestPrecheckWaitsForElection(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		pre := preOf(fx.create(east))

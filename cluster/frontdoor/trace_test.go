@@ -107,7 +107,7 @@ func testOneTraceOfReplicateKey(t *testing.T) {
 	want := []string{
 		"front door < ", "pass to node < front door", "node ReplicateKey < pass to node", "forward to leader < node ReplicateKey",
 		"leader ReplicateKey < forward to leader",
-		"ask Region < leader ReplicateKey",                 // consent request to the destination Region
+		"ask Region < leader ReplicateKey",                 // precheck to the destination Region
 		"decide < leader ReplicateKey",                     // in the source Region
 		"append to log < decide",                           //
 		"tell Region < append to log",                      // replication starts once the record is applied

@@ -223,7 +223,7 @@ func TestIncomingRequestResetsBackoff(t *testing.T) {
 
 // TestSetNodes checks that requests reach a leader on an added node and stop going to a removed
 // one.
-func TestConsentRequestIgnoresBackoff(t *testing.T) {
+func TestPrecheckIgnoresBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var away atomic.Bool
 		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = cuttable(c.Dial, &away) })
@@ -243,7 +243,7 @@ func TestConsentRequestIgnoresBackoff(t *testing.T) {
 	})
 }
 
-func TestConsentRequestPassesSilentNodes(t *testing.T) {
+func TestPrecheckPassesSilentNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const leader = west + "/3"
 		a, b := pair(t, memory(), 3, func(c *natsbus.Config) {

@@ -32,8 +32,7 @@ const (
 // next node. The wait grows with the recent round-trip time.
 const minHedgeDelay = 4 * time.Second
 
-// urgentHedgeDelay is short enough to reach every node of a Region within the timeout of a consent
-// request.
+// urgentHedgeDelay is short enough to reach every node of a Region within the timeout of a precheck.
 const urgentHedgeDelay = 100 * time.Millisecond
 
 // route holds the connections to one peer Region's nodes and remembers which node responded last.

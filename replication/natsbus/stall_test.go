@@ -114,14 +114,14 @@ func TestBlockedWriteStallsNothingElse(t *testing.T) {
 		<-sending
 		<-blocked
 	})
-	step("a consent request", func() {
+	step("a precheck", func() {
 		ctx, cancel := context.WithCancel(closed)
 		go func() {
 			<-sending
 			cancel()
 		}()
 		if _, err := a.buses[0].Request(ctx, west, replication.KindPre, nil); !errors.Is(err, replication.ErrNoResponse) {
-			t.Errorf("the consent request returned %v", err)
+			t.Errorf("the precheck returned %v", err)
 		}
 	})
 	step("a request in the other direction", func() { roundTrip(b, east) })

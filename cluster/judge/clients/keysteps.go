@@ -291,7 +291,7 @@ func (a *analysis) addReplications(m *member) {
 		} else {
 			creation.optional = true
 		}
-		// The primary asks the replica's Region for consent, but goes ahead if that does not respond in time. The
+		// The primary sends the replica's Region a precheck, but goes ahead if that does not respond in time. The
 		// Region can then decline to create the replica later; m.refusable is the earliest time for that.
 		if creation.optional && a.mayBeUnanswered(r) {
 			m.refusable = min(m.refusable, r.Start)
@@ -301,11 +301,11 @@ func (a *analysis) addReplications(m *member) {
 	}
 }
 
-// mayBeUnanswered reports whether ReplicateKey or UpdatePrimaryRegion may have gone ahead without the
-// consent of the other Region, which can then decline later.
+// mayBeUnanswered reports whether ReplicateKey or UpdatePrimaryRegion may have gone ahead without a
+// response to its precheck. The other Region can then decline later.
 func (a *analysis) mayBeUnanswered(r *request) bool {
-	const consentTimeout = 900 * time.Millisecond
-	return !r.ok() || anyOverlaps(a.faults, r.interval()) || time.Duration(r.End-r.Start) > consentTimeout
+	const precheckTimeout = 900 * time.Millisecond
+	return !r.ok() || anyOverlaps(a.faults, r.interval()) || time.Duration(r.End-r.Start) > precheckTimeout
 }
 
 // witnessList holds linearizable steps by start, each replaced by the one that ends first among it and

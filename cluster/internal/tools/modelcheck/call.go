@@ -122,7 +122,7 @@ func (r *region) command(c Call) keyengine.Command {
 		return keyengine.CreateKey{Request: request, KeyID: keyID}
 	case Update:
 		request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: id, PrimaryRegion: &c.Target}
-		// Agreed means that the target Region accepted the consent request to become the primary.
+		// Agreed means that the target Region agreed in the precheck to become the primary.
 		return keyengine.UpdatePrimaryRegion{Request: request, Agreed: c.agreed}
 	case Replicate:
 		return keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: id, ReplicaRegion: &c.Target}}

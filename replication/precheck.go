@@ -11,44 +11,44 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// consentTimeout limits how long ReplicateKey or UpdatePrimaryRegion waits for the destination
+// precheckTimeout limits how long ReplicateKey or UpdatePrimaryRegion waits for the destination
 // Region's approval.
-const consentTimeout = time.Second
+const precheckTimeout = time.Second
 
-// consentRetryDelay is the pause between attempts to get a decision from a Region that is starting
+// precheckRetryDelay is the pause between attempts to get a decision from a Region that is starting
 // or electing a leader.
-const consentRetryDelay = 20 * time.Millisecond
+const precheckRetryDelay = 20 * time.Millisecond
 
-// Consent asks Region dst in advance whether it would create the replica or accept the primary role
+// Consent sends a precheck: it asks Region dst whether it would create the replica or accept the primary role
 // described by p. It returns an API error if dst denies or cannot decode the request. If dst is
 // down or does not decide within a second, there is neither agreement nor an error, and dst
 // decides when the key record arrives.
 func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agreed bool, fault *kmsapi.Error) {
-	ctx, cancel := context.WithTimeout(ctx, consentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, precheckTimeout)
 	defer cancel()
 	p.From = r.config.Place.Region
 	for {
-		fault, err := r.requestConsent(ctx, dst, p)
+		fault, err := r.sendPrecheck(ctx, dst, p)
 		if err == nil {
 			return fault == nil, fault
 		}
 		if errors.Is(err, ErrNotReady) {
 			select {
-			case <-time.After(consentRetryDelay):
+			case <-time.After(precheckRetryDelay):
 				continue
 			case <-ctx.Done():
 			}
 		}
-		r.log.Info("consent request failed; the peer will check when the key record arrives", "from", dst,
+		r.log.Info("precheck failed; the peer will check when the key record arrives", "from", dst,
 			"operation", p.Operation, "key", p.KeyID, "err", err)
 		return false, nil
 	}
 }
 
-// requestConsent asks Region dst whether it would create the replica or accept the primary role that
+// sendPrecheck asks Region dst whether it would create the replica or accept the primary role that
 // request describes. It returns dst's denial, or an error if dst did not decide. Both are nil if dst
 // agrees.
-func (r *Relay) requestConsent(ctx context.Context, dst string, request ConsentRequest) (*kmsapi.Error, error) {
+func (r *Relay) sendPrecheck(ctx context.Context, dst string, request ConsentRequest) (*kmsapi.Error, error) {
 	s := r.currentSession()
 	if s == nil { // a new leader serves clients before replication has started
 		return nil, ErrNotReady
@@ -68,7 +68,7 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, request ConsentR
 	// ARN only, so retry without it.
 	case resp.Code == CodeRefused && hasFullIdentity && s.level(dst) < keyengine.Level2:
 		request.Init.Caller = nil
-		return r.requestConsent(ctx, dst, request)
+		return r.sendPrecheck(ctx, dst, request)
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
 	case resp.Code == CodeRefused:
@@ -84,11 +84,11 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, request ConsentR
 	return nil, nil
 }
 
-// serveConsent responds to a peer that asks whether this Region would create a replica or become
+// servePrecheck responds to a peer that asks whether this Region would create a replica or become
 // the primary.
-func (s *session) serveConsent(ctx context.Context, src string, b *ConsentBody) *AnswerBody {
+func (s *session) servePrecheck(ctx context.Context, src string, b *ConsentBody) *AnswerBody {
 	if b.Pre.From != src {
-		return rejection("consent request names a Region other than its sender")
+		return rejection("precheck names a Region other than its sender")
 	}
 	switch f := s.config.Region.Precheck(ctx, b.Pre); {
 	case f == nil:

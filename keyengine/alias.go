@@ -18,7 +18,7 @@ type Alias struct {
 	KeyID     string `cbor:"1,keyasint"`
 	CreatedAt int64  `cbor:"2,keyasint"`
 	UpdatedAt int64  `cbor:"3,keyasint"`           // when the target was last set
-	Before    string `cbor:"4,keyasint,omitempty"` // previous target key; recorded only from Level13
+	Before    string `cbor:"4,keyasint,omitempty"` // previous target key; recorded only from levelPreviousAliasTarget
 }
 
 func (v *View) alias(account, name string) (*Alias, bool) {
@@ -37,7 +37,7 @@ func (v *View) visibleAliasTarget(f Facts, account, name string) (key string, ok
 	if f.Asker == nil || f.Asker.UnseenAlias == nil || !f.Asker.UnseenAlias(account, name, f.Now-a.UpdatedAt) {
 		return a.KeyID, true
 	}
-	if a.Before == "" && a.CreatedAt != a.UpdatedAt { // updated before Level13, so the previous target is unknown
+	if a.Before == "" && a.CreatedAt != a.UpdatedAt { // updated before levelPreviousAliasTarget
 		return a.KeyID, true
 	}
 	return a.Before, a.Before != ""
@@ -241,7 +241,7 @@ func (e AliasUpdated) evolve(s state) {
 	}
 	s.Delete(aliasOfKeyRow(Ref{e.Account, a.KeyID}, e.Name))
 	now := Alias{KeyID: e.KeyID, CreatedAt: a.CreatedAt, UpdatedAt: e.At}
-	if counter(s, RowLevel) >= Level13 {
+	if counter(s, RowLevel) >= levelPreviousAliasTarget {
 		now.Before = a.KeyID
 	}
 	s.put(aliasRow(e.Account, e.Name), &now)

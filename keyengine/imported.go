@@ -55,7 +55,7 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	// A multi-Region primary replicates the material's description, if every Region of the cluster
 	// supports that. Otherwise the description stays in this Region.
 	isMultiRegionPrimary := t.local.Shared.Multi && isPrimary(d.place, t.local)
-	shareDescription := isMultiRegionPrimary && d.recordLevel(&t.local.Shared) >= Level16
+	shareDescription := isMultiRegionPrimary && d.recordLevel(&t.local.Shared) >= levelSharedMaterialDescription
 	switch { // a reimport without a description keeps the old one
 	case c.Request.KeyMaterialDescription != nil:
 		settings.Description = *c.Request.KeyMaterialDescription
@@ -66,8 +66,8 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	}
 	// With Lazy, material does not expire while it is pending rotation, as in AWS. Older releases lack that
 	// exception.
-	settings.Lazy = settings.Expires && d.Level() >= Level16
-	if d.Level() >= Level12 {
+	settings.Lazy = settings.Expires && d.Level() >= levelLazyExpiry
+	if d.Level() >= levelImportedPublicKey {
 		settings.Public = c.Public // the public half of an asymmetric key
 	}
 	if c.Stored && t.holds(settings.ID) { // the copy stays in its row, where concurrent requests look for it
@@ -169,7 +169,7 @@ func (t *target) checkImportParameters(in *kmsapi.ImportKeyMaterialRequest) erro
 }
 
 // materialDescription returns the description of imported material id. The key record has it for a
-// multi-Region key, unless the material was imported below Level16.
+// multi-Region key, unless the material was imported below levelSharedMaterialDescription.
 func (t *target) materialDescription(id family.MaterialID) string {
 	for _, m := range t.local.Shared.Materials {
 		if m.ID == id && m.Description != "" {

@@ -38,6 +38,26 @@ const (
 	Level18 = 18
 )
 
+// Feature gates. The features of one release share a level, so code tests the gate of its own feature instead of a
+// numbered level. Other packages declare theirs in the same way.
+const (
+	levelCallerIdentity            = Level2  // a key record identifies the caller of a cross-Region request
+	levelPeerLevels                = Level2  // the log records the feature levels of other Regions
+	levelImportedPublicKey         = Level12 // an import stores the public half of an asymmetric key
+	levelLoneRecovery              = Level12 // see LifeBegun.Alone
+	levelRejoin                    = Level12 // a member that was declared lost can rejoin as a replica
+	levelShredding                 = Level12 // deleted key material is crypto-shredded
+	levelPreviousAliasTarget       = Level13 // an alias stores its previous target
+	levelPrincipalIDs              = Level13 // policies and grants store the unique IDs of users and roles
+	levelAnnouncedHandoff          = Level16 // see family.Handoff.Announced
+	levelLazyExpiry                = Level16 // imported material does not expire while it is pending rotation
+	levelReplicaCreationDate       = Level16 // a key record carries the creation date of a new replica
+	levelRotationDuration          = Level16 // an on-demand rotation stays in progress for a minimum time
+	levelSessionIDs                = Level16 // policies and grants store the unique IDs of role sessions
+	levelSharedMaterialDescription = Level16 // a key record carries the descriptions of imported material
+	levelScopedImports             = Level17 // imported material is stored separately for each account
+)
+
 // FeatureLevel is the highest feature level that this binary supports.
 const FeatureLevel = Level18 + testLevels
 
@@ -51,7 +71,7 @@ type LevelRaised struct {
 	Level uint32 `cbor:"1,keyasint"`
 }
 
-// PeerLevelSeen records the feature level that another Region last announced. It requires Level2.
+// PeerLevelSeen records the feature level that another Region last announced. It requires levelPeerLevels.
 type PeerLevelSeen struct {
 	Region string `cbor:"1,keyasint"`
 	Level  uint32 `cbor:"2,keyasint"`
@@ -108,9 +128,9 @@ func (d *draft) sharedLevel() uint32 {
 }
 
 // recordableCaller returns the encoded client identity if it may be included in a replicated key
-// record, which requires every Region to be at Level2 or higher. Otherwise it returns nil.
+// record, which requires every Region to be at levelCallerIdentity or higher. Otherwise it returns nil.
 func (d *draft) recordableCaller(caller []byte) []byte {
-	if d.sharedLevel() < Level2 {
+	if d.sharedLevel() < levelCallerIdentity {
 		return nil
 	}
 	return caller

@@ -78,7 +78,7 @@ func (c ReplicateKey) replicaInit(d *draft, key Key) family.Init {
 		BypassSafety: val(c.Request.BypassPolicyLockoutSafetyCheck),
 		Caller:       d.recordableCaller(c.Caller),
 	}
-	if d.sharedLevel() >= Level16 {
+	if d.sharedLevel() >= levelReplicaCreationDate {
 		init.CreatedAt = key.CreatedAt
 	}
 	return init
@@ -175,7 +175,8 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(region) {
 		return nil, validationError("PrimaryRegion %s is not a valid Region name.", region)
 	}
-	move := family.UpdatePrimary{To: region, Agreed: c.Agreed, Announced: c.Agreed && d.sharedLevel() >= Level16}
+	announced := c.Agreed && d.sharedLevel() >= levelAnnouncedHandoff
+	move := family.UpdatePrimary{To: region, Agreed: c.Agreed, Announced: announced}
 	if caller := d.recordableCaller(c.Caller); len(caller) > 0 {
 		move.By, move.Caller = d.facts.Caller.ARN, caller
 	}

@@ -28,18 +28,18 @@ type Identified struct {
 // idOf returns the unique ID to store for a principal, or "" if the principal is matched by name
 // only.
 func (d *draft) idOf(principal string) string {
-	if d.facts.Identify == nil || d.Level() < Level13 {
+	if d.facts.Identify == nil || d.Level() < levelPrincipalIDs {
 		return ""
 	}
 	id, _ := d.facts.Identify(principal)
-	if d.Level() < Level16 {
+	if d.Level() < levelSessionIDs {
 		return exceptSession(id)
 	}
 	return id
 }
 
 // exceptSession returns id, or "" if it is the unique ID of a role session. Those are stored only
-// from Level16 on, because older nodes would match them with no caller.
+// from levelSessionIDs on, because older nodes would match them with no caller.
 func exceptSession(id string) string {
 	if strings.Contains(id, ":") {
 		return ""

@@ -29,7 +29,7 @@ func (c BeginLife) decide(d *draft) (any, error) {
 		return nil, validationError("life (recovery epoch) %d exceeds the maximum", c.Life)
 	}
 	if c.Life > d.Life() {
-		d.emit(LifeBegun{Life: c.Life, Peers: d.facts.Regions, Alone: d.Level() >= Level12})
+		d.emit(LifeBegun{Life: c.Life, Peers: d.facts.Regions, Alone: d.Level() >= levelLoneRecovery})
 	}
 	return nil, nil
 }

@@ -111,10 +111,10 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 // checkRejoinSupported rejects key record r if it would make this Region's key rejoin as a replica, after
 // an operator declared it lost, while a rolling upgrade leaves nodes that could not apply that event.
 func (d *draft) checkRejoinSupported(ref Ref, r *family.Record) error {
-	if d.Level() < Level12 && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
+	if d.Level() < levelRejoin && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
 		const format = "%s was declared lost by its primary and cannot rejoin " +
 			"until all nodes in %s are upgraded to feature level %d."
-		return apiError(kmsapi.KMSInternalException, format, ref, d.place.Region, Level12)
+		return apiError(kmsapi.KMSInternalException, format, ref, d.place.Region, levelRejoin)
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (c SeePeer) decide(d *draft) (any, error) {
 		d.emit(PeerSeen{Region: c.Region, Life: c.Life})
 	}
 	levelChanged := c.Level > 0 && c.Life >= d.Peer(c.Region) && c.Level != d.PeerLevel(c.Region)
-	if levelChanged && d.Level() >= Level2 {
+	if levelChanged && d.Level() >= levelPeerLevels {
 		d.emit(PeerLevelSeen{Region: c.Region, Level: c.Level})
 	}
 	return nil, nil

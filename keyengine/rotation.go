@@ -75,7 +75,7 @@ func (c DisableKeyRotation) decide(d *draft) (any, error) {
 type RotateKeyOnDemand struct {
 	Request  *kmsapi.RotateKeyOnDemandRequest
 	Material NewMaterial
-	Duration int64 // milliseconds; ignored below Level16
+	Duration int64 // milliseconds; ignored below levelRotationDuration
 }
 
 // decide starts an on-demand rotation in the key's lifecycle state machine, or succeeds without effect
@@ -110,7 +110,7 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	}
 	// c.Duration is the minimum time for which the rotation stays in progress. During a rolling upgrade, it
 	// is left out until this Region, or for a multi-Region key every Region of the cluster, supports it.
-	if d.recordLevel(r) >= Level16 {
+	if d.recordLevel(r) >= levelRotationDuration {
 		rotate.Duration = c.Duration
 	}
 	if err := d.runFamily(t, rotate, c.Material); err != nil {

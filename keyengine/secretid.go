@@ -40,10 +40,10 @@ func (v *View) KeySecret(ref Ref, id family.MaterialID) (leaf uint64, wrapped []
 
 // needsScope reports whether newly imported key material id must be scoped to the account of its key, ref.
 //
-// Older nodes cannot store scoped material. Below Level17, needsScope is therefore true only if the import would
-// overwrite another account's material. The leader then rejects the import until all nodes are upgraded.
+// Older nodes cannot store scoped material. Below levelScopedImports, needsScope is therefore true only if the
+// import would overwrite another account's material. The leader then rejects it until all nodes are upgraded.
 func (d *draft) needsScope(ref Ref, id family.MaterialID) bool {
-	if d.Level() < Level17 {
+	if d.Level() < levelScopedImports {
 		return heldByOtherAccount(d.rows, ref, id)
 	}
 	return len(keysOfOtherAccounts(d.rows, ref)) > 0
@@ -68,9 +68,9 @@ func keysOfOtherAccounts(r rows.Reader, ref Ref) (keys []*family.MemberState) {
 }
 
 // deleteSecret deletes the row in which the key ref, whose state is l, stores key material id. Two keys that were
-// imported below Level17 may refer to one row, which then stays until neither does.
+// imported below levelScopedImports may refer to one row, which then stays until neither does.
 func (s state) deleteSecret(ref Ref, l *family.MemberState, id family.MaterialID) {
-	mayBeShared := l.Shared.External() && !l.ImportOf(id).Scoped && counter(s, RowLevel) >= Level17
+	mayBeShared := l.Shared.External() && !l.ImportOf(id).Scoped && counter(s, RowLevel) >= levelScopedImports
 	if mayBeShared && heldByOtherAccount(s, ref, id) {
 		return
 	}

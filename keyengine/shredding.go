@@ -101,7 +101,7 @@ func (s state) eraseCredential(ref Ref, id family.MaterialID) {
 
 // markErased marks a deleted secret for crypto-shredding, which begins at feature level 12.
 func (s state) markErased(ref Ref, id family.MaterialID) {
-	if counter(s, RowLevel) >= Level12 {
+	if counter(s, RowLevel) >= levelShredding {
 		s.mark(erasedRow(ref, id))
 	}
 }
@@ -117,7 +117,7 @@ func (d *draft) retireLeavesIfErased(before, after *family.MemberState) {
 }
 
 func (d *draft) retireUnusedLeaves() {
-	if d.Level() >= Level12 && d.facts.Leaf > d.NextLeaf() {
+	if d.Level() >= levelShredding && d.facts.Leaf > d.NextLeaf() {
 		d.emit(LeavesPassed{Next: d.facts.Leaf})
 	}
 }

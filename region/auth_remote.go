@@ -38,7 +38,7 @@ func (w *writer) remoteCaller(call *kmsapi.Call, authorized bool) ([]byte, error
 	t := caller.RemoteCaller()
 	t.RequestID = call.RequestID
 	t.SourceIP, t.UserAgent = call.SourceIP, call.UserAgent
-	if w.clusterLevel() >= keyengine.Level16 {
+	if w.clusterLevel() >= levelFinalPrecheck {
 		t.RequestTime, t.Authorized = w.Now(), authorized
 		if caller.IsService() {
 			t.SourceARN, t.SourceAccount = call.SourceARN, call.SourceAccount

@@ -71,7 +71,7 @@ func (d Domain) Level(r rows.Reader) uint32 { return keyengine.NewView(r, d.Plac
 
 // Marks reports whether every node, going by the Region's feature level, can read snapshot markers:
 // small references to on-disk state that replace full Raft snapshots.
-func (d Domain) Marks(r rows.Reader) bool { return d.Level(r) >= keyengine.Level12 }
+func (d Domain) Marks(r rows.Reader) bool { return d.Level(r) >= levelSnapshotMarkers }
 
 // Newest returns the highest feature level that this binary supports.
 func (d Domain) Newest() uint32 { return keyengine.FeatureLevel }

@@ -8,6 +8,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
+// Feature gates: the feature level from which a Region uses each feature.
+const (
+	levelLogTruncation   = keyengine.Level12 // archived records are removed from the event log
+	levelReadLeases      = keyengine.Level12 // a new leader waits for its predecessor's leases to expire
+	levelShredding       = keyengine.Level12 // each key material has its own wrapping key
+	levelSnapshotMarkers = keyengine.Level12 // a Raft snapshot can refer to the state on disk
+	levelCompression     = keyengine.Level15 // large Raft entries are compressed
+	levelFinalPrecheck   = keyengine.Level16 // an encoded caller has the request's context and the precheck's result
+)
+
 // levelInterval is how often the leader checks whether the Region's feature level can be raised.
 const levelInterval = time.Second
 

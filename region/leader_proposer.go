@@ -337,8 +337,7 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 	// Each new key material is wrapped by its own key. These keys, called leaves, are numbered, and the engine
 	// assigns the next unused one that is at least facts.Leaf. Each Raft term thus has its own range of leaves,
 	// so that a deposed leader's uncommitted material never shares a wrapping key with live material.
-	// Releases before feature level (format version) 12 do not support the ranges.
-	if b.view.Level() >= keyengine.Level12 {
+	if b.view.Level() >= levelShredding {
 		pr.facts.Leaf = b.p.firstLeaf()
 	}
 	d, err := keyengine.Decide(b.view, pr.facts, b.withoutReimported(pr.command))
@@ -474,13 +473,13 @@ func (b *batch) commit() error {
 // encodeEntry completes the log record and encodes it, with its key material, as a Raft entry.
 func (b *batch) encodeEntry() []byte {
 	b.attachStateHash()
-	if b.view.Level() >= keyengine.Level12 && b.p.archived != nil {
+	if b.view.Level() >= levelLogTruncation && b.p.archived != nil {
 		b.record.Archived = b.p.archived.Swap(nil)
 	}
 	entry := codec.EncodeEntry(&b.record, b.secrets)
 	// Use the feature level from before this batch. A record that raises the level thus stays
 	// uncompressed, so that an older binary can read it and report why it must stop.
-	if keyengine.NewestView(b.p.state, b.p.place, b.p.cache).Level() >= keyengine.Level15 {
+	if keyengine.NewestView(b.p.state, b.p.place, b.p.cache).Level() >= levelCompression {
 		return codec.Compress(entry)
 	}
 	return entry

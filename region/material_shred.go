@@ -51,7 +51,7 @@ func (p *ringProgress) wake() {
 // eraseLeaves crypto-shreds erased key material by destroying its wrapping keys (leaves) in the
 // in-memory key ring, and schedules a save.
 func (r *Region) eraseLeaves(leaves []uint64) {
-	if len(leaves) == 0 || r.Level() < keyengine.Level12 {
+	if len(leaves) == 0 || r.Level() < levelShredding {
 		return
 	}
 	for _, leaf := range leaves {
@@ -144,7 +144,7 @@ func (r *Region) syncRing(ctx context.Context) error {
 // allow crypto-shredding. The result is incomplete if ctx is done.
 func (r *Region) leavesInUse(ctx context.Context) (leaves []uint64, next uint64) {
 	r.snapshot(func(v *keyengine.View) {
-		if v.Level() < keyengine.Level12 {
+		if v.Level() < levelShredding {
 			return
 		}
 		next = v.NextLeaf()

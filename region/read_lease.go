@@ -7,7 +7,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/lease"
 )
@@ -39,7 +38,7 @@ const (
 
 // leasesEnabled reports whether read leases are configured and, by the feature level, supported by
 // every node.
-func (st *state) leasesEnabled() bool { return st.Leases != nil && st.Level() >= keyengine.Level12 }
+func (st *state) leasesEnabled() bool { return st.Leases != nil && st.Level() >= levelReadLeases }
 
 // ticks returns the monotonic time since this Region object was created.
 func (st *state) ticks() time.Duration { return time.Since(st.started) }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
@@ -70,7 +69,7 @@ func (s *session) batches(messages []*relay.Message) (out [][]*relay.Message) {
 	open := make(map[string]int) // by peer: index in out of its open batch, or -1 if it cannot batch
 	for _, m := range messages {
 		at, seen := open[m.To]
-		if !seen && s.level(m.To) < keyengine.Level12 {
+		if !seen && s.level(m.To) < levelBatches {
 			at = -1
 			open[m.To] = at
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -66,7 +65,7 @@ func (r *Relay) sendPrecheck(ctx context.Context, dst string, request ConsentReq
 		return nil, err
 	// Version 2 of the message format added the full identity. An older Region rejects it and authorizes by
 	// ARN only, so retry without it.
-	case resp.Code == CodeRefused && hasFullIdentity && s.level(dst) < keyengine.Level2:
+	case resp.Code == CodeRefused && hasFullIdentity && s.level(dst) < levelCallerIdentity:
 		request.Init.Caller = nil
 		return r.sendPrecheck(ctx, dst, request)
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key

@@ -217,7 +217,7 @@ func (s *session) announcement(to string, p relay.Probe) (*KeyBody, error) {
 		b.Level = p.Level
 	}
 	s.config.Region.View(func(v *keyengine.View) { b.Step = v.SealingStep() })
-	if s.config.Head != nil && s.level(to) >= keyengine.Level12 {
+	if s.config.Head != nil && s.level(to) >= levelLogHeads {
 		head := s.config.Head()
 		head.Region = s.config.Place.Region
 		head.Sign(s.config.Ring)

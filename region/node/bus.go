@@ -76,10 +76,13 @@ func (n *Node) dialBus(ctx context.Context, network, addr string) (net.Conn, err
 	return conn, err
 }
 
+// levelTLSFirst is the feature level from which a Region starts the TLS handshake without waiting for a greeting.
+const levelTLSFirst = keyengine.Level14
+
 // allRegionsUseTLSFirst reports whether every Region's feature level supports TLS-first NATS
 // connections, so that no peer waits for a plaintext INFO greeting.
 func (n *Node) allRegionsUseTLSFirst() bool {
-	return keyengine.NewView(n.store, n.config.place()).SharedLevel(n.config.Cluster.Names()) >= keyengine.Level14
+	return keyengine.NewView(n.store, n.config.place()).SharedLevel(n.config.Cluster.Names()) >= levelTLSFirst
 }
 
 // enableTLSFirst stops the NATS server from sending its INFO greeting before the TLS handshake, and

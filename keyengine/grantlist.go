@@ -48,6 +48,7 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	if err != nil {
 		return nil, err
 	}
+
 	// Scan the key's grants, narrowed to one ID if possible, or else the index by grantee.
 	prefix := grantRow(t.ref, "") // the part of each row key before the grant ID
 	grantID := ""
@@ -65,6 +66,7 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	if err != nil {
 		return nil, err
 	}
+
 	out := &kmsapi.ListGrantsResponse{Grants: []kmsapi.GrantListEntry{}}
 	for k := range page.rows {
 		r := GrantRef{t.ref, string(k[len(prefix):])}

@@ -36,6 +36,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	if err := d.checkReplicaRegion(region); err != nil {
 		return nil, err
 	}
+
 	key, _, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
 	if err != nil {
 		return nil, err
@@ -48,6 +49,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 			"%s is being replicated to other Regions with large policies. "+
 				"Try again when those replicas are no longer Creating.", t.arn)
 	}
+
 	// A Region's life is a counter that increases when it loses part of its log. With this value, the
 	// destination can tell whether it may have created the replica before and lost it.
 	destinationLife := d.Peer(region)
@@ -55,6 +57,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	if err := d.runFamily(t, replicate); err != nil {
 		return nil, err
 	}
+
 	updated, _ := d.Family(t.ref) // the key's state, which now lists the replica
 	out := &kmsapi.ReplicateKeyResponse{
 		ReplicaKeyMetadata: d.replicaMetadata(t.ref, region, key, &updated.Shared),

@@ -75,12 +75,14 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	if r.Partition != d.place.Partition {
 		return nil, validationError("key record belongs to another AWS partition")
 	}
+
 	if d.staleSender(c.By) { // the sending Region has since lost part of its log, so ignore the message
 		return nil, nil
 	}
 	if err := d.checkRejoinSupported(ref, r); err != nil {
 		return nil, err
 	}
+
 	init := d.initFor(r) // the settings that ReplicateKey requested for a replica here
 	// c.Refuse is this Region's reason to decline a new replica, which the state machine reports to the
 	// primary. If the server found none, check the key quota and the replica's settings.
@@ -90,6 +92,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 			c.Refuse = apiErr.Error()
 		}
 	}
+
 	receive := family.ReceiveRecord{
 		From:         c.By.Region,
 		Record:       c.Record,
@@ -101,6 +104,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	if err := d.family(ref, receive, c.Carried...); err != nil { // runs the key's state machine
 		return nil, err
 	}
+
 	_, hasProperties := d.rows.Get(keyRow(ref)) // the row with the policy, tags and description
 	if !hasProperties && existsHere() {         // the record has just created the replica
 		return nil, d.createReplica(ref, init)

@@ -118,6 +118,7 @@ func (t *target) rejectionError(r *family.Rejection) error {
 		return apiError(kmsapi.UnsupportedOperationException,
 			"%s is a multi-region replica key which is not valid for %s.", keyName, t.op)
 	}
+
 	entry := rejectionErrors[cause]
 	switch {
 	case entry.code == "": // not in the table

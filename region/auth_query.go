@@ -210,12 +210,14 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 		auth.Who.Tags = q.PrincipalTags
 		delete(q.Facts, "aws:principaltag/") // which marks them as unknown
 	}
+
 	var missing []string
 	auth.Evaluate = func(request *policy.Request, all *policy.Policies) policy.Decision {
 		_, missing = policy.EvaluatePartial(request, all, q.lacks)
 		return policy.Explain(request, all)
 	}
 	auth.Decided = func(d keyengine.AuthDecision) { e = NewExplanation(d) }
+
 	switch {
 	case q.Failed != nil && q.Failed.Check == kmsapi.CheckSession:
 		err = r.repeatSessionCheck(auth, q.Failed)
@@ -230,6 +232,7 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 	if hasErrorCode(err, kmsapi.MalformedPolicyDocumentException) && !e.Allowed {
 		e.addNote("this is the lockout safety check: under the new key policy, the caller must have kms:PutKeyPolicy")
 	}
+
 	switch {
 	case e.Reason == "": // no policy was evaluated
 		return e, err

@@ -94,6 +94,7 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 	default: // still older releases send no caller
 		return nil
 	}
+
 	original := &kmsapi.Call{
 		RequestID:     sent.RequestID,
 		Caller:        kmsapi.Principal{Account: caller.Who.Account, ARN: caller.Who.ARN},

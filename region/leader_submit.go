@@ -83,6 +83,7 @@ func proposeWithSeq[Reply any](
 	if w.past {
 		return nil, 0, w.decideInPast(call, c)
 	}
+
 	o := p.submit(ctx, &proposal{
 		dedup:   dedupKey(call, c.Operation()), // the idempotency key, which identifies a retry
 		command: c,
@@ -101,8 +102,10 @@ func proposeWithSeq[Reply any](
 	if o.err != nil {
 		return nil, 0, o.err
 	}
+
 	seq = max(o.seq, w.Store.Applied().Seq) // o.seq is 0 if nothing was appended, as for a replayed response
 	w.setSession(call, seq)
+
 	switch reply := o.reply.(type) {
 	case nil:
 		return new(Reply), seq, nil

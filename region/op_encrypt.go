@@ -61,6 +61,7 @@ func (cr *cryptographer) decrypt(
 	if err != nil {
 		return nil, err
 	}
+
 	plaintext, err := dec.decrypt(ctx, in.EncryptionContext)
 	if err != nil {
 		return nil, err
@@ -74,6 +75,7 @@ func (cr *cryptographer) decrypt(
 		}
 		return nil, errDryRun
 	}
+
 	out := &kmsapi.DecryptResponse{
 		KeyId:               new(dec.key.ARN),
 		KeyOrigin:           dec.key.KeyOrigin(),
@@ -107,6 +109,7 @@ func (cr *cryptographer) reEncrypt(
 	if err != nil {
 		return nil, err
 	}
+
 	plaintext, err := dec.decrypt(ctx, in.SourceEncryptionContext)
 	if err != nil {
 		return nil, err
@@ -118,6 +121,7 @@ func (cr *cryptographer) reEncrypt(
 	if dryRun(in.DryRun) {
 		return nil, errDryRun
 	}
+
 	blob, err := enc.encrypt(ctx, plaintext)
 	if err != nil {
 		return nil, err

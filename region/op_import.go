@@ -101,11 +101,13 @@ func (im *importer) openImport(
 		return eventlog.Secret{}, errImportToken // issued for a different key
 	}
 	command.TokenExpires = t.Expires
+
 	raw, err := im.openWrapped(t, private, in.EncryptedKeyMaterial)
 	defer clear(raw)
 	if err != nil {
 		return eventlog.Secret{}, err
 	}
+
 	s, _ := keyspec.Lookup(spec)
 	const sm4Bytes = 16
 	if s.Class == keyspec.Symmetric && len(raw) == sm4Bytes && im.Place.Partition == "aws-cn" {
@@ -121,6 +123,7 @@ func (im *importer) openImport(
 		}
 		raw = der
 	}
+
 	material, err := im.Primitives.Import(spec, raw)
 	switch {
 	case errors.Is(err, primitive.ErrMaterial):
@@ -135,6 +138,7 @@ func (im *importer) openImport(
 			return eventlog.Secret{}, fmt.Errorf("derive public key from imported key material: %w", err)
 		}
 	}
+
 	canonical := material.Bytes() // normalized, so the material ID does not depend on the encoding
 	defer clear(canonical)
 	id := keyring.MaterialID(family.OriginExternal, ref.KeyID, canonical)

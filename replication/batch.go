@@ -102,6 +102,7 @@ func (s *session) sendBatch(messages []*relay.Message) {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, messages[0].Patience)
 	defer cancel()
+
 	var batch BatchBody
 	var sent []*relay.Message
 	size := 0
@@ -119,9 +120,11 @@ func (s *session) sendBatch(messages []*relay.Message) {
 	if len(sent) == 0 {
 		return
 	}
+
 	sentMillis := s.config.Region.Now()
 	to, life := sent[0].To, sent[0].Life // the messages of one step of the state machine share a life
 	answer, envelope, batchErr := s.request(ctx, to, life, KindBatch, canonical.Marshal(&batch), nil)
+
 	outcomes := make([]relay.Event, 0, len(sent))
 	for i, m := range sent {
 		var response *relay.Answer

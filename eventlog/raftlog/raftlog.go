@@ -141,6 +141,7 @@ func (l *Log) start(cfg *Config) error {
 	if err := l.stores.reconcileLog(); err != nil { // the node may have crashed just after installing a snapshot
 		return err
 	}
+
 	state := fsm{
 		sm:           cfg.StateMachine,
 		guard:        l.stores.guard,
@@ -162,6 +163,7 @@ func (l *Log) start(cfg *Config) error {
 	const blocking = false // Raft drops the observation if a wake-up is already pending
 	r.RegisterObserver(raft.NewObserver(l.stateChanged, blocking, l.observe))
 	close(l.started)
+
 	go transport.forward(r, l.stores, l.stopped)
 	go l.watchLeadership()
 	if l.calls.enter() { // makes Close wait for the goroutine

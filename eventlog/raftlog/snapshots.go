@@ -64,6 +64,7 @@ func (store snapshotStore) Create(
 ) (raft.SnapshotSink, error) {
 	store.nameLock <- struct{}{}
 	defer time.AfterFunc(time.Millisecond, func() { <-store.nameLock })
+
 	var sink raft.SnapshotSink
 	// The guard makes a failed disk write fatal to the node, because retrying one is unsafe.
 	err := store.guard.write("make snapshot", func() (err error) {
@@ -87,6 +88,7 @@ func (store snapshotStore) Create(
 	if err != nil {
 		return nil, err
 	}
+
 	// The sink copies each write to the pipe, and waits for checkResult before it commits the snapshot.
 	r, w := io.Pipe()
 	s := &validatingSink{SnapshotSink: sink, guard: store.guard, pipe: w, checkResult: make(chan error, 1)}

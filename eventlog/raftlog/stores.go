@@ -70,10 +70,12 @@ func openFiles(dir string, noSync bool, log *slog.Logger) (*raftboltdb.BoltStore
 	if len(snapshots) > 0 {
 		newest = snapshots[0].Index
 	}
+
 	path := filepath.Join(dir, "raft.db")
 	if err := checkBolt(path, newest); err != nil {
 		return nil, nil, fmt.Errorf("raft.db: %w", err)
 	}
+
 	// Opening a corrupt database for writing can crash the process. This file then stays behind,
 	// and makes checkBolt rebuild the database at the next start.
 	if err := os.WriteFile(openingSentinel(path), nil, 0o600); err != nil {
@@ -84,10 +86,12 @@ func openFiles(dir string, noSync bool, log *slog.Logger) (*raftboltdb.BoltStore
 	if err != nil {
 		return nil, nil, fmt.Errorf("open raft.db: %w", err)
 	}
+
 	snapshotDir := filepath.Join(dir, "snapshots")
 	if err := removePartialSnapshots(snapshotDir); err != nil {
 		return nil, nil, errors.Join(err, bolt.Close())
 	}
+
 	if noSync {
 		return bolt, files, nil
 	}

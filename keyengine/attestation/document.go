@@ -106,6 +106,7 @@ func parse(document []byte) (*Document, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if len(document) > 0 && document[0] == tagSign1 { // the CBOR tag is optional
 		document = document[1:]
 	}
@@ -121,6 +122,7 @@ func parse(document []byte) (*Document, error) {
 	case len(s.Signature) != signatureBytes:
 		return nil, fmt.Errorf("signature is %d bytes, want %d", len(s.Signature), signatureBytes)
 	}
+
 	var p payload
 	if err := decode.Unmarshal(s.Payload, &p); err != nil {
 		return nil, fmt.Errorf("payload: %w", err)
@@ -132,6 +134,7 @@ func parse(document []byte) (*Document, error) {
 	if err := p.check(); err != nil {
 		return nil, err
 	}
+
 	// The signature covers COSE's Sig_structure: context, protected header, external data (none) and
 	// payload.
 	signed, err := cbor.Marshal([]any{"Signature1", s.Protected, []byte{}, s.Payload})

@@ -61,6 +61,7 @@ func (r *Record) validateMembers() error {
 				m.Region)
 		}
 	}
+
 	primary, writer := r.member(r.Primary), r.member(r.Writer)
 	// To move the primary role (a handoff), the old primary writes an offer: record 0 of the next epoch,
 	// which names the new primary. Every other record is written by the primary that it names.
@@ -74,6 +75,7 @@ func (r *Record) validateMembers() error {
 	case writtenByOther != isOffer:
 		return errors.New("key record's writer must be its primary, except in a handoff offer")
 	}
+
 	if h := r.Handoff; h != nil {
 		to := r.member(h.To)
 		toLiveReplica := to != nil && !to.Gone && h.To != r.Primary

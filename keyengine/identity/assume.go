@@ -154,6 +154,7 @@ func (s *Session) checkDurationAndChain(caller *Caller, a *account, r *role, sec
 		return kmsapi.Errorf(ValidationError,
 			"The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
+
 	assumed := roleKey(a.id, r.name)
 	if slices.Contains(caller.chain, assumed) {
 		path := strings.Join(append(slices.Clone(caller.chain), assumed), " then ")
@@ -161,6 +162,7 @@ func (s *Session) checkDurationAndChain(caller *Caller, a *account, r *role, sec
 			"role chaining cannot return to a role that is already in the chain: "+path)
 	}
 	s.Chain = append(slices.Clone(caller.chain), assumed)
+
 	// The session gets the caller's transitive tags and the requested tags, which may not override
 	// them.
 	merged := map[string]string{}
@@ -181,6 +183,7 @@ func (s *Session) checkDurationAndChain(caller *Caller, a *account, r *role, sec
 		merged[s.Tags[i]] = s.Tags[i+1]
 	}
 	s.Tags = sortedTags(merged)
+
 	if caller.SourceIdentity != "" {
 		if s.SourceID != "" && s.SourceID != caller.SourceIdentity {
 			return denied(caller, "sts:SetSourceIdentity", r.name, "the source identity of a session cannot be changed")

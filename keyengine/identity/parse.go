@@ -108,6 +108,7 @@ func (r *reader) account(n *yaml.Node) {
 		groups: map[string]*group{}, users: map[string]*user{}, roles: map[string]*role{},
 	}
 	inOrganization, hasServiceLinkedRole := true, true // the defaults
+
 	// The account's lists need its ID, which may follow them in the file. So later returns a field reader
 	// that only queues a list, and the loop at the end parses the queued lists.
 	var deferred []func()
@@ -117,6 +118,7 @@ func (r *reader) account(n *yaml.Node) {
 			deferred = append(deferred, func() { r.List(n, label, maxPerAccount, readItem) })
 		}
 	}
+
 	rootFields := strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}
 	r.Fields(n, "an account", strictyaml.Members{
 		"id":                 r.Text(&a.id),
@@ -136,12 +138,14 @@ func (r *reader) account(n *yaml.Node) {
 	})
 	a.outside = !inOrganization
 	a.lacksKeyRole = !hasServiceLinkedRole
+
 	switch first := r.d.accounts[a.id]; {
 	case len(a.id) != 12 || strings.Trim(a.id, "0123456789") != "":
 		r.Fail(n, "account ID %.20q must be 12 digits", a.id)
 	case first != nil:
 		r.Fail(n, "account %s is already defined on line %d", a.id, first.line)
 	}
+
 	for _, read := range deferred {
 		read()
 	}

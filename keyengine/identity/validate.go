@@ -35,6 +35,7 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 		Transitive:  in.Transitive,
 		SourceID:    in.SourceID,
 	}
+
 	switch {
 	case len(in.PolicyARNs) > maxSessionPolicies:
 		return nil, kmsapi.Errorf(ValidationError,
@@ -45,6 +46,7 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 			"1 validation error detected: Value at 'tags' failed to satisfy constraint: "+
 				"Member must have length less than or equal to %d", maxTags)
 	}
+
 	if in.Policy != "" {
 		if policyLength(in.Policy) > sessionPolicy.maxChars {
 			return nil, kmsapi.Errorf(PackedPolicyTooLarge,
@@ -54,6 +56,7 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 			return nil, kmsapi.Errorf(MalformedPolicyDocument, "The session policy is invalid: %v", err)
 		}
 	}
+
 	tags := map[string]string{}
 	seenKeys := map[string]bool{} // lets checkTag reject keys that differ only in case
 	for _, t := range in.Tags {

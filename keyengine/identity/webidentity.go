@@ -45,11 +45,13 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 		return nil, kmsapi.Errorf(InvalidIdentityToken,
 			"The payload of the web identity token is not a base64url-encoded JSON object.")
 	}
+
 	for _, name := range []string{"iss", "sub", "aud"} {
 		if t.claim(name) == nil {
 			return nil, kmsapi.Errorf(InvalidIdentityToken, "Missing a required claim: %s", name)
 		}
 	}
+
 	expires, ok := t.claims["exp"].(float64)
 	notBefore, _ := t.claims["nbf"].(float64)
 	switch seconds := float64(now) / 1000; {
@@ -65,6 +67,7 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 		return nil, kmsapi.Errorf(InvalidIdentityToken,
 			"The web identity token is not valid yet: the nbf claim is in the future.")
 	}
+
 	if name := t.claims[sessionNameClaim]; name != nil {
 		t.SessionName, _ = name.(string)
 		if !isSessionName(t.SessionName) {
@@ -72,6 +75,7 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 				"The claim %s must be a string of 2 to 64 letters, digits and characters of _+=,.@-", sessionNameClaim)
 		}
 	}
+
 	t.Issuer = strings.TrimSuffix(strings.TrimPrefix(t.claim("iss")[0], "https://"), "/")
 	t.Subject, t.Audience = t.claim("sub")[0], t.audiences()[0]
 	return t, nil

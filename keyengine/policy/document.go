@@ -105,6 +105,7 @@ func (g grammar) statement(v any) (Statement, error) {
 	if !ok || len(o) == 0 {
 		return Statement{}, errors.New("must be a non-empty JSON object")
 	}
+
 	s := Statement{Line: o[0].line}
 	var effect string
 	for _, m := range o {
@@ -136,6 +137,7 @@ func (g grammar) statement(v any) (Statement, error) {
 			return s, err
 		}
 	}
+
 	s.Deny = effect == "Deny"
 	err := s.check(effect, g)
 	if g.key && slices.Equal(s.Resources, []string{"*"}) {

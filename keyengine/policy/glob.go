@@ -59,6 +59,7 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 	case strings.ContainsAny(s, wildcardBytes):
 		return pattern{}, errors.New("a value contains a control character")
 	}
+
 	var p pattern
 	var text strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -90,6 +91,7 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 			text.WriteByte(s[i])
 		}
 	}
+
 	if p.parts == nil {
 		p.text = text.String()
 	} else {

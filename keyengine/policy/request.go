@@ -128,6 +128,7 @@ func (e *evaluation) valuesOf(key string, buf *[1]string) []string {
 		buf[0] = s
 		return buf[:]
 	}
+
 	p, r := e.Principal, &e.Request.Resource
 	if tag, ok := strings.CutPrefix(key, "aws:principaltag/"); ok {
 		return e.lookupFold(p.Tags, tag)
@@ -141,6 +142,7 @@ func (e *evaluation) valuesOf(key string, buf *[1]string) []string {
 	if name, ok := strings.CutPrefix(key, "kms:encryptioncontext:"); ok {
 		return e.lookupFold(e.EncryptionContext, name)
 	}
+
 	switch key {
 	case "aws:principalarn":
 		return single(p.principalARN())
@@ -200,6 +202,7 @@ func (e *evaluation) valuesOf(key string, buf *[1]string) []string {
 	case "kms:encryptioncontextkeys":
 		return slices.Sorted(maps.Keys(e.EncryptionContext))
 	}
+
 	if e.Context == nil {
 		return nil
 	}

@@ -26,11 +26,13 @@ func (s *Statement) compile(variables bool) (rule, error) {
 		notActions:    s.NotActions != nil,
 		notResources:  s.NotResources != nil,
 	}
+
 	for _, list := range [][]PrincipalRef{s.Principals, s.NotPrincipals} {
 		for _, p := range list {
 			r.principals = append(r.principals, compilePrincipal(p))
 		}
 	}
+
 	for _, list := range [][]string{s.Actions, s.NotActions} {
 		for _, a := range list {
 			p, err := compileAction(a)
@@ -40,6 +42,7 @@ func (s *Statement) compile(variables bool) (rule, error) {
 			r.actions = append(r.actions, p)
 		}
 	}
+
 	for _, list := range [][]string{s.Resources, s.NotResources} {
 		for _, name := range list {
 			c, err := compileResource(name, variables)
@@ -49,6 +52,7 @@ func (s *Statement) compile(variables bool) (rule, error) {
 			r.resources = append(r.resources, c)
 		}
 	}
+
 	for i := range s.Conditions {
 		t, err := compileCondition(&s.Conditions[i], variables)
 		if err != nil {

@@ -145,6 +145,7 @@ func (c *converter) mapping(n *yaml.Node, depth int) (any, error) {
 			merged = []any{v}
 		}
 	}
+
 	// The mapping's own keys override merged ones, and earlier merged mappings override later ones.
 	for _, m := range merged {
 		defaults, ok := m.(map[string]any)

@@ -64,6 +64,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	if denied(event.Fault) {
 		e.omitParameters() // CloudTrail leaves requestParameters null after AccessDeniedException
 	}
+
 	// The outcome is an API error, a response, or else the details of a service event.
 	switch {
 	case event.Fault != nil:
@@ -80,6 +81,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	default:
 		e.serviceDetails = serviceDetails(event)
 	}
+
 	if event.Store != nil { // the custom key store of a deleted key
 		var o object
 		o.beginUnnamed()

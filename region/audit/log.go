@@ -226,6 +226,7 @@ func (l *Log) write(files *files) {
 	defer close(l.done)
 	defer l.markClosed()
 	defer files.close()
+
 	r := newRecorder(&l.config)
 	var batch []byte
 	// Files are rotated only between batches, so keep a batch well below the size of a file.
@@ -244,10 +245,12 @@ func (l *Log) write(files *files) {
 			batch = l.record(batch, r, next)
 			batched++
 		}
+
 		lostEarlier := l.lost.Swap(0)
 		if lostEarlier > 0 {
 			batch = r.appendLoss(batch, lostEarlier)
 		}
+
 		chainTip := r.end // the number and hash of the batch's last record
 		written := files.write(batch, chainTip)
 		if written {
@@ -258,6 +261,7 @@ func (l *Log) write(files *files) {
 		}
 		l.handled.Add(batched)
 	}
+
 	if lost := l.lost.Swap(0); lost > 0 {
 		r.end = files.chain()
 		loss := r.appendLoss(nil, lost)

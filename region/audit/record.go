@@ -162,6 +162,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		e.source = c.Call.ViaService + ".amazonaws.com"
 		e.agent = e.source
 	}
+
 	if c.Input != nil {
 		e.parameters = r.parametersOf(c)
 		e.affected = r.resourcesOf(c, keys) // adds the alias that the request manages, if any
@@ -170,6 +171,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		e.omitParameters() // CloudTrail leaves requestParameters null after these two errors
 	}
 	e.hasRecipient = denied(c.Fault) && kmsapi.Member[*kmsapi.RecipientInfo](c.Input, "Recipient") != nil
+
 	// GetKeyLastUsage returns the event ID of a key's last use, so that ID is derived instead of random.
 	countsAsKeyUse := c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0
 	if countsAsKeyUse {
@@ -177,6 +179,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	} else {
 		e.id = r.config.NewID()
 	}
+
 	e.additional = r.additionalOf(c)
 	switch {
 	case c.Fault != nil: // an API error

@@ -79,12 +79,14 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 			s.State += ", " + local.State.String()
 		}
 	}
+
 	for _, id := range local.Held {
 		s.Held = append(s.Held, id.String())
 	}
 	for _, m := range local.Imports {
 		s.Imports = append(s.Imports, Imported{ID: m.ID.String(), ValidTo: Time(m.ValidTo)})
 	}
+
 	// This replica's response to a numbered attempt to make it the primary (a handoff), if any.
 	switch {
 	case local.Ready > 0:
@@ -92,6 +94,7 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 	case local.Refused > 0:
 		s.Handoff = fmt.Sprintf("refused attempt %d: %s", local.Refused, local.Reason)
 	}
+
 	if k := i.Key; k != nil { // nil for a deleted key, and in listings
 		s.CreatedAt = Time(k.CreatedAt)
 		s.Description = k.Description

@@ -53,6 +53,7 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 	mux.HandleFunc("GET "+pathMemberStatus, func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, peer.Standing())
 	})
+
 	mux.HandleFunc("POST "+pathUses, func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxUsesBytes))
 		var uses []keyengine.Use
@@ -69,6 +70,7 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 		}
 		w.WriteHeader(http.StatusNoContent)
 	})
+
 	if checker, ok := peer.(diskChecker); ok {
 		mux.HandleFunc("POST "+pathCheckDisk, func(w http.ResponseWriter, r *http.Request) {
 			if err := checker.CheckDisk(r.Context()); err != nil {

@@ -104,6 +104,7 @@ func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) 
 	if hsms < 1 || hsms > 6 {
 		return nil, fmt.Errorf("a cluster has 1 to 6 HSMs, not %d", hsms)
 	}
+
 	if backupOf == "" {
 		authority, err := xks.NewAuthority("Customer CA of "+c.ID, time.Now())
 		if err != nil {
@@ -119,10 +120,12 @@ func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) 
 		c.Token = from.Token
 		c.TrustAnchor = from.TrustAnchor
 	}
+
 	for i := range hsms {
 		zone := region + string(rune('a'+i)) // us-east-1a, us-east-1b, ...
 		c.HSMs = append(c.HSMs, HSM{ID: "hsm-" + shortID(), Zone: zone})
 	}
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}

@@ -97,6 +97,7 @@ func initialize(dir, pin string) error {
 	if i < 0 {
 		return fmt.Errorf("SoftHSM 2 is not installed: looked for %q", libraries)
 	}
+
 	place := filepath.Join(dir, "token", "softhsm")
 	conf := filepath.Join(dir, "token", "softhsm2.conf")
 	if err := os.MkdirAll(place, 0o700); err != nil {
@@ -109,6 +110,7 @@ func initialize(dir, pin string) error {
 	if err := os.Setenv("SOFTHSM2_CONF", conf); err != nil {
 		return err
 	}
+
 	unlock, err := layout.Dir(dir).Lock() // another process may be creating the token concurrently
 	if err != nil {
 		return err
@@ -125,6 +127,7 @@ func initialize(dir, pin string) error {
 	if err != nil {
 		return errors.Join(err, ctx.Finalize())
 	}
+
 	module.Ctx = ctx
 	module.dir = dir
 	module.slot = slot

@@ -64,6 +64,7 @@ func New(c Config) *Server {
 	if c.Memory == nil {
 		c.Memory = new(Memory)
 	}
+
 	s := &Server{
 		config:  c,
 		handler: recoverPanics(c.Log, Guard(c.Names, c.Handler)), // Guard checks the Host and Origin headers
@@ -72,6 +73,7 @@ func New(c Config) *Server {
 		drained: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+
 	// Each connection that net/http gets is a *replayConn, which first replays the bytes that the fast path
 	// has read. Its trackedConn lets the Server evict a connection that is not busy, to make room for others.
 	s.fallback = &http.Server{

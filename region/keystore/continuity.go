@@ -20,6 +20,7 @@ func (g *generation) checkContinuity(m Meta) error {
 		return fmt.Errorf("read event log: %w", err)
 	}
 	defer it.Close() // Close returns the same error as it.Error
+
 	// Walk the hash chain backward, checking each record against its successor, next. The newest record has
 	// none. For a next that lies past the end, checkNext compares the record with the store's metadata m.
 	next := Stored{Seq: m.Seq + 1}
@@ -44,10 +45,12 @@ func (g *generation) checkContinuity(m Meta) error {
 	if depth == 0 { // older records cannot have been in the WAL
 		return nil
 	}
+
 	// The whole event log was read, so its oldest record must follow the archive or start the chain.
 	if err := m.start().checkNext(next, m); err != nil || m.Archived.Seq == 0 {
 		return err
 	}
+
 	// The WAL may have archived the records of the gap. Then only the other rows show it.
 	if d := (reader{g.db, panicOnRead}).digest(); d != m.Digest {
 		return fmt.Errorf("state is damaged: rows have digest %s, but the metadata has %s", d, m.Digest)

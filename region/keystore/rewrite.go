@@ -137,6 +137,7 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	if err := checkLevel(w.options.Domain, stateLevel); err != nil {
 		return err
 	}
+
 	for name, db := range map[string]**pebble.DB{"old": &w.old, "new": &w.new} {
 		*db, err = w.files.openDB(vfs.Default.PathJoin(scratch, name))
 		if err != nil {
@@ -149,6 +150,7 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	}
 	w.From = stream.header.Meta // the input's metadata
 	w.initMeta()                // the output's
+
 	// A replay starts at the first log record, which may have been moved to an archive. The latest state can
 	// be copied instead, so that restoring it does not depend on the archive.
 	rebuild := w.replay
@@ -163,6 +165,7 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	if err := w.copySecrets(); err != nil { // key material is not in the log records
 		return err
 	}
+
 	if o := w.options; o.Look != nil { // lets the caller inspect the rebuilt state
 		o.Look(reader{w.new, panicOnRead})
 	}

@@ -137,6 +137,7 @@ func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err erro
 			err = fmt.Errorf("the database is %w: %w", ErrDamaged, oneLine{err})
 		}
 	}()
+
 	in := stateDir{disk, dir}
 	name, err := in.current()
 	if err != nil {
@@ -145,6 +146,7 @@ func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err erro
 	if name == "" {
 		return errors.New("directory contains no state database")
 	}
+
 	db, err := pebble.Open(in.path(name), &pebble.Options{
 		FS: disk, ReadOnly: true, Logger: quietLogger{},
 		// Ignore corruption events, because the failed read returns the same error. Pebble's
@@ -191,6 +193,7 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 	if err != nil {
 		return Report{}, err
 	}
+
 	empty, err := pebble.Open("replay", &pebble.Options{
 		FS: vfs.NewMem(), DisableWAL: true, MemTableSize: 16 << 20, Logger: quietLogger{},
 		FormatMajorVersion: pebble.FormatTableFormatV6,
@@ -208,6 +211,7 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 		head:      newQueueHead(d), // a cache that speeds up the replay's scans
 		witnessed: map[uint64][32]byte{},
 	}
+
 	// The Region's life (recovery epoch) increases when it loses part of its log. The metadata has the life
 	// that the store began with, and a later log record may have raised it.
 	v.Life = m.Life
@@ -219,6 +223,7 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 			v.witnessed[witness.Seq] = witness.Chain
 		}
 	}
+
 	if complete := v.replay(empty); complete {
 		v.compare()
 	}

@@ -187,6 +187,7 @@ func (c *Cluster) Validate() error {
 	if c.ID == "" || c.Host == "" {
 		return errors.New("cluster ID or host is missing")
 	}
+
 	named := 0 // AWS Regions that start on demand do not count toward the limit
 	for _, r := range c.Regions {
 		if !r.OnDemand || !awsregion.Exists(r.Name) {
@@ -196,12 +197,14 @@ func (c *Cluster) Validate() error {
 	if named < 1 || named > MaxRegions {
 		return fmt.Errorf("%d Regions, want 1 to %d", named, MaxRegions)
 	}
+
 	if err := CheckPort(c.Port); err != nil {
 		return err
 	}
 	if c.ClockOffsetSeconds < 0 {
 		return fmt.Errorf("clock offset of %d s must not be negative", c.ClockOffsetSeconds)
 	}
+
 	seen := make(map[string]bool)
 	for i, r := range c.Regions {
 		if err := CheckRegion(r.Name); err != nil {

@@ -154,11 +154,13 @@ func (a *auditor) eventsOf(stored keystore.Stored) (found []audit.Event) {
 				"seq", stored.Seq, panics.Details(p))
 		}
 	}()
+
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
 		a.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
 		return nil
 	}
+
 	// A record batches several commands. Their events form one list, in which each command owns the next
 	// command.Events entries.
 	next := 0

@@ -22,6 +22,7 @@ func (n *Node) openBus() error {
 			peers[r.Name] = natsNodes(&r)
 		}
 	}
+
 	settings := natsbus.ServerConfig{
 		Node:   c.Node.Name,
 		Region: c.Region.Name,
@@ -38,12 +39,14 @@ func (n *Node) openBus() error {
 		}
 		settings.Listener = listener
 	}
+
 	server, err := natsbus.StartServer(settings)
 	if err != nil {
 		return err
 	}
 	n.natsServer = server
 	n.addCleanup(server.Close)
+
 	n.bus = natsbus.New(natsbus.Config{
 		Region: c.Region.Name,
 		NKey:   c.Region.NKey,    // the public key with which the Region logs in to NATS

@@ -55,6 +55,7 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 	default:
 		return control.ExplainResponse{}, fmt.Errorf("consistency %.32q is neither strong nor eventual", q.Consistency)
 	}
+
 	view := a.store.View()
 	defer view.Close()
 	out := control.ExplainResponse{Region: a.config.Region.Name, Seq: view.Meta().Seq}
@@ -76,16 +77,19 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 		out.Seq, now = past.seq, past.at
 		state = &past.rows
 	}
+
 	out.Time = timeOf(now)
 	keys := keyengine.NewView(state, a.config.place())
 	for i := range q.Recorded {
 		out.Predictions = append(out.Predictions, a.region.Predict(keys, now, &q.Recorded[i]))
 	}
+
 	var err error
 	if q.Served != nil {
 		out.Explanation, err = a.region.ExplainServed(keys, q.Served)
 		return out, err
 	}
+
 	if q.Inventory {
 		out.Conditions = a.identities.Directory().Tests()
 		out.Attachments = a.identities.Directory().Attachments(a.config.place().Partition)
@@ -98,6 +102,7 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 	if q.Inventory || len(q.Recorded) > 0 {
 		return out, err
 	}
+
 	out.Explanation, err = a.region.ExplainAccess(keys, now, region.AccessQuery{
 		Principal: q.Principal, Action: q.Action, Key: q.Key, Context: q.Context, Tokens: q.Tokens, Policy: q.Policy,
 	})

@@ -82,6 +82,7 @@ func Start(c Config) (*Node, error) {
 			n.addCleanup(func() { l.Close() })
 		}
 	}
+
 	// Each step may use what the earlier ones opened. Close undoes them in reverse order.
 	steps := []func() error{
 		n.openStore,
@@ -165,6 +166,7 @@ func (n *Node) openStore() (err error) {
 	if c.Cluster.AllowsStaleReads() {
 		n.journal = new(journal.Journal) // keeps old row values, from which stale reads are served
 	}
+
 	// The domain applies log records to the state. auditTracker wraps it to keep lastAuditable, the newest
 	// record that may have an event for the audit log, up to date.
 	domain := auditTracker{Domain: region.Domain{Place: c.place()}, auditor: n.auditor}
@@ -190,6 +192,7 @@ func (n *Node) openStore() (err error) {
 	if err != nil {
 		return c.startupError(fmt.Errorf("%s: %w", c.Dir.State(), err))
 	}
+
 	n.history = &logHistory{config: c, store: n.store}
 	n.auditor.history = n.history
 	// Any record from before this start may have such an event.
@@ -305,12 +308,14 @@ func (n *Node) openLog() (err error) {
 	}
 	byID := func(id string) string { return id } // the transport then also pools its connections by ID
 	transport := c.Timeouts.NewTransport(stream, byID, c.Logger)
+
 	var bootstrap []raftlog.Member
 	if !c.Region.Bootstrapped {
 		for _, other := range c.Region.Nodes {
 			bootstrap = append(bootstrap, raftlog.Member{ID: other.ID, Addr: other.Internal, Voter: !other.ReadReplica})
 		}
 	}
+
 	n.log, err = raftlog.Open(raftlog.Config{
 		Dir:           c.Dir.Raft(),
 		ID:            c.Node.ID,
@@ -335,6 +340,7 @@ func (n *Node) openLog() (err error) {
 		transport.Close()
 		return c.startupError(fmt.Errorf("%s: %w", c.Dir.Raft(), err))
 	}
+
 	n.addCleanup(func() {
 		if err := n.log.Close(); err != nil {
 			c.Logger.Warn("failed to close the Raft log cleanly", "err", err)

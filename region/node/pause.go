@@ -86,6 +86,7 @@ func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log
 			"cannot pause the node: the cluster has no certificate authority to authenticate the resume request",
 		)
 	}
+
 	h.status = control.Status{
 		ClusterID: file.ID, Region: layout.RegionOf(name), Name: name, ID: node.ID, PID: h.pid, Paused: true,
 	}
@@ -94,6 +95,7 @@ func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log
 	helperPort := forward.Listen(port, hello, self.Gate(h.admitOperator), noDialer, log)
 	server := httpserver.New(httpserver.Config{Handler: h.handler(), Names: file.CallerNames(), Log: log})
 	go func() { _ = server.Serve(helperPort.Admin()) }() // returns on Shutdown
+
 	if os.Getppid() != h.pid {
 		return errors.New(
 			"this internal command pauses the node that started it, but its parent process is not that node: " +
@@ -103,6 +105,7 @@ func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log
 	if err := syscall.Kill(h.pid, syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause node %s: %w", name, err)
 	}
+
 	for os.Getppid() == h.pid { // the parent changes when the node exits
 		select {
 		case <-h.done:

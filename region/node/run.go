@@ -65,6 +65,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
+
 	machine := Machine{ // the environment, which nodes that run in one process share
 		Near:      o.Near,
 		Network:   o.Network,
@@ -83,6 +84,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	c.Hold = o.Hold // starts the helper process for `meridian pause`
 	c.Stop = sync.OnceFunc(func() { close(stopRequested) })
 	c.Fatal = c.exitProcess
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Tune the garbage collector. A process that hosts the whole cluster may accumulate more garbage.
@@ -91,12 +93,14 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	} else {
 		go TuneGC(ctx)
 	}
+
 	n, err := Start(c)
 	if err != nil {
 		recordFailedStart(c.Dir, err)
 		return err
 	}
 	o.Logger.Info("node started", "node", name, "kms", c.Node.KMS, "internal", c.Node.Internal, "nats", c.Node.NATS)
+
 	select {
 	case <-ctx.Done():
 	case <-stopRequested:

@@ -36,6 +36,7 @@ func (n *Node) Status() control.Status {
 		Identity:     control.Identity(n.identities.State()),
 		StartedAt:    n.started.UnixMilli(),
 	}
+
 	raft := n.log.Stats()
 	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
 	s.LastIndex, s.LastTerm = n.log.Last()
@@ -46,10 +47,12 @@ func (n *Node) Status() control.Status {
 	if lead.Leader {
 		s.Role = control.Leader
 	}
+
 	// The leader also reports the nodes that may still be able to decrypt deleted key material.
 	if backlog := n.region.ShredBacklog(); backlog != nil && len(backlog.Nodes) > 0 {
 		s.Undestroyed = &control.Undestroyed{Materials: backlog.Materials, Nodes: backlog.Nodes}
 	}
+
 	// Match the leader by address, because a replaced node has a new ID that this node may not have
 	// loaded yet.
 	for _, other := range n.reloader.currentRegion().Nodes {

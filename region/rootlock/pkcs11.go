@@ -50,6 +50,7 @@ func (t *token) use(
 	if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_CRYPTOKI_ALREADY_INITIALIZED)) {
 		return fmt.Errorf("initialize %s: %w", t.Module, err)
 	}
+
 	const onlyWithToken = true
 	slots, err := module.GetSlotList(onlyWithToken)
 	if err != nil {
@@ -62,6 +63,7 @@ func (t *token) use(
 	if i < 0 {
 		return fmt.Errorf("%s has no token %q", t.Module, t.Token)
 	}
+
 	session, err := module.OpenSession(slots[i], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 	if err != nil {
 		return fmt.Errorf("open token %s: %w", t.Token, err)
@@ -74,6 +76,7 @@ func (t *token) use(
 	if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
 		return fmt.Errorf("log in to token %s: %w", t.Token, err)
 	}
+
 	key, err := findKey(module, session, create)
 	if err != nil {
 		return fmt.Errorf("token %s: %w", t.Token, err)

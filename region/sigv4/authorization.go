@@ -63,6 +63,7 @@ func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error
 	if apiErr != nil {
 		return apiErr
 	}
+
 	var missing []string
 	for i, name := range parameterNames {
 		if parameters[i] == "" {
@@ -82,6 +83,7 @@ func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error
 	if len(missing) > 0 {
 		return incomplete("%s", strings.Join(missing, " "))
 	}
+
 	credential, signature, signedHeaders := parameters[0], parameters[1], parameters[2] // as in parameterNames
 	a.signature = signature
 	a.payload, atMostOnce = single(r, "X-Amz-Content-Sha256")
@@ -92,6 +94,7 @@ func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error
 	if !atMostOnce {
 		return unrecognized()
 	}
+
 	if apiErr := a.readCredential(credential); apiErr != nil {
 		return apiErr
 	}

@@ -70,12 +70,14 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 	if q["X-Amz-Algorithm"] != algorithm {
 		return incomplete("Unsupported AWS 'algorithm': '%s'.", truncate(q["X-Amz-Algorithm"]))
 	}
+
 	*a = authorization{
 		presigned: true,
 		signature: q[signatureParameter],
 		token:     q["X-Amz-Security-Token"],
 		payload:   q["X-Amz-Content-Sha256"],
 	}
+
 	// Reject parameters that also appear as headers, such as two conflicting X-Amz-Date values.
 	for name := range q {
 		if _, duplicated := r.Header[http.CanonicalHeaderKey(name)]; duplicated {
@@ -89,6 +91,7 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 	if headerHash != "" {
 		a.payload = headerHash
 	}
+
 	if apiErr := a.readCredential(q["X-Amz-Credential"]); apiErr != nil {
 		return apiErr
 	}
@@ -96,6 +99,7 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 	if apiErr := a.readSignedHeaders(q["X-Amz-SignedHeaders"], r, dateHeader); apiErr != nil {
 		return apiErr
 	}
+
 	if expires, ok := q["X-Amz-Expires"]; ok {
 		seconds, err := strconv.ParseUint(expires, 10, 32)
 		if err != nil || seconds < 1 || time.Duration(seconds)*time.Second > maxValidFor {

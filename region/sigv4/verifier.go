@@ -81,6 +81,7 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 	if signed, ok := v.acceptUnverified(r, body); ok {
 		return signed, nil
 	}
+
 	a := new(authorization)
 	if apiErr := a.read(r); apiErr != nil {
 		return Signed{}, apiErr
@@ -88,6 +89,7 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 	if apiErr := v.checkScope(a); apiErr != nil {
 		return Signed{}, apiErr
 	}
+
 	now := v.Now().UTC()
 	credential, apiErr := v.credential(a, now)
 	if apiErr != nil {
@@ -96,11 +98,13 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 	if apiErr := a.checkDate(now); apiErr != nil {
 		return Signed{}, apiErr
 	}
+
 	sum := sha256.Sum256(body)
 	payload := hexOf(sum)
 	if apiErr := a.checkPayload(payload); apiErr != nil {
 		return Signed{}, apiErr
 	}
+
 	signed := Signed{Caller: credential.Principal, Identity: credential.Identity, Region: a.region, BodyHash: sum}
 	if credential.Unverified { // outside drop-in mode, such a credential skips only the comparison of signatures
 		return signed, nil

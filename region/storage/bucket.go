@@ -248,6 +248,7 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 			u.abort(ctx, created.UploadId)
 		}
 	}()
+
 	var done []types.CompletedPart
 	last := false // whether part is known to be the last one
 	for len(part) > 0 {
@@ -274,6 +275,7 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 			return err
 		}
 	}
+
 	// ifNew sets If-None-Match where the server supports it, so that an existing object is not overwritten.
 	return ifNew(func(ifNoneMatch *string) error {
 		_, err := u.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{

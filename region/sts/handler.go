@@ -129,6 +129,7 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 			Status:  http.StatusNotFound,
 		}
 	}
+
 	p, parseErr := readParameters(r, body)
 	isWebIdentity := parseErr == nil && p.text("Action") == webIdentityAction
 	if !isWebIdentity { // a web identity has no access key
@@ -145,11 +146,13 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 	if parseErr != nil { // an authentication error takes precedence
 		return nil, parseErr
 	}
+
 	caller := outcome.Caller
 	if v := p.text("Version"); v != version {
 		return nil, kmsapi.Errorf("NoSuchVersion",
 			"The requested version (%s) is not valid, it must be %s.", truncate(v), version)
 	}
+
 	outcome.Operation = truncate(p.text("Action"))
 	switch outcome.Operation {
 	case "GetCallerIdentity":
@@ -199,6 +202,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 	if apiErr := p.rejectUnused(); apiErr != nil {
 		return nil, apiErr
 	}
+
 	outcome.Role, outcome.Seconds = &in, in.Seconds
 	now := h.config.Now()
 	session, apiErr := h.config.Sessions.Directory().AssumeRole(h.requestContext(now, outcome.SourceIP), caller, in)
@@ -210,6 +214,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 		return nil, apiErr
 	}
 	outcome.Issued = &issued
+
 	out := &assumeRole{Credentials: revealCredentials(issued), SourceIdentity: session.SourceID}
 	out.tokenSize = sizeOf(issued)
 	out.AssumedRoleUser.ARN = issued.Caller.Who.ARN

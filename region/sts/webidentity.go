@@ -29,6 +29,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 			"Meridian does not verify web identity tokens, so it accepts them only where the development access "+
 				"keys work. Run `meridian status` to see why they are disabled.")
 	}
+
 	in := identity.AssumeRole{
 		RoleARN:     p.text("RoleArn"),
 		SessionName: p.text("RoleSessionName"),
@@ -45,6 +46,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	if apiErr := p.rejectUnused(); apiErr != nil {
 		return nil, apiErr
 	}
+
 	token, apiErr := identity.ParseWebToken(text, now.UnixMilli())
 	if apiErr != nil {
 		return nil, apiErr
@@ -56,6 +58,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 		outcome.Role = &in
 		outcome.Seconds = in.Seconds
 	}
+
 	request := h.requestContext(now, outcome.SourceIP)
 	session, apiErr := h.config.Sessions.Directory().AssumeRoleWithWebIdentity(request, token, in)
 	if apiErr != nil {
@@ -66,6 +69,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 		return nil, apiErr
 	}
 	outcome.Issued = &issued
+
 	return &assumeRoleWithWebIdentity{
 		Subject:         token.Subject,
 		Audience:        token.Audience,

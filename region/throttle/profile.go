@@ -68,6 +68,7 @@ func AWS(region string) Profile {
 		mlkemPairs:     100,
 		mldsaPairs:     100, // AWS's rate is unknown, so this is ML-KEM's
 	}
+
 	operationsByRate := map[float64]string{
 		1: "GetParametersForImport",
 		5: `CancelKeyDeletion ConnectCustomKeyStore CreateAlias CreateCustomKeyStore CreateKey DeleteCustomKeyStore
@@ -88,6 +89,7 @@ func AWS(region string) Profile {
 			p[Quota(name)] = rate
 		}
 	}
+
 	pairRates := map[kmsapi.DataKeyPairSpec]float64{
 		kmsapi.DataKeyPairSpecEccNistP256:         100,
 		kmsapi.DataKeyPairSpecEccNistP384:         100,

@@ -266,6 +266,7 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 	// Apply the request timeout again, because net/http continues a dial after the request is canceled.
 	ctx, cancel := c.options.Within(ctx)
 	defer cancel()
+
 	host := strings.TrimPrefix(c.store.Endpoint, "https://")
 	route, err := routeTo(c.options.Routes, host) // reread for each connection, since a restarted proxy may have moved
 	if err != nil {
@@ -280,6 +281,7 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 				"no route to %s is configured for VPC endpoint service %s", host, service)
 		}
 	}
+
 	roots, err := route.roots()
 	if err != nil {
 		return nil, keymanager.Errorf(keymanager.InvalidTLS, "load the proxy's CA certificate: %v", err)
@@ -287,6 +289,7 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 	if roots == nil {
 		roots = c.options.Roots
 	}
+
 	raw, err := c.options.Dial(ctx, network, route.address(host))
 	if err != nil {
 		return nil, failure(ctx, err, keymanager.Unreachable)

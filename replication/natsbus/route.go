@@ -93,6 +93,7 @@ func (r *route) request(ctx context.Context, subject string, data []byte, urgent
 		r.resetBackoff()
 		hedgeDelay = urgentHedgeDelay
 	}
+
 	outcomes := make(chan outcome, len(nodes))
 	next := time.NewTimer(0)
 	defer next.Stop()
@@ -125,6 +126,7 @@ func (r *route) request(ctx context.Context, subject string, data []byte, urgent
 			next.Reset(0)
 		}
 	}
+
 	// Every node failed. ErrNotReady tells the caller that a prompt retry may succeed, because the
 	// Region may only lack a leader or a connection.
 	notReady := errors.Is(failures, nats.ErrNoResponders) ||

@@ -82,6 +82,7 @@ func parseMessage(b []byte) (m message, err error) {
 			b, err = asn1.Unmarshal(b, v)
 		}
 	}
+
 	var kind, contentKind asn1.ObjectIdentifier
 	var version int
 	var recipients []struct {
@@ -94,6 +95,7 @@ func parseMessage(b []byte) (m message, err error) {
 		ID asn1.ObjectIdentifier
 		IV []byte
 	}
+
 	const sequence, tagged = 0x30, 0xa0
 	expectHeaders(sequence) // ContentInfo
 	read(&kind)
@@ -110,6 +112,7 @@ func parseMessage(b []byte) (m message, err error) {
 	if err != nil {
 		return m, err
 	}
+
 	if string(b) != strings.Repeat(endOfContents, 5) { // one for each header above
 		return m, fmt.Errorf("got trailer %x, want five end-of-contents markers", b)
 	}
@@ -121,6 +124,7 @@ func parseMessage(b []byte) (m message, err error) {
 	if kind.String() != envelopedData || contentKind.String() != data || algorithm.ID.String() != aes256CBC {
 		return m, fmt.Errorf("unexpected content types %v and %v or algorithm %v", kind, contentKind, algorithm.ID)
 	}
+
 	m.key, m.iv = recipients[0].EncryptedKey, algorithm.IV
 	return m, nil
 }

@@ -91,6 +91,7 @@ func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind
 	if err := verify(signer, message, signature); err != nil {
 		t.Fatalf("valid signature rejected: %v", err)
 	}
+
 	if err := verify(other, message, signature); err != primitive.ErrSignature {
 		t.Errorf("verify with the wrong key: %v", err)
 	}
@@ -99,6 +100,7 @@ func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind
 	if err := verify(signer, changed, signature); err != primitive.ErrSignature {
 		t.Errorf("verify with the wrong message: %v", err)
 	}
+
 	step := max(1, len(signature)/64) // flip a bit in a sample of the bytes
 	for i := 0; i < len(signature); i += step {
 		changed := bytes.Clone(signature)
@@ -107,6 +109,7 @@ func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind
 			t.Fatalf("byte %d changed: %v", i, err)
 		}
 	}
+
 	for _, bad := range [][]byte{
 		nil,
 		{0},
@@ -117,6 +120,7 @@ func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind
 			t.Errorf("invalid %d-byte signature: got %v, want ErrSignature", len(bad), err)
 		}
 	}
+
 	// With an exhausted random source, Sign must either fail or return a valid signature.
 	if signature, err := signer.Sign(strings.NewReader("short"), algorithm, kind, message); err == nil {
 		if err := verify(signer, message, signature); err != nil {

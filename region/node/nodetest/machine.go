@@ -104,6 +104,7 @@ func (s *Machines) Start(name string) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := &Machine{
@@ -134,6 +135,7 @@ func (s *Machines) Start(name string) (*Machine, error) {
 		next.faults = old.faults
 		next.disk = old.disk
 	}
+
 	next.Network, next.Gone = next.host, next.gone
 	if next.disk != nil { // only crashable machines can inject disk errors
 		next.Disk = errorfs.Wrap(next.disk, errorfs.InjectorFunc(next.stateError))
@@ -191,6 +193,7 @@ func (s *Machines) crash(c Crash, stopHost func(*memnet.Host)) error {
 	if old == nil || old.dead { // nil if the node has not booted yet
 		return nil
 	}
+
 	next := *old
 	next.dead = true
 	if old.disk != nil {
@@ -214,6 +217,7 @@ func (s *Machines) crash(c Crash, stopHost func(*memnet.Host)) error {
 			return err
 		}
 	}
+
 	path := string(s.dir.Node(name)) // a symlink to the machine's directory
 	if err := os.Remove(path); err != nil {
 		return err
@@ -221,6 +225,7 @@ func (s *Machines) crash(c Crash, stopHost func(*memnet.Host)) error {
 	if err := link(next.Folder, path); err != nil {
 		return err
 	}
+
 	stopHost(old.host) // last, because it wakes goroutines that would modify the files
 	s.mu.Lock()
 	s.all[name] = &next

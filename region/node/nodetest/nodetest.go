@@ -150,6 +150,7 @@ func newCluster(t testing.TB, crashable bool, configure func(*node.Config), node
 		c.HTTP = &http.Client{Transport: network.HTTP(c.Network)}
 		t.Cleanup(c.HTTP.CloseIdleConnections)
 	}
+
 	c.File = layout.Cluster{Format: layout.Format, ID: uuid.NewString(), Host: "127.0.0.1", Port: 4566}
 	var err error
 	c.File.Authority, err = trust.Create(c.Dir.AuthorityKey())
@@ -158,6 +159,7 @@ func newCluster(t testing.TB, crashable bool, configure func(*node.Config), node
 		c.File.Regions = append(c.File.Regions, c.region(name, i+1, nodes))
 	}
 	c.must(layout.WriteCluster(c.Dir, &c.File))
+
 	for _, r := range c.File.Regions {
 		for _, n := range r.Nodes {
 			c.Start(n.Name)

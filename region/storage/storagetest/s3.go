@@ -119,6 +119,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, injected, "SlowDown")
 		return
 	}
+
 	body, err := io.ReadAll(r.Body)
 	sum := md5.Sum(body)
 	path := r.URL.Path
@@ -146,6 +147,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
+
 	if injected < 0 { // execute the request, but respond with an error
 		defer writeError(w, -injected, "InternalError")
 		w = httptest.NewRecorder()

@@ -70,8 +70,8 @@ pip_install() {
   venv/bin/python -m pytest -q test_orders.py
 }
 
-# npm_install NAME SOURCE installs the package and runs the first example. Node.js finds the AWS SDK
-# in $dir/npm/node_modules.
+# npm_install NAME SOURCE installs the package and runs the first example and the tests on the package's page.
+# Node.js finds the AWS SDK and the test runners in $dir/npm/node_modules.
 npm_install() {
   echo "==> npm install $2"
   mkdir "$dir/npm/$1" && cd "$dir/npm/$1"
@@ -80,6 +80,17 @@ npm_install() {
   check_installed node_modules/.bin/meridian node_modules/meridian-kms/bin/npm "$2"
   cp "$examples/node/orders.test.mjs" .
   node --test --test-reporter=spec orders.test.mjs
+  page_test node:test kms.test.mjs node --test
+  page_test Jest kms.test.js node "$modules/jest/bin/jest.js"
+  page_test Vitest kms.test.mjs node "$modules/vitest/vitest.mjs" run
+}
+
+# page_test HEADING FILE COMMAND... saves the test under a heading of the Node.js package's page, and runs it.
+page_test() {
+  sed -n "/^### $1\$/,/^\`\`\`\$/p" "$root/cluster/packages/node/README.md" | sed '1,/^```js$/d;$d' >"$2"
+  [ -s "$2" ] || fail "the Node.js package's page has no test for $1"
+  "${@:3}" "$2"
+  rm "$2"
 }
 
 # fails_without_handling FILE ERROR COMMAND... replaces the line of a recipe that has the comment

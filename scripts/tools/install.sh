@@ -16,6 +16,7 @@ tools=$PWD/bin/tools
 
 python_packages=(python=3.11 pip=26.2.1 pytest=9.1.1 boto3=1.43.107 hatchling=1.32.4 ruff=0.16.9 mypy=2.3.0)
 npm_packages=(@aws-sdk/client-kms@3.1164.0 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2 @types/node@20.19.43)
+npm_packages+=(jest@30.5.2 jest29@npm:jest@29.7.0 vitest@4.1.12) # Vitest 5 needs Node.js 22
 
 # ensure DIR PINS COMMAND... runs an installer unless DIR already holds the pinned versions.
 ensure() {

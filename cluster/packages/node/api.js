@@ -1,12 +1,21 @@
-// HTTP client for the control API.
+// HTTP client for the control API. It avoids fetch and timers, which tests replace.
+"use strict";
+
+const { request: httpRequest } = require("node:http");
+const { request: httpsRequest } = require("node:https");
+const { text: readText } = require("node:stream/consumers");
+
+/** @typedef {{headers?: Record<string, string>, body?: string}} Content */
+
+const responseTimeoutMs = 300_000;
 
 /**
  * Access codes of the servers that this process started, by URL.
  * @type {Map<string, string>}
  */
-export const accessCodes = new Map();
+const accessCodes = new Map();
 
-export class ControlError extends Error {
+class ControlError extends Error {
   /**
    * @param {string} message
    * @param {number} status the HTTP status, or 0 if there was no response
@@ -26,7 +35,7 @@ export class ControlError extends Error {
  * @param {object} [body]
  * @returns {Promise<any>}
  */
-export async function request(url, method, route, body) {
+async function request(url, method, route, body) {
   const code = accessCodes.get(url) ?? process.env.MERIDIAN_ACCESS_CODE;
   const headers = { "Content-Type": "application/json", ...(code && { Authorization: `Bearer ${code}` }) };
   return send(method, `${url}/_meridian${route}`, { headers, body: JSON.stringify(body) });
@@ -40,7 +49,7 @@ export async function request(url, method, route, body) {
  * @param {() => T | Promise<T>} callback
  * @returns {Promise<T>}
  */
-export async function markSetup(account, callback) {
+async function markSetup(account, callback) {
   const explore = process.env.MERIDIAN_EXPLORE_URL;
   if (!explore) return callback();
   await send("POST", `${explore}/setup/begin?account=${account}`);
@@ -54,31 +63,50 @@ export async function markSetup(account, callback) {
 /**
  * @param {string} method
  * @param {string} target
- * @param {RequestInit} [init]
+ * @param {Content} [content]
  * @returns {Promise<any>}
  */
-async function send(method, target, init) {
-  const response = await fetch(target, { method, ...init }).catch((error) => {
-    throw new ControlError(`${method} ${target}: no response from a Meridian server: ${error.cause ?? error}`, 0);
+async function send(method, target, content = {}) {
+  const { status, headers, text } = await roundTrip(method, target, content).catch((error) => {
+    const cause = error.message || error.code;
+    throw new ControlError(`${method} ${target}: no response from a Meridian server: ${cause}`, 0);
   });
-  const note = response.headers.get("Meridian-Note");
+  const note = headers["meridian-note"];
   if (note && target.endsWith("/converge")) console.error(`meridian: ${note}`); // what the wait did not cover
-  const text = await response.text();
+
   let result;
   try {
     result = text ? JSON.parse(text) : undefined;
-    if (response.ok) return result;
+    if (status >= 200 && status < 300) return result;
   } catch {
     // Not JSON: report the text itself.
   }
-  throw new ControlError(`${method} ${target}: ${result?.error ?? `HTTP ${response.status}: ${text.trim()}`}`, response.status);
+  throw new ControlError(`${method} ${target}: ${result?.error ?? `HTTP ${status}: ${text.trim()}`}`, status);
+}
+
+/**
+ * @param {string} method
+ * @param {string} target
+ * @param {Content} content
+ */
+async function roundTrip(method, target, { headers, body }) {
+  const open = target.startsWith("https:") ? httpsRequest : httpRequest;
+  /** @type {import("node:http").IncomingMessage} */
+  const response = await new Promise((resolve, reject) => {
+    // The global agent may use a proxy, and keeps connections open beyond the test.
+    const outgoing = open(target, { method, headers, agent: false, timeout: responseTimeoutMs }, resolve);
+    outgoing.on("timeout", () => outgoing.destroy(new Error("timed out")));
+    outgoing.on("error", reject);
+    outgoing.end(body);
+  });
+  return { status: response.statusCode ?? 0, headers: response.headers, text: await readText(response) };
 }
 
 /**
  * Converts a number of milliseconds to the API's duration syntax.
  * @param {unknown} value
  */
-export function duration(value) {
+function duration(value) {
   return typeof value === "number" ? `${value}ms` : value;
 }
 
@@ -87,10 +115,12 @@ export function duration(value) {
  * @param {object} options
  * @param {string[]} known
  */
-export function checkOptions(options, known) {
+function checkOptions(options, known) {
   if (typeof options !== "object" || options === null) {
     throw new TypeError(`options is ${JSON.stringify(options)}: want an object with any of ${known.join(", ")}`);
   }
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown !== undefined) throw new TypeError(`unknown option "${unknown}": want one of ${known.join(", ")}`);
 }
+
+module.exports = { ControlError, accessCodes, checkOptions, duration, markSetup, request };

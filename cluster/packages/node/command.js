@@ -1,15 +1,17 @@
 // Runs meridian commands, and finds the faults that they set.
-import { execFile } from "node:child_process";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+"use strict";
 
-export const program = fileURLToPath(new URL("../../../bin/npm/meridian", import.meta.url));
+const { execFile } = require("node:child_process");
+const { join } = require("node:path");
+const { promisify } = require("node:util");
+
+const program = join(__dirname, "../../../bin/npm/meridian");
 
 /** Commands whose effect `meridian status` shows and another command reverses. */
-export const faultCommands = ["kill", "stop", "pause", "partition", "delay", "drop", "duplicate", "sync"];
+const faultCommands = ["kill", "stop", "pause", "partition", "delay", "drop", "duplicate", "sync"];
 
 /** The meridian binary, bound to a cluster and an account. */
-export class CommandLine {
+class CommandLine {
   #folder;
   #account;
 
@@ -63,8 +65,10 @@ export class CommandLine {
  * Returns the command without the global flags that may precede its name.
  * @param {string[]} command
  */
-export function words(command) {
+function words(command) {
   const rest = command.map(String);
   while (rest[0]?.startsWith("-")) rest.splice(0, ["-o", "--output", "--data"].includes(rest[0]) ? 2 : 1);
   return rest;
 }
+
+module.exports = { CommandLine, faultCommands, program, words };

@@ -1,5 +1,8 @@
 // Points AWS clients at a server through the SDKs' standard environment variables.
-import { devNull } from "node:os";
+"use strict";
+
+const { devNull } = require("node:os");
+const { runInThisContext } = require("node:vm");
 
 // Prefixes of the variables that select other endpoints or credentials. The remaining AWS_ variables
 // are kept, because applications have their own, such as AWS_KMS_KEY_ID. The libraries for Python and
@@ -24,10 +27,19 @@ const conflicting = [
 /** @typedef {Record<string, string | undefined>} Variables undefined stands for a variable that is not set */
 
 /**
- * The values from before each redirect that is in effect, oldest first.
- * @type {Variables[]}
+ * The values from before each redirect that is in effect, oldest first, with one element for each of `environments`.
+ * @type {Variables[][]}
  */
 const active = [];
+
+/**
+ * Returns this module's process.env and the real one. They differ under Jest, which gives each test file a copy,
+ * while child processes inherit the real one.
+ * @returns {Variables[]}
+ */
+function environments() {
+  return [process.env, runInThisContext("process.env")];
+}
 
 /**
  * Changes the environment, and returns a function that restores it.
@@ -35,15 +47,16 @@ const active = [];
  * @param {string} account
  * @param {string} region
  */
-export function redirect(url, account, region) {
+function redirect(url, account, region) {
   /** @type {Variables} */
   const changes = {};
-  for (const name of Object.keys(process.env)) {
+  for (const name of environments().flatMap(Object.keys)) {
     if (conflicting.some((prefix) => name.startsWith(prefix))) changes[name] = undefined;
   }
   Object.assign(changes, variables(url, account, region));
-  const saved = Object.fromEntries(Object.keys(changes).map((name) => [name, process.env[name]]));
-  apply(changes);
+
+  const saved = environments().map((env) => Object.fromEntries(Object.keys(changes).map((name) => [name, env[name]])));
+  for (const env of environments()) apply(env, changes);
   active.push(saved);
   return () => restore(saved);
 }
@@ -71,24 +84,33 @@ function variables(url, account, region) {
   };
 }
 
-/** @param {Variables} saved */
+/** Ends every redirect. */
+function restoreEnvironment() {
+  for (const saved of [...active]) restore(saved);
+}
+
+/** @param {Variables[]} saved */
 function restore(saved) {
   const index = active.indexOf(saved);
+  if (index < 0) return;
   active.splice(index, 1);
   if (index < active.length) {
-    Object.assign(active[index], saved); // a later redirect stays in effect, and inherits what to restore
+    // A later redirect stays in effect, and inherits what to restore.
+    active[index].forEach((later, i) => Object.assign(later, saved[i]));
   } else {
-    apply(saved);
+    environments().forEach((env, i) => apply(env, saved[i]));
   }
 }
 
-/** @param {Variables} values */
-function apply(values) {
+/** @type {(env: Variables, values: Variables) => void} */
+function apply(env, values) {
   for (const [name, value] of Object.entries(values)) {
     if (value === undefined) {
-      delete process.env[name];
+      delete env[name];
     } else {
-      process.env[name] = value;
+      env[name] = value;
     }
   }
 }
+
+module.exports = { redirect, restoreEnvironment };

@@ -1,7 +1,9 @@
 // Tracks the faults that one test has set, so that they end with the test.
-import { ControlError, request } from "./api.js";
+"use strict";
 
-export class Rule {
+const { ControlError, request } = require("./api.js");
+
+class Rule {
   #url;
   #fields;
   #optional;
@@ -51,7 +53,7 @@ export class Rule {
 }
 
 /** The rules of one test, and an undo action for each of its faults. */
-export class Faults {
+class Faults {
   /** @type {Rule[]} */
   #rules = [];
   /** @type {Map<string, () => Promise<unknown>>} */
@@ -96,3 +98,5 @@ export class Faults {
     }
   }
 }
+
+module.exports = { Faults, Rule };

@@ -1,9 +1,11 @@
 // The methods of a Meridian handle. index.d.ts documents them.
-import { isDeepStrictEqual } from "node:util";
-import { ControlError, checkOptions, duration, markSetup, request } from "./api.js";
-import { CommandLine, faultCommands, words } from "./command.js";
-import { redirect } from "./environment.js";
-import { Faults, Rule } from "./faults.js";
+"use strict";
+
+const { isDeepStrictEqual } = require("node:util");
+const { ControlError, checkOptions, duration, markSetup, request } = require("./api.js");
+const { CommandLine, faultCommands, words } = require("./command.js");
+const { redirect } = require("./environment.js");
+const { Faults, Rule } = require("./faults.js");
 
 const ruleOptions = [
   "operation", "region", "account", "caller", "key", "skip", "count", "duration", "probability", "seed",
@@ -17,7 +19,7 @@ const ruleOptions = [
  * @param {boolean} owner whether stop() stops the server
  * @returns {Promise<import("./index.js").Meridian>}
  */
-export async function createHandle(server, account, owner) {
+async function createHandle(server, account, owner) {
   const { url } = server;
   const cli = new CommandLine(server.folder, account);
   const faults = new Faults();
@@ -177,3 +179,5 @@ export async function createHandle(server, account, owner) {
     },
   };
 }
+
+module.exports = { createHandle };

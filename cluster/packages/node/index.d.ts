@@ -151,6 +151,12 @@ export interface TestContext {
   after(cleanup: () => Promise<void>): unknown;
 }
 
+/** The part of Vitest's TestContext that `forTest` uses. */
+export interface VitestContext {
+  task: { name: string; fullTestName?: string; file: { filepath: string } };
+  onTestFinished(cleanup: () => Promise<void>): unknown;
+}
+
 /** A control API request failed. */
 export class ControlError extends Error {
   /** The HTTP status, or 0 if there was no response. */
@@ -160,5 +166,7 @@ export class ControlError extends Error {
 /** Starts a server, or attaches to MERIDIAN_ENDPOINT, and resolves when every Region is ready. */
 export function start(options?: Options): Promise<Meridian>;
 
+/** Under Jest, gives the calling test a new account on a shared server. The test's faults end with it. */
+export function forTest(options?: Options): Promise<Meridian>;
 /** Gives a test a new account on a shared server. The test's faults end with it. */
-export function forTest(t: TestContext, options?: Options): Promise<Meridian>;
+export function forTest(t: TestContext | VitestContext, options?: Options): Promise<Meridian>;

@@ -3,5 +3,11 @@
 //   const meridian = await start();
 //   const kms = new KMSClient(meridian.config("us-east-1"));
 //   await meridian.stop();
-export { ControlError } from "./api.js";
-export { forTest, start } from "./lifecycle.js";
+"use strict";
+
+const { ControlError } = require("./api.js");
+const { forTest, start } = require("./lifecycle.js");
+
+// The package is CommonJS, because Jest loads nothing else by default. For `import`, Node.js finds the named
+// exports by parsing this statement, so it must remain a plain list of names.
+module.exports = { ControlError, forTest, start };

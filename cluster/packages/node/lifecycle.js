@@ -1,9 +1,14 @@
 // The entry points, which pair a server with an account.
-import { createHash, randomUUID } from "node:crypto";
-import { relative } from "node:path";
-import { checkOptions } from "./api.js";
-import { createHandle } from "./handle.js";
-import { attach, serve, serveFlags } from "./server.js";
+"use strict";
+
+const { createHash, randomUUID } = require("node:crypto");
+const { relative } = require("node:path");
+const { checkOptions } = require("./api.js");
+const { restoreEnvironment } = require("./environment.js");
+const { createHandle } = require("./handle.js");
+const { subscribe } = require("./jest.js");
+const { resolveTest } = require("./runners.js");
+const { attach, serve, serveFlags, stopServers } = require("./server.js");
 
 /**
  * Shared servers, by their flags.
@@ -12,27 +17,46 @@ import { attach, serve, serveFlags } from "./server.js";
 const shared = new Map();
 
 /**
- * The number of accounts issued for each test name.
+ * The number of accounts issued for each file and test name.
  * @type {Map<string, number>}
  */
 const issued = new Map();
 
+/** Releases what a Jest file has left. The worker lives on, but loads this module anew for its next file. */
+async function finishFile() {
+  restoreEnvironment();
+  await stopServers();
+}
+
+// The entry points subscribe again, because Jest loads its setupFiles before its runner.
+subscribe(finishFile);
+
 /** @type {typeof import("./index.js").start} */
-export async function start(options = {}) {
+async function start(options = {}) {
+  subscribe(finishFile);
   validate(options);
   const attached = await attach(options);
   return createHandle(attached ?? (await serve(options, false)), options.account ?? "000000000000", !attached);
 }
 
-/** @type {typeof import("./index.js").forTest} */
-export async function forTest(t, options = {}) {
-  if (typeof t?.after !== "function") throw new TypeError("the first argument of forTest must be a test context with an after method");
+/**
+ * @param {unknown} [first]
+ * @param {import("./index.js").Options} [second]
+ */
+async function forTest(first, second) {
+  subscribe(finishFile);
+  const { test, options } = resolveTest(first, second);
   validate(options);
-  const account = options.account ?? newAccount(t.fullName ?? t.name ?? "");
-  const server = await (options.private ? serve(options, false) : sharedServer(options));
-  const meridian = await createHandle(server, account, Boolean(options.private));
-  t.after(() => meridian.stop());
-  return meridian;
+
+  const account = options.account ?? newAccount(test);
+  const starting = options.private ? serve(options, false) : sharedServer(options);
+  const handle = starting.then((server) => createHandle(server, account, Boolean(options.private)));
+  // Register the cleanup before waiting, because the test may time out while the server starts.
+  test.after(async () => {
+    const meridian = await handle.catch(() => undefined); // the caller gets this error
+    await meridian?.stop();
+  });
+  return handle;
 }
 
 /** @param {import("./index.js").Options} options */
@@ -43,12 +67,13 @@ function sharedServer(options) {
   return server;
 }
 
-/** @param {string} test */
+/** @param {import("./runners.js").Test} test */
 function newAccount(test) {
   // Test names need not be unique, within a file or across files.
-  const count = issued.get(test) ?? 0;
-  issued.set(test, count + 1);
-  const parts = [process.env.MERIDIAN_ACCOUNT_SEED || randomUUID(), relative(".", process.argv[1] ?? "."), test, count];
+  const id = `${relative(".", test.file)}\n${test.name}`;
+  const count = issued.get(id) ?? 0;
+  issued.set(id, count + 1);
+  const parts = [process.env.MERIDIAN_ACCOUNT_SEED || randomUUID(), id, count];
   const digest = createHash("sha256").update(parts.join("\n")).digest();
   return String(digest.readBigUInt64BE() % 10n ** 12n).padStart(12, "0");
 }
@@ -64,3 +89,5 @@ function validate(options) {
     throw new TypeError(`option account is ${JSON.stringify(account)}: want a string of 12 digits`);
   }
 }
+
+module.exports = { forTest, start };

@@ -1,25 +1,35 @@
 // Starts `meridian serve`, or attaches to the server in MERIDIAN_ENDPOINT.
-import { spawn } from "node:child_process";
-import { existsSync } from "node:fs";
-import { resolve } from "node:path";
-import { accessCodes, request } from "./api.js";
-import { CommandLine, program } from "./command.js";
+"use strict";
+
+const { spawn } = require("node:child_process");
+const { existsSync } = require("node:fs");
+const { resolve } = require("node:path");
+const { isMainThread } = require("node:worker_threads");
+const { accessCodes, request } = require("./api.js");
+const { CommandLine, program } = require("./command.js");
 
 /**
  * @typedef {import("./index.js").Options} Options
  * @typedef {{url: string, folder: string, region: string, stop: () => Promise<void>}} Server region is the first Region
  */
 
-// --exit-with covers the end of the process, but not that of a worker thread.
-/** @type {Set<import("node:child_process").ChildProcess>} */
-const children = new Set();
-process.on("exit", () => children.forEach((child) => child.kill()));
+/**
+ * The stop function of each server that is starting or running.
+ * @type {Set<() => Promise<void>>}
+ */
+const running = new Set();
+process.on("exit", stopServers); // sooner than --exit-with, which polls
+
+/** Stops every server that this module has started. */
+async function stopServers() {
+  await Promise.all([...running].map((stop) => stop()));
+}
 
 /**
  * Returns the flags of `meridian serve`. Tests with equal flags can share a server.
  * @param {Options} options
  */
-export function serveFlags({ regions = [], seedFile, identityFile, flags = [] }) {
+function serveFlags({ regions = [], seedFile, identityFile, flags = [] }) {
   return [
     ...(regions.length > 0 ? [`--regions=${regions.join(",")}`] : []),
     ...(seedFile ? [`--seed-file=${resolve(seedFile)}`] : []),
@@ -33,7 +43,7 @@ export function serveFlags({ regions = [], seedFile, identityFile, flags = [] })
  * @param {Options} options
  * @returns {Promise<Server | undefined>}
  */
-export async function attach(options) {
+async function attach(options) {
   const url = process.env.MERIDIAN_ENDPOINT?.replace(/\/+$/, "");
   if (!url || options.private || options.seedFile || options.identityFile || options.flags?.length) return undefined;
   if (!/^https?:\/\//.test(url)) throw new Error(`MERIDIAN_ENDPOINT is "${url}": want a URL such as http://127.0.0.1:4566`);
@@ -49,15 +59,22 @@ export async function attach(options) {
  * @param {boolean} background whether this process may exit while the server runs
  * @returns {Promise<Server>}
  */
-export async function serve(options, background) {
+async function serve(options, background) {
   if (!existsSync(program)) {
     throw new Error(`${program} is missing: an installation from Git builds it, unless npm is told to ignore scripts`);
   }
   const args = ["serve", "--listen", "127.0.0.1:0", `--exit-with=${process.pid}`, ...serveFlags(options), "-o", "json"];
-  const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
-  children.add(child);
+  const child = spawn(program, args, { env: process.env, stdio: ["ignore", "pipe", "pipe"] });
   const closed = new Promise((done) => child.once("close", (code, signal) => done(code ?? signal)));
-  closed.then(() => children.delete(child));
+  const handles = [child, .../** @type {import("node:net").Socket[]} */ ([child.stdout, child.stderr])];
+  async function stop() {
+    for (const handle of handles) handle.ref(); // or this process could exit during the wait
+    child.kill();
+    await closed;
+  }
+  running.add(stop);
+  closed.then(() => running.delete(stop));
+  if (!isMainThread) stopWithThread(child);
 
   let log = "";
   child.stderr.setEncoding("utf8").on("data", (text) => {
@@ -84,17 +101,20 @@ export async function serve(options, background) {
     });
     accessCodes.set(endpoint, JSON.parse(output).address.split("#code=")[1]);
   }
-  if (background) {
-    child.unref();
-    for (const pipe of [child.stdout, child.stderr]) /** @type {import("node:net").Socket} */ (pipe).unref();
-  }
-  return {
-    url: endpoint,
-    folder,
-    region: regions[0].region,
-    async stop() {
-      child.kill();
-      await closed;
-    },
-  };
+  if (background && !child.killed) handles.forEach((handle) => handle.unref());
+  return { url: endpoint, folder, region: regions[0].region, stop };
 }
+
+/**
+ * Stops a server when this worker thread ends, which --exit-with cannot detect. A terminated thread, as in
+ * Vitest's thread pool, runs no exit handler, but its pipes are closed.
+ * @param {import("node:child_process").ChildProcess} server
+ */
+function stopWithThread(server) {
+  const watchdog = spawn("/bin/sh", ["-c", `read line; kill ${server.pid}`], { stdio: ["pipe", "ignore", "ignore"] });
+  watchdog.on("error", () => {}); // without a shell, the server still ends with the process
+  watchdog.unref();
+  server.once("close", () => watchdog.kill());
+}
+
+module.exports = { attach, serve, serveFlags, stopServers };

@@ -86,8 +86,14 @@ test("a rule takes lists, a caller and a duration", async (t) => {
 });
 
 test("calls rejects an incomplete list", async (t) => {
-  const meridian = await forTest(t);
-  t.mock.method(globalThis, "fetch", async () => Response.json({ calls: [], dropped: 1, last: 20000 }), { times: 1 });
+  const overflowed = createServer((request, response) => {
+    const body = request.url.includes("/calls") ? { dropped: 1, last: 20000 } : { regions: [{ region: "us-east-1" }] };
+    response.end(JSON.stringify(body));
+  });
+  await once(overflowed.listen(0, "127.0.0.1"), "listening");
+  t.after(() => overflowed.close());
+  process.env.MERIDIAN_ENDPOINT = `http://127.0.0.1:${overflowed.address().port}`;
+  const meridian = await start().finally(() => delete process.env.MERIDIAN_ENDPOINT);
   await assert.rejects(meridian.calls(), /incomplete/);
 });
 

@@ -63,7 +63,7 @@ func TestKeep(t *testing.T) {
 	writeLines(t, filepath.Join(to, "events.jsonl"), events)
 	writeLines(t, filepath.Join(to, "answers.jsonl"), k.exchanges)
 	k.run("down")
-	out, err := exec.Command("tar", "-C", k.data, "--sort=name", "--owner=0", "--group=0", "--exclude=audit", "--exclude=log", "--exclude=*.log.old", "--exclude=supervisor.*", "--exclude=front.*",
+	out, err := exec.Command("tar", "-C", k.data, "--sort=name", "--owner=0", "--group=0", "--exclude=log", "--exclude=*.log.old", "--exclude=supervisor.*", "--exclude=front.*",
 		"-czf", filepath.Join(to, "cluster.tar.gz"), ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -136,7 +136,8 @@ func FilesAreShort(t *Tree) []string {
 		for _, s := range p.Sources {
 			if !s.Generated && s.Lines > maxLines {
 				violations = append(violations,
-					fmt.Sprintf("%s: %d nonblank lines, limit is %d: split the file by subject", s.Path, s.Lines, maxLines))
+					fmt.Sprintf("%s: %d nonblank lines, limit is %d: split the file by subject",
+						s.Path, s.Lines, maxLines))
 			}
 		}
 	}

@@ -28,6 +28,6 @@ func (a *adminAPI) getBacklog(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	backlog.AbortedHandoffs = a.aborted.count()
+	backlog.AbortedHandoffs = len(a.repeatableHandoffs())
 	writeJSON(w, backlog)
 }

@@ -191,6 +191,7 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 func (a *app) printDropInEndpoint(c *inprocess.Cluster, endpoint, region string) error {
 	next := "meridian env --endpoint " + endpoint
 	if a.env(inImageVar) != "" && !a.json { // the Regions' own ports are rarely published
+		a.noteInstantReplication(c.Cluster)
 		fmt.Fprintf(a.out, "gateway  %s  (all Regions; on the host, use the published port)\n\n", endpoint)
 		fmt.Fprintf(a.out, "next: eval \"$(%s)\"\n", next)
 	} else if err := a.printEndpoints(c.Cluster, next); err != nil || a.json {

@@ -109,9 +109,19 @@ func writeReport(name string, write func(io.Writer) error) error {
 	return nil
 }
 
+// noteInstantReplication tells the user who starts a cluster without lag what that hides.
+func (a *app) noteInstantReplication(c *cluster.Cluster) {
+	settings, err := c.Client().ReplicationSettings()
+	if err == nil && settings.Lag.Instant() { // startup has already failed if the settings are unreadable
+		a.note("no replication lag: unlike at AWS, a new replica is usable at once; --lag aws-like adds AWS's delays")
+	}
+}
+
 // printEndpoints prints the cluster's URLs and suggests env, the command that configures a shell to
 // use them.
 func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
+	a.noteInstantReplication(c)
+
 	type endpoint struct {
 		Region   string `json:"region"`
 		Endpoint string `json:"endpoint"`

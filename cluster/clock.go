@@ -41,7 +41,7 @@ func (c *Cluster) syncClocks(ctx context.Context, names ...string) error {
 	var g errgroup.Group
 	for _, p := range c.newClockStepper().regions {
 		if slices.Contains(names, p.region.Name) && c.hasQuorum(p.region.Name) {
-			g.Go(func() error { return p.retry(ctx, advanceTo(file.ClockOffsetSeconds*1000)) })
+			g.Go(func() error { return p.retry(ctx, advanceTo(file.ClockOffsetSeconds*1000, unknownTarget)) })
 		}
 	}
 	return g.Wait()
@@ -55,7 +55,7 @@ func (c *Cluster) runClockSync(ctx context.Context) {
 		now := c.reloaded()
 		for _, p := range now.newClockStepper().regions {
 			name, offset := p.region.Name, now.File.ClockOffsetSeconds
-			if synced[name] < offset && p.try(ctx, advanceTo(offset*1000)) == nil {
+			if synced[name] < offset && p.try(ctx, advanceTo(offset*1000, unknownTarget)) == nil {
 				synced[name] = offset
 			}
 		}

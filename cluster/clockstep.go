@@ -77,8 +77,8 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 		}
 		// Move all clocks close to this offset first, so that no Region receives an event with a
 		// timestamp ahead of its own clock.
-		s.each(ctx, approach(offsetMillis))
-		s.each(ctx, advanceTo(offsetMillis))
+		s.each(ctx, approach(offsetMillis, targetMillis))
+		s.each(ctx, advanceTo(offsetMillis, targetMillis))
 		awaitIdle()
 		for _, event := range s.dueEvents(ctx) {
 			if err := show(event); err != nil {
@@ -240,17 +240,21 @@ func readReport(ctx context.Context, rc *regionClock) (err error) {
 	return err
 }
 
-// advanceTo returns an operation that sets a Region's clock offset, in milliseconds.
-func advanceTo(offset int64) leaderOp {
+// unknownTarget is the target of a Region that catches up with an advance.
+const unknownTarget = 0
+
+// advanceTo returns an operation that sets a Region's clock offset, in milliseconds. target is the offset at
+// which the whole advance ends, or unknownTarget.
+func advanceTo(offset, target int64) leaderOp {
 	return func(ctx context.Context, rc *regionClock) (err error) {
-		rc.clock, err = rc.leader.AdvanceClock(ctx, offset)
+		rc.clock, err = rc.leader.StepClock(ctx, control.ClockOffset{OffsetMillis: offset, TargetMillis: target})
 		return err
 	}
 }
 
 // approach returns an operation that advances a Region's clock toward offset, but stops one second
 // before its next scheduled work.
-func approach(offset int64) leaderOp {
+func approach(offset, target int64) leaderOp {
 	return func(ctx context.Context, rc *regionClock) error {
 		near := offset
 		if due, ok := dueOffset(rc.clock); ok && due <= offset {
@@ -259,7 +263,7 @@ func approach(offset int64) leaderOp {
 		if near <= rc.clock.OffsetMillis {
 			return nil
 		}
-		return advanceTo(near)(ctx, rc)
+		return advanceTo(near, target)(ctx, rc)
 	}
 }
 

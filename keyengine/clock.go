@@ -14,13 +14,22 @@ const MaxClockOffset = 100 * 366 * 24 * 60 * 60 * 1000
 // AdvanceClock is the command that sets how far, in milliseconds, the Region's adjustable clock
 // (Region time) runs ahead of the nodes' system clocks. The offset is absolute, which makes the
 // command idempotent. An offset below the current one is ignored, so time never moves backward.
-type AdvanceClock struct{ Offset int64 }
+type AdvanceClock struct {
+	Offset int64
+	Target int64 // see [ClockAdvanced.TargetMillis]
+}
+
+// levelClockTarget is the feature level from which ClockAdvanced has a target.
+const levelClockTarget = Level18
 
 // ClockAdvanced records that the Region's adjustable clock (Region time) was moved forward. The log
 // record that contains the event is timestamped with the old clock offset, and later records with
 // the new one.
 type ClockAdvanced struct {
 	OffsetMillis int64 `cbor:"1,keyasint"`
+	// TargetMillis is the offset at which the whole advance ends. An advance stops at each scheduled action, and
+	// its steps share a target. It is 0 if unknown, as when a Region catches up with the others.
+	TargetMillis int64 `cbor:"2,keyasint,omitempty"`
 }
 
 func (c AdvanceClock) decide(d *draft) (any, error) {
@@ -28,7 +37,11 @@ func (c AdvanceClock) decide(d *draft) (any, error) {
 		return nil, validationError("clock offset %d ms is not between 0 and %d", c.Offset, int64(MaxClockOffset))
 	}
 	if c.Offset > d.ClockOffset() {
-		d.emit(ClockAdvanced{OffsetMillis: c.Offset})
+		event := ClockAdvanced{OffsetMillis: c.Offset}
+		if d.Level() >= levelClockTarget {
+			event.TargetMillis = c.Target
+		}
+		d.emit(event)
 	}
 	return nil, nil
 }

@@ -108,12 +108,18 @@ func (c *Clock) read(ctx context.Context, readPeers func(context.Context) []int6
 // that becomes due. An offset at or below the current one is a no-op, but a negative one is an
 // error.
 func (r *Region) AdvanceClock(ctx context.Context, offset int64) error {
+	return r.StepClock(ctx, offset, 0)
+}
+
+// StepClock is like [Region.AdvanceClock], for one step of an advance that ends at the offset target.
+func (r *Region) StepClock(ctx context.Context, offset, target int64) error {
 	p, err := r.activeProposer()
 	if err != nil {
 		return err
 	}
 	if offset < 0 || offset > r.view().ClockOffset() {
-		if err := r.proposeInternal(ctx, p, keyengine.AdvanceClock{Offset: offset}, nil); err != nil {
+		step := keyengine.AdvanceClock{Offset: offset, Target: target}
+		if err := r.proposeInternal(ctx, p, step, nil); err != nil {
 			return err
 		}
 	}

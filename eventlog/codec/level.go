@@ -23,7 +23,7 @@ type revision struct {
 // is computed once because every encode and decode consults it.
 var revisions = func() map[uint16][]revision {
 	m := map[uint16][]revision{}
-	all := slices.Concat(level2(), level12(), level13(), level16Records(), level16Imports(), level17(), next())
+	all := slices.Concat(level2(), level12(), level13(), level16Records(), level16Imports(), level17(), level18(), next())
 	for _, r := range all {
 		m[r.number] = append(m[r.number], r)
 	}
@@ -120,6 +120,13 @@ func level16Imports() []revision {
 func level17() []revision {
 	return []revision{
 		{135, 4, keyengine.Level17, func(e any) bool { return e.(family.MaterialPlaced).Import.Scoped }},
+	}
+}
+
+// level18 returns the event version added at feature level 18, which groups the steps of a clock advance.
+func level18() []revision {
+	return []revision{
+		{11, 2, keyengine.Level18, func(e any) bool { return e.(keyengine.ClockAdvanced).TargetMillis != 0 }},
 	}
 }
 

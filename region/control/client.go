@@ -200,7 +200,12 @@ func (c *Client) Clock(ctx context.Context) (k Clock, err error) {
 // AdvanceClock raises the Region's clock offset and returns the new time. The node must be the
 // leader.
 func (c *Client) AdvanceClock(ctx context.Context, offsetMillis int64) (k Clock, err error) {
-	return k, c.call(ctx, http.MethodPost, "/v1/clock", ClockOffset{OffsetMillis: offsetMillis}, &k)
+	return c.StepClock(ctx, ClockOffset{OffsetMillis: offsetMillis})
+}
+
+// StepClock is like [Client.AdvanceClock], for one step of a longer advance.
+func (c *Client) StepClock(ctx context.Context, step ClockOffset) (k Clock, err error) {
+	return k, c.call(ctx, http.MethodPost, "/v1/clock", step, &k)
 }
 
 // SeedKey creates a key with a caller-chosen ID. The node must be the leader.
@@ -366,6 +371,10 @@ type EventQuery struct {
 	From   uint64 // first sequence number to return
 	Follow bool   // keep streaming new events until the context is canceled
 	Raft   bool   // include each event's Raft term and index
+	// KeyPrefix, if Key is empty, selects the keys whose IDs start with it. Nodes of earlier releases ignore it.
+	KeyPrefix string
+	// Lives adds LifeBegun and PeerSeen to the events of the selected keys, to order them across a recovery.
+	Lives bool
 }
 
 // Events yields the node's events in log order. If the stream ends early, the last item is an
@@ -380,6 +389,12 @@ func (c *Client) Events(ctx context.Context, q EventQuery) iter.Seq2[Event, erro
 	}
 	if q.Follow {
 		v.Set("follow", "1")
+	}
+	if q.KeyPrefix != "" {
+		v.Set("prefix", q.KeyPrefix)
+	}
+	if q.Lives {
+		v.Set("lives", "1")
 	}
 	if q.Raft {
 		v.Set("raft", "1")

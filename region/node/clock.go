@@ -30,7 +30,7 @@ func (a *adminAPI) advanceClock(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode clock offset: %w", err))
 		return
 	}
-	err := a.region.AdvanceClock(r.Context(), req.OffsetMillis)
+	err := a.region.StepClock(r.Context(), req.OffsetMillis, req.TargetMillis)
 	var apiErr *kmsapi.Error
 	switch {
 	case err == nil:

@@ -20,7 +20,7 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 			if l == nil {
 				continue // syncClock updates the Region's next leader
 			}
-			if err := l.core.AdvanceClock(ctx, w.offset); err != nil {
+			if err := l.core.StepClock(ctx, w.offset, target); err != nil {
 				return err
 			}
 			l.core.RunDue(ctx)

@@ -23,7 +23,9 @@ type revision struct {
 // is computed once because every encode and decode consults it.
 var revisions = func() map[uint16][]revision {
 	m := map[uint16][]revision{}
-	all := slices.Concat(level2(), level12(), level13(), level16Records(), level16Imports(), level17(), level18(), next())
+	all := slices.Concat(
+		level2(), level12(), level13(), level16Records(), level16Imports(), level17(), level18(), next(),
+	)
 	for _, r := range all {
 		m[r.number] = append(m[r.number], r)
 	}

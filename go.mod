@@ -25,7 +25,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/hashicorp/go-hclog v1.6.3
 	// eventlog/raftlog works around hashicorp/raft 1.7 by rewriting Raft RPCs (reconcile.go,
-	// transport.go) and dropping them (dedup.go). These files depend on the library's internals,
+	// transport.go) and adding some (notify.go). These files depend on the library's internals,
 	// so every upgrade needs a safety review of them.
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1

@@ -90,7 +90,7 @@ type Timeouts struct {
 	Heartbeat time.Duration // default 500 ms
 	Election  time.Duration // default 500 ms
 	Lease     time.Duration // how long a leader lasts without contact with a majority; default Heartbeat
-	Commit    time.Duration // longest delay before followers learn of a commit; default 10 ms
+	Commit    time.Duration // interval of idle and retried replication RPCs; default Lease/5, at most 100 ms
 }
 
 // scale stretches d, a timeout that suits DefaultElection, to a longer election timeout.
@@ -134,7 +134,8 @@ func (c *Config) setDefaults() error {
 	setDefault(&c.Timeouts.Election, DefaultElection)
 	// Reads do not rely on Raft's leader lease, so a leader need not step down before its followers give up on it.
 	setDefault(&c.Timeouts.Lease, c.Timeouts.Heartbeat)
-	setDefault(&c.Timeouts.Commit, 10*time.Millisecond)
+	// Raft waits up to twice this long between idle RPCs, whose responses renew the lease on a slow link.
+	setDefault(&c.Timeouts.Commit, min(c.Timeouts.Lease, DefaultElection)/5)
 	setDefault(&c.Snapshots.Threshold, 8192)
 	setDefault(&c.Snapshots.Trailing, 10000)
 	setDefault(&c.Snapshots.Interval, 30*time.Second)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 var _ raft.BatchingFSM = fsm{}
@@ -19,6 +20,7 @@ type fsm struct {
 	sm           eventlog.StateMachine
 	guard        *guard
 	counters     *counters
+	committed    *wake.Signal
 	members      *atomic.Pointer[[]Member] // membership from the last applied configuration entry
 	progress     *applyProgress
 	reconcileLog func() error // reconciles the log after a snapshot is installed
@@ -48,6 +50,7 @@ type applyResult struct {
 // ApplyBatch implements raft.BatchingFSM. Configuration entries reach the state machine without
 // data and only advance its applied position.
 func (m fsm) ApplyBatch(logs []*raft.Log) []any {
+	m.committed.Broadcast()
 	defer m.guard.stalls.watchApply()()
 	m.guard.callHook("apply")
 	defer m.guard.callHook("applied")

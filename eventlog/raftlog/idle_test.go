@@ -1,7 +1,6 @@
 package raftlog_test
 
 import (
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -35,40 +34,48 @@ func (c countingPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *r
 	return c.AppendPipeline.AppendEntries(args, resp)
 }
 
-// TestIdleLeader checks that an idle leader drops most repeats of its commit index and keeps its role, and that it
+// startPipelined starts three nodes on a transport that supports pipelines, and waits for their election. It also
+// returns their count of pipelined RPCs.
+func startPipelined(t *testing.T) ([]*server, *atomic.Int64) {
+	network := memnet.New()
+	var sent atomic.Int64
+	var transports []raftlog.Transport
+	voters := members(3)
+	for i := range voters {
+		tr, _ := transport(t, network)
+		transports, voters[i].Addr = append(transports, countingTransport{tr, &sent}), string(tr.LocalAddr())
+	}
+	var servers []*server
+	for i, m := range voters {
+		s := &server{state: memoryState(t)}
+		var err error
+		s.log, err = raftlog.Open(raftlog.Config{
+			Dir: t.TempDir(), NoSync: true, ID: m.ID, Addr: m.Addr,
+			Transport: transports[i], StateMachine: s.state, Bootstrap: voters,
+			Fatal: func(err error) { t.Error(err) },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { s.log.Close() })
+		servers = append(servers, s)
+	}
+	time.Sleep(10 * time.Second)
+	return servers, &sent
+}
+
+// TestIdleLeader checks that an idle leader seldom repeats its commit index and keeps its role, and that it
 // then replicates a write and transfers leadership without delay.
 func TestIdleLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memnet.New()
-		var sent atomic.Int64
-		var transports []raftlog.Transport
-		voters := members(3)
-		for i := range voters {
-			tr, _ := transport(t, network)
-			transports, voters[i].Addr = append(transports, countingTransport{tr, &sent}), string(tr.LocalAddr())
-		}
-		var servers []*server
-		for i, m := range voters {
-			s := &server{state: memoryState(t)}
-			var err error
-			s.log, err = raftlog.Open(raftlog.Config{
-				Dir: t.TempDir(), NoSync: true, ID: m.ID, Addr: m.Addr, Transport: transports[i], StateMachine: s.state, Bootstrap: voters,
-				Fatal: func(err error) { t.Error(err) },
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer s.log.Close()
-			servers = append(servers, s)
-		}
-		time.Sleep(10 * time.Second)
-		leader := servers[slices.IndexFunc(servers, func(s *server) bool { return s.log.Leadership().Leader })]
+		servers, sent := startPipelined(t)
+		leader := leaderOf(t, servers)
 		term := leader.log.Term()
 
 		const idleSeconds, followers = 30, 2
 		sent.Store(0)
 		time.Sleep(idleSeconds * time.Second)
-		const maxPerSecond = 34 // every third commit interval of 10 ms
+		const maxPerSecond = 10 // one per Timeouts.Commit
 		if n := sent.Load(); n == 0 || n > idleSeconds*followers*maxPerSecond {
 			t.Errorf("the leader resent its commit index %d times in %d s, want at most %d per second and follower",
 				n, idleSeconds, maxPerSecond)
@@ -83,7 +90,7 @@ func TestIdleLeader(t *testing.T) {
 			if appendTo(t, leader, 1); time.Since(start) > 0 {
 				t.Errorf("write %d took %v of virtual time on a network without latency", want, time.Since(start))
 			}
-			time.Sleep(25 * time.Millisecond) // Raft sends the commit index within twice its commit timeout
+			awaitNotification()
 			for i, s := range servers {
 				if got := logtest.Count(s.state, "a"); got != want {
 					t.Errorf("node %d has applied %d writes, want %d", i, got, want)

@@ -63,6 +63,7 @@ func (l *Log) publishLeader() (again bool) {
 // Barrier commits an empty entry, and waits until this node has applied it. All earlier entries, including
 // changes of the configuration, are then committed and applied too. It must be called on the leader.
 func (l *Log) Barrier(ctx context.Context) error {
+	defer l.committed.Broadcast() // Raft does not pass the entry to the state machine, which signals other commits
 	return leaderError(l.await(ctx, func() raft.Future { return l.raft.Barrier(enqueueTimeout) }))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 var _ eventlog.Log = (*Log)(nil)
@@ -47,6 +48,7 @@ type Log struct {
 	applied      atomic.Pointer[[]Member] // membership from the last configuration entry applied since Open
 	heardTerm    atomic.Uint64            // the highest term of a heartbeat that had to wait for Raft
 	checkingDisk atomic.Bool              // the write of a CheckDisk is in progress
+	committed    wake.Signal              // the commit index may have advanced
 
 	confirmations confirmations // the peers' responses, for VerifyLeader
 	// heartbeatLock is held while a transport goroutine handles a heartbeat; see receiveHeartbeat. It is a
@@ -146,6 +148,7 @@ func (l *Log) start(cfg *Config) error {
 		sm:           cfg.StateMachine,
 		guard:        l.stores.guard,
 		counters:     l.counters,
+		committed:    &l.committed,
 		members:      &l.applied,
 		progress:     l.stores.snapshots.progress,
 		reconcileLog: l.stores.reconcileLog,
@@ -153,8 +156,8 @@ func (l *Log) start(cfg *Config) error {
 	heartbeats := heartbeatTransport{cfg.Transport, l}                 // keeps heartbeats from racing the main loop
 	confirming := confirmTransport{heartbeats, &l.confirmations}       // records responses for VerifyLeader
 	stalling := stallTransport{confirming, l.stores.guard.stalls.wait} // silences a leader whose disk is stalled
-	deduplicated := dedupTransport{stalling, cfg.Timeouts.Commit}      // drops redundant empty AppendEntries
-	transport := trimTransport{deduplicated, l.rpcs}                   // drops entries that the snapshot covers
+	notifying := newNotifyTransport(stalling, l)                       // notifies followers of commits
+	transport := trimTransport{notifying, l.rpcs}                      // drops entries that the snapshot covers
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)

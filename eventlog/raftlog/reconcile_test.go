@@ -157,10 +157,9 @@ func newFakeLeader(t *testing.T) *fakeLeader {
 // success.
 func (l *fakeLeader) entries(term, prevIndex, prevTerm, last, committed uint64) {
 	l.t.Helper()
-	req := &raft.AppendEntriesRequest{RPCHeader: l.header, Term: term, PrevLogEntry: prevIndex, PrevLogTerm: prevTerm, LeaderCommitIndex: committed}
-	for i := prevIndex + 1; i <= last; i++ {
-		req.Entries = append(req.Entries, &raft.Log{Index: i, Term: term, Data: logtest.AddTo(term, "a")})
-	}
+	req := l.request(term, prevIndex, last)
+	req.PrevLogTerm = prevTerm
+	req.LeaderCommitIndex = committed
 	var resp raft.AppendEntriesResponse
 	if err := l.from.AppendEntries("n2", l.to, req, &resp); err != nil || !resp.Success {
 		l.t.Errorf("follower rejected the entries after index %d: %v", prevIndex, err)

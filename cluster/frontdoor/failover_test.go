@@ -40,9 +40,10 @@ type failover struct {
 	t *testing.T
 
 	mu       sync.Mutex
-	requests map[string]int // by node name
-	lossy    string         // the node whose connections break once it has served a request
-	refused  int            // dials
+	requests map[string]int   // by node name
+	lossy    string           // the node whose connections break once it has served a request
+	stalls   map[string]stall // by node name
+	refused  int              // dials
 	log      strings.Builder
 }
 
@@ -131,6 +132,8 @@ type tappedConn struct {
 	f    *failover
 	node string
 	sent atomic.Int64 // bytes since the last response
+
+	readDeadline atomic.Pointer[time.Time]
 }
 
 func (c *tappedConn) Write(b []byte) (int, error) {
@@ -139,6 +142,9 @@ func (c *tappedConn) Write(b []byte) (int, error) {
 }
 
 func (c *tappedConn) Read(b []byte) (int, error) {
+	if err := c.awaitStall(); err != nil {
+		return 0, err
+	}
 	n, err := c.Conn.Read(b)
 	if n == 0 || c.sent.Swap(0) < paddedSize {
 		return n, err

@@ -85,6 +85,13 @@ func (p *pool) pick(tried []*backend, sticky time.Duration) *backend {
 	return nil
 }
 
+// hasAlternative reports whether a node that is not in tried is ready, and has responded in the last d.
+func (p *pool) hasAlternative(tried []*backend, d time.Duration) bool {
+	return slices.ContainsFunc(p.nodes(), func(b *backend) bool {
+		return b.ready.Load() && b.respondedWithin(d) && !slices.Contains(tried, b)
+	})
+}
+
 // nodes returns a snapshot of the Region's backends.
 func (p *pool) nodes() []*backend { return *p.backends.Load() }
 

@@ -93,10 +93,14 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			continue
 		}
 		tried = append(tried, b)
+		var abandon func() bool
+		if x.retryable() {
+			abandon = d.abandonIfSilent(p, b, tried, start)
+		}
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
 		outcome, err := func() (string, error) {
 			defer d.gate.LeaveOutside(scope)
-			return d.attempt(x, b, extraHeader, &resp)
+			return d.attempt(x, b, abandon, extraHeader, &resp)
 		}()
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
@@ -121,6 +125,16 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 				"Node %s did not finish the request in time; it is unknown whether the request was executed.",
 				b.name))
 		}
+	}
+}
+
+// abandonIfSilent returns the condition on which a retryable request, which began at start, stops waiting for
+// node b: the node is silent, and another can take the request. A silent node has failed its readiness probe and
+// responds to nothing, whereas a busy one still responds to probes or to other requests.
+func (d *Door) abandonIfSilent(p *pool, b *backend, tried []*backend, start time.Time) func() bool {
+	return func() bool {
+		silent := !b.ready.Load() && !b.respondedWithin(d.timing.probeTimeout)
+		return silent && time.Since(start) < retryCutoff && p.hasAlternative(tried, d.timing.probeTimeout)
 	}
 }
 
@@ -149,7 +163,10 @@ func (d *Door) stickyInterval(r *http.Request) time.Duration {
 // attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no byte
 // was written, or if the node responded that it is not ready; in that case resp holds the node's error.
 // The caller must have entered d.gate, which keeps requests and resets apart.
-func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *response) (outcome string, err error) {
+// If abandon is not nil, it can end the wait for the response early.
+func (d *Door) attempt(
+	x *exchange, b *backend, abandon func() bool, extraHeader http.Header, resp *response,
+) (outcome string, err error) {
 	r := x.r
 	ctx, span := trace.Start(r.Context(), "pass to node")
 	span.SetString("meridian.node", b.name)
@@ -170,8 +187,9 @@ func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *r
 	}
 	// A request to a busy node keeps its place in that node's queues. A retry would start again at their end.
 	renewal := forward.Renewal{
-		Until: time.Now().Add(d.timing.keygenTimeout), // the longest that a node takes
-		Alive: func() bool { return b.respondedWithin(d.timing.attemptTimeout / 2) },
+		Until:   time.Now().Add(d.timing.keygenTimeout), // the longest that a node takes
+		Alive:   func() bool { return b.respondedWithin(d.timing.attemptTimeout / 2) },
+		Abandon: abandon,
 	}
 	sent, err := b.conns.ExchangeRenewing(ctx, timeout, renewal, r, x.Body, extraHeader, (*forward.Response)(resp))
 	switch {

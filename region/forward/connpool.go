@@ -101,11 +101,18 @@ func (p *ConnPool) Exchange(
 	return p.ExchangeRenewing(ctx, limit, Renewal{}, r, body, extra, a)
 }
 
-// A Renewal extends the wait for the response of a node that is busy rather than dead.
+// A Renewal extends the wait for the response of a node that is busy rather than dead, and can shorten the
+// wait for one that is silent.
 type Renewal struct {
 	Until time.Time   // the end of all extensions
 	Alive func() bool // reports whether the node has recently shown other signs of life
+	// Abandon, if set, is polled while the response is outstanding. If it returns true, the request times out
+	// at once, even before its limit.
+	Abandon func() bool
 }
+
+// abandonInterval is how often Renewal.Abandon is called.
+const abandonInterval = 250 * time.Millisecond
 
 // renewalStep is how long an extended wait lasts before Renewal.Alive is called again.
 const renewalStep = time.Second
@@ -363,15 +370,24 @@ func (c *pooledConn) Read(p []byte) (int, error) {
 }
 
 // extendRead sets the next read deadline after one has passed. It returns false if the request has timed
-// out or was canceled.
+// out, or was abandoned or canceled.
 func (c *pooledConn) extendRead() bool {
-	if now := time.Now(); !now.Before(c.deadline) {
+	now := time.Now()
+	if !now.Before(c.deadline) {
 		if !now.Before(c.renewal.Until) || !c.renewal.Alive() || c.nodeMoved() {
 			return false
 		}
 		c.deadline = earlier(now.Add(renewalStep), c.renewal.Until)
 	}
-	_ = c.SetReadDeadline(c.deadline)
+	next := c.deadline
+	if c.renewal.Abandon != nil {
+		if c.renewal.Abandon() {
+			return false
+		}
+		next = earlier(next, now.Add(abandonInterval))
+	}
+
+	_ = c.SetReadDeadline(next)
 	if c.stop == nil {
 		httpserver.ReleaseSlot(c.ctx)
 		c.stop = context.AfterFunc(c.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })

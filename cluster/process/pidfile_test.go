@@ -44,7 +44,7 @@ func rewrite(t *testing.T, r Role, change func(*pidFile)) {
 }
 
 // Neither the command line nor the start time of this process matches its role.
-func TestLockDecidesLiveness(t *testing.T) {
+func TestHeldLockProvesLife(t *testing.T) {
 	r := Front(layout.Dir(t.TempDir()))
 	cmd := startScript(t, r, "exec sleep 3600")
 	rewrite(t, r, func(f *pidFile) { f.Start = "in another time zone" })
@@ -79,6 +79,33 @@ func TestLockCountsOnlyInItsScope(t *testing.T) {
 	rewrite(t, r, func(f *pidFile) { f.Lock.Namespace = "another container" })
 	if r.Alive() {
 		t.Error("a PID of another container names a process in this one")
+	}
+}
+
+// A copy of a pid file has no lock, like the original on a file system that hides locks.
+func TestFreeLockDoesNotProveDeath(t *testing.T) {
+	r, copied := Front(layout.Dir(t.TempDir())), Front(layout.Dir(t.TempDir()))
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "read line", "front", "--data", string(r.dir))
+	_, err := cmd.StdinPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	file, err := r.createLocked()
+	must(t, err)
+	must(t, r.publish(file, cmd.Process.Pid, ""))
+	must(t, layout.WriteFile(copied.pid, r.read(), 0o600))
+	must(t, layout.WriteFile(r.pid, r.read(), 0o600))
+	discard(file)
+
+	if copied.Alive() {
+		t.Error("a copy of the data directory has a live process, want none")
+	}
+	p, alive := r.Find()
+	if !alive {
+		t.Fatalf("Find found nothing, want process %d", cmd.Process.Pid)
+	}
+	if stopped := r.Terminate(p, time.Minute); !stopped {
+		t.Error("the process still runs after Terminate")
 	}
 }
 

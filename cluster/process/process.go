@@ -272,8 +272,15 @@ func (r Role) lives(f pidFile) bool {
 	// A single-process cluster needs no lock to recognize itself, and a simulated crash copies its pid files.
 	isSelf := f.Shared != "" && f.PID == os.Getpid()
 	if f.Lock != nil && f.Lock.Namespace == pidNamespace() && !isSelf {
-		return f.locked && sameFile(f.Lock.Dir, string(r.dir))
+		if !sameFile(f.Lock.Dir, string(r.dir)) { // the file is in a copy of the data directory
+			return false
+		}
+		if f.locked {
+			return true
+		}
 	}
+
+	// A free lock does not prove death, because some file systems hide a lock from other processes.
 	p, ok := inspectCached(f.PID)
 	switch {
 	case !ok || p.Start != f.Start:

@@ -1,42 +1,169 @@
 package fdlimit
 
 import (
+	"errors"
 	"net"
+	"slices"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
-// queue is a listener that returns the given connections.
-type queue struct {
-	net.Listener
-	conns []net.Conn
+const (
+	testLimit  = 1024
+	maxClients = testLimit - 2*maxReserve
+)
+
+// table is the descriptor table of a fake process, with its guard.
+type table struct {
+	*guard
+	used [testLimit]bool
 }
 
-func (q *queue) Accept() (net.Conn, error) {
-	next := q.conns[0]
-	q.conns = q.conns[1:]
-	return next, nil
+func inProcess(t *testing.T, test func(*testing.T, *table)) {
+	synctest.Test(t, func(t *testing.T) {
+		p := new(table)
+		p.guard = newGuard(testLimit, func(fd int) bool { return p.used[fd] })
+		test(t, p)
+	})
+}
+
+func (p *table) open() *fakeSocket {
+	fd := slices.Index(p.used[:], false)
+	p.used[fd] = true
+	return &fakeSocket{table: p, fd: fd}
+}
+
+func (p *table) connect() (net.Conn, error) { return p.open(), nil }
+
+func (p *table) free() int { return testLimit - p.shortfall(testLimit) }
+
+func (p *table) admitClients(n int, state clientState) {
+	for range n {
+		p.admit(&fakeClient{state}, p.open())
+	}
+}
+
+type fakeSocket struct {
+	net.Conn
+	table *table
+	fd    int
+}
+
+func (s *fakeSocket) SyscallConn() (syscall.RawConn, error) { return rawConn{fd: s.fd}, nil }
+
+func (s *fakeSocket) Close() error {
+	s.table.used[s.fd] = false
+	return nil
+}
+
+type rawConn struct {
+	syscall.RawConn
+	fd int
+}
+
+func (c rawConn) Control(f func(uintptr)) error {
+	f(uintptr(c.fd))
+	return nil
+}
+
+type clientState func() (since time.Time, evictable bool)
+
+func idle() (time.Time, bool)            { return time.Time{}, true }
+func betweenRequests() (time.Time, bool) { return time.Now(), true }
+func inRequest() (time.Time, bool)       { return time.Time{}, false }
+
+type fakeClient struct{ state clientState }
+
+func (c *fakeClient) EvictableSince() (time.Time, bool) { return c.state() }
+func (c *fakeClient) Evict() bool                       { return true }
+
+func TestNewClientWaitsOnlyAtTheReserve(t *testing.T) {
+	for _, tt := range []struct {
+		name           string
+		files, clients int
+		state          clientState
+		want           time.Duration
+	}{
+		{"held requests leave room", 0, maxClients - 1, inRequest, 0},
+		{"idle clients", 0, maxClients, idle, evictionGrace},
+		{"active clients", 0, maxClients, betweenRequests, maxAdmitWait},
+		{"files count", maxClients - minClients, minClients, idle, evictionGrace},
+		{"a few clients always fit", maxClients, minClients - 1, idle, 0},
+	} {
+		inProcess(t, func(t *testing.T, p *table) {
+			for range tt.files {
+				p.open()
+			}
+			start := time.Now()
+			p.admitClients(tt.clients+1, tt.state)
+			if got := time.Since(start); got != tt.want {
+				t.Errorf("%s: waited %v, want %v", tt.name, got, tt.want)
+			}
+		})
+	}
+}
+
+// An eviction frees a low descriptor, so the number of the next one says nothing about how many are free.
+func TestIdleClientsNeverTakeTheReserve(t *testing.T) {
+	inProcess(t, func(t *testing.T, p *table) {
+		p.admitClients(2*testLimit, idle)
+		if got := p.free(); got != p.clientReserve {
+			t.Errorf("%d descriptors are free, want %d", got, p.clientReserve)
+		}
+	})
+}
+
+func TestDialLeavesDescriptorsForFiles(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		state clientState
+		want  error
+	}{
+		{"idle clients", idle, nil},
+		{"held requests", inRequest, syscall.EMFILE},
+	} {
+		inProcess(t, func(t *testing.T, p *table) {
+			p.admitClients(maxClients, tt.state)
+			for i := range maxReserve {
+				if _, err := p.dial(t.Context(), p.connect); err != nil {
+					t.Fatalf("%s: dial %d: %v, want room to forward", tt.name, i, err)
+				}
+			}
+			if _, err := p.dial(t.Context(), p.connect); !errors.Is(err, tt.want) {
+				t.Errorf("%s: one more dial returned %v, want %v", tt.name, err, tt.want)
+			}
+			if got := p.free(); got != maxReserve {
+				t.Errorf("%s: %d descriptors are free, want %d", tt.name, got, maxReserve)
+			}
+		})
+	}
+}
+
+// backlog is a listener at which some connections wait.
+type backlog struct {
+	net.Listener
+	table   *table
+	waiting int
+}
+
+func (b *backlog) Accept() (net.Conn, error) {
+	if b.waiting == 0 {
+		return nil, net.ErrClosed
+	}
+	b.waiting--
+	return b.table.connect()
 }
 
 func TestAcceptClosesReservedDescriptors(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	socket, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	inMemory, _ := net.Pipe()
-	conns := []net.Conn{socket, inMemory}
-
-	if got, _ := acceptBelow(&queue{conns: conns}, descriptor(socket)+1); got != socket {
-		t.Error("a socket below the ceiling was rejected")
-	}
-	if got, _ := acceptBelow(&queue{conns: conns}, descriptor(socket)); got != inMemory {
-		t.Error("a socket at the ceiling was accepted")
-	}
-	if err := socket.Close(); err == nil {
-		t.Error("the rejected socket was left open")
-	}
+	inProcess(t, func(t *testing.T, p *table) {
+		l := &backlog{table: p, waiting: testLimit}
+		for l.waiting > 0 {
+			_, _ = p.accept(l) // fails once the backlog is empty
+		}
+		if got := p.free(); got != maxReserve {
+			t.Errorf("%d descriptors are free, want %d", got, maxReserve)
+		}
+	})
 }

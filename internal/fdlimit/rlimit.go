@@ -5,6 +5,8 @@ package fdlimit
 import (
 	"math"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 func openFileLimit() int {
@@ -13,4 +15,9 @@ func openFileLimit() int {
 		return math.MaxInt32
 	}
 	return int(min(limit.Cur, math.MaxInt32))
+}
+
+func isOpen(fd int) bool {
+	_, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
+	return err == nil
 }

@@ -5,3 +5,5 @@ package fdlimit
 import "math"
 
 func openFileLimit() int { return math.MaxInt32 }
+
+func isOpen(int) bool { return false }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/seldom"
+	"github.com/meridian-kms/meridian/internal/fdlimit"
 )
 
 // Connection limits for both the fast path and net/http.
@@ -109,7 +110,7 @@ func yield() { runtime.Gosched() }
 func (s *Server) closed(tc *trackedConn) {
 	tc.usage.evicted.Store(true) // a goroutine that outlives its handler can reserve no more
 	tc.endRequest()
-	processSockets.release(tc)
+	fdlimit.Release(tc)
 	s.mu.Lock()
 	delete(s.tracked, tc)
 	s.mu.Unlock()
@@ -148,18 +149,18 @@ func (s *Server) Serve(l net.Listener) error {
 // returns nil if the server is closing, or is full and cannot evict another.
 func (s *Server) admit(accepted net.Conn) *conn {
 	tc := newTrackedConn(accepted, s.config.Memory)
-	processSockets.acquire(tc)
+	fdlimit.Admit(tc, accepted)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing.Load() {
 		accepted.Close()
-		processSockets.release(tc)
+		fdlimit.Release(tc)
 		return nil
 	}
 	if len(s.tracked) >= maxConns && !s.evictOldest() {
 		go func() {
 			rejectConn(accepted)
-			processSockets.release(tc)
+			fdlimit.Release(tc)
 		}()
 		return nil
 	}

@@ -69,8 +69,13 @@ func (tc *trackedConn) evictable() bool {
 	return !tc.busy.Load() || tc.writing.Load() || time.Now().UnixNano()-tc.since.Load() > int64(maxBusy)
 }
 
-// evict closes the connection and returns true, unless it has just started handling a request.
-func (tc *trackedConn) evict() bool {
+// EvictableSince implements fdlimit.Client.
+func (tc *trackedConn) EvictableSince() (since time.Time, ok bool) {
+	return time.Unix(0, tc.since.Load()), tc.evictable()
+}
+
+// Evict closes the connection and returns true, unless it has just started handling a request.
+func (tc *trackedConn) Evict() bool {
 	if !tc.busy.CompareAndSwap(false, true) && !tc.evictable() {
 		return false
 	}
@@ -86,7 +91,7 @@ func (s *Server) evictOldest() bool {
 		if oldest == nil {
 			return false
 		}
-		if oldest.evict() {
+		if oldest.Evict() {
 			delete(s.tracked, oldest)
 			return true
 		}
@@ -94,7 +99,7 @@ func (s *Server) evictOldest() bool {
 }
 
 // oldestEvictable returns the evictable connection with the oldest request, or nil.
-func oldestEvictable[V any](conns map[*trackedConn]V) (oldest *trackedConn) {
+func oldestEvictable(conns map[*trackedConn]struct{}) (oldest *trackedConn) {
 	for tc := range conns {
 		if tc.evictable() && (oldest == nil || tc.since.Load() < oldest.since.Load()) {
 			oldest = tc

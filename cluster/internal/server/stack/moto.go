@@ -48,7 +48,7 @@ func NewMotoProxy(program string, c Cluster, log *slog.Logger) *Proxy {
 		if socket == nil {
 			return nil, errors.New("moto has not started")
 		}
-		return new(net.Dialer).DialContext(ctx, "unix", *socket)
+		return dialBackend(ctx, "unix", *socket)
 	}
 	b := backend{url: &url.URL{Scheme: "http", Host: "localhost"}, transport: transport, moto: m}
 	return &Proxy{backend: b, cluster: c, log: log, mirror: newMirror(b, c, log)}

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/fdlimit"
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
@@ -73,9 +74,15 @@ func NewProxy(backendURL string, c Cluster, log *slog.Logger) (*Proxy, error) {
 	}, nil
 }
 
+// dialBackend connects to the emulator. Each request in flight needs a connection, and so a file descriptor.
+func dialBackend(ctx context.Context, network, addr string) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: 5 * time.Second}
+	return fdlimit.Dial(ctx, func() (net.Conn, error) { return dialer.DialContext(ctx, network, addr) })
+}
+
 func newTransport() *http.Transport {
 	return &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+		DialContext:         dialBackend,
 		DisableCompression:  true, // an object stored with Content-Encoding: gzip must arrive unchanged
 		IdleConnTimeout:     time.Minute,
 		MaxIdleConnsPerHost: 32,

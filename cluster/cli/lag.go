@@ -244,7 +244,11 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 	if len(change.link) == 2 {
 		request.From, request.To = change.link[0], change.link[1]
 	}
-	if len(args) == 1 {
+	switch {
+	case len(args) == 1 && slices.Contains(lagprofile.Presets(), args[0]):
+		// Send the name: this release's definition may have classes that an older server rejects.
+		request = controlapi.Lag{Profile: args[0]}
+	case len(args) == 1:
 		p, err := clusterflags.ReadProfile(args[0])
 		if err != nil {
 			return err

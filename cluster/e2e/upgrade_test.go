@@ -19,10 +19,49 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // previousBinary returns the path of an earlier release's binary from MERIDIAN_BEFORE, or "".
 func previousBinary() string { return os.Getenv("MERIDIAN_BEFORE") }
+
+func needPreviousBinary(t *testing.T) {
+	t.Helper()
+	if previousBinary() == "" {
+		t.Skip("needs the last release, which `make upgrade` builds from the Git history; a shallow clone lacks it")
+	}
+}
+
+// TestCommandsAgainstLastRelease runs today's commands over --endpoint against the server of an earlier release,
+// such as a pinned container.
+func TestCommandsAgainstLastRelease(t *testing.T) {
+	skipIfShort(t)
+	needPreviousBinary(t)
+	c := newCluster(t, 2, 1)
+	c.binary = previousBinary()
+	c.up([]string{east, west}, 1, "--allow-stale-reads")
+	key := c.client(east).Make(true)
+	c.client(east).Replicate(key, c.client(west))
+
+	lines := []string{
+		"lag --wait-converged", "status", "env", "console", "keys", "describe " + key, "events", "events --brief",
+		"calls", "rule list", "clock", "clock advance 1h", "lag", "lag show",
+	}
+	for _, preset := range lagprofile.Presets() {
+		lines = append(lines, "lag set "+preset)
+	}
+	for _, line := range append(lines, "heal --all") {
+		c.step(t, overHTTP+line)
+	}
+
+	quotaFile := filepath.Join(t.TempDir(), "quotas.yaml")
+	ok(t, os.WriteFile(quotaFile, []byte("rates: {ListKeys: 0}"), 0o600))
+	for name, tt := range faultCases(quotaFile) {
+		if passed := t.Run(name, func(t *testing.T) { tt.run(t, c) }); !passed {
+			return // the fault may still be active
+		}
+	}
+}
 
 // TestUpgrade does a rolling upgrade from an earlier release under load, one Region at a time. No
 // request may fail, and keys must replicate in both directions between old and new Regions. If the
@@ -30,9 +69,7 @@ func previousBinary() string { return os.Getenv("MERIDIAN_BEFORE") }
 // must still work afterwards.
 func TestUpgrade(t *testing.T) {
 	skipIfShort(t)
-	if previousBinary() == "" {
-		t.Skip("needs the last release, which `make upgrade` builds from the Git history; a shallow clone lacks it")
-	}
+	needPreviousBinary(t)
 	c := newCluster(t, 2, nodes)
 	c.binary = previousBinary()
 	file := filepath.Join(t.TempDir(), "identity.yaml")

@@ -122,10 +122,8 @@ func rejoin(
 	defer cancel()
 	for {
 		got, err := requestJoin(reqCtx, token, req)
-		if errors.As(err, new(foreignError)) {
-			note("warning: %v. Node %s keeps its data and keeps serving. Put the coordinator's data directory back, "+
-				"or restore it from backups. To join this coordinator instead, stop the node and move %s aside",
-				err, name, d)
+		if foreign, ok := errors.AsType[foreignError](err); ok {
+			note("warning: %v. Node %s keeps its data and keeps serving. %s", err, name, foreign.advice(d))
 			return name, nil
 		}
 		if err == nil && len(got.Files) > 0 { // files are sent only for a new node
@@ -213,7 +211,7 @@ func readJoinResponse(resp *http.Response) (got JoinResponse, err error) {
 		case http.StatusConflict:
 			return got, retryableError{busyError{err}}
 		case http.StatusPreconditionFailed:
-			return got, foreignError{errors.New(reason)}
+			return got, foreignError{error: errors.New(reason), restored: resp.Header.Get(restoredHeader) == "true"}
 		}
 		return got, err
 	case len(body) > maxJoinResponse:

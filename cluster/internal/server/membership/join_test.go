@@ -151,7 +151,6 @@ func TestNodeIDIsDeliveredToOneProcess(t *testing.T) {
 			if tc.prepare != nil {
 				tc.prepare()
 			}
-			time.Sleep(time.Second) // directories that are moved aside are named by the time
 			resp, err := c.handleJoin(JoinRequest{Host: machineA, Attempt: tc.attempt})
 			must(t, err)
 			id := deliveredID(t, resp)
@@ -389,7 +388,11 @@ func TestNodeBelongsToOneCluster(t *testing.T) {
 		replaced       bool
 		note           string
 	}{
-		{name: "another cluster", clusterID: "other", restoredFrom: []string{"third"}, note: otherCluster},
+		{name: "another cluster", clusterID: "other", note: otherCluster},
+		{
+			name: "a second restore of the same backups", clusterID: "other", restoredFrom: []string{"third"},
+			note: "warning: * the node may hold newer keys. * aside, and run `join` again*",
+		},
 		{name: "another cluster of an earlier release", clusterID: "other", oldCoordinator: true, note: otherCluster},
 		{name: "an outdated copy", life: 2, note: "warning: * predates the last recovery of us-east-1*"},
 		{

@@ -14,6 +14,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -54,7 +55,24 @@ type JoinRequest struct {
 }
 
 // foreignError means that the coordinator host has no say over the node that a machine already has.
-type foreignError struct{ error }
+type foreignError struct {
+	error
+	restored bool // the coordinator runs a restored cluster, but not one that descends from the node's
+}
+
+// restoredHeader carries foreignError.restored in a response.
+const restoredHeader = "X-Meridian-Restored"
+
+// advice tells the operator of the machine with the data directory d what to do.
+func (e foreignError) advice(d layout.Dir) string {
+	if e.restored {
+		return fmt.Sprintf("The coordinator was restored from backups that the node's cluster did not take, "+
+			"so the node may hold newer keys. To keep them, put the coordinator's previous data directory back. "+
+			"To join this coordinator without them, stop the node, move %s aside, and run `join` again", d)
+	}
+	return fmt.Sprintf("Put the coordinator's data directory back, or restore it from backups. "+
+		"To join this coordinator instead, stop the node and move %s aside", d)
+}
 
 // checkCoordinator returns a foreignError unless a coordinator host with the layout c may replace the machine's
 // node. A node's absence from c proves that it was removed only if c continues the node's cluster. The join token
@@ -64,11 +82,12 @@ func (req *JoinRequest) checkCoordinator(c *layout.Cluster) error {
 		return nil
 	}
 	if req.ClusterID != c.ID {
-		return foreignError{fmt.Errorf("the node belongs to cluster %.40q, but the coordinator runs cluster %q",
-			req.ClusterID, c.ID)}
+		err := fmt.Errorf("the node belongs to cluster %.40q, but the coordinator runs cluster %q", req.ClusterID, c.ID)
+		return foreignError{error: err, restored: len(c.RestoredFrom) > 0}
 	}
 	if r, ok := c.Region(req.Region); ok && max(r.Life, 1) < req.Life {
-		return foreignError{fmt.Errorf("the coordinator's data directory predates the last recovery of %s", r.Name)}
+		err := fmt.Errorf("the coordinator's data directory predates the last recovery of %s", r.Name)
+		return foreignError{error: err}
 	}
 	return nil
 }
@@ -204,10 +223,12 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 			return
 		}
 		resp, err := handle(req)
+		foreign, isForeign := errors.AsType[foreignError](err)
 		switch {
 		case errors.Is(err, errTokenUsed):
 			http.Error(w, err.Error(), http.StatusGone)
-		case errors.As(err, new(foreignError)):
+		case isForeign:
+			w.Header().Set(restoredHeader, strconv.FormatBool(foreign.restored))
 			http.Error(w, err.Error(), http.StatusPreconditionFailed)
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusConflict)

@@ -54,5 +54,7 @@ func (m *Manager) checkRemoved(req JoinRequest) error {
 	if slices.ContainsFunc(removed, func(e fs.DirEntry) bool { return e.Name() == req.Has }) {
 		return nil
 	}
-	return foreignError{errors.New("the coordinator has no record of the node, so its data directory may be outdated")}
+	return foreignError{
+		error: errors.New("the coordinator has no record of the node, so its data directory may be outdated"),
+	}
 }

@@ -20,6 +20,7 @@ var causes = []struct {
 }{
 	{[]error{syscall.ENOSPC, syscall.EDQUOT}, "the disk is full: make room"},
 	{[]error{syscall.EMFILE, syscall.ENFILE}, "raise the limit on open files (`ulimit -n`)"},
+	{[]error{ErrNoModes}, "put the data directory on another file system, as with `--data ~/meridian-data`"},
 	{
 		[]error{fs.ErrPermission, syscall.EPERM},
 		"check the data directory's owner, and repair its modes with `chmod -R u+rwX,go-rwx`",

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/meridian-kms/meridian/internal/fileerr"
 )
 
 // File size limits. A keystore needs at most about 41 bytes per key material, and far less if few
@@ -32,6 +34,9 @@ func readSecretFile(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if mode := info.Mode(); !mode.IsRegular() || mode.Perm()&0o077 != 0 {
+		if fileerr.IgnoresModes(filepath.Dir(path)) {
+			return nil, fmt.Errorf("%w: %s has mode %v: %w", fs.ErrPermission, path, mode, fileerr.ErrNoModes)
+		}
 		return nil, fmt.Errorf("%w: %s has mode %v; it must be a regular file of mode 0600",
 			fs.ErrPermission, path, mode)
 	}

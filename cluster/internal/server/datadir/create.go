@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -72,6 +73,9 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	// rollBack deletes the staging directory, and undoes the install only if it did not finish. If rollBack
 	// fails, the next call retries it.
 	defer s.rollBack()
+	if fileerr.IgnoresModes(temp) {
+		return fmt.Errorf("%s: %w; %s", d, fileerr.ErrNoModes, fileerr.Remedy(fileerr.ErrNoModes))
+	}
 	if err := os.Mkdir(string(s.contents()), 0o700); err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ type Score struct {
 	Server string `json:"server"`
 	Turns  []Turn `json:"turns"`
 	// Memory is the total proportional set size (PSS) of the server's processes after the last
-	// round, in bytes, or 0 if unknown.
+	// round, in bytes, or 0 if unknown. Without root, that of nodes is estimated from their resident memory.
 	Memory int64 `json:"memory"`
 	// CPU, Speed and Tail compare this server with the first one. They summarize the per-round
 	// ratios of CPU time per request, throughput and p99 latency.

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -29,21 +28,9 @@ func ProcessesAt(port string) (processes []int) {
 	return processes
 }
 
-// memory returns the total proportional set size (PSS) of the processes, in bytes. It returns 0 if
-// any is unreadable; only root can read a node's memory statistics.
-func memory(processes []int) (sum int64) {
-	for _, pid := range processes {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
-		if err != nil {
-			return 0
-		}
-		for line := range strings.Lines(string(text)) {
-			if f := strings.Fields(line); len(f) == 3 && f[0] == "Pss:" {
-				kilobytes, _ := strconv.ParseInt(f[1], 10, 64)
-				sum += kilobytes << 10
-			}
-		}
-	}
+// memory returns the total memory of the processes, in bytes, or 0 if one has exited.
+func memory(processes []int) int64 {
+	sum, _ := procstat.Memory(processes...)
 	return sum
 }
 

@@ -221,6 +221,10 @@ func memoryOf(t *testing.T, dir layout.NodeDir) (bytes int64) {
 	var p struct{ PID int }
 	ok(t, json.Unmarshal(text, &p))
 	text, err = os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", p.PID))
+	if os.IsPermission(err) {
+		t.Log("only root can measure a node's memory, which is shown as 0")
+		return 0
+	}
 	ok(t, err)
 	_, after, _ := strings.Cut(string(text), "\nPss:")
 	_, err = fmt.Sscan(after, &bytes)

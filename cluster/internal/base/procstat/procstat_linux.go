@@ -24,15 +24,55 @@ func CPUTime(pid int) (time.Duration, error) {
 // AnonymousMemory returns the resident memory of a process that no file backs (RssAnon), in bytes.
 // It leaves out the executable's pages, which processes share and the kernel can reclaim.
 func AnonymousMemory(pid int) (int64, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	anonymous, _, err := residentMemory(pid)
+	return anonymous, err
+}
+
+// Memory returns the total proportional set size (PSS) of processes that run the same executable, in bytes.
+//
+// Only root can read the PSS of a process that is not dumpable, such as a node. Memory then estimates it as each
+// process's anonymous memory, plus the executable's pages once.
+func Memory(pids ...int) (int64, error) { return totalMemory(pids, proportionalMemory) }
+
+func totalMemory(pids []int, readPSS func(pid int) (int64, error)) (int64, error) {
+	var sum, executable int64
+	for _, pid := range pids {
+		if pss, err := readPSS(pid); err == nil {
+			sum += pss
+			continue
+		}
+		anonymous, fileBacked, err := residentMemory(pid)
+		if err != nil {
+			return 0, err
+		}
+		sum += anonymous
+		executable = max(executable, fileBacked)
+	}
+	return sum + executable, nil
+}
+
+func proportionalMemory(pid int) (int64, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {
 		return 0, err
 	}
+	_, value, _ := strings.Cut(string(text), "\nPss:")
+	var kibibytes int64
+	_, err = fmt.Sscan(value, &kibibytes)
+	return kibibytes << 10, err
+}
+
+func residentMemory(pid int) (anonymous, fileBacked int64, err error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	if err != nil {
+		return 0, 0, err
+	}
 	var size, resident, shared int64 // in pages; shared is RssFile plus RssShmem
 	if _, err := fmt.Sscan(string(text), &size, &resident, &shared); err != nil {
-		return 0, fmt.Errorf("parse the memory statistics of process %d: %w", pid, err)
+		return 0, 0, fmt.Errorf("parse the memory statistics of process %d: %w", pid, err)
 	}
-	return (resident - shared) * int64(os.Getpagesize()), nil
+	pageSize := int64(os.Getpagesize())
+	return (resident - shared) * pageSize, shared * pageSize, nil
 }
 
 // Listeners returns the ports of all listening TCP sockets in the network namespace, keyed by the

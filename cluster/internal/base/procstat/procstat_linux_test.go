@@ -69,3 +69,16 @@ func TestListeners(t *testing.T) {
 		t.Errorf("listening ports are %v, want %d among them", got, port)
 	}
 }
+
+func TestMemoryNeedsNoRoot(t *testing.T) {
+	denied := func(int) (int64, error) { return 0, os.ErrPermission }
+	for name, readPSS := range map[string]func(int) (int64, error){"PSS": proportionalMemory, "estimate": denied} {
+		got, err := totalMemory([]int{os.Getpid()}, readPSS)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got < 1<<20 {
+			t.Errorf("%s: this process uses %d bytes, want at least 1 MiB", name, got)
+		}
+	}
+}

@@ -70,7 +70,7 @@ build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 .PHONY: test
 test: ## run the tests whose inputs have changed; ALL_TESTS=1 adds the slowest
 	MERIDIAN_TEST_SIZE=$(if $(ALL_TESTS),,quick) $(if $(ALL_TESTS),,GOTMPDIR="$$(scripts/testdir.sh)") \
-		GOGC=400 $(GOTEST) -timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) ./...
+		GOGC=400 scripts/testenv.sh $(GOTEST) -timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) ./...
 
 .PHONY: format
 format: ## format all Go files
@@ -197,6 +197,13 @@ fuzz: ## run every fuzz target for FUZZ_TIME
 tools: ## install Chromium, SoftHSM, strace and the other Debian packages that tests use (needs root)
 	$(INSTALL) debian
 
+# `make test` skips these tests unless root runs it.
+PRIVILEGED_TESTS := AttackMemoryAfterDeletion|DiskFails|RealPowerLoss|TwoMachines|UnitKeepsProcessesVisible
+
+.PHONY: privileged
+privileged: ## run the tests that trace a node, mount a disk or create namespaces (needs root)
+	scripts/testenv.sh $(GOTEST) -count=1 -v -run '^Test($(PRIVILEGED_TESTS))$$' -timeout $(TEST_TIMEOUT) $(E2E) ./cluster/cli
+
 .PHONY: examples
 examples: packages ## run the examples, recipes and library tests against the built packages
 	cluster/examples/run.sh
@@ -248,8 +255,8 @@ bin/released/%/meridian:
 	$(GO) -C "$$source" build -ldflags '-s -w' -o $(abspath $@) ./cmd/meridian
 
 .PHONY: upgrade
-upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE; no request may fail
-	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^TestUpgrade$$' $(E2E)
+upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE, and run today's commands against it
+	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^Test(Upgrade|CommandsAgainstLastRelease)$$' $(E2E)
 
 .PHONY: last-release
 last-release: build ## run the last release's examples, recipes and library tests, unchanged, against today's code

@@ -26,7 +26,7 @@ jobs:
           - name: static-checks
             targets: lint lint-scripts tidy api generated levels race-core
           - name: clusters
-            targets: replay drills upgrade modelcheck
+            targets: privileged replay drills upgrade modelcheck
           - name: other-programs
             targets: last-release examples browser softhsm stack kubernetes container terraform
     steps:
@@ -49,9 +49,16 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      # `make test` runs as an ordinary user, as the README has it.
+      - if: matrix.name == 'tests'
+        run: |
+          sudo scripts/tools/install.sh debian
+          sudo chown -R "$USER" "$GITHUB_WORKSPACE"
+          TEST_RESULTS=$RUNNER_TEMP/tests.tsv .ci/run ${{ matrix.targets }}
       # Root is needed to install packages, and for the tests that use Podman, namespaces and loop devices.
       # Root uses the runner's Go caches, which the cache action restores and saves.
-      - run: >-
+      - if: matrix.name != 'tests'
+        run: >-
           sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)"
           CI=true "TEST_RESULTS=$RUNNER_TEMP/${{ matrix.name }}.tsv" .ci/run ${{ matrix.targets }}
       - if: ${{ !cancelled() }}

@@ -84,7 +84,11 @@ func FreePort(t testing.TB, regions, nodes int) (port int) {
 		for _, n := range rand.Perm(len(portRanges) * blocks) {
 			port = portRanges[n/blocks] + n%blocks*blockPorts
 			path := filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port))
-			lock, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644)
+			// In /tmp, Linux's fs.protected_regular rejects O_CREATE on a file that another user's tests left.
+			lock, err := os.Open(path)
+			if os.IsNotExist(err) {
+				lock, err = os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644)
+			}
 			if err != nil {
 				continue
 			}

@@ -227,6 +227,7 @@ func TestCurl(t *testing.T) {
 	c := start(t)
 	call := func(more ...string) string {
 		out, err := exec.Command(curl, append([]string{
+			"--disable", "--noproxy", "*", // ignore the user's .curlrc and proxy
 			"--silent", "--show-error", "--aws-sigv4", "aws:amz:us-east-1:kms-xks-proxy", "--user", c.signer.AccessKeyID + ":" + c.signer.Secret,
 			"-H", "Content-Type: application/json", "--data-binary", `{` + about + `}`, c.base + c.path + "/health",
 		}, more...)...).CombinedOutput()

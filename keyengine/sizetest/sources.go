@@ -28,7 +28,7 @@ func visitSources() error {
 		return err
 	}
 	for _, name := range []string{
-		"cluster", "cmd", "docs", "eventlog", "keyengine", "region", "replication", "scripts",
+		"cluster", "cmd", "docs", "eventlog", "internal", "keyengine", "region", "replication", "scripts",
 		"Makefile", "README.md", "go.mod", "go.sum", "package.json",
 	} {
 		err := filepath.WalkDir(filepath.Join(root, name), func(_ string, _ fs.DirEntry, err error) error {

@@ -289,7 +289,7 @@ func TestCurlSignatures(t *testing.T) {
 		by, apiErr = v.Verify(r, body.Bytes())
 	}))
 	defer server.Close()
-	out, err := exec.Command(curl, "-sS", "-q", "--noproxy", "*", "--aws-sigv4", "aws:amz:eu-west-1:kms", "--user", "111122223333:test",
+	out, err := exec.Command(curl, "-q", "-sS", "--noproxy", "*", "--aws-sigv4", "aws:amz:eu-west-1:kms", "--user", "111122223333:test",
 		"-H", "X-Amz-Target: TrentService.ListKeys", "-H", "Content-Type: application/x-amz-json-1.1", "-d", `{"Limit":5}`, server.URL).CombinedOutput()
 	if err != nil {
 		t.Fatalf("curl: %v: %s", err, out)

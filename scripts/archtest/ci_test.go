@@ -2,10 +2,13 @@ package archtest
 
 import (
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestCINamesEveryTestTarget checks that .ci/run either runs each make target that tests something, or
@@ -59,5 +62,47 @@ func TestWorkflowRunsEveryStep(t *testing.T) {
 	want := slices.Sorted(slices.Values(append(steps, "modelcheck")))
 	if len(steps) == 0 || !slices.Equal(want, jobs) {
 		t.Errorf("the workflow runs %v, but .ci/run runs %v", jobs, steps)
+	}
+}
+
+// TestPrivilegedTestsExist catches a renamed test, which `make privileged` would silently leave out.
+func TestPrivilegedTestsExist(t *testing.T) {
+	sizetest.TrackSources(t)
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := regexp.MustCompile(`(?m)^PRIVILEGED_TESTS := (.+)$`).FindSubmatch(makefile)
+	if list == nil {
+		t.Fatal("the Makefile does not set PRIVILEGED_TESTS")
+	}
+	for name := range strings.SplitSeq(string(list[1]), "|") {
+		grep := exec.Command("grep", "-rqF", "func Test"+name+"(", "../../cluster/e2e", "../../cluster/cli")
+		if err := grep.Run(); err != nil {
+			t.Errorf("found no Test%s in the packages of `make privileged`: %v", name, err)
+		}
+	}
+}
+
+func TestShellSettingsDoNotReachTests(t *testing.T) {
+	sizetest.TrackSources(t)
+	for _, tt := range []struct{ name, value, want string }{
+		{"AWS_PROFILE", "production", ""},
+		{"AWS_CONFIG_FILE", "config", os.DevNull},
+		{"MERIDIAN_ENDPOINT", "http://127.0.0.1:4566", ""},
+		{"MERIDIAN_TEST_SEED", "7", "7"},
+		{"HTTPS_PROXY", "http://127.0.0.1:1", "http://127.0.0.1:1"}, // for the go command
+		{"no_proxy", "internal", "internal,localhost,.localhost,127.0.0.1,::1,.invalid"},
+		{"no_proxy", "*", "*"},
+	} {
+		cmd := exec.Command("../testenv.sh", "sh", "-c", `printf %s "$`+tt.name+`"`)
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), tt.name + "=" + tt.value}
+		got, err := cmd.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if string(got) != tt.want {
+			t.Errorf("%s=%s reaches the tests as %q, want %q", tt.name, tt.value, got, tt.want)
+		}
 	}
 }

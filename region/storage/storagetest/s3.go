@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,8 +59,16 @@ type multipart struct {
 	parts map[int][]byte
 }
 
-// S3 starts a fake server and applies its Env to this process for the duration of the test.
+// S3 starts a fake server and applies its Env to this process for the duration of the test, in place of the
+// user's own AWS settings.
 func S3(t *testing.T) *Server {
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "") // restores the value after the test
+			os.Unsetenv(name)
+		}
+	}
+
 	s := Start(t)
 	for _, v := range s.Env {
 		name, value, _ := strings.Cut(v, "=")
@@ -82,6 +91,7 @@ func Start(t *testing.T) *Server {
 		"AWS_PROFILE=",
 		"AWS_CONFIG_FILE=/dev/null",
 		"AWS_SHARED_CREDENTIALS_FILE=/dev/null",
+		"AWS_EC2_METADATA_DISABLED=true",
 	}
 	return s
 }

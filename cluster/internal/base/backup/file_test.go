@@ -149,7 +149,6 @@ func TestNamedFileIsNeverSkipped(t *testing.T) {
 
 // newBucket starts a fake S3 server with the given files, and returns their prefix.
 func newBucket(t *testing.T, files map[string][]byte) (*storagetest.Server, string) {
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	s3, prefix := storagetest.S3(t), "s3://"+storagetest.Bucket+"/meridian"
 	place, err := storage.Open(t.Context(), prefix)
 	must(t, err)

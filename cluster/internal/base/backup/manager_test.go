@@ -95,7 +95,6 @@ func TestDamagedAndForeignFilesAreSkipped(t *testing.T) {
 func TestDocumentedS3Permissions(t *testing.T) {
 	manual, err := os.ReadFile("../../../../docs/backup.md")
 	must(t, err)
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	s3 := storagetest.S3(t)
 	s3.Before = func(r *http.Request) int {
 		action := "s3:PutObject"

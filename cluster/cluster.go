@@ -29,7 +29,8 @@ type Cluster struct {
 
 	fileMu sync.RWMutex // held only to load or store the File pointer
 
-	undo *undo // set by Prepare
+	undo  *undo     // set by Prepare
+	claim portClaim // set by Prepare, if it picks free ports
 
 	// beforeStep, if set, is called before each file change of a backup or recovery. Tests return an
 	// error to simulate a crash.

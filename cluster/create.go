@@ -140,16 +140,26 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 	return c, c.applyOptions(o)
 }
 
-// create plans a new cluster and writes its data directory. With o.AnyPort, each plan has random ports,
+// planOnFreePorts sets c.File to the layout of a new cluster. With o.AnyPort, each plan has random ports,
 // so it plans again until they are free or the attempts run out.
-func (c *Cluster) create(o Options) (err error) {
-	if c.File, err = plan(o); err != nil {
-		return err
-	}
-	for try := 0; o.AnyPort && try < anyPorts && !c.allPortsFree(); try++ {
-		if c.File, err = plan(o); err != nil {
+func (c *Cluster) planOnFreePorts(o Options) (err error) {
+	for range anyPorts {
+		c.File, err = plan(o)
+		if err != nil || !o.AnyPort {
 			return err
 		}
+		claimed := c.claimPorts()
+		if claimed {
+			break
+		}
+	}
+	return nil
+}
+
+// create plans a new cluster and writes its data directory.
+func (c *Cluster) create(o Options) error {
+	if err := c.planOnFreePorts(o); err != nil {
+		return err
 	}
 	const running = false
 	if err := o.checkPlan(c, *c.File, running); err != nil { // the caller's own checks

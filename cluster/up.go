@@ -85,6 +85,9 @@ var ErrIncomplete = errors.New("some Regions are unavailable")
 // which fails immediately. If exited nodes cost a Region its quorum, AwaitReady waits for the other
 // Regions and returns ErrIncomplete with repair advice.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
+	if c.Program.Keeper != nil { // one process holds the ports from now on, and may outlive many clusters
+		defer c.claim.release()
+	}
 	lastMessage := ""
 	lost := map[string]bool{} // exited nodes that were already reported
 	start, backoff := time.Now(), client.NewBackoff()

@@ -36,7 +36,7 @@ new file with a numeric suffix.`,
 			return a.printRecording(r, "recording into", err)
 		}),
 	}
-	cmd.AddCommand(a.recordStart(), a.recordStop())
+	cmd.AddCommand(a.recordStart(), a.recordStop(), a.recordFinish())
 	return cmd
 }
 
@@ -75,7 +75,12 @@ recording and exits with code 3.`,
 		Args: exactly(0),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
 			if converge {
-				if err := convergeRecording(ctx, c, timeout); err != nil {
+				err := convergeRecording(ctx, c, timeout)
+				if errors.Is(err, client.ErrUnknown) {
+					return fmt.Errorf("%w; the recording continues: run `meridian heal --all` and try again, "+
+						"or stop it without --wait-converged", err)
+				}
+				if err != nil {
 					return err
 				}
 			}
@@ -96,12 +101,7 @@ func convergeRecording(ctx context.Context, c *client.Client, timeout time.Durat
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	err := frontdoor.ConvergeRecording(ctx, c)
-	if errors.Is(err, client.ErrUnknown) {
-		return fmt.Errorf("%w; the recording continues: run `meridian heal --all` and try again, "+
-			"or stop it without --wait-converged", err)
-	}
-	return err
+	return frontdoor.ConvergeRecording(ctx, c)
 }
 
 // printRecording prints the status of a request recording, prefixed with label. If err is not nil,

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 )
 
-// ownerPollInterval is how often `serve --exit-with` checks that the process still runs.
+// ownerPollInterval is how often --exit-with checks that the process still runs.
 const ownerPollInterval = 250 * time.Millisecond
 
 // exitWith returns a child of ctx that is canceled when the process pid ends. A pid of 0 names no
@@ -30,7 +31,7 @@ func exitWith(ctx context.Context, pid int32) (context.Context, context.CancelFu
 		if isParent { // this also detects a parent that is a zombie
 			return os.Getppid() == owner
 		}
-		return !errors.Is(syscall.Kill(owner, 0), syscall.ESRCH)
+		return !errors.Is(syscall.Kill(owner, 0), syscall.ESRCH) && !isZombie(owner)
 	}
 	if !running() {
 		return nil, nil, fmt.Errorf("%w: invalid --exit-with: no running process has the ID %d", cluster.ErrUsage, pid)
@@ -52,4 +53,11 @@ func exitWith(ctx context.Context, pid int32) (context.Context, context.CancelFu
 		}
 	}()
 	return ctx, cancel, nil
+}
+
+// isZombie reports whether Linux shows that a process has ended, although its parent has not reaped it.
+func isZombie(pid int) bool {
+	file, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // an unreadable file is no evidence
+	status := string(file)
+	return strings.Contains(status, "\nState:\tZ") && strings.Contains(status, "\nThreads:\t1\n")
 }

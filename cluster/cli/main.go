@@ -61,6 +61,9 @@ func Main(
 	return a.main(os.Args[1:])
 }
 
+// Run is [Main] without a linked version or tracing, for a test binary. Pass it to kmstest.Init.
+func Run() int { return Main("", nil) }
+
 // app holds the I/O streams, environment and global flags that all commands share. Tests substitute
 // their own.
 type app struct {

@@ -21,14 +21,12 @@ import (
 // the others concern its process.
 type serveFlags struct {
 	embedded.Config
+	processFlags
 	upstream    forwarding
 	dropIn      bool
 	fullDropIn  bool
 	emulator    dropin.Settings // from the environment, with --drop-in
 	healthCheck bool
-	detach      bool
-	exitWith    int32
-	readyFD     int // see detachServe; 0 unless this is the detached process
 }
 
 // serve builds `meridian serve`, which runs a whole cluster in one process.
@@ -71,10 +69,7 @@ defaults of their container images, such as listening on all interfaces. See doc
 		"like --drop-in, and also follow the defaults of those emulators' container images")
 	f.BoolVar(&o.healthCheck, "health-check", false,
 		"do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
-	f.BoolVar(&o.detach, "detach", false, "run the server in the background and return when it is ready")
-	f.Int32Var(&o.exitWith, "exit-with", 0, "stop when the process with this `PID` ends, even if it is killed")
-	f.IntVar(&o.readyFD, readyFlag, 0, "")
-	f.Lookup(readyFlag).Hidden = true
+	o.processFlags.register(f, "server")
 	return cmd
 }
 
@@ -91,7 +86,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	defer stopWatching()
 	isDetachedChild := o.readyFD != 0 // the parent passes a pipe on which to report readiness
 	if o.detach && !isDetachedChild && !o.healthCheck {
-		return a.detachServe(cmd, o)
+		return a.detach(cmd, a.serveDataDir(cmd, o), o.RootKey)
 	}
 	if isDetachedChild {
 		syscall.CloseOnExec(o.readyFD) // or an init script's child could inherit the pipe and keep it open

@@ -16,10 +16,15 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
+// upFlags holds the flags of `up`.
+type upFlags struct {
+	clusterflags.Flags
+	processFlags
+	timeout time.Duration
+}
+
 func (a *app) up() *cobra.Command {
-	var o clusterflags.Flags
-	var detach bool
-	var timeout time.Duration
+	var o upFlags
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Start a cluster and wait until every Region is ready",
@@ -29,6 +34,9 @@ reports it and suggests a fix.
 
 By default the command stays in the foreground, shows status changes, and stops the cluster on
 Ctrl-C. With --detach it returns once the cluster is ready.
+
+With --exit-with, the cluster stops when that process ends, or if it does not become ready. With
+--port 0 too, and without --data, it runs in a temporary directory that is then deleted.
 
 While the cluster is stopped, --regions can add Regions. Other settings carry over from the
 first start. With --host, a node runs on another machine (see ` + "`meridian join`" + `), and the cluster
@@ -42,9 +50,9 @@ Without it, only the access key "test" and 12-digit account IDs are accepted.
 
 Exit codes:
   0  the cluster is ready (--detach) or was shut down on request
-  1  a Region cannot start (--detach), or nothing could be started
+  1  a Region cannot start (--detach, --exit-with), or nothing could be started
   2  usage error; retrying will not help
-  3  the cluster was not ready within --timeout (--detach)`,
+  3  the cluster was not ready within --timeout (--detach, --exit-with)`,
 		Example: `  meridian up
   meridian up --detach --regions us-east-1,eu-west-1 --nodes 3 --port 4600
   meridian up --consistency eventual
@@ -61,7 +69,10 @@ Exit codes:
   meridian up --detach --identity identity.yaml`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := a.runUp(cmd.Context(), &o, detach, timeout)
+			if o.exitWith != 0 {
+				return a.runUpOwned(cmd, &o)
+			}
+			err := a.runUp(cmd.Context(), &o.Flags, o.detach, o.timeout)
 			// A flag can be rejected after others were stored in the data directory. Undo those if so.
 			return revertIfRejected(cmd.Context(), err)
 		},
@@ -75,10 +86,10 @@ Exit codes:
 		"place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
 	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
 	a.addIgnoredFlag(cmd, "transport", "string", "Regions always communicate over NATS")
-	f.BoolVar(&detach, "detach", false, "run the cluster in the background and return when it is ready")
-	f.DurationVar(&timeout, "timeout", 0,
-		"how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout "+
-			"(default 1m, plus the time that --seed-file takes)")
+	o.processFlags.register(f, "cluster")
+	f.DurationVar(&o.timeout, "timeout", 0,
+		"how long to wait for the cluster to become ready; without --detach or --exit-with, it keeps running "+
+			"after the timeout (default 1m, plus the time that --seed-file takes)")
 	return cmd
 }
 
@@ -131,10 +142,6 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 	if err := o.Load(); err != nil { // validates the flags and reads the files that they name
 		return nil, err
 	}
-	if o.AnyPort {
-		return nil, fmt.Errorf("%w: --port 0 is not a valid port: omit the flag to use %d",
-			cluster.ErrUsage, cluster.DefaultPort)
-	}
 	program, err := a.nodeProgram() // determines how the cluster will start its nodes
 	if err != nil {
 		return nil, err
@@ -175,22 +182,11 @@ func revertIfRejected(ctx context.Context, err error) error {
 // upDetached starts the cluster under a background supervisor and waits until it is ready. On
 // failure it leaves the processes running for inspection.
 func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
-	limited, cancel := context.WithTimeout(ctx, cmp.Or(timeout, readyTimeout))
-	defer cancel()
-	if timeout > 0 { // by default, a seed file may take any time, because each of its keys has a timeout
-		ctx = limited
-	}
 	releaseClients, err := o.HoldClients(c)
 	if err != nil {
 		return err
 	}
-	err = c.Detach(limited)
-	if err == nil {
-		err = c.AwaitReady(limited)
-	}
-	if err == nil {
-		err = a.finishStartup(ctx, c, o)
-	}
+	err = a.startWithin(ctx, c, timeout, o, c.Detach)
 	releaseClients()
 	if err != nil {
 		if n := process.CountAlive(c.Dir); n > 0 {
@@ -199,6 +195,26 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 		return err
 	}
 	return a.printEndpoints(c, a.commandPrefix()+" env")
+}
+
+// startWithin calls launch to start the cluster's processes, and then finishStartup. timeout is that of
+// --timeout, or 0 for the default.
+func (a *app) startWithin(
+	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
+	launch func(context.Context) error,
+) error {
+	limited, cancel := context.WithTimeout(ctx, cmp.Or(timeout, readyTimeout))
+	defer cancel()
+	if timeout > 0 { // by default, a seed file may take any time, because each of its keys has a timeout
+		ctx = limited
+	}
+	if err := launch(limited); err != nil {
+		return err
+	}
+	if err := c.AwaitReady(limited); err != nil {
+		return err
+	}
+	return a.finishStartup(ctx, c, o)
 }
 
 // upForeground runs `meridian up` without --detach. It starts the supervisor, which runs the cluster's

@@ -64,7 +64,7 @@ func (o *Flags) Register(f *pflag.FlagSet) {
 			"0.0.0.0 admits other machines (default "+cluster.DefaultHost+")")
 	f.IntVar(&o.Port, "port", 0,
 		fmt.Sprintf("port of the gateway; Regions and nodes use higher ports; "+
-			"for serve, 0 picks a free one (default %d)", cluster.DefaultPort))
+			"0 picks free ones for a new cluster (default %d)", cluster.DefaultPort))
 	f.StringSliceVar(&o.Regions, "regions", nil,
 		"Regions to run, in port order (default "+strings.Join(cluster.DefaultRegions(), ",")+")")
 	f.StringVar(&o.Consistency, "consistency", "",

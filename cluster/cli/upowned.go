@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/scratch"
+)
+
+// tempClusterPrefix starts the name of a temporary cluster's directory. It is one that no user would choose,
+// because abandoned directories with this prefix are deleted.
+const tempClusterPrefix = "meridian-up.scratch-"
+
+// runUpOwned runs `meridian up --exit-with`, whose cluster ends with another process, its owner. This process
+// is the supervisor. With --detach, a copy of it in a new session is, which can stop the nodes even after a
+// SIGKILL to the owner's whole process group.
+func (a *app) runUpOwned(cmd *cobra.Command, o *upFlags) error {
+	ctx, stopWatching, err := exitWith(cmd.Context(), o.exitWith)
+	if err != nil {
+		return err
+	}
+	defer stopWatching()
+	if err := o.LoadAddress(); err != nil {
+		return err
+	}
+
+	temporary := o.AnyPort && !cmd.Flags().Changed("data")
+	userDir := a.data
+	if temporary {
+		userDir = ""
+	} else if process.CountAlive(layout.Dir(userDir)) > 0 {
+		return fmt.Errorf("%w: --exit-with cannot take over the running cluster in %s: stop it with `meridian down`",
+			cluster.ErrUsage, userDir)
+	}
+
+	if o.readyFD != 0 {
+		syscall.CloseOnExec(o.readyFD) // or the nodes would keep the pipe open
+	} else if o.detach {
+		return a.detach(cmd, userDir, o.RootKey)
+	}
+	if temporary {
+		return a.superviseTemporary(ctx, o)
+	}
+	return revertIfRejected(ctx, a.superviseOwned(ctx, o))
+}
+
+// superviseTemporary is superviseOwned in a new directory, which it deletes afterwards.
+func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
+	parent, remove, err := scratch.Folder(os.TempDir(), tempClusterPrefix)
+	if err != nil {
+		return fmt.Errorf("cannot create a temporary data directory: %w; set TMPDIR, or choose one with --data", err)
+	}
+	a.data = filepath.Join(parent, "cluster")
+	o.StaleReads.Allow = true // as in an in-memory server: only a test uses these keys
+	err = a.superviseOwned(ctx, o)
+
+	// The gateway may have started a node for the owner while the supervisor stopped the others.
+	for _, role := range process.ChildRoles(layout.Dir(a.data)) {
+		if p, running := role.Find(); running {
+			role.Kill(p)
+		}
+	}
+	return errors.Join(err, remove())
+}
+
+// superviseOwned runs the cluster in a.data until ctx is canceled. Unlike upForeground, it stops a cluster that
+// does not become ready, because the owner is a program that takes the printed endpoints to mean that it is.
+func (a *app) superviseOwned(ctx context.Context, o *upFlags) error {
+	c, err := a.prepare(ctx, &o.Flags)
+	if err != nil {
+		return err
+	}
+	if err := c.ClaimSupervision(); err != nil {
+		return err
+	}
+	releaseClients, err := o.HoldClients(c) // until the keys of --seed-file exist
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	supervised := make(chan error, 1)
+	launch := func(context.Context) error {
+		go func() {
+			supervised <- c.Supervise(ctx)
+			cancel()
+		}()
+		return nil
+	}
+
+	err = a.startWithin(ctx, c, o.timeout, &o.Flags, launch)
+	releaseClients()
+	if err == nil {
+		err = a.printEndpoints(c, a.commandPrefix()+" env")
+	}
+	if err == nil && o.readyFD != 0 {
+		err = reportReady(c.Dir, o.readyFD)
+	}
+	if err == nil || ctx.Err() != nil { // after a cancellation, err is only its symptom
+		return <-supervised
+	}
+	cancel()
+	return cmp.Or(<-supervised, err)
+}

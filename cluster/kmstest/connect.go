@@ -57,6 +57,8 @@ func Start(t testing.TB, opts ...Option) *KMS {
 	OK(t, err)
 	private := api == nil && !o.shared // the test gets a server of its own
 	switch {
+	case o.nodes != nil:
+		api = startCluster(t, &o)
 	case private:
 		output := &testOutput{w: t.Output()}
 		t.Cleanup(output.detach)
@@ -111,7 +113,7 @@ func (k *KMS) For(t testing.TB) *KMS {
 // set or if the options need a server of their own, because a running one cannot be reconfigured.
 func attach(ctx context.Context, o *options) (*controlapi.Client, error) {
 	url := strings.TrimSuffix(os.Getenv("MERIDIAN_ENDPOINT"), "/")
-	if url == "" || o.private || o.seedFile != "" || o.identityFile != "" || len(o.flags) > 0 {
+	if url == "" || o.private || o.nodes != nil || len(o.args()) > 0 {
 		return nil, nil
 	}
 	overview, err := frontdoor.FetchOverviewAt(ctx, url)

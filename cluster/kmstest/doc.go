@@ -26,6 +26,12 @@
 // the test. [KMS.Calls] lists the requests that the server received. [KMS.Setup] keeps the faults of
 // `meridian explore` out of set-up code.
 //
+// # Chaos and consistency tests
+//
+// With [Nodes], and [Init] in TestMain, each Region is a Raft group of processes. [KMS.Leader] and
+// [KMS.Followers] name its nodes for [KMS.Kill], [KMS.Pause], [KMS.Isolate] and [KMS.NodeConfig].
+// [KMS.CheckConsistency] checks the responses that the test's clients got meanwhile.
+//
 // # Private, shared and attached servers
 //
 // By default each call of [Start] runs a private server. With [Shared], the tests of a process use
@@ -34,8 +40,8 @@
 //
 // If the environment variable MERIDIAN_ENDPOINT holds the URL of a running server, Start attaches to
 // it as to a shared one. It still starts a server for [Private], [SeedFile], [IdentityFile], [Flags],
-// or a Region that the running server lacks. MERIDIAN_ACCESS_CODE holds the server's access code, if
-// it requires one. Accounts are random unless MERIDIAN_ACCOUNT_SEED is set.
+// [Nodes], or a Region that the running server lacks. MERIDIAN_ACCESS_CODE holds the server's access code,
+// if it requires one. Accounts are random unless MERIDIAN_ACCOUNT_SEED is set.
 //
 // # Errors
 //

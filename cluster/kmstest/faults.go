@@ -14,7 +14,7 @@ import (
 // fault is a change to the server that ends with the test that made it.
 type fault struct {
 	kind faultKind
-	name string // the rule's ID, the Region or the setting's route
+	name string // the rule's ID, the Region, the node or the setting's route
 	undo func(context.Context) error
 }
 
@@ -24,6 +24,7 @@ const (
 	ruleFault faultKind = iota
 	partitionFault
 	outageFault
+	nodeFault
 	settingFault
 )
 
@@ -33,19 +34,26 @@ func (k *KMS) track(f fault) {
 	*k.faults = append(*k.faults, f)
 }
 
-// undo ends the matching faults, latest first.
-func (k *KMS) undo(match func(fault) bool) (err error) {
-	var ended []fault
+// untrack forgets the matching faults, and returns them.
+func (k *KMS) untrack(match func(fault) bool) (matched []fault) {
 	k.mu.Lock()
-	*k.faults = slices.DeleteFunc(*k.faults, func(f fault) bool {
+	defer k.mu.Unlock()
+	for _, f := range *k.faults {
 		if match(f) {
-			ended = append(ended, f)
+			matched = append(matched, f)
 		}
-		return match(f)
-	})
-	k.mu.Unlock()
+	}
+	*k.faults = slices.DeleteFunc(*k.faults, match)
+	return matched
+}
+
+// undo ends the matching faults, latest first. Partitions end before the others, because a node that starts is
+// not ready until it reaches its leader.
+func (k *KMS) undo(match func(fault) bool) (err error) {
+	partitions := k.untrack(func(f fault) bool { return f.kind == partitionFault && match(f) })
+	others := k.untrack(match)
 	ctx := context.WithoutCancel(k.t.Context()) // the test's context is canceled before cleanup
-	for _, f := range slices.Backward(ended) {
+	for _, f := range slices.Backward(append(others, partitions...)) {
 		err = errors.Join(err, f.undo(ctx))
 	}
 	return err
@@ -96,14 +104,20 @@ func (k *KMS) PartitionOneWay(from, to string) {
 }
 
 // partition blocks a link until the test ends. It then removes only its own fault, since another test may have
-// blocked the opposite direction.
+// blocked the link before, or the opposite direction.
 func (k *KMS) partition(a, b string, oneWay bool) {
 	k.t.Helper()
 	if a == b {
 		k.t.Fatalf("a partition needs two different Regions, got %s twice", a)
 	}
+	before, err := k.api.Faults(k.t.Context())
+	OK(k.t, err)
 	added, err := k.api.AddFault(k.t.Context(), controlapi.NetworkFault{Kind: "partition", A: a, B: b, OneWay: oneWay})
 	OK(k.t, err)
+	if slices.ContainsFunc(before, func(f controlapi.Fault) bool { return f.ID == added.ID }) {
+		return
+	}
+
 	k.track(fault{kind: partitionFault, undo: func(ctx context.Context) error {
 		_, err := k.api.RemoveFault(ctx, added.ID)
 		if apiErr, ok := errors.AsType[*controlapi.Error](err); ok && apiErr.Status == http.StatusNotFound {
@@ -113,7 +127,8 @@ func (k *KMS) partition(a, b string, oneWay bool) {
 	}})
 }
 
-// Heal removes the rules, partitions and outages that were set through k.
+// Heal removes the rules, partitions and outages that were set through k, and brings back the nodes that it
+// has killed or paused.
 func (k *KMS) Heal() {
 	k.t.Helper()
 	OK(k.t, k.undo(func(f fault) bool { return f.kind != settingFault }))

@@ -21,6 +21,7 @@ type options struct {
 	identityFile    string
 	flags           []string
 	account         string
+	nodes           *int // nil without the option Nodes
 	private, shared bool
 }
 
@@ -31,6 +32,10 @@ func IdentityFile(path string) Option { return func(o *options) { o.identityFile
 // Flags passes flags of `meridian serve`, as in Flags("--lag", "aws-like", "--explain"). Those that
 // concern the process, such as --data, --detach, --drop-in and --forward-to, fail the test.
 func Flags(args ...string) Option { return func(o *options) { o.flags = append(o.flags, args...) } }
+
+// Nodes starts a private cluster as `meridian up` does, with n nodes per Region, each in its own process. It
+// requires [Init]. No Region starts on demand, [Flags] takes those of `up`, and [KMS.Reset] is unavailable.
+func Nodes(n int) Option { return func(o *options) { o.nodes = &n } }
 
 // Private starts a server for this test even if MERIDIAN_ENDPOINT is set.
 func Private() Option { return func(o *options) { o.private = true } }
@@ -47,14 +52,16 @@ func (o *options) validate() error {
 	switch {
 	case o.private && o.shared:
 		return errors.New("the options Private and Shared cannot be used together")
+	case o.nodes != nil && o.shared:
+		return errors.New("the options Nodes and Shared cannot be used together")
 	case o.account != "" && !arn.ValidAccount(o.account):
 		return fmt.Errorf("the account must be 12 digits, not %q", o.account)
 	}
 	return nil
 }
 
-// serverConfig returns the configuration of the server that the options describe.
-func (o *options) serverConfig() (*embedded.Config, error) {
+// args returns the flags for the options Flags, SeedFile and IdentityFile.
+func (o *options) args() []string {
 	args := normalizeFlags(o.flags)
 	if o.seedFile != "" {
 		args = append(args, "--seed-file", o.seedFile)
@@ -62,8 +69,13 @@ func (o *options) serverConfig() (*embedded.Config, error) {
 	if o.identityFile != "" {
 		args = append(args, "--identity", o.identityFile)
 	}
+	return args
+}
+
+// serverConfig returns the configuration of the server that the options describe.
+func (o *options) serverConfig() (*embedded.Config, error) {
 	c := new(embedded.Config)
-	if err := c.Parse(args); err != nil {
+	if err := c.Parse(o.args()); err != nil {
 		return nil, fmt.Errorf("kmstest.Flags: %w", err)
 	}
 	if len(o.regions) > 0 {

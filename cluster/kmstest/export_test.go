@@ -1,0 +1,9 @@
+package kmstest
+
+import "testing"
+
+// UndoInit imitates a TestMain that does not call Init, until the test ends.
+func UndoInit(t *testing.T) {
+	initialized = false
+	t.Cleanup(func() { initialized = true })
+}

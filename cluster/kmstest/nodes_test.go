@@ -1,0 +1,123 @@
+package kmstest_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+)
+
+func wantFaults(t *testing.T, service *kmstest.KMS, want ...string) {
+	t.Helper()
+	api := controlapi.Client{URL: service.URL}
+	faults, err := api.Faults(t.Context())
+	kmstest.OK(t, err)
+	var got []string
+	for _, f := range faults {
+		got = append(got, string(f.Kind)+" "+f.A)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("active faults (-want +got):\n%s", diff)
+	}
+}
+
+func TestNodes(t *testing.T) {
+	temp := t.TempDir()
+	t.Setenv("TMPDIR", temp)
+	t.Cleanup(func() {
+		if left, _ := os.ReadDir(temp); len(left) > 0 {
+			t.Errorf("the cluster left %v behind, want nothing", left)
+		}
+	})
+	cluster := kmstest.Start(t, kmstest.Nodes(3), kmstest.Regions(east))
+
+	t.Run("requests to a node bypass the gateway", func(t *testing.T) {
+		service := cluster.For(t)
+		_, err := kms.NewFromConfig(service.NodeConfig(east+"/leader")).ListKeys(t.Context(), nil)
+		kmstest.OK(t, err)
+		if calls := service.Calls(kmstest.CallFilter{}); len(calls) > 0 {
+			t.Errorf("the gateway received %v, want nothing", calls)
+		}
+	})
+
+	t.Run("a check ends the faults", func(t *testing.T) {
+		service := cluster.For(t)
+		service.CheckConsistency(func() {
+			service.In(east).Make(false)
+			old := service.Leader(east)
+			service.Isolate(old)
+			if service.Leader(east) == old {
+				t.Errorf("Leader returned the isolated %s, want its successor", old)
+			}
+			followers := service.Followers(east)
+			if len(followers) != 1 {
+				t.Fatalf("Followers returned %q, want one", followers)
+			}
+			service.Pause(followers[0])
+			service.Kill(old)
+			wantFaults(t, service, "partition "+old, "stopped "+old, "paused "+followers[0])
+		})
+		wantFaults(t, service)
+	})
+
+	t.Run("another test's fault remains", func(t *testing.T) {
+		service, other := cluster.For(t), cluster.For(t)
+		node := service.Followers(east)[0]
+		service.Pause(node)
+		service.Resume(node)
+		other.Kill(node)
+		service.Kill(node)
+		service.Heal()
+		wantFaults(t, service, "stopped "+node)
+		service.StartNode(node)
+		wantFaults(t, service)
+	})
+}
+
+func TestEarlierPartitionRemains(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions(east, west))
+	service.Partition(east, west)
+	later := service.For(t)
+	later.Partition(east, west)
+	later.Heal()
+	wantFaults(t, service, "partition "+east)
+}
+
+func TestNodeFaultsNameTheOption(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions(east))
+	for _, inject := range []func(*kmstest.KMS, string){
+		(*kmstest.KMS).Kill, (*kmstest.KMS).Pause, (*kmstest.KMS).Resume, (*kmstest.KMS).Isolate,
+	} {
+		wantFailure(t, "kmstest.Nodes(3)", func(t testing.TB) { inject(service.For(t), east+"/1") })
+	}
+}
+
+func TestNodesRejectsOptions(t *testing.T) {
+	for want, option := range map[string]kmstest.Option{
+		"unknown flag: --fixed-ids": kmstest.Flags("--fixed-ids=a"),
+		"Nodes and Shared":          kmstest.Shared(),
+		"0 is not between 1 and 9":  kmstest.Nodes(0),
+	} {
+		wantFailure(t, want, func(t testing.TB) { kmstest.Start(t, kmstest.Nodes(3), option) })
+	}
+}
+
+func TestNodesWithoutInitPrintsTheLine(t *testing.T) {
+	kmstest.UndoInit(t)
+	wantFailure(t, "kmstest.Init(cli.Run)", func(t testing.TB) { kmstest.Start(t, kmstest.Nodes(3)) })
+}
+
+func TestCheckOfNothingFails(t *testing.T) {
+	temp := t.TempDir()
+	t.Setenv("TMPDIR", temp)
+	service := kmstest.Start(t, kmstest.Regions(east))
+	wantFailure(t, "nothing was judged", func(t testing.TB) { service.For(t).CheckConsistency(func() {}) })
+	if kept, _ := filepath.Glob(temp + "/meridian-check-*/*"); len(kept) != 2 {
+		t.Errorf("the check kept %q, want the recording and the report", kept)
+	}
+}

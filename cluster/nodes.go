@@ -34,9 +34,9 @@ const (
 	pauseProbeTimeout = adminTimeout / 8 // for the first check of a remote pause; doubles on failure
 )
 
-// Start starts or resumes the named nodes and waits until each is ready, or merely healthy if its
-// Region has no quorum. One failure does not stop the other nodes from starting. The error includes
-// repair advice.
+// Start starts or resumes the named nodes and waits until each is ready, or merely healthy if it is
+// isolated or its Region has no quorum. One failure does not stop the other nodes from starting. The error
+// includes repair advice.
 func (c *Cluster) Start(ctx context.Context, names ...string) error {
 	var failed error
 	var started []string
@@ -274,7 +274,7 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 			continue
 		}
 		path := "/_meridian/ready"
-		if !c.hasQuorum(layout.RegionOf(name)) || c.markedJoining(name) {
+		if !c.hasQuorum(layout.RegionOf(name)) || c.markedJoining(name) || c.isolated(name) {
 			// Readiness requires a leader and Raft membership, so check only liveness.
 			path = "/_meridian/health"
 		}

@@ -58,6 +58,8 @@ func TestNodes(t *testing.T) {
 			if len(followers) != 1 {
 				t.Fatalf("Followers returned %q, want one", followers)
 			}
+			service.Kill(old)
+			service.StartNode(old) // must not wait for a leader that it cannot reach
 			service.Pause(followers[0])
 			service.Kill(old)
 			wantFaults(t, service, "partition "+old, "stopped "+old, "paused "+followers[0])
@@ -83,7 +85,7 @@ func TestEarlierPartitionRemains(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions(east, west))
 	service.Partition(east, west)
 	later := service.For(t)
-	later.Partition(east, west)
+	later.Partition(west, east)
 	later.Heal()
 	wantFaults(t, service, "partition "+east)
 }

@@ -79,7 +79,19 @@ func (s *Server) addNetworkFault(r request, f NetworkFault) (Fault, error) {
 	if err != nil {
 		return Fault{}, err
 	}
-	return networkFault(rule).withRemoval(), r.cluster.AddFault(r.Context(), rule)
+	added := networkFault(rule).withRemoval()
+
+	// Repeating another test's two-way fault with its ends swapped must not change how it is listed.
+	active, err := r.cluster.Client().Faults()
+	if err != nil {
+		return Fault{}, err
+	}
+	swapped := rule
+	swapped.A, swapped.B = rule.B, rule.A
+	if !rule.OneWay && slices.Contains(active, swapped) {
+		rule = swapped
+	}
+	return added, r.cluster.AddFault(r.Context(), rule)
 }
 
 // resolvePair resolves the two ends of a link to Regions or nodes. It stops at the first error, so

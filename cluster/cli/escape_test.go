@@ -65,6 +65,7 @@ var textCases = map[string][]textCase{
 	"lag show":        {{"HOSTILE", "Z9"}},
 	"logs":            {{"", "Z9"}},
 	"loss":            {{"", "us-east-1"}},
+	"record finish":   {{"HISTORY", `Z9\nforged`}},
 	"record start":    {{"HOSTILEPATH", "Z9"}},
 	"restore":         {{"HOSTILE --check", "Z9"}},
 	"rule add":        {{"error --error HOSTILE", "Z9"}, {"throttle --operation Sign --message HOSTILE", "throttle"}},

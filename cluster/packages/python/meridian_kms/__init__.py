@@ -18,6 +18,7 @@ from ._faults import UnmatchedRuleError as UnmatchedRuleError
 from ._lifecycle import for_test as for_test
 from ._lifecycle import start as start
 from ._meridian import Meridian as Meridian
+from ._nodes import ConsistencyError as ConsistencyError
 from ._server import StartError as StartError
 
 # The path of the meridian binary. Assign it to use another one.

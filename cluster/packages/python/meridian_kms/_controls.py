@@ -114,16 +114,12 @@ class Controls:
 
     def partition(self, a: str, b: str, *, one_way: bool = False) -> None:
         """Block replication between two Regions, or only from a to b. Both keep serving requests."""
-        existing = self._request("GET", "/partitions")["partitions"] or []
-        before = [p for p in existing if set(p["regions"]) == {a, b}]
-        self._request("POST", "/partitions", {"regions": [a, b], "oneWay": one_way})
-
-        def restore() -> None:
-            self._request("DELETE", "/partitions?" + urlencode({"regions": f"{a},{b}"}))
-            for partition in before:
-                self._request("POST", "/partitions", partition)
-
-        self._faults.add(f"partition {sorted([a, b])}", restore)
+        if a == b:
+            raise ControlError(f"a partition needs two different Regions, got {a} twice", 400)
+        before = {fault["id"] for fault in self._request("GET", "/faults")["faults"]}
+        added = self._request("POST", "/faults", {"kind": "partition", "a": a, "b": b, "oneWay": one_way})["id"]
+        if added not in before:
+            self._faults.add_network(functools.partial(self._remove_fault, added))
 
     def set_lag(
         self,
@@ -195,7 +191,11 @@ class Controls:
             return cli.run(command)
         finally:  # a command that fails may have done part of its work
             for repair in sorted(cli.repairs() - before):
-                self._faults.add(" ".join(repair), functools.partial(cli.repair, repair))
+                undo = functools.partial(cli.repair, repair)
+                if repair[0] == "faults":
+                    self._faults.add_network(undo)
+                else:
+                    self._faults.add(" ".join(repair), undo)
 
     def _join(self) -> None:
         """Prepare to share the server: hide its earlier requests, and end this handle's faults at cleanup."""
@@ -204,6 +204,13 @@ class Controls:
 
     def _request(self, method: str, route: str, body: Mapping[str, object] | None = None) -> Any:
         return request(self.url, method, "/v1" + route, body)
+
+    def _remove_fault(self, fault_id: str) -> None:
+        try:
+            self._request("DELETE", f"/faults/{quote(fault_id, safe='')}")
+        except ControlError as error:
+            if error.status != 404:  # already healed
+                raise
 
     def _outage_rules(self, region: str) -> set[str]:
         rules = self._request("GET", "/rules")["rules"] or ()

@@ -60,6 +60,7 @@ class Faults:
         self.calls_after = 0  # sequence number of the server's last request before the test
         self._rules: list[Rule] = []
         self._undo: dict[str, Callable[[], object]] = {}
+        self._undo_network: list[Callable[[], object]] = []
 
     def __contains__(self, name: str) -> bool:
         return name in self._undo
@@ -67,6 +68,10 @@ class Faults:
     def add(self, name: str, undo: Callable[[], object]) -> None:
         """Record how to end a fault. The first action for a name wins: it restores the oldest state."""
         self._undo.setdefault(name, undo)
+
+    def add_network(self, undo: Callable[[], object]) -> None:
+        """Record how to end a network fault. These end first, because a node is not ready until it reaches its leader."""
+        self._undo_network.append(undo)
 
     def add_rule(self, rule: Rule) -> None:
         self._rules.append(rule)
@@ -81,13 +86,15 @@ class Faults:
             rule._removed = True
         self._rules.clear()
         self._undo.clear()
+        self._undo_network.clear()
 
     def undo(self) -> None:
         """End all faults, newest first. A failure does not prevent the remaining actions."""
         with contextlib.ExitStack() as stack:
-            for undo in self._undo.values():
+            for undo in (*self._undo.values(), *self._undo_network):
                 stack.callback(undo)
             self._undo.clear()
+            self._undo_network.clear()
 
     def check(self) -> None:
         """Raise UnmatchedRuleError if a required rule has no hits."""

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     import unittest
 
 LIST_OPTIONS = ("regions", "flags")
-OPTIONS = ("regions", "seed_file", "identity_file", "flags", "private", "account")
+OPTIONS = ("regions", "seed_file", "identity_file", "flags", "private", "account", "nodes")
 
 _shared: dict[tuple[str | None, ServerOptions], Address] = {}  # by MERIDIAN_ENDPOINT and options
 _shared_cleanup = contextlib.ExitStack()
@@ -36,15 +36,24 @@ def start(
     flags: Sequence[str] = (),
     private: bool = False,
     account: str = DEFAULT_ACCOUNT,
+    nodes: int | None = None,
 ) -> Meridian:
     """Start a server, or attach to MERIDIAN_ENDPOINT, and return when every Region is ready.
 
     The server runs until `stop` is called or this process ends.
     """
-    given = {"regions": regions, "seed_file": seed_file, "identity_file": identity_file, "flags": flags, "account": account}
+    given = {
+        "regions": regions,
+        "seed_file": seed_file,
+        "identity_file": identity_file,
+        "flags": flags,
+        "private": private,
+        "account": account,
+        "nodes": nodes,
+    }
     check_options(given)
     options = server_options(os.getcwd(), given)
-    attached = None if private else attach(options)
+    attached = None if is_private(given) else attach(options)
     if attached:
         return _share(attached, account)
     cleanup = contextlib.ExitStack()
@@ -63,7 +72,7 @@ def for_test(test: unittest.TestCase, **options: Any) -> Meridian:
     check_options(options)
     if "account" not in options:
         options["account"] = new_account(test.id())
-    if options.get("private"):
+    if is_private(options):
         meridian = start(**options)
     else:
         address = shared_server(server_options(os.getcwd(), options), _shared_cleanup)
@@ -100,6 +109,10 @@ def new_account(test: str) -> str:
     return f"{int.from_bytes(digest[:8], 'big') % 10**12:012}"
 
 
+def is_private(options: Mapping[str, Any]) -> bool:
+    return bool(options.get("private") or options.get("nodes"))
+
+
 def check_options(options: Mapping[str, Any]) -> None:
     for name, value in options.items():
         if name not in OPTIONS:
@@ -108,6 +121,8 @@ def check_options(options: Mapping[str, Any]) -> None:
             raise TypeError(f"meridian option {name} is {value!r}: want a list of strings")
         if name == "account" and not (isinstance(value, str) and re.fullmatch("[0-9]{12}", value)):
             raise TypeError(f"meridian option account is {value!r}: want a string of 12 digits")
+        if name == "nodes" and value is not None and not (type(value) is int and value > 0):
+            raise TypeError(f"meridian option nodes is {value!r}: want a positive number of nodes per Region, such as 3")
 
 
 def server_options(directory: str | os.PathLike[str], options: Mapping[str, Any]) -> ServerOptions:
@@ -121,4 +136,5 @@ def server_options(directory: str | os.PathLike[str], options: Mapping[str, Any]
         seed_file=path("seed_file"),
         identity_file=path("identity_file"),
         flags=tuple(map(str, options.get("flags", ()))),
+        nodes=options.get("nodes"),
     )

@@ -8,14 +8,14 @@ from typing import Any
 
 from . import _environment
 from ._api import mark_setup, request
-from ._controls import Controls
 from ._faults import Faults
+from ._nodes import NodeControls, region_of
 
 DEFAULT_ACCOUNT = "000000000000"
 
 
 @dataclasses.dataclass(frozen=True)
-class Meridian(Controls):
+class Meridian(NodeControls):
     """A server, as one account sees it. As a context manager, it calls `stop` at the end."""
 
     url: str  # the endpoint of every Region
@@ -33,6 +33,10 @@ class Meridian(Controls):
             "aws_access_key_id": self.account,
             "aws_secret_access_key": "test",
         }
+
+    def node_config(self, node: str) -> dict[str, Any]:
+        """Like `config`, for requests to one node. They bypass the gateway, and so its rules, calls and recordings."""
+        return {**self.config(region_of(node)), "endpoint_url": self._node(node)["endpoint"]}
 
     def set_env(self, region: str | None = None) -> None:
         """Point the AWS clients that are created from now on, also in child processes, at this server and account.

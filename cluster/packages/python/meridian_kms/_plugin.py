@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from ._faults import Faults
-from ._lifecycle import LIST_OPTIONS, OPTIONS, check_options, new_account, server_options, shared_server
+from ._lifecycle import LIST_OPTIONS, OPTIONS, check_options, is_private, new_account, server_options, shared_server
 from ._meridian import Meridian
 from ._server import Address, ServerOptions, serve
 
@@ -59,7 +59,7 @@ def meridian(meridian_process: Meridian, request: pytest.FixtureRequest) -> Iter
     marked = _marker_options(request.node)
     options = server_options(config.rootpath, {**_ini_options(config), **marked})
     with contextlib.ExitStack() as cleanup:
-        if marked.get("private"):
+        if is_private(marked):
             address = cleanup.enter_context(serve(options))
         elif marked.keys() & _SERVER_OPTIONS:
             address = _shared_server(config, options)
@@ -73,7 +73,7 @@ def meridian(meridian_process: Meridian, request: pytest.FixtureRequest) -> Iter
             _faults=Faults(),
             _cleanup=cleanup,
         )
-        if marked.get("private"):
+        if is_private(marked):
             cleanup.callback(handle._faults.clear)
         else:
             handle._join()

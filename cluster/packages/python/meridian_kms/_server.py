@@ -1,4 +1,4 @@
-"""Starts `meridian serve`, or attaches to the server in MERIDIAN_ENDPOINT."""
+"""Starts `meridian serve` or `meridian up`, or attaches to the server in MERIDIAN_ENDPOINT."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import dataclasses
 import json
 import os
 import subprocess
+import sys
 import threading
 from collections.abc import Iterable, Iterator
 
@@ -27,6 +28,7 @@ class ServerOptions:
     seed_file: str = ""
     identity_file: str = ""
     flags: tuple[str, ...] = ()
+    nodes: int | None = None  # per Region, each in its own process
 
     def arguments(self) -> list[str]:
         named = {"--regions": ",".join(self.regions), "--seed-file": self.seed_file, "--identity": self.identity_file}
@@ -55,6 +57,29 @@ def attach(options: ServerOptions) -> Address | None:
 @contextlib.contextmanager
 def serve(options: ServerOptions) -> Iterator[Address]:
     """Run a server on a free port, until the context or this process ends."""
+    run = _run_up if options.nodes else _run_serve
+    with run(options) as address:
+        if options.identity_file or options.flags:  # an identity file can close the control API
+            access_codes[address.url] = CommandLine(address.folder, "").access_code()
+        yield address
+
+
+@contextlib.contextmanager
+def _run_up(options: ServerOptions) -> Iterator[Address]:
+    command = [program(), "up", "--detach", "--port=0", f"--exit-with={os.getpid()}", f"--nodes={options.nodes}", "-o", "json"]
+    result = subprocess.run([*command, *options.arguments()], stdin=subprocess.DEVNULL, capture_output=True, text=True)
+    if result.returncode != 0:
+        raise StartError(f"the option nodes runs meridian up, which exited with code {result.returncode}:\n{result.stderr}")
+    sys.stderr.write(result.stderr)
+    ready = json.loads(result.stdout)
+    try:
+        yield Address(ready["endpoint"], ready["folder"])
+    finally:
+        CommandLine(ready["folder"], "").run(["down"])
+
+
+@contextlib.contextmanager
+def _run_serve(options: ServerOptions) -> Iterator[Address]:
     command = [program(), "serve", "--listen", "127.0.0.1:0", f"--exit-with={os.getpid()}", *options.arguments(), "-o", "json"]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout is not None
@@ -68,8 +93,6 @@ def serve(options: ServerOptions) -> Iterator[Address]:
                 reader.join()
                 text = b"".join(log).decode(errors="replace").strip()
                 raise StartError(f"meridian serve exited with code {code} before it was ready:\n{text}")
-            if options.identity_file or options.flags:  # an identity file can close the control API
-                access_codes[address.url] = CommandLine(address.folder, "").access_code()
             yield address
         finally:
             process.terminate()

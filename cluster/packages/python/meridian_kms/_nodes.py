@@ -1,0 +1,165 @@
+"""The methods of `Meridian` for chaos and consistency tests: single nodes, and checked recordings."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import shutil
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from ._api import ControlError
+from ._command import CommandError, CommandLine
+from ._controls import Controls
+
+_LEADER_TIMEOUT_SECONDS = 30
+_POLL_SECONDS = 0.05
+
+
+class ConsistencyError(AssertionError):
+    """A recording has a violation, or its check was inconclusive. The message names the files that were kept."""
+
+
+class NodeControls(Controls):
+    """A node is named as in "us-east-1/2" or "us-east-1/leader"."""
+
+    def leader(self, region: str = "us-east-1") -> str:
+        """Wait up to 30 seconds until a Region has a leader that is not isolated, and return its name."""
+        return str(_region(self._await_leader(region), region)["leader"])
+
+    def followers(self, region: str = "us-east-1") -> list[str]:
+        """Wait for a leader, and return the Region's other voters that are running and not isolated."""
+        status = self._await_leader(region)
+        _require_peers(status, region, "followers")
+        leader = _region(status, region)["leader"]
+        return [name for name in _active_voters(status, region) if name != leader]
+
+    def kill(self, node: str) -> None:
+        """Send SIGKILL to a node, or to all nodes of a Region."""
+        self._take_down("kill", node)
+
+    def start_node(self, node: str) -> None:
+        """Start a killed node, and wait until it is ready."""
+        self._bring_back("start", node)
+
+    def pause(self, node: str) -> None:
+        """Send SIGSTOP to a node, or to all nodes of a Region."""
+        self._take_down("pause", node)
+
+    def resume(self, node: str) -> None:
+        """Send SIGCONT to a paused node."""
+        _require_processes(self._request("GET", "/status"), "resume")
+        self._bring_back("resume", node)
+
+    def isolate(self, node: str) -> None:
+        """Partition a node from all other nodes, until `heal`. Clients can still reach it."""
+        name = self._node(node)["name"]
+        status = self._request("GET", "/status")
+        _require_peers(status, region_of(name), "isolate")
+        for region in status["regions"]:
+            self.partition(name, region["region"])
+
+    @contextlib.contextmanager
+    def check_consistency(self) -> Iterator[None]:
+        """Record a `with` block's requests. Then heal, wait for convergence, and check the recording.
+
+        Raise ConsistencyError unless the check passes. If the block itself raises, the check's failure is printed instead.
+        """
+        __tracebackhide__ = True
+        if not os.path.isdir(self.folder):
+            raise ControlError("check_consistency needs the server's data directory: use the option nodes=3")
+        cli = CommandLine(self.folder, self.account)
+        directory = tempfile.mkdtemp(prefix="meridian-check-")
+        recording = os.path.join(directory, "run.jsonl")
+        try:
+            cli.run(["record", "start", recording])
+        except CommandError:
+            shutil.rmtree(directory)
+            raise
+
+        try:
+            yield
+        except BaseException:  # pytest.fail raises no Exception
+            if failure := self._finish_recording(cli, recording):
+                print(f"the consistency check failed too:\n{failure}", file=sys.stderr)
+            raise
+        if failure := self._finish_recording(cli, recording):
+            raise ConsistencyError(f"the consistency check failed:\n{failure}")
+
+    def _finish_recording(self, cli: CommandLine, recording: str) -> str:
+        """Heal, check the recording, and describe what failed. Delete a recording that passes."""
+        failures = []
+        try:
+            self.heal()
+        except (ControlError, CommandError) as error:
+            failures.append(f"cannot end the test's faults: {error}")
+        try:
+            cli.run(["record", "finish", recording])
+        except CommandError as error:
+            failures.append(error.stdout + error.stderr)
+        else:
+            shutil.rmtree(os.path.dirname(recording))
+        return "\n".join(failures).strip()
+
+    def _await_leader(self, region: str) -> Any:
+        """Return the first status in which the Region has a leader. An isolated one still claims the role for a moment."""
+        deadline = time.monotonic() + _LEADER_TIMEOUT_SECONDS
+        while time.monotonic() < deadline:
+            status = self._request("GET", "/status")
+            if _region(status, region)["leader"] in _active_voters(status, region):
+                return status
+            time.sleep(_POLL_SECONDS)
+        raise ControlError(f"{region} has no leader after {_LEADER_TIMEOUT_SECONDS}s: a majority must be running and connected")
+
+    def _node(self, name: str) -> Any:
+        region = region_of(name)
+        if name == f"{region}/leader":
+            name = self.leader(region)
+        nodes = {node["name"]: node for node in _region(self._request("GET", "/status"), region)["nodes"]}
+        if name not in nodes:
+            raise ControlError(f"there is no node {name!r}, only {', '.join(nodes)}: see the option nodes")
+        return nodes[name]
+
+    def _take_down(self, action: str, target: str) -> None:
+        status = self._request("GET", "/status")
+        _require_processes(status, action)
+        affected = self._request("POST", f"/nodes/{action}", {"nodes": [target]})["nodes"]
+        for node in _region(status, region_of(target))["nodes"]:
+            if node["name"] in affected and node["state"] == "running":  # an earlier fault is not ours to end
+                self._faults.add(f"node {node['name']}", functools.partial(self.start_node, node["name"]))  # also resumes
+
+    def _bring_back(self, action: str, target: str) -> None:
+        for name in self._request("POST", f"/nodes/{action}", {"nodes": [target]})["nodes"]:
+            self._faults.forget(f"node {name}")
+
+
+def region_of(node: str) -> str:
+    return node.partition("/")[0]
+
+
+def _region(status: Mapping[str, Any], name: str) -> Any:
+    regions = {region["region"]: region for region in status["regions"]}
+    if name not in regions:
+        raise ControlError(f"there is no Region {name!r}, only {', '.join(regions)}: see the option regions")
+    return regions[name]
+
+
+def _active_voters(status: Mapping[str, Any], region: str) -> list[str]:
+    """Return the Region's voters that are running and not partitioned from it."""
+    cut = [{fault["a"], fault["b"]} for fault in status["faults"] if fault["kind"] == "partition" and not fault.get("oneWay")]
+    voters = [node for node in _region(status, region)["nodes"] if not node.get("readReplica")]
+    return [node["name"] for node in voters if node["state"] == "running" and {node["name"], region} not in cut]
+
+
+def _require_processes(status: Mapping[str, Any], method: str) -> None:
+    if status.get("frontPid") == status["supervisorPid"]:
+        raise ControlError(f"{method} needs a process for each node, but this server has only one: use the option nodes=3")
+
+
+def _require_peers(status: Mapping[str, Any], region: str, method: str) -> None:
+    if len(_region(status, region)["nodes"]) == 1:
+        raise ControlError(f"{method} needs several nodes, but {region} has only one: use the option nodes=3")

@@ -16,11 +16,11 @@ import software.amazon.awssdk.regions.Region;
 final class Clients {
     private Clients() {}
 
-    static void configure(Object builder, Meridian meridian, String region) {
+    static void configure(Object builder, String endpoint, String account, String region) {
         if (isA(builder, "software.amazon.awssdk.awscore.client.builder.AwsClientBuilder")) {
-            Sdk2.configure(builder, meridian, region);
+            Sdk2.configure(builder, endpoint, account, region);
         } else if (isA(builder, "com.amazonaws.client.builder.AwsClientBuilder")) {
-            Sdk1.configure(builder, meridian, region);
+            Sdk1.configure(builder, endpoint, account, region);
         } else {
             throw new IllegalArgumentException("want a builder such as KmsClient.builder(), got " + builder.getClass());
         }
@@ -35,10 +35,10 @@ final class Clients {
     }
 
     private static final class Sdk2 {
-        static void configure(Object object, Meridian meridian, String region) {
+        static void configure(Object object, String endpoint, String account, String region) {
             var builder = (AwsClientBuilder<?, ?>) object;
-            var credentials = AwsBasicCredentials.create(meridian.account(), Meridian.SECRET_ACCESS_KEY);
-            builder.endpointOverride(URI.create(meridian.endpoint()));
+            var credentials = AwsBasicCredentials.create(account, Meridian.SECRET_ACCESS_KEY);
+            builder.endpointOverride(URI.create(endpoint));
             builder.region(Region.of(region));
             builder.credentialsProvider(StaticCredentialsProvider.create(credentials));
             // The SDK rejects a custom endpoint if the user's settings turn on either of these.
@@ -48,10 +48,10 @@ final class Clients {
     }
 
     private static final class Sdk1 {
-        static void configure(Object object, Meridian meridian, String region) {
+        static void configure(Object object, String endpoint, String account, String region) {
             var builder = (com.amazonaws.client.builder.AwsClientBuilder<?, ?>) object;
-            var credentials = new BasicAWSCredentials(meridian.account(), Meridian.SECRET_ACCESS_KEY);
-            builder.setEndpointConfiguration(new EndpointConfiguration(meridian.endpoint(), region));
+            var credentials = new BasicAWSCredentials(account, Meridian.SECRET_ACCESS_KEY);
+            builder.setEndpointConfiguration(new EndpointConfiguration(endpoint, region));
             builder.setCredentials(new AWSStaticCredentialsProvider(credentials));
         }
     }

@@ -15,7 +15,9 @@ final class Faults {
     private final ControlApi api;
     private final List<ActiveRule> rules = new ArrayList<>();
     private final Deque<Runnable> undo = new ArrayDeque<>(); // each restores the state before one fault
-    private final Map<String, Runnable> outages = new HashMap<>(); // the actions in undo that start a Region
+    private final Map<String, Runnable> outages = new HashMap<>(); // the actions in undo that start a Region or node
+    // These run first, because a node that starts is not ready until it reaches its leader.
+    private final Deque<Runnable> undoNetwork = new ArrayDeque<>();
 
     Faults(ControlApi api) {
         this.api = api;
@@ -48,16 +50,51 @@ final class Faults {
     }
 
     synchronized void partition(String a, String b, boolean oneWay) {
-        List<Json> link = List.of(new Json(a), new Json(b));
-        List<Json> before = api.send("GET", "/partitions").get("partitions").items().stream()
-                .filter(partition -> partition.get("regions").items().containsAll(link))
-                .toList();
-        api.send("POST", "/partitions", Map.of("regions", link, "oneWay", oneWay));
-        String route = "/partitions?regions=" + escape(a + "," + b);
-        undo.push(() -> {
-            api.send("DELETE", route);
-            before.forEach(partition -> api.send("POST", "/partitions", partition));
-        });
+        if (a.equals(b)) {
+            throw new MeridianException("a partition needs two different Regions, got " + a + " twice", 400);
+        }
+        List<Json> before = api.send("GET", "/faults").get("faults").items();
+        Json added = api.send("POST", "/faults", Map.of("kind", "partition", "a", a, "b", b, "oneWay", oneWay));
+        String id = added.get("id").text();
+        if (before.stream().noneMatch(fault -> fault.has("id", id))) {
+            undoNetwork.push(() -> remove(id));
+        }
+    }
+
+    private void remove(String faultId) {
+        try {
+            api.send("DELETE", "/faults/" + escape(faultId));
+        } catch (MeridianException e) {
+            if (e.status != 404) { // already healed
+                throw e;
+            }
+        }
+    }
+
+    /** Kills or pauses a node, or all nodes of a Region. */
+    synchronized void takeDown(String action, String target) {
+        Status before = Status.fetch(api);
+        before.requireProcesses(action);
+        for (String node : onNodes(action, target)) {
+            if (before.node(node).has("state", "running")) { // an earlier fault is not this test's to end
+                Runnable start = () -> bringBack("start", node); // also resumes
+                outages.put(node, start);
+                undo.push(start);
+            }
+        }
+    }
+
+    /** Starts or resumes a node, or all nodes of a Region. */
+    synchronized void bringBack(String action, String target) {
+        for (String node : onNodes(action, target)) {
+            Runnable start = outages.remove(node);
+            undo.remove(start);
+        }
+    }
+
+    private List<String> onNodes(String action, String target) {
+        Json affected = api.send("POST", "/nodes/" + action, Map.of("nodes", List.of(target)));
+        return affected.get("nodes").items().stream().map(Json::text).toList();
     }
 
     /** Changes the setting at a route. */
@@ -75,11 +112,12 @@ final class Faults {
 
     /** Ends all faults, newest first. A failure does not prevent the remaining actions. */
     synchronized void undo() {
-        if (undo.isEmpty()) {
+        Deque<Runnable> next = undoNetwork.isEmpty() ? undo : undoNetwork;
+        if (next.isEmpty()) {
             return;
         }
         try {
-            undo.pop().run();
+            next.pop().run();
         } finally {
             undo();
         }

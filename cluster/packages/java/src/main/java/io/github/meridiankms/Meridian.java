@@ -62,7 +62,13 @@ public final class Meridian implements AutoCloseable {
 
     /** Sets the endpoint, Region and credentials of a client builder of either SDK, and returns it. */
     public <B> B configure(B builder, String region) {
-        Clients.configure(builder, this, region);
+        Clients.configure(builder, endpoint(), account, region);
+        return builder;
+    }
+
+    /** Like {@link #configure}, for one node. Requests bypass the gateway, and so its rules, calls and recordings. */
+    public <B> B configureNode(B builder, String node) {
+        Clients.configure(builder, node(node).get("endpoint").text(), account, Status.regionOf(node));
         return builder;
     }
 
@@ -135,6 +141,57 @@ public final class Meridian implements AutoCloseable {
     /** Blocks replication only from one Region to another. */
     public void partitionOneWay(String from, String to) {
         faults().partition(from, to, true);
+    }
+
+    /** Waits up to 30 seconds for a leader that is not isolated, and returns its name, such as "us-east-1/2". */
+    public String leader(String region) {
+        return Status.awaitLeader(api, region).leader(region);
+    }
+
+    /** Waits for a leader, and returns the Region's other voters that are running and not isolated. */
+    public List<String> followers(String region) {
+        return Status.awaitLeader(api, region).followers(region);
+    }
+
+    /** Sends SIGKILL to a node, or to all nodes of a Region. */
+    public void kill(String node) {
+        faults().takeDown("kill", node);
+    }
+
+    /** Starts a killed node, and waits until it is ready. */
+    public void startNode(String node) {
+        faults().bringBack("start", node);
+    }
+
+    /** Sends SIGSTOP to a node, or to all nodes of a Region. */
+    public void pause(String node) {
+        faults().takeDown("pause", node);
+    }
+
+    /** Sends SIGCONT to a paused node. */
+    public void resume(String node) {
+        Status.fetch(api).requireProcesses("resume");
+        faults().bringBack("resume", node);
+    }
+
+    /** Partitions a node from all other nodes, until {@link #heal}. Clients can still reach it. */
+    public void isolate(String node) {
+        String name = node(node).get("name").text();
+        Status.fetch(api).requirePeers(Status.regionOf(name), "isolate");
+        server.regions().forEach(region -> partition(name, region));
+    }
+
+    /**
+     * Records a block's requests. Then it heals, waits for convergence, and checks the recording. If the block throws,
+     * a failure of the check is added to that exception as a suppressed one.
+     *
+     * @throws AssertionError after a violation or an inconclusive check, with the paths of the recording and a report
+     */
+    public <E extends Exception> void checkConsistency(TestBlock<E> block) throws E {
+        ConsistencyCheck check = ConsistencyCheck.start(server.fetchDataDir(), faults());
+        try (check) {
+            block.run();
+        }
     }
 
     /** Delays all replication by a duration of Region time. */
@@ -280,6 +337,12 @@ public final class Meridian implements AutoCloseable {
     /** Reports whether this is the other handle or one of its descendants. */
     boolean isWithin(Meridian other) {
         return this == other || (parent != null && parent.isWithin(other));
+    }
+
+    private Json node(String name) {
+        String region = Status.regionOf(name);
+        String resolved = name.equals(region + "/leader") ? leader(region) : name;
+        return Status.fetch(api).node(resolved);
     }
 
     private Faults faults() {

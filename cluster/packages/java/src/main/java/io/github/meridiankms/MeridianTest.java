@@ -35,6 +35,9 @@ public @interface MeridianTest {
     /** See {@link Options#privateServer}. */
     boolean privateServer() default false;
 
+    /** See {@link Options#nodes}. By default, all Regions run in one process. */
+    int nodes() default 0;
+
     /** See {@link Options#account}. */
     String account() default "";
 }

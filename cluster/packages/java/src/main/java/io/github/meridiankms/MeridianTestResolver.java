@@ -60,6 +60,9 @@ final class MeridianTestResolver implements BeforeAllCallback, ParameterResolver
         if (!annotation.account().isEmpty()) {
             options.account(annotation.account());
         }
+        if (annotation.nodes() != 0) {
+            options.nodes(annotation.nodes());
+        }
         return options.privateServer(annotation.privateServer());
     }
 }

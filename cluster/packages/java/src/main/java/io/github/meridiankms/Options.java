@@ -19,6 +19,7 @@ public final class Options {
     private List<String> regions = List.of();
     private List<String> flags = List.of();
     private boolean privateServer;
+    private int nodes; // per Region; 0 selects the single-process server
     private String account;
 
     Options() {}
@@ -66,6 +67,18 @@ public final class Options {
         return this;
     }
 
+    /**
+     * Starts a private cluster as {@code meridian up} does, with this many nodes per Region, each in its own process.
+     * No Region starts on demand, and {@link #flags} takes those of {@code up}.
+     */
+    public Options nodes(int nodes) {
+        if (nodes < 1) {
+            throw new IllegalArgumentException("nodes is " + nodes + ": want a positive number, such as 3");
+        }
+        this.nodes = nodes;
+        return this;
+    }
+
     /** Uses this account instead of a new one. */
     public Options account(String account) {
         if (!account.matches("[0-9]{12}")) {
@@ -83,15 +96,15 @@ public final class Options {
 
     Meridian start(String testName) {
         if (account == null && files.containsKey("--seed-file")) {
-            return new Meridian(Server.start(arguments()), true, "000000000000", null);
+            return new Meridian(startServer(), true, "000000000000", null);
         }
-        Server server = privateServer ? Server.start(arguments()) : sharedServer();
-        return new Meridian(server, privateServer, account == null ? newAccount(testName) : account, null);
+        Server server = isPrivate() ? startServer() : sharedServer();
+        return new Meridian(server, isPrivate(), account == null ? newAccount(testName) : account, null);
     }
 
     /** Returns a handle that is never closed. Equal options get the same one, unless they ask for a private server. */
     Meridian forJvm() {
-        Object key = privateServer ? this : Arrays.asList(arguments(), account);
+        Object key = isPrivate() ? this : Arrays.asList(arguments(), account);
         return JVM_HANDLES.get(key, this::start);
     }
 
@@ -101,8 +114,17 @@ public final class Options {
         copy.regions = regions;
         copy.flags = flags;
         copy.privateServer = privateServer;
+        copy.nodes = nodes;
         copy.account = account;
         return copy;
+    }
+
+    private boolean isPrivate() {
+        return privateServer || nodes > 0;
+    }
+
+    private Server startServer() {
+        return nodes > 0 ? Server.startCluster(nodes, arguments()) : Server.start(arguments());
     }
 
     private Server sharedServer() {

@@ -13,8 +13,11 @@ import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** A Meridian server. The process is null if the server is the one at MERIDIAN_ENDPOINT. */
-record Server(String endpoint, String accessCode, Process process) {
+/**
+ * A Meridian server. It has a process if this JVM started it with {@code serve}, a clusterDir if with {@code up}, and
+ * neither if it is the one at MERIDIAN_ENDPOINT.
+ */
+record Server(String endpoint, String accessCode, Process process, String clusterDir) {
     private static final OnceMap<List<String>, Server> SHARED = new OnceMap<>();
     // How long a server whose start is abandoned gets to remove its temporary files.
     private static final Duration KILL_DELAY = Duration.ofSeconds(3);
@@ -29,7 +32,7 @@ record Server(String endpoint, String accessCode, Process process) {
             String message = "MERIDIAN_ENDPOINT is \"%s\": want a URL such as http://127.0.0.1:4566";
             throw new MeridianException(message.formatted(endpoint), 0);
         }
-        return new Server(endpoint, System.getenv().getOrDefault("MERIDIAN_ACCESS_CODE", ""), null);
+        return new Server(endpoint, System.getenv().getOrDefault("MERIDIAN_ACCESS_CODE", ""), null, null);
     }
 
     /**
@@ -54,13 +57,29 @@ record Server(String endpoint, String accessCode, Process process) {
         }
     }
 
+    /** Like {@link #start}, for a cluster with this many nodes per Region, each in its own process. */
+    static Server startCluster(int nodes, List<String> flags) {
+        List<String> command = new ArrayList<>(List.of("up", "--detach", "--port=0", "--output=json"));
+        command.add("--exit-with=" + ProcessHandle.current().pid());
+        command.add("--nodes=" + nodes);
+        command.addAll(flags);
+        try {
+            Json ready = awaitReady(Command.run(command).lines().iterator());
+            String accessCode = flags.isEmpty() ? "" : readAccessCode(ready);
+            String dir = ready.get("folder").text();
+            return new Server(ready.get("endpoint").text(), accessCode, null, dir);
+        } catch (IOException e) {
+            throw new MeridianException("meridian up did not start with the flags " + flags, e);
+        }
+    }
+
     /** Waits until a new process is ready, or else ends it. */
     private static Server connect(Process process, List<String> flags) {
         FutureTask<Server> startup = new FutureTask<>(() -> {
-            Json ready = awaitReady(process);
+            Json ready = awaitReady(process.inputReader(UTF_8).lines().iterator());
             // Only flags, such as an identity file, can close the control API.
             String accessCode = flags.isEmpty() ? "" : readAccessCode(ready);
-            return new Server(ready.get("endpoint").text(), accessCode, process);
+            return new Server(ready.get("endpoint").text(), accessCode, process, null);
         });
         startDaemon("meridian-start", startup); // a thread that reads from a pipe ignores interrupts
         try {
@@ -99,8 +118,7 @@ record Server(String endpoint, String accessCode, Process process) {
     }
 
     /** Returns the JSON object that a ready server prints. Its log goes to System.err, for test runners to capture. */
-    private static Json awaitReady(Process process) throws IOException {
-        Iterator<String> output = process.inputReader(UTF_8).lines().iterator();
+    private static Json awaitReady(Iterator<String> output) throws IOException {
         List<String> lines = new ArrayList<>();
         while (!lines.contains("}")) {
             if (!output.hasNext()) {
@@ -124,7 +142,17 @@ record Server(String endpoint, String accessCode, Process process) {
         return names.stream().map(Json::text).toList();
     }
 
+    /** Returns the path of the data directory, on the server's machine. */
+    String fetchDataDir() {
+        Json overview = new ControlApi(endpoint + "/_meridian", accessCode, process).send("GET", "/");
+        return overview.get("folder").text();
+    }
+
     void stop() {
+        if (clusterDir != null) {
+            Command.run(List.of("down", "--data", clusterDir));
+            return;
+        }
         process.toHandle().destroy(); // Process.destroy would close the pipe that the server logs to
         process.onExit().join();
     }

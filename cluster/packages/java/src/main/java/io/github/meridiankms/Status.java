@@ -1,0 +1,95 @@
+package io.github.meridiankms;
+
+import java.time.Duration;
+import java.util.List;
+
+/** The state of a server's Regions and nodes at one moment. */
+record Status(Json json) {
+    private static final Duration LEADER_TIMEOUT = Duration.ofSeconds(30);
+    private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
+
+    static Status fetch(ControlApi api) {
+        return new Status(api.send("GET", "/status"));
+    }
+
+    /** Returns the first status in which the Region has a leader. An isolated one claims the role for a moment. */
+    static Status awaitLeader(ControlApi api, String region) {
+        long start = System.nanoTime();
+        while (System.nanoTime() - start < LEADER_TIMEOUT.toNanos()) {
+            Status status = fetch(api);
+            if (status.activeVoters(region).contains(status.leader(region))) {
+                return status;
+            }
+            try {
+                Thread.sleep(POLL_INTERVAL.toMillis());
+            } catch (InterruptedException e) {
+                throw new MeridianException("stopped waiting for a leader of " + region, e);
+            }
+        }
+        String message = "%s has no leader after %ds: a majority must be running and connected";
+        throw new MeridianException(message.formatted(region, LEADER_TIMEOUT.toSeconds()), 0);
+    }
+
+    static String regionOf(String node) {
+        return node.split("/", 2)[0];
+    }
+
+    String leader(String region) {
+        return region(region).get("leader").text();
+    }
+
+    List<String> followers(String region) {
+        requirePeers(region, "followers");
+        String leader = leader(region);
+        return activeVoters(region).stream()
+                .filter(name -> !name.equals(leader))
+                .toList();
+    }
+
+    Json node(String name) {
+        return nodes(regionOf(name)).stream()
+                .filter(node -> node.has("name", name))
+                .findAny()
+                .orElseThrow(() -> new MeridianException("there is no node " + name + ": see the option nodes", 0));
+    }
+
+    void requireProcesses(String method) {
+        if (json.get("frontPid").equals(json.get("supervisorPid"))) {
+            String message = "%s needs a process for each node, but this server has only one: use the option nodes = 3";
+            throw new MeridianException(message.formatted(method), 0);
+        }
+    }
+
+    void requirePeers(String region, String method) {
+        if (nodes(region).size() == 1) {
+            String message = "%s needs several nodes, but %s has only one: use the option nodes = 3";
+            throw new MeridianException(message.formatted(method, region), 0);
+        }
+    }
+
+    private Json region(String name) {
+        return json.get("regions").items().stream()
+                .filter(region -> region.has("region", name))
+                .findAny()
+                .orElseThrow(() -> new MeridianException("there is no Region " + name + ": see the option regions", 0));
+    }
+
+    private List<Json> nodes(String region) {
+        return region(region).get("nodes").items();
+    }
+
+    private List<String> activeVoters(String region) {
+        return nodes(region).stream()
+                .filter(node -> node.has("state", "running") && !node.has("readReplica", true))
+                .map(node -> node.get("name").text())
+                .filter(name -> !isIsolated(name))
+                .toList();
+    }
+
+    private boolean isIsolated(String node) {
+        return json.get("faults").items().stream()
+                .filter(fault -> fault.has("kind", "partition") && !fault.has("oneWay", true))
+                .map(fault -> List.of(fault.get("a").text(), fault.get("b").text()))
+                .anyMatch(link -> link.contains(node) && link.contains(regionOf(node)));
+    }
+}

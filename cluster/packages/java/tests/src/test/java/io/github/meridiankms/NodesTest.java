@@ -1,0 +1,78 @@
+package io.github.meridiankms;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
+import software.amazon.awssdk.services.kms.KmsClient;
+
+@MeridianTest
+class NodesTest {
+    private static final String US = "us-east-1";
+
+    private static List<String> faults(Meridian meridian) {
+        Json list = new ControlApi(meridian.endpoint() + "/_meridian/v1", "").send("GET", "/faults");
+        return list.get("faults").items().stream().map(f -> f.get("id").text()).toList();
+    }
+
+    private static void assertMentions(String want, Throwable error) {
+        assertTrue(error.getMessage().contains(want), "got " + error + ", want " + want);
+    }
+
+    @Test
+    @MeridianTest(nodes = 3, regions = US)
+    void healEndsNodeFaultsAfterTheLeaderHasMoved(Meridian meridian) {
+        String old = meridian.leader(US);
+        Kms.createKey(meridian.configureNode(KmsClient.builder(), old).build());
+        assertEquals(List.of(), meridian.calls(), "a request to a node must bypass the gateway");
+
+        meridian.isolate(old);
+        assertNotEquals(old, meridian.leader(US));
+        List<String> followers = meridian.followers(US);
+        assertEquals(1, followers.size());
+        meridian.partition(US + "/leader", US);
+        meridian.pause(followers.get(0));
+        meridian.kill(old);
+        assertEquals(4, faults(meridian).size());
+
+        meridian.heal();
+        assertEquals(List.of(), faults(meridian));
+    }
+
+    @Test
+    void nodeFaultsNameTheOption(Meridian meridian) {
+        String node = meridian.leader(US);
+        List<Executable> calls = List.of(
+                () -> meridian.kill(node),
+                () -> meridian.pause(node),
+                () -> meridian.resume(node),
+                () -> meridian.isolate(node),
+                () -> meridian.followers(US));
+        for (Executable call : calls) {
+            assertMentions("nodes = 3", assertThrows(MeridianException.class, call));
+        }
+    }
+
+    @Test
+    @MeridianTest(privateServer = true, regions = US)
+    void failedCheckDoesNotHideTheTestsFailure(Meridian meridian) throws IOException {
+        TestBlock<IOException> block = () -> {
+            throw new IOException("the test's own");
+        };
+        IOException error = assertThrows(IOException.class, () -> meridian.checkConsistency(block));
+        Throwable check = error.getSuppressed()[0];
+        assertMentions("nothing was judged", check);
+
+        Path report = Path.of(check.getMessage().replaceAll("(?s).*\nreport: ([^\n]+).*", "$1"));
+        for (Path kept : List.of(report, report.resolveSibling("run.jsonl"), report.getParent())) {
+            assertTrue(Files.deleteIfExists(kept), kept + " was not kept");
+        }
+    }
+}

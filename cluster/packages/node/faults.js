@@ -58,6 +58,8 @@ class Faults {
   #rules = [];
   /** @type {Map<string, () => Promise<unknown>>} */
   #undo = new Map();
+  /** @type {(() => Promise<unknown>)[]} */
+  #undoNetwork = [];
 
   /**
    * Records how to end a fault. The first action for a name wins: it restores the oldest state.
@@ -66,6 +68,14 @@ class Faults {
    */
   add(name, undo) {
     if (!this.#undo.has(name)) this.#undo.set(name, undo);
+  }
+
+  /**
+   * Records how to end a network fault. These end first, because a node is not ready until it reaches its leader.
+   * @param {() => Promise<unknown>} undo
+   */
+  addNetwork(undo) {
+    this.#undoNetwork.push(undo);
   }
 
   /** @param {Rule} rule */
@@ -81,7 +91,8 @@ class Faults {
 
   /** Ends all faults, newest first. A failure does not prevent the remaining actions. */
   async undo() {
-    const actions = [...this.#undo.values()].reverse();
+    const actions = [...this.#undo.values(), ...this.#undoNetwork].reverse();
+    this.#undoNetwork = [];
     this.#undo.clear();
     /** @type {unknown[]} */
     const errors = [];

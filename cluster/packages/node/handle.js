@@ -3,9 +3,11 @@
 
 const { isDeepStrictEqual } = require("node:util");
 const { ControlError, checkOptions, duration, markSetup, request } = require("./api.js");
+const { checkConsistency } = require("./check.js");
 const { CommandLine, faultCommands, words } = require("./command.js");
 const { redirect } = require("./environment.js");
 const { Faults, Rule } = require("./faults.js");
+const { nodeMethods } = require("./nodes.js");
 
 const ruleOptions = [
   "operation", "region", "account", "caller", "key", "skip", "count", "duration", "probability", "seed",
@@ -85,8 +87,30 @@ async function createHandle(server, account, owner) {
       return await cli.run(command);
     } finally {
       // A command that fails may have done part of its work.
-      for (const line of await cli.repairs()) if (!before.includes(line)) faults.add(line, () => cli.repair(line));
+      for (const line of await cli.repairs()) {
+        if (before.includes(line)) continue;
+        if (line.startsWith("faults ")) faults.addNetwork(() => cli.repair(line));
+        else faults.add(line, () => cli.repair(line));
+      }
     }
+  }
+
+  function config(region = "us-east-1", accessKeyId = account) {
+    return { endpoint: url, region, credentials: { accessKeyId, secretAccessKey: "test" } };
+  }
+
+  /** @type {import("./index.js").Meridian["partition"]} */
+  async function partition(a, b, options = {}) {
+    checkOptions(options, ["oneWay"]);
+    if (a === b) throw new ControlError(`a partition needs two different Regions, got ${a} twice`, 400);
+    /** @type {{id: string}[]} */
+    const before = (await api("GET", "/faults")).faults;
+    const { id } = await api("POST", "/faults", { kind: "partition", a, b, ...options });
+    if (before.some((fault) => fault.id === id)) return;
+
+    faults.addNetwork(() => api("DELETE", `/faults/${encodeURIComponent(id)}`).catch((error) => {
+      if (error.status !== 404) throw error; // already healed
+    }));
   }
 
   async function stop() {
@@ -104,7 +128,10 @@ async function createHandle(server, account, owner) {
   return {
     url,
     account,
-    config: (region = "us-east-1", accessKeyId = account) => ({ endpoint: url, region, credentials: { accessKeyId, secretAccessKey: "test" } }),
+    config,
+    partition,
+    ...nodeMethods(api, faults, { config, partition }),
+    checkConsistency: (callback) => checkConsistency(server.folder, faults, callback),
     run,
     stop: () => (stopped ??= stop()),
     setup: (callback) => markSetup(account, callback),
@@ -137,18 +164,6 @@ async function createHandle(server, account, owner) {
     async startRegion(region) {
       await api("POST", regionRoute(region, "start"));
       faults.forget(`stop ${region}`);
-    },
-
-    async partition(a, b, options = {}) {
-      checkOptions(options, ["oneWay"]);
-      /** @type {{regions: string[]}[]} */
-      const existing = (await api("GET", "/partitions")).partitions ?? [];
-      const before = existing.filter(({ regions }) => regions.includes(a) && regions.includes(b));
-      await api("POST", "/partitions", { regions: [a, b], ...options });
-      faults.add(`partition ${[a, b].sort()}`, async () => {
-        await api("DELETE", `/partitions?${new URLSearchParams({ regions: `${a},${b}` })}`);
-        for (const partition of before) await api("POST", "/partitions", partition);
-      });
     },
 
     async setLag(lag) {

@@ -14,6 +14,11 @@ export interface Options {
   flags?: string[];
   /** Start a new server, even if a shared one or MERIDIAN_ENDPOINT would do. */
   private?: boolean;
+  /**
+   * Start a private cluster as `meridian up` does, with this many nodes per Region, each in its own process.
+   * No Region starts on demand, and `flags` are those of `up`.
+   */
+  nodes?: number;
   /** 12 digits. Default: 000000000000 for `start`, and a new account for `forTest`. */
   account?: string;
 }
@@ -118,6 +123,27 @@ export interface Meridian {
   startRegion(region: string): Promise<void>;
   /** Blocks replication between two Regions, or only from a to b. Both keep serving requests. */
   partition(a: string, b: string, options?: { oneWay?: boolean }): Promise<void>;
+  /** Waits up to 30 s for a leader that is not isolated, and resolves to its name, such as "us-east-1/2". */
+  leader(region?: string): Promise<string>;
+  /** Waits for a leader, and resolves to the Region's other voters that are running and not isolated. */
+  followers(region?: string): Promise<string[]>;
+  /** Like `config`, for requests to one node. They bypass the gateway, and so its rules, calls and recordings. */
+  nodeConfig(node: string): Promise<ClientConfig>;
+  /** Sends SIGKILL to a node, or to all nodes of a Region. */
+  kill(node: string): Promise<void>;
+  /** Starts a killed node, and resolves when it is ready. */
+  startNode(node: string): Promise<void>;
+  /** Sends SIGSTOP to a node, or to all nodes of a Region. */
+  pause(node: string): Promise<void>;
+  /** Sends SIGCONT to a paused node. */
+  resume(node: string): Promise<void>;
+  /** Partitions a node from all other nodes, until `heal`. Clients can still reach it. */
+  isolate(node: string): Promise<void>;
+  /**
+   * Records the callback's requests. Then it heals, waits for convergence, and checks the recording. It rejects after a
+   * violation or an inconclusive check. If the callback itself fails, the check's failure goes to standard error.
+   */
+  checkConsistency<T>(callback: () => T | Promise<T>): Promise<T>;
   /** Selects a lag profile, or adds a replication delay to the current one, in Region time. */
   setLag(lag: LagOptions): Promise<void>;
   /** Selects request quotas by profile, or by requests per second. */

@@ -8,7 +8,7 @@ const { restoreEnvironment } = require("./environment.js");
 const { createHandle } = require("./handle.js");
 const { subscribe } = require("./jest.js");
 const { resolveTest } = require("./runners.js");
-const { attach, serve, serveFlags, stopServers } = require("./server.js");
+const { attach, isPrivate, serve, serveFlags, stopServers } = require("./server.js");
 
 /**
  * Shared servers, by their flags.
@@ -49,8 +49,8 @@ async function forTest(first, second) {
   validate(options);
 
   const account = options.account ?? newAccount(test);
-  const starting = options.private ? serve(options, false) : sharedServer(options);
-  const handle = starting.then((server) => createHandle(server, account, Boolean(options.private)));
+  const starting = isPrivate(options) ? serve(options, false) : sharedServer(options);
+  const handle = starting.then((server) => createHandle(server, account, isPrivate(options)));
   // Register the cleanup before waiting, because the test may time out while the server starts.
   test.after(async () => {
     const meridian = await handle.catch(() => undefined); // the caller gets this error
@@ -80,10 +80,13 @@ function newAccount(test) {
 
 /** @param {import("./index.js").Options} options */
 function validate(options) {
-  checkOptions(options, ["regions", "seedFile", "identityFile", "flags", "private", "account"]);
-  const { regions = [], flags = [], account = "000000000000" } = options;
+  checkOptions(options, ["regions", "seedFile", "identityFile", "flags", "private", "account", "nodes"]);
+  const { regions = [], flags = [], account = "000000000000", nodes = 1 } = options;
   for (const [name, value] of Object.entries({ regions, flags })) {
     if (!Array.isArray(value)) throw new TypeError(`option ${name} is ${JSON.stringify(value)}: want an array of strings`);
+  }
+  if (!Number.isInteger(nodes) || nodes < 1) {
+    throw new TypeError(`option nodes is ${JSON.stringify(nodes)}: want a positive number of nodes per Region, such as 3`);
   }
   if (typeof account !== "string" || !/^[0-9]{12}$/.test(account)) {
     throw new TypeError(`option account is ${JSON.stringify(account)}: want a string of 12 digits`);

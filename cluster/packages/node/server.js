@@ -1,4 +1,4 @@
-// Starts `meridian serve`, or attaches to the server in MERIDIAN_ENDPOINT.
+// Starts `meridian serve` or `meridian up`, or attaches to the server in MERIDIAN_ENDPOINT.
 "use strict";
 
 const { spawn } = require("node:child_process");
@@ -38,6 +38,11 @@ function serveFlags({ regions = [], seedFile, identityFile, flags = [] }) {
   ];
 }
 
+/** @param {Options} options */
+function isPrivate(options) {
+  return Boolean(options.private || options.nodes);
+}
+
 /**
  * Resolves to the server in MERIDIAN_ENDPOINT, unless there is none or the options need another.
  * @param {Options} options
@@ -45,7 +50,7 @@ function serveFlags({ regions = [], seedFile, identityFile, flags = [] }) {
  */
 async function attach(options) {
   const url = process.env.MERIDIAN_ENDPOINT?.replace(/\/+$/, "");
-  if (!url || options.private || options.seedFile || options.identityFile || options.flags?.length) return undefined;
+  if (!url || isPrivate(options) || options.seedFile || options.identityFile || options.flags?.length) return undefined;
   if (!/^https?:\/\//.test(url)) throw new Error(`MERIDIAN_ENDPOINT is "${url}": want a URL such as http://127.0.0.1:4566`);
   /** @type {{folder?: string, regions: {region: string}[]}} */
   const { folder = "", regions } = await request(url, "GET", "/");
@@ -63,8 +68,11 @@ async function serve(options, background) {
   if (!existsSync(program)) {
     throw new Error(`${program} is missing: an installation from Git builds it, unless npm is told to ignore scripts`);
   }
-  const args = ["serve", "--listen", "127.0.0.1:0", `--exit-with=${process.pid}`, ...serveFlags(options), "-o", "json"];
-  const child = spawn(program, args, { env: process.env, stdio: ["ignore", "pipe", "pipe"] });
+  const command = options.nodes ? ["up", `--nodes=${options.nodes}`] : ["serve"];
+  const args = [...command, "--listen", "127.0.0.1:0", `--exit-with=${process.pid}`, ...serveFlags(options), "-o", "json"];
+  // In its own session, `up` can stop its nodes even after a SIGKILL to the test's whole process group.
+  const detached = Boolean(options.nodes);
+  const child = spawn(program, args, { env: process.env, detached, stdio: ["ignore", "pipe", "pipe"] });
   const closed = new Promise((done) => child.once("close", (code, signal) => done(code ?? signal)));
   const handles = [child, .../** @type {import("node:net").Socket[]} */ ([child.stdout, child.stderr])];
   async function stop() {
@@ -90,7 +98,7 @@ async function serve(options, background) {
       if (output.endsWith("\n}\n")) ready(output);
     });
     child.once("error", fail);
-    closed.then((code) => fail(new Error(`meridian serve exited with code ${code} before it was ready:\n${log.trim()}`)));
+    closed.then((code) => fail(new Error(`meridian ${command[0]} exited with code ${code} before it was ready:\n${log.trim()}`)));
   }));
 
   // An identity file can close the control API.
@@ -117,4 +125,4 @@ function stopWithThread(server) {
   server.once("close", () => watchdog.kill());
 }
 
-module.exports = { attach, serve, serveFlags, stopServers };
+module.exports = { attach, isPrivate, serve, serveFlags, stopServers };

@@ -1,0 +1,133 @@
+// The methods of a Meridian handle that concern single nodes. index.d.ts documents them.
+"use strict";
+
+const { setTimeout: sleep } = require("node:timers/promises");
+const { ControlError } = require("./api.js");
+
+/**
+ * @typedef {{name: string, state: string, endpoint: string, readReplica?: boolean}} NodeStatus
+ * @typedef {{region: string, leader: string, nodes: NodeStatus[]}} RegionStatus
+ * @typedef {{kind: string, a: string, b: string, oneWay?: boolean}} NetworkFault
+ * @typedef {{frontPid?: number, supervisorPid: number, regions: RegionStatus[], faults: NetworkFault[]}} Status
+ * @typedef {import("./index.js").Meridian} Meridian
+ */
+
+const leaderTimeoutMs = 30_000;
+const pollMs = 50;
+
+/**
+ * @param {(method: string, route: string, body?: object) => Promise<any>} api
+ * @param {InstanceType<typeof import("./faults.js").Faults>} faults
+ * @param {Pick<Meridian, "config" | "partition">} handle
+ * @returns {Pick<Meridian, "leader" | "followers" | "nodeConfig" | "kill" | "startNode" | "pause" | "resume" | "isolate">}
+ */
+function nodeMethods(api, faults, { config, partition }) {
+  /** @type {() => Promise<Status>} */
+  const fetchStatus = () => api("GET", "/status");
+
+  /** @param {string} region */
+  async function awaitLeader(region) {
+    const deadline = AbortSignal.timeout(leaderTimeoutMs); // unlike Date.now, it ignores a test's fake timers
+    while (!deadline.aborted) {
+      const status = await fetchStatus();
+      const { leader } = findRegion(status, region);
+      const voters = activeVoters(status, region); // an isolated leader still claims the role for a moment
+      if (voters.includes(leader)) return { leader, followers: voters.filter((name) => name !== leader) };
+      await sleep(pollMs);
+    }
+    throw new ControlError(`${region} has no leader after ${leaderTimeoutMs / 1000}s: a majority must be running and connected`, 0);
+  }
+
+  /** @param {string} target */
+  async function findNode(target) {
+    const region = regionOf(target);
+    const name = target === `${region}/leader` ? (await awaitLeader(region)).leader : target;
+    const node = findRegion(await fetchStatus(), region).nodes.find((node) => node.name === name);
+    if (!node) throw new ControlError(`there is no node ${name}: see the option nodes`, 0);
+    return node;
+  }
+
+  /** @type {(action: string, target: string) => Promise<void>} */
+  async function takeDown(action, target) {
+    const before = await fetchStatus();
+    requireProcesses(before, action);
+    const { nodes } = findRegion(before, regionOf(target));
+    const affected = await api("POST", `/nodes/${action}`, { nodes: [target] });
+    for (const { name, state } of nodes) {
+      // An earlier fault is not ours to end. Starting a node also resumes it.
+      if (affected.nodes.includes(name) && state === "running") faults.add(`node ${name}`, () => bringBack("start", name));
+    }
+  }
+
+  /** @type {(action: string, target: string) => Promise<void>} */
+  async function bringBack(action, target) {
+    const affected = await api("POST", `/nodes/${action}`, { nodes: [target] });
+    for (const name of affected.nodes) faults.forget(`node ${name}`);
+  }
+
+  return {
+    leader: async (region = "us-east-1") => (await awaitLeader(region)).leader,
+    nodeConfig: async (node) => ({ ...config(regionOf(node)), endpoint: (await findNode(node)).endpoint }),
+    kill: (node) => takeDown("kill", node),
+    startNode: (node) => bringBack("start", node),
+    pause: (node) => takeDown("pause", node),
+
+    async resume(node) {
+      requireProcesses(await fetchStatus(), "resume");
+      await bringBack("resume", node);
+    },
+
+    async followers(region = "us-east-1") {
+      requirePeers(await fetchStatus(), region, "followers");
+      return (await awaitLeader(region)).followers;
+    },
+
+    async isolate(node) {
+      const { name } = await findNode(node);
+      const status = await fetchStatus();
+      requirePeers(status, regionOf(name), "isolate");
+      for (const { region } of status.regions) await partition(name, region);
+    },
+  };
+}
+
+/** @param {string} node */
+function regionOf(node) {
+  if (typeof node !== "string") throw new TypeError(`node is ${node}: want a name such as "us-east-1/2"; is an await missing?`);
+  return node.split("/")[0];
+}
+
+/** @type {(status: Status, name: string) => RegionStatus} */
+function findRegion(status, name) {
+  const found = status.regions.find(({ region }) => region === name);
+  if (!found) throw new ControlError(`there is no Region ${name}: see the option regions`, 0);
+  return found;
+}
+
+/**
+ * Returns the Region's voters that are running and not partitioned from it.
+ * @type {(status: Status, region: string) => string[]}
+ */
+function activeVoters(status, region) {
+  const cut = status.faults.filter(({ kind, oneWay }) => kind === "partition" && !oneWay).map(({ a, b }) => [a, b]);
+  return findRegion(status, region)
+    .nodes.filter((node) => node.state === "running" && !node.readReplica)
+    .map((node) => node.name)
+    .filter((name) => !cut.some((link) => link.includes(name) && link.includes(region)));
+}
+
+/** @type {(status: Status, method: string) => void} */
+function requireProcesses(status, method) {
+  if (status.frontPid === status.supervisorPid) {
+    throw new ControlError(`${method} needs a process for each node, but this server has only one: use the option nodes: 3`, 0);
+  }
+}
+
+/** @type {(status: Status, region: string, method: string) => void} */
+function requirePeers(status, region, method) {
+  if (findRegion(status, region).nodes.length === 1) {
+    throw new ControlError(`${method} needs several nodes, but ${region} has only one: use the option nodes: 3`, 0);
+  }
+}
+
+module.exports = { nodeMethods };

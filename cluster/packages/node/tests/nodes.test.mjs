@@ -1,0 +1,57 @@
+// Tests of the option nodes and of consistency checks.
+import assert from "node:assert/strict";
+import { existsSync, rmSync } from "node:fs";
+import { dirname } from "node:path";
+import { test } from "node:test";
+import { KMS } from "@aws-sdk/client-kms";
+import { forTest, start } from "meridian-kms";
+
+const us = "us-east-1";
+const faults = async (meridian) => JSON.parse(await meridian.run("faults", "-o", "json")).map(({ kind }) => kind);
+
+/** Checks the failure of an empty recording, and deletes the files that it names. */
+function assertNothingJudged(message) {
+  assert.match(message, /nothing was judged/);
+  const [, report] = message.match(/^report: (.+)/m);
+  assert.ok(existsSync(report), `${report} was not kept`);
+  rmSync(dirname(report), { recursive: true });
+  return true;
+}
+
+test("heal ends node faults after the leader has moved", async (t) => {
+  const meridian = await forTest(t, { nodes: 3, regions: [us] });
+  const old = await meridian.leader(us);
+  await new KMS(await meridian.nodeConfig(old)).listKeys({});
+  assert.deepEqual(await meridian.calls(), []);
+
+  await meridian.isolate(old);
+  assert.notEqual(await meridian.leader(us), old);
+  const followers = await meridian.followers(us);
+  assert.equal(followers.length, 1);
+  await meridian.partition(`${us}/leader`, us);
+  await meridian.pause(followers[0]);
+  await meridian.kill(old);
+  assert.deepEqual(await faults(meridian), ["partition", "partition", "stopped", "paused"]);
+
+  await meridian.heal();
+  assert.deepEqual(await faults(meridian), []);
+});
+
+test("node faults name the option", async (t) => {
+  const meridian = await forTest(t, { regions: [us] });
+  for (const method of ["kill", "pause", "resume", "isolate"]) await assert.rejects(meridian[method](`${us}/1`), /nodes: 3/);
+});
+
+test("a check of nothing fails, but does not hide the test's own failure", async (t) => {
+  const meridian = await forTest(t, { private: true, regions: [us] });
+  await assert.rejects(meridian.checkConsistency(() => {}), ({ message }) => assertNothingJudged(message));
+
+  const stderr = t.mock.method(process.stderr, "write", () => true);
+  await assert.rejects(meridian.checkConsistency(() => assert.fail("the test's own")), { message: "the test's own" });
+  assertNothingJudged(stderr.mock.calls.map((call) => call.arguments[0]).join(""));
+});
+
+test("invalid options of a cluster are rejected", async () => {
+  await assert.rejects(start({ nodes: 0 }), /option nodes is 0/);
+  await assert.rejects(start({ nodes: 3, flags: ["--fixed-ids=a"] }), /meridian up exited.*it is a flag of .*serve/s);
+});

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the examples as a user would, in empty directories: with the packages installed from a Git URL
-# or a clone, and from the files in bin/packages. Also runs the README's pytest example and the packages'
+# or a clone, and from the files in bin/packages. Also runs the manual's pytest examples and the packages'
 # own tests. A part whose tools cannot be installed is reported as skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -119,8 +119,10 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest pip hatchling);
   bare/bin/python -m unittest discover --start-directory tests --pattern test_standalone.py
 
   pytest=(venv/bin/python -m pytest -q --tb=line)
-  sed -n '/^```python$/,/^```$/{/^```/!p}' "$root/README.md" >test_readme.py
-  "${pytest[@]}" test_readme.py # alone, so that pytest fails if the README has no test
+  for page in README.md docs/cluster-tests.md; do
+    sed -n '/^```python$/,/^```$/{/^```/!p}' "$root/$page" >test_page.py
+    "${pytest[@]}" test_page.py # alone, so that pytest fails if the page has no test
+  done
   "${pytest[@]}" --tb=short recipes tests --ignore tests/test_standalone.py
   fails_without_handling recipes/test_region_outage.py KMSInternalException "${pytest[@]}"
   fails_without_handling recipes/test_throttling.py ThrottlingException "${pytest[@]}"

@@ -12,20 +12,16 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/google/uuid"
-
-	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 const (
@@ -45,23 +41,6 @@ const (
 type bucket struct {
 	*s3.Client
 	name, prefix string // prefix is empty or ends with a slash
-}
-
-// loadAWSConfig loads the default AWS configuration, with one exception: if the environment holds
-// the development credentials from `meridian env`, AWS_PROFILE overrides the credentials and
-// Region.
-func loadAWSConfig(ctx context.Context) (aws.Config, error) {
-	profile := os.Getenv("AWS_PROFILE")
-	if profile == "" || os.Getenv("AWS_ACCESS_KEY_ID") != sigv4.DevelopmentAccessKeyID {
-		return config.LoadDefaultConfig(ctx)
-	}
-	c, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(profile))
-	for _, source := range c.ConfigSources {
-		if of, is := source.(config.SharedConfig); is && of.Region != "" {
-			c.Region = of.Region
-		}
-	}
-	return c, err
 }
 
 // openBucket returns a client for the objects under prefix in the named bucket, at AWS or at the

@@ -1,0 +1,192 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/sigv4"
+)
+
+type loadOption = func(*config.LoadOptions) error
+
+// loadAWSConfig loads the user's AWS configuration, without the variables that `meridian env` has exported
+// for the cluster's clients. The SDK always reads the process's environment, which other goroutines share,
+// so options override those variables one by one.
+func loadAWSConfig(ctx context.Context) (aws.Config, error) {
+	shell, err := config.LoadDefaultConfig(ctx, restoreTrust(""))
+	if err != nil {
+		return shell, err
+	}
+	var user userConfig
+	for _, source := range shell.ConfigSources {
+		switch source := source.(type) {
+		case config.EnvConfig:
+			user.env = source
+		case config.SharedConfig:
+			user.profile = source
+		}
+	}
+
+	options := []loadOption{restoreTrust(user.profile.CustomCABundle)}
+	if hasExportedEndpoints() {
+		options = append(options, user.endpointOptions()...)
+	}
+	if !user.hasExportedKey() {
+		return config.LoadDefaultConfig(ctx, options...)
+	}
+
+	options = append(options, config.WithRegion(user.region()))
+	c, err := user.loadWithoutKey(ctx, options)
+	if err != nil {
+		return c, err
+	}
+	if user.needsDevelopmentKey(c) {
+		c.Credentials = shell.Credentials
+	}
+	return c, nil
+}
+
+// hasExportedEndpoints reports whether KMS and STS have the same endpoint, as after `meridian env`.
+func hasExportedEndpoints() bool {
+	url := os.Getenv("AWS_ENDPOINT_URL_KMS")
+	return url != "" && url == os.Getenv("AWS_ENDPOINT_URL_STS")
+}
+
+// userConfig holds the sources of an AWS configuration. The profile is zero if it does not exist.
+type userConfig struct {
+	env     config.EnvConfig
+	profile config.SharedConfig
+}
+
+// hasExportedKey reports whether the access key in the environment is meant for Meridian, not for S3.
+func (u *userConfig) hasExportedKey() bool {
+	key := u.env.Credentials
+	selectsAccount := arn.ValidAccount(key.AccessKeyID) && key.SecretAccessKey == sigv4.DevelopmentSecret
+	if key.AccessKeyID != sigv4.DevelopmentAccessKeyID && !selectsAccount {
+		return false
+	}
+	return os.Getenv("AWS_ENDPOINT_URL_KMS") != "" || u.env.SharedConfigProfile != ""
+}
+
+// needsDevelopmentKey reports whether c's S3 endpoint is presumably an emulator: the cluster's gateway, or
+// a custom endpoint for which the user has no credentials.
+func (u *userConfig) needsDevelopmentKey(c aws.Config) bool {
+	endpoint := s3.NewFromConfig(c).Options().BaseEndpoint
+	if endpoint == nil || u.env.SharedConfigProfile != "" {
+		return false
+	}
+	isGateway := strings.TrimSuffix(*endpoint, "/") == os.Getenv("AWS_ENDPOINT_URL_KMS")
+	foundNothing := aws.IsCredentialsProvider(c.Credentials, (*ec2rolecreds.Provider)(nil)) // the SDK's last resort
+	return isGateway || foundNothing
+}
+
+// region prefers the profile's Region to the one that `meridian env` exports in two variables.
+func (u *userConfig) region() string {
+	exported := u.env.Region == os.Getenv("AWS_DEFAULT_REGION")
+	if exported || u.env.SharedConfigProfile != "" {
+		return cmp.Or(u.profile.Region, u.env.Region)
+	}
+	return u.env.Region
+}
+
+// loadWithoutKey loads the configuration with the credentials that follow AWS_ACCESS_KEY_ID in the SDK's
+// chain: those of a web identity, the profile, the container or the instance.
+func (u *userConfig) loadWithoutKey(ctx context.Context, options []loadOption) (aws.Config, error) {
+	if u.env.WebIdentityTokenFilePath != "" && u.env.SharedConfigProfile == "" {
+		c, err := config.LoadDefaultConfig(ctx, options...)
+		if err != nil {
+			return c, err
+		}
+		token := stscreds.IdentityTokenFile(u.env.WebIdentityTokenFilePath)
+		session := func(o *stscreds.WebIdentityRoleOptions) { o.RoleSessionName = u.env.RoleSessionName }
+		provider := stscreds.NewWebIdentityRoleProvider(sts.NewFromConfig(c), u.env.RoleARN, token, session)
+		c.Credentials = aws.NewCredentialsCache(provider)
+		return c, nil
+	}
+
+	// The SDK skips AWS_ACCESS_KEY_ID only if an option names a profile, which must exist in a file.
+	if u.profile.Profile == "" {
+		file, err := os.CreateTemp("", "meridian-profile-")
+		if err != nil {
+			return aws.Config{}, err
+		}
+		defer os.Remove(file.Name())
+		_, err = file.WriteString("[default]\n")
+		err = errors.Join(err, file.Close())
+		if err != nil {
+			return aws.Config{}, err
+		}
+		options = append(options, config.WithSharedConfigFiles([]string{file.Name()}))
+	}
+	options = append(options, config.WithSharedConfigProfile(cmp.Or(u.profile.Profile, "default")))
+	return config.LoadDefaultConfig(ctx, options...)
+}
+
+// endpointOptions apply restoreEndpoints to every client. The SDK creates the STS clients of its credential
+// providers before it reads the service options, so those clients are replaced.
+func (u *userConfig) endpointOptions() []loadOption {
+	restore := func(o *sts.Options) { u.restoreEndpoints(sts.ServiceID, o) }
+	return []loadOption{
+		config.WithServiceOptions(u.restoreEndpoints),
+		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
+			if client, ok := o.Client.(*sts.Client); ok {
+				o.Client = sts.New(client.Options(), restore)
+			}
+		}),
+		config.WithWebIdentityRoleCredentialOptions(func(o *stscreds.WebIdentityRoleOptions) {
+			if client, ok := o.Client.(*sts.Client); ok {
+				o.Client = sts.New(client.Options(), restore)
+			}
+		}),
+	}
+}
+
+// restoreEndpoints gives the clients for S3 and STS the user's endpoints. Besides exporting an endpoint for
+// STS, `meridian env` turns off a profile's FIPS, dual-stack and ignore_configured_endpoint_urls.
+func (u *userConfig) restoreEndpoints(service string, options any) {
+	switch o := options.(type) {
+	case *sts.Options:
+		o.BaseEndpoint = u.endpoint(service)
+		if o.BaseEndpoint == nil {
+			u.restoreVariant(&o.EndpointOptions.UseFIPSEndpoint, &o.EndpointOptions.UseDualStackEndpoint)
+		}
+	case *s3.Options:
+		if os.Getenv("AWS_ENDPOINT_URL_S3") == "" {
+			o.BaseEndpoint = u.endpoint(service)
+		}
+		if o.BaseEndpoint == nil {
+			u.restoreVariant(&o.EndpointOptions.UseFIPSEndpoint, &o.EndpointOptions.UseDualStackEndpoint)
+		}
+	}
+}
+
+// endpoint returns a service's endpoint from all sources but its own variable, or nil for AWS's.
+func (u *userConfig) endpoint(service string) *string {
+	ofService, _, _ := u.profile.GetServiceBaseEndpoint(context.Background(), service) // a map lookup
+	url := cmp.Or(u.env.BaseEndpoint, ofService, u.profile.BaseEndpoint)
+	ignored := aws.ToBool(u.env.IgnoreConfiguredEndpoints) || aws.ToBool(u.profile.IgnoreConfiguredEndpoints)
+	if url == "" || ignored {
+		return nil
+	}
+	return &url
+}
+
+func (u *userConfig) restoreVariant(fips *aws.FIPSEndpointState, dualStack *aws.DualStackEndpointState) {
+	if u.profile.UseFIPSEndpoint == aws.FIPSEndpointStateEnabled {
+		*fips = aws.FIPSEndpointStateEnabled
+	}
+	if u.profile.UseDualStackEndpoint == aws.DualStackEndpointStateEnabled {
+		*dualStack = aws.DualStackEndpointStateEnabled
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"os/exec"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -59,7 +59,7 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 		}
 		findings = append(findings, c.processFindings(ctx)...)
 	}
-	findings = append(findings, environmentFindings(file.Addr(file.Port), env)...)
+	findings = append(findings, environmentFindings("http://"+file.Addr(file.Port), env)...)
 	return append(findings, c.clockFinding())
 }
 
@@ -73,7 +73,7 @@ func DiagnoseServer(endpoint string, status *view.Status, env func(string) strin
 		}
 		return env(name)
 	}
-	environment := environmentFindings(addr, otherVariables)
+	environment := environmentFindings(endpoint, otherVariables)
 	return slices.Concat(programs(), []Finding{server}, statusFindings(status), environment)
 }
 
@@ -160,10 +160,10 @@ func statusFindings(status *view.Status) (f []Finding) {
 	return f
 }
 
-// environmentFindings reports environment variables that would direct AWS clients away from the
-// gateway at addr. An endpoint in the environment overrides the profiles of `meridian aws-config`.
-func environmentFindings(addr string, env func(string) string) (f []Finding) {
-	host := (&url.URL{Host: addr}).Hostname()
+// environmentFindings reports variables and profile settings that would direct AWS clients away from the
+// gateway at endpoint. An endpoint in the environment overrides the profiles of `meridian aws-config`.
+func environmentFindings(endpoint string, env func(string) string) (f []Finding) {
+	addr := hostPort(endpoint)
 	warn := func(variable, format string, args ...any) {
 		f = append(f, Finding{Warning, variable, fmt.Sprintf(format, args...)})
 	}
@@ -171,23 +171,18 @@ func environmentFindings(addr string, env func(string) string) (f []Finding) {
 		warn("AWS_ENDPOINT_URL",
 			"is %s, which overrides the profiles of `meridian aws-config` for every service: unset it", v)
 	}
-	if v := env("AWS_ENDPOINT_URL_KMS"); v != "" && hostPort(v) != addr {
-		warn("AWS_ENDPOINT_URL_KMS",
-			"is %s, not this cluster's http://%s, and overrides the profiles: unset it or use `meridian env`", v, addr)
+	for _, variable := range []string{"AWS_ENDPOINT_URL_KMS", "AWS_ENDPOINT_URL_STS"} {
+		if v := env(variable); v != "" && hostPort(v) != addr {
+			warn(variable,
+				"is %s, not this cluster's %s, and overrides the profiles: unset it or use `meridian env`", v, endpoint)
+		}
 	}
-	if v := env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"); strings.EqualFold(v, "true") {
-		warn("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
-			"is true: clients ignore all configured endpoints and call the real AWS; unset it")
+
+	if v := env("AWS_ENDPOINT_URL_KMS"); hostPort(v) == addr {
+		endpoint = v // its scheme selects the proxy
 	}
-	if env("AWS_SESSION_TOKEN") != "" {
-		warn("AWS_SESSION_TOKEN", "is set: clients will send it with the credentials of `meridian env`, "+
-			"which have no session token; unset it")
-	}
-	proxy := env("HTTP_PROXY") + env("http_proxy")
-	exempts := func(variable string) bool { return env(variable) == "*" || strings.Contains(env(variable), host) }
-	if proxy != "" && !exempts("NO_PROXY") && !exempts("no_proxy") {
-		warn("HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for %s; "+
-			"add that address to NO_PROXY", host)
+	for _, conflict := range awsenv.Conflicts(endpoint, env) {
+		warn(conflict.Name, "%s", conflict.Problem)
 	}
 	if len(f) == 0 {
 		f = append(f, Finding{Good, "environment", "no variable directs AWS clients away from the cluster"})

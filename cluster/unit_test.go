@@ -22,6 +22,8 @@ func TestDiagnoseEnvironment(t *testing.T) {
 		{"AWS_ENDPOINT_URL_KMS", "http://127.0.0.1:4566/", false},
 		{"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "TRUE", true},
 		{"AWS_SESSION_TOKEN", "x", true},
+		{"AWS_ENDPOINT_URL_STS", "http://127.0.0.1:1", true},
+		{"AWS_USE_FIPS_ENDPOINT", "true", true},
 		{"HTTP_PROXY", "http://proxy", true},
 	} {
 		env := func(name string) string {

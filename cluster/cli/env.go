@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -17,6 +19,8 @@ func (a *app) envCommand() *cobra.Command {
 		Use:   "env",
 		Short: "Print environment variables that point AWS clients at the cluster",
 		Long: `Prints shell commands that set the environment variables for AWS clients to use the cluster.
+They also override the settings of this shell and of the default profile that would keep clients
+away, such as FIPS endpoints, and add the cluster to NO_PROXY if a proxy is set.
 
 The cluster serves HTTP and HTTPS on the same port. With --tls, clients use HTTPS and trust only
 the cluster's CA certificate, so unset AWS_CA_BUNDLE before calling AWS from the same shell.
@@ -36,13 +40,29 @@ container, as another user or on another machine.`,
 			for _, v := range found {
 				vars[v[0]] = v[1]
 			}
-			return a.showScript(vars, view.Exports(found))
+			changes := awsenv.ForShell(vars["AWS_ENDPOINT_URL_KMS"], a.env)
+			for _, v := range changes.Export {
+				vars[v[0]] = v[1]
+			}
+			return a.showScript(vars, view.Exports(found)+changeScript(changes))
 		},
 	}
 	// This repeats the global --endpoint, because earlier releases had it as a flag of this command.
 	cmd.Flags().StringVar(&a.endpoint, "endpoint", "", endpointUsage)
 	cmd.Flags().BoolVar(&secure, "tls", false, "configure clients to use HTTPS")
 	return cmd
+}
+
+// changeScript renders changes as shell commands.
+func changeScript(changes awsenv.Changes) string {
+	var b strings.Builder
+	for _, name := range changes.Unset {
+		fmt.Fprintf(&b, "unset %s\n", name)
+	}
+	for _, v := range changes.Export {
+		fmt.Fprintf(&b, "export %s=%s\n", v[0], view.Quoted(v[1]))
+	}
+	return b.String()
 }
 
 // clientEnv returns the environment variables, as name and value, that point AWS clients at the selected

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -32,11 +33,6 @@ func Env(endpoint, region, bundle string) [][2]string {
 	}, trust...)
 }
 
-// conflictingVars lists the environment variables that must be unset because they would override or
-// invalidate the endpoints and credentials from Env.
-const conflictingVars = "AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_PROFILE AWS_DEFAULT_PROFILE " +
-	"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
-
 // Exports renders variables as shell export commands, and unsets the AWS variables that would
 // conflict with them.
 func Exports(vars [][2]string) string {
@@ -44,7 +40,7 @@ func Exports(vars [][2]string) string {
 	for _, v := range vars {
 		fmt.Fprintf(&b, "export %s=%s\n", v[0], Quoted(v[1]))
 	}
-	return b.String() + "unset " + conflictingVars + "\n"
+	return b.String() + "unset " + strings.Join(awsenv.AlwaysUnset(), " ") + "\n"
 }
 
 // Quoted quotes word for a POSIX shell, if it contains special characters.

@@ -2,10 +2,10 @@ package command
 
 import (
 	"crypto/rand"
-	"os"
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -24,22 +24,16 @@ func Environment(inherited []string, url, region string) []string {
 		if selectsRetries(name) { // part of the behavior under test
 			return false
 		}
-		others := []string{"HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "MERIDIAN_ACCESS_CODE"}
-		return strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "AMAZON_") || slices.Contains(others, name)
+		ofAWS := strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "AMAZON_")
+		return ofAWS || awsenv.Hidden(name) || awsenv.SelectsProxy(name) || name == "MERIDIAN_ACCESS_CODE"
 	})
 	const noCABundle = ""
-	for _, v := range view.Env(url, region, noCABundle) { // name and value
+	for _, v := range slices.Concat(view.Env(url, region, noCABundle), awsenv.ForTest(url)) { // name and value
 		env = append(env, v[0]+"="+v[1])
 	}
 	const loopback = "127.0.0.1,localhost,::1"
 	return append(
 		env, // os/exec uses the last value of a repeated name
-		"AWS_ENDPOINT_URL="+url,
-		"AWS_CONFIG_FILE="+os.DevNull,
-		"AWS_SHARED_CREDENTIALS_FILE="+os.DevNull,
-		"AWS_CREDENTIAL_PROFILES_FILE="+os.DevNull, // the SDK for Java 1.x
-		"BOTO_CONFIG="+os.DevNull,
-		"AWS_EC2_METADATA_DISABLED=true",
 		// A client that ignores the endpoint would go to AWS over HTTPS. With the server as its HTTPS proxy,
 		// its CONNECT request fails instead, because the server opens no tunnels.
 		"HTTPS_PROXY="+url, "https_proxy="+url, "NO_PROXY="+loopback, "no_proxy="+loopback,

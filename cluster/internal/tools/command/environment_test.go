@@ -11,6 +11,8 @@ func TestEnvironmentKeepsOnlyRetryAndTimeoutSettings(t *testing.T) {
 		"AWS_NEW_RETRIES_2026=true":                   true,
 		"AWS_MAX_ATTEMPTS=7":                          true,
 		"AWS_ENABLE_DEFAULT_SOCKET_TIMEOUT_2026=true": true,
+		"all_proxy=http://127.0.0.1:2":                false,
+		"EDITOR=vi":                                   true,
 		"AWS_PROFILE=production":                      false,
 	} {
 		env := Environment([]string{variable}, "http://127.0.0.1:1", "us-east-1")

@@ -63,6 +63,9 @@ func hasExportedEndpoints() bool {
 	return url != "" && url == os.Getenv("AWS_ENDPOINT_URL_STS")
 }
 
+// profileSelected reports whether the user has chosen a profile since `meridian env`, which unsets the variable.
+func profileSelected() bool { return os.Getenv("AWS_PROFILE") != "" }
+
 // userConfig holds the sources of an AWS configuration. The profile is zero if it does not exist.
 type userConfig struct {
 	env     config.EnvConfig
@@ -76,14 +79,14 @@ func (u *userConfig) hasExportedKey() bool {
 	if key.AccessKeyID != sigv4.DevelopmentAccessKeyID && !selectsAccount {
 		return false
 	}
-	return os.Getenv("AWS_ENDPOINT_URL_KMS") != "" || u.env.SharedConfigProfile != ""
+	return os.Getenv("AWS_ENDPOINT_URL_KMS") != "" || profileSelected()
 }
 
 // needsDevelopmentKey reports whether c's S3 endpoint is presumably an emulator: the cluster's gateway, or
 // a custom endpoint for which the user has no credentials.
 func (u *userConfig) needsDevelopmentKey(c aws.Config) bool {
 	endpoint := s3.NewFromConfig(c).Options().BaseEndpoint
-	if endpoint == nil || u.env.SharedConfigProfile != "" {
+	if endpoint == nil || profileSelected() {
 		return false
 	}
 	isGateway := strings.TrimSuffix(*endpoint, "/") == os.Getenv("AWS_ENDPOINT_URL_KMS")
@@ -94,7 +97,7 @@ func (u *userConfig) needsDevelopmentKey(c aws.Config) bool {
 // region prefers the profile's Region to the one that `meridian env` exports in two variables.
 func (u *userConfig) region() string {
 	exported := u.env.Region == os.Getenv("AWS_DEFAULT_REGION")
-	if exported || u.env.SharedConfigProfile != "" {
+	if exported || profileSelected() {
 		return cmp.Or(u.profile.Region, u.env.Region)
 	}
 	return u.env.Region
@@ -103,7 +106,7 @@ func (u *userConfig) region() string {
 // loadWithoutKey loads the configuration with the credentials that follow AWS_ACCESS_KEY_ID in the SDK's
 // chain: those of a web identity, the profile, the container or the instance.
 func (u *userConfig) loadWithoutKey(ctx context.Context, options []loadOption) (aws.Config, error) {
-	if u.env.WebIdentityTokenFilePath != "" && u.env.SharedConfigProfile == "" {
+	if u.env.WebIdentityTokenFilePath != "" && !profileSelected() {
 		c, err := config.LoadDefaultConfig(ctx, options...)
 		if err != nil {
 			return c, err

@@ -61,12 +61,13 @@ func Quoted(word string) string {
 // failure.
 func FailureExports() string {
 	const nowhere = "http://meridian-env-failed.invalid"
+	const overrideProfile = "export AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false\n"
 	return Exports([][2]string{
 		{"AWS_ENDPOINT_URL_KMS", nowhere},
 		{"AWS_ENDPOINT_URL_STS", nowhere},
 		{"AWS_ACCESS_KEY_ID", DevAccessKey},
 		{"AWS_SECRET_ACCESS_KEY", DevSecretKey},
-	}) + "false\n"
+	}) + overrideProfile + "false\n"
 }
 
 // AWSConfig returns an AWS config file with one profile per Region. The profiles include

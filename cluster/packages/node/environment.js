@@ -5,8 +5,8 @@ const { devNull } = require("node:os");
 const { runInThisContext } = require("node:vm");
 
 // Prefixes of the variables that select other endpoints or credentials. The remaining AWS_ variables
-// are kept, because applications have their own, such as AWS_KMS_KEY_ID. The libraries for Python and
-// Go have the same list.
+// are kept, because applications have their own, such as AWS_KMS_KEY_ID. A test compares this file
+// with the table in cluster/internal/base/awsenv.
 const conflicting = [
   "AWS_ENDPOINT_URL_",
   "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",

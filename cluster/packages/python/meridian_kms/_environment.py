@@ -11,8 +11,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 # Prefixes of the variables that select other endpoints or credentials. The remaining AWS_ variables
-# are kept, because applications have their own, such as AWS_KMS_KEY_ID. The libraries for Node.js and
-# Go have the same list.
+# are kept, because applications have their own, such as AWS_KMS_KEY_ID. A test compares this file
+# with the table in cluster/internal/base/awsenv.
 _CONFLICTING = (
     "AWS_ENDPOINT_URL_",
     "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",

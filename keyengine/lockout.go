@@ -1,8 +1,6 @@
 package keyengine
 
 import (
-	"slices"
-
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
@@ -20,11 +18,8 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, doc *policy.Document,
 	if err := doc.CheckConditions(); err != nil && !f.Seeding { // seed files may use any condition key
 		return asAPIError(err)
 	}
-	if needsLevel16(doc) && v.Level() < Level16 { // during an upgrade, older nodes cannot parse such a policy
-		return apiError(kmsapi.KMSInternalException,
-			"A key policy without Version, or with a Resource other than *, requires feature level %d, "+
-				"but Region %s is at level %d. Upgrade all of its nodes.",
-			Level16, v.place.Region, v.Level())
+	if err := v.checkPolicySyntax(f, v.place.Region, keyPolicySyntax(doc)); err != nil {
+		return err
 	}
 	if f.Identify != nil {
 		for _, name := range doc.ARNs() {
@@ -65,13 +60,4 @@ func (v *View) checkLockout(f Facts, ref Ref, t *target, doc *policy.Document) e
 		return &kmsapi.Error{Code: kmsapi.MalformedPolicyDocumentException, Message: lockoutMessage, Denial: denial}
 	}
 	return nil
-}
-
-// needsLevel16 reports whether nodes below Level16 cannot parse a key policy. They would deny every
-// request for its key.
-func needsLevel16(doc *policy.Document) bool {
-	isARN := func(resource string) bool { return resource != "*" }
-	return doc.Version == "" || slices.ContainsFunc(doc.Statements, func(s policy.Statement) bool {
-		return s.NotResources != nil || slices.ContainsFunc(s.Resources, isARN)
-	})
 }

@@ -51,7 +51,7 @@ func TestResourceOfKeyPolicy(t *testing.T) {
 }
 
 // Nodes below Level16 cannot parse these policies, so they must not reach the log.
-func TestNewPolicyFormsWaitForLevel16(t *testing.T) {
+func TestRelaxedKeyPoliciesWaitForUpgrade(t *testing.T) {
 	for _, text := range []string{
 		`{"Statement":[{` + rootStatement + `,"Resource":"*"}]}`,
 		onResource(`"Resource":["*","` + keyPrefix + `*"]`),

@@ -37,8 +37,12 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 		return nil, err
 	}
 
-	key, _, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
+	key, doc, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
 	if err != nil {
+		return nil, err
+	}
+	// Check here, because an unreachable destination could reject the policy only after the request has succeeded.
+	if err := d.checkPolicySyntax(d.facts, region, keyPolicySyntax(doc)); err != nil {
 		return nil, err
 	}
 	init := c.replicaInit(d, key)

@@ -79,14 +79,14 @@ func (e *Explanation) noteUnsupported(keys []string) {
 	}
 }
 
-// noteWarnings adds a note about conditions that lack a set operator. It is short enough for a response header.
+// noteWarnings adds a note about conditions that cannot work as intended. It is short enough for a response header.
 func (e *Explanation) noteWarnings(warnings []string) {
 	const limit = 4
 	for _, warning := range warnings[:min(len(warnings), limit)] {
 		e.addNote(warning)
 	}
 	if len(warnings) > limit {
-		e.addNote("further conditions lack a set operator")
+		e.addNote("further conditions have such problems")
 	}
 }
 

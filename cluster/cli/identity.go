@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/identity"
 )
 
 func (a *app) identityCommand() *cobra.Command {
@@ -37,7 +38,7 @@ Exits with code 1 if the file is invalid.`,
 		Example: `  meridian identity check identity.yaml`,
 		Args:    exactly(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			d, _, err := clusterflags.ParseIdentity(args[0])
+			d, _, err := a.parseIdentity(args[0])
 			if err != nil {
 				return err
 			}
@@ -75,7 +76,7 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 			if path == "" {
 				return fmt.Errorf("%w: the cluster has no identity file yet: pass one as FILE", cluster.ErrUsage)
 			}
-			_, text, err := clusterflags.ParseIdentity(path)
+			_, text, err := a.parseIdentity(path)
 			if err != nil {
 				return err
 			}
@@ -91,4 +92,13 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 			return errors.Join(err, a.show(results, table))
 		}),
 	}
+}
+
+// parseIdentity is like [clusterflags.ParseIdentity], but also prints the file's warnings.
+func (a *app) parseIdentity(path string) (*identity.Directory, []byte, error) {
+	d, text, err := clusterflags.ParseIdentity(path)
+	for _, warning := range d.Warnings() {
+		a.note("%s", escape.Sprintf("warning: %s: %s", path, warning))
+	}
+	return d, text, err
 }

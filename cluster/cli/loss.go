@@ -13,7 +13,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/readiness"
 	"github.com/meridian-kms/meridian/cluster/seed"
@@ -136,7 +135,7 @@ func (p *pathsFlag) Set(path string) error {
 func (a *app) checkReadiness(ctx context.Context, o readinessFlags, fromAccount bool, limit int) error {
 	run := a.checkCluster
 	if fromAccount {
-		run = checkAccount
+		run = a.checkAccount
 	}
 	report, err := run(ctx, o)
 	if err != nil {
@@ -167,7 +166,7 @@ func (a *app) checkCluster(ctx context.Context, o readinessFlags) (*readiness.Re
 }
 
 // checkAccount checks the keys at --from. It validates all input first, because reading an account can take minutes.
-func checkAccount(ctx context.Context, o readinessFlags) (*readiness.Report, error) {
+func (a *app) checkAccount(ctx context.Context, o readinessFlags) (*readiness.Report, error) {
 	e := endpoint.Endpoint{URL: o.from, Retries: seed.DefaultRetries}
 	err := cmp.Or(endpoint.CheckURL(e.URL), e.CheckRegions([]string{o.Region, o.ReadyIn}))
 	if o.Region == o.ReadyIn {
@@ -179,7 +178,7 @@ func checkAccount(ctx context.Context, o readinessFlags) (*readiness.Report, err
 	}
 	var directory *identity.Directory
 	if err == nil && o.identity != "" {
-		directory, _, err = clusterflags.ParseIdentity(o.identity)
+		directory, _, err = a.parseIdentity(o.identity)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)

@@ -18,7 +18,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -61,7 +60,7 @@ func (o *programServerFlags) load(a *app) error {
 	if o.identityFile == "" {
 		return nil
 	}
-	directory, text, err := clusterflags.ParseIdentity(o.identityFile)
+	directory, text, err := a.parseIdentity(o.identityFile)
 	if err != nil {
 		return fmt.Errorf("--identity: %w", err)
 	}

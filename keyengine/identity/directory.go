@@ -23,6 +23,7 @@ type Directory struct {
 	scps         map[string]*policy.Attached // service control policies by name
 	rootSCPs     []string
 	tests        []policy.Condition
+	warnings     []string
 	shares       []Share
 	shared       map[string]*sharedKey // shared keys by key ARN
 	sharedWith   map[string][]string   // maps an account ID to the sorted ARNs of keys shared with that account
@@ -108,6 +109,9 @@ func (d *Directory) Digest() string {
 
 // Tests returns the conditions of all policies in the file. See [policy.Document.Tests].
 func (d *Directory) Tests() []policy.Condition { return cmp.Or(d, new(Directory)).tests }
+
+// Warnings describes the conditions in the file that cannot work as intended. See [policy.Document.Warnings].
+func (d *Directory) Warnings() []string { return cmp.Or(d, new(Directory)).warnings }
 
 // Development reports whether the identity file permits the built-in development access keys. An
 // explicit developmentKeys setting wins. Otherwise they are disabled once the file defines an

@@ -51,6 +51,19 @@ func (r *reader) document(into *policy.Attached, kind policyKind) func(*yaml.Nod
 		into.Document = doc
 		r.d.tests = append(r.d.tests, doc.Tests()...)
 		r.lastPolicyLength = policyLength(text)
+		r.addWarnings(n, doc)
+	}
+}
+
+// addWarnings records the warnings about the policy at n, up to a limit for the whole file.
+func (r *reader) addWarnings(n *yaml.Node, doc *policy.Document) {
+	const limit = 32
+	for _, warning := range doc.Warnings() {
+		if len(r.d.warnings) == limit {
+			return
+		}
+		warning = strings.Replace(warning, ", line 1: ", ": ", 1) // a policy in YAML becomes one line of JSON
+		r.d.warnings = append(r.d.warnings, fmt.Sprintf("line %d: %s", n.Line, warning))
 	}
 }
 

@@ -43,6 +43,12 @@ func (c Classifier) Add(conditions ...Condition) {
 		}
 		compiled, err := compileCondition(&condition, true)
 		c[key].everyValue = c[key].everyValue || err != nil || variables != nil
+		if compiled.compare == likeARN { // in an IAM policy, such a value fails even a negated operator
+			c[key].others["not an ARN"] = func(value string) bool {
+				_, isARN := cutARN(value)
+				return !isARN
+			}
+		}
 		for i, o := range compiled.operands {
 			if compiled.compare == sameText {
 				c[key].literals[o.pattern.text] = true

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 )
@@ -10,12 +9,13 @@ import (
 // compare.
 type compiledCondition struct {
 	operator
-	set      setOperator
-	lacksSet bool // the key is multivalued, but there is no set operator
-	ifExists bool
-	key      string     // lowercase condition key
-	source   *Condition // as written
-	operands []operand
+	set       setOperator
+	lacksSet  bool // the key is multivalued, but there is no set operator
+	ifExists  bool
+	strictARN bool       // an ARN operator outside a key policy; see matchesStrictARN
+	key       string     // lowercase condition key
+	source    *Condition // as written
+	operands  []operand
 }
 
 // setOperator is the ForAllValues or ForAnyValue prefix of a condition operator, which determines
@@ -46,9 +46,6 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 		return compiledCondition{}, awsMessage(fmt.Sprintf("Invalid Condition type : %.64s", c.Operator))
 	}
 	t.lacksSet = t.set == noSet && t.compare != absence && isMultivalued(t.key)
-	if len(c.Values) == 0 {
-		return compiledCondition{}, errors.New("a condition has no value")
-	}
 	for _, s := range c.Values {
 		o, err := t.operand(s, variables)
 		if err != nil {
@@ -65,8 +62,8 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 // even a negated one. Another key can have several values too, such as those of tags whose names differ only in case.
 // An Allow then requires all of them to match, and a Deny requires one.
 func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
-	if t.lacksSet && !t.holdsIfAbsent() {
-		return false // before the lookup, so that the result is certain even if the key is unknown
+	if t.isConstant() {
+		return t.holdsIfAbsent() // before the lookup, so that the result is certain even if the key is unknown
 	}
 	var buf [1]string // storage for a single value, which saves lookup an allocation
 	values := e.lookup(t.key, &buf)
@@ -84,7 +81,7 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 		if !e.spend(len(t.operands) * t.cost(v)) {
 			return false // over the work budget, so the request is denied with TooManySteps
 		}
-		matched := t.matches(e, v)
+		matched := t.matches(e, v, deny)
 		if oneSuffices && matched {
 			return true
 		}
@@ -96,6 +93,17 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 	return !oneSuffices
 }
 
+// isConstant reports whether the condition has the same result for every request.
+func (t *compiledCondition) isConstant() bool {
+	switch {
+	case t.lacksSet:
+		return !t.holdsIfAbsent()
+	case len(t.operands) == 0: // no value matches, so a key that is present satisfies only a negated operator
+		return t.negated == t.holdsIfAbsent()
+	}
+	return false
+}
+
 // holdsIfAbsent reports whether a request without the key satisfies the comparison.
 func (t *compiledCondition) holdsIfAbsent() bool {
 	return t.ifExists || t.set == forAll || (t.set == noSet && t.negated)
@@ -103,10 +111,32 @@ func (t *compiledCondition) holdsIfAbsent() bool {
 
 // matches reports whether a request value matches any of the condition's values. A negated operator
 // inverts the result.
-func (t *compiledCondition) matches(e *evaluation, value string) bool {
+func (t *compiledCondition) matches(e *evaluation, value string, deny bool) bool {
+	if t.strictARN && len(t.operands) > 0 {
+		return t.matchesStrictARN(e, value, deny)
+	}
 	for i := range t.operands {
 		if t.operator.holds(e, &t.operands[i], value) {
 			return !t.negated
+		}
+	}
+	return t.negated
+}
+
+// matchesStrictARN is like matches, but treats values that are not ARNs as IAM does, whether or not the operator is
+// negated. Such a request value never satisfies the condition. The condition's own values are tried in order, and
+// reaching one that is not an ARN decides against the caller: an Allow does not apply, and a Deny does.
+func (t *compiledCondition) matchesStrictARN(e *evaluation, value string, deny bool) bool {
+	if _, isARN := cutARN(value); !isARN {
+		return false
+	}
+	for i := range t.operands {
+		o := &t.operands[i]
+		if t.operator.holds(e, o, value) {
+			return !t.negated
+		}
+		if o.isMalformedARN(e) {
+			return deny
 		}
 	}
 	return t.negated

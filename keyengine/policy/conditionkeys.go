@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -32,7 +33,7 @@ func (s *Statement) unsupportedKeys() []string {
 	return slices.DeleteFunc(append(keys, variablesIn(values)...), SupportsKey)
 }
 
-// Warnings describes up to [MaxNear] conditions that AWS accepts, but that match no value.
+// Warnings describes up to [MaxNear] conditions that parse, but that cannot work as their author intended.
 func (d *Document) Warnings() (warnings []string) {
 	for i := range d.rules {
 		warnings = d.rules[i].appendWarnings(warnings, d.where(0, "", i))
@@ -40,20 +41,52 @@ func (d *Document) Warnings() (warnings []string) {
 	return warnings
 }
 
-// appendWarnings appends a warning for each condition of the statement at w that lacks a set operator.
+// appendWarnings appends the warnings about the conditions of the statement at w.
 func (r *rule) appendWarnings(warnings []string, w Where) []string {
 	for _, c := range r.conditions {
-		if !c.lacksSet || len(warnings) == MaxNear {
-			continue
+		problem := cmp.Or(c.setProblem(), c.arnProblem(r.deny))
+		if problem != "" && len(warnings) < MaxNear {
+			warnings = append(warnings, fmt.Sprintf("%v: %s %s %s", w, c.source.Operator, c.source.Key, problem))
 		}
-		effect := "can never match"
-		if c.holdsIfAbsent() {
-			effect = "can never match a request that has the key"
-		}
-		const format = "%v: %s %s %s, because a multivalued key needs the set operator ForAnyValue or ForAllValues"
-		warnings = append(warnings, fmt.Sprintf(format, w, c.source.Operator, c.source.Key, effect))
 	}
 	return warnings
+}
+
+// setProblem describes the effect of a missing set operator, or returns "".
+func (t *compiledCondition) setProblem() string {
+	const reason = ", because a multivalued key needs the set operator ForAnyValue or ForAllValues"
+	switch {
+	case !t.lacksSet:
+		return ""
+	case t.holdsIfAbsent():
+		return "can never match a request that has the key" + reason
+	}
+	return "can never match" + reason
+}
+
+// arnProblem describes the effect of an ARN operator's first value that is not an ARN, or returns "".
+func (t *compiledCondition) arnProblem(deny bool) string {
+	if t.compare != likeARN {
+		return ""
+	}
+	for i, o := range t.operands {
+		hasVariables := o.pattern.parts != nil
+		if o.isARN || hasVariables || matchesEverything(o.pattern.text) {
+			continue
+		}
+
+		var effect string
+		switch {
+		case !t.strictARN || resemblesARN(o.pattern.text):
+			effect = "it matches nothing here, but AWS may reject the policy or deny the request"
+		case deny:
+			effect = "IAM would not store the policy, and the Deny applies to every ARN that no earlier value matches"
+		default:
+			effect = "IAM would not store the policy, and the Allow fails for every ARN that no earlier value matches"
+		}
+		return fmt.Sprintf("has the value %.64q, which is not an ARN: %s", t.source.Values[i], effect)
+	}
+	return ""
 }
 
 // variablesIn returns the condition keys of the policy variables in values.

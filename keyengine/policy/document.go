@@ -325,7 +325,7 @@ func readConditions(m member) ([]Condition, error) {
 			if !conditionKey.MatchString(key.name) {
 				return nil, fmt.Errorf("invalid condition key %.64q", key.name)
 			}
-			values, err := stringValues(key)
+			values, err := scalarValues(key)
 			if err != nil {
 				return nil, err
 			}
@@ -347,15 +347,21 @@ func stringValue(m member) (string, error) {
 	return s, nil
 }
 
-// stringValues returns an element's value, which must be a scalar or a non-empty list of scalars.
-// Numbers and booleans, which are valid in conditions, keep their JSON spelling.
+// stringValues is like scalarValues, but rejects an empty list.
 func stringValues(m member) ([]string, error) {
+	values, err := scalarValues(m)
+	if err == nil && len(values) == 0 {
+		return nil, fmt.Errorf("the element %s is empty", m.name)
+	}
+	return values, err
+}
+
+// scalarValues returns an element's value, which must be a scalar or a list of scalars.
+// Numbers and booleans, which are valid in conditions, keep their JSON spelling.
+func scalarValues(m member) ([]string, error) {
 	list, ok := m.value.([]any)
 	if !ok {
 		list = []any{m.value}
-	}
-	if len(list) == 0 {
-		return nil, fmt.Errorf("the element %s is empty", m.name)
 	}
 	out := make([]string, len(list))
 	for i, v := range list {

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -138,7 +139,7 @@ func (t *compiledCondition) describe(e *evaluation, c *Condition) string {
 	} else if ActionLacksKey(e.Action, t.key) {
 		is = "absent from every request for " + e.Action
 	}
-	return fmt.Sprintf("condition %s %s %s: it is %s", c.Operator, c.Key, quoted(c.Values), is)
+	return fmt.Sprintf("condition %s %s %s: it is %s", c.Operator, c.Key, cmp.Or(quoted(c.Values), "[]"), is)
 }
 
 // grants adds a near miss for each of the caller's grants that does not cover the request.

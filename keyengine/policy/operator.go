@@ -172,7 +172,26 @@ func (o *operand) matchNonARN(e *evaluation, value string) bool {
 	if o.pattern.parts != nil {
 		return o.pattern.matches(e, value)
 	}
-	return strings.Trim(o.pattern.text, string(rune(anyRun))) == "" && o.pattern.wild
+	return matchesEverything(o.pattern.text)
+}
+
+// matchesEverything reports whether the text of a compiled pattern consists of * wildcards.
+func matchesEverything(text string) bool {
+	return text != "" && strings.Trim(text, string(rune(anyRun))) == ""
+}
+
+// isMalformedARN reports whether the value of an ARN operator, after variable substitution, does not resemble an ARN.
+func (o *operand) isMalformedARN(e *evaluation) bool {
+	if o.isARN {
+		return false
+	}
+	text, resolved := o.pattern.expand(e)
+	return resolved && !resemblesARN(text)
+}
+
+// resemblesARN reports whether the text of a compiled pattern is *, or has an ARN's prefix or number of fields.
+func resemblesARN(text string) bool {
+	return matchesEverything(text) || strings.HasPrefix(text, "arn:") || strings.Count(text, ":") >= arnParts-1
 }
 
 func (op operator) inOrder(a, b float64) bool {

@@ -75,6 +75,14 @@ func (d *Document) ARNs() iter.Seq2[*Statement, string] {
 	}
 }
 
+// HasEmptyCondition reports whether a condition of the policy has an empty list of values.
+func (d *Document) HasEmptyCondition() bool {
+	isEmpty := func(c Condition) bool { return len(c.Values) == 0 }
+	return slices.ContainsFunc(d.Statements, func(s Statement) bool {
+		return slices.ContainsFunc(s.Conditions, isEmpty)
+	})
+}
+
 // BindIDs returns a copy of the document in which each principal ARN matches only the user or role
 // with the unique ID id(arn). As in AWS, a re-created principal then loses its access. If id
 // returns "", the ARN alone is matched.
@@ -103,7 +111,7 @@ type PrincipalRef struct {
 type Condition struct {
 	Operator string // as written, such as ForAnyValue:StringLikeIfExists
 	Key      string
-	Values   []string
+	Values   []string // may be empty
 }
 
 // Default returns AWS's default key policy, which delegates access to the account's IAM policies.
@@ -211,7 +219,7 @@ func read(text string, g grammar) (*Document, error) {
 		return nil, err
 	}
 	for i := range doc.Statements {
-		r, err := doc.Statements[i].compile(doc.Version == "2012-10-17")
+		r, err := doc.Statements[i].compile(g, doc.Version == "2012-10-17")
 		if err != nil {
 			return nil, doc.Statements[i].located(i, err)
 		}

@@ -142,7 +142,6 @@ func TestParseRejectsInvalidPolicies(t *testing.T) {
 		"operator without keys":   with("Condition", map[string]any{"StringEquals": "x"}),
 		"condition key":           with("Condition", map[string]any{"StringEquals": map[string]any{"nocolon": "x"}}),
 		"condition key spaced":    with("Condition", map[string]any{"StringEquals": map[string]any{"kms:a b": "x"}}),
-		"condition without value": with("Condition", map[string]any{"StringEquals": map[string]any{"kms:ViaService": []any{}}}),
 		"NullIfExists":            with("Condition", map[string]any{"NullIfExists": map[string]any{"kms:ViaService": "true"}}),
 	} {
 		doc, err := policy.Parse(text)

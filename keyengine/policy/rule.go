@@ -19,7 +19,7 @@ type rule struct {
 }
 
 // compile compiles a validated statement. Policy variables exist only in policy version 2012-10-17.
-func (s *Statement) compile(variables bool) (rule, error) {
+func (s *Statement) compile(g grammar, variables bool) (rule, error) {
 	r := rule{
 		deny:          s.Deny,
 		notPrincipals: s.NotPrincipals != nil,
@@ -58,6 +58,7 @@ func (s *Statement) compile(variables bool) (rule, error) {
 		if err != nil {
 			return rule{}, fmt.Errorf("element Condition: %w", err)
 		}
+		t.strictARN = t.compare == likeARN && !g.key
 		r.conditions = append(r.conditions, t)
 		r.testsCallerARN = r.testsCallerARN || t.key == "aws:principalarn"
 	}

@@ -111,6 +111,9 @@ func (k *Store) reloadIfChanged() {
 		return
 	}
 	k.config.Logger.Info("identity file reloaded", "digest", k.State().Digest)
+	for _, warning := range k.Directory().Warnings() {
+		k.config.Logger.Warn("a condition in the identity file cannot work as intended", "warning", warning)
+	}
 }
 
 // Reload loads the identity file immediately. On error, the previous version stays active.

@@ -68,8 +68,9 @@ func (o *Flags) Apply(ctx context.Context, c *cluster.Cluster) error {
 }
 
 // Warnings explains the flags that cannot have their effect on the prepared cluster, and names the
-// alternatives.
+// alternatives. It includes the warnings about the identity file.
 func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
+	warnings = identityWarnings(o.Identity)
 	hasFollowers := slices.ContainsFunc(file.Regions, func(r layout.Region) bool { return len(r.Nodes) > 1 })
 	if !hasFollowers && !slices.Contains([]string{"", "default", "strong"}, o.Consistency) {
 		warnings = append(warnings, "--consistency "+o.Consistency+" has no effect, because a Region's only node "+

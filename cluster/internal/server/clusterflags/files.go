@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/identity"
@@ -109,6 +110,18 @@ func readIdentity(path string) (*cluster.Identity, error) {
 		return nil, fmt.Errorf("%w: --identity: %w", cluster.ErrUsage, err)
 	}
 	return &cluster.Identity{Path: path, Text: text}, nil
+}
+
+// identityWarnings returns the warnings about an identity file, which may be nil.
+func identityWarnings(f *cluster.Identity) (warnings []string) {
+	if f == nil {
+		return nil
+	}
+	d, _ := identity.Parse(f.Text) // it has been validated
+	for _, warning := range d.Warnings() {
+		warnings = append(warnings, escape.Sprintf("%s: %s", f.Path, warning))
+	}
+	return warnings
 }
 
 // ParseIdentity reads and parses an identity file, and also returns its text.

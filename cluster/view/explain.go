@@ -20,7 +20,9 @@ func Reasons(r control.ExplainResponse) string {
 		}
 		return b.String()
 	case region.InvalidPolicy:
-		escape.Fprintf(&b, "the policy would be rejected: %s\n", r.Message)
+		if r.Message != "" { // for a served request, the caller shows the response's own error
+			escape.Fprintf(&b, "the policy would be rejected: %s\n", r.Message)
+		}
 		for _, line := range r.Wrong {
 			escape.Fprintf(&b, "problem: %s\n", line)
 		}

@@ -42,6 +42,8 @@ type Call struct {
 	LatencyMs    float64   `json:"latencyMs"`
 	MaxAttempts  int       `json:"maxAttempts,omitempty"` // that the SDK allows itself, if it says so
 	SDK          string    `json:"sdk,omitempty"`         // from the user agent, such as aws-sdk-go-v2 or Boto3
+
+	PolicyRejected bool `json:"-"` // see [RejectsPolicy]
 }
 
 // A Filter selects log entries. The zero value selects all.
@@ -222,6 +224,7 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 	if resp.Error != nil && !resp.Authenticated && code != kmsapi.IncompleteSignatureException {
 		message = fmt.Sprintf("%.*s", maxLogged, resp.Error.Message)
 	}
+
 	call := Call{
 		Time:       start,
 		Region:     req.Region,
@@ -234,8 +237,10 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 		RequestID:  req.RequestID,
 		LatencyMs:  float64(time.Since(start).Microseconds()) / 1000,
 	}
+	call.PolicyRejected = resp.Error != nil && RejectsPolicy(code, resp.Error.Message)
 	sdk := req.SDK()
 	call.MaxAttempts = req.maxAttempts
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	entry, full := l.latest.next(LogSize)

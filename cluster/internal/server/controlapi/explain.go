@@ -25,94 +25,80 @@ type ExplainedRequest struct {
 	Caveat                   string     `json:"caveat,omitempty"` // what was not evaluated, and why
 }
 
-// explainRequest explains the request with a given number or request ID, or else the latest denied one.
+// explainRequest explains the request with a given number or request ID, or else the latest one that was denied
+// or whose policy was rejected.
 func (s *Server) explainRequest(r request, _ none) (json.RawMessage, error) {
 	in, err := s.newInspection(r, "region")
 	if err != nil {
 		return nil, err
 	}
 	name := in.query.Get("request")
-	calls := s.candidates(name, in.query.Get("region"))
-	records, err := awaitRecords(r.Context(), in, name, calls)
-	if err != nil {
+	call, seen := s.findCall(name, in.query.Get("region"))
+	var record *cloudtrail.Record
+	if seen {
+		record, err = awaitRecord(r.Context(), in, call)
+	} else {
+		record, err = findRecord(r.Context(), in, name)
+	}
+
+	switch {
+	case err != nil:
 		return nil, err
+	case record != nil:
+		return asJSON(explainRecord(r.Context(), in.Client, call, record), nil)
+	case !seen:
+		return nil, invalid("found no request %.80s: `meridian calls` lists them", cmp.Or(name, "that was denied"))
+	case call.Message != "": // the gateway or authentication rejected it, so no policy was evaluated
+		return asJSON(ExplainedRequest{Request: call}, nil)
 	}
-	for _, call := range slices.Backward(calls) {
-		record := records[call.RequestID]
-		failedCheck := record != nil && record.Meridian.Denial != nil
-		switch {
-		case name == "" && !isAccessDenied(call.Error) && !failedCheck: // the policy was malformed in another way
-		case record != nil:
-			return asJSON(explainRecord(r.Context(), in.Client, call, record), nil)
-		case call.Message != "": // the gateway or authentication rejected it, so no policy was evaluated
-			return asJSON(ExplainedRequest{Request: call}, nil)
-		default:
-			return asJSON(ExplainedRequest{Request: call, Caveat: "the request has no audit record"}, nil)
-		}
-	}
-	if record := records[name]; record != nil {
-		return asJSON(explainRecord(r.Context(), in.Client, rules.Call{}, record), nil)
-	}
-	return nil, invalid("found no request %.80s: `meridian calls` lists them", cmp.Or(name, "that was denied"))
+	return asJSON(ExplainedRequest{Request: call, Caveat: "the request has no audit record"}, nil)
 }
 
 func isAccessDenied(code string) bool {
 	return code == kmsapi.AccessDeniedException || code == identity.AccessDenied
 }
 
-// candidates returns the request that name selects among those that the gateway has seen. For an empty name, it returns
-// the latest denied request and all later ones that may have failed the lockout check, which only their records tell.
-func (s *Server) candidates(name, region string) (found []rules.Call) {
+// findCall returns the request that name selects among those that the gateway has seen. An empty name selects the
+// latest one that was denied, or whose policy was rejected.
+func (s *Server) findCall(name, region string) (call rules.Call, found bool) {
 	if s.door == nil { // no gateway is running
-		return nil
+		return rules.Call{}, false
 	}
 	calls, _ := s.door.Calls().Calls(rules.Filter{})
-	for _, c := range s.door.STSDenials().Merge(calls) {
+	for _, c := range slices.Backward(s.door.STSDenials().Merge(calls)) {
 		hasNumber := c.Seq != 0 && name == strconv.FormatUint(c.Seq, 10)
+		isDefault := name == "" && (isAccessDenied(c.Error) || c.PolicyRejected)
 		switch {
 		case region != "" && c.Region != region:
-		case hasNumber, name == c.RequestID, name == "" && isAccessDenied(c.Error):
-			found = []rules.Call{c}
-		case name == "" && c.Error == kmsapi.MalformedPolicyDocumentException:
-			found = append(found, c)
+		case hasNumber, isDefault, name == c.RequestID:
+			return c, true
 		}
 	}
-	return found
+	return rules.Call{}, false
 }
 
-// recordsByID maps request IDs to audit records. The empty ID stands for the latest denial.
-type recordsByID map[string]*cloudtrail.Record
-
-// awaitRecords returns the audit records of calls and of the request id, as far as they exist.
-func awaitRecords(ctx context.Context, in *inspection, id string, calls []rules.Call) (recordsByID, error) {
+// awaitRecord returns the audit record of a request, or nil if it has none.
+func awaitRecord(ctx context.Context, in *inspection, call rules.Call) (*cloudtrail.Record, error) {
 	const auditDelay = 2 * time.Second // nodes write their audit logs in the background
-	wanted := map[string]bool{id: true}
-	for _, c := range calls {
-		wanted[c.RequestID] = true
-	}
+	deadline := call.Time.Add(time.Duration(call.LatencyMs)*time.Millisecond + auditDelay)
 	for {
-		start := time.Now()
-		records, err := findRecords(ctx, in, wanted)
-		isPending := func(c rules.Call) bool {
-			deadline := c.Time.Add(time.Duration(c.LatencyMs)*time.Millisecond + auditDelay)
-			return records[c.RequestID] == nil && c.Message == "" && start.Before(deadline)
-		}
-		if err != nil || !slices.ContainsFunc(calls, isPending) {
-			return records, err
+		mayBePending := call.Message == "" && time.Now().Before(deadline)
+		record, err := findRecord(ctx, in, call.RequestID)
+		if err != nil || record != nil || !mayBePending {
+			return record, err
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
 }
 
-// findRecords reads the audit log once.
-func findRecords(ctx context.Context, in *inspection, wanted map[string]bool) (recordsByID, error) {
-	records := recordsByID{}
-	err := in.Audit(ctx, client.AuditQuery{Regions: in.regions}, func(r *audit.Record) error {
+// findRecord is like findCall for the audit log, which has only request IDs. It returns nil if it finds no record.
+func findRecord(ctx context.Context, in *inspection, id string) (found *cloudtrail.Record, err error) {
+	err = in.Audit(ctx, client.AuditQuery{Regions: in.regions}, func(r *audit.Record) error {
 		e := &r.Event
 		// The key's owner and another Region can have records with the same ID.
 		isCopy := e.Identity.Type == "AWSAccount" || e.Identity.InvokedBy == "kms.amazonaws.com"
-		isNamed := e.RequestID != "" && wanted[e.RequestID] && !isCopy
-		mayBeLatest := wanted[""] && e.ErrorCode != "" && e.UserAgent != control.OperatorAgent
+		isNamed := id != "" && e.RequestID == id && !isCopy
+		mayBeLatest := id == "" && e.ErrorCode != "" && e.UserAgent != control.OperatorAgent
 		if !isNamed && !mayBeLatest {
 			return nil
 		}
@@ -120,19 +106,16 @@ func findRecords(ctx context.Context, in *inspection, wanted map[string]bool) (r
 		if err != nil {
 			return err
 		}
-		if isNamed {
-			records[e.RequestID] = record
-		}
-		if mayBeLatest && (isAccessDenied(e.ErrorCode) || record.Meridian.Denial != nil) {
-			records[""] = record
+		if isNamed || isAccessDenied(e.ErrorCode) || rules.RejectsPolicy(e.ErrorCode, record.ErrorMessage) {
+			found = record
 		}
 		return nil
 	})
-	return records, cmp.Or(err, ctx.Err())
+	return found, cmp.Or(err, ctx.Err())
 }
 
 // explainRecord repeats the check that a request failed or, if its record names none, that of its first permission.
-// The message of an error other than a denial gives its cause.
+// A rejected key policy is validated again. The message of any other error gives its cause.
 func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cloudtrail.Record) ExplainedRequest {
 	if call.Seq == 0 {
 		call = rules.Call{
@@ -142,6 +125,7 @@ func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cl
 	}
 	call.Message = r.ErrorMessage
 	x := ExplainedRequest{Request: call}
+
 	op, isKMS := kmsapi.Lookup(r.EventName)
 	denial, where := r.Meridian.Denial, r.AWSRegion
 	switch {
@@ -150,12 +134,18 @@ func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cl
 		return x
 	case denial != nil:
 		where = cmp.Or(denial.Region, where)
-	case !isKMS, call.Injected == rules.Error, r.ErrorCode != "" && !isAccessDenied(r.ErrorCode):
+	case !isKMS, call.Injected == rules.Error:
+		return x
+	case rules.RejectsPolicy(r.ErrorCode, r.ErrorMessage):
+		x.ExplainResponse, x.Caveat = validateRecordedPolicy(ctx, c, r)
+		return x
+	case r.ErrorCode != "" && !isAccessDenied(r.ErrorCode):
 		return x
 	case op.Name == "RetireGrant":
 		x.Caveat = "no policy was evaluated: only the principals that a grant names, and its issuer, may retire it"
 		return x
 	}
+
 	response, err := c.Explain(ctx, where, servedQuery(r))
 	isUnexplained := denial == nil && r.ErrorCode != "" && (err != nil || response.Allowed)
 	switch {
@@ -170,6 +160,24 @@ func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cl
 		}
 	}
 	return x
+}
+
+// validateRecordedPolicy returns the problems of a request's key policy, or else the reason why it cannot.
+func validateRecordedPolicy(
+	ctx context.Context, c *client.Client, r *cloudtrail.Record,
+) (problems *control.ExplainResponse, caveat string) {
+	text, _ := r.Parameters()["policy"].(string)
+	if text == "" {
+		return nil, "the audit record has no policy: pass it to `meridian explain --policy`"
+	}
+	response, err := c.Explain(ctx, r.AWSRegion, control.Question{Policy: text})
+	switch {
+	case err != nil:
+		return nil, "the policy cannot be validated: " + err.Error()
+	case response.Allowed:
+		return nil, "the policy is valid now: the identity file has changed since, or an older release rejected it"
+	}
+	return &response, ""
 }
 
 // servedQuery returns the query that explains a record, which must have a Denial or be of a KMS operation.

@@ -371,7 +371,7 @@ func TestExplainSelectsTheRequest(t *testing.T) {
 		x.want("GET /explain?region="+west, "", http.StatusBadRequest, "found no request that was denied")
 		x.lockOut("CreateKey", object{})
 		x.kms(kmsapi.MalformedPolicyDocumentException, root, east, "PutKeyPolicy", object{"KeyId": x.key, "Policy": "{"})
-		x.wantExplained("", "^CreateKey.*note:")
+		x.wantExplained("", "^PutKeyPolicy.*problem: The policy is not valid JSON")
 
 		x.want("POST /reset", "{}", http.StatusNoContent, "")
 		x.want("GET /explain", "", http.StatusBadRequest, "found no request that was denied")

@@ -63,6 +63,9 @@ type Config struct {
 	Calls *rules.Log
 	// Intercept wraps every KMS request. It may be nil.
 	Intercept rules.Interceptor
+	// ObserveSTS, if not nil, is called before each STS request is served, with its Operation, the Region that it
+	// was signed for, and its Account if that is known.
+	ObserveSTS func(rules.Request)
 }
 
 // Door is the gateway, a reverse proxy for a cluster's nodes. It listens on one port for all
@@ -89,6 +92,7 @@ type Door struct {
 	calls        *rules.Log
 	stsDenials   rules.STSDenials
 	intercept    rules.Interceptor
+	observeSTS   func(rules.Request)
 	eventual     *eventual.Switch
 	faultLog     *faultlog.Log
 	queue        *httpserver.FairQueue

@@ -34,6 +34,7 @@ func (d *Door) initFaults(c Config) {
 	}
 	d.calls = cmp.Or(c.Calls, new(rules.Log))
 	d.intercept = c.Intercept
+	d.observeSTS = c.ObserveSTS
 	d.recorder.nodes = &client.Client{Dir: c.Dir, File: c.File, Network: c.Network, Note: func(string, ...any) {}}
 	d.eventual = eventual.New(c.File)
 	d.faultLog = faultlog.Open(c.Dir, func(format string, args ...any) { d.log.Warn(fmt.Sprintf(format, args...)) })
@@ -93,6 +94,7 @@ func (d *Door) startRules() error {
 func (d *Door) serveRouted(x *exchange) response {
 	switch {
 	case x.op == nil:
+		d.notifySTSObserver(x)
 		resp := d.proxy(x.w, x, inject.Directive{})
 		d.logSTSDenial(x, resp)
 		return resp

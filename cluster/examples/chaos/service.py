@@ -7,7 +7,7 @@ import boto3  # type: ignore[import-not-found, import-untyped, unused-ignore]
 from botocore import exceptions  # type: ignore[import-not-found, import-untyped, unused-ignore]
 from botocore.config import Config  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
-impatient = Config(retries={"total_max_attempts": 1}, read_timeout=1)
+impatient = Config(retries={"total_max_attempts": 1}, connect_timeout=1, read_timeout=1)
 primary = boto3.client("kms", "us-east-1", config=impatient)
 replica = boto3.client("kms", "eu-west-1")
 
@@ -21,6 +21,11 @@ def encrypt(order: bytes) -> bytes:
 
 
 class Handler(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        """Reports that the service is ready, without calling KMS."""
+        self.send_response_only(204)
+        self.end_headers()
+
     def do_POST(self) -> None:
         blob = encrypt(self.rfile.read(int(self.headers["Content-Length"])))
         self.send_response_only(200)

@@ -9,7 +9,7 @@ from botocore.config import Config  # type: ignore[import-not-found, import-unty
 
 
 def main(key: str) -> None:
-    impatient = Config(retries={"total_max_attempts": 1}, read_timeout=1)
+    impatient = Config(retries={"total_max_attempts": 1}, connect_timeout=1, read_timeout=1)
     primary = boto3.client("kms", "us-east-1", config=impatient)
     replica = boto3.client("kms", "eu-west-1")
     end = time.monotonic() + 15

@@ -29,8 +29,9 @@ type Call struct {
 
 	invocationID string
 	sdk          string
-	impliedKey   string        // the key that a request without Key uses
-	underLoad    bool          // a service has sent it after its start-up
+	impliedKey   string // the key that a request without Key uses
+	underLoad    bool   // a service has sent it after its start-up
+	arrived      time.Time
 	held         time.Duration // by a silent Region, until the client gave up
 	fields       []string      // names of the request's fields, sorted
 	names        []ref         // the keys and aliases that the request uses

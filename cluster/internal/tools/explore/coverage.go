@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 const (
@@ -26,6 +27,8 @@ type Coverage struct {
 	NotTried []string `json:"notTried"`
 	Met      []Use    `json:"met"` // by each form that was tried
 	NotMet   []Use    `json:"notMet"`
+
+	ErrorCode string `json:"errorCode,omitempty"` // sent by the form "errors", if that was tried
 }
 
 // A Use is an operation with a key.
@@ -70,6 +73,7 @@ type outageLog struct {
 	baseline []Call
 	stable   map[string]bool // the keys and aliases of another run without faults
 	forms    []*outageForm
+	stsCalls []stsCall // of the baseline and of the outages
 }
 
 // An outageForm holds the results of the outages that differ only in the call at which they begin.
@@ -221,7 +225,15 @@ func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
 			c.NotTried = append(c.NotTried, formName(f))
 		}
 	}
-	c.NotTried = append(c.NotTried, "refused connections", "DNS failures") // all Regions share one endpoint
+	// All Regions share one endpoint, which must stay reachable.
+	c.NotTried = append(c.NotTried, "refused connections", "DNS failures", "unanswered connections (connect timeout)")
+	if slices.Contains(c.Tried, errorsForm) {
+		c.ErrorCode = kmsapi.KMSInternalException
+		c.NotTried = append(c.NotTried, "other server errors (such as a 503)")
+	}
+	for _, operation := range stsOperations(l.stsCalls, region) {
+		c.NotTried = append(c.NotTried, "a failure of STS "+operation)
+	}
 
 	var uses []Use
 	missed := map[Use]bool{}
@@ -251,6 +263,9 @@ func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
 	return c
 }
 
+// errorsForm names the outage in which every request gets an API error.
+const errorsForm = "errors"
+
 // formName describes what a client sees during a regional fault.
 func formName(f Fault) string {
 	switch {
@@ -259,7 +274,7 @@ func formName(f Fault) string {
 	case f.Mode == rules.ModeRefuse:
 		return "closed connections"
 	}
-	return "errors"
+	return errorsForm
 }
 
 func (c Coverage) fields() []field {
@@ -267,9 +282,13 @@ func (c Coverage) fields() []field {
 	if len(c.NotMet) > 0 {
 		fields = append(fields, field{Label: "Not met", Lines: useLines(c.NotMet)})
 	}
+	tried := slices.Clone(c.Tried)
+	if i := slices.Index(tried, errorsForm); i >= 0 {
+		tried[i] += " (" + c.ErrorCode + ")"
+	}
 	return append(fields,
-		field{Label: "Tried", Lines: []string{strings.Join(c.Tried, ", ")}},
-		field{Label: "Not tried", Lines: []string{strings.Join(c.NotTried, ", ")}})
+		field{Label: "Tried", Lines: []string{strings.Join(tried, ", ")}},
+		field{Label: "Not tried", Lines: c.NotTried})
 }
 
 func useLines(uses []Use) (lines []string) {

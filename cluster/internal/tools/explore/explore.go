@@ -134,21 +134,14 @@ func (s *search) recordBaseline(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		subject, output := o.exit.Subject(), o.exit.Output
+
+		output := o.exit.Output
 		if o.exit.Service != nil {
 			output = o.exit.Service.Output + "\n" + output
 		}
 		switch {
-		case !o.exit.OK() && i > 0:
-			reason := fmt.Sprintf("the %s passed once, but then %s without faults; "+
-				"if it keeps state in files, remove them with --setup", subject, o.exit)
-			return &inconclusive{reason, output}
-		case !o.exit.OK() && len(o.calls) == 0:
-			reason := fmt.Sprintf("the %s %s without faults, and made no KMS call outside set-up code; "+
-				"an old SDK may have called AWS instead", subject, o.exit)
-			return &inconclusive{reason, output}
 		case !o.exit.OK():
-			return &inconclusive{fmt.Sprintf("the %s %s without faults", subject, o.exit), output}
+			return &inconclusive{o.baselineFailure(i > 0), output}
 		case len(o.calls) == 0:
 			reason := "the command made no KMS call outside set-up code; " + command.NoRequestHint
 			return &inconclusive{reason, output}
@@ -157,14 +150,33 @@ func (s *search) recordBaseline(ctx context.Context) error {
 		}
 		runs[i] = o
 	}
+
 	// Keep the second run's calls: like all later runs, it started with the files that an earlier one left.
 	s.report.Calls = runs[1].calls
 	s.varies = !sameRequests(runs[0].calls, runs[1].calls) // if so, a fault may need several tries to hit a call
 	s.outages = newOutageLog(runs[1].calls, runs[0].calls)
+	s.outages.stsCalls = slices.Concat(runs[0].stsCalls, runs[1].stsCalls)
 	s.usual = max(runningTime(runs[0].exit), runningTime(runs[1].exit))
 	withRetries := 3*s.usual + time.Minute  // a generous allowance for the retries that a fault causes
 	s.timeout = min(s.Timeout, withRetries) // s.Timeout is the user's limit
 	return nil
+}
+
+// baselineFailure describes a run that has failed without faults, with its likely causes.
+func (o *observation) baselineFailure(passedBefore bool) string {
+	reason := fmt.Sprintf("the %s %s without faults", o.exit.Subject(), o.exit)
+	switch {
+	case passedBefore:
+		reason = fmt.Sprintf("the %s passed once, but then %s without faults; "+
+			"if it keeps state in files, remove them with --setup", o.exit.Subject(), o.exit)
+	case len(o.calls) == 0:
+		reason += ", and made no KMS call outside set-up code; an old SDK may have called AWS instead"
+	}
+	if o.exit.Service != nil { // the load has failed while the service was running
+		reason += ". The service may not have been ready: the load starts at its first open port, " +
+			"so let the load wait for it"
+	}
+	return reason
 }
 
 // runningTime includes the start-up of a service.
@@ -299,6 +311,7 @@ func (s *search) addRun(c candidate, o *observation) *Run {
 	r := s.newRun(c, o)
 	if c.Kind.regional() && s.mustSurvive(c.Fault) {
 		s.outages.add(r, o.calls)
+		s.outages.stsCalls = append(s.outages.stsCalls, o.stsCalls...)
 		s.report.explainFailover(r, o)
 	}
 	s.report.Runs = append(s.report.Runs, r)

@@ -21,7 +21,8 @@ import (
 var slowFailover = Cause{
 	Title:         "Calls wait for a silent Region",
 	Documentation: developerGuide + "multi-region-keys-overview.html",
-	Fix:           "If that is too slow, shorten the timeout, or avoid the Region for a while after a failure.",
+	Fix: "If that is too slow, shorten the connect and read timeouts, " +
+		"or avoid the Region for a while after a failure.",
 }
 
 func causeOfMistake(m mistake.Mistake) Cause {
@@ -37,6 +38,7 @@ func (r *Report) explainFailover(run *Run, o *observation) {
 			r.remark(causeOfMistake(rejected), "The command did not fail, although:", rejected.Evidence)
 		}
 		r.remarkWaits(run.Fault, o.calls)
+		r.remarkStall(run.Fault, longestStall(o.calls))
 	case errors.Is(o.stoppedBy, errWaited): // it lacks a timeout
 	case rejected.ID != "":
 		run.Mistake = rejected
@@ -58,6 +60,47 @@ func (r *Report) remarkWaits(f Fault, calls []Call) {
 	})
 	r.waited = append(r.waited, unreported...)
 	r.remark(slowFailover, "With "+f.String()+":", waits(unreported)...)
+}
+
+// remarkStall keeps the longest stall of all runs as the last line of the first note on waiting.
+func (r *Report) remarkStall(f Fault, stall time.Duration) {
+	i := slices.IndexFunc(r.remarks, func(n *Finding) bool { return n.Cause == slowFailover })
+	if i < 0 || f.Kind != SilentRegion || stall <= r.longestStall {
+		return
+	}
+	note := r.remarks[i]
+	if r.longestStall > 0 {
+		note.Details = note.Details[:len(note.Details)-1]
+	}
+	r.longestStall = stall
+	line := fmt.Sprintf("The longest time without a success was %.1f s, with %s.", stall.Seconds(), f)
+	note.Details = append(note.Details, line)
+}
+
+// longestStall returns the longest time from a request that the fault has hit to the next success or, if none
+// follows, to the end of the last wait. Unlike the wait of one call, it includes the command's own retries and pauses.
+func longestStall(calls []Call) (longest time.Duration) {
+	var since time.Time // zero unless the command is stalled
+	for _, c := range calls {
+		if c.Faulted && since.IsZero() {
+			since = c.arrived
+		}
+		if c.succeeded() && !since.IsZero() {
+			longest = max(longest, c.arrived.Sub(since))
+			since = time.Time{}
+		}
+	}
+	if since.IsZero() {
+		return longest
+	}
+
+	// Only now do the ends of waits count: a hedged request can still be held after another has succeeded.
+	for _, c := range calls {
+		if !c.arrived.Before(since) {
+			longest = max(longest, c.arrived.Add(c.held).Sub(since))
+		}
+	}
+	return longest
 }
 
 // remark adds a note, unless it has no details or repeats another.

@@ -64,7 +64,7 @@ func TestServiceInAnOutage(t *testing.T) {
 	const replicated = "[{region: eu-west-1, aliases: [alias/invoices]}]"
 	for _, c := range []struct{ bug, replicas, mistake, text string }{
 		{"none", replicated, "", "Met by     Encrypt alias/orders\n             Encrypt alias/invoices\n" +
-			"  Tried      errors, closed connections\n  Not tried  silence, refused connections, DNS failures\n"},
+			"  Tried      errors (KMSInternalException), closed connections\n  Not tried  silence\n"},
 		{"start-up", replicated, "no-failover", "The service exited early with code 1."},
 		{"only-start-up", replicated, "no-failover", "--fault outage:us-east-1,skip=1 "},
 		{"second-key", replicated, "no-failover", "sent nowhere else: Encrypt alias/invoices."},

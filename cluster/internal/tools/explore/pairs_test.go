@@ -36,6 +36,7 @@ var pairs = map[string]func(pair){
 	"catch-errors":      pair.catchErrors,
 	"service":           pair.serve,
 	"load":              pair.load,
+	"call-sts":          pair.callSTS,
 	"hedge":             pair.hedge,
 	"ensure-key":        pair.ensureKey,
 	"add-replica":       pair.addReplica,

@@ -24,6 +24,7 @@ type recording struct {
 	fault    Fault  // the zero value in the baseline
 	baseline []Call // nil in the baseline
 	calls    []Call
+	stsCalls []stsCall // without repetitions
 	hits     int
 	ruledOut string // why the command's own precautions made the fault impossible; may be empty
 	obstacle error  // why the fault could not be injected; may be nil
@@ -105,10 +106,12 @@ func (s *server) serveRecorded(
 	ctx context.Context, r *recording, req *rules.Request, call Call, next func() rules.Response,
 ) rules.Response {
 	call.underLoad = r.underLoad
+	call.arrived = time.Now()
 	s.survey(r, req, &call) // notes which faults later runs could inject at this call
 	if err := s.inject(ctx, r, req, &call); err != nil {
 		r.obstacle = err // the run will report that its fault could not be injected
 	}
+
 	index := len(r.calls) // reserved now, because a rule may hold the request past later ones
 	if index < maxCalls {
 		r.calls = append(r.calls, call)
@@ -136,6 +139,7 @@ func (s *server) serveRecorded(
 			}
 		}
 	}
+
 	resp := next()
 	if s.active != r { // the command ended during the wait
 		return resp

@@ -45,8 +45,14 @@ type server struct {
 func startServer(ctx context.Context, o *Options) (s *server, err error) {
 	s = &server{options: o, setup: newSetup()}
 	config := &embedded.Config{
-		Log:  o.Log,
-		Door: frontdoor.Config{Version: o.Version, Rules: &s.rules, Intercept: s.intercept, Also: s.addRoutes},
+		Log: o.Log,
+		Door: frontdoor.Config{
+			Version:    o.Version,
+			Rules:      &s.rules,
+			Intercept:  s.intercept,
+			ObserveSTS: s.observeSTS,
+			Also:       s.addRoutes,
+		},
 	}
 	config.Regions, config.Seeds = o.Regions, o.Seeds
 	if o.Configure != nil {

@@ -31,7 +31,7 @@ var adviceBySDK = map[string]Advice{
 	"aws-sdk-go": {Timeout: "In the SDK for Go, call the WithContext methods with a deadline."},
 	"aws-sdk-js": {
 		Timeout: "In the SDK for JavaScript, " +
-			"set requestHandler: {requestTimeout: 2000, throwOnRequestTimeout: true}.",
+			"set requestHandler: {connectionTimeout: 2000, requestTimeout: 2000, throwOnRequestTimeout: true}.",
 		ClosedConnection: "In the SDK for JavaScript, they have no $metadata.httpStatusCode.",
 		Retry:            "In the SDK for JavaScript, maxAttempts must be at least 2.",
 	},
@@ -50,7 +50,7 @@ var adviceBySDK = map[string]Advice{
 		ClosedConnection: "In the SDK for Ruby, rescue Seahorse::Client::NetworkingError.",
 	},
 	"aws-sdk-cpp": {
-		Timeout: "In the SDK for C++, set requestTimeoutMs in the ClientConfiguration.",
+		Timeout: "In the SDK for C++, set connectTimeoutMs and requestTimeoutMs in the ClientConfiguration.",
 		ServerError: "The SDK for C++ does not retry KMSInternalException or DependencyTimeoutException. " +
 			"Name them in a SpecifiedRetryableErrorsRetryStrategy, or retry them yourself.",
 	},

@@ -105,6 +105,16 @@ func TestNewClientWaitsOnlyAtTheReserve(t *testing.T) {
 	}
 }
 
+func TestInMemoryClientDoesNotCount(t *testing.T) {
+	inProcess(t, func(t *testing.T, p *table) {
+		conn, _ := net.Pipe()
+		p.admit(&fakeClient{idle}, conn)
+		if got := p.clientCount(); got != 0 {
+			t.Errorf("the guard tracks %d clients, want 0", got)
+		}
+	})
+}
+
 // An eviction frees a low descriptor, so the number of the next one says nothing about how many are free.
 func TestIdleClientsNeverTakeTheReserve(t *testing.T) {
 	inProcess(t, func(t *testing.T, p *table) {

@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/meridian-kms/meridian/internal/fdlimit"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/mux"
 )
@@ -286,7 +287,7 @@ func (p *ConnPool) replaceSession(ctx context.Context, old *mux.Session) (*mux.S
 // connect dials the node. If its name now leads to another address, the pool stops using its earlier connections:
 // a machine that vanished has not closed them, so each would fail only after a timeout.
 func (p *ConnPool) connect(ctx context.Context, multiplex bool) (net.Conn, error) {
-	conn, err := p.dial(ctx, multiplex)
+	conn, err := fdlimit.Dial(ctx, func() (net.Conn, error) { return p.dial(ctx, multiplex) })
 	if err != nil {
 		return nil, err
 	}

@@ -61,6 +61,9 @@ func compare(states []control.KeyState, compareMissing bool, heading func(*contr
 		c.Heads = append(c.Heads, heading(&states[i]))
 	}
 	for _, p := range properties() {
+		if p.onlyIf != nil && !slices.ContainsFunc(states, p.onlyIf) {
+			continue
+		}
 		row := Row{Name: p.name, Kind: Independent}
 		if p.shared != nil { // the property is replicated across Regions
 			row.Kind = Shared
@@ -193,12 +196,16 @@ func (c *Comparison) forText(r Row) Row {
 			continue
 		}
 		r.Name = cmp.Or(p.label, p.name)
-		if p.user == nil {
+		if p.user == nil && p.sharedText == nil {
 			break
 		}
 		r.Values = make([]string, len(c.States))
 		for i := range c.States {
-			if s := &c.States[i]; s.Known {
+			switch s := &c.States[i]; {
+			case !s.Known:
+			case p.sharedText != nil:
+				r.Values[i] = p.sharedText(s.Shared)
+			default:
 				r.Values[i] = lines(p.user(s.Own), escape.Line)
 			}
 		}

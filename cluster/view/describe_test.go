@@ -52,6 +52,36 @@ func TestPeerStatusShowsConsent(t *testing.T) {
 	}
 }
 
+func TestReportedRole(t *testing.T) {
+	record := family.Record{
+		Version: family.Version{Epoch: 1},
+		Multi:   true,
+		Primary: "a",
+		Members: []family.Member{{Region: "a", Inc: family.Version{Epoch: 1}}},
+		Handoff: &family.Handoff{To: "b", Announced: true},
+	}
+	var states []control.KeyState
+	for _, region := range []string{"a", "b", "c"} {
+		s := control.KeyState{Region: region}
+		s.Fill(&keyengine.Inspection{Local: &family.MemberState{Shared: record, Updating: region != "c"}})
+		states = append(states, s)
+	}
+
+	got := map[string]string{}
+	for _, row := range CompareRegions(states).Rows {
+		got[row.Name] = strings.Join(row.Values, ", ")
+	}
+	for name, want := range map[string]string{
+		"role":          "PRIMARY, REPLICA, REPLICA",
+		"reported role": "REPLICA, PRIMARY, REPLICA",
+		"members":       "a 1.0, a 1.0, a 1.0", // as released in JSON
+	} {
+		if got[name] != want {
+			t.Errorf("row %s = %q, want %q", name, got[name], want)
+		}
+	}
+}
+
 func TestGolden(t *testing.T) {
 	for name, tc := range map[string]struct {
 		c    Comparison

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"strings"
@@ -8,13 +9,16 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// property defines one row of a key comparison. Exactly one of its accessor functions is set.
+// property defines one row of a key comparison. Exactly one of shared, own and user is set.
 type property struct {
 	name   string // in JSON output, where it is frozen
 	label  string // in text output; empty if the same as name
 	shared func(*control.SharedState) string
 	own    func(*control.OwnState) string
 	user   func(*control.OwnState) []string // user-supplied values, shown one per line
+
+	sharedText func(*control.SharedState) string // if set, replaces shared in text output
+	onlyIf     func(control.KeyState) bool       // if set, the row is omitted unless some state satisfies it
 }
 
 // value formats the property of s, which must have Known set. Multiple values are separated by
@@ -44,7 +48,7 @@ func properties() []property {
 		{name: "written by", shared: func(s *shared) string { return s.Writer }},
 		{name: "primary", shared: func(s *shared) string { return s.Primary }},
 		{name: "handing over to", label: "handoff target", shared: func(s *shared) string { return s.Handoff }},
-		{name: "members", shared: members},
+		{name: "members", shared: members, sharedText: membersText},
 		{name: "materials", shared: materials},
 		// The key material that encrypts, and the one that a rotation is still replicating.
 		{name: "current", shared: func(s *shared) string { return ShortID(s.Current) }},
@@ -57,6 +61,7 @@ func properties() []property {
 		{name: "ended", shared: func(s *shared) string { return textIf(s.Ended, "yes") }},
 
 		{name: "role", own: func(s *own) string { return s.Role }},
+		{name: "reported role", own: reportedRole, onlyIf: reportsAnotherRole},
 		{name: "state", own: func(s *own) string { return s.State }},
 		{name: "deletion", own: deletion},
 		// A member is complete once it has held every key material.
@@ -102,10 +107,22 @@ func lines[T any](list []T, show func(T) string) string {
 }
 
 func members(s *control.SharedState) string {
+	return lines(s.Members, func(m control.ListedMember) string { return m.Region + " " + m.Inc + departure(m) })
+}
+
+func membersText(s *control.SharedState) string {
 	return lines(s.Members, func(m control.ListedMember) string {
-		return m.Region + " " + m.Inc + textIf(m.Gone && !m.Fenced, " gone") + textIf(m.Fenced, " lost")
+		return m.Region + departure(m) + "\n  added in " + m.Inc
 	})
 }
+
+func departure(m control.ListedMember) string {
+	return textIf(m.Gone && !m.Fenced, " gone") + textIf(m.Fenced, " lost")
+}
+
+func reportedRole(s *control.OwnState) string { return cmp.Or(s.ReportedRole, s.Role) }
+
+func reportsAnotherRole(s control.KeyState) bool { return s.Known && s.Own.ReportedRole != "" }
 
 func materials(s *control.SharedState) string {
 	return lines(s.Materials, func(m control.Material) string {

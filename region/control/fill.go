@@ -80,6 +80,12 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 		}
 	}
 
+	switch reportsPrimary := local.ReportedPrimary() == region; {
+	case s.Role == "REPLICA" && reportsPrimary:
+		s.ReportedRole = "PRIMARY"
+	case s.Role == "PRIMARY" && !reportsPrimary:
+		s.ReportedRole = "REPLICA"
+	}
 	for _, id := range local.Held {
 		s.Held = append(s.Held, id.String())
 	}

@@ -67,13 +67,15 @@ type Rotation struct {
 
 // OwnState is the Region-local state of a key, as opposed to its replicated [SharedState].
 type OwnState struct {
-	Role     string     `json:"role"` // PRIMARY, REPLICA, SINGLE (single-Region key) or ORPHAN
-	State    string     `json:"state"`
-	Complete bool       `json:"complete"` // this Region has held every key material at some point
-	Inc      string     `json:"inc"`
-	SV       uint64     `json:"sv"` // version of the latest status report to the primary
-	Held     []string   `json:"held"`
-	Imports  []Imported `json:"imports,omitempty"`
+	Role string `json:"role"` // PRIMARY, REPLICA, SINGLE (single-Region key) or ORPHAN
+	// ReportedRole is the role that DescribeKey reports, if a handoff makes that differ from Role.
+	ReportedRole string     `json:"reportedRole,omitempty"`
+	State        string     `json:"state"`
+	Complete     bool       `json:"complete"` // this Region has held every key material at some point
+	Inc          string     `json:"inc"`
+	SV           uint64     `json:"sv"` // version of the latest status report to the primary
+	Held         []string   `json:"held"`
+	Imports      []Imported `json:"imports,omitempty"`
 	// Response to a primary handoff: ready, or refused with a reason.
 	Handoff     string           `json:"handoff,omitempty"`
 	DeletionAt  string           `json:"deletionAt,omitempty"`

@@ -39,8 +39,9 @@ follow. An arrow marks a change caused by another Region, and a label such as +1
 replication delay. Causes precede their effects; concurrent events are ordered by the Regions'
 clocks. With -o json, each event includes its operation, its cause ("from") and its vector clock.
 
---brief shows only the headings of requests and of changes that a client can observe. With -o json
-or --export, it gives one event for each, with the heading as its text.
+--brief shows only the headings of requests and of changes that a client can observe. A heading
+names each change of the state or role that DescribeKey reports. With -o json or --export, it gives
+one event for each, with the heading in "text" and "outcome".
 
 --cause shows the effects of one request in all Regions. It takes a request ID, or a log record
 as REGION/SEQ.
@@ -140,6 +141,7 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 		}
 	}
 	filter := newEventFilter(flags)
+	filter.everyClockStep = flags.export == "json" || (a.json && flags.export == "")
 	switch {
 	case show == nil:
 		stdout, color := a.colorOut(a.out)
@@ -183,11 +185,12 @@ func (a *app) reportEventCount(flags *eventsFlags, seen, shown int) error {
 
 // eventFilter reads the events that the flags select.
 type eventFilter struct {
-	flags        *eventsFlags
-	consequences *timeline.Consequences
-	overruled    *timeline.Overruled
-	matched      int // events that matched --key, --from and --cause
-	shown        int // events or headings in the output
+	flags          *eventsFlags
+	consequences   *timeline.Consequences
+	overruled      *timeline.Overruled
+	everyClockStep bool // with --brief, keep the further steps of a clock advance, as JSON does
+	matched        int  // events that matched --key, --from and --cause
+	shown          int  // events or headings in the output
 }
 
 func newEventFilter(flags *eventsFlags) *eventFilter {
@@ -250,7 +253,8 @@ func (f *eventFilter) readCommands(
 		for i := range c.Events {
 			selected = append(selected, f.add(&c.Events[i])...)
 		}
-		if len(selected) == 0 || (f.flags.brief && !c.Observable) {
+		inBrief := c.Observable && (f.everyClockStep || !c.Continues)
+		if len(selected) == 0 || (f.flags.brief && !inBrief) {
 			return nil
 		}
 		f.shown++

@@ -52,6 +52,9 @@ func TestBriefEvents(t *testing.T) {
 		return entries
 	}
 	all := check(want)
+	if got, want := all[9].Outcome, "now Enabled"; got != want {
+		t.Errorf("the last outcome is %q, want %q", got, want)
+	}
 	check(want, "--key", f.key)
 	check(want[2:5], "--cause", all[2].RequestID)
 	check([]string{want[6], want[8]}, "--region", "eu-west-1", "--from", fmt.Sprint(all[4].Seq+1))

@@ -78,11 +78,11 @@ func TestFollow(t *testing.T) {
 			wait(3 * time.Second)
 		}, "b1 2.2s, b2 5.2s"},
 		{"a full buffer drains while another Region is idle", func(push func(control.Event), wait func(time.Duration)) {
-			for seq := range uint64(4) { // more events than the buffer holds
+			for seq := range uint64(6) { // more events than the buffer holds
 				push(write(seq + 1))
 			}
 			wait(2 * time.Second)
-		}, "a1 400ms, a2 400ms, a3 800ms, a4 800ms"},
+		}, "a1 400ms, a2 400ms, a3 400ms, a4 400ms, a5 400ms, a6 800ms"},
 		{"buffered events are flushed when the streams end", func(push func(control.Event), _ func(time.Duration)) {
 			push(accept(1, 1))
 			push(write(1))

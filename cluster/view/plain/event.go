@@ -12,7 +12,7 @@ import (
 // link each completion to its request. The zero value is ready to use.
 type Narrator struct {
 	pending map[[2]string]timeline.Origin // ReplicaAdded events of pending replicas, by key ID and destination Region
-	records map[[2]string]*keyRecord      // latest record of each multi-Region key, by key ID and Region
+	records map[[3]string]*keyRecord      // latest record of each multi-Region key, by keyInRegion
 }
 
 // maxPendingReplicas bounds the Narrator's memory: beyond this many pending replicas, it forgets
@@ -72,7 +72,12 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 	case "ReplicaAdded":
 		t.addPending(e, peer) // remembered until the ReplicaCompleted event in peer
 		return fmt.Sprintf("%s began to replicate {key} to %s", local, peer)
+	case "ReplicaCreated":
+		t.rememberRecord(e, data.Record)
 	case "ReplicaCompleted":
+		if record := t.records[keyInRegion(e)]; record != nil && record.Primary == local {
+			return fmt.Sprintf("The primary of {key} was rebuilt in %s", local)
+		}
 		replica := [2]string{e.Key, e.Region}
 		if request, ok := t.pending[replica]; ok {
 			e.From = &request

@@ -43,14 +43,16 @@ func (t *Narrator) Heading(events []timeline.Entry) (text string, observable boo
 	return internal, false
 }
 
+func keyInRegion(e *timeline.Entry) [3]string { return [3]string{e.Account, e.Key, e.Region} }
+
 func (t *Narrator) rememberRecord(e *timeline.Entry, record *keyRecord) {
 	if record == nil || !record.Multi {
 		return
 	}
 	if t.records == nil {
-		t.records = map[[2]string]*keyRecord{}
+		t.records = map[[3]string]*keyRecord{}
 	}
-	t.records[[2]string{e.Key, e.Region}] = record
+	t.records[keyInRegion(e)] = record
 }
 
 // requestArgument returns the words that follow the operation's name in a request's heading, if this event
@@ -76,7 +78,14 @@ func requestArgument(event string, data *payload) string {
 func (t *Narrator) observableChanges(e *timeline.Entry, data *payload) []string {
 	// ReplicaReported usually changes nothing observable, but it also lists a fenced replica again.
 	if e.Type == "RecordAccepted" || e.Type == "ReplicaReported" {
-		return recordChanges(e.Region, t.records[[2]string{e.Key, e.Region}], data.Record)
+		return recordChanges(e.Region, t.records[keyInRegion(e)], data.Record)
+	}
+	if e.Type == "ReplicaCreated" || e.Type == "ReplicaCompleted" {
+		// A Region that has lost its log rebuilds a primary with the events that otherwise create a replica.
+		record := cmp.Or(data.Record, t.records[keyInRegion(e)])
+		if record != nil && record.Primary == e.Region {
+			return []string{"primary is " + cmp.Or(data.State, "Creating")}
+		}
 	}
 	if internalHeadings[e.Type] != "" {
 		return nil

@@ -57,7 +57,7 @@ func (d *Diagram) Draw(e *Entry) error {
 // DrawCommand renders the heading of a command with the number of its log record, and the given events below it.
 // It omits the key if the previous heading had the same one.
 func (d *Diagram) DrawCommand(heading *Entry, events []Entry) error {
-	text := fmt.Sprintf("#%d %s%s", heading.Seq, heading.Text, d.cause(heading))
+	text := fmt.Sprintf("#%d %s%s", heading.Seq, heading.FullText(), d.cause(heading))
 	if d.keys && heading.Key != "" && heading.Key != d.lastKey {
 		text += " (" + ShortKey(heading.Key) + ")"
 	}

@@ -25,9 +25,9 @@ type Export struct {
 // NewExport returns an Export for one of the [Formats], or false if format is unknown. If keys is
 // set, each event's text is prefixed with its key ID.
 func NewExport(w io.Writer, format string, regions []string, keys bool) (*Export, bool) {
-	x := &Export{w: w, regions: regions, text: func(e *Entry) string { return e.Text }}
+	x := &Export{w: w, regions: regions, text: (*Entry).FullText}
 	if keys {
-		x.text = func(e *Entry) string { return strings.TrimSpace(ShortKey(e.Key) + " " + e.Text) }
+		x.text = func(e *Entry) string { return strings.TrimSpace(ShortKey(e.Key) + " " + e.FullText()) }
 	}
 	switch format {
 	case "mermaid":

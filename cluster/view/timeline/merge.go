@@ -17,8 +17,19 @@ type Entry struct {
 	Text  string            `json:"text"`
 	From  *Origin           `json:"from,omitempty"` // the replication message that caused the event, if any
 	Clock map[string]uint64 `json:"clock"`          // vector clock: the number of causally preceding events per Region
-	// Hidden means that the event precedes Merger.From and should not be displayed.
+	// Outcome is set only in the heading of a command. It says what DescribeKey reports afterwards, such as
+	// "now Updating, reported as REPLICA", if that has changed and Text does not say so.
+	Outcome string `json:"outcome,omitempty"`
+	// Hidden means that the event should not be displayed, because of Merger.From or Merger.HideLives.
 	Hidden bool `json:"-"`
+}
+
+// FullText returns the entry's text, followed by its outcome if it has one.
+func (e *Entry) FullText() string {
+	if e.Outcome == "" {
+		return e.Text
+	}
+	return e.Text + "; " + e.Outcome
 }
 
 // Origin identifies a replication message and the event that sent it.
@@ -46,6 +57,8 @@ type Merger struct {
 	// From hides events with a lower sequence number. They still serve as causes, but do not
 	// advance the vector clocks.
 	From uint64
+	// HideLives likewise hides the events that [control.EventQuery.Lives] adds.
+	HideLives bool
 
 	names   []string
 	queues  map[string]*queue
@@ -58,6 +71,7 @@ type queue struct {
 	closed    bool
 	inCommand bool              // the last merged event was not the last of its command
 	clock     map[string]uint64 // vector clock of the Region's last merged event
+	lives     map[string]uint64 // by Region, including this one, the latest life that the merged events name
 }
 
 // item is an event with its parsed payload.
@@ -71,8 +85,9 @@ type stream struct{ sender, key, kind string }
 
 // sentLog holds the most recent messages of a stream, oldest first.
 type sentLog struct {
-	newest version
-	list   []sentMessage
+	newest         version // that the sender's merged events contain
+	newestReceived version // by any other Region
+	list           []sentMessage
 }
 
 type sentMessage struct {
@@ -85,7 +100,7 @@ type sentMessage struct {
 func New(regions ...string) *Merger {
 	m := &Merger{names: regions, queues: map[string]*queue{}, streams: map[stream]*sentLog{}}
 	for _, name := range regions {
-		m.queues[name] = &queue{clock: map[string]uint64{}}
+		m.queues[name] = &queue{clock: map[string]uint64{}, lives: map[string]uint64{}}
 	}
 	return m
 }
@@ -162,10 +177,9 @@ func (m *Merger) choose(p WaitMode) (string, bool) {
 func (m *Merger) awaitsCause(e *item) bool {
 	msg, ok := received(&e.Event, &e.payload)
 	if !ok {
-		return false
+		return m.awaitsRecovery(e)
 	}
-	q := m.queues[msg.sender]
-	if q == nil || q.closed && len(q.events) == 0 {
+	if !m.continuesLife(msg.sender, m.knownLife(e.Region, msg.sender)) {
 		return false
 	}
 	s := m.streams[stream{msg.sender, msg.key, msg.kind}]
@@ -176,7 +190,16 @@ func (m *Merger) awaitsCause(e *item) bool {
 // clock and remembers any message that the event sent.
 func (m *Merger) emit(q *queue, e *item) Entry {
 	entry := Entry{Event: e.Event, Text: summary(&e.Event, &e.payload), Hidden: e.Seq < m.From}
+	if region, ok := e.namesLifeOf(); ok {
+		q.lives[region] = e.payload.Life
+		entry.Hidden = entry.Hidden || m.HideLives
+	}
+	if msg, ok := e.recoveredRecord(); ok { // the Region can now send it again
+		m.streamOf(msg).newest.raise(msg.version)
+	}
+
 	if msg, ok := received(&e.Event, &e.payload); ok {
+		m.streamOf(msg).newestReceived.raise(msg.version)
 		entry.From = &Origin{Region: msg.sender, Message: msg.String()}
 		if s := m.find(msg); s != nil {
 			at := s.at
@@ -196,16 +219,18 @@ func (m *Merger) emit(q *queue, e *item) Entry {
 	return entry
 }
 
-func (m *Merger) remember(msg message, s sentMessage) {
+// streamOf returns the log of msg's stream, which it creates if necessary.
+func (m *Merger) streamOf(msg message) *sentLog {
 	at := stream{msg.sender, msg.key, msg.kind}
-	list := m.streams[at]
-	if list == nil {
-		list = &sentLog{newest: msg.version}
-		m.streams[at] = list
+	if m.streams[at] == nil {
+		m.streams[at] = &sentLog{}
 	}
-	if list.newest.before(msg.version) {
-		list.newest = msg.version
-	}
+	return m.streams[at]
+}
+
+func (m *Merger) remember(msg message, s sentMessage) {
+	list := m.streamOf(msg)
+	list.newest.raise(msg.version)
 	if list.list = append(list.list, s); len(list.list) > maxSent {
 		list.list = slices.Delete(list.list, 0, 1)
 	}

@@ -40,6 +40,7 @@ type payload struct {
 	Awaits     []string `json:"awaits"`
 	Name       string   `json:"name"`
 	Lost       bool     `json:"lost"`
+	Life       uint64   `json:"life"`
 	Overruled  string   `json:"overruled"`
 
 	// Fields of custom key store events.

@@ -36,5 +36,12 @@ func (v version) before(w version) bool {
 	return cmp.Or(byGeneration, cmp.Compare(v.epoch, w.epoch), cmp.Compare(v.seq, w.seq)) < 0
 }
 
+// raise sets v to w if w is newer.
+func (v *version) raise(w version) {
+	if v.before(w) {
+		*v = w
+	}
+}
+
 // Older reports whether key record version a precedes b. Both are in string form, such as "1.2".
 func Older(a, b string) bool { return parse(a).before(parse(b)) }

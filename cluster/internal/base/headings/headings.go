@@ -3,6 +3,7 @@
 package headings
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -17,19 +18,25 @@ type Command struct {
 	Heading timeline.Entry
 	// Observable reports whether the command is a request, or changed what a client can observe.
 	Observable bool
-	Events     []timeline.Entry
+	// Continues reports that the command is a further step of a clock advance that already has a heading.
+	Continues bool
+	Events    []timeline.Entry
 }
 
 // Grouper assembles commands from events. The zero value is ready to use.
 type Grouper struct {
-	narrator plain.Narrator
-	partial  map[string][]timeline.Entry // the events so far of each Region's current command
+	narrator     plain.Narrator
+	keys         keyTracker
+	clockTargets map[string]int64            // by Region, the offset at which its latest clock advance ends
+	partial      map[string][]timeline.Entry // the events so far of each Region's current command
 }
 
 // Add takes the next event in causal order. It returns the command that e completes, or nil.
 func (g *Grouper) Add(e *timeline.Entry) *Command {
 	if g.partial == nil {
 		g.partial = map[string][]timeline.Entry{}
+		g.keys = newKeyTracker()
+		g.clockTargets = map[string]int64{}
 	}
 	g.partial[e.Region] = append(g.partial[e.Region], *e)
 	if e.More {
@@ -52,11 +59,30 @@ func (g *Grouper) finish(region string) *Command {
 	delete(g.partial, region)
 	c := &Command{Heading: mainEvent(events), Events: events}
 	c.Heading.Text, c.Observable = g.narrator.Heading(events)
+	c.Heading.Outcome = outcome(c.Heading.Text, g.keys.apply(events))
+	c.Observable = c.Observable || c.Heading.Outcome != ""
+	if events[0].Type == "ClockAdvanced" {
+		c.Continues = g.addClockStep(&events[0])
+	}
 	c.Heading.More = false
 	if slices.ContainsFunc(events, func(e timeline.Entry) bool { return e.Key != "" && e.Key != c.Heading.Key }) {
 		c.Heading.Key = ""
 	}
 	return c
+}
+
+// addClockStep records a ClockAdvanced event, and reports whether it continues the Region's latest advance.
+func (g *Grouper) addClockStep(e *timeline.Entry) (continues bool) {
+	var step struct{ OffsetMillis, TargetMillis int64 }
+	if err := json.Unmarshal(e.Data, &step); err != nil {
+		return false
+	}
+	latest := g.clockTargets[e.Region]
+	if step.TargetMillis == 0 { // the Region catches up, or an earlier release logged the step
+		return step.OffsetMillis <= latest
+	}
+	g.clockTargets[e.Region] = step.TargetMillis
+	return step.TargetMillis == latest
 }
 
 // mainEvent returns the first event that another Region caused, or else the first that has a key, or else

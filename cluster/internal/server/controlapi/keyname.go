@@ -47,7 +47,7 @@ func expandKeyID(ctx context.Context, c *client.Client, name string) (string, er
 	for _, state := range current.States {
 		consider(state.KeyID)
 	}
-	incomplete := c.Events(ctx, nil, control.EventQuery{}, func(e *timeline.Entry) error {
+	incomplete := c.Events(ctx, nil, control.EventQuery{KeyPrefix: name}, func(e *timeline.Entry) error {
 		consider(e.Key)
 		return nil
 	})

@@ -1,0 +1,164 @@
+package headings
+
+import (
+	"encoding/json"
+	"maps"
+
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+)
+
+// deleted is the state of a key that DescribeKey no longer finds.
+const deleted = "deleted"
+
+// resource identifies a key or a custom key store.
+type resource struct{ region, account, id string }
+
+// description is what DescribeKey reports of a key. Its fields are empty until an event reveals them, because the
+// console reads only the end of a long log.
+type description struct {
+	state string
+	role  string // PRIMARY or REPLICA; empty for a single-Region key
+	early bool   // role is reported, but takes effect only if a handoff completes
+}
+
+// change is the effect of one command on one key.
+type change struct {
+	before, after description
+	ofStore       bool // the command changed the key's custom key store
+}
+
+// keyTracker derives from the events what DescribeKey reports of each key. It follows family.Evolve, which it cannot
+// call because it has only the events' JSON. TestHeadingsMatchDescribeKey in package cluster compares the two.
+type keyTracker struct {
+	keys         map[resource]trackedKey
+	disconnected map[resource]bool // by custom key store
+}
+
+type trackedKey struct {
+	state    string // the stored state, which is never Updating or Unavailable
+	updating bool
+	record   keyRecord
+	store    resource // zero unless the key is in a custom key store
+}
+
+type keyRecord struct {
+	Multi   bool
+	Primary string
+	Handoff struct {
+		To        string
+		Announced bool
+	}
+}
+
+// payload holds the fields of an event's JSON data that affect a description.
+type payload struct {
+	Record     *keyRecord
+	State      string
+	Key        struct{ StoreID string }
+	Ref        struct{ Account, ID string } // of a custom key store
+	Connection struct{ State string }
+}
+
+func newKeyTracker() keyTracker {
+	return keyTracker{keys: map[resource]trackedKey{}, disconnected: map[resource]bool{}}
+}
+
+// apply takes the events of one command, and returns a change for each key that they concern.
+func (t keyTracker) apply(events []timeline.Entry) map[resource]change {
+	changes := map[resource]change{}
+	for i := range events {
+		e := &events[i]
+		var data payload
+		_ = json.Unmarshal(e.Data, &data) // an event with unreadable data is applied by its type alone
+
+		if e.Type == "StoreConnectionChanged" {
+			store := resource{e.Region, data.Ref.Account, data.Ref.ID}
+			maps.Copy(changes, t.keysInStore(store))
+			t.disconnected[store] = data.Connection.State != "CONNECTED"
+		}
+		if e.Key == "" {
+			continue
+		}
+
+		id := resource{e.Region, e.Account, e.Key}
+		if _, seen := changes[id]; !seen {
+			changes[id] = change{before: t.describe(id)}
+		}
+		t.keys[id] = t.keys[id].evolve(e, &data)
+	}
+
+	for id, c := range changes {
+		c.after = t.describe(id)
+		changes[id] = c
+	}
+	return changes
+}
+
+// keysInStore starts a change for each key in a custom key store.
+func (t keyTracker) keysInStore(store resource) map[resource]change {
+	changes := map[resource]change{}
+	for id, key := range t.keys {
+		if key.store == store {
+			changes[id] = change{before: t.describe(id), ofStore: true}
+		}
+	}
+	return changes
+}
+
+func (k trackedKey) evolve(e *timeline.Entry, data *payload) trackedKey {
+	if data.Record != nil {
+		k.record = *data.Record
+	}
+	switch e.Type {
+	case "KeyCreated":
+		if data.Key.StoreID != "" {
+			k.store = resource{e.Region, e.Account, data.Key.StoreID}
+		}
+	case "FamilyCreated", "ReplicaCompleted":
+		k.state = data.State
+	case "ReplicaCreated":
+		k.state, k.updating = "Creating", false
+	case "KeyEnabled":
+		k.state = "Enabled"
+	case "KeyDisabled", "DeletionCancelled":
+		k.state = "Disabled"
+	case "ImportAwaited":
+		k.state = "PendingImport"
+	case "DeletionScheduled":
+		k.state = "PendingDeletion"
+	case "ReplicaDeletionAwaited":
+		k.state = "PendingReplicaDeletion"
+	case "KeyDeleted", "Orphaned", "ReplicaRefused":
+		k.state = deleted
+	case "HandoffBegun", "Frozen": // only an enabled key enters a handoff
+		k.state, k.updating = "Enabled", true
+	case "HandoffAborted", "Thawed", "PrimaryTaken", "PrimaryForced", "PrimaryResumed", "Returned":
+		k.updating = false
+	}
+	return k
+}
+
+func (t keyTracker) describe(id resource) description {
+	k := t.keys[id]
+	d := description{state: k.state}
+	switch {
+	case k.updating && k.state == "Enabled":
+		d.state = "Updating"
+	case t.disconnected[k.store] && (k.state == "Enabled" || k.state == "Disabled"):
+		d.state = "Unavailable"
+	}
+	if !k.record.Multi || k.state == deleted {
+		return d
+	}
+
+	primary := k.record.Primary
+	if k.updating && k.record.Handoff.Announced {
+		primary = k.record.Handoff.To
+	}
+	d.role = "REPLICA"
+	if primary == id.region {
+		d.role = "PRIMARY"
+	}
+	d.early = (primary == id.region) != (k.record.Primary == id.region)
+	return d
+}

@@ -1,0 +1,64 @@
+package timeline
+
+import "slices"
+
+// This file orders events across a recovery. A Region that loses part of its log begins a new life (recovery
+// epoch) with LifeBegun. Each peer logs PeerSeen before it applies or responds to a message of that life.
+
+// knownLife returns the life of region according to the merged events of observer.
+func (m *Merger) knownLife(observer, region string) uint64 {
+	return max(m.queues[observer].lives[region], 1)
+}
+
+// continuesLife reports whether region's log may have further events of the given life. If not, the events of
+// that life that are still missing were lost, and nothing should wait for them.
+func (m *Merger) continuesLife(region string, life uint64) bool {
+	q := m.queues[region]
+	if q == nil || m.knownLife(region, region) > life {
+		return false
+	}
+	if len(q.events) == 0 {
+		return !q.closed
+	}
+	next := &q.events[0]
+	return next.Type != "LifeBegun" || next.payload.Life <= life
+}
+
+// awaitsRecovery reports whether e is a step of a recovery whose cause in another Region may still arrive.
+func (m *Merger) awaitsRecovery(e *item) bool {
+	// A peer responds to the recovering Region only after it has seen the new life.
+	yetToRespond := func(peer string) bool {
+		if !m.continuesLife(peer, m.knownLife(e.Region, peer)) {
+			return false
+		}
+		return m.knownLife(peer, e.Region) < m.knownLife(e.Region, e.Region)
+	}
+
+	switch peer := e.payload.Region; e.Type {
+	case "PeerSeen":
+		return m.continuesLife(peer, e.payload.Life) && m.knownLife(peer, peer) < e.payload.Life
+	case "PeerHeard":
+		return !e.payload.Lost && yetToRespond(peer)
+	}
+
+	// The log does not say which peer returned a key record, but some peer must have received it first.
+	msg, ok := e.recoveredRecord()
+	return ok && m.streamOf(msg).newestReceived.before(msg.version) && slices.ContainsFunc(m.names, yetToRespond)
+}
+
+// namesLifeOf returns the Region whose life e records, if any.
+func (e *item) namesLifeOf() (region string, ok bool) {
+	if e.Type == "LifeBegun" {
+		return e.Region, true
+	}
+	return e.payload.Region, e.Type == "PeerSeen"
+}
+
+// recoveredRecord returns the key record that e gets back from a peer, if e's Region wrote it and then lost it.
+func (e *item) recoveredRecord() (message, bool) {
+	record := e.payload.Record
+	if record == nil || record.Writer != e.Region || !appliesRemoteRecord(e.Type) {
+		return message{}, false
+	}
+	return message{e.Region, e.Key, "record", parse(record.Version)}, true
+}

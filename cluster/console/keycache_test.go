@@ -31,6 +31,9 @@ func (s *countingSource) EveryKey(ctx context.Context, atMillis int64) iter.Seq2
 
 func (s *countingSource) Key(ctx context.Context, id string, at control.Point) (control.KeyState, error) {
 	s.reads++
+	if at.Account == "" {
+		return control.KeyState{}, fmt.Errorf("reading %s would visit every account", id)
+	}
 	return s.Client.Key(ctx, id, at)
 }
 
@@ -55,6 +58,7 @@ func startRegion(t *testing.T) *client.Client {
 
 func TestKeyCacheReadsOnlyChangedKeys(t *testing.T) {
 	c := startRegion(t)
+	account := "000000000000"
 	call := func(operation, format string, args ...any) string {
 		t.Helper()
 		var out struct{ KeyMetadata struct{ KeyID string } }
@@ -62,7 +66,7 @@ func TestKeyCacheReadsOnlyChangedKeys(t *testing.T) {
 		if operation == "CreateKey" {
 			into = &out
 		}
-		if err := c.Call(t.Context(), "us-east-1", "000000000000", operation, json.RawMessage(fmt.Sprintf(format, args...)), into); err != nil {
+		if err := c.Call(t.Context(), "us-east-1", account, operation, json.RawMessage(fmt.Sprintf(format, args...)), into); err != nil {
 			t.Fatal(err)
 		}
 		return out.KeyMetadata.KeyID
@@ -93,6 +97,9 @@ func TestKeyCacheReadsOnlyChangedKeys(t *testing.T) {
 	check("two changes of one key", 0, 1)
 	call("UpdateAlias", `{"AliasName": "alias/x", "TargetKeyId": %q}`, b)
 	check("alias moved", 0, 2)
+	account = "111122223333"
+	call("CreateAlias", `{"AliasName": "alias/x", "TargetKeyId": %q}`, call("CreateKey", `{}`))
+	check("the same alias in another account", 0, 1)
 	call("DeleteAlias", `{"AliasName": "alias/x"}`)
 	check("alias deleted", 0, 1)
 	for range minReloadKeys {

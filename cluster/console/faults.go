@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -43,6 +44,30 @@ func (c regionClock) at(wall time.Time) time.Time {
 		}
 	}
 	return t.UTC()
+}
+
+// metPartition reports whether a partition blocked m's link at some time between its sending and its receipt.
+func metPartition(m *message, h faultlog.History, clock regionClock) bool {
+	regionTime := func(wall time.Time) string { return control.Time(clock.at(wall).UnixMilli()) }
+	return slices.ContainsFunc(sinceReset(h.Entries), func(e faultlog.Entry) bool {
+		if m.Sent == nil || !partitioned([]fault.Rule{e.Rule}, m.From, m.To) {
+			return false
+		}
+		endedBefore := !e.Active() && regionTime(e.End) < m.Sent.Time
+		beganAfter := m.Received != nil && regionTime(e.Begin) > m.Received.Time
+		return !endedBefore && !beganAfter
+	})
+}
+
+// lagAt names the lag profile that was active at a wall-clock time, as in "lag profile aws-like", or returns "".
+func lagAt(h faultlog.History, at time.Time) string {
+	for _, e := range h.Since(at).Entries {
+		if e.Kind == faultlog.Lag && !e.Begin.After(at) {
+			name, _, _ := strings.Cut(e.Text, ": ") // the delays follow
+			return name
+		}
+	}
+	return ""
 }
 
 // sinceReset returns the entries that concern the cluster's current data.

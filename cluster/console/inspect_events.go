@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
@@ -279,9 +280,16 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 		return nil, err
 	}
 	var attempts []control.Attempt // to send replication messages, from all nodes
+	var faults faultlog.History
 	if cause != "" {
+		faults, err = r.console.faults.Read()
+		if err != nil {
+			return nil, err
+		}
 		attempts = queryNodes(r.Context(), r.cluster, fromAllNodes, (*control.Client).Attempts)
 	}
+	clock := newRegionClock(r.cluster, faults)
+
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
 		list := newListPage[*indexedEvent](r.page)
 		effects := timeline.NewConsequences(cause)
@@ -299,7 +307,7 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 			case !matches:
 			case !brief:
 				list.add(e)
-			case c != nil && c.observable && c != listed[e.Region]:
+			case c != nil && c.Brief && c != listed[e.Region]:
 				listed[e.Region] = c
 				list.add(c.main)
 			}
@@ -309,6 +317,7 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 			list.Rows[i] = links.resolveEvent(e)
 			for _, m := range list.Rows[i].Sends {
 				m.Failures = countDropped(m, attempts)
+				m.Partitioned = metPartition(m, faults, clock)
 			}
 		}
 		return struct {

@@ -37,6 +37,8 @@ type message struct {
 	Reason   string    `json:"reason,omitempty"`   // why it was not delivered
 	Sent     *eventRef `json:"sent,omitempty"`     // nil if the sending event is not indexed
 	Received *eventRef `json:"received,omitempty"` // nil unless delivered
+	// Partitioned means that a partition blocked the message for some time. It is set only for the effects of a cause.
+	Partitioned bool `json:"partitioned,omitempty"`
 
 	// The remaining fields are set by withAttempts.
 	Time     string `json:"time,omitempty"`
@@ -60,11 +62,11 @@ type indexedEvent struct {
 
 // indexedCommand is the heading of one command of a log record.
 type indexedCommand struct {
-	I          int           `json:"i"` // position of its first event in the record
-	Heading    string        `json:"heading"`
-	Key        string        `json:"key,omitempty"` // empty if it changed several keys
-	main       *indexedEvent // the event whose cause is the command's
-	observable bool
+	I       int           `json:"i"` // position of its first event in the record
+	Heading string        `json:"heading"`
+	Key     string        `json:"key,omitempty"` // empty if it changed several keys
+	Brief   bool          `json:"brief"`         // `events --brief` shows it
+	main    *indexedEvent // the event whose cause is the command's
 }
 
 // messageStream identifies the messages of one kind about one key on one link. A newer message of a
@@ -147,7 +149,12 @@ func (x *eventIndex) add(entry timeline.Entry) {
 
 // setCommand gives c's heading to its events, which are the newest of their Region.
 func (x *eventIndex) setCommand(c *headings.Command) {
-	command := &indexedCommand{I: c.Events[0].I, Heading: c.Heading.Text, Key: c.Heading.Key, observable: c.Observable}
+	command := &indexedCommand{
+		I:       c.Events[0].I,
+		Heading: c.Heading.FullText(),
+		Key:     c.Heading.Key,
+		Brief:   c.Observable && !c.Continues,
+	}
 	for _, e := range slices.Backward(x.events) {
 		if e.Region != c.Heading.Region {
 			continue

@@ -48,6 +48,7 @@ func forwardTo(collection string) func(inspectRequest) (any, error) {
 type requestRow struct {
 	rules.Call
 	RegionTime time.Time `json:"regionTime"`
+	Lag        string    `json:"lag,omitempty"` // the lag profile at that time
 }
 
 // listRequests lists the KMS requests that the gateway received, newest first.
@@ -73,6 +74,9 @@ func listRequests(r inspectRequest) (any, error) {
 		default:
 			list.add(requestRow{Call: call, RegionTime: clock.at(call.Time)})
 		}
+	}
+	for i, row := range list.Rows {
+		list.Rows[i].Lag = lagAt(faults, row.Time)
 	}
 	return list, nil
 }

@@ -6,8 +6,11 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chromedp/chromedp"
 )
 
 // TestDiagrams checks the saved sequence diagrams of three requests. If MERIDIAN_DIAGRAMS names a
@@ -22,14 +25,26 @@ func TestDiagrams(t *testing.T) {
 		p.follow("[aria-label=requests] tbody tr:first-child", operation, "Request ")
 	}
 
+	drawEvents := func() { p.follow("#view", "Draw all commits and events", "Request ") }
+
 	key := p.createKey()
+	control(t, address, `PUT /lag {"profile": "aws-like"}`)
 	send("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west})
-	p.waitText(".diagram", "Enabled at 1.2")
-	p.saveDiagram("replicate-key", "The replica in eu-west-1 became usable after", "no key", "Creating replica: not usable",
-		"Enabled replica: usable", "key record 1.1", "Raft commit ", "ReplicaAdded")
+	p.waitText("[aria-label=events]", "Enabled at 1.2")
+	control(t, address, "POST /converge")
+	p.waitText(".diagram", "became usable")
+	p.until("no message is pending", `!document.querySelector('.diagram').textContent.includes('has not arrived')`)
+	p.saveDiagram("replicate-key", "lag profile aws-like", "was still Creating", "no key", "Creating replica: not usable",
+		"Enabled replica: usable")
+	p.checkReadmePicture()
 	p.audit("replicate")
+	p.checkDiagramFitsPhone()
+	control(t, address, `PUT /lag {"profile": "instant"}`)
 
 	send("UpdatePrimaryRegion", map[string]any{"KeyId": key, "PrimaryRegion": west})
+	p.waitText(".diagram", "is no longer Updating")
+	p.audit("move")
+	drawEvents()
 	p.waitText(".diagram", "Thawed")
 	control(t, address, "POST /converge")
 	p.until("no message is pending", `!document.querySelector('.diagram .pending')`)
@@ -43,9 +58,39 @@ func TestDiagrams(t *testing.T) {
 	p.saveDiagram("replicate-key-partition", "The replica in eu-west-1 is not usable", "partitioned", "has not arrived")
 	p.submit("#banner button")
 	p.waitText(".diagram", "became usable")
-	p.waitText(".diagram .lost", "key record 1.1")
+	p.waitText(".diagram .lost", "in a partition")
 	p.dark(true)
 	p.audit("healed")
+}
+
+// checkReadmePicture checks that the diagram is brief, and has the response while the replica is Creating.
+func (p inspector) checkReadmePicture() {
+	p.Helper()
+	rows := value[[]string](p.page, `[...document.querySelectorAll('.diagram :is(.arrow, .commit)')]
+		.map((row) => [...row.querySelectorAll('text')].map((line) => line.textContent).join(' '))
+		.map((text) => text.replace(/^\+.*? m?s |#\d+ |, (after|delayed) .*/g, ''))`)
+	want := []string{
+		"ReplicateKey",
+		"Raft commit ReplicateKey to eu-west-1",
+		"NATS: key record 1.1",
+		"Raft commit replica is Creating",
+		"OK",
+		"Raft commit replica is Enabled",
+	}
+	if !slices.Equal(rows, want) {
+		p.Errorf("the picture has the rows %q, want %q", rows, want)
+	}
+	const halfScreen = 450
+	if height := value[int](p.page, `document.querySelector('.diagram svg').clientHeight`); height > halfScreen {
+		p.Errorf("the picture is %d pixels high, want at most %d", height, halfScreen)
+	}
+}
+
+func (p inspector) checkDiagramFitsPhone() {
+	p.Helper()
+	p.do("resize", chromedp.EmulateViewport(390, 900))
+	p.until("the diagram fits", `document.querySelector('.diagram svg').getBoundingClientRect().right <= 390`)
+	p.do("resize", chromedp.EmulateViewport(1440, 900))
 }
 
 // saveDiagram presses "Save as SVG", and checks that the file is styled XML that has the texts.

@@ -29,7 +29,7 @@ func testEditor(t *testing.T, address string, width int) {
 	p.waitText(`#steps tbody`, "KMSInvalidStateException")
 	p.click(`details:has(.reproduce) summary`)
 	p.waitText(`details[open] .diagram`, "DeletionScheduled")
-	p.waitText(`details[open] .diagram`, "PendingDeletion replica: not usable")
+	p.waitText(`details[open] .diagram`, "PendingDeletion replica: not")
 	p.waitText(`#steps details:last-of-type .diagram`, "Updating primary")
 	p.audit("outcomes")
 	p.click(`details[open] .reproduce`)

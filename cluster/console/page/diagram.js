@@ -1,5 +1,6 @@
 // Draws a sequence diagram in SVG: a lane for the client and one for each Region, with time running down.
 import { elements } from './output.js';
+import { draw } from './state.js';
 
 const { button, div, g, path, rect, svg, text, title: svgTitle } = elements;
 
@@ -26,14 +27,15 @@ const { button, div, g, path, rect, svg, text, title: svgTitle } = elements;
  */
 
 // Dimensions in pixels. Text is wrapped by its number of characters, so these leave room for a fallback font.
-const margin = 20;
-const clientX = 96;
-const firstLaneX = 316;
-const laneWidth = 272;
+const wideLayout = { margin: 20, clientX: 96, firstLaneX: 316, laneWidth: 272, boxWidth: 232, boxColumns: 34 };
+/** Fits two Regions on a phone. */
+const narrowLayout = { margin: 8, clientX: 10, firstLaneX: 36, laneWidth: 159, boxWidth: 138, boxColumns: 19 };
 const bandWidth = 12;
-const boxWidth = 232;
-const boxColumns = 34;
+const maxBoldColumns = 28;
 const lineHeight = 16;
+
+const narrowScreen = matchMedia('(max-width: 700px)');
+narrowScreen.addEventListener('change', () => draw());
 
 /** @type {(key: KeyState) => boolean} Whether the key can encrypt and decrypt. */
 export const usable = ({ state }) => state === 'Enabled' || state === 'Updating';
@@ -61,11 +63,20 @@ const wrap = (content, columns) => content.match(new RegExp(`\\S.{0,${columns - 
 
 /** Draws the rows of a sequence from top to bottom. */
 class Drawing {
-  /** @param {Sequence} sequence */
-  constructor({ title, summary, regions, initial }) {
-    this.regions = regions;
-    this.width = firstLaneX + regions.length * laneWidth;
-    this.y = margin;
+  /**
+   * @param {Sequence} sequence
+   * @param {boolean} narrow Whether to draw for a phone, which has no room for idle Regions.
+   */
+  constructor({ title, summary, regions, initial, rows }, narrow) {
+    this.narrow = narrow;
+    this.layout = narrow ? narrowLayout : wideLayout;
+    const { margin, clientX, firstLaneX, laneWidth } = this.layout;
+    const involved = rows.flatMap((row) => [row.region, row.from]);
+    this.regions = narrow ? regions.filter((region) => involved.includes(region)) : regions;
+    this.width = firstLaneX + Math.max(this.regions.length, narrow ? 2 : 1) * laneWidth;
+    /** Sentences stay on a phone's screen, even if further Regions must be scrolled into view. */
+    this.textWidth = narrow ? firstLaneX + 2 * laneWidth : this.width;
+    this.y = 12;
     /** @type {VNode[]} Behind the shapes. */
     this.bands = [];
     /** @type {VNode[]} */
@@ -73,24 +84,26 @@ class Drawing {
     /** @type {Map<string, {top: number, key: KeyState}>} The band that is open in each Region. */
     this.open = new Map();
 
-    for (const line of wrap(title, Math.floor(this.width / 11))) this.line(line, 'heading', 24);
-    for (const line of summary.flatMap((s) => wrap(s, Math.floor(this.width / 7.8)))) this.line(line, 'summary', 21);
-    this.y += 36;
-    this.shapes.push(text({ x: clientX, y: this.y, class: 'lane', 'text-anchor': 'middle' }, 'Client'));
-    this.shapes.push(regions.map((region) => text({ x: this.x(region) - bandWidth / 2, y: this.y, class: 'lane' }, region)));
+    for (const line of wrap(title, Math.floor(this.textWidth / 11))) this.line(line, 'heading', 24);
+    for (const line of summary.flatMap((s) => wrap(s, Math.floor(this.textWidth / 7.8)))) this.line(line, 'summary', 21);
+    this.y += 26;
+    const clientLabel = narrow ? { x: margin } : { x: clientX, 'text-anchor': 'middle' };
+    this.shapes.push(text({ ...clientLabel, y: this.y, class: 'lane' }, 'Client'));
+    this.clientTop = this.y + 10;
+    if (narrow) this.y += 22;
+    this.shapes.push(this.regions.map((region) => text({ x: this.x(region) - bandWidth / 2, y: this.y, class: 'lane' }, region)));
     this.y += 10;
     this.top = this.y;
-    for (const region of regions) this.changeState(region, initial[region]);
-    this.y += 26;
+    this.y += Math.max(0, ...this.regions.map((region) => this.changeState(region, initial[region])));
   }
 
   /** @type {(region: string) => number} */
-  x(region) { return firstLaneX + this.regions.indexOf(region) * laneWidth; }
+  x(region) { return this.layout.firstLaneX + this.regions.indexOf(region) * this.layout.laneWidth; }
 
   /** @type {(content: string, style: string, height: number) => void} Adds a line of text across the drawing. */
   line(content, style, height) {
     this.y += height;
-    this.shapes.push(text({ x: margin, y: this.y - 6, class: style }, content));
+    this.shapes.push(text({ x: this.layout.margin, y: this.y - 6, class: style }, content));
   }
 
   /** @param {string} region */
@@ -98,70 +111,84 @@ class Drawing {
     const band = this.open.get(region);
     if (!band || tone(band.key) === 'absent') return;
     const box = { x: this.x(region) - bandWidth / 2, y: band.top, height: this.y - band.top };
-    this.bands.push(g({ class: tone(band.key) }, rect({ ...box, width: laneWidth - 12, class: 'tint' }), rect({ ...box, width: bandWidth })));
+    const tintWidth = this.layout.laneWidth - (this.narrow ? 0 : 12);
+    this.bands.push(g({ class: tone(band.key) }, rect({ ...box, width: tintWidth, class: 'tint' }), rect({ ...box, width: bandWidth })));
   }
 
   /**
    * Starts a new band if the key's state differs from the open one.
    * @param {string} region
    * @param {KeyState | undefined} key
-   * @returns {boolean} Whether it did.
+   * @returns {number} The height of the new band's label, or 0.
    */
   changeState(region, key) {
     const before = this.open.get(region)?.key;
-    if (!key || (before && stateName(before) === stateName(key))) return false;
+    if (!key || (before && stateName(before) === stateName(key))) return 0;
     this.closeBand(region);
     this.open.set(region, { top: this.y, key });
     const label = tone(key) === 'absent' ? stateName(key) : `${stateName(key)}: ${usable(key) ? 'usable' : 'not usable'}`;
-    const fit = label.length > boxColumns ? { textLength: boxWidth, lengthAdjust: 'spacingAndGlyphs' } : {};
-    this.shapes.push(text({ x: this.x(region) + 16, y: this.y + 18, class: `state ${tone(key)}`, ...fit }, label));
-    return true;
+    const lines = wrap(label, Math.max(this.layout.boxColumns, 'PendingReplicaDeletion'.length));
+    const style = { x: this.x(region) + (this.narrow ? 10 : 16), class: `state ${tone(key)}` };
+    this.shapes.push(lines.map((line, i) => text({ ...style, y: this.y + 18 + i * lineHeight }, line)));
+    return lines.length * lineHeight + 10;
   }
 
   /** @param {Row} row */
   commit({ region, label, headings = [], events = [], state, time }) {
-    const x = this.x(region) + 14;
-    /** @type {(texts: string[], style: string) => {line: string, style: string}[]} */
-    const styledLines = (texts, style) => texts.flatMap((t) => wrap(t, boxColumns)).map((line) => ({ line, style }));
-    const lines = [...styledLines([label], 'soft'), ...styledLines(headings, 'state'), ...styledLines(events, '')];
+    const { margin, boxWidth, boxColumns } = this.layout;
+    const labels = this.narrow && time ? [label, `+${time}`] : [label];
+    const padding = this.narrow ? 5 : 9;
+    const x = this.x(region) + padding + 5;
+    /** @type {(texts: string[], style: string, columns?: number) => {line: string, style: string}[]} */
+    const styledLines = (texts, style, columns = boxColumns) => texts.flatMap((t) => wrap(t, columns)).map((line) => ({ line, style }));
+    const headingLines = styledLines(headings, 'state', Math.min(boxColumns, maxBoldColumns));
+    const lines = [...styledLines(labels, 'soft'), ...headingLines, ...styledLines(events, '')];
     const height = lines.length * lineHeight + 10;
     this.shapes.push(g({ class: 'commit' },
-      time ? text({ x: margin, y: this.y + 17, class: 'soft' }, `+${time}`) : null,
+      time && !this.narrow ? text({ x: margin, y: this.y + 17, class: 'soft' }, `+${time}`) : null,
       rect({ x, y: this.y, width: boxWidth, height, rx: 7 }),
-      lines.map(({ line, style }, i) => text({ x: x + 9, y: this.y + 17 + i * lineHeight, class: style }, line))));
+      lines.map(({ line, style }, i) => text({ x: x + padding, y: this.y + 17 + i * lineHeight, class: style }, line))));
     this.y += height + 6;
-    if (this.changeState(region, state)) this.y += 26;
+    this.y += this.changeState(region, state);
   }
 
-  /** @param {Row} row */
-  arrow({ kind, region, from = '', label, note, fate = 'delivered' }) {
+  /**
+   * @param {Row} row
+   * @param {Row | undefined} next
+   */
+  arrow({ kind, region, from = '', label, note, fate = 'delivered' }, next) {
+    const { clientX, boxColumns } = this.layout;
     const other = kind === 'message' ? this.x(from) : clientX;
     const [start, end] = kind === 'response' ? [this.x(region), other] : [other, this.x(region)];
     const way = Math.sign(end - start);
     const arrives = fate !== 'lost' && fate !== 'pending';
-    const tip = end - way * (arrives ? bandWidth / 2 + 1 : 56);
+    const tip = end - way * (arrives ? bandWidth / 2 + 1 : Math.abs(end - start) / 5);
     const columns = kind === 'message' ? boxColumns + 3 : 30;
     const joined = note ? `${label}, ${note}` : label;
     const lines = joined.length <= columns ? [joined] : [label, note ?? ''].flatMap((part) => wrap(part, columns));
     const y = this.y + lines.length * lineHeight + 9;
-    const x = Math.min(start, end) + (kind === 'message' ? 16 : 10);
+    const besideBand = kind === 'message' ? Math.min(start, end) : this.layout.firstLaneX;
+    const x = this.narrow || kind === 'message' ? besideBand + 12 : clientX + 10;
     const head = fate === 'lost' ? `M${tip - 6} ${y - 6}l12 12m0 -12l-12 12` : `M${tip - way * 9} ${y - 5}L${tip} ${y}l${-way * 9} 5`;
     this.shapes.push(g({ class: `arrow ${kind} ${fate}` },
       lines.map((line, i) => text({ x, y: this.y + 15 + i * lineHeight }, line)),
       path({ class: 'shaft', d: `M${start + way * (kind === 'request' ? 0 : bandWidth / 2)} ${y}H${tip}` }),
       path({ d: head })));
-    this.y = y + 10;
+    // An arrow from the left points at the commit that it causes, so the two share a row.
+    const causesNext = arrives && way > 0 && next?.kind === 'commit' && next.region === region;
+    this.y = causesNext && !this.narrow ? y - 25 : y + 10;
   }
 
   /** @returns {VNode[]} All shapes, after which y is the height of the drawing. */
   finish() {
     this.y += 8;
     for (const region of this.regions) this.closeBand(region);
-    const lifelines = [clientX, ...this.regions.map((r) => this.x(r))].map((x) => path({ class: 'lifeline', d: `M${x} ${this.top}V${this.y}` }));
+    const lifelines = [[this.layout.clientX, this.clientTop], ...this.regions.map((r) => [this.x(r), this.top])]
+      .map(([x, top]) => path({ class: 'lifeline', d: `M${x} ${top}V${this.y}` }));
     this.y += 10;
     const legend = "Time runs down, counted from the request's arrival. Bands show the key's state. "
       + "Arrows between Regions are NATS messages.";
-    for (const line of wrap(legend, Math.floor(this.width / 6.8))) this.line(line, 'soft', 18);
+    for (const line of wrap(legend, Math.floor(this.textWidth / 6.8))) this.line(line, 'soft', 18);
     this.y += 10;
     return [rect({ class: 'paper', width: this.width, height: this.y, rx: 12 }), ...lifelines, ...this.bands, ...this.shapes];
   }
@@ -207,10 +234,10 @@ function save(drawn, title) {
  * @returns {VNode}
  */
 export function diagram(sequence) {
-  const drawing = new Drawing(sequence);
-  for (const row of sequence.rows) {
+  const drawing = new Drawing(sequence, narrowScreen.matches);
+  for (const [i, row] of sequence.rows.entries()) {
     if (row.kind === 'commit') drawing.commit(row);
-    else drawing.arrow(row);
+    else drawing.arrow(row, sequence.rows[i + 1]);
   }
   const shapes = drawing.finish();
   const { width, y: height } = drawing;
@@ -218,7 +245,7 @@ export function diagram(sequence) {
   const onClick = (/** @type {Event} */ event) => {
     save(/** @type {Element} */ (event.currentTarget).parentElement?.querySelector('svg'), sequence.title);
   };
-  return div({ class: 'diagram' },
+  return div({ class: drawing.narrow ? 'diagram narrow' : 'diagram' },
     div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': sequence.title },
       svg({ width, height, viewBox: `0 0 ${width} ${height}`, role: 'img' }, svgTitle(description), shapes)),
     button({ type: 'button', class: 'plain save', onClick }, 'Save as SVG'));

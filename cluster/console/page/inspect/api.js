@@ -18,13 +18,14 @@
  * @property {string} [time]
  * @property {string} [subject] the NATS subject, if a node remembers sending the message
  * @property {number} [failures] the number of failed attempts to send it
+ * @property {boolean} [partitioned] a partition blocked its link while it was in flight
  * @property {number} [attempt] set if the row is one failed attempt
  */
 /**
  * @typedef {EventRef & {
  *   i: number, type: string, text: string, says?: string, key?: string, requestId?: string, term?: number, index?: number, data: unknown,
  *   from?: { region: string, message: string, seq?: number, time?: string }, follows?: EventRef, sends?: Message[],
- *   command?: { i: number, heading: string, key?: string },
+ *   command?: { i: number, heading: string, key?: string, brief: boolean },
  * }} LogEvent
  */
 

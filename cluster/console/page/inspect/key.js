@@ -33,6 +33,7 @@ import { clock, el, form, href, input, json, link, note, recordLink, select, sho
 /** The labels of the rows of `meridian describe` that the table shows, in its order. */
 const labels = new Map(Object.entries({
   role: 'Role',
+  'reported role': 'Role in DescribeKey',
   state: 'Key state',
   deletion: 'Deletion',
   halted: 'Halted',

@@ -10,7 +10,7 @@ import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, 
 /**
  * @typedef {{ seq: number, time: string, region: string, account: string, operation: string, keyId: string, status: number,
  *   error: string, injected: string, rule?: string, requestId: string, latencyMs: number,
- *   impliedKey?: string, regionTime: string }} Call
+ *   impliedKey?: string, regionTime: string, lag?: string }} Call
  * @typedef {{ allowed: boolean, reason: string, principal: string, action: string, resource: string, by?: string, via?: string,
  *   tested?: string[], note?: string, caveat?: string, near?: { where: string, failed: string[] }[] }} Explanation
  * @typedef {{ eventName: string, awsRegion: string, eventSource?: string,
@@ -92,11 +92,16 @@ function authorization(x) {
   ]);
 }
 
+/** @type {(params: Record<string, string>) => unknown} Switches the diagram between headings and events. */
+const detailLink = (params) => (params.show === 'all'
+  ? link('Draw only the changes that a client can observe', 'request', { ...params, show: '' })
+  : link('Draw all commits and events', 'request', { ...params, show: 'all' }));
+
 /** @type {import('./ui.js').View<RequestData>} */
 export const request = {
   tab: 'requests',
   title: ({ id = '' }) => `Request ${id.slice(0, 8)}`,
-  async load({ id, page = '' }, previous) {
+  async load({ id, page = '', show }, previous) {
     if (!id) throw new Error('The URL has no request ID. Select a request under Requests.');
     const [{ rows: [call] }, effects] = await Promise.all([get('requests', { id }), get('events', { cause: id, page })]);
     // Nodes write audit records asynchronously, so keep looking until the record appears.
@@ -104,12 +109,14 @@ export const request = {
     const audit = previous?.audit.record ? previous.audit : await loadAudit(id, region);
     const rules = call?.rule ? (await get('rules')).rules ?? [] : [];
     const first = page ? await get('events', { cause: id }) : effects;
-    return { call, audit, effects, rules, sequence: await loadSequence(id, call, audit.record, first, previous?.sequence) };
+    const sequence = await loadSequence(id, call, audit.record, first, show !== 'all', previous?.sequence);
+    return { call, audit, effects, rules, sequence };
   },
   render: (data, context) => [
     cause(data, context.run),
     data.audit.explanation ? authorization(data.audit.explanation) : null,
     data.sequence.rows.length ? diagram(data.sequence) : null,
+    data.effects.total ? note(detailLink(context.params)) : null,
     requestDetails(data, context),
   ],
 };

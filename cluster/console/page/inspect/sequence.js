@@ -44,11 +44,12 @@ function commitsOf(events) {
  * @returns {Row[]}
  */
 function undelivered(m) {
-  const arrow = { kind: /** @type {const} */ ('message'), from: m.from, region: m.to, label: messageName(m.name) };
+  const arrow = { kind: /** @type {const} */ ('message'), from: m.from, region: m.to, label: `NATS: ${messageName(m.name)}` };
   /** @type {Row[]} */
   const rows = [];
   if (m.failures) {
-    const lost = m.failures === 1 ? 'lost' : `lost ${m.failures} times`;
+    const times = m.failures === 1 ? '' : ` ${m.failures} times`;
+    const lost = `lost${times}${m.partitioned ? ' in a partition' : ''}`;
     return [{ ...arrow, fate: 'lost', note: m.state === 'pending' ? `${lost}, being resent` : lost }];
   }
   if (m.state === 'pending') rows.push({ ...arrow, fate: 'pending', note: 'has not arrived' });
@@ -65,12 +66,12 @@ function undelivered(m) {
  */
 function arrival(e, messages) {
   if (!e.from) return [];
-  const sent = messages.find(({ received: at }) => at?.region === e.region && at.seq === e.seq)?.sent;
+  const { sent, partitioned } = messages.find(({ received: at }) => at?.region === e.region && at.seq === e.seq) ?? {};
   const millis = sent ? Date.parse(e.time) - Date.parse(sent.time) : 0;
   const fate = millis >= delayedMillis ? 'delayed' : 'delivered';
   const skew = millis < 0 ? "the Regions' clocks differ" : '';
-  const note = fate === 'delayed' ? `delayed ${duration(millis)}` : skew;
-  return [{ kind: 'message', from: e.from.region, region: e.region, label: messageName(e.from.message), fate, note }];
+  const note = fate === 'delayed' ? `delayed ${duration(millis)}${partitioned ? ' by a partition' : ''}` : skew;
+  return [{ kind: 'message', from: e.from.region, region: e.region, label: `NATS: ${messageName(e.from.message)}`, fate, note }];
 }
 
 /** @type {(region: string, call: Call | undefined, record: import('./requests.js').AuditRecord | undefined) => Row} */
@@ -111,6 +112,10 @@ function conclusions(rows, initial, messages) {
     const when = commits[since].time === '0 ms' ? 'at once' : `after ${commits[since].time}`;
     const subject = `The ${now.role === 'REPLICA' && !usable(before) ? 'replica' : 'key'} in ${region}`;
     const always = usable(before) && commits.every((row) => row.state && usable(row.state));
+    const beforeResponse = rows.slice(0, rows.findIndex((row) => row.kind === 'response' && row.fate !== 'lost') + 1);
+    if (commits.findLast((row) => beforeResponse.includes(row))?.state?.state === 'Creating') {
+      sentences.push(`When the response arrived, the replica in ${region} was still Creating, and not usable.`);
+    }
     sentences.push(`${subject} ${change(before, now)} ${when}.${always ? ' It was usable throughout.' : ''}`);
   }
   return sentences;
@@ -121,10 +126,11 @@ function conclusions(rows, initial, messages) {
  * @param {Call | undefined} call Absent if the request has left the gateway's log.
  * @param {import('./requests.js').AuditRecord | undefined} record
  * @param {import('./api.js').Page<LogEvent>} effects The first page of the events that the request caused.
+ * @param {boolean} brief Whether to draw only the headings of `events --brief`, and not every commit and event.
  * @param {CachedSequence} [previous] Its key states are reused, because reading one replays a Region's log.
  * @returns {Promise<CachedSequence>}
  */
-export async function loadSequence(id, call, record, effects, previous) {
+export async function loadSequence(id, call, record, effects, brief, previous) {
   const events = effects.rows;
   const region = call?.region ?? record?.awsRegion ?? events[0]?.region;
   if (!region) return { title: '', summary: [], regions: [], initial: {}, rows: [] };
@@ -170,25 +176,31 @@ export async function loadSequence(id, call, record, effects, previous) {
     rows.push({ kind: 'commit', region, label: `Waited ${duration(waited)} before its commit`, events: why });
   }
   // The response follows the request's own commit, and every commit that was made before it was sent.
-  const responded = arrived + (call?.latencyMs ?? 0);
+  // Date.parse dropped up to a millisecond of the arrival, which can be as long as the whole request.
+  const dropped = Number(`0.${call?.regionTime.match(/\.\d{3}(\d+)/)?.[1] ?? 0}`);
+  const responded = arrived + dropped + (call?.latencyMs ?? 0);
   const beforeResponse = own && commits.findLast((commit) => commit === own || Date.parse(commit[0].time) < responded);
   if (!own) rows.push(response(region, call, record));
   for (const commit of commits) {
     const [first] = commit;
-    rows.push(...commit.flatMap((e) => arrival(e, messages)), {
-      kind: 'commit',
-      region: first.region,
-      label: first.index ? `Raft commit ${first.index}` : `Log record ${first.seq}`,
-      headings: commit.flatMap((e) => (e.command?.i === e.i ? [`#${e.seq} ${e.command.heading}`] : [])),
-      events: commit.map((e) => e.text),
-      time: duration(Date.parse(first.time) - arrived),
-      state: await stateAt(first.region, { seq: String(first.seq) }),
-    });
+    const shown = commit.filter((e) => !brief || e.command?.brief);
+    if (shown.length) {
+      rows.push(...shown.flatMap((e) => arrival(e, messages)), {
+        kind: 'commit',
+        region: first.region,
+        label: first.index && !brief ? `Raft commit ${first.index}` : 'Raft commit',
+        headings: [...new Set(shown.flatMap((e) => (e.command ? [`#${e.seq} ${e.command.heading}`] : [])))],
+        events: brief ? [] : commit.map((e) => e.text),
+        time: duration(Date.parse(first.time) - arrived),
+        state: await stateAt(first.region, { seq: String(first.seq) }),
+      });
+    }
     if (commit === beforeResponse) rows.push(response(region, call, record));
-    rows.push(...commit.flatMap((e) => e.sends ?? []).flatMap(undelivered));
+    rows.push(...shown.flatMap((e) => e.sends ?? []).flatMap(undelivered));
   }
   const summary = effects.total > events.length
     ? [`Only the first ${events.length} of ${effects.total} events are drawn.`]
     : conclusions(rows, initial, messages);
-  return { title: `${operation} in ${region}`, summary, regions, initial, rows, states };
+  const lag = call?.lag ? `, with the ${call.lag}` : '';
+  return { title: `${operation} in ${region}${lag}`, summary, regions, initial, rows, states };
 }

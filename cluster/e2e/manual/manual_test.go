@@ -19,6 +19,7 @@
 // If the page shows a command's output, all of it must match, standard error included. Blank lines
 // and the width of columns are ignored, and IDs, dates, times, durations and ports match others of
 // their kind. In a line, "..." matches any text. Alone on a line, it matches any number of lines.
+// A page must show each warning, even if it omits the rest of the output.
 //
 // These comments are also recognized:
 //

@@ -3,6 +3,7 @@ package manual
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -75,10 +76,29 @@ func normalize(text string) []string {
 	return lines
 }
 
+// warning matches the lines of output that a page may not omit.
+var warning = regexp.MustCompile(`^(warning|still \w+):|handoffs? (was|were) aborted|is still in progress`)
+
+// omittedWarning returns the first warning in the actual output that the page does not show, or "".
+func omittedWarning(shown []string, actual string, numbersVary bool) string {
+	for _, line := range normalize(actual) {
+		shows := func(want string) bool {
+			return want != "..." && regexp.MustCompile("^"+linePattern(want, numbersVary)).MatchString(line+"\n")
+		}
+		if warning.MatchString(line) && !slices.ContainsFunc(shown, shows) {
+			return line
+		}
+	}
+	return ""
+}
+
 // mismatch describes the first difference between the output in the page and the actual output. It
-// returns "" if they match, or if the page shows no output.
+// returns "" if they match, or if the page shows no output and there is no warning.
 func mismatch(shown []string, actual string, numbersVary bool) string {
 	want := normalize(strings.Join(shown, "\n"))
+	if line := omittedWarning(want, actual, numbersVary); line != "" {
+		return "the page omits this warning: " + line
+	}
 	if len(want) == 0 {
 		return ""
 	}
@@ -108,6 +128,9 @@ func TestMismatch(t *testing.T) {
 		{"", "anything", false, true},
 		{"a  b\n\nc", "\na\tb\nc\n", false, true},
 		{"├──▶", "├─────▶", false, true},
+		{"", "warning: a", false, false},
+		{"...\nb", "warning: a\nb", false, false},
+		{"warning: ...\n...", "warning: a\nb", false, true},
 		{"a", "", false, false},
 		{"a", "ab", false, false},
 		{"a", "a\nb", false, false},

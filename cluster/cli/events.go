@@ -140,6 +140,7 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 			return nil
 		}
 	}
+
 	filter := newEventFilter(flags)
 	filter.everyClockStep = flags.export == "json" || (a.json && flags.export == "")
 	switch {

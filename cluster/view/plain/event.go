@@ -67,6 +67,7 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 	if json.Unmarshal(e.Data, &data) != nil {
 		return ""
 	}
+
 	local, peer := e.Region, data.Region
 	switch e.Type {
 	case "ReplicaAdded":
@@ -104,6 +105,7 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 		state := strings.ToLower(data.Connection.State)
 		return fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, state)
 	}
+
 	// Other events have a fixed sentence, or none.
 	return strings.ReplaceAll(sentences[e.Type], "{here}", local)
 }

@@ -63,6 +63,9 @@ func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
 	a.data = filepath.Join(parent, "cluster")
 	o.StaleReads.Allow = true // as in an in-memory server: only a test uses these keys
 	err = a.superviseOwned(ctx, o)
+	if errors.Is(err, cluster.ErrUnknown) { // a timeout, whose message refers to the logs
+		err = fmt.Errorf("%w. That directory is now deleted: to keep the logs, run again with --data", err)
+	}
 
 	// The gateway may have started a node for the owner while the supervisor stopped the others.
 	for _, role := range process.ChildRoles(layout.Dir(a.data)) {

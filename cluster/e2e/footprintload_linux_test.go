@@ -146,6 +146,12 @@ func (f *footprint) measureCrowdAtUp(t *testing.T, s subject) {
 	}
 	slices.Sort(pids)
 	f.measureCrowd("`up`", s, newLoadTarget(t, c.door(), slices.Compact(pids)...))
+
+	var terms uint64
+	for i, r := range c.status(t).Regions {
+		terms += r.Term - status.Regions[i].Term
+	}
+	f.add("`up`: elections during the ReplicateKey calls", s.name, float64(terms))
 }
 
 // measureCrowd compares the successful ReplicateKey calls per CPU-second of 30 and of 300 clients. The CPU time

@@ -3,17 +3,16 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 func (a *app) check() *cobra.Command {
@@ -35,6 +34,7 @@ func (a *app) check() *cobra.Command {
 
 Each violation is shown with the conflicting requests and their line numbers. The last lines say how
 many requests were judged, and why the others were not.
+Files that continue HISTORY are checked with it.
 
 Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a checker timed out.`,
 		Example: `  meridian check run.jsonl
@@ -64,14 +64,9 @@ Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a ch
 }
 
 func readHistory(name string) (*history.History, error) {
-	f, err := textfile.Open(os.Open, name, history.MaxBytes)
+	h, err := recording.Load(name)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
-	}
-	defer f.Close()
-	h, err := history.Read(f)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", cluster.ErrUsage, name, err)
 	}
 	return h, nil
 }

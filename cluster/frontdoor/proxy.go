@@ -81,6 +81,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 				return response{}
 			}
 		}
+
 		// The gate holds requests while the cluster is reset or seeded. It may have closed while this request
 		// was delayed or waited for a node.
 		scope, entered := d.enterGate(x)
@@ -92,6 +93,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			start, tried = time.Now(), nil
 			continue
 		}
+
 		tried = append(tried, b)
 		var abandon func() bool
 		if x.retryable() {
@@ -106,6 +108,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		if outcome == answered {
 			return resp
 		}
+
 		if outcome == unsent && resp.Status != 0 { // the node responded that it is not ready
 			lastUnready = response{Status: resp.Status, Header: resp.Header.Clone(), Body: bytes.Clone(resp.Body)}
 		}

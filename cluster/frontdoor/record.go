@@ -6,33 +6,27 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"net/http"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// Markers written to the history file when a recording ends.
-const (
-	markFull = "the record is as long as it may become: later calls are missing"
-	markEnd  = "the record ends"
-)
-
 // maxRemembered bounds the recorder's maps of invocation IDs with unknown outcome and of access
 // keys.
 const maxRemembered = 4096
-
-// maxFileSuffix is the highest numeric suffix tried for a new file when a restarted gateway
-// resumes a recording.
-const maxFileSuffix = 100
 
 // A Recording is the state of the gateway's request recording.
 type Recording struct {
@@ -67,6 +61,7 @@ type recorder struct {
 	monitor      *monitor // nil unless both rec and nodes are set
 	defaultLevel string   // the cluster's consistency level
 	resetting    bool     // the Regions' logs are being replaced
+	continued    bool     // the file continues an earlier gateway's
 	// These maps hold the start time of each request with an unknown outcome, by invocation ID. A
 	// retry is backdated to that time, because it may return the first attempt's result. The maps
 	// are two generations of one bounded cache.
@@ -79,6 +74,7 @@ type pendingCall struct {
 	call       history.Exchange
 	arrived    time.Time
 	invocation string
+	retry      bool   // the SDK has marked the request as a retry
 	writeID    string // the request ID, if the request is a write
 	// rec is the recording that was active when the request arrived, or nil. call.Start is on its clock.
 	rec *history.Recorder
@@ -106,6 +102,7 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 	pending := &pendingCall{
 		arrived:    x.start,
 		invocation: x.InvocationID,
+		retry:      x.Retry,
 		call: history.Exchange{
 			Client:    name,
 			Region:    x.Region,
@@ -162,7 +159,7 @@ func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effec
 	r.write(pending, resp, injected)
 	if r.rec != nil && r.rec.Written() >= r.config.MaxBytes {
 		r.status.Full = true
-		r.close(markFull)
+		r.close(recording.MarkFull)
 	}
 }
 
@@ -175,7 +172,7 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 	if r.rec == nil {
 		return
 	}
-	arrived := r.firstArrival(pending)
+	arrived, backdated := r.firstArrival(pending)
 	call := pending.call
 	call.Status = resp.Status
 	call.Header = resp.Header
@@ -191,24 +188,47 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 		r.monitor.observe(&call)
 	}
 	call.Start = r.startTime(pending, arrived)
+	call.Complete = r.completeUntil()
+	retriesUnseen := pending.retry && pending.writeID != "" && !backdated
+	call.Resent = r.continued && retriesUnseen && time.Duration(call.Start) < keyengine.DedupWindow*time.Millisecond
 	outcome := r.rec.Observe(call) // appends to the history
-	if outcome == history.Unknown && pending.invocation != "" {
+	if outcome == history.Unknown && pending.invocation != "" && !call.Resent {
 		r.rememberFirstArrival(pending.invocation, arrived)
 	}
 	r.status.Calls++
 	r.status.Bytes = r.rec.Written()
 }
 
+// completeUntil returns a time such that the history has every write that began by then. If the gateway is killed,
+// that tells the checkers which of the recorded reads may have seen an unrecorded write. The caller holds r.mu.
+func (r *recorder) completeUntil() int64 {
+	const start = 1 // of the recording; 0 would be omitted
+	until := int64(math.MaxInt64)
+	if r.monitor != nil {
+		until = r.monitor.markedUntil()
+	}
+	for pending := range r.inflight {
+		if pending.writeID == "" {
+			continue
+		}
+		if pending.rec != r.rec { // it is older than the recording
+			return start
+		}
+		until = min(until, pending.call.Start-1)
+	}
+	return max(start, until)
+}
+
 // firstArrival returns when the request arrived or, if it retries an attempt with an unknown outcome, when that
 // attempt did. The caller holds r.mu.
-func (r *recorder) firstArrival(pending *pendingCall) time.Time {
+func (r *recorder) firstArrival(pending *pendingCall) (arrived time.Time, backdated bool) {
 	if first, ok := r.firstAttempts[pending.invocation]; ok {
-		return first
+		return first, true
 	}
 	if first, ok := r.oldFirstAttempts[pending.invocation]; ok {
-		return first
+		return first, true
 	}
-	return pending.arrived
+	return pending.arrived, false
 }
 
 // rememberFirstArrival stores an arrival time for firstArrival. To bound the memory, a full map replaces the
@@ -257,7 +277,7 @@ func (r *recorder) continues(cfg recordConfig) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if cfg.File != r.config.File || cfg.MaxBytes != r.config.MaxBytes {
-		r.close(markEnd)
+		r.close(recording.MarkEnd)
 		return false
 	}
 	if r.rec == nil {
@@ -287,18 +307,25 @@ func (r *recorder) finishSweep(s Sweep) {
 // nodes, open also starts the monitor, which adds injected faults and writes that bypass the gateway to the
 // history. The caller holds r.mu.
 func (r *recorder) open() (err error) {
+	earlier := recording.Files(r.config.File)
 	// If an earlier gateway process already created the file, try the suffixes .2, .3 and so on.
 	for n := 2; ; n++ {
 		r.file, err = os.OpenFile(r.status.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if !errors.Is(err, fs.ErrExist) || n > maxFileSuffix {
+		if !errors.Is(err, fs.ErrExist) || n > recording.MaxParts {
 			break
 		}
-		r.status.File = fmt.Sprintf("%s.%d", r.config.File, n)
+		r.status.File = recording.PartName(r.config.File, n)
 	}
 	if err != nil {
 		return err
 	}
+
 	header := history.Header{Cluster: r.cluster, About: "recorded at the gateway"}
+	r.continued = len(earlier) > 0
+	if r.continued {
+		previous := earlier[len(earlier)-1]
+		header.Continues = &history.Part{File: filepath.Base(previous.Path), Began: previous.Header.Began}
+	}
 	if r.nodes != nil {
 		// Without a file of IAM users and roles, the history's checkers can assume that none is ever deleted.
 		identities, err := layout.Load(r.nodes.Dir.IdentityFile(), identity.MaxBytes, nil, identity.Parse)
@@ -306,10 +333,14 @@ func (r *recorder) open() (err error) {
 		header.NoShares = err == nil && identities != nil && len(identities.Shares()) == 0
 	}
 	r.rec, err = history.NewRecorder(r.file, header)
+	if err == nil {
+		err = r.rec.Flush() // the next gateway needs the header, even if this one is killed at once
+	}
 	if err != nil || r.nodes == nil {
 		return err
 	}
-	r.monitor = startMonitor(*r.nodes, r.rec)
+
+	r.monitor = startMonitor(*r.nodes, r.rec, earlier)
 	r.defaultLevel = r.monitor.current().File.Consistency // for requests that name no consistency level
 	for pending := range r.inflight {
 		r.monitor.expect(pending.writeID) // these writes did pass through the gateway
@@ -348,6 +379,7 @@ func (r *recorder) close(mark string) {
 	}
 	r.closing.Go(func() { // the monitor queries the nodes, which must not delay requests
 		monitor.finish()
+		end.Checkpoint = monitor.checkpoint()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		finishFile()

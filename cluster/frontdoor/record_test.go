@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/region/awsjson"
 )
@@ -91,8 +92,28 @@ func TestRecorderInFlightAndRetries(t *testing.T) {
 	if attempt, repeat := h.Entries[1], h.Entries[3]; repeat.Start > attempt.End {
 		t.Errorf("the retry starts at %d, after its first attempt ended at %d", repeat.Start, attempt.End)
 	}
-	if len(h.Marks) != 1 || h.Marks[0].Text != markEnd || h.Header.Cluster != "cluster" {
+	if len(h.Marks) != 1 || h.Marks[0].Text != recording.MarkEnd || h.Header.Cluster != "cluster" {
 		t.Errorf("%+v %+v", h.Header, h.Marks)
+	}
+}
+
+// A read can see a write that is still in flight, and that a killed gateway would never record.
+func TestRecorderNotesWriteInFlight(t *testing.T) {
+	r := newRecorder("cluster")
+	file := record(t, r, 1<<20)
+	body := []byte(`{"KeyId":"k"}`)
+	writing := r.begin(routed(newRequest("a", "DisableKey", "test"), "us-east-1", body))
+	reading := r.begin(routed(newRequest("b", "DescribeKey", "test"), "us-east-1", body))
+	r.end(reading, response{200, http.Header{}, nil}, "")
+	r.end(writing, response{200, http.Header{}, nil}, "")
+	r.apply(recordConfig{})
+
+	entries := recorded(t, file).Entries
+	if got, want := entries[0].Complete, writing.call.Start-1; got != want {
+		t.Errorf("after the read, the history is complete until %d, want %d", got, want)
+	}
+	if got, want := entries[1].Complete, entries[1].End; got != want {
+		t.Errorf("after the write, the history is complete until %d, want %d", got, want)
 	}
 }
 
@@ -120,7 +141,7 @@ func TestRecorderIsBounded(t *testing.T) {
 	if !s.Full || s.Calls >= 200 || s.Bytes < 4096 || s.Bytes > 8192 {
 		t.Errorf("%+v", s)
 	}
-	if h := recorded(t, file); len(h.Entries) != int(s.Calls) || h.Marks[len(h.Marks)-1].Text != markFull {
+	if h := recorded(t, file); len(h.Entries) != int(s.Calls) || h.Marks[len(h.Marks)-1].Text != recording.MarkFull {
 		t.Errorf("%d calls, %+v", len(h.Entries), h.Marks)
 	}
 	next := newRecorder("cluster")

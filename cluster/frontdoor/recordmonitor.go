@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultmarks"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
@@ -50,13 +51,18 @@ type monitor struct {
 	// identity is the version of the identity file at the last poll, which began at identityChecked.
 	identity        string
 	identityChecked int64
+	earlier         []recording.File // the parts that this recording continues
 
 	mu       sync.Mutex
-	own      map[string]bool       // IDs of the recorded writes that no log has shown yet
+	own      map[string]int        // numbers the recorded writes that no log has shown yet, by request ID
+	writes   int                   // the last such number
 	created  map[string]bool       // IDs of the keys that recorded requests have created
 	cursors  map[string]*logCursor // by Region; empty until a request has been answered
 	bypassed bool                  // some write has bypassed the gateway
 	resetAt  int64                 // when the last reset began; the logs are newer
+
+	inherited map[string]history.LogPosition // where the earlier parts stopped, by Region; nil until loaded
+	resumed   map[string]bool                // the Regions whose logs have been read from there
 }
 
 // A logCursor is how far the monitor has read a Region's log.
@@ -69,6 +75,8 @@ type logCursor struct {
 	// The records up to start may be older than the recording. They matter only if they concern a key
 	// that it has created, because that key is known to be absent elsewhere, and after a reset.
 	start uint64
+	// inherited is set while the cursor catches up from its position in the previous part.
+	inherited bool
 }
 
 // newCursor returns the cursor of a Region's first known position. m.mu must be held.
@@ -80,18 +88,23 @@ func (m *monitor) newCursor(region, log string, seq uint64) *logCursor {
 	return cursor
 }
 
-func startMonitor(c client.Client, rec *history.Recorder) *monitor {
+func startMonitor(c client.Client, rec *history.Recorder, earlier []recording.File) *monitor {
 	m := &monitor{
 		rec:     rec,
 		client:  c,
 		faults:  faultmarks.New(faultlog.Open(c.Dir, nil), rec),
-		own:     map[string]bool{},
+		earlier: earlier,
+		resumed: map[string]bool{},
+		own:     map[string]int{},
 		created: map[string]bool{},
 		cursors: map[string]*logCursor{},
 		polling: make(chan struct{}, 1),
 	}
 	m.identity = identityVersion(c.Dir)
 	m.ctx, m.stop = context.WithCancel(context.Background())
+	if n := len(earlier); n > 0 {
+		m.faults.Backdate(earlier[n-1].Header.Began)
+	}
 	m.faults.Write()
 	m.tasks.Go(func() {
 		for client.Wait(m.ctx, monitorInterval) == nil {
@@ -126,7 +139,8 @@ func (m *monitor) finish() {
 func (m *monitor) expect(requestID string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.own[requestID] = true
+	m.writes++
+	m.own[requestID] = m.writes
 }
 
 // observe notes a recorded response. The writes before the first session token of a log are part of the
@@ -174,8 +188,10 @@ func (m *monitor) poll(ctx context.Context) (unread []string) {
 	defer func() { <-m.polling }()
 	m.faults.Write()
 	m.markIdentityChange()
+	m.loadEarlierParts()
 	m.mu.Lock()
-	idle := len(m.cursors) == 0
+	resuming := len(m.earlier) > 0 && len(m.resumed) == 0
+	idle := len(m.cursors) == 0 && !resuming
 	m.mu.Unlock()
 	if idle {
 		return nil
@@ -246,6 +262,9 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 				// The records up to cursor.start were in the log before the monitor started. They rarely
 				// matter, and reading them fails for good if they are archived, so skip them next time.
 				cursor.seq = max(cursor.seq, cursor.start)
+				if cursor.inherited && ctx.Err() == nil { // the records since the previous part may be archived too
+					m.skipTo(leaderStatus.Seq, region.Name, cursor)
+				}
 				return err
 			}
 			record, err := codec.DecodeRecord(stored.Record)
@@ -256,20 +275,30 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 			m.markBypasses(region.Name, cursor, record)
 		}
 	}
+	m.markResumed(region.Name, cursor)
+
 	// The next marks will start at cursor.since, so every unread record must have been committed after it. The
 	// start of this read would be too late, because a new leader may not have applied, and so not returned,
 	// every committed record. Use the start of the previous read.
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	cursor.since = cursor.lastRead
 	cursor.lastRead = began
 	return nil
 }
 
-// cursor returns the cursor of a Region. It starts at the head of a log that the monitor has not seen.
+// cursor returns the cursor of a Region. It starts at the head of a log that the monitor has not seen,
+// unless the recording continues an earlier part.
 func (m *monitor) cursor(region string, head control.Status) *logCursor {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	log := fmt.Sprintf("%s.%d", region, head.Life)
-	if cursor := m.cursors[region]; cursor == nil || cursor.log != log {
+	cursor := m.cursors[region]
+	isNewLog := cursor == nil || cursor.log != log
+	switch {
+	case m.mustResume(region) && (isNewLog || !cursor.inherited):
+		m.cursors[region] = m.resumeCursor(region, log, head.Seq)
+	case isNewLog:
 		m.cursors[region] = m.newCursor(region, log, head.Seq)
 	}
 	return m.cursors[region]
@@ -323,7 +352,7 @@ func (m *monitor) noteBypass(at *logCursor, key string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	isNew := at.seq > at.start || m.created[key]
-	m.bypassed = m.bypassed || isNew
+	m.bypassed = m.bypassed || (isNew && !at.inherited) // writes between two parts predict no further ones
 	return isNew
 }
 
@@ -335,7 +364,8 @@ func (m *monitor) foreignWrites(record *eventlog.Record) map[string]string {
 	foreign := map[string]string{}
 	for _, command := range record.Commands {
 		_, isKMS := kmsapi.Lookup(command.Operation)
-		if isKMS && !m.own[command.RequestID] {
+		_, isOwn := m.own[command.RequestID]
+		if isKMS && !isOwn {
 			foreign[command.RequestID] = command.Operation
 		}
 		delete(m.own, command.RequestID)

@@ -35,6 +35,9 @@ var sweepReads = []string{"GetKeyRotationStatus", "GetKeyPolicy", "ListResourceT
 // through the admin API, as the root user of the key's account. That needs no credentials, and no
 // fault rule applies to it.
 func (m *monitor) sweep(since time.Time) Sweep {
+	if len(m.earlier) > 0 {
+		m.poll(m.ctx) // the first poll finds the keys of the earlier parts
+	}
 	m.rec.AddMark(history.Mark{Text: history.Quiet, At: m.rec.Now(), Since: max(1, m.rec.Time(since))})
 	c := m.current()
 	keys := m.rec.Keys()

@@ -23,6 +23,7 @@ type analysis struct {
 	// bareOrigins holds the same by the hash without the encryption context or the message.
 	bareOrigins map[string]*request
 	permissions map[string]*history.Permissions // by the recorded value of a policy
+	policyFiles map[string]string               // the part of the recording that has each such value
 
 	familyByID map[familyID]*family
 	families   []*family
@@ -56,6 +57,7 @@ func analyze(h *history.History, f *findings) ([]*analysis, []*request) {
 			origins:        map[string]*request{},
 			bareOrigins:    map[string]*request{},
 			permissions:    map[string]*history.Permissions{},
+			policyFiles:    map[string]string{},
 			familyByID:     map[familyID]*family{},
 			collections:    map[collectionID]*collection{},
 			grantKeys:      map[string]*member{},
@@ -93,7 +95,7 @@ func (c *conditions) after(n int) *conditions {
 func (a *analysis) run(requests []*request) {
 	// Normalize the requests. An SDK's retries count as one request. A write whose key or account is ambiguous
 	// gets a copy for each candidate, which may or may not have taken effect.
-	requests = a.mergeRetries(requests)
+	requests = a.mergeRetries(withoutResent(requests))
 	a.directory = newDirectory(requests) // the key IDs and alias names in use, which give the candidates
 	a.requests = a.withPossibleCallers(a.withPossibleKeys(requests))
 	a.index() // session tokens, ciphertexts, grant tokens and unrecorded writes
@@ -214,6 +216,8 @@ func (a *analysis) index() {
 		}
 		a.permissions[r.Ask.Policy] = cmp.Or(a.permissions[r.Ask.Policy], r.Ask.Permissions)
 		a.permissions[r.Answer.Policy] = cmp.Or(a.permissions[r.Answer.Policy], r.Answer.Permissions)
+		a.policyFiles[r.Ask.Policy] = r.File
+		a.policyFiles[r.Answer.Policy] = r.File
 		if r.Answer.Token != "" {
 			a.grantTokens[r.Answer.Token] = r
 		}

@@ -35,6 +35,7 @@ type Coverage struct {
 	Answered int        `json:"answered"` // requests whose outcome is known
 	Judged   int        `json:"judged"`
 	Unjudged []Unjudged `json:"unjudged,omitempty"` // the others, with the commonest reason first
+	Notes    []string   `json:"notes,omitempty"`    // which files were checked, and what they lack
 }
 
 // Unjudged counts the requests that were not judged for one reason.
@@ -51,6 +52,9 @@ func Summary(verdicts []Verdict) string {
 		if c == nil {
 			continue
 		}
+		for _, note := range c.Notes {
+			escape.Fprintf(&b, "%s\n", note)
+		}
 		escape.Fprintf(&b, "judged %d of %d answered calls", c.Judged, c.Answered)
 		if c.Answered > 0 {
 			permille := 1000 * c.Judged / c.Answered // rounds down, so that 100% means all
@@ -59,6 +63,9 @@ func Summary(verdicts []Verdict) string {
 		b.WriteByte('\n')
 		for _, u := range c.Unjudged {
 			escape.Fprintf(&b, "    %d unjudged: %s\n", u.Requests, u.Reason)
+		}
+		if c.Judged == 0 {
+			b.WriteString("nothing was judged, so this check says nothing about consistency\n")
 		}
 	}
 	return b.String()
@@ -91,7 +98,7 @@ func (v Verdict) String() string {
 	}
 	for _, e := range v.Example {
 		if e.Line > 0 {
-			escape.Fprintf(&b, "\n      line %d: %s", e.Line, e)
+			escape.Fprintf(&b, "\n      %s: %s", showPlace(e.File, e.Line), e)
 		} else {
 			escape.Fprintf(&b, "\n      %s", e)
 		}

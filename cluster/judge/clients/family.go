@@ -318,11 +318,15 @@ func (a *analysis) addBypass(f *family, mark history.Mark) {
 	if !f.multi && mark.Place != "" && mark.Place != f.region {
 		return
 	}
+	createdLater := f.creation != nil && f.creation.Start > mark.Until && !f.creation.Ask.Chosen
+	if mark.Kind == history.KindGap && createdLater {
+		return
+	}
 	f.knownUntil = min(f.knownUntil, mark.At, a.bypassGap(mark).start)
 	createsReplica := mark.Operation == "ReplicateKey" || mark.Operation == ""
 	for _, m := range f.members {
 		if f.multi && createsReplica {
-			m.gaps = append(m.gaps, a.untilQuiet(mark))
+			m.gaps = append(m.gaps, a.replicationGap(m, mark))
 		} else if mark.Place == "" || mark.Place == m.region {
 			m.gaps = append(m.gaps, a.bypassGap(mark))
 		}
@@ -330,6 +334,22 @@ func (a *analysis) addBypass(f *family, mark history.Mark) {
 	if f.multi && (mark.Operation == "" || operationNamed(mark.Operation).changes(sharedProperties)) {
 		f.gaps = append(f.gaps, a.untilQuiet(mark))
 	}
+}
+
+// replicationGap returns when unrecorded writes, which may include a ReplicateKey, can change key m. After a gap
+// between the parts of a recording, a response that shows the key in its Region rules out a later arrival.
+func (a *analysis) replicationGap(m *member, mark history.Mark) interval {
+	gap := a.untilQuiet(mark)
+	if mark.Kind != history.KindGap {
+		return gap
+	}
+	i := slices.IndexFunc(m.family.requests, func(r *request) bool {
+		return r.key == m && r.ok() && r.strong() && r.Start > mark.Until && r.Answer.State != "Creating"
+	})
+	if i >= 0 {
+		gap.end = min(gap.end, m.family.requests[i].End)
+	}
+	return gap
 }
 
 // addRestore relaxes the checks of key f for a restore, in which the Region mark.Place (any, if empty)

@@ -162,22 +162,34 @@ func (f *findings) retryAmong(requests []*request) *request {
 
 // showLines returns the line numbers of requests in parentheses, or "" if the history is not from a file.
 func showLines(requests ...*request) string {
-	var lines []int
+	lines := map[string][]int{} // by file
 	for _, r := range requests {
 		if r.Line > 0 {
-			lines = append(lines, r.Line)
+			lines[r.File] = append(lines[r.File], r.Line)
 		}
 	}
-	slices.Sort(lines)
-	lines = slices.Compact(lines)
-	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(lines), "[]"), " ", ", ")
-	switch len(lines) {
-	case 0:
+	if len(lines) == 0 {
 		return ""
-	case 1:
-		return " (line " + list + ")"
 	}
-	return " (lines " + list + ")"
+	var places []string
+	for _, file := range sortedKeys(lines) {
+		slices.Sort(lines[file])
+		places = append(places, showPlace(file, slices.Compact(lines[file])...))
+	}
+	return " (" + strings.Join(places, "; ") + ")"
+}
+
+// showPlace names lines of a file, whose name is empty if the history has no other.
+func showPlace(file string, lines ...int) string {
+	text := "line "
+	if len(lines) > 1 {
+		text = "lines "
+	}
+	text += strings.ReplaceAll(strings.Trim(fmt.Sprint(lines), "[]"), " ", ", ")
+	if file != "" {
+		text += " of " + file
+	}
+	return text
 }
 
 func byStart(a, b *request) int { return cmp.Compare(a.Start, b.Start) }
@@ -231,7 +243,7 @@ func (f *findings) coverageOf(h *history.History, requests []*request) Coverage 
 			}
 		}
 	}
-	var c Coverage
+	c := Coverage{Notes: h.Notes}
 	reasons := map[string]int{}
 	for _, r := range requests {
 		switch {

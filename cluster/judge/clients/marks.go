@@ -151,7 +151,7 @@ func (c *conditions) sortByTime() {
 func (c *conditions) add(m history.Mark) {
 	span := intervalOf(m)
 	switch m.Kind {
-	case history.KindBypass: // a write that the recorder did not see, which is not a disturbance
+	case history.KindBypass, history.KindGap: // writes that the recorder did not see, which are no disturbance
 		c.bypasses = append(c.bypasses, m)
 		if m.ID != 0 { // or a fault rule, in a recording that clients made
 			c.rules = append(c.rules, span)

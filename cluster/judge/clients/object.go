@@ -18,6 +18,8 @@ const (
 type predicate struct {
 	value string
 	not   bool
+	// mayEqual reports whether another value may stand for the same thing. It may be nil.
+	mayEqual func(value string) bool
 }
 
 func is(value string) *predicate    { return &predicate{value: value} }
@@ -31,7 +33,8 @@ func (p *predicate) admits(value string) bool {
 	case someSet:
 		return p.not || p.value != unset
 	}
-	return (value == p.value) != p.not
+	equal := value == p.value || (p.mayEqual != nil && p.mayEqual(value))
+	return equal != p.not
 }
 
 // An object is a unit of state that is checked on its own. Each is a register: a policy, tag, alias

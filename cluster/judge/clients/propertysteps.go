@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -35,7 +36,7 @@ func (a *analysis) addPropertySteps(r *request) {
 		hasDefaultName := r.Ask.PolicyName == ""
 		isKnown := policyValue(r.Answer.Policy) != anyValue
 		if hasDefaultName && isKnown {
-			a.policy(m).add(s.reading(is(r.Answer.Policy)))
+			a.policy(m).add(s.reading(a.isPolicyOf(r)))
 		}
 	case r.op.shows(tags):
 		names := sortedKeys(r.Answer.Tags)
@@ -80,6 +81,21 @@ func policyValue(recorded string) string {
 		return anyValue
 	}
 	return recorded
+}
+
+// isPolicyOf returns what the response of r shows about a policy. Each part of a recording hashes policies under its
+// own key, so that of another part may be the same unless its permissions differ.
+func (a *analysis) isPolicyOf(r *request) *predicate {
+	isHash := func(policy string) bool { return !strings.HasPrefix(policy, history.DefaultPolicy("")) }
+	p := is(r.Answer.Policy)
+	if r.File != "" && isHash(p.value) {
+		p.mayEqual = func(other string) bool {
+			file, ok := a.policyFiles[other]
+			ofOtherPart := ok && isHash(other) && file != r.File
+			return ofOtherPart && reflect.DeepEqual(a.permissions[other], r.Answer.Permissions)
+		}
+	}
+	return p
 }
 
 func (a *analysis) policy(m *member) *object {

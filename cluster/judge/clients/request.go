@@ -187,6 +187,19 @@ func splitAtResets(requests []*request, resets []interval) [][]*request {
 	return parts
 }
 
+// withoutResent replaces each successful write whose first attempt may precede its part of the recording with an
+// uncertain copy. The response may be that attempt's, and invocations cannot be compared across parts.
+func withoutResent(requests []*request) []*request {
+	all := slices.Clone(requests)
+	for i, r := range all {
+		if r.Resent && r.ok() {
+			r.skip("the write may be a retry of one from before the gateway restarted")
+			all[i] = r.uncertain()
+		}
+	}
+	return all
+}
+
 // retryWindow is how long a Region remembers the response to a write, in Region time.
 const retryWindow = 15 * time.Minute
 

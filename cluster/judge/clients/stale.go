@@ -61,7 +61,7 @@ func (o *object) findValue(w window[string], s *step) (change[string], bool) {
 		w.lastKnown.value = unset
 	}
 	var candidates []string
-	if !p.not && p.value != unset {
+	if !p.not && p.value != unset && p.mayEqual == nil {
 		candidates = []string{p.value, anyValue}
 	}
 	return o.values.find(w, func(value string) bool { return o.explains(value, s) }, candidates)
@@ -76,6 +76,11 @@ func (o *object) excuseForValue(w window[string], s *step) string {
 	if s.delayed {
 		if _, current := o.findValue(o.values.between(s.req.floor, s.end), s); !current {
 			return "a lag profile may have delayed the alias"
+		}
+	}
+	if s.read.mayEqual != nil {
+		if _, exact := o.values.find(w, is(s.read.value).admits, nil); !exact {
+			return "only the principals and actions of a policy can be compared across a restart of the gateway"
 		}
 	}
 	if o.excuseForLoss == nil {

@@ -36,6 +36,8 @@ type History struct {
 	// Injected holds the requests whose response was made up by a fault injection rule. They
 	// changed nothing and say nothing about the server, so they are not in Entries.
 	Injected []Entry
+	// Notes tell the user which files the history covers, and what they lack. [Read] leaves it empty.
+	Notes []string
 }
 
 // Header is the first line of a history file.
@@ -51,6 +53,14 @@ type Header struct {
 	NoIdentities bool `json:"noIdentities,omitempty"`
 	// NoShares is set if the cluster had an identity file, but that shared no key with another account.
 	NoShares bool `json:"noShares,omitempty"`
+	// Continues is the previous part of the recording, if a restarted gateway wrote this one.
+	Continues *Part `json:"continues,omitempty"`
+}
+
+// A Part identifies one file of a recording.
+type Part struct {
+	File  string    `json:"file"`  // its name, without the directory
+	Began time.Time `json:"began"` // from its header
 }
 
 // Outcome is the result of a request from the client's point of view.
@@ -93,6 +103,13 @@ type Entry struct {
 	Soft bool `json:"soft,omitempty"`
 	// Line is the entry's line number. [Read] sets it.
 	Line int `json:"line,omitempty"`
+	// File is the name of the entry's file, if the history was joined from several. Each has its own HMAC key.
+	File string `json:"file,omitempty"`
+
+	// Complete is a time such that every write that began by then is on this line or an earlier one, or 0.
+	Complete int64 `json:"complete,omitempty"`
+	// Resent is set for a retried write whose first attempt may precede this part of the recording.
+	Resent bool `json:"resent,omitempty"`
 }
 
 // Root is the value of [Entry.Caller] for the root user of the caller's account.

@@ -30,7 +30,20 @@ type Mark struct {
 	// Since is, for [Quiet], when the wait for convergence began. Later writes may not have arrived.
 	Since int64 `json:"since,omitempty"`
 
-	Scheduled *ScheduledFault `json:"scheduled,omitempty"` // set if a fault of a chaos schedule begins or ends
+	Scheduled  *ScheduledFault `json:"scheduled,omitempty"`  // set if a fault of a chaos schedule begins or ends
+	Checkpoint *Checkpoint     `json:"checkpoint,omitempty"` // set if a gateway's recording ends
+}
+
+// A Checkpoint says how far a gateway has searched the Regions' logs for unrecorded writes.
+type Checkpoint struct {
+	Logs     map[string]LogPosition `json:"logs"`               // by Region
+	Requests []string               `json:"requests,omitempty"` // IDs of the recorded writes that no log has shown yet
+}
+
+// A LogPosition is the last record that was read from a Region's log.
+type LogPosition struct {
+	Token string `json:"token,omitempty"` // as a session token; empty if none was read
+	Since int64  `json:"since"`           // the later records were committed after this time
 }
 
 // Quiet is the text of the mark that signals that writes have stopped and all faults are healed.
@@ -48,6 +61,7 @@ const (
 	KindFence        = "fence"
 	KindForcePromote = "force-promote"
 	KindBypass       = "bypass" // a write that the history lacks
+	KindGap          = "gap"    // any number of such writes, at the end of one part of a recording
 )
 
 // Spans returns the marks that have a Kind, each with Until and Failed taken from the mark that ends

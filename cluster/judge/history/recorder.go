@@ -77,6 +77,11 @@ func (r *Recorder) Time(t time.Time) int64 { return t.Sub(r.began).Nanoseconds()
 // Add appends a request entry to the history.
 func (r *Recorder) Add(e Entry) {
 	r.write(e)
+	r.Remember(e)
+}
+
+// Remember adds the key of a request to [Recorder.Keys], without recording the request.
+func (r *Recorder) Remember(e Entry) {
 	key := Key{
 		Account: cmp.Or(e.Answer.Owner, accountOf(e.Ask.Named), e.Account, DefaultAccount),
 		ID:      cmp.Or(e.Answer.Key, e.Ask.Key, e.Ask.Target),
@@ -140,6 +145,8 @@ type Exchange struct {
 
 	DefaultLevel string // the cluster's consistency level, if it has one
 	AccessKey    string // the caller's, to tell retries from the requests of other callers
+	Complete     int64  // see [Entry.Complete]; Observe lowers it to the end of the request
+	Resent       bool   // see [Entry.Resent]
 }
 
 // Observe records s, a KMS request and its response as seen by a proxy, for the consistency checkers. It
@@ -156,7 +163,9 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 		After:     requestToken(s.Request),   // session token: the response must reflect at least that state
 		Injected:  s.Injected,                // the effect of the fault rule that applied, if any
 		Ask:       r.digest.request(request), // the request's parameters
+		Resent:    s.Resent,
 	}
+	e.Complete = min(s.Complete, e.End)
 	e.setConsistencyLevel(s.Request.Get("X-Meridian-Consistency"), s.DefaultLevel)
 	e.setResponseHeaders(s.Header)
 	// The SDK's retries of one write get the same hash, by which the checkers merge them.

@@ -30,6 +30,7 @@ type Writer struct {
 	rec     *history.Recorder
 	marked  map[uint64]progress // by the sequence number of the fault log's entry
 	checked int64               // when the history was last read
+	start   int64               // from when faults are marked; negative after Backdate
 }
 
 // progress is how much of one fault has been marked.
@@ -44,6 +45,12 @@ const (
 // New returns a Writer from log to rec.
 func New(log *faultlog.Log, rec *history.Recorder) *Writer {
 	return &Writer{log: log, rec: rec, marked: map[uint64]progress{}}
+}
+
+// Backdate makes w also mark the faults between t and the start of the recording. Call it before Write.
+func (w *Writer) Backdate(t time.Time) {
+	w.start = min(0, w.rec.Time(t))
+	w.checked = w.start
 }
 
 // Write copies news from the cluster's log of injected faults to a recording of requests, which consistency
@@ -63,7 +70,7 @@ func (w *Writer) Write() {
 	}
 	for i := range h.Entries {
 		e := &h.Entries[i]
-		endedBeforeRecording := !e.Active() && w.rec.Time(e.End) < 0
+		endedBeforeRecording := !e.Active() && w.rec.Time(e.End) < w.start
 		hasLastingEffects := outlasts(e.Kind) // such as a restore from backup or the forced promotion of a replica
 		if endedBeforeRecording && !hasLastingEffects {
 			continue
@@ -74,7 +81,7 @@ func (w *Writer) Write() {
 		}
 		if w.marked[e.Seq] == beginMarked && !e.Active() {
 			// Mark the end a little late, because the recording's clock may run slightly ahead of the fault log's.
-			at := max(0, w.rec.Time(e.End)+slack)
+			at := max(w.start, w.rec.Time(e.End)+slack)
 			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
 			w.marked[e.Seq] = endMarked
 		}
@@ -98,7 +105,7 @@ func (w *Writer) markGap(text string, from, until int64) {
 func (w *Writer) beginning(e *faultlog.Entry) history.Mark {
 	m := history.Mark{
 		Text:    "begun: " + e.Text,
-		At:      max(0, w.rec.Time(e.Begin)),
+		At:      max(w.start, w.rec.Time(e.Begin)),
 		Kind:    string(e.Kind),
 		ID:      e.Seq,
 		Key:     e.Key,

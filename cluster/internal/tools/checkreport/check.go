@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
@@ -23,6 +24,9 @@ func Check(name string, h *history.History, verdicts []clients.Verdict) *report.
 		p.Totals += fmt.Sprintf(" The checkers ignore %s from fault rules.", view.Count(n, "response"))
 	}
 	p.Facts = report.Facts{{Name: "Recording", Value: name}, {Name: "Cluster", Value: h.Header.Cluster}}
+	if len(h.Notes) > 0 {
+		p.Summary += " Note: " + strings.Join(h.Notes, "; ") + "."
+	}
 
 	// A rejection is an ordinary API error about the parameters, permissions or key state. Any other error is
 	// a failure, which an injected fault may or may not explain. Both kinds are summarized, and then listed.

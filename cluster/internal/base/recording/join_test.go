@@ -1,0 +1,122 @@
+package recording
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+)
+
+// header returns the header of a part that began at the given second, and continues that of previous, unless it is 0.
+func header(second, previous int) string {
+	const began = `"began":"2026-01-01T00:00:%02dZ"`
+	text := fmt.Sprintf(`{"history":1,"about":"recorded at the gateway","detail":2,`+began, second)
+	if previous != 0 {
+		text += fmt.Sprintf(`,"continues":{"file":"run",`+began+`}`, previous)
+	}
+	return text + "}\n"
+}
+
+const (
+	request = `{"client":"c1","region":"r","outcome":"ok","ask":{"key":"k"},`
+	disable = request + `"op":"DisableKey","start":10,"end":20,"complete":20}` + "\n"
+	enabled = request + `"op":"DescribeKey","start":30,"end":40,"complete":40,` +
+		`"answer":{"key":"k","state":"Enabled"}}` + "\n"
+	resumed = `{"mark":"` + MarkResumed + `","at":50,"place":"r"}` + "\n"
+	end     = `{"mark":"` + MarkEnd + `","at":60}` + "\n"
+)
+
+// write stores parts as the files run, run.2 and so on, and returns the path of the first.
+func write(t *testing.T, parts ...string) string {
+	first := filepath.Join(t.TempDir(), "run")
+	path := first
+	for i, text := range parts {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		path = PartName(first, i+2)
+	}
+	return first
+}
+
+func TestLoad(t *testing.T) {
+	unfinished := header(5, 0) + disable
+	first := unfinished + end
+	lost := enabled + resumed + end
+	duringWrite := strings.Replace(enabled, `"complete":40`, `"complete":25`, 1)
+	for _, tc := range []struct {
+		name      string
+		parts     []string
+		suffix    string // of the file to load
+		violation bool
+		output    string
+	}{
+		{"lost write", []string{first, header(6, 5) + lost}, "", true, "(line 2 of run; line 2 of run.2)"},
+		{"clock set back", []string{first, header(1, 5) + lost}, "", true, "continues in run.2"},
+		{"order of headers", []string{first, header(7, 6) + lost, header(6, 5) + end}, "", true, "in run.3"},
+		{"empty file", []string{first, "", header(6, 5) + lost}, "", true, "continues in run.3"},
+		{"later part", []string{first, header(6, 5) + lost}, ".2", false, "run.2 continues run, which was not"},
+		{"no field", []string{first, header(6, 0) + lost}, "", false, "run.2 was not checked"},
+		{"other recording", []string{first, header(7, 6) + lost}, "", false, "run.2 was not checked"},
+		{"unread log", []string{first, header(6, 5) + enabled + end}, "", false, "did not read its log"},
+		{"killed", []string{unfinished + `{"cli`, header(6, 5) + lost}, "", false, "run has no end"},
+		{"violation before a kill", []string{unfinished + enabled, header(6, 5) + lost}, "", true, "run has no end"},
+		{"violation after a kill", []string{unfinished, header(6, 5) + disable + lost}, "", true, "run has no end"},
+		{"write in flight", []string{unfinished + duringWrite}, "", false, "run has no end"},
+		{"no request", []string{header(5, 0) + end}, "", false, "nothing was judged"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			h, err := Load(write(t, tc.parts...) + tc.suffix)
+			if err != nil {
+				t.Fatal(err)
+			}
+			verdicts := clients.All(h, clients.Options{})
+			output := fmt.Sprintln(verdicts) + clients.Summary(verdicts)
+			if got := strings.Contains(output, "VIOLATED"); got != tc.violation {
+				t.Errorf("found a violation: %t, want %t\n%s", got, tc.violation, output)
+			}
+			if !strings.Contains(output, tc.output) {
+				t.Errorf("got the output\n%s\nwant it to contain %q", output, tc.output)
+			}
+		})
+	}
+}
+
+func TestFaultOfTwoPartsCountsOnce(t *testing.T) {
+	const begun = `{"mark":"advance","kind":"clock","id":7,"at":%d}` + "\n"
+	const ended = `{"mark":"ended","ends":7,"at":5}` + "\n"
+	h, err := Load(write(t, header(1, 0)+fmt.Sprintf(begun, 10)+end, header(2, 1)+fmt.Sprintf(begun, -90)+ended+end))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []history.Mark{{Text: "advance", Kind: history.KindClock, ID: 1, At: 10, Until: 1e9 + 5}}
+	if diff := cmp.Diff(want, h.Spans()); diff != "" {
+		t.Errorf("faults (-want +got):\n%s", diff)
+	}
+}
+
+// FuzzParts checks that no pair of files causes a panic, a loop, or a position later than the new part's start.
+func FuzzParts(f *testing.F) {
+	f.Add(header(1, 0)+disable+`{"cli`, header(2, 1)+enabled+resumed+end)
+	f.Add(header(1, 1)+`{"mark":"m","checkpoint":{"logs":{"r":{"token":"r.1.5","since":3}}}}`, header(1, 1))
+	f.Fuzz(func(t *testing.T, first, second string) {
+		path := write(t, first, second)
+		_, _ = Load(path)
+		rec, err := history.NewRecorder(io.Discard, history.Header{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for region, position := range Resume(Files(path), rec).Logs {
+			if position.Since > 0 {
+				t.Errorf("%s resumes at time %d, want at most 0", region, position.Since)
+			}
+		}
+	})
+}

@@ -377,7 +377,7 @@ microbench: ## run the package benchmarks six times, for benchstat
 	$(GOTEST) -run '^$$' -bench . -benchmem -count 6 ./...
 
 .PHONY: failover
-failover: ## measure the leaderless and write-unavailable time over FAILOVERS leader kills (and for BEFORE, if set)
+failover: ## measure the leaderless and write-unavailable time over FAILOVERS killed and frozen leaders (and for BEFORE, if set)
 	MERIDIAN_TEST_SIZE=$(FAILOVERS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
 
 .PHONY: replicas

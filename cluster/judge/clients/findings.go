@@ -243,6 +243,7 @@ func (f *findings) coverageOf(h *history.History, requests []*request) Coverage 
 			}
 		}
 	}
+
 	c := Coverage{Notes: h.Notes}
 	reasons := map[string]int{}
 	for _, r := range requests {

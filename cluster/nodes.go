@@ -294,8 +294,8 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 	}
 }
 
-// hasQuorum reports whether a majority of a Region's voters is running and not paused. Remote nodes
-// are assumed to be running.
+// hasQuorum reports whether a majority of a Region's voters is running, and neither paused nor isolated.
+// Remote nodes are assumed to be running.
 func (c *Cluster) hasQuorum(region string) bool {
 	r, ok := c.snapshot().Region(region)
 	if !ok {
@@ -307,6 +307,9 @@ func (c *Cluster) hasQuorum(region string) bool {
 			continue
 		}
 		voters++
+		if len(r.Voters()) > 1 && c.isolated(node.Name) {
+			continue
+		}
 		if p, ok := c.node(node.Name).Find(); node.Remote || ok && !p.Paused {
 			n++
 		}

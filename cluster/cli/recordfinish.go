@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 )
@@ -46,7 +46,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 		return err
 	}
 	current, err := frontdoor.CurrentRecording(ctx, c)
-	if err == nil && !strings.HasPrefix(current.File, file) { // a later part has a suffix
+	if err == nil && !isPartOf(current.File, file) {
 		return fmt.Errorf("%w: the active recording is %s, not %s", cluster.ErrUsage, current.File, file)
 	}
 	incomplete := err
@@ -84,6 +84,12 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	}
 	a.note("report: %s", report)
 	return result
+}
+
+// isPartOf reports whether the file part belongs to the recording that begins in the file first.
+func isPartOf(part, first string) bool {
+	isPart := func(f recording.File) bool { return f.Path == part }
+	return part == first || slices.ContainsFunc(recording.Files(first), isPart)
 }
 
 // completeRecording records the converged state, and stops the recording even if that fails.

@@ -61,6 +61,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 	var tried []*backend
 	var askedForProbe bool
 	var lastUnready response // the last "not ready" response from a node
+	var unanswered *backend  // a node that has received this write, and may yet execute it
 	for {
 		becameReady := p.nodeReady.Wait() // subscribe before pick, to avoid a lost wakeup
 		b := p.pick(tried, sticky)
@@ -106,7 +107,11 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		}()
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
-			return resp
+			return resp.unlessUndecided(w, x.RequestID, unanswered)
+		}
+		isWrite := x.op != nil && !x.readOnly() && !directive.Probe
+		if outcome == unknown && isWrite {
+			unanswered = b
 		}
 
 		if outcome == unsent && resp.Status != 0 { // the node responded that it is not ready
@@ -129,6 +134,20 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 				b.name))
 		}
 	}
+}
+
+// unlessUndecided returns r, unless it rejects a write that the node unanswered, if not nil, may yet execute.
+// A Region deduplicates only the writes that it has accepted, so that node's copy could still succeed, for
+// example when the node resumes from a pause. The client must not be told that the write had no effect.
+func (r response) unlessUndecided(w http.ResponseWriter, requestID string, unanswered *backend) response {
+	rejected := r.Status >= http.StatusBadRequest && r.Status < http.StatusInternalServerError
+	if unanswered == nil || !rejected {
+		return r
+	}
+	clear(r.Header)
+	return errorResponse(w, requestID, kmsapi.Errorf(kmsapi.KMSInternalException,
+		"Node %s did not respond, and another rejected the request; it is unknown whether it will be executed.",
+		unanswered.name))
 }
 
 // abandonIfSilent returns the condition on which a retryable request, which began at start, stops waiting for

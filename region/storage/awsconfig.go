@@ -42,16 +42,18 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	if hasExportedEndpoints() {
 		options = append(options, user.endpointOptions()...)
 	}
-	if !user.hasExportedKey() {
-		return config.LoadDefaultConfig(ctx, options...)
+	var c aws.Config
+	if user.hasExportedKey() {
+		c, err = user.loadWithoutKey(ctx, append(options, config.WithRegion(user.region())))
+	} else {
+		c, err = config.LoadDefaultConfig(ctx, options...)
 	}
-
-	options = append(options, config.WithRegion(user.region()))
-	c, err := user.loadWithoutKey(ctx, options)
 	if err != nil {
 		return c, err
 	}
-	if user.needsDevelopmentKey(c) {
+
+	c.Credentials = user.restoreProcess(c.Credentials)
+	if user.hasExportedKey() && user.needsDevelopmentKey(c) {
 		c.Credentials = shell.Credentials
 	}
 	return c, nil
@@ -75,8 +77,11 @@ type userConfig struct {
 // hasExportedKey reports whether the access key in the environment is meant for Meridian, not for S3.
 func (u *userConfig) hasExportedKey() bool {
 	key := u.env.Credentials
-	selectsAccount := arn.ValidAccount(key.AccessKeyID) && key.SecretAccessKey == sigv4.DevelopmentSecret
-	if key.AccessKeyID != sigv4.DevelopmentAccessKeyID && !selectsAccount {
+	hasDevelopmentID := key.AccessKeyID == sigv4.DevelopmentAccessKeyID
+	if key.SecretAccessKey != sigv4.DevelopmentSecret { // the storage may have a user of that name
+		return hasDevelopmentID && profileSelected()
+	}
+	if !hasDevelopmentID && !arn.ValidAccount(key.AccessKeyID) {
 		return false
 	}
 	return os.Getenv("AWS_ENDPOINT_URL_KMS") != "" || profileSelected()
@@ -139,7 +144,10 @@ func (u *userConfig) loadWithoutKey(ctx context.Context, options []loadOption) (
 // endpointOptions apply restoreEndpoints to every client. The SDK creates the STS clients of its credential
 // providers before it reads the service options, so those clients are replaced.
 func (u *userConfig) endpointOptions() []loadOption {
-	restore := func(o *sts.Options) { u.restoreEndpoints(sts.ServiceID, o) }
+	restore := func(o *sts.Options) {
+		u.restoreEndpoints(sts.ServiceID, o)
+		o.Credentials = u.restoreProcess(o.Credentials)
+	}
 	return []loadOption{
 		config.WithServiceOptions(u.restoreEndpoints),
 		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {

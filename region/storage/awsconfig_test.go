@@ -85,6 +85,7 @@ func TestCredentialsAfterEnv(t *testing.T) {
 		{"account as key", static, []string{"AWS_ACCESS_KEY_ID=111122223333"}, "MINE in eu-west-1"},
 		{"own Region", static, []string{"AWS_REGION=us-west-2"}, "MINE in us-west-2"},
 		{"own key", static, []string{"AWS_ACCESS_KEY_ID=OTHER"}, "OTHER in us-east-1"},
+		{"own key named test", static, []string{"AWS_SECRET_ACCESS_KEY=own"}, "test in us-east-1"},
 		{"role", role, []string{"AWS_PROFILE=role"}, "AssumeRole in us-east-1"},
 		{"web identity", "", webIdentity, "AssumeRoleWithWebIdentity in us-east-1"},
 		{"key unset", "", append(webIdentity, "AWS_ACCESS_KEY_ID="), "AssumeRoleWithWebIdentity in us-east-1"},

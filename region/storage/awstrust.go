@@ -21,8 +21,8 @@ import (
 // cluster's. That one stays trusted, because the gateway may forward S3.
 func restoreTrust(profileBundle string) loadOption {
 	return func(o *config.LoadOptions) error {
-		exported := os.Getenv("AWS_CA_BUNDLE")
-		if filepath.Base(exported) != "authority.pem" || exported != os.Getenv("NODE_EXTRA_CA_CERTS") {
+		exported := exportedBundle()
+		if exported == "" {
 			return nil
 		}
 		roots, err := userRoots(profileBundle)
@@ -39,6 +39,15 @@ func restoreTrust(profileBundle string) loadOption {
 		o.CustomCABundle = bytes.NewReader(certificate) // the SDK adds it to roots
 		return err
 	}
+}
+
+// exportedBundle returns the path of the CA certificate that `meridian env --tls` has exported, or "".
+func exportedBundle() string {
+	path := os.Getenv("AWS_CA_BUNDLE")
+	if filepath.Base(path) != "authority.pem" || path != os.Getenv("NODE_EXTRA_CA_CERTS") {
+		return ""
+	}
+	return path
 }
 
 // userRoots returns the certificates in a profile's ca_bundle, or the system's if it has none.

@@ -101,6 +101,26 @@ func TestNoteHasLongestStallOfAllRuns(t *testing.T) {
 	}
 }
 
+func TestLongestStallIncludesRetriedErrors(t *testing.T) {
+	r := new(Report)
+	pass := func(f Fault, calls ...Call) {
+		o := &observation{recording: newRecording(f, nil)}
+		o.calls = calls
+		r.explainFailover(&Run{Fault: f, Verdict: Passed}, o)
+	}
+	pass(fault("outage:"+east), heldCall(0, 0), heldCall(3, 3), servedCall(9))
+	pass(fault("hang:"+east), heldCall(0, 1), servedCall(1))
+	r.Accept(nil)
+
+	want := []string{
+		"Sign waited up to 1.0 s per call, in 1 call.",
+		"The longest time without a success was 9.0 s, with outage:us-east-1.",
+	}
+	if diff := cmp.Diff(want, r.Notes[0].Details); diff != "" {
+		t.Errorf("note (-want +got):\n%s", diff)
+	}
+}
+
 func TestOnlyFailedLoadSuggestsUnreadyService(t *testing.T) {
 	for want, exit := range map[bool]Exit{true: {Code: 1, Service: new(Exit)}, false: {Code: 1, Early: true}} {
 		o := &observation{recording: newRecording(Fault{}, nil), exit: exit}

@@ -38,7 +38,7 @@ func (r *Report) explainFailover(run *Run, o *observation) {
 			r.remark(causeOfMistake(rejected), "The command did not fail, although:", rejected.Evidence)
 		}
 		r.remarkWaits(run.Fault, o.calls)
-		r.remarkStall(run.Fault, longestStall(o.calls))
+		r.remarkStall(stall{length: longestStall(o.calls), fault: run.Fault})
 	case errors.Is(o.stoppedBy, errWaited): // it lacks a timeout
 	case rejected.ID != "":
 		run.Mistake = rejected
@@ -62,19 +62,31 @@ func (r *Report) remarkWaits(f Fault, calls []Call) {
 	r.remark(slowFailover, "With "+f.String()+":", waits(unreported)...)
 }
 
-// remarkStall keeps the longest stall of all runs as the last line of the first note on waiting.
-func (r *Report) remarkStall(f Fault, stall time.Duration) {
+// A stall is a time without a success during an outage.
+type stall struct {
+	length time.Duration
+	fault  Fault
+}
+
+func (s stall) String() string {
+	return fmt.Sprintf("The longest time without a success was %.1f s, with %s.", s.length.Seconds(), s.fault)
+}
+
+// remarkStall keeps the longest stall of all runs as the last line of the first note on waiting. Every form of outage
+// counts, because a command may retry errors for longer than it waits for a silent Region.
+func (r *Report) remarkStall(latest stall) {
+	previousLine := r.longestStall.String()
+	if latest.length > r.longestStall.length {
+		r.longestStall = latest
+	}
+
 	i := slices.IndexFunc(r.remarks, func(n *Finding) bool { return n.Cause == slowFailover })
-	if i < 0 || f.Kind != SilentRegion || stall <= r.longestStall {
+	if i < 0 || r.longestStall.length == 0 {
 		return
 	}
 	note := r.remarks[i]
-	if r.longestStall > 0 {
-		note.Details = note.Details[:len(note.Details)-1]
-	}
-	r.longestStall = stall
-	line := fmt.Sprintf("The longest time without a success was %.1f s, with %s.", stall.Seconds(), f)
-	note.Details = append(note.Details, line)
+	note.Details = slices.DeleteFunc(note.Details, func(line string) bool { return line == previousLine })
+	note.Details = append(note.Details, r.longestStall.String())
 }
 
 // longestStall returns the longest time from a request that the fault has hit to the next success or, if none

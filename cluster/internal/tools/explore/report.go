@@ -34,11 +34,11 @@ type Report struct {
 	PossibleFaults int    `json:"possibleFaults"`
 	Runs           []*Run `json:"runs"`
 
-	remarks      []*Finding    // the notes on the baseline and on runs that have passed
-	waited       []Call        // the calls whose waits the remarks describe
-	longestStall time.Duration // that the remarks describe
-	unreached    bool          // Problem is only that some runs were inconclusive
-	leftOut      []Kind        // by Options.Only and Options.Exclude
+	remarks      []*Finding // the notes on the baseline and on runs that have passed
+	waited       []Call     // the calls whose waits the remarks describe
+	longestStall stall      // of the runs that have passed
+	unreached    bool       // Problem is only that some runs were inconclusive
+	leftOut      []Kind     // by Options.Only and Options.Exclude
 }
 
 // A Run is the outcome of one fault.

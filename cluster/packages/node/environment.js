@@ -27,8 +27,14 @@ const conflicting = [
 /** @typedef {Record<string, string | undefined>} Variables undefined stands for a variable that is not set */
 
 /**
- * The values from before each redirect that is in effect, oldest first, with one element for each of `environments`.
- * @type {Variables[][]}
+ * @typedef {object} Redirect
+ * @property {Variables} changes
+ * @property {Map<Variables, Variables>} saved the earlier values by object, because tests may replace process.env
+ */
+
+/**
+ * The redirects that are in effect, oldest first.
+ * @type {Redirect[]}
  */
 const active = [];
 
@@ -55,10 +61,14 @@ function redirect(url, account, region) {
   }
   Object.assign(changes, variables(url, account, region));
 
-  const saved = environments().map((env) => Object.fromEntries(Object.keys(changes).map((name) => [name, env[name]])));
-  for (const env of environments()) apply(env, changes);
-  active.push(saved);
-  return () => restore(saved);
+  /** @type {Redirect} */
+  const entry = { changes, saved: new Map() };
+  for (const env of new Set(environments())) {
+    entry.saved.set(env, Object.fromEntries(Object.keys(changes).map((name) => [name, env[name]])));
+    apply(env, changes);
+  }
+  active.push(entry);
+  return () => restore(entry);
 }
 
 /** @type {(url: string, account: string, region: string) => Variables} */
@@ -86,19 +96,29 @@ function variables(url, account, region) {
 
 /** Ends every redirect. */
 function restoreEnvironment() {
-  for (const saved of [...active]) restore(saved);
+  for (const entry of [...active]) restore(entry);
 }
 
-/** @param {Variables[]} saved */
-function restore(saved) {
-  const index = active.indexOf(saved);
+/** @param {Redirect} entry */
+function restore(entry) {
+  const index = active.indexOf(entry);
   if (index < 0) return;
   active.splice(index, 1);
-  if (index < active.length) {
-    // A later redirect stays in effect, and inherits what to restore.
-    active[index].forEach((later, i) => Object.assign(later, saved[i]));
-  } else {
-    environments().forEach((env, i) => apply(env, saved[i]));
+
+  // A copy of process.env that was made during the redirect needs restoring too.
+  const { changes, saved } = entry;
+  const redirected = ["AWS_ENDPOINT_URL", "AWS_ACCOUNT_ID"].every((name) => process.env[name] === changes[name]);
+  const [original] = saved.values();
+  if (redirected && !saved.has(process.env)) saved.set(process.env, original);
+
+  for (const [env, values] of saved) {
+    const later = active.slice(index).find((other) => other.saved.has(env));
+    if (later) {
+      // The later redirect stays in effect, and inherits what to restore.
+      later.saved.set(env, { ...later.saved.get(env), ...values });
+    } else {
+      apply(env, values);
+    }
   }
 }
 

@@ -63,6 +63,27 @@ test("handles may stop in any order", async (t) => {
   assert.deepEqual(changed(), []);
 });
 
+test("the variables of a discarded copy of process.env stay out of the original", async (t) => {
+  const meridian = await forTest(t);
+  const original = process.env;
+  process.env = { ...original, AWS_REGION: "eu-north-1" };
+  meridian.setEnv();
+  process.env = original;
+  await meridian.stop();
+  assert.deepEqual(changed(), []);
+});
+
+test("stop restores both process.env and a copy made after setEnv", async (t) => {
+  const meridian = await forTest(t);
+  const original = process.env;
+  meridian.setEnv();
+  process.env = { ...original };
+  await meridian.stop();
+  const inCopy = changed();
+  process.env = original;
+  assert.deepEqual({ inCopy, inOriginal: changed() }, { inCopy: [], inOriginal: [] });
+});
+
 test("the server ends when its process is killed", { timeout: 120_000 }, async (t) => {
   const script = `import { writeSync } from "node:fs";
     import { start } from "meridian-kms";

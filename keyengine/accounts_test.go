@@ -124,7 +124,7 @@ func TestUniqueIDDoesNotEvadeConditionOnARN(t *testing.T) {
 			`{"Effect":"Deny","Principal":"*","Action":"kms:CreateGrant","Resource":"*","Condition":{"StringEquals":{"`+key+`":"`+app+`"}}}`,
 		)))
 		if err := w.try(t, w.s, w.admin, "CreateGrant", grantTo(first, first)); codeOf(err) != kmsapi.AccessDeniedException {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("CreateGrant with a Deny on %s returned %v, want AccessDeniedException", key, err)
 		}
 	}
 }

@@ -30,11 +30,11 @@ func TestAlgorithmsMatchKeySpecTable(t *testing.T) {
 				want, has := usage.Algorithm(name)
 				got, err := key.Algorithm(name)
 				if has && (err != nil || got != want) {
-					t.Errorf("%s %s %s: %+v, %v", s.Name, usage.Name, name, got, err)
+					t.Errorf("%s %s: Algorithm(%s) = %+v, %v; want %+v", s.Name, usage.Name, name, got, err, want)
 				}
 				words := "InvalidKeyUsageException: Algorithm " + name + " is incompatible with key spec " + s.Name + "."
 				if !has && (err == nil || err.Error() != words) {
-					t.Errorf("%s %s %s: %v", s.Name, usage.Name, name, err)
+					t.Errorf("%s %s: Algorithm(%s) returned %v, want %q", s.Name, usage.Name, name, err, words)
 				}
 			}
 		}

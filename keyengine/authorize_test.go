@@ -371,8 +371,17 @@ func TestAuditOnlyMode(t *testing.T) {
 	if err := w.try(t, s, f, "DisableKey", `{"KeyId":"$k1"}`); err != nil {
 		t.Fatal(err)
 	}
-	if len(decisions) != 1 || !decisions[0].Soft || decisions[0].Action != "kms:DisableKey" || !strings.Contains(decisions[0].Message, "not authorized to perform: kms:DisableKey") {
-		t.Errorf("told %+v", decisions)
+	if len(decisions) != 1 {
+		t.Fatalf("decisions = %+v, want exactly 1", decisions)
+	}
+	if !decisions[0].Soft {
+		t.Error("the decision was enforced, want a soft one")
+	}
+	if decisions[0].Action != "kms:DisableKey" {
+		t.Errorf("Action = %q, want kms:DisableKey", decisions[0].Action)
+	}
+	if want := "not authorized to perform: kms:DisableKey"; !strings.Contains(decisions[0].Message, want) {
+		t.Errorf("message %q lacks %q", decisions[0].Message, want)
 	}
 	crossAccount := w.caller(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
 	crossAccount.Asker.Soft = true

@@ -121,7 +121,7 @@ func TestGrantIndexIsSelective(t *testing.T) {
 		}
 		query := keyengine.GrantQuery{Operation: "Encrypt", Context: map[string]string{"ID": "77", "tenant": "t"}, Source: orders + "77"}
 		if got := slices.Collect(x.Fitting(query)); len(got) > 2 || !slices.Contains(got, "077") {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: the index selected the grants %v, want 077 and at most one more", name, got)
 		}
 	}
 }

@@ -70,8 +70,11 @@ func TestServiceGrants(t *testing.T) {
 		{"the grantee retires the other", w.service(t, logs, ""), "RetireGrant", `{"KeyId":"` + key + `","GrantId":"$g2"}`, true},
 	} {
 		err := w.try(t, s, c.who, c.op, c.body)
-		if c.allowed && err != nil || !c.allowed && codeOf(err) != kmsapi.AccessDeniedException {
-			t.Errorf("%s: %v", c.what, err)
+		if c.allowed && err != nil {
+			t.Errorf("%s: %s returned %v, want success", c.what, c.op, err)
+		}
+		if !c.allowed && codeOf(err) != kmsapi.AccessDeniedException {
+			t.Errorf("%s: %s returned %v, want AccessDeniedException", c.what, c.op, err)
 		}
 	}
 	w.check(t)
@@ -103,8 +106,11 @@ func TestServiceConditionKeys(t *testing.T) {
 				iam = append(iam, allow("kms:*", "*"))
 			}
 			err := w.try(t, s, w.caller(t, policy.User, "user/u", account, nil, iam...), c.op, c.body)
-			if denied := codeOf(err) == kmsapi.AccessDeniedException; denied == allowed || allowed && err != nil && codeOf(err) != kmsapi.DryRunOperationException {
-				t.Errorf("%s %s: %v", effect, c.condition, err)
+			if allowed && err != nil && codeOf(err) != kmsapi.DryRunOperationException {
+				t.Errorf("%s %s: %s returned %v, want it allowed", effect, c.condition, c.op, err)
+			}
+			if !allowed && codeOf(err) != kmsapi.AccessDeniedException {
+				t.Errorf("%s %s: %s returned %v, want AccessDeniedException", effect, c.condition, c.op, err)
 			}
 		}
 	}

@@ -56,8 +56,21 @@ func TestEveryPredefinedAlias(t *testing.T) {
 			t.Fatal(err)
 		}
 		doc, err := policy.Parse(*reply.(*kmsapi.GetKeyPolicyResponse).Policy)
-		if err != nil || doc.CheckConditions() != nil || doc.UnsupportedKeys() != nil || ids[doc.ID] || !strings.Contains(doc.ID, strings.TrimPrefix(alias, "alias/aws/")) {
-			t.Errorf("%s: %+v, %v", alias, doc, err)
+		if err != nil {
+			t.Fatalf("%s: parse the key policy: %v", alias, err)
+		}
+		if err := doc.CheckConditions(); err != nil {
+			t.Errorf("%s: the key policy has an invalid condition: %v", alias, err)
+		}
+		if keys := doc.UnsupportedKeys(); keys != nil {
+			t.Errorf("%s: the key policy has the unsupported condition keys %v", alias, keys)
+		}
+		if ids[doc.ID] {
+			t.Errorf("%s: another alias has the policy ID %q too", alias, doc.ID)
+		}
+		service := strings.TrimPrefix(alias, "alias/aws/")
+		if !strings.Contains(doc.ID, service) {
+			t.Errorf("%s: policy ID %q lacks %q", alias, doc.ID, service)
 		}
 		if err := w.try(t, at, w.caller(t, policy.Root, "root", account, nil), "DescribeKey", `{"KeyId":"`+alias+`"}`); err != nil {
 			t.Errorf("%s: %v", alias, err)
@@ -100,7 +113,7 @@ func TestMakeManagedKeyValidation(t *testing.T) {
 		c := good
 		corrupt(&c)
 		if _, err := w.decide(w.byRegion["us-east-1"], "", c); codeOf(err) != kmsapi.ValidationException {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: MakeManagedKey returned %v, want ValidationException", name, err)
 		}
 	}
 	if _, err := w.decide(w.byRegion["us-east-1"], "", good); err != nil {
@@ -117,7 +130,7 @@ func TestMissingManagedKeys(t *testing.T) {
 		"alias/aws/none": false, "alias/aws/": false, "alias/s3": false, "aws/s3": false, "x:alias/aws/s3": false, "": false,
 	} {
 		if got := len(v.MissingManagedKeys(f, "Encrypt", &kmsapi.EncryptRequest{KeyId: &id})) == 1; got != want {
-			t.Errorf("%q: %t", id, got)
+			t.Errorf("%q names a missing managed key: %t, want %t", id, got, want)
 		}
 	}
 	if _, err := w.makeManaged(w.byRegion["us-east-1"], "alias/aws/s3"); err != nil {

@@ -119,7 +119,8 @@ func TestReplicateToMissingRegion(t *testing.T) {
 		request := &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: &region}
 		_, err := keyengine.Decide(us.view(), facts, keyengine.ReplicateKey{Request: request})
 		if codeOf(err) != kmsapi.ValidationException || !strings.HasSuffix(err.Error(), suffix) {
-			t.Errorf("%s: %v", region, err)
+			t.Errorf("ReplicateKey to %s returned %v, want a ValidationException that ends with %q",
+				region, err, suffix)
 		}
 	}
 }

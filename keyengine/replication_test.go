@@ -44,7 +44,7 @@ func TestMalformedPeerMessages(t *testing.T) {
 		r.Version.Seq++
 		corrupt(&r)
 		if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: r}); codeOf(err) != kmsapi.ValidationException {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: ReceiveRecord returned %v, want ValidationException", name, err)
 		}
 	}
 	bad := keyengine.Ref{Account: account, KeyID: "a/b"}
@@ -55,7 +55,7 @@ func TestMalformedPeerMessages(t *testing.T) {
 		keyengine.SeePeer{Region: "nowhere/at all"},
 	} {
 		if _, err := w.decide(us, "", c); codeOf(err) != kmsapi.ValidationException {
-			t.Errorf("%s: %v", c.Operation(), err)
+			t.Errorf("a malformed %s returned %v, want ValidationException", c.Operation(), err)
 		}
 	}
 	w.check(t)
@@ -299,8 +299,16 @@ func TestDataPlane(t *testing.T) {
 		if codeOf(err) != c.want {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)
 		}
-		if err == nil && (u.Ref != ref || !u.Holds(u.Current) || u.Holds(family.MaterialID{1})) {
-			t.Errorf("%s: %+v", c.what, u)
+		if err == nil {
+			if u.Ref != ref {
+				t.Errorf("%s: key = %v, want %v", c.what, u.Ref, ref)
+			}
+			if !u.Holds(u.Current) {
+				t.Errorf("%s: the key lacks its current material", c.what)
+			}
+			if u.Holds(family.MaterialID{1}) {
+				t.Errorf("%s: the key claims material that it never had", c.what)
+			}
 		}
 	}
 	if u, err := eu.view().UseForCiphertext(w.facts(account), "Decrypt", nil, ref); err != nil || u.ARN != "arn:aws:kms:eu-west-1:"+account+":key/"+id {
@@ -308,7 +316,7 @@ func TestDataPlane(t *testing.T) {
 	}
 	for _, op := range []string{"Sign", "GenerateMac", "DeriveSharedSecret"} {
 		if _, err := us.view().Use(w.facts(account), op, id); codeOf(err) != kmsapi.InvalidKeyUsageException {
-			t.Errorf("%s: %v", op, err)
+			t.Errorf("%s with an encryption key returned %v, want InvalidKeyUsageException", op, err)
 		}
 	}
 	w.must(t, "us-east-1", "DisableKey", `{"KeyId":"$k1"}`)

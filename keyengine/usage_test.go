@@ -67,7 +67,7 @@ func TestRecordUseValidation(t *testing.T) {
 		corrupt(&bad)
 		_, err := w.decide(w.byRegion["us-east-1"], "", keyengine.RecordUse{Uses: []keyengine.Use{good, bad}})
 		if f := codeOf(err); f != kmsapi.ValidationException {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: RecordUse returned %v, want ValidationException", name, err)
 		}
 	}
 	many := make([]keyengine.Use, keyengine.MaxUses+1)

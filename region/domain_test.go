@@ -25,7 +25,7 @@ func TestEventsFromNewerRelease(t *testing.T) {
 		w := new(rows.Memory)
 		err := region.Domain{Place: place}.Evolve(w, 1, &eventlog.Record{Events: []eventlog.Event{e}})
 		if !errors.Is(err, format.ErrNewer) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Evolve returned %v, want ErrNewer", name, err)
 		}
 		for k := range w.Scan(nil, nil) {
 			t.Errorf("%s: wrote row %q", name, k)

@@ -92,7 +92,7 @@ func TestHostileHeaders(t *testing.T) {
 			got = "ok"
 		}
 		if wrong := h.check(op, a); wrong != "" && got != kmsapi.UnknownOperationException {
-			t.Errorf("%s: %s: %d %s", name, wrong, a.status, truncate(a.body))
+			t.Errorf("%s: unacceptable response (%s): %d %s", name, wrong, a.status, truncate(a.body))
 		} else if got != c.want && c.want != "any" {
 			t.Errorf("%s: %s, want %s: %s", name, got, c.want, truncate(a.body))
 		}
@@ -117,8 +117,13 @@ func TestHostileAuthorization(t *testing.T) {
 		r.Header.Set("Authorization", authorization)
 		switch a := h.exchange(r); a.code {
 		case kmsapi.MissingAuthenticationTokenException, kmsapi.IncompleteSignatureException, kmsapi.InvalidSignatureException, kmsapi.UnrecognizedClientException:
-			if secretIn(a.body) != "" || len(a.body) > 8192 {
-				t.Errorf("%s: %s", truncate([]byte(authorization)), truncate(a.body))
+			if secretIn(a.body) != "" {
+				t.Errorf("Authorization %s: the response reveals a secret: %s",
+					truncate([]byte(authorization)), truncate(a.body))
+			}
+			if len(a.body) > 8192 {
+				t.Errorf("Authorization %s: the response has %d bytes, want at most 8192",
+					truncate([]byte(authorization)), len(a.body))
 			}
 		default:
 			t.Errorf("%s: %d %s", truncate([]byte(authorization)), a.status, truncate(a.body))
@@ -129,7 +134,7 @@ func TestHostileAuthorization(t *testing.T) {
 		r.Header.Del("Authorization")
 		h.addSignatureAs(r, body, aws.Credentials{AccessKeyID: id, SecretAccessKey: "test"})
 		if a := h.exchange(r); a.status == http.StatusOK || a.status >= 500 {
-			t.Errorf("%s: %d %s", truncate([]byte(id)), a.status, truncate(a.body))
+			t.Errorf("access key %s: got %d %s, want a client error", truncate([]byte(id)), a.status, truncate(a.body))
 		}
 	}
 }

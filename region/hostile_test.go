@@ -405,10 +405,10 @@ func FuzzRequest(f *testing.F) {
 		}
 		a := h.exchange(r)
 		if wrong := h.check(op, a); wrong != "" && a.code != kmsapi.KMSInternalException && a.status != http.StatusServiceUnavailable {
-			t.Errorf("%s: %s: %d %s", op.Name, wrong, a.status, truncate(a.body))
+			t.Errorf("%s: unacceptable response (%s): %d %s", op.Name, wrong, a.status, truncate(a.body))
 		}
 		if bytes.Contains(a.body, []byte("internal failure")) {
-			t.Errorf("%s: %s", op.Name, a.body)
+			t.Errorf("%s caused an internal failure: %s", op.Name, a.body)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func TestKeyGenerationTimeout(t *testing.T) {
 			Raw: kmsapi.Raw{Body: []byte(`{"KeySpec":"HMAC_224","KeyUsage":"GENERATE_VERIFY_MAC"}`)},
 		})
 		if code(err) != kmsapi.DependencyTimeoutException {
-			t.Errorf("got %v", err)
+			t.Errorf("CreateKey returned %v, want DependencyTimeoutException", err)
 		}
 		var keys kmsapi.ListKeysResponse
 		fx.do(0, "ListKeys", `{}`, &keys)
@@ -102,7 +102,7 @@ func TestMayTakeLong(t *testing.T) {
 	} {
 		operation, body, _ := strings.Cut(call, " ")
 		if got := region.MayTakeLong(operation, []byte(body)); got != want {
-			t.Errorf("%s: %t", call, got)
+			t.Errorf("MayTakeLong(%s) = %t, want %t", call, got, want)
 		}
 	}
 }

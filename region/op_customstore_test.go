@@ -224,7 +224,7 @@ func (fx *fixture) code(node int, operation, body string) string {
 	_, _, err := fx.call(node, operation, "", body)
 	var fault *kmsapi.Error
 	if err != nil && !errors.As(err, &fault) {
-		fx.t.Fatalf("%s: %v", operation, err)
+		fx.t.Fatalf("%s returned %v, want success or an API error", operation, err)
 	}
 	if fault == nil {
 		return ""
@@ -270,8 +270,20 @@ func TestExternalKeyStore(t *testing.T) {
 		if len(ms.plaintexts) != 1 || bytes.Contains(ms.plaintexts[0], []byte("attack")) {
 			t.Errorf("the external key manager saw %q", ms.plaintexts)
 		}
-		if last.Operation != "Encrypt" || last.Key != "key-1" || last.KeyARN != *sealed.KeyId || last.Caller == "" || last.RequestID == "" {
-			t.Errorf("external key manager received %+v", last)
+		if last.Operation != "Encrypt" {
+			t.Errorf("operation at the key manager = %q, want Encrypt", last.Operation)
+		}
+		if last.Key != "key-1" {
+			t.Errorf("external key = %q, want key-1", last.Key)
+		}
+		if last.KeyARN != *sealed.KeyId {
+			t.Errorf("key ARN at the key manager = %q, want %q", last.KeyARN, *sealed.KeyId)
+		}
+		if last.Caller == "" {
+			t.Error("the key manager received no caller")
+		}
+		if last.RequestID == "" {
+			t.Error("the key manager received no request ID")
 		}
 	})
 	if !bytes.Contains(sealed.CiphertextBlob, fakeCiphertext(keymanager.Use{Key: "key-1"}, nil, []byte("a=1,b=2"))) {
@@ -297,7 +309,7 @@ func TestExternalKeyStore(t *testing.T) {
 
 	for _, op := range []string{"GenerateDataKey", "GenerateDataKeyWithoutPlaintext"} {
 		if got := fx.code(1, op, input("KeyId", key, "KeySpec", "AES_256")); got != "" {
-			t.Errorf("%s: %s", op, got)
+			t.Errorf("%s returned %s, want success", op, got)
 		}
 	}
 	if got := fx.code(1, "GenerateRandom", `{"NumberOfBytes":8,"CustomKeyStoreId":"`+store+`"}`); got != kmsapi.UnsupportedOperationException {

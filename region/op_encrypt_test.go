@@ -35,13 +35,19 @@ func TestClientEncryptedCiphertexts(t *testing.T) {
 		var opened kmsapi.DecryptResponse
 		fx.do(1, "Decrypt", input("KeyId", bare, "CiphertextBlob", sealed, "EncryptionAlgorithm", algorithm), &opened)
 		if string(opened.Plaintext) != "from outside" {
-			t.Errorf("%s: %q", algorithm, opened.Plaintext)
+			t.Errorf("%s: plaintext = %q, want %q", algorithm, opened.Plaintext, "from outside")
 		}
 		var moved kmsapi.ReEncryptResponse
 		fx.do(1, "ReEncrypt", input("SourceKeyId", bare, "SourceEncryptionAlgorithm", algorithm, "CiphertextBlob", sealed,
 			"DestinationKeyId", blob, "DestinationEncryptionContext", map[string]string{"a": "b"}), &moved)
-		if moved.SourceKeyMaterialId != nil || moved.DestinationKeyMaterialId == nil || *moved.SourceEncryptionAlgorithm != kmsapi.EncryptionAlgorithmSpec(algorithm) {
-			t.Errorf("%s: %+v", algorithm, moved)
+		if moved.SourceKeyMaterialId != nil {
+			t.Errorf("%s: SourceKeyMaterialId = %s, want none", algorithm, *moved.SourceKeyMaterialId)
+		}
+		if moved.DestinationKeyMaterialId == nil {
+			t.Errorf("%s: ReEncrypt returned no DestinationKeyMaterialId", algorithm)
+		}
+		if got, want := *moved.SourceEncryptionAlgorithm, kmsapi.EncryptionAlgorithmSpec(algorithm); got != want {
+			t.Errorf("%s: SourceEncryptionAlgorithm = %v, want %v", algorithm, got, want)
 		}
 		fx.do(2, "Decrypt", input("CiphertextBlob", moved.CiphertextBlob, "EncryptionContext", map[string]string{"a": "b"}), &opened)
 		if string(opened.Plaintext) != "from outside" {

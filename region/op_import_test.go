@@ -185,7 +185,7 @@ func TestImportWrappings(t *testing.T) {
 			fx.wantError(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", input("KeyId", k.id, "ImportToken", p.ImportToken,
 				"EncryptedKeyMaterial", wrapped, "ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE"))
 			if t.Failed() {
-				t.Fatalf("%s, %s", algorithm, name)
+				t.Fatalf("stopped at the algorithm %s and the damaged material %q", algorithm, name)
 			}
 		}
 	}

@@ -143,8 +143,14 @@ func (fx *fixture) signs(id string, a keyspec.Algorithm) {
 		request = append(request, "Signature", signed.Signature)
 		var verified kmsapi.VerifyResponse
 		fx.do(1, "Verify", input(request...), &verified)
-		if !*verified.SignatureValid || *verified.KeyId != *signed.KeyId || !strings.HasSuffix(*signed.KeyId, id) {
-			fx.t.Errorf("%s %s: %+v", a.Name, kind, verified)
+		if !*verified.SignatureValid {
+			fx.t.Errorf("%s %s: SignatureValid = false, want true", a.Name, kind)
+		}
+		if *verified.KeyId != *signed.KeyId {
+			fx.t.Errorf("%s %s: KeyId of Verify = %q, want %q", a.Name, kind, *verified.KeyId, *signed.KeyId)
+		}
+		if !strings.HasSuffix(*signed.KeyId, id) {
+			fx.t.Errorf("%s %s: KeyId of Sign = %s, want the ARN of %s", a.Name, kind, *signed.KeyId, id)
 		}
 		fx.wantError(kmsapi.DryRunOperationException, "Verify", input(append(request, "DryRun", true)...))
 		message[0] ^= 1
@@ -165,8 +171,11 @@ func (fx *fixture) authenticates(id string, a keyspec.Algorithm) {
 	fx.do(0, "GenerateMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name), &made)
 	var verified kmsapi.VerifyMacResponse
 	fx.do(1, "VerifyMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "Mac", made.Mac), &verified)
-	if !*verified.MacValid || *verified.MacAlgorithm != kmsapi.MacAlgorithmSpec(a.Name) {
-		fx.t.Errorf("%+v", verified)
+	if !*verified.MacValid {
+		fx.t.Errorf("%s: MacValid = false, want true", a.Name)
+	}
+	if got, want := *verified.MacAlgorithm, kmsapi.MacAlgorithmSpec(a.Name); got != want {
+		fx.t.Errorf("MacAlgorithm = %v, want %v", got, want)
 	}
 	for _, mac := range [][]byte{made.Mac[1:], append([]byte{made.Mac[0] ^ 1}, made.Mac[1:]...)} {
 		fx.wantError(kmsapi.KMSInvalidMacException, "VerifyMac", input("KeyId", id, "Message", message, "MacAlgorithm", a.Name, "Mac", mac))
@@ -181,8 +190,14 @@ func (fx *fixture) agrees(id string, spec keyspec.Spec, a keyspec.Algorithm) {
 	derive := func(id string, peer []byte) string {
 		var out kmsapi.DeriveSharedSecretResponse
 		fx.do(1, "DeriveSharedSecret", input("KeyId", id, "KeyAgreementAlgorithm", a.Name, "PublicKey", peer), &out)
-		if len(out.SharedSecret) < 32 || *out.KeyOrigin != "AWS_KMS" || *out.KeyAgreementAlgorithm != "ECDH" {
-			fx.t.Errorf("%+v", out)
+		if len(out.SharedSecret) < 32 {
+			fx.t.Errorf("the shared secret has %d bytes, want at least 32", len(out.SharedSecret))
+		}
+		if *out.KeyOrigin != "AWS_KMS" {
+			fx.t.Errorf("KeyOrigin = %q, want AWS_KMS", *out.KeyOrigin)
+		}
+		if got := *out.KeyAgreementAlgorithm; got != "ECDH" {
+			fx.t.Errorf("KeyAgreementAlgorithm = %q, want ECDH", got)
 		}
 		return string(out.SharedSecret)
 	}
@@ -225,8 +240,14 @@ func (fx *fixture) encapsulates(id string, spec keyspec.Spec, a keyspec.Algorith
 	open := func(id string, ciphertext []byte) []byte {
 		var out kmsapi.DecapsulateResponse
 		fx.do(1, "Decapsulate", input("KeyId", id, "EncapsulationAlgorithm", a.Name, "SharedSecretCiphertextBlob", ciphertext), &out)
-		if len(out.SharedSecret) != 32 || !strings.HasSuffix(*out.KeyId, id) || *out.EncapsulationAlgorithm != "ML_KEM" {
-			fx.t.Errorf("%+v", out)
+		if len(out.SharedSecret) != 32 {
+			fx.t.Errorf("length of the shared secret = %v, want 32", len(out.SharedSecret))
+		}
+		if !strings.HasSuffix(*out.KeyId, id) {
+			fx.t.Errorf("KeyId = %s, want the ARN of %s", *out.KeyId, id)
+		}
+		if got := *out.EncapsulationAlgorithm; got != "ML_KEM" {
+			fx.t.Errorf("EncapsulationAlgorithm = %q, want ML_KEM", got)
 		}
 		return out.SharedSecret
 	}
@@ -332,8 +353,11 @@ func TestDataKeyPairs(t *testing.T) {
 		if public, err := builtinPublic(s.Name, opened.Plaintext); err != nil || !bytes.Equal(public, without.PublicKey) {
 			t.Errorf("%s without plaintext: public and private keys do not match: %v", spec, err)
 		}
-		if *without.KeyMaterialId == "" || *without.KeyPairSpec != spec {
-			t.Errorf("%+v", without)
+		if *without.KeyMaterialId == "" {
+			t.Errorf("%s without plaintext: KeyMaterialId is empty", spec)
+		}
+		if *without.KeyPairSpec != spec {
+			t.Errorf("KeyPairSpec = %v, want %v", *without.KeyPairSpec, spec)
 		}
 	}
 	fx.wantError(kmsapi.DryRunOperationException, "GenerateDataKeyPair", input("KeyId", id, "KeyPairSpec", "RSA_4096", "DryRun", true))

@@ -42,8 +42,14 @@ func TestSessionTokenWait(t *testing.T) {
 				begun := time.Now()
 				call, err := fx.inSession(2, c.level, fmt.Sprintf("%s.1.1", place.Region), input("KeyId", *created.KeyMetadata.KeyId))
 				took := time.Since(begun)
-				if c.code == "" && err != nil || c.code != "" && code(err) != c.code || took < c.took || took > c.took+time.Second/2 {
-					t.Errorf("took %v, want %v: %v", took, c.took, err)
+				if c.code == "" && err != nil {
+					t.Errorf("the read returned %v, want success", err)
+				}
+				if c.code != "" && code(err) != c.code {
+					t.Errorf("the read returned %v, want %s", err, c.code)
+				}
+				if took < c.took || took > c.took+time.Second/2 {
+					t.Errorf("the read took %v, want %v or up to 500ms more", took, c.took)
 				}
 				if err != nil {
 					var f *kmsapi.Error

@@ -32,7 +32,7 @@ func TestReplayCache(t *testing.T) {
 		{"replay minutes later", 1, 4 * time.Minute, "5", false},
 	} {
 		if got := call(tt.n, 0, tt.after, tt.request); got != tt.good {
-			t.Errorf("%s: %v", tt.name, got)
+			t.Errorf("%s: accepted = %t, want %t", tt.name, got, tt.good)
 		}
 	}
 	if s.admit(&kmsapi.Call{}, start) != nil || s.admit(&kmsapi.Call{}, start.Add(time.Hour)) != nil {

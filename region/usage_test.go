@@ -99,8 +99,15 @@ func TestOnlySuccessRecordsUsage(t *testing.T) {
 	fx.do(0, "GetPublicKey", input("KeyId", public), nil)
 	fx.do(0, "GenerateRandom", input("NumberOfBytes", 8), nil)
 	for _, key := range []string{data, mac, public} {
-		if op, _, out := fx.lastUse(1, key); op != "" || out.KeyLastUsage == nil || *out.TrackingStartDate != *out.KeyCreationDate {
-			t.Errorf("%s: %q, %+v", key, op, out)
+		op, _, out := fx.lastUse(1, key)
+		if op != "" {
+			t.Errorf("key %s: last use = %q, want none", key, op)
+		}
+		if out.KeyLastUsage == nil {
+			t.Errorf("key %s: KeyLastUsage is missing, want an empty one", key)
+		}
+		if *out.TrackingStartDate != *out.KeyCreationDate {
+			t.Errorf("key %s: TrackingStartDate = %v, want %v", key, *out.TrackingStartDate, *out.KeyCreationDate)
 		}
 	}
 }

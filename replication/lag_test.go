@@ -131,8 +131,17 @@ func TestAdvancingTimeReleasesDelayedMessages(t *testing.T) {
 		fx.replicate(east, ref, west)
 		time.Sleep(time.Minute)
 		lag := fx.regions[east].relay.Lag()[1]
-		if lag.To != west || lag.PendingKeys != 1 || lag.DelayedKeys != 1 || lag.NextDueMillis != begun+3*time.Hour.Milliseconds() {
-			t.Errorf("lag %+v, want one key that waits until %d", lag, begun+3*time.Hour.Milliseconds())
+		if lag.To != west {
+			t.Errorf("peer = %q, want %q", lag.To, west)
+		}
+		if lag.PendingKeys != 1 {
+			t.Errorf("PendingKeys = %v, want 1", lag.PendingKeys)
+		}
+		if lag.DelayedKeys != 1 {
+			t.Errorf("DelayedKeys = %v, want 1", lag.DelayedKeys)
+		}
+		if got, want := lag.NextDueMillis, begun+3*time.Hour.Milliseconds(); got != want {
+			t.Errorf("NextDueMillis = %v, want %v", got, want)
 		}
 		fx.regions[east].set(func(s *fakeRegion) { s.ahead = 3 * time.Hour })
 		fx.regions[east].relay.TimeMoved()

@@ -74,8 +74,17 @@ func TestConvergesAfterTotalLoss(t *testing.T) {
 			t.Fatalf("a record passed: %v", l.State)
 		}
 		lag := fx.regions[east].relay.Lag()
-		if lag[1].To != west || lag[1].LinkUp || lag[1].PendingKeys != 2 || lag[1].OldestMillis < 4*60_000 {
-			t.Errorf("lag: %+v", lag)
+		if lag[1].To != west {
+			t.Errorf("peer = %q, want %q", lag[1].To, west)
+		}
+		if lag[1].LinkUp {
+			t.Error("the link is up, although it loses every message")
+		}
+		if lag[1].PendingKeys != 2 {
+			t.Errorf("PendingKeys = %v, want 2", lag[1].PendingKeys)
+		}
+		if lag[1].OldestMillis < 4*60_000 {
+			t.Errorf("the oldest update has waited %d ms, want at least 4 minutes", lag[1].OldestMillis)
 		}
 		fx.network.Wipe() // also drop the messages in flight
 		fx.network.SetLoss(0)

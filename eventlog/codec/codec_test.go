@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
@@ -138,8 +140,11 @@ func TestOldVersionsStillDecode(t *testing.T) {
 			t.Fatalf("%s: %v", file, err)
 		}
 		got, err := golden(e)
-		if err != nil || got != string(text) {
-			t.Errorf("%s: %v\n%s", file, err, got)
+		if err != nil {
+			t.Fatalf("%s: decode: %v", file, err)
+		}
+		if diff := cmp.Diff(string(text), got); diff != "" {
+			t.Errorf("%s: decoded event (-want +got):\n%s", file, diff)
 		}
 		// A level 1 event must re-encode in a level 1 version, or older nodes could not read it.
 		if decoded, err := Decode(e); err != nil {
@@ -205,7 +210,8 @@ func TestUnknownEvents(t *testing.T) {
 	} {
 		_, err := Decode(e)
 		if !errors.Is(err, format.ErrNewer) || !strings.Contains(err.Error(), fmt.Sprintf("type %d version %d", e.Type, e.Version)) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Decode returned %v, want ErrNewer that names type %d version %d",
+				name, err, e.Type, e.Version)
 		}
 	}
 	if got := Name(eventlog.Event{Type: 9999}); got != "event type 9999" {
@@ -225,7 +231,7 @@ func TestMalformedEvents(t *testing.T) {
 		"invalid key ID": thawed,
 	} {
 		if _, err := Decode(e); err == nil || errors.Is(err, format.ErrNewer) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Decode returned %v, want an error other than ErrNewer", name, err)
 		}
 	}
 }
@@ -294,8 +300,14 @@ func TestCompressedEntry(t *testing.T) {
 	golden, _ := hex.DecodeString(strings.TrimSpace(string(text)))
 	for name, entry := range map[string][]byte{"new": short, "golden": golden} {
 		raw, decoded, err := SplitEntry(entry)
-		if err != nil || !bytes.Equal(raw, canonical.Marshal(repetitiveRecord(64))) || !reflect.DeepEqual(decoded, secrets) {
-			t.Errorf("%s: %v, %v", name, decoded, err)
+		if err != nil {
+			t.Fatalf("%s entry: SplitEntry: %v", name, err)
+		}
+		if diff := cmp.Diff(canonical.Marshal(repetitiveRecord(64)), raw); diff != "" {
+			t.Errorf("%s entry: record (-want +got):\n%s", name, diff)
+		}
+		if diff := cmp.Diff(secrets, decoded); diff != "" {
+			t.Errorf("%s entry: secrets (-want +got):\n%s", name, diff)
 		}
 	}
 }
@@ -313,8 +325,14 @@ func TestCompressSkipsShortAndRandomRecords(t *testing.T) {
 
 func TestEntryWithoutSecrets(t *testing.T) {
 	raw, secrets, err := SplitEntry(EncodeEntry(record(), nil))
-	if err != nil || len(secrets) != 0 || !bytes.Equal(raw, canonical.Marshal(record())) {
-		t.Errorf("%v, %v", secrets, err)
+	if err != nil {
+		t.Fatalf("SplitEntry: %v", err)
+	}
+	if len(secrets) != 0 {
+		t.Errorf("secrets = %+v, want none", secrets)
+	}
+	if diff := cmp.Diff(canonical.Marshal(record()), raw); diff != "" {
+		t.Errorf("record (-want +got):\n%s", diff)
 	}
 }
 
@@ -339,7 +357,7 @@ func TestMalformedEntries(t *testing.T) {
 		"huge uncompressed length":   bytes.Repeat([]byte{compressedTag - 1}, 64),
 	} {
 		if _, _, err := SplitEntry(data); !errors.Is(err, ErrEntry) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: SplitEntry returned %v, want ErrEntry", name, err)
 		}
 	}
 }
@@ -374,8 +392,17 @@ func TestDescribe(t *testing.T) {
 	}
 	name, key, content, err := Describe(Encode(e))
 	want := `{"status":{"from":"eu-west-1","inc":"1.2","sv":3,"state":"Enabled","held":["ab` + strings.Repeat("00", 31) + `"]}}`
-	if err != nil || name != "StatusReceived" || key != e.Ref.KeyID || string(content) != want {
-		t.Errorf("%s %s %v\n%s\n%s", name, key, err, content, want)
+	if err != nil {
+		t.Fatalf("Describe: %v", err)
+	}
+	if name != "StatusReceived" {
+		t.Errorf("event name = %q, want StatusReceived", name)
+	}
+	if key != e.Ref.KeyID {
+		t.Errorf("key = %q, want %q", key, e.Ref.KeyID)
+	}
+	if diff := cmp.Diff(want, string(content)); diff != "" {
+		t.Errorf("content (-want +got):\n%s", diff)
 	}
 	if name, _, _, err := Describe(eventlog.Event{Type: 9999, Version: 1}); err == nil || name != "event type 9999" {
 		t.Errorf("unknown: %s %v", name, err)

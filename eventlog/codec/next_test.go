@@ -25,7 +25,7 @@ func TestNextLevel(t *testing.T) {
 			t.Errorf("%q: version %d, level %d", c.mark, e.Version, Level(e))
 		}
 		if decoded, err := Decode(e); err != nil || decoded != keyengine.Event(event) {
-			t.Errorf("%q: %+v, %v", c.mark, decoded, err)
+			t.Errorf("mark %q: Decode = %+v, %v; want %+v", c.mark, decoded, err, event)
 		}
 		e.Version = 3
 		if _, err := Decode(e); err == nil {

@@ -153,8 +153,12 @@ func TestChaos(t *testing.T) {
 		g.Chaos(nil, 0)
 		g.Elect(0)
 		got := logtest.Count(g.stores[0], "a")
-		if got < acked || got > tried || acked == 0 || acked == tried {
-			t.Errorf("seed %d: counted %d, acknowledged %d, tried %d", seed, got, acked, tried)
+		if got < acked || got > tried {
+			t.Errorf("seed %d: applied %d appends, want between the %d acknowledged and the %d tried",
+				seed, got, acked, tried)
+		}
+		if acked == 0 || acked == tried {
+			t.Errorf("seed %d: acknowledged %d of %d appends, want some but not all", seed, acked, tried)
 		}
 		for i, s := range g.stores {
 			if s.Meta() != g.stores[0].Meta() {

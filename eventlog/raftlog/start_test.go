@@ -179,8 +179,14 @@ func TestStart(t *testing.T) {
 				if err == nil {
 					mustStop(t, s)
 				}
-				if err == nil || c.err != nil && !errors.Is(err, c.err) || !strings.Contains(err.Error(), c.wantText) {
-					t.Errorf("%s: %v", c.name, err)
+				if err == nil {
+					t.Fatalf("%s: the log started, want an error", c.name)
+				}
+				if c.err != nil && !errors.Is(err, c.err) {
+					t.Errorf("%s: start returned %v, want %v", c.name, err, c.err)
+				}
+				if !strings.Contains(err.Error(), c.wantText) {
+					t.Errorf("%s: error %q lacks %q", c.name, err.Error(), c.wantText)
 				}
 				return
 			}
@@ -439,7 +445,7 @@ func TestConfig(t *testing.T) {
 		"Transport, StateMachine": {ID: "1", Addr: "a", Dir: "d", Transport: trans, StateMachine: sm},
 	} {
 		if _, err := raftlog.Open(c); err == nil || !strings.Contains(err.Error(), wantText) {
-			t.Errorf("%s: %v", wantText, err)
+			t.Errorf("Open returned %v, want an error that names %s", err, wantText)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestParsePrincipal(t *testing.T) {
 		"arn:aws:sts::111122223333:federated-user/bob":          {"aws", "111122223333", "federated-user/bob"},
 	} {
 		if got, err := ParsePrincipal(s); err != nil || got != want {
-			t.Errorf("%s: %+v, %v", s, got, err)
+			t.Errorf("ParsePrincipal(%q) = %+v, %v; want %+v", s, got, err, want)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestParsePrincipalRejectsInvalidARNs(t *testing.T) {
 		"arn:aws:iam::111122223333:user/" + strings.Repeat("a", MaxPrincipalBytes),
 	} {
 		if p, err := ParsePrincipal(s); !errors.Is(err, ErrPrincipal) || p != (Principal{}) {
-			t.Errorf("%q: %+v, %v", s, p, err)
+			t.Errorf("ParsePrincipal(%q) = %+v, %v; want no principal and ErrPrincipal", s, p, err)
 		}
 	}
 }

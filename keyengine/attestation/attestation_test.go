@@ -57,9 +57,23 @@ func TestValidDocument(t *testing.T) {
 		if err := d.Verify(roots(t, ca), now); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if !d.Timestamp.Equal(now.Add(-time.Minute)) || string(d.Nonce) != "once" || string(d.UserData) != "data" ||
-			len(d.PCRs) != 3 || len(d.PCRs[2]) != 48 || !strings.HasPrefix(d.ModuleID, "i-0123") {
-			t.Errorf("%s: %+v", name, d)
+		if want := now.Add(-time.Minute); !d.Timestamp.Equal(want) {
+			t.Errorf("%s: Timestamp = %v, want %v", name, d.Timestamp, want)
+		}
+		if string(d.Nonce) != "once" {
+			t.Errorf("%s: Nonce = %q, want once", name, string(d.Nonce))
+		}
+		if string(d.UserData) != "data" {
+			t.Errorf("%s: UserData = %q, want data", name, string(d.UserData))
+		}
+		if len(d.PCRs) != 3 {
+			t.Fatalf("%s: number of PCRs = %v, want 3", name, len(d.PCRs))
+		}
+		if len(d.PCRs[2]) != 48 {
+			t.Errorf("%s: length of PCR 2 = %v, want 48", name, len(d.PCRs[2]))
+		}
+		if !strings.HasPrefix(d.ModuleID, "i-0123") {
+			t.Errorf("%s: ModuleID = %q, want the prefix i-0123", name, d.ModuleID)
 		}
 		if to, err := d.Recipient(); err != nil || !to.Equal(enclave.RSA()) {
 			t.Errorf("%s: recipient %v", name, err)
@@ -155,7 +169,7 @@ func TestInvalidChains(t *testing.T) {
 	} {
 		ca := attestationtest.NewAuthority(now, change)
 		if _, err := verifyRecipient(ca.Document(enclave, now), roots(t, ca), now); !errors.Is(err, attestation.ErrUntrusted) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: verification returned %v, want ErrUntrusted", name, err)
 		}
 	}
 	ca, other := attestationtest.NewAuthority(now), attestationtest.NewAuthority(now)
@@ -170,7 +184,7 @@ func TestInvalidChains(t *testing.T) {
 		"too early":    {roots(t, ca), now.Add(-attestationtest.Validity)},
 	} {
 		if _, err := verifyRecipient(document, test.roots, test.at); !errors.Is(err, attestation.ErrUntrusted) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: verification returned %v, want ErrUntrusted", name, err)
 		}
 	}
 	curve := attestationtest.NewAuthorityOn(now, elliptic.P256())
@@ -205,7 +219,7 @@ func TestParseRejectsMalformedInput(t *testing.T) {
 		"too large":         make([]byte, attestation.MaxDocument+1),
 	} {
 		if _, err := attestation.Parse(b); !errors.Is(err, attestation.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Parse returned %v, want ErrMalformed", name, err)
 		}
 	}
 }

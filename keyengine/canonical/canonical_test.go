@@ -85,8 +85,11 @@ func TestUnmarshal(t *testing.T) {
 		ByID: map[id]int64{{2}: -2, {1}: 1}, Body: canonical.Raw(unhex("83010203")), Tags: map[string]*bool{"a": &yes, "b": nil}, Late: true,
 	}
 	var got value
-	if err := canonical.Unmarshal(canonical.Marshal(want), &got); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v", got, err)
+	if err := canonical.Unmarshal(canonical.Marshal(want), &got); err != nil {
+		t.Fatalf("Unmarshal: %v", err)
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("round trip = %+v, want %+v", got, want)
 	}
 }
 
@@ -136,7 +139,7 @@ func TestUnmarshalIsStrict(t *testing.T) {
 	} {
 		var got value
 		if err := canonical.Unmarshal(unhex(in), &got); err == nil {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("%s: Unmarshal accepted the input as %+v, want an error", name, got)
 		}
 	}
 }
@@ -144,7 +147,7 @@ func TestUnmarshalIsStrict(t *testing.T) {
 func TestNonCanonicalError(t *testing.T) {
 	var v value
 	if err := canonical.Unmarshal(unhex("a1 01 45 0102030405"), &v); !errors.Is(err, canonical.ErrNonCanonical) {
-		t.Errorf("%v", err)
+		t.Errorf("Unmarshal returned %v, want ErrNonCanonical", err)
 	}
 }
 

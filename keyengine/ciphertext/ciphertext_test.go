@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
 )
 
@@ -57,8 +59,17 @@ func TestGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := sample()
-	if parsed.Header != s.Header || parsed.IV != s.IV || !bytes.Equal(parsed.Sealed, s.Sealed) || !bytes.Equal(parsed.Head, s.Header.Append(nil)) {
-		t.Errorf("parsed: %+v", parsed)
+	if diff := cmp.Diff(s.Header, parsed.Header); diff != "" {
+		t.Errorf("Header (-want +got):\n%s", diff)
+	}
+	if parsed.IV != s.IV {
+		t.Errorf("IV = %v, want %v", parsed.IV, s.IV)
+	}
+	if diff := cmp.Diff(s.Sealed, parsed.Sealed); diff != "" {
+		t.Errorf("Sealed (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff(s.Header.Append(nil), parsed.Head); diff != "" {
+		t.Errorf("Head (-want +got):\n%s", diff)
 	}
 }
 
@@ -96,7 +107,7 @@ func TestParseRejectsMalformedBlobs(t *testing.T) {
 		"too long":          append(bytes.Clone(good), make([]byte, ciphertext.MaxBytes)...),
 	} {
 		if blob, err := ciphertext.Parse(b); !errors.Is(err, ciphertext.ErrMalformed) || blob != nil {
-			t.Errorf("%s: %v, %v", name, blob, err)
+			t.Errorf("%s: Parse = %v, %v; want no blob and ErrMalformed", name, blob, err)
 		}
 	}
 }

@@ -3,8 +3,9 @@ package family
 import (
 	"errors"
 	"reflect"
-	"slices"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // primaryIn returns Region A's state of a primary key in the given state, with an up-to-date
@@ -104,7 +105,7 @@ func TestDecideDoesNotModifyState(t *testing.T) {
 		l.Held = append(make([]MaterialID, 0, 8), l.Held...)
 		events, err := Decide(Env{Region: "A", HandoffTimeout: 1}, l, c)
 		if err != nil || len(events) == 0 {
-			t.Fatalf("%T: %v, %v", c, events, err)
+			t.Fatalf("Decide(%T) = %v, %v; want at least one event", c, events, err)
 		}
 		if !reflect.DeepEqual(l, same) || !spareCapacityIsZero(l) {
 			t.Errorf("%T changed its argument", c)
@@ -146,8 +147,17 @@ func TestRotationMetadata(t *testing.T) {
 		Evolve("A", l, e)
 	}
 	want := []Material{{ID: material("m1"), Number: 1}, {ID: material("m2"), Number: 2, CreatedAt: 1000, Type: Automatic, RotatedAt: 1000}}
-	if !slices.Equal(l.Shared.Materials, want) || l.Shared.Current != material("m2") || !l.Shared.Pending.IsZero() || l.Shared.PendingAt != 0 {
-		t.Errorf("record is %+v", l.Shared)
+	if diff := cmp.Diff(want, l.Shared.Materials); diff != "" {
+		t.Errorf("materials (-want +got):\n%s", diff)
+	}
+	if l.Shared.Current != material("m2") {
+		t.Errorf("current material = %v, want %v", l.Shared.Current, material("m2"))
+	}
+	if !l.Shared.Pending.IsZero() {
+		t.Errorf("material %v is pending, want none", l.Shared.Pending)
+	}
+	if l.Shared.PendingAt != 0 {
+		t.Errorf("PendingAt = %v, want 0", l.Shared.PendingAt)
 	}
 	if next := 1000 + 90*day; l.Shared.Rotation.NextAt != next {
 		t.Errorf("next rotation at %d, want %d", l.Shared.Rotation.NextAt, next)

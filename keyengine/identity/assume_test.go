@@ -63,7 +63,7 @@ func TestOnlyAWSManagedPoliciesExceedQuotas(t *testing.T) {
 	for field, accepted := range map[string]bool{"awsManagedPolicies": true, "policies": false} {
 		const file = `accounts: [{id: "111122223333", %s: [{name: p, document: {Statement: {Effect: Allow, Resource: "*", Action: [%s]}}}]}]`
 		if _, err := Parse(fmt.Appendf(nil, file, field, actions)); (err == nil) != accepted {
-			t.Errorf("%s: got %v", field, err)
+			t.Errorf("a large policy in %s: Parse returned %v, want accepted: %t", field, err, accepted)
 		}
 	}
 }

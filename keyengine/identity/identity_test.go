@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
@@ -46,9 +48,23 @@ func TestExampleCallers(t *testing.T) {
 	}
 	alice := keys["AKIAALICE00000000001"]
 	c := alice.Caller
-	if alice.Secret.Reveal() != "alice-secret-for-tests" || c.Who.ARN != "arn:aws-cn:iam::111122223333:user/staff/alice" || c.Who.Kind != policy.User ||
-		c.Who.UserName != "alice" || !strings.HasPrefix(c.Who.UserID, "AIDA") || c.Who.Tags["team"] != "billing" {
-		t.Errorf("alice is %+v", c.Who)
+	if alice.Secret.Reveal() != "alice-secret-for-tests" {
+		t.Error("alice's secret is not the one in the file")
+	}
+	if got, want := c.Who.ARN, "arn:aws-cn:iam::111122223333:user/staff/alice"; got != want {
+		t.Errorf("ARN = %q, want %q", got, want)
+	}
+	if c.Who.Kind != policy.User {
+		t.Errorf("Kind = %v, want %v", c.Who.Kind, policy.User)
+	}
+	if c.Who.UserName != "alice" {
+		t.Errorf("UserName = %q, want alice", c.Who.UserName)
+	}
+	if !strings.HasPrefix(c.Who.UserID, "AIDA") {
+		t.Errorf("UserID = %q, want the prefix AIDA", c.Who.UserID)
+	}
+	if c.Who.Tags["team"] != "billing" {
+		t.Errorf("tag team = %q, want billing", c.Who.Tags["team"])
 	}
 	if got, want := names(c.Policies.Identity), "arn:aws:iam::111122223333:policy/use-keys, inline policy become-auditor of user alice, arn:aws:iam::aws:policy/AdministratorAccess"; got != want {
 		t.Errorf("alice's policies: %s\nwant %s", got, want)
@@ -148,7 +164,7 @@ func TestParseErrorsOmitSecrets(t *testing.T) {
 	for _, secret := range []string{"short", "with a space in it", `"x\ny1234567"`, "[a-secret-in-a-list]", "{a-secret: x}"} {
 		_, err := Parse([]byte(fileOf("  users:\n  - name: u\n    accessKeys: [{id: AKIA000000000000, secret: " + secret + "}]\n")))
 		if err == nil || strings.Contains(err.Error(), strings.Trim(secret, `"`)) || strings.Contains(err.Error(), "a-secret") {
-			t.Errorf("%v", err)
+			t.Errorf("secret %s: Parse returned %v, want an error that omits the secret", secret, err)
 		}
 	}
 }
@@ -164,7 +180,7 @@ func TestFileSizeLimits(t *testing.T) {
 		fmt.Fprintf(&bomb, "  - {name: p%d, document: *d}\n", i+1)
 	}
 	if _, err := Parse([]byte(bomb.String())); err == nil || !strings.Contains(err.Error(), "policies exceed the total limit") {
-		t.Errorf("%v", err)
+		t.Errorf("Parse returned %v, want an error about the total limit of policies", err)
 	}
 }
 
@@ -259,11 +275,20 @@ func TestRoleChaining(t *testing.T) {
 		t.Fatal(err)
 	}
 	one := caller(t, d, s)
-	if one.Who.ARN != "arn:aws:sts::111122223333:assumed-role/tagger/one" || one.Who.Role != tagger || !strings.HasSuffix(one.Who.UserID, ":one") || one.SourceIdentity != "alice" {
-		t.Errorf("session: %+v", one)
+	if got, want := one.Who.ARN, "arn:aws:sts::111122223333:assumed-role/tagger/one"; got != want {
+		t.Errorf("session ARN = %q, want %q", got, want)
 	}
-	if tags := one.Who.Tags; len(tags) != 3 || tags["Team"] != "audit" || tags["once"] != "1" || tags["kind"] != "role" {
-		t.Errorf("tags of the session over those of the role: %v", tags)
+	if one.Who.Role != tagger {
+		t.Errorf("Role = %q, want %q", one.Who.Role, tagger)
+	}
+	if !strings.HasSuffix(one.Who.UserID, ":one") {
+		t.Errorf("UserID = %q, want the suffix :one", one.Who.UserID)
+	}
+	if one.SourceIdentity != "alice" {
+		t.Errorf("SourceIdentity = %q, want alice", one.SourceIdentity)
+	}
+	if diff := cmp.Diff(map[string]string{"Team": "audit", "once": "1", "kind": "role"}, one.Who.Tags); diff != "" {
+		t.Errorf("tags of the session over those of the role (-want +got):\n%s", diff)
 	}
 	if _, err := assume(one, AssumeRole{RoleARN: auditor, SessionName: "two", Seconds: 3601}); err == nil || !strings.Contains(err.Error(), "role chaining") {
 		t.Errorf("a chained session of more than an hour: %v", err)
@@ -321,7 +346,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		d, err := Parse(text)
 		if (d == nil) == (err == nil) {
-			t.Fatalf("%v, %v", d, err)
+			t.Fatalf("Parse = %v, %v; want either a directory or an error", d, err)
 		}
 		if err != nil {
 			return
@@ -386,7 +411,7 @@ func TestAccountWithoutOrganizationHasNoPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id, path := d.Organization("111122223333"); id != "" || path != "" {
-		t.Errorf("got %q, %q", id, path)
+		t.Errorf("Organization = %q, %q; want neither an ID nor a path", id, path)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
@@ -54,11 +56,30 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if !reflect.DeepEqual(got.Who, c.Who) || got.AccessKeyID != c.AccessKeyID || got.SourceIdentity != c.SourceIdentity || got.SessionName != c.SessionName {
-			t.Errorf("%s: arrived as\n%+v, was\n%+v", name, got, c)
+		if diff := cmp.Diff(c.Who, got.Who); diff != "" {
+			t.Errorf("%s: principal after the round trip (-want +got):\n%s", name, diff)
 		}
-		if named := read.AuditCaller().Who; named.Kind != c.Who.Kind || named.UserName != c.Who.UserName || named.Role != c.Who.Role || named.Account != c.Who.Account {
-			t.Errorf("%s: named %+v", name, named)
+		if got.AccessKeyID != c.AccessKeyID {
+			t.Errorf("%s: AccessKeyID = %q, want %q", name, got.AccessKeyID, c.AccessKeyID)
+		}
+		if got.SourceIdentity != c.SourceIdentity {
+			t.Errorf("%s: SourceIdentity = %q, want %q", name, got.SourceIdentity, c.SourceIdentity)
+		}
+		if got.SessionName != c.SessionName {
+			t.Errorf("%s: SessionName = %q, want %q", name, got.SessionName, c.SessionName)
+		}
+		named := read.AuditCaller().Who
+		if named.Kind != c.Who.Kind {
+			t.Errorf("%s: audited Kind = %v, want %v", name, named.Kind, c.Who.Kind)
+		}
+		if named.UserName != c.Who.UserName {
+			t.Errorf("%s: audited UserName = %q, want %q", name, named.UserName, c.Who.UserName)
+		}
+		if named.Role != c.Who.Role {
+			t.Errorf("%s: audited Role = %q, want %q", name, named.Role, c.Who.Role)
+		}
+		if named.Account != c.Who.Account {
+			t.Errorf("%s: audited Account = %q, want %q", name, named.Account, c.Who.Account)
 		}
 		if !reflect.DeepEqual(got.Policies, c.Policies) {
 			t.Errorf("%s: policies differ in the peer Region", name)
@@ -83,7 +104,7 @@ func TestRemoteCallerValidation(t *testing.T) {
 		"a role and no session":    {ARN: auditor, UserID: known.Who.UserID},
 	} {
 		if c, err := d.RemoteCaller("aws", &remoteCaller); !errors.Is(err, ErrUnknownCaller) {
-			t.Errorf("%s: %+v, %v", name, c, err)
+			t.Errorf("%s: RemoteCaller = %+v, %v; want ErrUnknownCaller", name, c, err)
 		}
 	}
 	broken := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Who.UserID, Policy: "{"}
@@ -135,8 +156,20 @@ func TestLargestRemoteCallerEncodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	back, err := DecodeRemoteCaller(b)
-	if err != nil || len(back.RequestID) != maxRequestIDBytes || back.UserAgent != tr.UserAgent || back.SourceIP != tr.SourceIP || back.Policy != s.Policy {
-		t.Errorf("%v: %+v", err, back)
+	if err != nil {
+		t.Fatalf("DecodeRemoteCaller: %v", err)
+	}
+	if len(back.RequestID) != maxRequestIDBytes {
+		t.Errorf("length of RequestID = %v, want %v", len(back.RequestID), maxRequestIDBytes)
+	}
+	if back.UserAgent != tr.UserAgent {
+		t.Errorf("UserAgent = %q, want %q", back.UserAgent, tr.UserAgent)
+	}
+	if back.SourceIP != tr.SourceIP {
+		t.Errorf("SourceIP = %q, want %q", back.SourceIP, tr.SourceIP)
+	}
+	if back.Policy != s.Policy {
+		t.Errorf("Policy = %q, want %q", back.Policy, s.Policy)
 	}
 	long := strings.Repeat("x", MaxRemoteCallerBytes)
 	for name, rc := range map[string]RemoteCaller{"policy": {Policy: long}, "user agent": {UserAgent: long}, "source IP": {SourceIP: long}} {

@@ -27,8 +27,14 @@ func TestExampleShares(t *testing.T) {
 		}
 	}
 	var none *Directory
-	if text, document := none.SharedPolicy(key1); text != "" || document != nil || none.SharedWith("444455556666") != nil || len(none.Shares()) > 0 {
-		t.Error("without a file something is shared")
+	if text, document := none.SharedPolicy(key1); text != "" || document != nil {
+		t.Errorf("without a file, SharedPolicy = %q, %v; want no policy", text, document)
+	}
+	if got := none.SharedWith("444455556666"); got != nil {
+		t.Errorf("without a file, SharedWith = %v, want nil", got)
+	}
+	if len(none.Shares()) != 0 {
+		t.Errorf("without a file, Shares = %+v, want none", none.Shares())
 	}
 }
 
@@ -90,8 +96,14 @@ func TestChangeShares(t *testing.T) {
 			t.Fatal(err)
 		}
 		d, err := Parse(out)
-		if err != nil || fmt.Sprint(d.Shares()) != fmt.Sprint(shares) || text != nil && !strings.Contains(string(out), "# a partner") {
-			t.Errorf("%v\n%s", err, out)
+		if err != nil {
+			t.Fatalf("the changed file does not parse: %v\n%s", err, out)
+		}
+		if fmt.Sprint(d.Shares()) != fmt.Sprint(shares) {
+			t.Errorf("shares = %v, want %v", fmt.Sprint(d.Shares()), fmt.Sprint(shares))
+		}
+		if text != nil && !strings.Contains(string(out), "# a partner") {
+			t.Errorf("the changed file lost its comment:\n%s", out)
 		}
 	}
 	if _, err := WithShares(text, []Share{{Keys: []string{"alias/a"}, Principals: []string{"444455556666"}}}); err == nil {

@@ -95,7 +95,7 @@ func TestUnwrapRejectsMismatch(t *testing.T) {
 	checkRejected := func(name string, r *keyring.Ring, leaf uint64, b keyring.Binding, wrapped []byte) {
 		t.Helper()
 		if got, err := r.Unwrap(leaf, b, wrapped); !errors.Is(err, keyring.ErrUnwrap) || got.Len() != 0 {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Unwrap returned %d bytes and %v, want none and ErrUnwrap", name, got.Len(), err)
 		}
 	}
 	checkRejected("other leaf", ring, 8, binding, wrapped)
@@ -162,7 +162,7 @@ func TestSign(t *testing.T) {
 		{"long key", append(bytes.Clone(public), 0), keyring.DomainRecord, "message", sig, false},
 	} {
 		if got := keyring.Verify(c.public, c.domain, []byte(c.message), c.sig); got != c.want {
-			t.Errorf("%s: %t", c.what, got)
+			t.Errorf("%s: Verify = %t, want %t", c.what, got, c.want)
 		}
 	}
 	domains := []string{keyring.DomainEnvelope, keyring.DomainRecord, keyring.DomainCertificate}
@@ -201,12 +201,12 @@ func TestTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := ring.OpenToken("grant", token); err != nil || string(got) != "content" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("OpenToken = %q, %v; want %q", got, err, "content")
 	}
 	checkRejected := func(name string, r *keyring.Ring, purpose string, token []byte) {
 		t.Helper()
 		if got, err := r.OpenToken(purpose, token); !errors.Is(err, keyring.ErrToken) || got != nil {
-			t.Errorf("%s: %q, %v", name, got, err)
+			t.Errorf("%s: OpenToken = %q, %v; want no content and ErrToken", name, got, err)
 		}
 	}
 	checkRejected("other purpose", ring, "import", token)
@@ -231,7 +231,7 @@ func TestMaterialID(t *testing.T) {
 		family.OriginExternal: "6f0bb30af616",
 	} {
 		if got := keyring.MaterialID(origin, "mrk-1234abcd12ab34cd56ef1234567890ab", random).String(); !strings.HasPrefix(got, want) {
-			t.Errorf("%s: %s", origin, got)
+			t.Errorf("MaterialID for origin %s = %s, want the prefix %s", origin, got, want)
 		}
 	}
 	if keyring.MaterialID(family.OriginExternal, "a", []byte("bc")) == keyring.MaterialID(family.OriginExternal, "ab", []byte("c")) {

@@ -90,7 +90,7 @@ func TestKeystoreDetectsTampering(t *testing.T) {
 	checkRejected := func(name string, b []byte) {
 		t.Helper()
 		if _, err := keyring.Decode(b, root); !errors.Is(err, keyring.ErrKeystore) && !errors.Is(err, format.ErrNewer) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Decode returned %v, want ErrKeystore or ErrNewer", name, err)
 		}
 	}
 	for i := range good {
@@ -113,7 +113,7 @@ func TestNewerFormatError(t *testing.T) {
 	}
 	b = bytes.Replace(b, []byte("MERIDIANKEYS\x00\x01"), []byte("MERIDIANKEYS\x00\x03"), 1)
 	if _, err := keyring.Decode(b, root); !errors.Is(err, format.ErrNewer) || !strings.Contains(err.Error(), "format 3") {
-		t.Errorf("%v", err)
+		t.Errorf("Decode returned %v, want ErrNewer that names format 3", err)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestCreateRootNeverOverwrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := keyring.CreateRoot(path, rand.Reader); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("%v", err)
+		t.Errorf("the second CreateRoot returned %v, want ErrExist", err)
 	}
 	loaded, err := keyring.LoadRoot(path)
 	if err != nil || !loaded.Equal(first.Material) {
@@ -158,7 +158,7 @@ func TestBadRootKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := keyring.LoadRoot(path); err == nil || strings.Contains(err.Error(), "abab") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: LoadRoot returned %v, want an error that omits the file's content", name, err)
 		}
 	}
 	if err := os.WriteFile(path, []byte(good), 0o600); err != nil {
@@ -205,7 +205,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(good[:60])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, err := keyring.Decode(b, root); (err == nil) != bytes.Equal(b, good) {
-			t.Fatalf("%v", err)
+			t.Fatalf("Decode returned %v, want accepted: %t", err, bytes.Equal(b, good))
 		}
 	})
 }

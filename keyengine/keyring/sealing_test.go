@@ -60,7 +60,7 @@ func TestSealing(t *testing.T) {
 			_, err = o.Open(aad, sealed)
 		}
 		if !errors.Is(err, keyring.ErrOpen) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: opening returned %v, want ErrOpen", name, err)
 		}
 	}
 	opens("other ring", other, 0, enc, info, aad, sealed[0])
@@ -82,7 +82,7 @@ func TestSealing(t *testing.T) {
 	}
 	for i, s := range sealed {
 		if _, err := o.Open(aad, []byte("not sealed by anybody")); !errors.Is(err, keyring.ErrOpen) {
-			t.Errorf("%v", err)
+			t.Errorf("Open of a forged message returned %v, want ErrOpen", err)
 		}
 		if got, err := o.Open(aad, s); err != nil || string(got) != fmt.Sprintf("material %d", i) {
 			t.Errorf("message %d: %q, %v", i, got, err)

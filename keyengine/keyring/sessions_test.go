@@ -33,7 +33,7 @@ func TestConcurrentOpenSessions(t *testing.T) {
 	}
 	for _, s := range all {
 		if plaintext, err := s.Open(sealed); err != nil || string(plaintext) != "said" {
-			t.Fatalf("%q, %v", plaintext, err)
+			t.Fatalf("Open = %q, %v; want %q", plaintext, err, "said")
 		}
 	}
 	for i := range sealed {

@@ -63,8 +63,11 @@ func TestStore(t *testing.T) {
 	}
 	for _, path := range []string{s.Root, s.Keystore} {
 		info, err := os.Stat(path)
-		if err != nil || info.Mode() != 0o600 {
-			t.Errorf("%s: %v, %v", path, info.Mode(), err)
+		if err != nil {
+			t.Fatalf("Stat: %v", err)
+		}
+		if info.Mode() != 0o600 {
+			t.Errorf("%s has mode %v, want -rw-------", path, info.Mode())
 		}
 	}
 	entries, err := os.ReadDir(filepath.Dir(s.Root))

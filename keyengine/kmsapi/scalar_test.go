@@ -1,8 +1,9 @@
 package kmsapi_test
 
 import (
-	"maps"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -15,8 +16,8 @@ func TestMapScalarsDecodeAsStrings(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]string{"a": "5", "b": "true", "c": "-1.5e3", "d": "x", "e": "false"}
-	if !maps.Equal(in.EncryptionContext, want) {
-		t.Errorf("got %v", in.EncryptionContext)
+	if diff := cmp.Diff(want, in.EncryptionContext); diff != "" {
+		t.Errorf("encryption context (-want +got):\n%s", diff)
 	}
 	for _, value := range []string{"null", "{}", "[]", "tru", "-", "nope"} {
 		if err := new(kmsapi.EncryptRequest).UnmarshalJSON([]byte(`{"EncryptionContext":{"a":` + value + `}}`)); err == nil {

@@ -325,8 +325,18 @@ func (d *tableRunner) decide(at, who, op string, settings []string, want, by str
 	}
 	r, p := d.call(at, who, op, append(slices.Clone(d.given), settings...))
 	got := policy.Explain(r, p)
-	if plain := policy.Evaluate(r, p); plain.Allowed != got.Allowed || plain.Reason != got.Reason || plain.By != got.By || plain.Via != got.Via {
-		d.t.Errorf("%s: explained as %+v, decided as %+v", at, got, plain)
+	plain := policy.Evaluate(r, p)
+	if got.Allowed != plain.Allowed {
+		d.t.Errorf("%s: Allowed is %t from Explain, but %t from Evaluate", at, got.Allowed, plain.Allowed)
+	}
+	if got.Reason != plain.Reason {
+		d.t.Errorf("%s: Reason is %v from Explain, but %v from Evaluate", at, got.Reason, plain.Reason)
+	}
+	if got.By != plain.By {
+		d.t.Errorf("%s: By is %+v from Explain, but %+v from Evaluate", at, got.By, plain.By)
+	}
+	if got.Via != plain.Via {
+		d.t.Errorf("%s: Via is %+v from Explain, but %+v from Evaluate", at, got.Via, plain.Via)
 	}
 	if got.Reason.String() != want {
 		d.t.Errorf("%s: %s %s: %v by %v, want %s\n\tbecause %s\n\tnear: %v", at, who, op, got.Reason, got.By, want, d.because, got.Near)

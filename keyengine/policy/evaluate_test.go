@@ -30,10 +30,19 @@ func TestDefaultPolicyDelegates(t *testing.T) {
 	}
 	if got, want := d.Message(r), "User: arn:aws:iam::111122223333:user/alice is not authorized to perform: kms:Decrypt on resource: "+
 		r.Resource.ARN+" because no identity-based policy allows the kms:Decrypt action"; got != want {
-		t.Errorf("%s", got)
+		t.Errorf("message = %q, want %q", got, want)
 	}
 	d = policy.Evaluate(r, &policy.Policies{Resource: key, Identity: []policy.Attached{{Name: "mine", Document: iam}}})
-	if !d.Allowed || d.Reason != policy.ByIdentity || d.By.Policy != "mine" || d.Via.Statement != 1 {
-		t.Errorf("with one: %+v", d)
+	if !d.Allowed {
+		t.Errorf("denied with an IAM policy, want allowed: %+v", d)
+	}
+	if d.Reason != policy.ByIdentity {
+		t.Errorf("Reason = %v, want %v", d.Reason, policy.ByIdentity)
+	}
+	if d.By.Policy != "mine" {
+		t.Errorf("deciding policy = %q, want mine", d.By.Policy)
+	}
+	if d.Via.Statement != 1 {
+		t.Errorf("delegating statement = %v, want 1", d.Via.Statement)
 	}
 }

@@ -84,7 +84,7 @@ func TestMalformedTrustPolicies(t *testing.T) {
 		`{"Effect":"Allow","Principal":{"Service":["ec2.amazonaws.com",""]},"Action":"sts:TagRole"}`: "Invalid principal",
 	} {
 		if doc, err := policy.ParseTrust(iamDocument(text)); err == nil || doc != nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, %v", text, doc, err)
+			t.Errorf("ParseTrust(%s) = %v, %v; want only an error with %q", text, doc, err, want)
 		}
 	}
 	if _, err := policy.ParseTrust(iamDocument(`{"Effect":"Allow","Principal":{"Service":"ec2.amazonaws.com"},"Action":["sts:AssumeRole","sts:TagSession"]}`)); err != nil {
@@ -127,7 +127,7 @@ func TestNoPolicyAllowsNothing(t *testing.T) {
 		"an empty level":           {Resource: key, Identity: []policy.Attached{all}, Service: [][]policy.Attached{{}}},
 	} {
 		if d := policy.Explain(r, p); d.Allowed || d.Reason == 0 {
-			t.Errorf("%s: %+v", name, d)
+			t.Errorf("%s: decision = %+v, want a denial with a reason", name, d)
 		}
 	}
 	if d := policy.Evaluate(r, &policy.Policies{Resource: key, Identity: []policy.Attached{all}}); !d.Allowed {
@@ -151,7 +151,7 @@ func FuzzEvaluate(f *testing.F) {
 		}
 		key, err := policy.Parse(text)
 		if err != nil && code(err) == "" || (err == nil) != (key != nil) {
-			t.Fatalf("%v, %v", key, err)
+			t.Fatalf("Parse = %v, %v; want either a policy or an API error", key, err)
 		}
 		iam, _ := policy.ParseIdentity(text)
 		trust, _ := policy.ParseTrust(text)

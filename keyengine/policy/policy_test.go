@@ -3,9 +3,10 @@ package policy_test
 import (
 	"encoding/json"
 	"errors"
-	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
@@ -48,8 +49,14 @@ func TestDefault(t *testing.T) {
 		Principals: []policy.PrincipalRef{{Type: "AWS", Name: "arn:aws-cn:iam::111122223333:root"}},
 		Actions:    []string{"kms:*"},
 	}}
-	if doc.Version != "2012-10-17" || doc.ID != "key-default-1" || !reflect.DeepEqual(doc.Statements, want) {
-		t.Errorf("%+v", doc)
+	if doc.Version != "2012-10-17" {
+		t.Errorf("Version = %q, want 2012-10-17", doc.Version)
+	}
+	if doc.ID != "key-default-1" {
+		t.Errorf("ID = %q, want key-default-1", doc.ID)
+	}
+	if diff := cmp.Diff(want, doc.Statements); diff != "" {
+		t.Errorf("statements (-want +got):\n%s", diff)
 	}
 }
 
@@ -82,15 +89,22 @@ func TestParse(t *testing.T) {
 	for i := range doc.Statements {
 		doc.Statements[i].Line = 0
 	}
-	if !reflect.DeepEqual(doc.Statements, want) {
-		t.Errorf("%+v", doc.Statements)
+	if diff := cmp.Diff(want, doc.Statements); diff != "" {
+		t.Errorf("statements (-want +got):\n%s", diff)
 	}
 }
 
 func TestOneStatementWithoutAList(t *testing.T) {
 	doc, err := policy.Parse(`{"Version":"2008-10-17","Statement":{"Effect":"Allow","Principal":{"Service":"x.amazonaws.com"},"Action":"*","Resource":"*"}}`)
-	if err != nil || len(doc.Statements) != 1 || doc.Statements[0].Principals[0] != (policy.PrincipalRef{Type: "Service", Name: "x.amazonaws.com"}) {
-		t.Errorf("%+v, %v", doc, err)
+	if err != nil {
+		t.Fatalf("Parse: %v", err)
+	}
+	if len(doc.Statements) != 1 {
+		t.Fatalf("statements = %+v, want exactly 1", doc.Statements)
+	}
+	want := policy.PrincipalRef{Type: "Service", Name: "x.amazonaws.com"}
+	if diff := cmp.Diff(want, doc.Statements[0].Principals[0]); diff != "" {
+		t.Errorf("principal (-want +got):\n%s", diff)
 	}
 }
 
@@ -146,7 +160,7 @@ func TestParseRejectsInvalidPolicies(t *testing.T) {
 	} {
 		doc, err := policy.Parse(text)
 		if code(err) != kmsapi.MalformedPolicyDocumentException || doc != nil {
-			t.Errorf("%s: %+v, %v", name, doc, err)
+			t.Errorf("%s: Parse = %+v, %v; want only MalformedPolicyDocumentException", name, doc, err)
 		}
 	}
 }
@@ -154,7 +168,7 @@ func TestParseRejectsInvalidPolicies(t *testing.T) {
 func TestDepthIsBounded(t *testing.T) {
 	_, err := policy.Parse(strings.Repeat("[", policy.MaxBytes))
 	if err == nil || !strings.Contains(err.Error(), "too deeply") {
-		t.Errorf("%v", err)
+		t.Errorf("Parse returned %v, want an error about nesting too deeply", err)
 	}
 }
 
@@ -184,7 +198,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		doc, err := policy.Parse(text)
 		if (err == nil) != (doc != nil) || err != nil && code(err) == "" {
-			t.Fatalf("%+v, %v", doc, err)
+			t.Fatalf("Parse = %+v, %v; want either a policy or an API error", doc, err)
 		}
 		if err != nil {
 			return

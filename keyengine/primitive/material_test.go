@@ -65,11 +65,11 @@ func TestNothingPrintsMaterial(t *testing.T) {
 	}
 	for _, s := range []string{fmt.Sprint(m), fmt.Sprintf("%#v", m), m.String(), m.GoString(), m.LogValue().String()} {
 		if s != "redacted" {
-			t.Errorf("%q", s)
+			t.Errorf("material prints as %q, want %q", s, "redacted")
 		}
 	}
 	if j, err := json.Marshal(map[string]any{"m": m}); err != nil || string(j) != `{"m":"redacted"}` {
-		t.Errorf("%s, %v", j, err)
+		t.Errorf("json.Marshal = %s, %v; want the value %q", j, err, "redacted")
 	}
 	if !leaksMarker(fmt.Sprint([]byte(marker))) || !leaksMarker(fmt.Sprintf("%#v", []byte(marker))) {
 		t.Error("leaksMarker fails to detect an unredacted secret")
@@ -95,7 +95,7 @@ func TestMaterialOwnsItsBytes(t *testing.T) {
 	clear(raw)
 	got := m.Bytes()
 	if string(got) != marker || m.Len() != len(marker) {
-		t.Fatalf("%q", got)
+		t.Fatalf("after its source was cleared, material = %q with Len %d, want %q", got, m.Len(), marker)
 	}
 	clear(got)
 	if string(m.Bytes()) != marker {
@@ -120,7 +120,7 @@ func TestDestroy(t *testing.T) {
 			t.Error("destroyed material is usable")
 		}
 		if err := gone.Use(func([]byte) error { t.Error("used"); return nil }); !errors.Is(err, primitive.ErrDestroyed) {
-			t.Errorf("%v", err)
+			t.Errorf("Use of destroyed material returned %v, want ErrDestroyed", err)
 		}
 	}
 	primitive.Material{}.Destroy()

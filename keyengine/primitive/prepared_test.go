@@ -19,7 +19,7 @@ func TestPreparedFailsAfterDestroy(t *testing.T) {
 		return got, err
 	}
 	if got, err := use(); err != nil || got != marker {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Use before Destroy = %q, %v; want %q", got, err, marker)
 	}
 	want := errors.New("mine")
 	if err := p.Use(func(string) error { return want }); err != want {
@@ -51,7 +51,7 @@ func TestNothingPrintsPrepared(t *testing.T) {
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x"} {
 		for _, v := range []any{p, &p, struct{ hidden primitive.Prepared[string] }{p}} {
 			if s := fmt.Sprintf(verb, v); leaksMarker(s) {
-				t.Errorf("%s: %s", verb, s)
+				t.Errorf("the verb %s reveals the key: %s", verb, s)
 			}
 		}
 	}

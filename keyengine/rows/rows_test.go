@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
 	"github.com/meridian-kms/meridian/keyengine/rows"
@@ -43,7 +44,7 @@ func TestCacheReadsEachRowOnce(t *testing.T) {
 		for _, key := range []string{"full", "empty", "absent"} {
 			want, exists := base.Memory.Get([]byte(key))
 			if got, ok := once.Get([]byte(key)); ok != exists || !bytes.Equal(got, want) {
-				t.Errorf("%s: %q, %v", key, got, ok)
+				t.Errorf("Get(%q) = %q, %t; want %q, %t", key, got, ok, want, exists)
 			}
 		}
 	}
@@ -143,8 +144,8 @@ func TestScanObservesWritesAhead(t *testing.T) {
 				w.Put([]byte("g"), nil)
 			}
 		}
-		if !slices.Equal(seen, []string{"b", "c", "f", "g"}) {
-			t.Errorf("%s: %q", name, seen)
+		if diff := cmp.Diff([]string{"b", "c", "f", "g"}, seen); diff != "" {
+			t.Errorf("%s: scanned keys (-want +got):\n%s", name, diff)
 		}
 	}
 }

@@ -35,8 +35,17 @@ func TestEquivalentEncodings(t *testing.T) {
 		"Windows and a code fence": "\ufeff```yaml\r\nname: a b\r\nnote: 🚀\r\nlist: [x, y]\r\n```\r\n",
 	} {
 		name, note, list, err := read(text)
-		if err != nil || name != "a b" || note != "🚀" || strings.Join(list, "") != "xy" {
-			t.Errorf("%s: %q %q %q %v", how, name, note, list, err)
+		if err != nil {
+			t.Fatalf("%s: read: %v", how, err)
+		}
+		if name != "a b" {
+			t.Errorf("%s: name = %q, want %q", how, name, "a b")
+		}
+		if note != "🚀" {
+			t.Errorf("%s: note = %q, want %q", how, note, "🚀")
+		}
+		if strings.Join(list, "") != "xy" {
+			t.Errorf("%s: joined list = %q, want xy", how, strings.Join(list, ""))
 		}
 	}
 	if name, note, _, err := read("name: \"a:\u00a0b\"\nnote: 10\u00a0km \\\\ud83d\\ude80\n"); err != nil || name != "a:\u00a0b" || note != "10\u00a0km \\\\ud83d\\ude80" {

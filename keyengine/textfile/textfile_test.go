@@ -29,7 +29,7 @@ func TestDecode(t *testing.T) {
 		"in big-endian UTF-16 without byte order mark": utf16(1, 0),
 	} {
 		if got, err := Decode([]byte(saved)); err != nil || got != text {
-			t.Errorf("%s: %q, %v", how, got, err)
+			t.Errorf("%s: Decode = %q, %v; want %q", how, got, err, text)
 		}
 	}
 	for saved, want := range map[string]string{
@@ -51,8 +51,9 @@ func TestDecode(t *testing.T) {
 }
 
 func TestSpaced(t *testing.T) {
-	if got := NormalizeSpaces("in\u00a0us-east-1\tCreateKey Description=\"a\u00a0b\""); got != "in us-east-1 CreateKey Description=\"a\u00a0b\"" {
-		t.Errorf("%q", got)
+	got := NormalizeSpaces("in\u00a0us-east-1\tCreateKey Description=\"a\u00a0b\"")
+	if want := "in us-east-1 CreateKey Description=\"a\u00a0b\""; got != want {
+		t.Errorf("NormalizeSpaces = %q, want %q", got, want)
 	}
 }
 

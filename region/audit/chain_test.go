@@ -85,8 +85,14 @@ func TestCheckDetectsTampering(t *testing.T) {
 		record(t, other, "One", "Another")
 		sum := sha256.Sum256(linesOf(t, dir)[1])
 		c, err := Check(other, []Head{{Number: 2, Hash: hex.EncodeToString(sum[:])}})
-		if err != nil || len(c.Problems) != 1 || !strings.Contains(c.Problems[0], "record 2 does not match") {
-			t.Errorf("%+v %v", c, err)
+		if err != nil {
+			t.Fatalf("Check: %v", err)
+		}
+		if len(c.Problems) != 1 {
+			t.Fatalf("problems = %+v, want exactly 1", c.Problems)
+		}
+		if want := "record 2 does not match"; !strings.Contains(c.Problems[0], want) {
+			t.Errorf("problem %q lacks %q", c.Problems[0], want)
 		}
 	})
 }
@@ -108,8 +114,18 @@ func TestHeadCoversOnlySyncedRecords(t *testing.T) {
 	if err := l.Sync(); err != nil {
 		t.Fatal(err)
 	}
-	if c, err := Check(l.config.Dir, []Head{l.Head()}); err != nil || len(c.Problems) > 0 || l.Head().Number != 50 || c.Last != 50 {
-		t.Errorf("%+v, told %+v, %v", c, l.Head(), err)
+	c, err := Check(l.config.Dir, []Head{l.Head()})
+	if err != nil {
+		t.Fatalf("Check: %v", err)
+	}
+	if len(c.Problems) != 0 {
+		t.Errorf("problems = %+v, want none", c.Problems)
+	}
+	if l.Head().Number != 50 {
+		t.Errorf("head after Sync = %v, want 50", l.Head().Number)
+	}
+	if c.Last != 50 {
+		t.Errorf("last checked record = %v, want 50", c.Last)
 	}
 }
 

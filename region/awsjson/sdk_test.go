@@ -59,14 +59,42 @@ func TestSDKRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := created.KeyMetadata
-	if *m.KeyId != "mrk-1" || *m.Description != "<é>" || m.KeySpec != types.KeySpecEccNistP256 || !m.Enabled || !*m.MultiRegion ||
-		!m.CreationDate.Equal(time.UnixMilli(1607472987918)) || m.SigningAlgorithms[0] != types.SigningAlgorithmSpecEcdsaSha256 ||
-		m.MultiRegionConfiguration.MultiRegionKeyType != types.MultiRegionKeyTypePrimary {
-		t.Errorf("metadata is %+v", m)
+	if *m.KeyId != "mrk-1" {
+		t.Errorf("KeyId = %q, want mrk-1", *m.KeyId)
+	}
+	if *m.Description != "<é>" {
+		t.Errorf("Description = %q, want %q", *m.Description, "<é>")
+	}
+	if m.KeySpec != types.KeySpecEccNistP256 {
+		t.Errorf("KeySpec = %v, want %v", m.KeySpec, types.KeySpecEccNistP256)
+	}
+	if !m.Enabled {
+		t.Error("Enabled = false, want true")
+	}
+	if !*m.MultiRegion {
+		t.Error("MultiRegion = false, want true")
+	}
+	if want := time.UnixMilli(1607472987918); !m.CreationDate.Equal(want) {
+		t.Errorf("CreationDate = %v, want %v", m.CreationDate, want)
+	}
+	if got, want := m.SigningAlgorithms[0], types.SigningAlgorithmSpecEcdsaSha256; got != want {
+		t.Errorf("SigningAlgorithms[0] = %v, want %v", got, want)
+	}
+	if got, want := m.MultiRegionConfiguration.MultiRegionKeyType, types.MultiRegionKeyTypePrimary; got != want {
+		t.Errorf("MultiRegionKeyType = %v, want %v", got, want)
 	}
 	call := service.calls[0]
-	if call.Caller.Account != "111122223333" || call.Region != "eu-west-1" || call.InvocationID == "" || call.RequestID == "" {
-		t.Errorf("call is %+v", call)
+	if call.Caller.Account != "111122223333" {
+		t.Errorf("caller's account = %q, want 111122223333", call.Caller.Account)
+	}
+	if call.Region != "eu-west-1" {
+		t.Errorf("Region = %q, want eu-west-1", call.Region)
+	}
+	if call.InvocationID == "" {
+		t.Error("the request has no invocation ID")
+	}
+	if call.RequestID == "" {
+		t.Error("the request has no request ID")
 	}
 
 	encrypted, err := c.Encrypt(ctx, &kms.EncryptInput{KeyId: aws.String("k"), Plaintext: []byte{0, 1, 255}, EncryptionContext: map[string]string{"a": "b"}})
@@ -122,7 +150,16 @@ func TestSDKRetriesUnderOneInvocationID(t *testing.T) {
 		t.Fatalf("%d attempts", len(service.calls))
 	}
 	first, second := service.calls[0], service.calls[1]
-	if first.InvocationID == "" || first.InvocationID != second.InvocationID || first.BodyHash != second.BodyHash || first.RequestID == second.RequestID {
-		t.Errorf("attempts are %+v and %+v", first, second)
+	if first.InvocationID == "" {
+		t.Error("the first attempt has no invocation ID")
+	}
+	if second.InvocationID != first.InvocationID {
+		t.Errorf("the retry's invocation ID = %q, want %q", second.InvocationID, first.InvocationID)
+	}
+	if second.BodyHash != first.BodyHash {
+		t.Errorf("the retry's body hash = %v, want %v", second.BodyHash, first.BodyHash)
+	}
+	if first.RequestID == second.RequestID {
+		t.Errorf("the retry kept the request ID %s, want a new one", first.RequestID)
 	}
 }

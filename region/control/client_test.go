@@ -119,8 +119,15 @@ func TestErrorAndTruncatedResponses(t *testing.T) {
 			fmt.Fprint(w, tc.body)
 		})
 		var no *ResponseError
-		if _, err := c.Checkpoint(t.Context()); !errors.As(err, &no) || no.Status != http.StatusTeapot || !strings.Contains(err.Error(), tc.wantErr) {
-			t.Errorf("%s: %v", tc.body, err)
+		_, err := c.Checkpoint(t.Context())
+		if !errors.As(err, &no) {
+			t.Fatalf("body %q: Checkpoint returned %v, want a ResponseError", tc.body, err)
+		}
+		if no.Status != http.StatusTeapot {
+			t.Errorf("body %q: Status = %v, want %v", tc.body, no.Status, http.StatusTeapot)
+		}
+		if !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("body %q: error %q lacks %q", tc.body, err.Error(), tc.wantErr)
 		}
 	}
 	c := connect(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"seq":1}`+"\n"+`{"se`) })

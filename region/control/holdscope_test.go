@@ -36,7 +36,7 @@ func TestHoldScope(t *testing.T) {
 	} {
 		op, _ := kmsapi.Lookup(c.operation)
 		if got := scope.Covers(c.region, c.account, op, []byte(c.body)); got != c.want {
-			t.Errorf("%+v: got %t", c, got)
+			t.Errorf("Covers(%s, %s, %s, %s) = %t, want %t", c.region, c.account, c.operation, c.body, got, c.want)
 		}
 	}
 }

@@ -316,7 +316,7 @@ func TestCloseFlushesDelayedBytes(t *testing.T) {
 		near.Write([]byte("last words"))
 		near.Close()
 		if got := gather(out, 10); got != "last words" {
-			t.Errorf("got %q", got)
+			t.Errorf("received %q after Close, want %q", got, "last words")
 		}
 		if _, ok := <-out; ok {
 			t.Error("the connection did not end")

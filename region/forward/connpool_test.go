@@ -71,7 +71,7 @@ func TestGetRetriesOnStaleConnection(t *testing.T) {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, node.URL+pathMemberStatus, nil)
 		a := &Response{Header: http.Header{}}
 		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusNotFound {
-			t.Errorf("%v %v", a, err)
+			t.Errorf("Exchange returned status %d and %v, want 404", a.Status, err)
 		}
 		node.CloseClientConnections()
 	}

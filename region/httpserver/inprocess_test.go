@@ -45,14 +45,21 @@ func TestServeInProcess(t *testing.T) {
 			}
 			a := httpserver.Response{Header: http.Header{}}
 			err = s.ServeInProcess(r.Context(), r, time.Now().Add(time.Minute), &a)
-			if err == nil && (a.Status != http.StatusOK) != (text == "break") || a.Status != 0 && a.Header.Get("Content-Length") == "" {
-				t.Errorf("%s: got %d %v", text, a.Status, a.Header)
+			if wantOK := text != "break"; err == nil && (a.Status == http.StatusOK) != wantOK {
+				t.Errorf("request %q: status = %d, want success: %t", text, a.Status, wantOK)
+			}
+			if a.Status != 0 && a.Header.Get("Content-Length") == "" {
+				t.Errorf("request %q: the response has no Content-Length: %v", text, a.Header)
 			}
 			return string(a.Body), err
 		}
 		for text, want := range map[string]error{"ask": nil, "work": nil, "break": nil, "leave": http.ErrAbortHandler, "wait": context.DeadlineExceeded} {
-			if body, err := send(t.Context(), text); !errors.Is(err, want) || err == nil && text != "break" && body != "done: "+text {
-				t.Errorf("%s: %q, %v", text, body, err)
+			body, err := send(t.Context(), text)
+			if !errors.Is(err, want) {
+				t.Errorf("request %q: error = %v, want %v", text, err, want)
+			}
+			if err == nil && text != "break" && body != "done: "+text {
+				t.Errorf("request %q: body = %q, want %q", text, body, "done: "+text)
 			}
 		}
 		if after != time.Minute {

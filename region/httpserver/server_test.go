@@ -171,7 +171,7 @@ func TestSlowHandler(t *testing.T) {
 		}
 		c.send(small + small) // pipelined
 		if first, second := c.receive(), c.receive(); first != "200 OK" || second != "200 OK" {
-			t.Errorf("%s, %s", first, second)
+			t.Errorf("pipelined responses = %q and %q, want 200 OK twice", first, second)
 		}
 		s.Close()
 	})

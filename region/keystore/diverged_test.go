@@ -47,8 +47,12 @@ func TestDiverged(t *testing.T) {
 	for what, h := range map[string]eventlog.StateHash{"different digest": other, "digest of a future record": ahead} {
 		for range 2 {
 			reason = nil
-			if !panics(func() { s.Apply([]eventlog.Entry{entryWithDigest(6, &h)}) }) || !errors.Is(reason, ErrDiverged) {
-				t.Errorf("%s: %v", what, reason)
+			panicked := panics(func() { s.Apply([]eventlog.Entry{entryWithDigest(6, &h)}) })
+			if !panicked {
+				t.Errorf("%s: Apply returned, want a fatal error", what)
+			}
+			if !errors.Is(reason, ErrDiverged) {
+				t.Errorf("%s: fatal error = %v, want ErrDiverged", what, reason)
 			}
 			if at := s.Applied().Seq; at != 5 {
 				t.Errorf("%s: applied up to %d", what, at)

@@ -179,8 +179,21 @@ func TestApplied(t *testing.T) {
 	if n := logtest.Count(s, "a"); n != 2 {
 		t.Errorf("counter = %d, want 2", n)
 	}
-	if e, ok := s.Event(2); !ok || e.Index != 6 || e.Term != 3 || e.Chain != s.Meta().Chain || e.Digest != s.Meta().Digest {
-		t.Errorf("event row %+v, %v", e, ok)
+	e, ok := s.Event(2)
+	if !ok {
+		t.Fatal("log record 2 is missing")
+	}
+	if e.Index != 6 {
+		t.Errorf("Raft index of record 2 = %v, want 6", e.Index)
+	}
+	if e.Term != 3 {
+		t.Errorf("term of record 2 = %v, want 3", e.Term)
+	}
+	if e.Chain != s.Meta().Chain {
+		t.Errorf("chain hash of record 2 = %v, want %v", e.Chain, s.Meta().Chain)
+	}
+	if e.Digest != s.Meta().Digest {
+		t.Errorf("digest of record 2 = %v, want %v", e.Digest, s.Meta().Digest)
 	}
 	if _, ok := s.Event(3); ok {
 		t.Error("Event returned a record that was never appended")
@@ -284,7 +297,7 @@ func TestOpenRejectsIncompatibleStore(t *testing.T) {
 			c.change(&cfg)
 		}
 		if s, err := Open(cfg); err == nil || !strings.Contains(err.Error(), c.wantText) {
-			t.Errorf("%s: %v", c.name, err)
+			t.Errorf("%s: Open returned %v, want an error with %q", c.name, err, c.wantText)
 			if err == nil {
 				s.Close()
 			}

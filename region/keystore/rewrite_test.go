@@ -62,8 +62,25 @@ func TestRewrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		m := done.Meta
-		if done.From != was || m.Seq != was.Seq || m.Index != was.Index || m.Digest != was.Digest || (m.Chain == was.Chain) != (o.Life+uint64(len(o.ClusterID)) == 0) || len(done.Lost) > 0 {
-			t.Errorf("%+v became %+v, lost %d", was, m, len(done.Lost))
+		if done.From != was {
+			t.Errorf("metadata of the input = %v, want %v", done.From, was)
+		}
+		if m.Seq != was.Seq {
+			t.Errorf("rewritten Seq = %v, want %v", m.Seq, was.Seq)
+		}
+		if m.Index != was.Index {
+			t.Errorf("rewritten Index = %v, want %v", m.Index, was.Index)
+		}
+		if m.Digest != was.Digest {
+			t.Errorf("rewritten Digest = %v, want %v", m.Digest, was.Digest)
+		}
+		sameIdentity := o.Life == 0 && o.ClusterID == ""
+		if kept := m.Chain == was.Chain; kept != sameIdentity {
+			t.Errorf("with life %d and cluster %q, the hash chain was kept: %t, want %t",
+				o.Life, o.ClusterID, kept, sameIdentity)
+		}
+		if len(done.Lost) != 0 {
+			t.Errorf("lost materials = %+v, want none", done.Lost)
 		}
 		if m.Life != max(o.Life, was.Life) {
 			t.Errorf("life %d", m.Life)

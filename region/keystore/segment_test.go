@@ -113,12 +113,30 @@ func TestArchiveTruncation(t *testing.T) {
 	}
 
 	r, err := Verify(disk, "copy", logtest.Counters{}, a.past)
-	if err != nil || !r.OK() || r.Unread != nil || r.Digest != r.Stored {
-		t.Errorf("with the archive: %+v, %v", r, err)
+	if err != nil {
+		t.Fatalf("Verify with the archive: %v", err)
+	}
+	if !r.OK() {
+		t.Errorf("with the archive, Verify found problems: %q", r.Problems)
+	}
+	if r.Unread != nil {
+		t.Errorf("with the archive, Unread = %v, want nil", r.Unread)
+	}
+	if r.Digest != r.Stored {
+		t.Errorf("with the archive, the computed digest = %v, want %v", r.Digest, r.Stored)
 	}
 	r, err = Verify(disk, "copy", logtest.Counters{}, nil)
-	if err != nil || !r.OK() || !errors.Is(r.Unread, fs.ErrNotExist) || r.Digest != r.Stored {
-		t.Errorf("without the archive: %+v, %v", r, err)
+	if err != nil {
+		t.Fatalf("Verify without the archive: %v", err)
+	}
+	if !r.OK() {
+		t.Errorf("without the archive, Verify found problems: %q", r.Problems)
+	}
+	if !errors.Is(r.Unread, fs.ErrNotExist) {
+		t.Errorf("without the archive, Unread = %v, want ErrNotExist", r.Unread)
+	}
+	if r.Digest != r.Stored {
+		t.Errorf("without the archive, the computed digest = %v, want %v", r.Digest, r.Stored)
 	}
 	a.parts[1].bytes[700] ^= 1
 	r, err = Verify(disk, "copy", logtest.Counters{}, a.past)
@@ -171,8 +189,17 @@ func TestRewriteTruncatedLog(t *testing.T) {
 	a.fill(t, s, 2)
 	snap := stream(t, s)
 	done, out, err := rewrite(t, snap, RewriteOptions{ClusterID: "another", Life: 3})
-	if err != nil || done.Meta.Life != 3 || done.Meta.Digest != s.Meta().Digest || done.Meta.Archived != s.Meta().Archived {
-		t.Fatalf("%+v, %v", done.Meta, err)
+	if err != nil {
+		t.Fatalf("rewrite: %v", err)
+	}
+	if done.Meta.Life != 3 {
+		t.Fatalf("rewritten Life = %v, want 3", done.Meta.Life)
+	}
+	if done.Meta.Digest != s.Meta().Digest {
+		t.Fatalf("rewritten Digest = %v, want %v", done.Meta.Digest, s.Meta().Digest)
+	}
+	if done.Meta.Archived != s.Meta().Archived {
+		t.Fatalf("rewritten Archived = %v, want %v", done.Meta.Archived, s.Meta().Archived)
 	}
 	if _, r := restoreAndVerify(t, out, done.Meta); !r.OK() {
 		t.Errorf("verified: %q", r.Problems)

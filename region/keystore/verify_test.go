@@ -114,8 +114,18 @@ func TestVerify(t *testing.T) {
 		if r.ChainOK != c.chain || r.OK() != (c.wantProblem == "") || !strings.Contains(found, c.wantProblem) {
 			t.Errorf("%s: chain %v, problems %q, want %v, %q", c.name, r.ChainOK, found, c.chain, c.wantProblem)
 		}
-		if r, err := Verify(fs, "state", logtest.Counters{}, nil); err != nil || !r.OK() || r.Digest != r.Stored || r.Meta.Seq != 5 {
-			t.Errorf("%s: the original: %+v, %v", c.name, r, err)
+		original, err := Verify(fs, "state", logtest.Counters{}, nil)
+		if err != nil {
+			t.Fatalf("%s: verify the original: %v", c.name, err)
+		}
+		if !original.OK() {
+			t.Errorf("%s: the original has problems: %q", c.name, original.Problems)
+		}
+		if original.Digest != original.Stored {
+			t.Errorf("%s: the original's computed digest = %v, want %v", c.name, original.Digest, original.Stored)
+		}
+		if original.Meta.Seq != 5 {
+			t.Errorf("%s: the original's Seq = %v, want 5", c.name, original.Meta.Seq)
 		}
 	}
 }
@@ -206,8 +216,15 @@ func TestVerifyDetectsRewrittenHistory(t *testing.T) {
 		ok   bool
 	}{{"original history", fs, witness, true}, {"another", other, witness, false}, {"witness from another life", other, another, true}} {
 		r, err := Verify(tt.fs, "state", logtest.Counters{}, nil, tt.told)
-		if problems := strings.Join(r.Problems, "; "); err != nil || r.OK() != tt.ok || !tt.ok && !strings.Contains(problems, "history up to record 3 differs") {
-			t.Errorf("%s: %v, %q", tt.name, err, problems)
+		if err != nil {
+			t.Fatalf("%s: Verify: %v", tt.name, err)
+		}
+		problems := strings.Join(r.Problems, "; ")
+		if r.OK() != tt.ok {
+			t.Errorf("%s: OK = %t, want %t; problems: %q", tt.name, r.OK(), tt.ok, problems)
+		}
+		if want := "history up to record 3 differs"; !tt.ok && !strings.Contains(problems, want) {
+			t.Errorf("%s: problems %q lack %q", tt.name, problems, want)
 		}
 	}
 }

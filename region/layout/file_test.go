@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func example() *Cluster {
@@ -42,8 +44,13 @@ func TestClusterFileRoundTrip(t *testing.T) {
 	if files, _ := os.ReadDir(string(d)); len(files) != 1 {
 		t.Errorf("left behind: %v", files)
 	}
-	if n, ok := got.Node("us-gov-west-1/2"); !ok || n.KMS != "127.0.0.1:4588" || n.Internal != "127.0.0.1:5588" || n.NATS != "127.0.0.1:6588" {
-		t.Errorf("node: %+v, %v", n, ok)
+	n, ok := got.Node("us-gov-west-1/2")
+	if !ok {
+		t.Fatal("node us-gov-west-1/2 is missing")
+	}
+	wantAddrs := []string{"127.0.0.1:4588", "127.0.0.1:5588", "127.0.0.1:6588"}
+	if diff := cmp.Diff(wantAddrs, []string{n.KMS, n.Internal, n.NATS}); diff != "" {
+		t.Errorf("KMS, internal and NATS addresses (-want +got):\n%s", diff)
 	}
 	for _, name := range []string{"us-east-1/4", "us-east-1", "mars-1/1", ""} {
 		if n, ok := got.Node(name); ok {
@@ -133,8 +140,14 @@ func TestFailedWriteKeepsOldFile(t *testing.T) {
 	}
 	info, err := os.Stat(path)
 	b, _ := os.ReadFile(path)
-	if err != nil || info.Mode().Perm() != 0o600 || string(b) != "1\n" {
-		t.Errorf("%v %q %v", info.Mode(), b, err)
+	if err != nil {
+		t.Fatalf("the old file is gone: %v", err)
+	}
+	if info.Mode().Perm() != 0o600 {
+		t.Errorf("the old file has mode %v, want -rw-------", info.Mode())
+	}
+	if string(b) != "1\n" {
+		t.Errorf("the old file's content = %q, want %q", string(b), "1\n")
 	}
 }
 
@@ -144,7 +157,7 @@ func TestRegionNames(t *testing.T) {
 		"": false, "us": false, "US-EAST-1": false, "us-east-1/1": false, "us-east-1\n": false, "us-east-": false, ".": false,
 	} {
 		if err := CheckRegion(name); (err == nil) != good {
-			t.Errorf("%q: %v", name, err)
+			t.Errorf("CheckRegion(%q) = %v, want valid: %t", name, err, good)
 		}
 	}
 }

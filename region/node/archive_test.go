@@ -82,8 +82,17 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		}
 		c.Stop(names[1])
 		r, err := keystore.Verify(nil, c.Dir.Node(names[1]).State(), domain(), archived.Past(ctx))
-		if err != nil || !r.OK() || r.Unread != nil || r.Meta.Archived.Seq == 0 {
-			t.Errorf("verified %+v, %v", r, err)
+		if err != nil {
+			t.Fatalf("Verify: %v", err)
+		}
+		if !r.OK() {
+			t.Errorf("Verify found problems: %q", r.Problems)
+		}
+		if r.Unread != nil {
+			t.Errorf("Verify could not read the archive: %v", r.Unread)
+		}
+		if r.Meta.Archived.Seq == 0 {
+			t.Error("the node has archived no record")
 		}
 
 		ok(t, os.Remove(must(filepath.Glob(filepath.Join(place, "us-east-1", "*.gz")))(t)[0]))
@@ -110,8 +119,17 @@ func TestRegionsSavePeerLogHeads(t *testing.T) {
 			var head replication.Head
 			ok(t, json.Unmarshal(line, &head))
 			r, _ := c.File.Region(about)
-			if err := head.Verify(r.SigningKey); err != nil || head.Region != about || head.Seq == 0 || head.Life != 1 {
-				t.Errorf("%+v: %v", head, err)
+			if err := head.Verify(r.SigningKey); err != nil {
+				t.Errorf("head saved by %s: invalid signature: %v", by, err)
+			}
+			if head.Region != about {
+				t.Errorf("head saved by %s: Region = %q, want %q", by, head.Region, about)
+			}
+			if head.Seq == 0 {
+				t.Errorf("head saved by %s: Seq = 0, want that of a log record", by)
+			}
+			if head.Life != 1 {
+				t.Errorf("head saved by %s: Life = %v, want 1", by, head.Life)
 			}
 			head.Seq++
 			if head.Verify(r.SigningKey) == nil {

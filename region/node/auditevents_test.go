@@ -96,7 +96,13 @@ func TestRotateKeyNamesBothMaterials(t *testing.T) {
 
 func TestEachExpiredMaterialHasItsOwnEvent(t *testing.T) {
 	events := perMaterial(audit.Event{ID: "id"}, family.MaterialErased{Materials: []family.MaterialID{{1}, {2}}})
-	if len(events) != 2 || events[0].ID == events[1].ID || events[0].Material == events[1].Material {
-		t.Errorf("got %+v", events)
+	if len(events) != 2 {
+		t.Fatalf("events = %+v, want exactly 2", events)
+	}
+	if events[0].ID == events[1].ID {
+		t.Errorf("both events have the ID %v, want distinct ones", events[0].ID)
+	}
+	if events[0].Material == events[1].Material {
+		t.Errorf("both events name the material %v, want one each", events[0].Material)
 	}
 }

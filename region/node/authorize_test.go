@@ -196,8 +196,20 @@ func TestDestinationRegionAuthorizes(t *testing.T) {
 		out := must(client.DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id}, kms.WithAPIOptions(smithyhttp.AddHeaderValue("X-Meridian-Explain", "1"))))(t)
 		var list []region.Explanation
 		ok(t, json.Unmarshal([]byte(awsmiddleware.GetRawResponse(out.ResultMetadata).(*smithyhttp.Response).Header.Get("X-Meridian-Explain")), &list))
-		if len(list) != 1 || !list[0].Allowed || list[0].Reason != "identity" || !strings.Contains(list[0].By, "East") || !strings.Contains(list[0].Via, "Enable IAM User Permissions") {
-			t.Errorf("explained: %+v", list)
+		if len(list) != 1 {
+			t.Fatalf("explanations = %+v, want exactly 1", list)
+		}
+		if !list[0].Allowed {
+			t.Errorf("explained as denied, want allowed: %+v", list[0])
+		}
+		if list[0].Reason != "identity" {
+			t.Errorf("Reason = %q, want identity", list[0].Reason)
+		}
+		if want := "East"; !strings.Contains(list[0].By, want) {
+			t.Errorf("deciding statement %q lacks %q", list[0].By, want)
+		}
+		if want := "Enable IAM User Permissions"; !strings.Contains(list[0].Via, want) {
+			t.Errorf("delegating statement %q lacks %q", list[0].Via, want)
 		}
 	})
 }

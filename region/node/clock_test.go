@@ -64,12 +64,26 @@ func TestAdminClock(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
 		client, key := must(c.Connect(east))(t), create(c, kms.CreateKeyInput{})
-		if k, err := client.Clock(t.Context()); err != nil || k.OffsetMillis != 0 || k.Next != nil || k.Region != "us-east-1" {
-			t.Errorf("the clock of a new node: %+v, %v", k, err)
+		fresh := must(client.Clock(t.Context()))(t)
+		if fresh.OffsetMillis != 0 {
+			t.Errorf("a new node's clock offset = %v, want 0", fresh.OffsetMillis)
+		}
+		if fresh.Next != nil {
+			t.Errorf("a new node's scheduled work = %v, want nil", fresh.Next)
+		}
+		if fresh.Region != "us-east-1" {
+			t.Errorf("the clock's Region = %q, want us-east-1", fresh.Region)
 		}
 		must(c.Client(east).EnableKeyRotation(t.Context(), &kms.EnableKeyRotationInput{KeyId: key.KeyId, RotationPeriodInDays: new(int32(90))}))(t)
-		if k, err := client.Clock(t.Context()); err != nil || k.Next == nil || k.Next.Key != *key.KeyId || k.Next.What != "automatic rotation" {
-			t.Errorf("with a rotation ahead: %+v, %v", k, err)
+		next := must(client.Clock(t.Context()))(t).Next
+		if next == nil {
+			t.Fatal("no work is scheduled, want a rotation")
+		}
+		if next.Key != *key.KeyId {
+			t.Errorf("key of the scheduled work = %q, want %q", next.Key, *key.KeyId)
+		}
+		if next.What != "automatic rotation" {
+			t.Errorf("scheduled work = %q, want %q", next.What, "automatic rotation")
 		}
 		for _, offset := range []int64{-1, 1 << 60} {
 			if _, err := client.AdvanceClock(t.Context(), offset); err == nil || !strings.Contains(err.Error(), "is not between") {

@@ -105,7 +105,7 @@ func (c clientConn) costOf(t *testing.T, requests []bytes.Buffer) cost {
 			t.Fatal(err)
 		}
 		if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s, %v", resp.Status, err)
+			t.Fatalf("response = %s, %v; want 200 OK", resp.Status, err)
 		}
 	}
 	runtime.ReadMemStats(&after)

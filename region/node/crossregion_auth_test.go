@@ -260,8 +260,11 @@ func TestFederatedUser(t *testing.T) {
 			if err != nil {
 				return nil, err
 			}
-			if *out.FederatedUser.Arn != bob || *out.FederatedUser.FederatedUserId != "111122223333:bob" {
-				t.Errorf("got %s, %s", *out.FederatedUser.Arn, *out.FederatedUser.FederatedUserId)
+			if *out.FederatedUser.Arn != bob {
+				t.Errorf("federated user's ARN = %q, want %q", *out.FederatedUser.Arn, bob)
+			}
+			if got := *out.FederatedUser.FederatedUserId; got != "111122223333:bob" {
+				t.Errorf("FederatedUserId = %q, want 111122223333:bob", got)
 			}
 			return static(*out.Credentials.AccessKeyId, *out.Credentials.SecretAccessKey, *out.Credentials.SessionToken), nil
 		}

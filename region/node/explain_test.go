@@ -45,8 +45,17 @@ func TestExplainAnyPrincipal(t *testing.T) {
 				name = "arn:aws:kms:us-east-1:111122223333:key/" + name
 			}
 			got, err := must(c.Connect(east))(t).Explain(t.Context(), control.Question{Principal: q.principal, Action: "kms:Decrypt", Key: name, Context: q.context})
-			if err != nil || got.Reason != q.reason || !strings.Contains(got.Note, q.note) || q.note == "" && got.Note != "" {
-				t.Errorf("%s %v: %s, note %q, %v; want %s, note %q", q.principal, q.context, got.Reason, got.Note, err, q.reason, q.note)
+			if err != nil {
+				t.Fatalf("%s %v: Explain: %v", q.principal, q.context, err)
+			}
+			if got.Reason != q.reason {
+				t.Errorf("%s %v: Reason = %q, want %q", q.principal, q.context, got.Reason, q.reason)
+			}
+			if !strings.Contains(got.Note, q.note) {
+				t.Errorf("%s %v: note %q lacks %q", q.principal, q.context, got.Note, q.note)
+			}
+			if q.note == "" && got.Note != "" {
+				t.Errorf("%s %v: note = %q, want none", q.principal, q.context, got.Note)
 			}
 		}
 	})
@@ -80,8 +89,17 @@ func TestExplainCandidatePolicy(t *testing.T) {
 				q.Action, q.Key = "kms:Encrypt", key
 			}
 			got, err := must(c.Connect(east))(t).Explain(t.Context(), q)
-			if err != nil || got.Reason != p.reason || !strings.Contains(got.Message, p.message) || !strings.Contains(strings.Join(got.Wrong, "\n"), p.wrong) {
-				t.Errorf("%s\n%+v, %v; want %+v", p.policy, got.Explanation, err, p)
+			if err != nil {
+				t.Fatalf("policy %s: Explain: %v", p.policy, err)
+			}
+			if got.Reason != p.reason {
+				t.Errorf("policy %s: Reason = %q, want %q", p.policy, got.Reason, p.reason)
+			}
+			if !strings.Contains(got.Message, p.message) {
+				t.Errorf("policy %s: message %q lacks %q", p.policy, got.Message, p.message)
+			}
+			if !strings.Contains(strings.Join(got.Wrong, "\n"), p.wrong) {
+				t.Errorf("policy %s: warnings %q lack %q", p.policy, got.Wrong, p.wrong)
 			}
 		}
 	})

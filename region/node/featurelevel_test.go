@@ -45,7 +45,7 @@ func TestMinFeatureLevel(t *testing.T) {
 		}}
 		got, err := m.minFeatureLevel(t.Context())
 		if got != c.want || c.fails != (err != nil) {
-			t.Errorf("%s: %d, %v", c.what, got, err)
+			t.Errorf("%s: minFeatureLevel = %d, %v; want %d, and an error: %t", c.what, got, err, c.want, c.fails)
 		}
 	}
 }

@@ -35,8 +35,17 @@ func TestSplitBrainMerges(t *testing.T) {
 
 		c.Stop(west)
 		fenced, err := must(c.Connect(east))(t).FenceLost(ctx, "eu-west-1")
-		if err != nil || len(fenced.Keys) != 1 || !strings.HasSuffix(fenced.Keys[0].Key, *id) || fenced.Keys[0].Before == fenced.Keys[0].After {
-			t.Fatalf("fenced %+v, %v", fenced, err)
+		if err != nil {
+			t.Fatalf("FenceLost: %v", err)
+		}
+		if len(fenced.Keys) != 1 {
+			t.Fatalf("fenced keys = %+v, want exactly 1", fenced.Keys)
+		}
+		if !strings.HasSuffix(fenced.Keys[0].Key, *id) {
+			t.Fatalf("fenced key %s, want %s", fenced.Keys[0].Key, *id)
+		}
+		if fenced.Keys[0].Before == fenced.Keys[0].After {
+			t.Fatalf("the fence left the key unchanged: %+v", fenced.Keys[0])
 		}
 		if again, err := must(c.Connect(east))(t).FenceLost(ctx, "eu-west-1"); err != nil || len(again.Keys) != 0 {
 			t.Fatalf("fenced again %+v, %v", again, err)
@@ -52,8 +61,17 @@ func TestSplitBrainMerges(t *testing.T) {
 			t.Fatalf("headless %+v, %v", lost, err)
 		}
 		promoted, err := must(c.Connect(west))(t).ForcePromote(ctx, "000000000000", *id)
-		if err != nil || promoted.Fault != nil || promoted.Before == promoted.After || len(promoted.Dropped) != 0 {
-			t.Fatalf("promoted %+v, %v", promoted, err)
+		if err != nil {
+			t.Fatalf("ForcePromote: %v", err)
+		}
+		if promoted.Fault != nil {
+			t.Fatalf("ForcePromote was rejected: %v", promoted.Fault)
+		}
+		if promoted.Before == promoted.After {
+			t.Fatalf("ForcePromote left the key unchanged: %+v", promoted)
+		}
+		if len(promoted.Dropped) != 0 {
+			t.Fatalf("Dropped = %+v, want none", promoted.Dropped)
 		}
 		rotate(west)
 		fromWest := encryptOn(c, west, id)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -65,8 +66,14 @@ func TestHistoricalKeyState(t *testing.T) {
 			}
 		}
 		shown := reported[east][1] // after UpdateAlias
-		if !shown.Known || !reflect.DeepEqual(shown.Own.Aliases, []string{"alias/a"}) || shown.Own.Description != "it is old" {
-			t.Errorf("%+v", shown.Own)
+		if !shown.Known {
+			t.Fatal("the key is unknown after UpdateAlias")
+		}
+		if diff := cmp.Diff([]string{"alias/a"}, shown.Own.Aliases); diff != "" {
+			t.Errorf("aliases after UpdateAlias (-want +got):\n%s", diff)
+		}
+		if shown.Own.Description != "it is old" {
+			t.Errorf("description after UpdateAlias = %q, want %q", shown.Own.Description, "it is old")
 		}
 		if first := reported[west][0]; first.Known {
 			t.Errorf("before it was replicated: %+v", first)

@@ -32,16 +32,30 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 			"input out of bounds": {Account: account, KeyID: id, Request: json.RawMessage(`{"KeySpec":"AES"}`)},
 			"material too short":  {Account: account, KeyID: "00000000-0000-4000-8000-000000000002", Material: []byte{1}},
 		} {
-			if s, err := client.SeedKey(t.Context(), k); err != nil || s.Made || s.Fault == nil || s.Fault.Code != kmsapi.ValidationException {
-				t.Errorf("%s: %+v, %v", what, s, err)
+			s, err := client.SeedKey(t.Context(), k)
+			if err != nil {
+				t.Fatalf("%s: SeedKey: %v", what, err)
+			}
+			if s.Made {
+				t.Errorf("%s: SeedKey created the key, want a rejection", what)
+			}
+			if s.Fault == nil || s.Fault.Code != kmsapi.ValidationException {
+				t.Errorf("%s: API error = %v, want ValidationException", what, s.Fault)
 			}
 		}
 
 		call := control.Call{Account: account, Operation: "DescribeKey", Input: json.RawMessage(`{"KeyId":"` + id + `"}`)}
 		a, err := client.Call(t.Context(), call)
 		var d kmsapi.DescribeKeyResponse
-		if err != nil || a.Fault != nil || json.Unmarshal(a.Output, &d) != nil || *d.KeyMetadata.Description != "seeded" {
-			t.Errorf("DescribeKey: %+v, %v", a, err)
+		if err != nil {
+			t.Fatalf("DescribeKey: %v", err)
+		}
+		if a.Fault != nil {
+			t.Fatalf("DescribeKey was rejected: %v", a.Fault)
+		}
+		ok(t, json.Unmarshal(a.Output, &d))
+		if got := *d.KeyMetadata.Description; got != "seeded" {
+			t.Errorf("Description = %q, want seeded", got)
 		}
 		for operation, want := range map[string]string{"DescribeKey": kmsapi.NotFoundException, "Destroy": kmsapi.ValidationException} {
 			a, err := client.Call(t.Context(), control.Call{Account: "000000000000", Operation: operation, Input: call.Input})

@@ -55,8 +55,13 @@ func TestLegacyClusterKeepsDevelopmentKeys(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := DevelopmentKeys(c, d); got.Work != work || (got.Why == "") != (text[:15] == "developmentKeys" && work) {
-				t.Errorf("%q: %+v", text, got)
+			got := DevelopmentKeys(c, d)
+			if got.Work != work {
+				t.Errorf("file %q: development keys work = %v, want %v", text, got.Work, work)
+			}
+			enabledByFile := text[:15] == "developmentKeys" && work
+			if (got.Why == "") != enabledByFile {
+				t.Errorf("file %q: reason = %q, want it empty: %t", text, got.Why, enabledByFile)
 			}
 		}
 	}

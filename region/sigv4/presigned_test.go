@@ -190,7 +190,7 @@ for k, v in p.headers.items():
 				}
 				v := verifier("", time.Now())
 				if _, apiErr := v.Verify(r, body); apiErr != nil {
-					t.Fatalf("%v\n%s", apiErr, out)
+					t.Fatalf("Verify rejected botocore's signature: %v\n%s", apiErr, out)
 				}
 				if _, apiErr := v.Verify(r, append(body, ' ')); apiErr == nil {
 					t.Error("modified body was accepted")

@@ -142,7 +142,8 @@ func TestSDKSignatures(t *testing.T) {
 			body := `{"KeyId":"k"}`
 			r := signed(t, tt.id, tt.token, "us-east-1", "kms", tt.at, body, tt.change)
 			if _, apiErr := v.Verify(r, []byte(body)); apiErr != nil {
-				t.Fatalf("%v\n%s", apiErr, appendCanonical(nil, r, &authorization{signedHeaders: "host"}, ""))
+				t.Fatalf("Verify rejected the SDK's signature: %v\n%s",
+					apiErr, appendCanonical(nil, r, &authorization{signedHeaders: "host"}, ""))
 			}
 			if _, apiErr := v.Verify(r, []byte(body+" ")); apiErr == nil {
 				t.Error("modified body was accepted")
@@ -308,7 +309,7 @@ func TestDevelopment(t *testing.T) {
 	} {
 		c, err := Development("aws-cn")(id, "", exampleTime)
 		if (err == nil) != (account != "") {
-			t.Errorf("%q: %v", id, err)
+			t.Errorf("access key %q: error = %v, want accepted: %t", id, err, account != "")
 		}
 		if _, err := Development("aws-cn")(id, "token", exampleTime); err == nil {
 			t.Errorf("%q is known with a session token", id)
@@ -322,7 +323,7 @@ func TestDevelopment(t *testing.T) {
 func TestScopeRegion(t *testing.T) {
 	r := signed(t, exampleID, "", "ap-southeast-2", "kms", exampleTime, "", nil)
 	if got := ScopeRegion(r); got != "ap-southeast-2" {
-		t.Errorf("got %q", got)
+		t.Errorf("ScopeRegion = %q, want ap-southeast-2", got)
 	}
 	for header, want := range map[string]string{
 		"": "", "Credential=": "", "AWS4-HMAC-SHA256 Credential=a/b/c": "", "AWS4-HMAC-SHA256 Credential= a/d/r-1/kms/aws4_request ,SignedHeaders=": "r-1",
@@ -402,7 +403,7 @@ func BenchmarkVerify(b *testing.B) {
 func TestRepeatedParameters(t *testing.T) {
 	for _, list := range []string{"Credential=a, Credential=b", "Credential=, Credential=b", "Other=a, Other=b"} {
 		if _, apiErr := readParameters(list); apiErr == nil || !strings.Contains(apiErr.Message, "repeats the") {
-			t.Errorf("%s: %v", list, apiErr)
+			t.Errorf("readParameters(%q) returned %v, want an error about the repeated parameter", list, apiErr)
 		}
 	}
 }
@@ -432,7 +433,7 @@ func TestSessionTokenAddedAfterSigning(t *testing.T) {
 		r := signed(t, tt.id, "", "us-east-1", "kms", exampleTime, "{}", nil)
 		r.Header.Set("X-Amz-Security-Token", tt.token)
 		if _, apiErr := verifier("", exampleTime).Verify(r, []byte("{}")); (apiErr == nil) != tt.valid {
-			t.Errorf("%+v: got %v", tt, apiErr)
+			t.Errorf("access key %s, token %q: Verify returned %v, want valid: %t", tt.id, tt.token, apiErr, tt.valid)
 		}
 	}
 }

@@ -174,8 +174,11 @@ func TestTransientErrors(t *testing.T) {
 			}
 			return 0
 		}
-		if err := p.Put(t.Context(), c.name, bytes.NewReader(c.text)); err != nil || !failed.Load() {
-			t.Errorf("%s: %v", c.name, err)
+		if err := p.Put(t.Context(), c.name, bytes.NewReader(c.text)); err != nil {
+			t.Errorf("%s: Put did not survive a transient error: %v", c.name, err)
+		}
+		if !failed.Load() {
+			t.Errorf("%s: no request met the injected error", c.name)
 		}
 		if !bytes.Equal(read(t, p, c.name), c.text) {
 			t.Errorf("%s: another text is stored", c.name)
@@ -218,7 +221,7 @@ func TestNoRegion(t *testing.T) {
 	storagetest.S3(t)
 	t.Setenv("AWS_ENDPOINT_URL_S3", "")
 	if _, err := storage.Open(t.Context(), "s3://safe"); err == nil || !strings.Contains(err.Error(), "set AWS_REGION") {
-		t.Errorf("%v", err)
+		t.Errorf("Open returned %v, want the advice to set AWS_REGION", err)
 	}
 }
 

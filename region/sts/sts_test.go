@@ -149,7 +149,7 @@ func TestMatches(t *testing.T) {
 			}
 		}
 		if got := Matches(r); got != tt.want {
-			t.Errorf("%s: %v", tt.name, got)
+			t.Errorf("%s: Matches = %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }
@@ -167,8 +167,14 @@ func FuzzRequests(f *testing.F) {
 		if err := xml.Unmarshal(w.Body.Bytes(), &any); err != nil {
 			t.Fatalf("%v: %q", err, w.Body)
 		}
-		if (any.XMLName.Local == "ErrorResponse") != (w.Code >= 400) || w.Code >= 500 || any.XMLName.Space != namespace {
-			t.Errorf("%d %s", w.Code, w.Body)
+		if (any.XMLName.Local == "ErrorResponse") != (w.Code >= 400) {
+			t.Errorf("status %d contradicts the body %s", w.Code, w.Body)
+		}
+		if w.Code >= 500 {
+			t.Errorf("got the server error %d %s", w.Code, w.Body)
+		}
+		if any.XMLName.Space != namespace {
+			t.Errorf("XML namespace = %q, want %q", any.XMLName.Space, namespace)
 		}
 		if w.Body.Len() > 64<<10 {
 			t.Errorf("response of %d bytes is too large", w.Body.Len())

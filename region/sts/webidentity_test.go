@@ -62,7 +62,8 @@ func TestTestCredentialsRequireDevelopmentKeys(t *testing.T) {
 		claims := base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"iss":"https://a.test","sub":"b","aud":"c","exp":%d}`, tt.expires))
 		w := post(h, "", "Action=AssumeRoleWithWebIdentity"+v+"&RoleSessionName=s1&RoleArn=arn:aws:iam::000000000000:role/pod&WebIdentityToken=e30."+claims+".c2ln")
 		if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.want) {
-			t.Errorf("%+v: got %d %s", tt, w.Code, w.Body)
+			t.Errorf("development keys %t: response = %d %s, want %d with %q",
+				tt.development, w.Code, w.Body, tt.status, tt.want)
 		}
 		if _, err := h.config.Sessions.Find("AKIAMIRRORED00000001", "", h.config.Now()); (err == nil) != tt.development {
 			t.Errorf("%+v: mirrored access key: %v", tt, err)
@@ -86,7 +87,7 @@ func TestSessionNameClaim(t *testing.T) {
 		w := post(h, "", "Action=AssumeRoleWithWebIdentity"+v+"&RoleArn=arn:aws:iam::000000000000:role/pod&RoleSessionName="+tt.parameter+
 			"&WebIdentityToken=e30."+base64.RawURLEncoding.EncodeToString([]byte(claims))+".c2ln")
 		if !strings.Contains(w.Body.String(), tt.want) {
-			t.Errorf("%+v: got %s", tt, w.Body)
+			t.Errorf("claim %s, parameter %q: response %s lacks %q", tt.claim, tt.parameter, w.Body, tt.want)
 		}
 	}
 }

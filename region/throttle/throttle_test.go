@@ -209,8 +209,14 @@ func TestFiles(t *testing.T) {
 		}
 	}
 	p, err := throttle.Parse([]byte("base: aws\nrates:\n  CreateKey: 0.5\n"), "eu-west-1")
-	if err != nil || p["CreateKey"] != 0.5 || p["ListKeys"] != 500 {
-		t.Errorf("%v, %v", p, err)
+	if err != nil {
+		t.Fatalf("Parse: %v", err)
+	}
+	if p["CreateKey"] != 0.5 {
+		t.Errorf("rate of CreateKey = %v, want the file's 0.5", p["CreateKey"])
+	}
+	if p["ListKeys"] != 500 {
+		t.Errorf("rate of ListKeys = %v, want the base profile's 500", p["ListKeys"])
 	}
 }
 
@@ -267,7 +273,7 @@ func FuzzParse(f *testing.F) {
 		l.Admit(me, op("CreateKey"), &kmsapi.CreateKeyRequest{})
 		for q, rate := range p {
 			if !(rate >= 0 && rate <= 1e6) {
-				t.Errorf("%s: %v", q, rate)
+				t.Errorf("Parse accepted the rate %v for %s, want 0 to 1e6", rate, q)
 			}
 		}
 	})

@@ -31,8 +31,17 @@ func TestReadAuthorities(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tt.saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ReadAuthorities(path); (err == nil) != (tt.wantErr == "") || err != nil && !(strings.Contains(err.Error(), tt.wantErr) && strings.Contains(err.Error(), path)) {
-			t.Errorf("%s: %v", what, err)
+		_, err := ReadAuthorities(path)
+		if (err == nil) != (tt.wantErr == "") {
+			t.Errorf("%s: ReadAuthorities returned %v, want the error %q", what, err, tt.wantErr)
+		}
+		if err != nil {
+			if !strings.Contains(err.Error(), tt.wantErr) {
+				t.Errorf("%s: error %q lacks %q", what, err.Error(), tt.wantErr)
+			}
+			if !strings.Contains(err.Error(), path) {
+				t.Errorf("%s: error %q lacks %q", what, err.Error(), path)
+			}
 		}
 	}
 	if _, err := ReadAuthorities("missing.pem"); err == nil || !strings.Contains(err.Error(), "missing.pem") {

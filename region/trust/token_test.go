@@ -44,7 +44,7 @@ func TestTokenPinsServer(t *testing.T) {
 		_, err = client.Write([]byte("x"))
 		near.Close()
 		if got := errors.Join(err, <-arrived); (got == nil) != c.good {
-			t.Errorf("%s: %v", c.who, got)
+			t.Errorf("%s: the handshake returned %v, want success: %t", c.who, got, c.good)
 		}
 	}
 }

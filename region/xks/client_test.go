@@ -329,8 +329,17 @@ func TestMalformedResponses(t *testing.T) {
 					_, err = client.Decrypt(t.Context(), use("Decrypt", "k"), sealed, nil)
 				}
 				got := fmt.Sprint(err)
-				if tt.want == "" && err != nil || !strings.Contains(got, tt.want) || len(got) > 1000 || strings.Contains(got, "\n") {
-					t.Errorf("got %.1000q, want %q", got, tt.want)
+				if tt.want == "" && err != nil {
+					t.Errorf("error = %.1000q, want success", got)
+				}
+				if !strings.Contains(got, tt.want) {
+					t.Errorf("error %.1000q lacks %q", got, tt.want)
+				}
+				if len(got) > 1000 {
+					t.Errorf("the error has %d bytes, want at most 1000", len(got))
+				}
+				if strings.Contains(got, "\n") {
+					t.Errorf("error %.1000q has several lines, want one", got)
 				}
 			})
 		})

@@ -27,7 +27,7 @@ func TestPublishedExample(t *testing.T) {
 
 func TestAADEncodingIsUnambiguous(t *testing.T) {
 	if got := Authenticated([]byte("aad"), []byte("m")); string(got) != "\x00\x03aad\x01m" {
-		t.Errorf("got %q", got)
+		t.Errorf("Authenticated = %q, want %q", got, "\x00\x03aad\x01m")
 	}
 	if bytes.Equal(Authenticated([]byte("m"), nil), Authenticated(nil, []byte("m"))) {
 		t.Error("one passes for the other")

@@ -253,7 +253,7 @@ func TestPrecheckPassesSilentNodes(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if got, err := a.buses[0].Request(ctx, west, replication.KindPre, []byte("x")); err != nil || string(got) != "west" {
-			t.Errorf("got %q, %v", got, err)
+			t.Errorf("precheck past the silent nodes = %q, %v; want %q", got, err, "west")
 		}
 	})
 }
@@ -302,7 +302,7 @@ func TestSilentNodeDoesNotHideTheLeader(t *testing.T) {
 		bustest.Serve(t, b.buses[0], respondWith("here"))
 		for range 2 {
 			if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
-				t.Fatalf("%q, %v", got, err)
+				t.Fatalf("response = %q, %v; want the leader's %q", got, err, "here")
 			}
 		}
 	})
@@ -365,7 +365,7 @@ func TestLeaderSearchResumes(t *testing.T) {
 			t.Errorf("given up at the second node: %q, %v", got, err)
 		}
 		if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("response to the next request = %q, %v; want the leader's %q", got, err, "here")
 		}
 		if want := []string{"eu-west-1/1", "eu-west-1/2", "eu-west-1/2", "eu-west-1/3"}; !slices.Equal(asked, want) {
 			t.Errorf("asked %v, not %v", asked, want)
@@ -503,7 +503,7 @@ func TestServerSurvivesGarbage(t *testing.T) {
 			_ = conn.Close()
 		}
 		if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("response after the garbage = %q, %v; want %q", got, err, "here")
 		}
 	})
 }

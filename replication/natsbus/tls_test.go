@@ -43,7 +43,7 @@ func TestServerSendsNothingBeforeTLS(t *testing.T) {
 		})
 		defer here.Close()
 		if got, err := request(t, here, west); err != nil || got != "here" {
-			t.Errorf("%s: %q, %v", when, got, err)
+			t.Errorf("%s: response = %q, %v; want %q", when, got, err, "here")
 		}
 	}
 	readPlaintext := func() (string, error) {

@@ -41,7 +41,7 @@ func TestGolden(t *testing.T) {
 	context := map[string]string{"stage": "prod", "purpose": "test"}
 	blob, err := enc.Seal(bytes.NewReader(sequence(100, 28)), key, context, []byte("attack at dawn"))
 	if got := hex.EncodeToString(blob); err != nil || got != golden {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("Seal = %s, %v; want %s", got, err, golden)
 	}
 	parsed, err := ciphertext.Parse(blob)
 	if err != nil {
@@ -49,7 +49,7 @@ func TestGolden(t *testing.T) {
 	}
 	plaintext, err := enc.Open(parsed, context)
 	if err != nil || string(plaintext) != "attack at dawn" {
-		t.Errorf("%q, %v", plaintext, err)
+		t.Errorf("Open = %q, %v; want %q", plaintext, err, "attack at dawn")
 	}
 }
 

@@ -45,8 +45,12 @@ func TestImportWithoutPublicKey(t *testing.T) {
 		Algorithm algorithm
 		Key       []byte
 	}{0, algorithm{asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}, asn1.ObjectIdentifier{1, 2, 840, 10045, 3, 1, 7}}, inner})
-	if in, err := p.Import(short); err != nil || !in.Equal(m) {
-		t.Errorf("%v", err)
+	in, err := p.Import(short)
+	if err != nil {
+		t.Fatalf("Import: %v", err)
+	}
+	if !in.Equal(m) {
+		t.Error("the key imported without its public half differs from the original")
 	}
 }
 

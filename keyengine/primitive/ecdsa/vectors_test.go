@@ -78,7 +78,7 @@ func TestAgreementVectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := agreement.Derive(spki); err != nil || hex.EncodeToString(got) != v.secret {
-			t.Errorf("P-%d: %x, %v", bits, got, err)
+			t.Errorf("P-%d: Derive = %x, %v; want %s", bits, got, err, v.secret)
 		}
 	}
 }

@@ -62,8 +62,11 @@ func TestOpenSSL(t *testing.T) {
 	p := eddsa.Provider{}
 	key := primitivetest.OpenSSL(t, nil, "genpkey", "-algorithm", "ED25519", "-outform", "DER")
 	m, err := p.Import(key)
-	if err != nil || !bytes.Equal(m.Bytes(), key) {
-		t.Fatalf("%v", err)
+	if err != nil {
+		t.Fatalf("Import: %v", err)
+	}
+	if !bytes.Equal(m.Bytes(), key) {
+		t.Fatal("the imported key's encoding differs from OpenSSL's")
 	}
 	spki, err := p.PublicKey(m)
 	theirs := primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-inform", "DER", "-pubout", "-outform", "DER")

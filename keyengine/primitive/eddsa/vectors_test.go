@@ -34,11 +34,11 @@ func TestSignatureVectors(t *testing.T) {
 		}
 		got, err := signer.Sign(nil, "ED25519_SHA_512", primitive.Raw, unhex(t, v.message))
 		if err != nil || hex.EncodeToString(got) != v.signature {
-			t.Errorf("%q: %x, %v", v.message, got, err)
+			t.Errorf("Sign(%q) = %x, %v; want %s", v.message, got, err, v.signature)
 		}
 		const head = "302a300506032b6570032100" // SubjectPublicKeyInfo prefix from RFC 8410, section 4
 		if spki, err := (eddsa.Provider{}).PublicKey(m); err != nil || hex.EncodeToString(spki) != head+v.public {
-			t.Errorf("%q: %x, %v", v.message, spki, err)
+			t.Errorf("vector %q: PublicKey = %x, %v; want %s", v.message, spki, err, head+v.public)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestVectors(t *testing.T) {
 		}
 		got, err := mac.Generate("HMAC_SHA_"+p.Spec()[len("HMAC_"):], []byte(message))
 		if hex.EncodeToString(got) != want || err != nil {
-			t.Errorf("%s: %x, %v", p.Spec(), got, err)
+			t.Errorf("%s: MAC = %x, %v; want %s", p.Spec(), got, err, want)
 		}
 	}
 }

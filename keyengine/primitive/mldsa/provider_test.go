@@ -107,7 +107,7 @@ func TestExpandedKeysAreRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := (mldsa.Provider{Set: 44}).Import(raw); err != primitive.ErrMaterial {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Import returned %v, want ErrMaterial", name, err)
 		}
 	}
 }

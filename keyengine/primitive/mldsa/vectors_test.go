@@ -62,7 +62,7 @@ func TestAccumulated(t *testing.T) {
 		got := make([]byte, 32)
 		_, _ = sum.Read(got)
 		if hex.EncodeToString(got) != c.want {
-			t.Errorf("%s: %x", p.Spec(), got)
+			t.Errorf("%s: accumulated hash = %x, want %s", p.Spec(), got, c.want)
 		}
 	}
 }
@@ -76,6 +76,6 @@ func TestPrivateKeyVector(t *testing.T) {
 	m, err := mldsa.Provider{Set: 44}.Generate(bytes.NewReader(seed))
 	const want = "3034020100300b060960864801650304031104228020" + "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 	if got := hex.EncodeToString(m.Bytes()); err != nil || got != want {
-		t.Errorf("%s, %v", got, err)
+		t.Errorf("Generate = %s, %v; want %s", got, err, want)
 	}
 }

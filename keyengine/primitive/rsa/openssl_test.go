@@ -32,7 +32,7 @@ func TestOpenSSLVerifies(t *testing.T) {
 			files := map[string][]byte{"key": spki, "message": message, "signature": signature}
 			args := append([]string{"dgst", "-sha" + hash, "-verify", "key", "-keyform", "DER", "-signature", "signature"}, options...)
 			if out := primitivetest.OpenSSL(t, files, append(args, "message")...); !strings.Contains(string(out), "Verified OK") {
-				t.Errorf("%s%s: %s", scheme, hash, out)
+				t.Errorf("%s%s: OpenSSL did not verify the signature: %s", scheme, hash, out)
 			}
 			args = append([]string{"dgst", "-sha" + hash, "-sign", "private", "-keyform", "DER"}, options...)
 			theirs := primitivetest.OpenSSL(t, map[string][]byte{"private": m.Bytes(), "message": message}, append(args, "message")...)

@@ -65,7 +65,7 @@ func TestLongerKeys(t *testing.T) {
 				t.Errorf("%s %s: %d bytes, %v", p.Spec(), a.Name, len(got), err)
 			}
 			if _, err := enc.Encrypt(primitivetest.Rand(1), a.Name, make([]byte, a.MaxBytes+1)); err != primitive.ErrInput {
-				t.Errorf("%s %s: %v", p.Spec(), a.Name, err)
+				t.Errorf("%s %s: Encrypt of one byte too many returned %v, want ErrInput", p.Spec(), a.Name, err)
 			}
 		}
 		signer, err := p.Signer(m)
@@ -104,8 +104,11 @@ func TestImportIsCanonical(t *testing.T) {
 	} {
 		other.Precompute()
 		in, err := p.Import(marshal(t, other))
-		if err != nil || !in.Equal(m) {
-			t.Errorf("%s: %v", name, err)
+		if err != nil {
+			t.Fatalf("%s: Import: %v", name, err)
+		}
+		if !in.Equal(m) {
+			t.Errorf("%s: the imported key differs from the canonical one", name)
 		}
 	}
 }
@@ -129,7 +132,7 @@ func TestImportRejectsInvalidKeys(t *testing.T) {
 		"composite prime": marshal(t, composite(t)),
 	} {
 		if _, err := p.Import(raw); err != primitive.ErrMaterial {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Import returned %v, want ErrMaterial", name, err)
 		}
 	}
 	if _, err := newCached(3072).Import(generate(t, p).Bytes()); err != primitive.ErrMaterial {

@@ -35,7 +35,7 @@ func TestScalarsOutOfRange(t *testing.T) {
 		changed := bytes.Clone(raw)
 		copy(changed[at:], unhex(t, scalar))
 		if _, err := p.Import(changed); err != primitive.ErrMaterial {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("scalar %s: Import returned %v, want ErrMaterial", name, err)
 		}
 	}
 	changed := bytes.Clone(raw)
@@ -118,8 +118,11 @@ func TestOpenSSL(t *testing.T) {
 	key := primitivetest.OpenSSL(t, nil, "ecparam", "-name", "secp256k1", "-genkey", "-noout")
 	der := primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkcs8", "-topk8", "-nocrypt", "-in", "key", "-outform", "DER")
 	m, err := p.Import(der)
-	if err != nil || !bytes.Equal(m.Bytes(), der) {
-		t.Fatalf("%v", err)
+	if err != nil {
+		t.Fatalf("Import: %v", err)
+	}
+	if !bytes.Equal(m.Bytes(), der) {
+		t.Fatal("the imported key's encoding differs from OpenSSL's")
 	}
 	spki, err := p.PublicKey(m)
 	if err != nil || !bytes.Equal(spki, primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-pubout", "-outform", "DER")) {

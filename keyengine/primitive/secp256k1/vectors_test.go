@@ -57,7 +57,7 @@ func TestPublicKeyVector(t *testing.T) {
 		"79be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798" +
 		"483ada7726a3c4655da4fbfc0e1108a8fd17b448a68554199c47d08ffb10d4b8"
 	if got, err := (secp256k1.Provider{}).PublicKey(m); err != nil || hex.EncodeToString(got) != want {
-		t.Errorf("%x, %v", got, err)
+		t.Errorf("PublicKey = %x, %v; want %s", got, err, want)
 	}
 }
 

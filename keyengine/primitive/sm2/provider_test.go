@@ -27,7 +27,7 @@ func FuzzDecrypt(f *testing.F) {
 	f.Add(ciphertext)
 	f.Fuzz(func(t *testing.T, ciphertext []byte) {
 		if plaintext, err := enc.Decrypt("SM2PKE", ciphertext); (err == nil) != (plaintext != nil) || err != nil && err != primitive.ErrOpen {
-			t.Fatalf("%q, %v", plaintext, err)
+			t.Fatalf("Decrypt = %q, %v; want either a plaintext or ErrOpen", plaintext, err)
 		}
 	})
 }

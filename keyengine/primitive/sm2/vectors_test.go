@@ -53,7 +53,7 @@ func TestEncryptionVector(t *testing.T) {
 		unhex(t, "21886ca989ca9c7d58087307ca93092d651efa"),
 	})
 	if got, err := enc.Decrypt("SM2PKE", ciphertext); err != nil || string(got) != "encryption standard" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Decrypt = %q, %v; want %q", got, err, "encryption standard")
 	}
 }
 
@@ -64,7 +64,7 @@ func TestPublicKeyAndAgreement(t *testing.T) {
 	m := material(t, private)
 	spki, err := p.PublicKey(m)
 	if err != nil || !bytes.HasSuffix(spki, unhex(t, "04"+publicX+publicY)) {
-		t.Errorf("%x, %v", spki, err)
+		t.Errorf("PublicKey = %x, %v; want the suffix 04%s%s", spki, err, publicX, publicY)
 	}
 	one, err := p.PublicKey(material(t, hex.EncodeToString(append(make([]byte, 31), 1))))
 	if err != nil {
@@ -75,7 +75,7 @@ func TestPublicKeyAndAgreement(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := agreement.Derive(one); err != nil || hex.EncodeToString(got) != publicX {
-		t.Errorf("%x, %v", got, err)
+		t.Errorf("Derive = %x, %v; want %s", got, err, publicX)
 	}
 }
 

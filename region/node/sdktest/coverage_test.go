@@ -33,7 +33,7 @@ func (r *recorder) compare(t *testing.T) {
 	for what, names := range unseen {
 		for _, name := range slices.Sorted(maps.Keys(names)) {
 			if expected.match(what, name) == "" {
-				t.Errorf("%s: %s", what, name)
+				t.Errorf("%s: %s has neither a test nor an entry in coverageExemptions", what, name)
 			}
 		}
 	}

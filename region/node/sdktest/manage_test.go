@@ -266,9 +266,11 @@ func rotation(t *testing.T, fx *fixture) {
 	}
 	off := func() {
 		t.Helper()
-		if s := status(); s.KeyRotationEnabled || s.RotationPeriodInDays != nil || s.NextRotationDate != nil || s.OnDemandRotationStartDate != nil {
-			t.Errorf("the status of a key without automatic rotation is %+v", s)
-		}
+		s := status()
+		equal(t, "KeyRotationEnabled", s.KeyRotationEnabled, false)
+		equal(t, "RotationPeriodInDays", s.RotationPeriodInDays, nil)
+		equal(t, "NextRotationDate", s.NextRotationDate, nil)
+		equal(t, "OnDemandRotationStartDate", s.OnDemandRotationStartDate, nil)
 	}
 	off()
 	for _, days := range []int32{90, 2560} {

@@ -89,10 +89,14 @@ func checkMetadata(t *testing.T, m *types.KeyMetadata, s keyspec.Spec, u keyspec
 	equal(t, "algorithms", fmt.Sprint(algorithmsOf(m)), fmt.Sprint(u.Names()))
 	equal(t, "MultiRegionConfiguration", m.MultiRegionConfiguration != nil, *m.MultiRegion)
 	equal(t, "CurrentKeyMaterialId", m.CurrentKeyMaterialId != nil, s.Rotates)
-	if m.CreationDate == nil || m.DeletionDate != nil || m.ValidTo != nil || m.ExpirationModel != "" || m.PendingDeletionWindowInDays != nil ||
-		m.CustomKeyStoreId != nil || m.CloudHsmClusterId != nil || m.XksKeyConfiguration != nil {
-		t.Errorf("metadata has missing or unexpected fields: %+v", m)
-	}
+	equal(t, "has CreationDate", m.CreationDate != nil, true)
+	equal(t, "DeletionDate", m.DeletionDate, nil)
+	equal(t, "ValidTo", m.ValidTo, nil)
+	equal(t, "ExpirationModel", m.ExpirationModel, "")
+	equal(t, "PendingDeletionWindowInDays", m.PendingDeletionWindowInDays, nil)
+	equal(t, "CustomKeyStoreId", m.CustomKeyStoreId, nil)
+	equal(t, "CloudHsmClusterId", m.CloudHsmClusterId, nil)
+	equal(t, "XksKeyConfiguration", m.XksKeyConfiguration, nil)
 }
 
 // algorithmsOf concatenates a key's algorithm lists, of which only one should be set.

@@ -19,7 +19,7 @@ func TestParseSpan(t *testing.T) {
 		"0d1s": time.Second, "1.5h": 90 * time.Minute, "1.5d": 36 * time.Hour, "36600d": 36600 * day,
 	} {
 		if got, err := ParseSpan(text); err != nil || got != want {
-			t.Errorf("%s: %v, %v", text, got, err)
+			t.Errorf("ParseSpan(%q) = %v, %v; want %v", text, got, err, want)
 		}
 	}
 	for _, text := range []string{

@@ -154,8 +154,14 @@ func TestClusterLifecycle(t *testing.T) {
 			t.Errorf("%s: leader %q, life %d", r.Region, r.Leader, r.Life)
 		}
 		for _, n := range r.Nodes {
-			if n.State != view.Running || !n.Ready || n.PID == 0 {
-				t.Errorf("%+v", n)
+			if n.State != view.Running {
+				t.Errorf("node %s: state = %v, want %v", n.Name, n.State, view.Running)
+			}
+			if !n.Ready {
+				t.Errorf("node %s: not ready after the start", n.Name)
+			}
+			if n.PID == 0 {
+				t.Errorf("node %s: the status has no process ID", n.Name)
 			}
 		}
 	}
@@ -310,8 +316,17 @@ func TestFaultsReachEveryLiveNode(t *testing.T) {
 		t.Errorf("rules are %v", rules)
 	}
 	lags, silent := c.Client().Lag(t.Context())
-	if len(silent) != 0 || len(lags) != 2 || lags[0].LinkUp || lags[0].PendingKeys != 1 {
-		t.Errorf("lag is %+v, silent %v", lags, silent)
+	if len(silent) != 0 {
+		t.Errorf("silent Regions = %+v, want none", silent)
+	}
+	if len(lags) != 2 {
+		t.Fatalf("links = %+v, want exactly 2", lags)
+	}
+	if lags[0].LinkUp {
+		t.Error("the link is up despite the fault")
+	}
+	if lags[0].PendingKeys != 1 {
+		t.Errorf("PendingKeys = %v, want 1", lags[0].PendingKeys)
 	}
 	must(t, c.Resume(t.Context(), east+"/1")) // returns once the node has applied the faults
 	must(t, c.Start(t.Context(), west+"/2"))  // loads the fault table at startup
@@ -509,8 +524,11 @@ func TestForeignOrDamagedDirectoryIsUntouched(t *testing.T) {
 		wantError(t, err, nil, dir)
 		left, _ := os.ReadDir(dir)
 		b, _ := os.ReadFile(filepath.Join(dir, name))
-		if len(left) != 1 || string(b) != content {
-			t.Errorf("%s: %q, %v", name, b, left)
+		if len(left) != 1 {
+			t.Errorf("%s: files after Prepare = %+v, want exactly 1", name, left)
+		}
+		if string(b) != content {
+			t.Errorf("%s: content after Prepare = %q, want %q", name, string(b), content)
 		}
 	}
 	dir := t.TempDir()
@@ -551,8 +569,21 @@ func TestPrepareWithChangedOptions(t *testing.T) {
 	must(t, again(func(o *cluster.Options) { o.Regions = append(o.Regions, "ap-south-1") }))
 	file, err := layout.ReadCluster(c.Dir)
 	must(t, err)
-	if r, ok := file.Region("ap-south-1"); !ok || r.Port != o.Port+30 || len(r.Nodes) != 2 || len(r.SigningKey) == 0 || r.NKey == "" {
-		t.Errorf("the new Region is %+v", r)
+	r, ok := file.Region("ap-south-1")
+	if !ok {
+		t.Fatal("the Region ap-south-1 was not added")
+	}
+	if r.Port != o.Port+30 {
+		t.Errorf("the new Region's port = %v, want %v", r.Port, o.Port+30)
+	}
+	if len(r.Nodes) != 2 {
+		t.Errorf("the new Region's nodes = %+v, want exactly 2", r.Nodes)
+	}
+	if len(r.SigningKey) == 0 {
+		t.Error("the new Region has no signing key")
+	}
+	if r.NKey == "" {
+		t.Error("the new Region has no NATS key")
 	}
 	if now, _ := os.ReadFile(c.Dir.Node(east + "/1").Ring().Root); string(now) != string(old) {
 		t.Error("a key of an old Region changed")

@@ -72,7 +72,8 @@ func TestMembershipChangesResume(t *testing.T) {
 						time.Sleep(time.Second)
 						err := change.do(t.Context())
 						if err != nil && !strings.Contains(err.Error(), "already exists") && !strings.Contains(err.Error(), "there is no node") {
-							t.Errorf("%s: %v", what, err)
+							t.Errorf("%s: the repeated change returned %v, want it to succeed or to be complete already",
+								what, err)
 						}
 					}
 					if got := members(t, c); got != change.after {

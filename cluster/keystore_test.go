@@ -148,8 +148,11 @@ func TestKeysStayInHSMs(t *testing.T) {
 			t.Helper()
 			for _, name := range c.File.Nodes() {
 				got, err := c.At(name).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: blob})
-				if works != (err == nil) || works && string(got.Plaintext) != "hello" {
-					t.Errorf("%s, %s: %v", when, name, err)
+				if works != (err == nil) {
+					t.Errorf("%s, node %s: Decrypt returned %v, want success: %t", when, name, err, works)
+				}
+				if err == nil && string(got.Plaintext) != "hello" {
+					t.Errorf("%s, node %s: plaintext = %q, want hello", when, name, got.Plaintext)
 				}
 			}
 		}

@@ -34,8 +34,18 @@ func TestLossReportRanksReplicas(t *testing.T) {
 		c.Leader(west)
 		losses, _, err := c.Client().Loss(t.Context(), []string{east}, key)
 		must(t, err)
-		if w := losses[0].Without; len(w) != 2 || w[0].Behind != "" || w[1].Region != third || w[1].Behind != west {
-			t.Errorf("without the primary:\n%s", losses.Text(0))
+		ranked := losses[0].Without
+		if len(ranked) != 2 {
+			t.Fatalf("replicas without the primary = %+v, want exactly 2", ranked)
+		}
+		if ranked[0].Behind != "" {
+			t.Errorf("the first replica is behind %s, want the newest one first", ranked[0].Behind)
+		}
+		if ranked[1].Region != third {
+			t.Errorf("second replica = %q, want %q", ranked[1].Region, third)
+		}
+		if ranked[1].Behind != west {
+			t.Errorf("the second replica is behind %q, want %s", ranked[1].Behind, west)
 		}
 	})
 }

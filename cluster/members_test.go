@@ -116,8 +116,17 @@ func TestAddAndRemoveNodes(t *testing.T) {
 		must(t, err)
 		replica, err := c.Add(ctx, east+"/7", true)
 		must(t, err)
-		if got := members(t, c); got != "1 2 3 4 (7)" || added.Name != east+"/4" || replica.Name != east+"/7" || !replica.ReadReplica {
-			t.Errorf("nodes %s after %+v and %+v", got, added, replica)
+		if got, want := members(t, c), "1 2 3 4 (7)"; got != want {
+			t.Errorf("nodes = %q, want %q", got, want)
+		}
+		if added.Name != east+"/4" {
+			t.Errorf("added voter = %q, want %q", added.Name, east+"/4")
+		}
+		if replica.Name != east+"/7" {
+			t.Errorf("added read replica = %q, want %q", replica.Name, east+"/7")
+		}
+		if !replica.ReadReplica {
+			t.Errorf("%s is a voter, want a read replica", replica.Name)
 		}
 		for _, name := range []string{added.Name, replica.Name} {
 			c.At(name).Opens(blob, "through all of it")

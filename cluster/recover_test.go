@@ -54,8 +54,17 @@ func TestRecoverFromMinority(t *testing.T) {
 		}
 		result, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{})
 		must(t, err)
-		if now, _ := c.File.Node(survivor); result.Source != survivor || result.Life < 2 || len(result.Unread) != 2 || now.ID == before.ID {
-			t.Errorf("%+v; the survivor was %s and is %s", result, before.ID, now.ID)
+		if result.Source != survivor {
+			t.Errorf("source of the recovery = %q, want %q", result.Source, survivor)
+		}
+		if result.Life < 2 {
+			t.Errorf("life after the recovery = %d, want at least 2", result.Life)
+		}
+		if len(result.Unread) != 2 {
+			t.Errorf("unreadable nodes = %+v, want exactly 2", result.Unread)
+		}
+		if now, _ := c.File.Node(survivor); now.ID == before.ID {
+			t.Errorf("the survivor kept Raft ID %s, want a new one", now.ID)
 		}
 		us.Opens(private, "private")
 		us.Promote(key, eu) // retries until the Region has caught up with its peer

@@ -41,8 +41,26 @@ func TestReplaceDamagedNode(t *testing.T) {
 			got, err := c.Replace(ctx, victim, false)
 			must(t, err)
 			is, _ := c.File.Node(victim)
-			if got.Name != victim || got.OldID != was.ID || got.ID != is.ID || is.ID == was.ID || is.KMS != was.KMS || countLostDirs(t, c) != i+1 || members(t, c) != "1 2 3" {
-				t.Errorf("%+v; it was %+v and is %+v", got, was, is)
+			if got.Name != victim {
+				t.Errorf("replaced node = %q, want %q", got.Name, victim)
+			}
+			if got.OldID != was.ID {
+				t.Errorf("reported old Raft ID = %q, want %q", got.OldID, was.ID)
+			}
+			if got.ID != is.ID {
+				t.Errorf("reported new Raft ID = %q, want %q", got.ID, is.ID)
+			}
+			if is.ID == was.ID {
+				t.Errorf("the replacement kept Raft ID %s, want a new one", is.ID)
+			}
+			if is.KMS != was.KMS {
+				t.Errorf("the replacement's address = %q, want %q", is.KMS, was.KMS)
+			}
+			if n := countLostDirs(t, c); n != i+1 {
+				t.Errorf("%d directories were moved aside, want %d", n, i+1)
+			}
+			if nodes := members(t, c); nodes != "1 2 3" {
+				t.Errorf("nodes = %q, want 1 2 3", nodes)
 			}
 		}
 		mixed := keyring.Store{Root: dir.Ring().Root, Keystore: c.Dir.Node(leader).Keystore()}

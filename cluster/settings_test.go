@@ -25,7 +25,7 @@ func TestLogging(t *testing.T) {
 	} {
 		file := &layout.Cluster{}
 		if err := tc.ask.apply(file); (err != nil) != tc.err || err != nil && !errors.Is(err, ErrUsage) {
-			t.Errorf("%+v: %v", tc.ask, err)
+			t.Errorf("applying %+v returned %v, want a usage error: %t", tc.ask, err, tc.err)
 		}
 		if tc.err {
 			continue

@@ -53,7 +53,7 @@ func TestPlanRejectsInvalidOptions(t *testing.T) {
 		{Regions: make([]string, 21)},
 	} {
 		if _, err := plan(o); !errors.Is(err, ErrUsage) {
-			t.Errorf("%+v: %v", o, err)
+			t.Errorf("plan(%+v) returned %v, want ErrUsage", o, err)
 		}
 	}
 }
@@ -115,8 +115,23 @@ func TestRemoteNodeAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := c.Regions[0].Nodes
-		if n[0].Remote || n[0].KMS != "127.0.0.1:4577" || !n[1].Remote || n[1].KMS != callers+":4576" || n[1].Internal != "b.example.com:5576" || n[2].NATS != "b.example.com:6579" {
-			t.Errorf("nodes are at %+v", n)
+		if n[0].Remote {
+			t.Error("node 1 is remote, want local")
+		}
+		if n[0].KMS != "127.0.0.1:4577" {
+			t.Errorf("KMS address of node 1 = %q, want 127.0.0.1:4577", n[0].KMS)
+		}
+		if !n[1].Remote {
+			t.Error("node 2 is local, want remote")
+		}
+		if n[1].KMS != callers+":4576" {
+			t.Errorf("KMS address of node 2 = %q, want %q", n[1].KMS, callers+":4576")
+		}
+		if n[1].Internal != "b.example.com:5576" {
+			t.Errorf("internal address of node 2 = %q, want %q", n[1].Internal, "b.example.com:5576")
+		}
+		if n[2].NATS != "b.example.com:6579" {
+			t.Errorf("NATS address of node 3 = %q, want %q", n[2].NATS, "b.example.com:6579")
 		}
 	}
 	if _, err := plan(Options{Regions: []string{"us-east-1"}, Hosts: map[string]string{"us-east-1/4": "b"}}); err == nil {
@@ -127,7 +142,7 @@ func TestRemoteNodeAddresses(t *testing.T) {
 		"": false, "0.0.0.0": false, "::": false, "b c": false, "b:80": false, "-b": false, "b..c": false, "b/../c": false,
 	} {
 		if err := CheckHost(host); (err == nil) != good {
-			t.Errorf("%q: %v", host, err)
+			t.Errorf("CheckHost(%q) = %v, want valid: %t", host, err, good)
 		}
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // TestBaselineWorkloads runs every workload against the baseline server and renders the HTML page.
@@ -38,8 +40,16 @@ func TestBaselineWorkloads(t *testing.T) {
 			t.Fatalf("%s: %v", kind.Operation, err)
 		}
 		for _, score := range r.Scores {
-			if turn := score.Turns[0]; turn.Calls == 0 || turn.P50 <= 0 || turn.P99 < turn.P50 || turn.Slowest < turn.P99 {
-				t.Errorf("%s: %+v", kind.Operation, turn)
+			turn := score.Turns[0]
+			if turn.Calls == 0 {
+				t.Errorf("%s: the round sent no request", kind.Operation)
+			}
+			if turn.P50 <= 0 {
+				t.Errorf("%s: p50 = %v, want a positive latency", kind.Operation, turn.P50)
+			}
+			if turn.P99 < turn.P50 || turn.Slowest < turn.P99 {
+				t.Errorf("%s: p50, p99 and maximum = %v, %v, %v; want ascending order",
+					kind.Operation, turn.P50, turn.P99, turn.Slowest)
 			}
 		}
 		all = append(all, r)
@@ -99,11 +109,20 @@ func TestNoiseDetection(t *testing.T) {
 		return s
 	}
 	quiet := compareScores("Encrypt", []Score{turns(1000, 900, 1000), turns(500, 90, 250)})
-	if quiet.Noisy || strings.Contains(quiet.Table(), "noisy") || quiet.Scores[1].Speed != (Spread{Median: 0.25, Least: 0.1, Most: 0.5}) {
-		t.Errorf("got %+v", quiet)
+	if quiet.Noisy {
+		t.Error("a baseline that varies by a tenth counts as noisy")
+	}
+	if strings.Contains(quiet.Table(), "noisy") {
+		t.Errorf("the table of a quiet run mentions noise:\n%s", quiet.Table())
+	}
+	if diff := cmp.Diff(Spread{Median: 0.25, Least: 0.1, Most: 0.5}, quiet.Scores[1].Speed); diff != "" {
+		t.Errorf("relative speed (-want +got):\n%s", diff)
 	}
 	noisy := compareScores("Encrypt", []Score{turns(1000, 700, 1000), turns(500, 90, 250)})
-	if !noisy.Noisy || !strings.Contains(noisy.Table(), "noisy, no verdict:  varied from 700 to 1000 calls/s") {
-		t.Errorf("got %+v", noisy)
+	if !noisy.Noisy {
+		t.Error("a baseline that varies from 700 to 1000 does not count as noisy")
+	}
+	if want := "noisy, no verdict:  varied from 700 to 1000 calls/s"; !strings.Contains(noisy.Table(), want) {
+		t.Errorf("table %q lacks %q", noisy.Table(), want)
 	}
 }

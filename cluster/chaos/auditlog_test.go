@@ -86,8 +86,14 @@ func TestAuditGapsExcuseOnlyTheirOwnTime(t *testing.T) {
 		var v clients.Verdict
 		compareAuditLogs(&v, dir, attempts, running)
 		reported := strings.Contains(v.Violation, fmt.Sprintf("(request %d)", test.missing))
-		if v.OK() != (test.missing == 0) || v.OK() == reported || v.Checked != test.checked {
-			t.Errorf("%+v: got %s", test, v)
+		if v.OK() != (test.missing == 0) {
+			t.Errorf("%+v: verdict = %s, want a pass: %t", test, v, test.missing == 0)
+		}
+		if v.OK() == reported {
+			t.Errorf("%+v: violation = %q, want it to name the missing request", test, v.Violation)
+		}
+		if v.Checked != test.checked {
+			t.Errorf("%+v: checked requests = %v, want %v", test, v.Checked, test.checked)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func TestSchedulesAcceptOtherSpellings(t *testing.T) {
 	} {
 		s, err := ParseSchedule(line)
 		if err != nil || s[0].String() != want {
-			t.Errorf("%s: got %v, %v", line, s, err)
+			t.Errorf("ParseSchedule(%q) = %v, %v; want %q", line, s, err, want)
 		}
 	}
 }

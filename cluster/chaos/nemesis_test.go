@@ -113,8 +113,17 @@ func TestFaultsAreReverted(t *testing.T) {
 				t.Errorf("%d of %d faults in the report", len(applied), len(s))
 			}
 			for _, a := range applied {
-				if a.Error != "" || a.End < a.Begin || len(a.Nodes) < len(a.Fault.Places) || slices.Contains(a.Nodes, "us-east-1/leader") {
-					t.Errorf("%+v", a)
+				if a.Error != "" {
+					t.Errorf("fault %v: error = %q, want none", a.Fault, a.Error)
+				}
+				if a.End < a.Begin {
+					t.Errorf("fault %v: ended at %v, before it began at %v", a.Fault, a.End, a.Begin)
+				}
+				if len(a.Nodes) < len(a.Fault.Places) {
+					t.Errorf("fault %v: affected %v, want a node for each of %v", a.Fault, a.Nodes, a.Fault.Places)
+				}
+				if slices.Contains(a.Nodes, "us-east-1/leader") {
+					t.Errorf("fault %v: affected %v, want the leader resolved to a node", a.Fault, a.Nodes)
 				}
 			}
 			if err := rec.Close(); err != nil {
@@ -148,8 +157,12 @@ func TestFaultsAreReverted(t *testing.T) {
 		ended, end := context.WithCancel(t.Context())
 		end()
 		n := newNemesis(c, rec, t.Logf)
-		if n.apply(ended, s[0]); n.applied[0].Error != "" || len(n.applied[0].Nodes) != 1 {
-			t.Errorf("%+v", n.applied[0])
+		n.apply(ended, s[0])
+		if n.applied[0].Error != "" {
+			t.Errorf("with a canceled context, the fault's error = %q, want none", n.applied[0].Error)
+		}
+		if len(n.applied[0].Nodes) != 1 {
+			t.Errorf("with a canceled context, the affected nodes = %+v, want exactly 1", n.applied[0].Nodes)
 		}
 	})
 }
@@ -192,7 +205,7 @@ func TestLongestLeaderless(t *testing.T) {
 	us, eu := []string{"us"}, []string{"eu"}
 	got := longestLeaderless([]Sample{{At: 0, Silent: us}, {At: 1e9}, {At: 2e9, Silent: us}, {At: 4e9, Silent: append(us, eu...)}, {At: 5e9, Silent: eu}})
 	if got["us"] != 3*time.Second || got["eu"] != time.Second {
-		t.Errorf("%v", got)
+		t.Errorf("longestLeaderless = %v, want 3s for us and 1s for eu", got)
 	}
 }
 

@@ -83,8 +83,17 @@ func TestFailedFaultsAreNotCounted(t *testing.T) {
 func TestReport(t *testing.T) {
 	h, r := sampleRun()
 	r.check(h, clients.Options{})
-	if r.Word() != "ok" || r.Calls != 3 || r.Writes != 1 || r.Leadless["us-east-1"] != time.Second {
-		t.Errorf("%+v", r)
+	if r.Word() != "ok" {
+		t.Errorf("verdict = %q, want ok", r.Word())
+	}
+	if r.Calls != 3 {
+		t.Errorf("Calls = %v, want 3", r.Calls)
+	}
+	if r.Writes != 1 {
+		t.Errorf("Writes = %v, want 1", r.Writes)
+	}
+	if r.Leadless["us-east-1"] != time.Second {
+		t.Errorf("time without a leader = %v, want %v", r.Leadless["us-east-1"], time.Second)
 	}
 	r.Lag = "adversarial"
 	page := renderHTML(t, r)
@@ -115,8 +124,14 @@ func TestLeaderlessSamplesFormOneBar(t *testing.T) {
 	silent := []string{"us-east-1"}
 	r.Samples = []Sample{{At: 1e9, Silent: silent}, {At: 2e9, Silent: silent}, {At: 3e9}, {At: 4e9, Silent: silent}}
 	bars := r.lanes()[0].Intervals
-	if len(bars) != 2 || bars[0].From != 1 || bars[0].To != 3 || bars[1].From != 4 {
-		t.Errorf("the bars are %+v, want one from 1 s to 3 s and one at 4 s", bars)
+	if len(bars) != 2 {
+		t.Fatalf("bars = %+v, want exactly 2", bars)
+	}
+	if bars[0].From != 1 || bars[0].To != 3 {
+		t.Errorf("the first bar spans %v s to %v s, want 1 s to 3 s", bars[0].From, bars[0].To)
+	}
+	if bars[1].From != 4 {
+		t.Errorf("start of the second bar = %v, want 4", bars[1].From)
 	}
 }
 

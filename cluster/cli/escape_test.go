@@ -281,7 +281,7 @@ func hostileFixture(t *testing.T) (data string, values map[string]string) {
 	mustCall := func(operation string, input object) any {
 		resp := call(operation, input)
 		if resp.Code != "" {
-			t.Fatalf("%s: %v", operation, resp)
+			t.Fatalf("%s returned %v, want success", operation, resp)
 		}
 		return resp.Output
 	}

@@ -120,7 +120,7 @@ func TestMessageCommandsAreValid(t *testing.T) {
 				var value *pflag.ValueRequiredError
 				named := errors.As(err, &value) || errors.Is(err, pflag.ErrHelp) || err != nil && strings.Contains(err.Error(), "missing arguments")
 				if err != nil && !named {
-					t.Errorf("%s: %s: %v", path, found[0], err)
+					t.Errorf("%s advises the invalid command %s: %v", path, found[0], err)
 				}
 			}
 			return true

@@ -31,7 +31,7 @@ func TestExplainServedRequests(t *testing.T) {
 		t.Helper()
 		kms := endpoint.Endpoint{URL: f.url}
 		if resp, err := kms.Call(t.Context(), "us-east-1", operation, input); err != nil || resp.Code == "" {
-			t.Fatalf("%s: %v, %v", operation, resp, err)
+			t.Fatalf("%s = %v, %v; want an API error", operation, resp, err)
 		}
 	}
 	run("explain", 2, "found no request that was denied")

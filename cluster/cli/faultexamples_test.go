@@ -87,8 +87,11 @@ func worksEverywhere(cmd *cobra.Command) bool {
 
 func checkRedirects(t *testing.T, cmd *cobra.Command, err error) {
 	t.Helper()
-	if worksEverywhere(cmd) || !strings.Contains(err.Error(), "is available only as a command") {
-		t.Errorf("got %v", err)
+	if worksEverywhere(cmd) {
+		t.Errorf("%s must work everywhere, but was rejected: %v", cmd.CommandPath(), err)
+	}
+	if want := "is available only as a command"; !strings.Contains(err.Error(), want) {
+		t.Errorf("error %q lacks %q", err.Error(), want)
 	}
 }
 

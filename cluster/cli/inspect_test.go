@@ -36,7 +36,7 @@ func (f keyFixture) call(t *testing.T, operation string, input map[string]any) a
 	kms := endpoint.Endpoint{URL: f.url}
 	resp, err := kms.Call(t.Context(), "us-east-1", operation, input)
 	if err != nil || resp.Code != "" {
-		t.Fatalf("%s: %v, %v", operation, resp, err)
+		t.Fatalf("%s = %v, %v; want success", operation, resp, err)
 	}
 	return resp.Output
 }

@@ -105,7 +105,7 @@ func TestPanicBecomesError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, message := runStubbed(t, "status", func(context.Context, *app) error { panic("bad row") })
 		if !strings.HasPrefix(message, "internal error: bad row") {
-			t.Errorf("got %q", message)
+			t.Errorf("message = %q, want the prefix %q", message, "internal error: bad row")
 		}
 	})
 }

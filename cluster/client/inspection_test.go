@@ -38,7 +38,7 @@ func TestInspectionAwaitsNewLife(t *testing.T) {
 		kmstest.OK(t, <-recovered)
 		report, err := inspection.Finish(ctx)
 		if err != nil || !report.OK {
-			t.Errorf("got %+v, %v", report, err)
+			t.Errorf("Finish = %+v, %v; want a report without violations", report, err)
 		}
 	})
 }

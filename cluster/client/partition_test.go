@@ -46,13 +46,32 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		_, err := us.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &name.ID})
 		kmstest.OK(t, err)
 		cut := states(control.Point{}, east, west)
-		if len(cut.Behind) != 1 || !strings.HasPrefix(cut.Behind[0], west+" is behind "+east) || len(cut.Violations) > 0 || cut.States[0].Own.Owes[0].To != west {
-			t.Errorf("comparison during the partition: %+v", cut)
+		if len(cut.Behind) != 1 {
+			t.Fatalf("Regions behind during the partition = %+v, want exactly 1", cut.Behind)
+		}
+		if want := west + " is behind " + east; !strings.HasPrefix(cut.Behind[0], want) {
+			t.Errorf("comparison = %q, want the prefix %q", cut.Behind[0], want)
+		}
+		if len(cut.Violations) != 0 {
+			t.Errorf("violations during the partition = %+v, want none", cut.Violations)
+		}
+		if cut.States[0].Own.Owes[0].To != west {
+			t.Errorf("target of the pending replication = %q, want %q", cut.States[0].Own.Owes[0].To, west)
 		}
 		lags, _, err := c.Client().KeyLags(ctx, &name)
 		kmstest.OK(t, err)
-		if behind := lags.Behind(); len(behind) != 1 || behind[0].To != west || behind[0].Records != 1 || behind[0].Has == behind[0].Newest {
-			t.Errorf("key lag during the partition: %s", lags.Text(0))
+		behind := lags.Behind()
+		if len(behind) != 1 {
+			t.Fatalf("lagging links during the partition = %+v, want exactly 1", behind)
+		}
+		if behind[0].To != west {
+			t.Errorf("lagging Region = %q, want %q", behind[0].To, west)
+		}
+		if behind[0].Records != 1 {
+			t.Errorf("pending key records = %v, want 1", behind[0].Records)
+		}
+		if behind[0].Has == behind[0].Newest {
+			t.Errorf("the lagging Region has the newest version %v, want an older one", behind[0].Has)
 		}
 		kmstest.OK(t, c.Heal(ctx, "", ""))
 

@@ -44,8 +44,17 @@ func TestVerifyFindsUnusableNodes(t *testing.T) {
 			if err != nil {
 				report += err.Error()
 			}
-			if v.OK || !errors.Is(err, wantErr) || len(v.Nodes) != 3 || strings.Contains(report, ".go:") {
-				t.Fatalf("ok=%t, report:\n%s", v.OK, report)
+			if v.OK {
+				t.Fatalf("verification passed, want a failure:\n%s", report)
+			}
+			if !errors.Is(err, wantErr) {
+				t.Fatalf("error = %v, want %v", err, wantErr)
+			}
+			if len(v.Nodes) != 3 {
+				t.Fatalf("the report has %d nodes, want 3:\n%s", len(v.Nodes), report)
+			}
+			if strings.Contains(report, ".go:") {
+				t.Fatalf("the report has a stack trace:\n%s", report)
 			}
 			for _, text := range append(texts, "meridian replace "+victim) {
 				if !strings.Contains(report, text) {

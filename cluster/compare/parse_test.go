@@ -78,7 +78,7 @@ func TestChoose(t *testing.T) {
 			ids = append(ids, c.ID)
 		}
 		if got := strings.Join(ids, " "); got != want || (err != nil) != (want == "") {
-			t.Errorf("%s: %q, %v", names, got, err)
+			t.Errorf("choosing %q = %q, %v; want %q, with an error only if that is empty", names, got, err, want)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestParseKnownValidatesEntries(t *testing.T) {
 	}
 	const list = "a-b otherwise nobody minds\n"
 	if k, err := set.ParseKnown("# a comment\n\n" + list); err != nil || !strings.HasSuffix(k.String(), "\n"+list) {
-		t.Errorf("%v, %v", k, err)
+		t.Errorf("ParseKnown = %v, %v; want a list that ends with %q", k, err, list)
 	}
 	for text, want := range map[string]string{
 		"a-c otherwise":                "did you mean",

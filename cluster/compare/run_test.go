@@ -42,8 +42,12 @@ func TestRunAndCleanRemoveOwnResources(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if worse, _ := report.Against(nil, compare.Strictness{}); len(worse) > 0 || !strings.Contains(report.Text(report.Results), "aliases") {
-		t.Errorf("%s", report.Text(report.Results))
+	text := report.Text(report.Results)
+	if worse, _ := report.Against(nil, compare.Strictness{}); len(worse) > 0 {
+		t.Errorf("%d claims do not match, want none:\n%s", len(worse), text)
+	}
+	if !strings.Contains(text, "aliases") {
+		t.Errorf("the report does not mention aliases:\n%s", text)
 	}
 	wantOnlyKey(t, east, orders)
 

@@ -130,7 +130,7 @@ func TestCrossOriginRequestsAreRejected(t *testing.T) {
 			}
 			for header := range w.Header() {
 				if strings.HasPrefix(header, "Access-Control-") {
-					t.Errorf("%s: %s", header, w.Header().Get(header))
+					t.Errorf("the response has the CORS header %s: %s, want none", header, w.Header().Get(header))
 				}
 			}
 			if faults, err := c.Faults(); err != nil || len(faults) > 0 {
@@ -217,8 +217,17 @@ func TestPageIsSelfContained(t *testing.T) {
 	h, _ := newConsole(t)
 	w := serve(h, request("GET", host, "/_meridian/", ""))
 	csp := w.Header().Get("Content-Security-Policy")
-	if w.Code != 200 || !strings.Contains(w.Body.String(), "<title>Meridian") || !strings.Contains(csp, "default-src 'none'") || strings.Contains(csp, "unsafe") {
-		t.Errorf("the page: %d, policy %q\n%s", w.Code, csp, w.Body)
+	if w.Code != 200 {
+		t.Errorf("status of the page = %v, want 200", w.Code)
+	}
+	if want := "<title>Meridian"; !strings.Contains(w.Body.String(), want) {
+		t.Errorf("page %q lacks %q", w.Body.String(), want)
+	}
+	if want := "default-src 'none'"; !strings.Contains(csp, want) {
+		t.Errorf("content security policy %q lacks %q", csp, want)
+	}
+	if strings.Contains(csp, "unsafe") {
+		t.Errorf("content security policy %q allows an unsafe source", csp)
 	}
 	// Without a Trusted Types policy, the browser rejects every assignment to innerHTML.
 	if !strings.Contains(csp, "require-trusted-types-for 'script'; trusted-types 'none'") {
@@ -258,7 +267,7 @@ func TestInvalidActionsAreRejected(t *testing.T) {
 		w := serve(h, request("POST", host, Path+"act", act, Header, "1"))
 		var resp struct{ Error string }
 		if json.Unmarshal(w.Body.Bytes(), &resp) != nil || w.Code != http.StatusBadRequest || resp.Error == "" {
-			t.Errorf("%.80s: %d %s", act, w.Code, w.Body)
+			t.Errorf("action %.80s: response = %d %s, want 400 with an error in JSON", act, w.Code, w.Body)
 		}
 	}
 	if faults, _ := c.Faults(); len(faults) > 0 {
@@ -271,19 +280,19 @@ func TestUnavailableScenarios(t *testing.T) {
 	h, _ := newConsole(t)
 	var offers []lesson.Offer
 	if w := serve(h, request("GET", host, Path+"lessons", "", Header, "1")); json.Unmarshal(w.Body.Bytes(), &offers) != nil || len(offers) < 30 {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("got %d lessons, want at least 30; response: %d %s", len(offers), w.Code, w.Body)
 	}
 	for _, o := range offers {
 		if o.Name == "fence-a-lost-replica" && !strings.Contains(o.Unable, "ap-southeast-2") {
-			t.Errorf("%s: %q", o.Name, o.Unable)
+			t.Errorf("lesson %s is unavailable because of %q, want the missing ap-southeast-2", o.Name, o.Unable)
 		}
 		if o.Name == "single-region-keys-stay-home" && o.Title == "" {
-			t.Errorf("%+v", o)
+			t.Errorf("lesson %s has no title", o.Name)
 		}
 	}
 	for _, name := range []string{"fence-a-lost-replica", "no-such-story"} {
 		if w := serve(h, request("POST", host, Path+"play?name="+name, "", Header, "1")); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), `"error":"`) {
-			t.Errorf("%s: %d %s", name, w.Code, w.Body)
+			t.Errorf("playing %s: response = %d %s, want 409 with an error in JSON", name, w.Code, w.Body)
 		}
 	}
 }

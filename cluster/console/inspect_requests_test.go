@@ -34,7 +34,7 @@ func TestRequestFilters(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		if err := json.NewDecoder(resp.Body).Decode(out); err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s %s: %s, %v", method, route, resp.Status, err)
+			t.Fatalf("%s %s: response = %s, %v; want 200 with JSON", method, route, resp.Status, err)
 		}
 	}
 	inspect("POST", "rules", `{"effect": "throttle", "operation": "ListAliases"}`, new(any))

@@ -59,7 +59,7 @@ func TestInspectorRejectsInvalidQueries(t *testing.T) {
 		"record?region=us-east-1", "record?seq=1", "key?key=x",
 	} {
 		if w := serve(h, request("GET", host, inspectPath+"/api/"+route, "", Header, "1")); w.Code != http.StatusBadRequest {
-			t.Errorf("%s: %d %s", route, w.Code, w.Body)
+			t.Errorf("%s: response = %d %s, want 400", route, w.Code, w.Body)
 		}
 	}
 }

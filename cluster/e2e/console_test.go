@@ -78,6 +78,6 @@ func (s *server) consoleRequest(t *testing.T, method, path, body string, out any
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK || json.Unmarshal(text, out) != nil {
-		t.Fatalf("%s %s: %d %s %v", path, body, resp.StatusCode, text, err)
+		t.Fatalf("%s %s: response = %d %s, %v; want 200 with JSON", path, body, resp.StatusCode, text, err)
 	}
 }

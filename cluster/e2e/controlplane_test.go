@@ -155,7 +155,7 @@ func (c *cluster) step(t *testing.T, step string) string {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode >= http.StatusMultipleChoices {
-		t.Fatalf("%s: %s %s %v", step, resp.Status, text, err)
+		t.Fatalf("%s: response = %s %s, %v; want a 2xx status", step, resp.Status, text, err)
 	}
 	return string(text)
 }

@@ -77,7 +77,7 @@ func TestDropInServesUnsignedRequests(t *testing.T) {
 		body, _ := io.ReadAll(resp.Body) // only for the message
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {
-			t.Errorf("%v: %s %s", tt, resp.Status, body)
+			t.Errorf("unsigned request %v: response = %s %s, want 200", tt, resp.Status, body)
 		}
 	}
 	if out, err := exec.Command(program, "serve", "--health-check", "--listen", s.door()).CombinedOutput(); err != nil {

@@ -43,8 +43,20 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 
 	var before control.ExplainResponse
 	parse(t, c.do(t, ask("-o", "json")...), &before)
-	if !before.Allowed || before.Reason != "root" || !strings.Contains(before.By, "Enable IAM User Permissions") || before.Region != east || before.Seq == 0 {
-		t.Errorf("by the default policy: %+v", before)
+	if !before.Allowed {
+		t.Errorf("the default policy denies the request, want it allowed: %+v", before)
+	}
+	if before.Reason != "root" {
+		t.Errorf("Reason = %q, want root", before.Reason)
+	}
+	if want := "Enable IAM User Permissions"; !strings.Contains(before.By, want) {
+		t.Errorf("deciding statement %q lacks %q", before.By, want)
+	}
+	if before.Region != east {
+		t.Errorf("Region = %q, want %q", before.Region, east)
+	}
+	if before.Seq == 0 {
+		t.Error("the explanation has no log position")
 	}
 
 	policy := `{"Version":"2012-10-17","Statement":[
@@ -83,7 +95,7 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 		ask("--region", "mars-1"),
 	} {
 		if out, err := c.run(wrong...); exitCode(t, err) != 2 || out != "" {
-			t.Errorf("%q: %q, %v", wrong, out, err)
+			t.Errorf("%q printed %q and ended with %v, want no output and exit code 2", wrong, out, err)
 		}
 	}
 }

@@ -73,8 +73,17 @@ func TestSeedFileAndRecipient(t *testing.T) {
 	ok(t, err)
 	tags, err := local.ListResourceTags(ctx, &kms.ListResourceTagsInput{KeyId: aws.String(seededOrders)})
 	ok(t, err)
-	if !rotation.KeyRotationEnabled || *rotation.RotationPeriodInDays != 90 || len(tags.Tags) != 1 || *tags.Tags[0].TagValue != "orders" {
-		t.Errorf("rotation %+v, tags %+v", rotation, tags.Tags)
+	if !rotation.KeyRotationEnabled {
+		t.Fatal("rotation of the seeded key is disabled, want enabled")
+	}
+	if got := *rotation.RotationPeriodInDays; got != 90 {
+		t.Errorf("RotationPeriodInDays = %v, want 90", got)
+	}
+	if len(tags.Tags) != 1 {
+		t.Fatalf("tags of the seeded key = %+v, want exactly 1", tags.Tags)
+	}
+	if *tags.Tags[0].TagValue != "orders" {
+		t.Errorf("TagValue = %q, want orders", *tags.Tags[0].TagValue)
 	}
 
 	material, err := hex.DecodeString(seededMaterial)

@@ -237,7 +237,7 @@ aws kms encrypt --key-id $id --plaintext fileb://<(printf hello) --query Ciphert
 aws kms decrypt --region eu-west-1 --ciphertext-blob "fileb://$SEALED" --query Plaintext --output text | base64 -d`)
 	walk.Env = append(cleanEnv(), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "SEALED="+filepath.Join(t.TempDir(), "sealed"))
 	if out, err := walk.CombinedOutput(); err != nil || string(out) != "Creating\nhello" {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("the script printed %q and ended with %v, want %q", out, err, "Creating\nhello")
 	}
 }
 
@@ -284,8 +284,12 @@ func TestDropIn(t *testing.T) {
 		t.Errorf("the key has the tags %+v, want team alone", tags.Tags)
 	}
 	for _, command := range [][]string{{"audit", "-o", "json"}, {"events", "-o", "json"}} {
-		if out := s.do(t, command...); !strings.Contains(out, seededMAC) || strings.Contains(out, "_custom_key_material_") {
-			t.Errorf("%v:\n%s", command, out)
+		out := s.do(t, command...)
+		if !strings.Contains(out, seededMAC) {
+			t.Errorf("%v does not mention the key %s:\n%s", command, seededMAC, out)
+		}
+		if strings.Contains(out, "_custom_key_material_") {
+			t.Errorf("%v shows the tag that holds key material:\n%s", command, out)
 		}
 	}
 	resp, err := http.Get("http://" + s.door() + "/_localstack/health")

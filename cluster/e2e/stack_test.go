@@ -95,7 +95,7 @@ func callQuery(t *testing.T, c aws.Config, service, version, action string, para
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s %s %v", action, resp.Status, body, err)
+		t.Fatalf("%s: response = %s %s, %v; want 200", action, resp.Status, body, err)
 	}
 	return string(body)
 }

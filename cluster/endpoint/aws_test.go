@@ -45,7 +45,7 @@ func TestCheckRegions(t *testing.T) {
 		ok          bool
 	}{{china, "cn-northwest-1", true}, {china, "us-east-1", false}, {emulator, "cn-north-1", true}, {emulator, "ireland", false}} {
 		if err := (endpoint.Endpoint{URL: c.url}).CheckRegions([]string{c.region}); (err == nil) != c.ok {
-			t.Errorf("%s, %s: %v", c.url, c.region, err)
+			t.Errorf("CheckRegions(%s) at %s = %v, want valid: %t", c.region, c.url, err, c.ok)
 		}
 	}
 }

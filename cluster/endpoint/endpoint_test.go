@@ -37,7 +37,7 @@ func TestNonKMSServerIsDetected(t *testing.T) {
 		"a list":              stub(200, `[1]`),
 	} {
 		if _, err := e.AvailableRegions(t.Context(), nil, 2); !errors.Is(err, endpoint.ErrNotKMS) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: AvailableRegions returned %v, want ErrNotKMS", name, err)
 		}
 	}
 }

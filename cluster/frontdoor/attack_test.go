@@ -56,7 +56,8 @@ func TestRetryKeepsRequestID(t *testing.T) {
 		n.do = func(w http.ResponseWriter, r *http.Request) {
 			ids <- r.Header.Get(forward.RequestIDHeader)
 			if len(r.Header.Values(forward.RequestIDHeader)) != 1 {
-				t.Errorf("%s got %q", name, r.Header)
+				t.Errorf("node %s received the request IDs %q, want exactly one",
+					name, r.Header.Values(forward.RequestIDHeader))
 			}
 			if len(ids) < 2 {
 				panic(http.ErrAbortHandler)
@@ -67,7 +68,7 @@ func TestRetryKeepsRequestID(t *testing.T) {
 	r.Header.Set("amz-sdk-invocation-id", "i-1")
 	r.Header.Set(forward.RequestIDHeader, "invented")
 	if resp, body := send(t, r); resp.StatusCode != http.StatusOK {
-		t.Fatalf("%d %s", resp.StatusCode, body)
+		t.Fatalf("response = %d %s, want 200", resp.StatusCode, body)
 	}
 	if first, second := <-ids, <-ids; first != second || len(first) != 36 {
 		t.Errorf("request IDs at the two nodes: %q and %q, want the same UUID", first, second)

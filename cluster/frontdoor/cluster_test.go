@@ -109,8 +109,12 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	if len(h.Entries) != 9 {
 		t.Errorf("%d calls were recorded", len(h.Entries))
 	}
-	if v := clients.Linearizable(h, clients.Options{}); !v.OK() || v.Checked == 0 {
-		t.Errorf("%+v", v)
+	v := clients.Linearizable(h, clients.Options{})
+	if !v.OK() {
+		t.Errorf("the recording is not linearizable: %+v", v)
+	}
+	if v.Checked == 0 {
+		t.Error("the checker judged no request")
 	}
 	last := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return e.Operation == "DescribeKey" && e.Answer.Description == "three" })
 	h.Entries[last].Answer.Description = "one"

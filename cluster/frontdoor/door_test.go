@@ -316,10 +316,19 @@ func TestOverview(t *testing.T) {
 	resp, body := send(t, d.get(t, "/_meridian/"))
 	var o Overview
 	if err := json.Unmarshal([]byte(body), &o); err != nil || resp.StatusCode != 200 {
-		t.Fatalf("%d %v", resp.StatusCode, err)
+		t.Fatalf("overview = %d, %v; want 200 with JSON", resp.StatusCode, err)
 	}
-	if o.ClusterID != "c" || len(o.Regions) != 2 || len(o.Regions[0].Ready) != 2 || o.Regions[1].Endpoint != "http://127.0.0.1:4586" {
-		t.Errorf("%+v", o)
+	if o.ClusterID != "c" {
+		t.Errorf("ClusterID = %q, want c", o.ClusterID)
+	}
+	if len(o.Regions) != 2 {
+		t.Fatalf("Regions = %+v, want exactly 2", o.Regions)
+	}
+	if len(o.Regions[0].Ready) != 2 {
+		t.Errorf("ready nodes of the first Region = %+v, want exactly 2", o.Regions[0].Ready)
+	}
+	if got, want := o.Regions[1].Endpoint, "http://127.0.0.1:4586"; got != want {
+		t.Errorf("endpoint of the second Region = %q, want %q", got, want)
 	}
 	if resp, _ := send(t, d.get(t, "/_meridian/health")); resp.StatusCode != 200 {
 		t.Errorf("/_meridian/health returned %d, want 200", resp.StatusCode)

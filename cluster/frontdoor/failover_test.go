@@ -199,7 +199,7 @@ func (f *failover) send(r *http.Request) reply {
 func (f *failover) wantOK(r *http.Request) {
 	f.t.Helper()
 	if got := f.send(r); got.status != http.StatusOK {
-		f.t.Errorf("got %+v", got)
+		f.t.Errorf("response = %+v, want status 200", got)
 	}
 }
 

@@ -312,8 +312,17 @@ func TestInterceptorObservesAndHoldsRequests(t *testing.T) {
 		}
 		close(release)
 		wg.Wait()
-		if !strings.Contains(outcome, key) || seen.Region != "us-east-1" || seen.Account != "000000000000" || seen.InvocationID == "" {
-			t.Errorf("observed %+v with the response %s", seen, outcome)
+		if !strings.Contains(outcome, key) {
+			t.Errorf("observed response %q lacks %q", outcome, key)
+		}
+		if seen.Region != "us-east-1" {
+			t.Errorf("observed Region = %q, want us-east-1", seen.Region)
+		}
+		if seen.Account != "000000000000" {
+			t.Errorf("observed account = %q, want 000000000000", seen.Account)
+		}
+		if seen.InvocationID == "" {
+			t.Error("the observed request has no invocation ID")
 		}
 	})
 }

@@ -120,8 +120,11 @@ func (f *forwarding) send(credentials, request string) string {
 	body, err := io.ReadAll(resp.Body)
 	kmstest.OK(f.t, err)
 	found := serviceOutcome.FindSubmatch(body)
-	if found == nil || (resp.StatusCode != http.StatusOK && strings.Contains(string(body), "secret data")) {
-		f.t.Fatalf("%s: %d %s", request, resp.StatusCode, body)
+	if found == nil {
+		f.t.Fatalf("%s: the response has no recognizable outcome: %d %s", request, resp.StatusCode, body)
+	}
+	if resp.StatusCode != http.StatusOK && strings.Contains(string(body), "secret data") {
+		f.t.Fatalf("%s: the error reveals the data: %d %s", request, resp.StatusCode, body)
 	}
 	return fmt.Sprintf("%d %s", resp.StatusCode, found[1])
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
@@ -30,8 +31,8 @@ func TestShortPage(t *testing.T) {
 			kmstest.OK(t, err)
 			sizes = append(sizes, len(page.Keys))
 		}
-		if len(sizes) != 3 || sizes[0] != 0 || sizes[1] != 2 || sizes[2] != 1 {
-			t.Errorf("page sizes = %v, want [0 2 1]", sizes)
+		if diff := cmp.Diff([]int{0, 2, 1}, sizes); diff != "" {
+			t.Errorf("page sizes (-want +got):\n%s", diff)
 		}
 		f.checkLog("ListKeys", "200 short-page", "200", "200")
 
@@ -39,8 +40,17 @@ func TestShortPage(t *testing.T) {
 		kmstest.OK(t, err)
 		second, err := f.kms.ListResourceTags(t.Context(), &kms.ListResourceTagsInput{KeyId: key, Marker: first.NextMarker})
 		kmstest.OK(t, err)
-		if len(first.Tags) != 0 || !first.Truncated || len(second.Tags) != 1 || second.Truncated {
-			t.Errorf("pages of tags = %+v and %+v", first, second)
+		if len(first.Tags) != 0 {
+			t.Errorf("tags on the first page = %+v, want none", first.Tags)
+		}
+		if !first.Truncated {
+			t.Error("the first page is not marked as truncated")
+		}
+		if len(second.Tags) != 1 {
+			t.Errorf("tags on the second page = %+v, want exactly 1", second.Tags)
+		}
+		if second.Truncated {
+			t.Error("the second page is truncated, want it to be the last")
 		}
 
 		_, err = f.kms.DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: key})

@@ -268,8 +268,17 @@ func TestStaleReadRule(t *testing.T) {
 		f.want("NotFoundException", aboutKey("ListResourceTags", key))
 		f.want("", alias) // the rejected attempt had no effect
 		calls, _ := f.door.Calls().Calls(rules.Filter{Operation: "CreateAlias"})
-		if hits() != 2 || len(calls) != 2 || calls[0].Injected != rules.StaleRead || calls[1].Injected != "" {
-			t.Errorf("%d hits, calls %+v", hits(), calls)
+		if hits() != 2 {
+			t.Errorf("hits of the rule = %v, want 2", hits())
+		}
+		if len(calls) != 2 {
+			t.Fatalf("CreateAlias requests = %+v, want exactly 2", calls)
+		}
+		if calls[0].Injected != rules.StaleRead {
+			t.Errorf("fault of the first request = %q, want %q", calls[0].Injected, rules.StaleRead)
+		}
+		if calls[1].Injected != "" {
+			t.Errorf("fault of the second request = %q, want none", calls[1].Injected)
 		}
 
 		// A write that the earlier state would accept runs on the current one.

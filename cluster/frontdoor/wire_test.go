@@ -15,7 +15,7 @@ func TestClosedConnectionIsNotReused(t *testing.T) {
 	node := d.nodes["eu-west-1/1"]
 	for range 20 {
 		if resp, body := send(t, d.signed(t, "eu-west-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
-			t.Fatalf("%d %s", resp.StatusCode, body)
+			t.Fatalf("response = %d %s, want the node's 418", resp.StatusCode, body)
 		}
 		node.CloseClientConnections()
 	}
@@ -35,7 +35,7 @@ func TestUnsolicitedResponseIsDropped(t *testing.T) {
 	}
 	for range 10 {
 		if _, body := send(t, d.signed(t, "eu-west-1", "Decrypt")); body != `{"a":1}` {
-			t.Fatalf("%q", body)
+			t.Fatalf("body = %q, want the solicited %q", body, `{"a":1}`)
 		}
 	}
 }

@@ -151,8 +151,15 @@ func TestAlertsNameMetricsThatExist(t *testing.T) {
 	for _, g := range file.Groups {
 		for _, r := range g.Rules {
 			rules++
-			if r.Alert == "" || r.Labels["severity"] == "" || r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
-				t.Errorf("%+v lacks a name, severity, summary or description", r)
+			for field, value := range map[string]string{
+				"name":        r.Alert,
+				"severity":    r.Labels["severity"],
+				"summary":     r.Annotations["summary"],
+				"description": r.Annotations["description"],
+			} {
+				if value == "" {
+					t.Errorf("alert %+v has no %s", r, field)
+				}
 			}
 			for _, name := range regexp.MustCompile(`meridian_[a-z_]+`).FindAllString(r.Expr, -1) {
 				if !strings.Contains(string(text), "| `"+name+"` |") {

@@ -182,7 +182,7 @@ func get(t testing.TB, url string) string {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s, %v", url, resp.Status, err)
+		t.Fatalf("GET %s = %s, %v; want 200", url, resp.Status, err)
 	}
 	return string(text)
 }

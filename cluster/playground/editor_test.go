@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/cluster/scenario"
 )
 
@@ -30,8 +32,15 @@ func (v visitor) runDraft(text string) (result draftResult) {
 func TestEditorReportsErrorsByLine(t *testing.T) {
 	visit(t, func(v visitor) {
 		errs := v.runDraft("title t\nin us-east-1 CreateKee\n\npartitoin us-east-1 eu-west-1\nbecause why").Errors
-		if len(errs) != 3 || errs[0].Line != 2 || errs[1].Line != 4 || errs[2].Line != 5 || !strings.Contains(errs[1].Message, "partitoin") {
-			t.Errorf("got %+v, want errors on lines 2, 4 and 5", errs)
+		var lines []int
+		for _, e := range errs {
+			lines = append(lines, e.Line)
+		}
+		if diff := cmp.Diff([]int{2, 4, 5}, lines); diff != "" {
+			t.Fatalf("lines with errors (-want +got):\n%s", diff)
+		}
+		if want := "partitoin"; !strings.Contains(errs[1].Message, want) {
+			t.Errorf("error in line 4 %q lacks %q", errs[1].Message, want)
 		}
 		if errs := v.runDraft("").Errors; len(errs) != 1 || errs[0].Line != 0 || !strings.Contains(errs[0].Message, "no steps") {
 			t.Errorf("empty text: got %+v, want one error without a line", errs)

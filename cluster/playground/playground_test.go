@@ -202,7 +202,8 @@ func TestInvalidRequests(t *testing.T) {
 			"act": `{"do":"purge","at":[]}`, "play?name=mine": "in nowhere Dance", "key?id=none": "", "elsewhere": "", "live?%": "",
 		} {
 			if status, response := v.Serve(v.Context(), path, []byte(body)); status == http.StatusOK || !strings.Contains(string(response), `"error":"`) {
-				t.Errorf("%s %s: %d %s", path, body, status, response)
+				t.Errorf("%s %s: response = %d %s, want a rejection with an error in JSON",
+					path, body, status, response)
 			}
 		}
 	})

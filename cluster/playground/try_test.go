@@ -53,8 +53,14 @@ func TestTry(t *testing.T) {
 			t.Fatalf("failed requests = %s, want exactly one", records)
 		}
 		r, err := audit.Parse(string(records[0]))
-		if err != nil || r.Event.RequestID != denied.RequestID || !strings.Contains(r.Event.ErrorText, "the resource does not exist in this Region") {
-			t.Errorf("%v %s", err, records[0])
+		if err != nil {
+			t.Fatalf("parse the audit record %s: %v", records[0], err)
+		}
+		if r.Event.RequestID != denied.RequestID {
+			t.Errorf("audited request ID = %q, want %q", r.Event.RequestID, denied.RequestID)
+		}
+		if want := "the resource does not exist in this Region"; !strings.Contains(r.Event.ErrorText, want) {
+			t.Errorf("audited error %q lacks %q", r.Event.ErrorText, want)
 		}
 		query := fmt.Sprintf(`"region":"eu-west-1","principal":%q,"action":"kms:Decrypt","key":%q`, r.Event.Identity.ARN, r.Event.Resources[0].ARN)
 		var why control.ExplainResponse

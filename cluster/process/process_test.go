@@ -47,7 +47,7 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 		{"default data directory", Supervisor(layout.Dir(filepath.Join(other, DefaultDataDir))), []string{"meridian", "up"}, other, true},
 	} {
 		if got := tc.role.matches(Info{Args: tc.args, Dir: tc.cwd}); got != tc.fits {
-			t.Errorf("%s: %v", tc.name, got)
+			t.Errorf("%s: matches(%q) = %t, want %t", tc.name, tc.args, got, tc.fits)
 		}
 	}
 }

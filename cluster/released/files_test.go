@@ -56,7 +56,7 @@ func TestReleasedConfigFilesParse(t *testing.T) {
 				w, err := virtual.New(virtual.Options{Seed: 1, Regions: s.Regions, Nodes: s.Nodes})
 				kmstest.OK(t, err)
 				if r := scenario.Run(context.Background(), s, w, io.Discard); r.Verdict != scenario.Passed {
-					t.Errorf("%s: %+v", name, r)
+					t.Errorf("scenario %s: verdict = %s, want passed: %+v", name, r.Verdict, r)
 				}
 				kmstest.OK(t, w.Close())
 			}
@@ -96,7 +96,7 @@ func TestConfigFileVariantsParse(t *testing.T) {
 			for how, form := range fileVariants {
 				got, err := read([]byte(form(string(text))))
 				if err != nil || !reflect.DeepEqual(normalize(got), normalize(want)) {
-					t.Errorf("%s %s: %v", name, how, err)
+					t.Errorf("%s %s parses as %+v, %v; want %+v", name, how, got, err, want)
 				}
 			}
 		}

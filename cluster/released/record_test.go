@@ -99,7 +99,7 @@ func (r *recorder) do(region, operation string, in object) object {
 	r.t.Helper()
 	q, err := exchange{Region: region, Operation: operation, Input: in}.send(http.DefaultClient, fmt.Sprintf("http://127.0.0.1:%d", r.port))
 	if err != nil || q.Error != "" {
-		r.t.Fatalf("%s %v: %v %s", operation, in, err, q.Error)
+		r.t.Fatalf("%s %v failed: %v %s", operation, in, err, q.Error)
 	}
 	return q.Output
 }

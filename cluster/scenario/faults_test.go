@@ -42,7 +42,7 @@ func TestIsolateCutsEveryLink(t *testing.T) {
 			want.faults = append(want.faults, world.Fault{Kind: world.Partition, From: target, To: region})
 		}
 		if got := actionOf(t, "isolate "+target); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %+v", target, got)
+			t.Errorf("isolate %s parses as %+v, want %+v", target, got, want)
 		}
 	}
 }

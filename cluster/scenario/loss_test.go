@@ -63,7 +63,7 @@ func checkRegionLoss(t *testing.T, s *scenario.Scenario, steps int, region strin
 	w := simulated(t, s, 1).(*virtual.World)
 	stage, report := scenario.RunTo(t.Context(), s, w, steps)
 	if report.Verdict != scenario.Passed {
-		t.Fatalf("%s: %s", report.Verdict, report.Reason)
+		t.Fatalf("verdict after %d steps = %s (%s), want passed", steps, report.Verdict, report.Reason)
 	}
 	if err := w.Pass(t.Context()); err != nil { // one tick, so that the last change is in flight
 		t.Fatal(err)

@@ -65,8 +65,17 @@ func TestUnmetExpectationFails(t *testing.T) {
 			continue
 		}
 		last := report.Steps[len(report.Steps)-1]
-		if last.Line != c.line || last.OK || !strings.Contains(last.Got, c.got) || !strings.Contains(out, "✗") {
-			t.Errorf("%s\nended with %+v\n%s", c.text, last, out)
+		if last.Line != c.line {
+			t.Errorf("scenario %q: line of the last step = %v, want %v", c.text, last.Line, c.line)
+		}
+		if last.OK {
+			t.Errorf("scenario %q: the last step passed, want a failure", c.text)
+		}
+		if !strings.Contains(last.Got, c.got) {
+			t.Errorf("scenario %q: result %q lacks %q", c.text, last.Got, c.got)
+		}
+		if !strings.Contains(out, "✗") {
+			t.Errorf("scenario %q: the output marks no step as failed:\n%s", c.text, out)
 		}
 	}
 }
@@ -115,7 +124,7 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 		var out bytes.Buffer
 		report := scenario.Run(t.Context(), s, tamperingBackend{simulated(t, s, 1), c.change}, &out)
 		if report.Verdict != scenario.Failed || !strings.Contains(out.String(), c.got) {
-			t.Errorf("%s: %s\n%s", c.name, report.Verdict, &out)
+			t.Errorf("%s: verdict = %s, want a failure with %q:\n%s", c.name, report.Verdict, c.got, &out)
 		}
 	}
 }
@@ -155,8 +164,14 @@ func TestUnsupportedScenarioIsSkipped(t *testing.T) {
 			t.Fatal(err)
 		}
 		report := scenario.Run(t.Context(), s, featurelessBackend{simulated(t, three, 1)}, &bytes.Buffer{})
-		if report.Verdict != scenario.Skipped || !strings.Contains(report.Reason, reason) || len(report.Steps) > 0 {
-			t.Errorf("%q: %+v", text, report)
+		if report.Verdict != scenario.Skipped {
+			t.Errorf("scenario %q: verdict = %v, want %v", text, report.Verdict, scenario.Skipped)
+		}
+		if !strings.Contains(report.Reason, reason) {
+			t.Errorf("scenario %q: reason %q lacks %q", text, report.Reason, reason)
+		}
+		if len(report.Steps) != 0 {
+			t.Errorf("scenario %q: executed steps = %+v, want none", text, report.Steps)
 		}
 	}
 }
@@ -176,8 +191,11 @@ func TestBackendErrorIsBroken(t *testing.T) {
 		t.Fatal(err)
 	}
 	report := scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &bytes.Buffer{})
-	if report.Verdict != scenario.Broken || !strings.Contains(report.Reason, "injected backend failure") {
-		t.Errorf("%+v", report)
+	if report.Verdict != scenario.Broken {
+		t.Errorf("verdict = %v, want %v", report.Verdict, scenario.Broken)
+	}
+	if want := "injected backend failure"; !strings.Contains(report.Reason, want) {
+		t.Errorf("reason %q lacks %q", report.Reason, want)
 	}
 }
 
@@ -202,8 +220,14 @@ func TestCanceledRunIsStopped(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var out bytes.Buffer
 	report := scenario.Run(ctx, s, cancelingBackend{simulated(t, s, 1), stop}, &out)
-	if report.Verdict != scenario.Stopped || !strings.Contains(out.String(), "stopped at line") || strings.Contains(out.String(), "canceled") {
-		t.Errorf("%+v\n%s", report, &out)
+	if report.Verdict != scenario.Stopped {
+		t.Errorf("verdict = %v, want %v", report.Verdict, scenario.Stopped)
+	}
+	if want := "stopped at line"; !strings.Contains(out.String(), want) {
+		t.Errorf("output %q lacks %q", out.String(), want)
+	}
+	if strings.Contains(out.String(), "canceled") {
+		t.Errorf("the output shows the context's error:\n%s", &out)
 	}
 }
 

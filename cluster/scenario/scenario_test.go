@@ -183,7 +183,7 @@ func TestLibraryInTheSimulation(t *testing.T) {
 			report := scenario.Run(t.Context(), s, simulated(t, s, 1), &out)
 			table.WriteString(string(report.Verdict) + "\t" + s.Name + " " + report.Reason + "\n")
 			if report.Verdict != scenario.Passed {
-				t.Errorf("%s: %s\n%s", report.Verdict, report.Reason, &out)
+				t.Errorf("verdict = %s (%s), want passed:\n%s", report.Verdict, report.Reason, &out)
 			}
 			golden := filepath.Join("testdata", "sim", s.Name+".txt")
 			if *update {

@@ -128,7 +128,7 @@ func TestExportedOutcomes(t *testing.T) {
 			if o.Scenario == "" {
 				unexported = append(unexported, fmt.Sprint(race.Calls, " ", o.Text))
 			} else if report, out := runText(t, o.Scenario); report.Verdict != scenario.Passed {
-				t.Errorf("%v:\n%s", race.Calls, out)
+				t.Errorf("exported scenario of %v: verdict = %s, want passed:\n%s", race.Calls, report.Verdict, out)
 			}
 		}
 	}

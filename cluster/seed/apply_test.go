@@ -115,7 +115,7 @@ func TestApplyResumesPendingDeletion(t *testing.T) {
 			}
 		}
 		if key, err := c.KMS(east).Describe(numberedKey(0)); err != nil || key.KeyState != "PendingDeletion" {
-			t.Errorf("%+v, %v", key, err)
+			t.Errorf("DescribeKey = %+v, %v; want the state PendingDeletion", key, err)
 		}
 	})
 }

@@ -34,8 +34,11 @@ func TestFrom(t *testing.T) {
 			t.Fatal(err)
 		}
 		opened, err := westClient.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
-		if err != nil || string(opened.Plaintext) != "order 1" {
-			t.Errorf("%v, %v", opened, err)
+		if err != nil {
+			t.Fatalf("Decrypt at the replica: %v", err)
+		}
+		if string(opened.Plaintext) != "order 1" {
+			t.Errorf("plaintext at the replica = %q, want %q", string(opened.Plaintext), "order 1")
 		}
 	})
 	t.Run("disabled key rejects Encrypt", func(t *testing.T) {
@@ -127,7 +130,14 @@ func TestFromAWSAccount(t *testing.T) {
 	if err != nil || len(file.Keys) != 1 {
 		t.Fatalf("%v in\n%s", err, exported.File)
 	}
-	if k := file.Keys[0]; len(k.Material) != 32 || !strings.Contains(*k.Create.Policy, "arn:aws:iam::999999999999:user/deleted-AROA") || len(k.Aliases) > 0 {
-		t.Errorf("%s", exported.File)
+	k := file.Keys[0]
+	if len(k.Material) != 32 {
+		t.Errorf("length of the key material = %v, want 32", len(k.Material))
+	}
+	if want := "arn:aws:iam::999999999999:user/deleted-AROA"; !strings.Contains(*k.Create.Policy, want) {
+		t.Errorf("policy %q lacks %q", *k.Create.Policy, want)
+	}
+	if len(k.Aliases) != 0 {
+		t.Errorf("aliases = %+v, want none", k.Aliases)
 	}
 }

@@ -146,8 +146,17 @@ func TestVersion2Keys(t *testing.T) {
 		kmstest.OK(t, err)
 		kmstest.OK(t, f.AssignRegions([]string{east}))
 		k := f.Keys[0]
-		if k.ID != rotatedKey || !bytes.Equal(k.Material, tc.want) || fmt.Sprint(k.Aliases) != "[alias/a alias/b]" || f.Notes != nil {
-			t.Errorf("%s: got %+v with the notes %q", tc.metadata, k, f.Notes)
+		if k.ID != rotatedKey {
+			t.Errorf("%s: key ID = %q, want %q", tc.metadata, k.ID, rotatedKey)
+		}
+		if !bytes.Equal(k.Material, tc.want) {
+			t.Errorf("%s: material = %x, want %x", tc.metadata, k.Material, tc.want)
+		}
+		if got, want := fmt.Sprint(k.Aliases), "[alias/a alias/b]"; got != want {
+			t.Errorf("%s: aliases = %q, want %q", tc.metadata, got, want)
+		}
+		if f.Notes != nil {
+			t.Errorf("%s: notes = %v, want nil", tc.metadata, f.Notes)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
@@ -83,8 +83,17 @@ func checkKey(t *testing.T, id string, got, want hostileKey, left []string) {
 	var gotPolicy, wantPolicy any
 	kmstest.OK(t, json.Unmarshal([]byte(got.policy), &gotPolicy))
 	kmstest.OK(t, json.Unmarshal([]byte(want.policy), &wantPolicy))
-	if got.description != want.description || !maps.Equal(got.tags, tags) || !maps.Equal(got.context, want.context) || !reflect.DeepEqual(gotPolicy, wantPolicy) {
-		t.Errorf("key %s:\ngot  %q\nwant %q", id, got, want)
+	if got.description != want.description {
+		t.Errorf("key %s: description = %q, want %q", id, got.description, want.description)
+	}
+	if !maps.Equal(got.tags, tags) {
+		t.Errorf("key %s: tags = %q, want %q", id, got.tags, tags)
+	}
+	if !maps.Equal(got.context, want.context) {
+		t.Errorf("key %s: encryption context = %q, want %q", id, got.context, want.context)
+	}
+	if diff := cmp.Diff(wantPolicy, gotPolicy); diff != "" {
+		t.Errorf("key %s: policy (-want +got):\n%s", id, diff)
 	}
 }
 

@@ -160,8 +160,12 @@ func TestFromImportedKeys(t *testing.T) {
 	}, east)
 	user := serve(t, exported.File, east).In(east).As(owner, "test")
 	for key, spec := range specs {
-		if out, err := user.GetPublicKey(t.Context(), &kms.GetPublicKeyInput{KeyId: &key}); err != nil || string(out.KeySpec) != spec {
-			t.Errorf("%s: %v", spec, err)
+		out, err := user.GetPublicKey(t.Context(), &kms.GetPublicKeyInput{KeyId: &key})
+		if err != nil {
+			t.Fatalf("GetPublicKey of the %s key: %v", spec, err)
+		}
+		if string(out.KeySpec) != spec {
+			t.Errorf("KeySpec = %q, want %q", string(out.KeySpec), spec)
 		}
 	}
 }
@@ -205,7 +209,7 @@ func TestFromKeysPendingDeletion(t *testing.T) {
 			service := serve(t, export(t, replicated(c[0], c[1], c[2]), east, west).File, east, west)
 			for i, region := range []string{east, west} {
 				if m, err := service.In(region).As(owner, "test").Describe(sharedKey); err != nil || string(m.KeyState) != c[i+1] {
-					t.Errorf("%s: %+v, %v", region, m, err)
+					t.Errorf("DescribeKey in %s = %+v, %v; want the state %s", region, m, err, c[i+1])
 				}
 			}
 		})
@@ -229,8 +233,14 @@ func TestFromManagedKey(t *testing.T) {
 		"ListAliases": aliasList("alias/aws/lambda", firstKey), "DescribeKey": metadata(object{"KeyManager": "AWS"}),
 	}), east)
 	m, err := serve(t, exported.File, east).In(east).As(owner, "test").Describe("alias/aws/lambda")
-	if err != nil || *m.KeyId != firstKey || m.KeyManager != types.KeyManagerTypeAws {
-		t.Errorf("%+v, %v", m, err)
+	if err != nil {
+		t.Fatalf("DescribeKey of alias/aws/lambda: %v", err)
+	}
+	if *m.KeyId != firstKey {
+		t.Errorf("KeyId = %q, want %q", *m.KeyId, firstKey)
+	}
+	if m.KeyManager != types.KeyManagerTypeAws {
+		t.Errorf("KeyManager = %v, want %v", m.KeyManager, types.KeyManagerTypeAws)
 	}
 	if _, err := seed.Parse(append(exported.File, "    disabled: true\n"...), builtin.Set()); err == nil {
 		t.Error("an AWS managed key takes settings")

@@ -115,8 +115,17 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		for _, k := range file.Keys {
-			if k.Line < 1 || k.ID == "" || k.Region == "" || k.Create == nil {
-				t.Errorf("accepted %+v", k)
+			if k.Line < 1 {
+				t.Errorf("accepted a key without a line number: %+v", k)
+			}
+			if k.ID == "" {
+				t.Errorf("accepted a key without an ID: %+v", k)
+			}
+			if k.Region == "" {
+				t.Errorf("accepted a key without a Region: %+v", k)
+			}
+			if k.Create == nil {
+				t.Errorf("accepted a key without a CreateKey request: %+v", k)
 			}
 		}
 	})

@@ -43,8 +43,25 @@ func TestDueEventDescriptions(t *testing.T) {
 	} {
 		e := event(tc.event)
 		f, shown := DueEventOf(e)
-		if shown != (tc.what != "") || shown && (f.What != tc.what || f.Key != key || f.Region != e.Region || f.Time != e.Time || f.Event != e.Type) {
-			t.Errorf("%s: %v, %+v", e.Type, shown, f)
+		if want := tc.what != ""; shown != want {
+			t.Errorf("%s: shown = %t, want %t", e.Type, shown, want)
+		}
+		if shown {
+			if f.What != tc.what {
+				t.Errorf("%s: What = %q, want %q", e.Type, f.What, tc.what)
+			}
+			if f.Key != key {
+				t.Errorf("%s: Key = %q, want %q", e.Type, f.Key, key)
+			}
+			if f.Region != e.Region {
+				t.Errorf("%s: Region = %q, want %q", e.Type, f.Region, e.Region)
+			}
+			if f.Time != e.Time {
+				t.Errorf("%s: Time = %v, want %v", e.Type, f.Time, e.Time)
+			}
+			if f.Event != e.Type {
+				t.Errorf("%s: Event = %q, want %q", e.Type, f.Event, e.Type)
+			}
 		}
 		e.RequestID = "r"
 		if _, shown := DueEventOf(e); shown {

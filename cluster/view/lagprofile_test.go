@@ -11,7 +11,7 @@ import (
 func TestProfileNameStaysOnOneLine(t *testing.T) {
 	text := Profile(&lagprofile.Profile{Name: "mine\nnext: forged"})
 	if !strings.HasPrefix(text, `mine\nnext: forged, seed 0`) {
-		t.Errorf("got %q", text)
+		t.Errorf("Profile = %q, want it to begin with the escaped name and the seed", text)
 	}
 }
 
@@ -20,7 +20,7 @@ func TestAnnouncementsAreListedUnderTheirClass(t *testing.T) {
 		Classes:      map[lagprofile.Class]lagprofile.Dist{lagprofile.Primary: lagprofile.Fixed(time.Minute)},
 		Announcement: lagprofile.Fixed(time.Second),
 	})
-	if !strings.Contains(text, "primary  1s for announcements") {
-		t.Errorf("got %q", text)
+	if want := "primary  1s for announcements"; !strings.Contains(text, want) {
+		t.Errorf("profile %q lacks %q", text, want)
 	}
 }

@@ -14,7 +14,7 @@ func TestMarkDivergence(t *testing.T) {
 	markDivergence(nodes)
 	for i, bad := range []bool{false, false, false, true, true, false} {
 		if got := len(nodes[i].Problems) > 0; got != bad {
-			t.Errorf("%s: %v", nodes[i].Name, nodes[i].Problems)
+			t.Errorf("node %s has the problems %v, want marked as diverged: %t", nodes[i].Name, nodes[i].Problems, bad)
 		}
 	}
 }

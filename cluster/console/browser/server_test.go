@@ -58,7 +58,7 @@ func control(t *testing.T, address, request string) []byte {
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode >= http.StatusMultipleChoices {
-		t.Fatalf("%s: %s %s %v", request, response.Status, text, err)
+		t.Fatalf("%s: response = %s %s, %v; want a 2xx status", request, response.Status, text, err)
 	}
 	return text
 }

@@ -55,8 +55,12 @@ func TestFirstVisit(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	if r := scenario.Run(t.Context(), s, w, &out); r.Verdict != scenario.Passed || len(r.Steps) < 8 {
-		t.Errorf("%s: %s\n%s", r.Verdict, r.Reason, &out)
+	r := scenario.Run(t.Context(), s, w, &out)
+	if r.Verdict != scenario.Passed {
+		t.Errorf("verdict = %s (%s), want passed:\n%s", r.Verdict, r.Reason, &out)
+	}
+	if len(r.Steps) < 8 {
+		t.Errorf("the scenario ran %d steps, want at least 8", len(r.Steps))
 	}
 	t.Logf("copied:\n%s", text)
 }

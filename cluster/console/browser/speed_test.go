@@ -65,7 +65,7 @@ func create(t *testing.T, w *live.World) string {
 	a, err := w.Call(t.Context(), world.Call{Region: east, Operation: "CreateKey", Input: json.RawMessage(`{"MultiRegion":true}`)})
 	var made struct{ KeyMetadata struct{ KeyId string } }
 	if err != nil || json.Unmarshal(a.Output, &made) != nil {
-		t.Errorf("%v %s", err, a.Text)
+		t.Errorf("CreateKey = %s, %v; want a key's metadata", a.Text, err)
 	}
 	return made.KeyMetadata.KeyId
 }

@@ -486,7 +486,7 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 				tc.use(s, key, input{"KeyId": key})
 			})
 			if found := violations(t, text); found != nil {
-				t.Errorf("%s\n%s", found, text)
+				t.Errorf("a correct recording has the violations %s:\n%s", found, text)
 			}
 			unmarked := slices.DeleteFunc(slices.Collect(strings.Lines(string(text))), func(line string) bool {
 				return strings.Contains(line, `"kind":"`+tc.mark+`"`)

@@ -158,7 +158,7 @@ func TestScenariosAreAccepted(t *testing.T) {
 						backend := live.Running(s.Cluster.Cluster.Cluster, true)
 						report := scenario.Run(t.Context(), script, backend, io.Discard)
 						if o.lag == "" && report.Verdict != scenario.Passed && report.Verdict != scenario.Skipped {
-							t.Errorf("%s: %s", report.Verdict, report.Reason)
+							t.Errorf("verdict = %s (%s), want passed or skipped", report.Verdict, report.Reason)
 						}
 						kmstest.OK(t, backend.Close())
 						s.healAndSweep()

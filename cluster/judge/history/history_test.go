@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/smithy-go/middleware"
+	"github.com/google/go-cmp/cmp"
 )
 
 // newTestClient returns a recording SDK client connected to a test server with the handler do.
@@ -75,18 +76,57 @@ func TestRecordedCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.Header.Seed != 7 || len(h.Entries) != 4 || len(h.Marks) != 1 || h.Marks[0].At < h.Entries[3].End {
-		t.Fatalf("%+v", h)
+	if h.Header.Seed != 7 {
+		t.Fatalf("Seed = %v, want 7", h.Header.Seed)
+	}
+	if len(h.Entries) != 4 {
+		t.Fatalf("entries = %+v, want exactly 4", h.Entries)
+	}
+	if len(h.Marks) != 1 {
+		t.Fatalf("marks = %+v, want exactly 1", h.Marks)
+	}
+	if h.Marks[0].At < h.Entries[3].End {
+		t.Fatalf("the mark is at %d, before the last request ended at %d", h.Marks[0].At, h.Entries[3].End)
 	}
 	e := h.Entries
-	if e[0].Ask.Alias != "alias/x" || e[0].Ask.Plain == "" || e[0].Answer.Blob == "" || e[0].Answer.Key != "k1" || e[0].Node != "us-east-1/2" {
-		t.Errorf("Encrypt: %+v", e[0])
+	if e[0].Ask.Alias != "alias/x" {
+		t.Errorf("Encrypt: alias = %q, want alias/x", e[0].Ask.Alias)
 	}
-	if a := e[1].Answer; e[1].Ask.Key != "mrk-1" || a.Primary != "eu-west-1" || strings.Join(a.Replicas, " ") != "us-east-1 us-west-2" || a.State != "Enabled" {
-		t.Errorf("DescribeKey: %+v", e[1])
+	if e[0].Ask.Plain == "" {
+		t.Error("Encrypt: the plaintext's hash is missing")
 	}
-	if e[2].Outcome != Unknown || e[3].Outcome != Fault || e[3].Code != "DisabledException" || e[3].Session != "us-east-1.1.41" {
-		t.Errorf("faults: %v\n%v", e[2], e[3])
+	if e[0].Answer.Blob == "" {
+		t.Error("Encrypt: the ciphertext's hash is missing")
+	}
+	if e[0].Answer.Key != "k1" {
+		t.Errorf("Encrypt: key = %q, want k1", e[0].Answer.Key)
+	}
+	if e[0].Node != "us-east-1/2" {
+		t.Errorf("Encrypt: node = %q, want us-east-1/2", e[0].Node)
+	}
+	if e[1].Ask.Key != "mrk-1" {
+		t.Errorf("DescribeKey: key = %q, want mrk-1", e[1].Ask.Key)
+	}
+	if e[1].Answer.Primary != "eu-west-1" {
+		t.Errorf("DescribeKey: primary = %q, want eu-west-1", e[1].Answer.Primary)
+	}
+	if diff := cmp.Diff([]string{"us-east-1", "us-west-2"}, e[1].Answer.Replicas); diff != "" {
+		t.Errorf("DescribeKey: replicas (-want +got):\n%s", diff)
+	}
+	if e[1].Answer.State != "Enabled" {
+		t.Errorf("DescribeKey: state = %q, want Enabled", e[1].Answer.State)
+	}
+	if e[2].Outcome != Unknown {
+		t.Errorf("third request: outcome = %v, want %v", e[2].Outcome, Unknown)
+	}
+	if e[3].Outcome != Fault {
+		t.Errorf("fourth request: outcome = %v, want %v", e[3].Outcome, Fault)
+	}
+	if e[3].Code != "DisabledException" {
+		t.Errorf("fourth request: error = %q, want %q", e[3].Code, "DisabledException")
+	}
+	if e[3].Session != "us-east-1.1.41" {
+		t.Errorf("fourth request: session token = %q, want us-east-1.1.41", e[3].Session)
 	}
 	if e[0].After != "" || e[1].After != "us-east-1.1.41" {
 		t.Errorf("tokens sent %q, %q", e[0].After, e[1].After)
@@ -227,8 +267,12 @@ func TestObservedCalls(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e := h.Entries[len(h.Entries)-1]; e.Outcome != c.want || e.Ask.Description != "d" {
-			t.Errorf("%d %s: %+v", c.status, c.answer, e)
+		e := h.Entries[len(h.Entries)-1]
+		if e.Outcome != c.want {
+			t.Errorf("response %d %s: outcome = %v, want %v", c.status, c.answer, e.Outcome, c.want)
+		}
+		if e.Ask.Description != "d" {
+			t.Errorf("response %d %s: recorded description = %q, want d", c.status, c.answer, e.Ask.Description)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func TestReadDecodesText(t *testing.T) {
 		"code fence":      "```json\n" + text + "```\n",
 	} {
 		if h, err := history.Read(strings.NewReader(file)); err != nil || len(h.Marks) != 1 || h.Marks[0].Text != history.Quiet {
-			t.Errorf("%s: %+v, %v", name, h, err)
+			t.Errorf("%s: Read = %+v, %v; want the one mark %q", name, h, err, history.Quiet)
 		}
 	}
 }

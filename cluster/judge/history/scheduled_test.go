@@ -23,7 +23,7 @@ func TestReadScheduledFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := h.Marks[0].Scheduled; !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %#v", line, got)
+			t.Errorf("%s: scheduled fault = %#v, want %#v", line, got, want)
 		}
 	}
 }

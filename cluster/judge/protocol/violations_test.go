@@ -121,8 +121,18 @@ func TestValidLifecycle(t *testing.T) {
 	s.do("B", family.ScheduleDeletion{WindowDays: 7})
 	s.now += 8 * day
 	s.do("B", family.Tick{})
-	if r := s.audit(t); !r.OK || r.Open > 0 || r.Seqs["A"] != uint64(len(s.regions["A"])) || r.Keys != 1 {
-		t.Errorf("%+v", r)
+	r := s.audit(t)
+	if !r.OK {
+		t.Errorf("the audit found violations: %+v", r.Findings)
+	}
+	if r.Open != 0 {
+		t.Errorf("Open = %v, want 0", r.Open)
+	}
+	if got, want := r.Seqs["A"], uint64(len(s.regions["A"])); got != want {
+		t.Errorf("last audited record of A = %v, want %v", got, want)
+	}
+	if r.Keys != 1 {
+		t.Errorf("audited keys = %v, want 1", r.Keys)
 	}
 }
 
@@ -148,8 +158,17 @@ func TestReturnAfterDeletion(t *testing.T) {
 	s.do("C", family.Tick{})
 	s.sync()
 	b := s.locals["B"]
-	if !family.IsPrimary("B", b) || b.State != family.Enabled || b.Shared.Current != material(1) || !s.locals["A"].Shared.Lists("B", b.Inc) {
-		t.Errorf("B is %v and encrypts with %v", b.State, b.Shared.Current)
+	if !family.IsPrimary("B", b) {
+		t.Errorf("B is not the primary; its key record names %s", b.Shared.Primary)
+	}
+	if b.State != family.Enabled {
+		t.Errorf("B's state = %v, want %v", b.State, family.Enabled)
+	}
+	if b.Shared.Current != material(1) {
+		t.Errorf("B's current material = %v, want %v", b.Shared.Current, material(1))
+	}
+	if !s.locals["A"].Shared.Lists("B", b.Inc) {
+		t.Errorf("A's key record does not list B's incarnation %v", b.Inc)
 	}
 	if found := s.checker.LivenessViolations(); len(found) != 1 || found[0].Invariant != protocol.NothingStuck {
 		t.Errorf("got %+v, want B's open obligation to C", found)
@@ -157,10 +176,10 @@ func TestReturnAfterDeletion(t *testing.T) {
 	s.send("B", "C")
 	s.send("C", "B")
 	if found := s.checker.LivenessViolations(); len(found) > 0 {
-		t.Errorf("%+v", found)
+		t.Errorf("liveness violations after the exchange = %+v, want none", found)
 	}
 	if r := s.audit(t); !r.OK {
-		t.Errorf("%+v", r)
+		t.Errorf("the audit found violations: %+v", r)
 	}
 }
 
@@ -327,7 +346,7 @@ func TestLogGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := a.Report(); len(r.Findings) == 0 || r.Findings[0].Invariant != protocol.SeqDense || r.Findings[0].Seq != 3 {
-		t.Errorf("%+v", r)
+		t.Errorf("findings = %+v, want SeqDense at record 3 first", r.Findings)
 	}
 	if err := a.AddRecord("A", 4, []byte("no record")); err == nil || a.Report().Seqs["A"] != 3 {
 		t.Errorf("accepted an undecodable record: %v", err)

@@ -61,8 +61,11 @@ func TestJitterSpreadsArrivals(t *testing.T) {
 		deviations = append(deviations, w.inFlight[len(w.inFlight)-1].at-w.time()-w.options.Latency-delay.Latency)
 	}
 	least, most := slices.Min(deviations), slices.Max(deviations)
-	if least < -delay.Jitter || least >= 0 || most <= 0 || most > delay.Jitter {
-		t.Errorf("the delays deviate by %v to %v", least, most)
+	if least < -delay.Jitter || least >= 0 {
+		t.Errorf("the shortest delay deviates by %v, want a value in [%v, 0)", least, -delay.Jitter)
+	}
+	if most <= 0 || most > delay.Jitter {
+		t.Errorf("the longest delay deviates by %v, want a value in (0, %v]", most, delay.Jitter)
 	}
 }
 

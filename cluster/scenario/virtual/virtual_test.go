@@ -107,7 +107,7 @@ func TestReplayCheckUsesVirtualTime(t *testing.T) {
 		w := newFixture(t, 1)
 		for range 2 {
 			if a := w.request(east, "CreateKey", "", `{}`); a.Code != "" {
-				t.Errorf("%s: %s", a.Code, a.Text)
+				t.Errorf("CreateKey returned %s: %s, want success", a.Code, a.Text)
 			}
 			time.Sleep(time.Minute)
 		}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -71,8 +73,12 @@ func golden(t *testing.T, name string, got []byte) {
 			t.Fatal(err)
 		}
 	}
-	if want, err := os.ReadFile(file); err != nil || !bytes.Equal(want, got) {
-		t.Errorf("%s: %v\n%s", file, err, got)
+	want, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatalf("%s: read the golden file: %v", file, err)
+	}
+	if diff := cmp.Diff(string(want), string(got)); diff != "" {
+		t.Errorf("%s: output (-want +got):\n%s", file, diff)
 	}
 }
 
@@ -165,8 +171,8 @@ func TestMermaid(t *testing.T) {
 			t.Errorf("not a statement: %q", l)
 		}
 	}
-	if got := mermaidText("a;b #1 end {x}\n"); got != "a#59;b #35;1 (end) #123;x#125;\\n" {
-		t.Errorf("%q", got)
+	if got, want := mermaidText("a;b #1 end {x}\n"), "a#59;b #35;1 (end) #123;x#125;\\n"; got != want {
+		t.Errorf("mermaidText = %q, want %q", got, want)
 	}
 }
 
@@ -326,8 +332,18 @@ func TestMissingSenderLog(t *testing.T) {
 	if e, ok := m.Next(WaitCauses); ok {
 		t.Errorf("did not wait for its cause: %+v", e)
 	}
-	if e, ok := m.Next(WaitNone); !ok || e.From == nil || e.From.Region != "a" || e.From.Seq != 0 {
-		t.Errorf("%+v %v", e, ok)
+	e, ok := m.Next(WaitNone)
+	if !ok {
+		t.Fatal("Next(WaitNone) withheld the event")
+	}
+	if e.From == nil {
+		t.Fatalf("the event has no sender: %+v", e)
+	}
+	if e.From.Region != "a" {
+		t.Errorf("sending Region = %q, want a", e.From.Region)
+	}
+	if e.From.Seq != 0 {
+		t.Errorf("position in the sender's missing log = %v, want 0", e.From.Seq)
 	}
 	m.Push(accept(2, "1.8"))
 	m.Close("a")
@@ -390,7 +406,7 @@ func FuzzDraw(f *testing.F) {
 				t.Fatal(err)
 			}
 			if bytes.ContainsAny(b.Bytes(), "\x1b\r\x07\x00") {
-				t.Fatalf("%q", b.Bytes())
+				t.Fatalf("the diagram has a control character: %q", b.Bytes())
 			}
 		}
 		for _, format := range []string{"mermaid", "shiviz"} {

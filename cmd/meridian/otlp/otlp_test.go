@@ -31,7 +31,7 @@ func TestSpansReachConfiguredEndpoint(t *testing.T) {
 	t.Setenv("OTEL_RESOURCE_ATTRIBUTES", "deployment.environment=a-test")
 	tracer, end, err := otlp.FromEnvironment(t.Context(), os.Getenv, otlp.Identity{Instance: "us-east-1/1", Region: "us-east-1", Version: "v1"}, quiet)
 	if err != nil || tracer == nil {
-		t.Fatalf("%v, %v", tracer, err)
+		t.Fatalf("FromEnvironment = %v, %v; want a tracer", tracer, err)
 	}
 	ctx, span := tracer.StartRequest(t.Context(), "node DescribeKey", http.Header{})
 	_, below := trace.Start(ctx, "catch up with leader")
@@ -64,7 +64,7 @@ func TestTracingDisabled(t *testing.T) {
 			tracer, end, err := otlp.FromEnvironment(t.Context(), func(name string) string { return tc.env[name] }, otlp.Identity{}, quiet)
 			end()
 			if tracer != nil || (err != nil) != tc.err {
-				t.Errorf("%v, %v", tracer, err)
+				t.Errorf("FromEnvironment = %v, %v; want no tracer, and an error: %t", tracer, err, tc.err)
 			}
 		})
 	}

@@ -117,8 +117,20 @@ func TestBackupSavesInEachOwnDirectory(t *testing.T) {
 	deleted, first, last := c.copyRing(), c.copyRing(), c.copyRing()
 	must(t, os.RemoveAll(deleted))
 	before := []string{onlyCopy(t, first), onlyCopy(t, last)}
-	if b := c.manual(""); b.Sealed() || b.Keyring != last || exists(deleted) || exists(before[0]) || exists(before[1]) {
-		t.Errorf("sealed is %t and the directory is %s; want new rings in only %s and %s", b.Sealed(), b.Keyring, first, last)
+	b := c.manual("")
+	if b.Sealed() {
+		t.Error("the backup is sealed, want it to use a key ring directory")
+	}
+	if b.Keyring != last {
+		t.Errorf("key ring directory = %q, want %q", b.Keyring, last)
+	}
+	if exists(deleted) {
+		t.Errorf("the deleted directory %s was created again", deleted)
+	}
+	for _, old := range before {
+		if exists(old) {
+			t.Errorf("the old key ring %s was not replaced", old)
+		}
 	}
 }
 

@@ -84,8 +84,17 @@ func TestDamagedAndForeignFilesAreSkipped(t *testing.T) {
 		cluster, err := layout.ReadCluster(m.Dir)
 		must(t, err)
 		b, err := Catalog{m.Dir}.NewestUsable(t.Context(), cluster, east)
-		if err != nil || b == nil || b.File != files[1] || b.Keyring != m.scheduledRingDir() {
-			t.Errorf("newest usable: %+v, %v", b, err)
+		if err != nil {
+			t.Fatalf("NewestUsable: %v", err)
+		}
+		if b == nil {
+			t.Fatal("NewestUsable found no backup")
+		}
+		if b.File != files[1] {
+			t.Errorf("newest usable backup = %q, want %q", b.File, files[1])
+		}
+		if b.Keyring != m.scheduledRingDir() {
+			t.Errorf("its key ring directory = %q, want %q", b.Keyring, m.scheduledRingDir())
 		}
 	})
 }

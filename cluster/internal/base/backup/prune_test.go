@@ -366,9 +366,17 @@ func TestInventoryKnowsScopedMaterial(t *testing.T) {
 	must(t, state.add([]byte("f/"+account+"/held"), canonical.Marshal(member)))
 	must(t, state.add(append([]byte("c/erased/"+account+"/erased/"), erased[:]...), nil))
 	held, erased = keyengine.ScopedSecretID(account, held), keyengine.ScopedSecretID(account, erased)
-	if !state.doomed[held] || state.keys[held].KeyID != "held" ||
-		state.destroyed[erased] == 0 || state.keys[erased].KeyID != "erased" {
-		t.Errorf("got %+v", state)
+	if !state.doomed[held] {
+		t.Error("the held material is not listed as doomed under its scoped ID")
+	}
+	if state.keys[held].KeyID != "held" {
+		t.Errorf("key of the held material = %q, want held", state.keys[held].KeyID)
+	}
+	if state.destroyed[erased] == 0 {
+		t.Error("the erased material is not listed as destroyed under its scoped ID")
+	}
+	if state.keys[erased].KeyID != "erased" {
+		t.Errorf("key of the erased material = %q, want erased", state.keys[erased].KeyID)
 	}
 }
 

@@ -121,7 +121,7 @@ func TestLagChangesProfile(t *testing.T) {
 	} {
 		lag, err := mustParse(t, line).Lag()
 		if got := lag.Apply(active); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %+v, %v", line, got, err)
+			t.Errorf("%s: profile = %+v, %v; want %+v", line, got, err, want)
 		}
 	}
 }

@@ -79,8 +79,17 @@ func TestFlushKeepsIncompleteCommands(t *testing.T) {
 	}
 	for i, key := range []string{"k1", ""} { // a command that changed two keys names neither
 		c := got[i]
-		if len(c.Events) != 2 || c.Heading.Key != key || c.Heading.Text != "key is deleted" || c.Heading.More {
-			t.Errorf("command %d: %+v", i, c)
+		if len(c.Events) != 2 {
+			t.Errorf("command %d: events = %+v, want exactly 2", i, c.Events)
+		}
+		if c.Heading.Key != key {
+			t.Errorf("command %d: key of the heading = %q, want %q", i, c.Heading.Key, key)
+		}
+		if c.Heading.Text != "key is deleted" {
+			t.Errorf("command %d: heading = %q, want %q", i, c.Heading.Text, "key is deleted")
+		}
+		if c.Heading.More {
+			t.Errorf("command %d: More = true, want false", i)
 		}
 	}
 }

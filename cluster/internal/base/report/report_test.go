@@ -189,8 +189,17 @@ func TestYAxisSpansTheSeries(t *testing.T) {
 	plot := Plot{Series: []Series{{Points: []Point{{1, 1}}}}}
 	v := Stack{Plots: []Plot{plot}}.layOut(100).Panels[0]
 	lowest, highest := v.YTicks[0], v.YTicks[len(v.YTicks)-1]
-	if v.Area != 100 || v.Bottom-v.Top != 100 || lowest.Y != v.Bottom || highest.Y != v.Top {
-		t.Errorf("the y axis does not span the series: %+v", v)
+	if v.Area != 100 {
+		t.Errorf("Area = %v, want 100", v.Area)
+	}
+	if v.Bottom-v.Top != 100 {
+		t.Errorf("height of the panel = %v, want 100", v.Bottom-v.Top)
+	}
+	if lowest.Y != v.Bottom {
+		t.Errorf("position of the lowest tick = %v, want %v", lowest.Y, v.Bottom)
+	}
+	if highest.Y != v.Top {
+		t.Errorf("position of the highest tick = %v, want %v", highest.Y, v.Top)
 	}
 	if v.Top < textHeight {
 		t.Errorf("the title of the y axis has no room: %+v", v)

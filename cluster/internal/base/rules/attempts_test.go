@@ -158,7 +158,7 @@ func TestUnmarkedRetryMustFollowSoon(t *testing.T) {
 			got.WriteString(hits(s, attempt("{}", "user-agent", "aws-sdk-go/1.55.0")))
 		}
 		if got.String() != "xxx." {
-			t.Errorf("got %s", got.String())
+			t.Errorf("hits = %q, want %q: only the request after 6 s is no retry", got.String(), "xxx.")
 		}
 	})
 }

@@ -27,7 +27,7 @@ func TestParseFile(t *testing.T) {
 	listed, _ := json.Marshal(newSet(t, want...).List())
 	for _, text := range []string{exampleFile, "\ufeff" + strings.ReplaceAll(exampleFile, "\n", "\r\n"), string(listed)} {
 		if got, err := ParseFile([]byte(text)); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s: got %v, %v", text, got, err)
+			t.Errorf("ParseFile(%q) = %v, %v; want %v", text, got, err, want)
 		}
 	}
 	for field := range reflect.TypeFor[Rule]().Fields() {
@@ -68,7 +68,7 @@ func TestCheckRegions(t *testing.T) {
 		{"us-east-1,us-west-9", true, false},
 	} {
 		if err := (&Rule{Region: c.regions}).CheckRegions([]string{"us-east-1"}, c.onDemand); (err == nil) != c.ok {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("CheckRegions(%q, on demand: %t) = %v, want valid: %t", c.regions, c.onDemand, err, c.ok)
 		}
 	}
 }

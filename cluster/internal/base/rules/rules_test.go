@@ -148,8 +148,14 @@ func TestProbabilityIsSeeded(t *testing.T) {
 		return pattern(newSet(t, Rule{Effect: Error, Probability: 0.25, Seed: seed}), strings.Repeat(" ", 400))
 	}
 	first, again, other := run(1), run(1), run(2)
-	if hits := strings.Count(first, "x"); first != again || first == other || hits < 70 || hits > 130 {
-		t.Errorf("seed 1: %s\nagain:  %s\nseed 2: %s", first, again, other)
+	if first != again {
+		t.Errorf("seed 1 gave two patterns:\n%s\n%s", first, again)
+	}
+	if first == other {
+		t.Errorf("seeds 1 and 2 gave the same pattern: %s", first)
+	}
+	if hits := strings.Count(first, "x"); hits < 70 || hits > 130 {
+		t.Errorf("the rule hit %d of 400 requests, want 70 to 130", hits)
 	}
 }
 
@@ -157,8 +163,21 @@ func TestRulesCombine(t *testing.T) {
 	s := newSet(t, Rule{Effect: StaleRead, Count: 1}, Rule{Effect: Throttle, Count: 1}, Rule{Effect: Error, Count: 1}, Rule{Effect: Latency, Latency: "1s"})
 	req := request("{}")
 	for _, want := range []Effect{Throttle, Error} {
-		if d := s.Decide(req); d.Fault == nil || d.Fault.Rule.Effect != want || len(d.Delays) != 1 || d.Delays[0].Delay != time.Second || len(d.Stale) != 0 {
-			t.Fatalf("got %+v, want %s after a delay", d, want)
+		d := s.Decide(req)
+		if d.Fault == nil {
+			t.Fatalf("no fault was injected, want %s", want)
+		}
+		if d.Fault.Rule.Effect != want {
+			t.Fatalf("injected effect = %v, want %v", d.Fault.Rule.Effect, want)
+		}
+		if len(d.Delays) != 1 {
+			t.Fatalf("delays = %+v, want exactly 1", d.Delays)
+		}
+		if d.Delays[0].Delay != time.Second {
+			t.Fatalf("delay = %v, want %v", d.Delays[0].Delay, time.Second)
+		}
+		if len(d.Stale) != 0 {
+			t.Fatalf("stale reads = %+v, want none", d.Stale)
 		}
 	}
 	s.Decide(req) // a stale-read rule counts only in Fire
@@ -172,8 +191,15 @@ func TestEveryModelErrorCanBeInjected(t *testing.T) {
 	for op := range kmsapi.Operations() {
 		for _, code := range op.Errors {
 			r := Rule{Effect: Error, Error: code}
-			if got := r.APIError(req); r.Validate() != nil || got.Code != code || strings.Contains(got.Message, "{") {
-				t.Errorf("%s: %v, %v", code, got, r.Validate())
+			got := r.APIError(req)
+			if err := r.Validate(); err != nil {
+				t.Errorf("a rule with the error %s is invalid: %v", code, err)
+			}
+			if got.Code != code {
+				t.Errorf("injected error = %q, want %q", got.Code, code)
+			}
+			if strings.Contains(got.Message, "{") {
+				t.Errorf("the message of %s has an unfilled placeholder: %s", code, got.Message)
 			}
 		}
 	}
@@ -190,8 +216,23 @@ func TestLogIsBounded(t *testing.T) {
 		appendOne()
 	}
 	calls, dropped := l.Calls(Filter{After: 2})
-	if len(calls) != LogSize || dropped != 3 || calls[0].Seq != 6 || calls[0].KeyID != "alias/app" || calls[0].Error != "NotFoundException" || calls[0].Time.Location() != time.UTC {
-		t.Errorf("got %d calls and %d dropped, starting with %+v", len(calls), dropped, calls[0])
+	if len(calls) != LogSize {
+		t.Fatalf("number of logged requests = %v, want %v", len(calls), LogSize)
+	}
+	if dropped != 3 {
+		t.Errorf("dropped requests = %v, want 3", dropped)
+	}
+	if calls[0].Seq != 6 {
+		t.Errorf("the oldest request's Seq = %v, want 6", calls[0].Seq)
+	}
+	if calls[0].KeyID != "alias/app" {
+		t.Errorf("the oldest request's key = %q, want alias/app", calls[0].KeyID)
+	}
+	if calls[0].Error != "NotFoundException" {
+		t.Errorf("the oldest request's error = %q, want %q", calls[0].Error, "NotFoundException")
+	}
+	if calls[0].Time.Location() != time.UTC {
+		t.Errorf("time zone = %v, want %v", calls[0].Time.Location(), time.UTC)
 	}
 	for range accountShare {
 		appendOne()
@@ -275,7 +316,7 @@ func TestNamesFromJSON(t *testing.T) {
 	for text, want := range map[string]Names{`"A,B"`: "A,B", `["A","B"]`: "A,B", `[]`: "", `[""]`: "", `1`: ""} {
 		var got Names
 		if err := json.Unmarshal([]byte(text), &got); got != want || (err != nil) != (want == "") {
-			t.Errorf("%s: got %q, %v", text, got, err)
+			t.Errorf("Unmarshal(%s) = %q, %v; want %q, with an error only if that is empty", text, got, err, want)
 		}
 	}
 }
@@ -350,8 +391,18 @@ func TestResetRestoresTheRulesAtStart(t *testing.T) {
 func TestCommonErrors(t *testing.T) {
 	for code, status := range map[string]int{"ServiceUnavailable": 503, "InternalFailure": 500, "RequestExpired": 400} {
 		r := Rule{Effect: Error, Error: code}
-		if got := r.APIError(request("{}")); r.Validate() != nil || got.Code != code || got.StatusCode() != status || got.Message == "" {
-			t.Errorf("%s: %+v, %v", code, got, r.Validate())
+		got := r.APIError(request("{}"))
+		if err := r.Validate(); err != nil {
+			t.Errorf("%s: the rule is invalid: %v", code, err)
+		}
+		if got.Code != code {
+			t.Errorf("%s: injected error = %q, want %q", code, got.Code, code)
+		}
+		if got.StatusCode() != status {
+			t.Errorf("%s: status = %v, want %v", code, got.StatusCode(), status)
+		}
+		if got.Message == "" {
+			t.Errorf("%s: the error has no message", code)
 		}
 	}
 }

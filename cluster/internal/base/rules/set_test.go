@@ -119,7 +119,7 @@ func TestNeedsAccount(t *testing.T) {
 	} {
 		rule.Effect = Error
 		if got := newSet(t, rule).NeedsAccount(request("{}")); got != want {
-			t.Errorf("%v: got %t", rule, got)
+			t.Errorf("rule %v: NeedsAccount = %t, want %t", rule, got, want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestSeedDecidesEverything(t *testing.T) {
 		child.Env = append(os.Environ(), "SEEDED_CHILD="+seed, "GOGC="+gc)
 		out, err := child.CombinedOutput()
 		if err != nil || !strings.HasPrefix(string(out), "result ") {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the child with seed %s ended with %v, want success and a result:\n%s", seed, err, out)
 		}
 		return string(out)
 	}

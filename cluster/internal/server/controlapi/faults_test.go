@@ -116,7 +116,7 @@ func TestRoutesStartRegionsOnDemand(t *testing.T) {
 		}
 		resp, text := a.send(strings.ReplaceAll(c[0], "REGION", region), strings.ReplaceAll(c[1], "REGION", region))
 		if resp.StatusCode >= 300 {
-			t.Errorf("%s: %s %s", c, resp.Status, text)
+			t.Errorf("%s: response = %s %s, want a 2xx status", c, resp.Status, text)
 		}
 		a.want("GET /regions", "", 200, region)
 	}

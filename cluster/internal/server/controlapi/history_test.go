@@ -60,8 +60,11 @@ func TestHistoryHasTheTimesOfEveryFault(t *testing.T) {
 			var ids []string
 			for _, e := range a.history(start) {
 				ids = append(ids, e.ID)
-				if e.Begin.Before(start) || e.Begin.After(injected) || e.End.Before(healing) || e.End.After(healed) {
-					t.Errorf("%s lasted from %v to %v, want %v to %v", e.ID, e.Begin, e.End, start, healed)
+				if e.Begin.Before(start) || e.Begin.After(injected) {
+					t.Errorf("%s began at %v, want between %v and %v", e.ID, e.Begin, start, injected)
+				}
+				if e.End.Before(healing) || e.End.After(healed) {
+					t.Errorf("%s ended at %v, want between %v and %v", e.ID, e.End, healing, healed)
 				}
 			}
 			if got := strings.Join(ids, " "); got != c.want {

@@ -284,8 +284,17 @@ func TestJoinWithRetryWaitsForCluster(t *testing.T) {
 		})
 		defer end()
 		_, name, err := JoinWithRetry(t.Context(), dir, token, c.request(machineA), t.Logf)
-		if err != nil || name != nodeName(2) || len(ids) != 3 || ids[0] != ids[2] {
-			t.Errorf("got %q after the IDs %q, want one ID for all retries: %v", name, ids, err)
+		if err != nil {
+			t.Fatalf("JoinWithRetry: %v", err)
+		}
+		if name != nodeName(2) {
+			t.Errorf("joined node = %q, want %q", name, nodeName(2))
+		}
+		if len(ids) != 3 {
+			t.Fatalf("IDs of the attempts = %+v, want exactly 3", ids)
+		}
+		if ids[0] != ids[2] {
+			t.Errorf("the attempts had the IDs %q, want one ID for all", ids)
 		}
 	})
 }

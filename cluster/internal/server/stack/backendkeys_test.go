@@ -72,7 +72,7 @@ func TestTranslatedResponses(t *testing.T) {
 		s.replies[operation] = "X-Amz-Crc32=1|" + stored
 		w := s.send("dynamodb " + operation + " {}")
 		if w.Body.String() != translated {
-			t.Errorf("%s: got %s", operation, w.Body)
+			t.Errorf("%s: body = %s, want %s", operation, w.Body, translated)
 		}
 		// SDKs verify the length and the checksum.
 		if w.Header().Get("Content-Length") != strconv.Itoa(len(translated)) || w.Header().Get("X-Amz-Crc32") != "" {

@@ -53,7 +53,7 @@ func TestChangingTheKeyOfASecret(t *testing.T) {
 				for _, operation := range []string{"GetSecretValue", "ReplicateSecretToRegions"} {
 					w := s.send("secretsmanager " + operation + ` {"SecretId":"db"}`)
 					if (w.Code == http.StatusOK) != c.readable {
-						t.Errorf("%s: %d %s", operation, w.Code, w.Body)
+						t.Errorf("%s: response = %d %s, want success: %t", operation, w.Code, w.Body, c.readable)
 					}
 				}
 			})

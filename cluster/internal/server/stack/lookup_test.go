@@ -54,7 +54,7 @@ func TestFailedLookupFailsTheRequest(t *testing.T) {
 		"s3 PUT /b/o x-amz-copy-source=b/source",
 	} {
 		if w := s.send(request); w.Code != http.StatusBadGateway {
-			t.Errorf("%s: got %d %s", request, w.Code, w.Body)
+			t.Errorf("%s: response = %d %s, want 502", request, w.Code, w.Body)
 		}
 	}
 }

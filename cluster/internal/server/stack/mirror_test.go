@@ -183,7 +183,7 @@ func TestUnreadableRoleIsSkipped(t *testing.T) {
 	p := f.proxy()
 	for range 2 {
 		if w := callIAM(p, "CreateRole"); w.Code != http.StatusOK {
-			t.Fatalf("got %d %s", w.Code, w.Body)
+			t.Fatalf("CreateRole = %d %s, want 200 despite the unreadable role", w.Code, w.Body)
 		}
 	}
 	policies := f.policiesOf(prefix + "role/app")

@@ -25,7 +25,7 @@ func TestService(t *testing.T) {
 		r.Header.Set("X-Amz-Target", tt.target)
 		r.Header.Set("Authorization", tt.authorization)
 		if got := Service(r); got != tt.want {
-			t.Errorf("%+v: got %q", tt, got)
+			t.Errorf("%+v: Service = %q, want %q", tt, got, tt.want)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (s *scripted) manage(region, operation string, in object) object {
 		Service:   "cloudformation",
 	})
 	if apiErr != nil {
-		s.t.Fatalf("%s: %v", operation, apiErr)
+		s.t.Fatalf("%s in %s failed: %v", operation, region, apiErr)
 	}
 	return decodeObject(body)
 }

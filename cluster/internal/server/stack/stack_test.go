@@ -239,7 +239,7 @@ func TestAccessKeyLifecycle(t *testing.T) {
 				t.Fatal(err)
 			}
 		} else if w := callIAM(p, step.action); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "bobs-secret") {
-			t.Fatalf("%s: %d %s", step.action, w.Code, w.Body)
+			t.Fatalf("%s = %d %s, want 200 with bobs-secret", step.action, w.Code, w.Body)
 		}
 		check(step.action, step.works)
 	}
@@ -260,7 +260,7 @@ func TestChangesWaitForTheMirror(t *testing.T) {
 	for range 10 {
 		clients.Go(func() {
 			if w := callIAM(p, "CreateRole"); w.Code != http.StatusOK {
-				t.Errorf("got %d %s", w.Code, w.Body)
+				t.Errorf("concurrent CreateRole = %d %s, want 200", w.Code, w.Body)
 			}
 		})
 	}
@@ -307,7 +307,7 @@ func TestStackAliasErrorNamesTheCause(t *testing.T) {
 		f.other = respond(tt.status, tt.body)
 		w := sendQuery(f.proxy(), "cloudformation", "test", "Action=CreateStack&TemplateBody="+tt.template)
 		if !strings.Contains(w.Body.String(), tt.want) {
-			t.Errorf("%+v: got %s", tt, w.Body)
+			t.Errorf("template %s, backend status %d: response %s lacks %q", tt.template, tt.status, w.Body, tt.want)
 		}
 	}
 }
@@ -356,7 +356,7 @@ func TestProxyErrors(t *testing.T) {
 		f := newFixture(t)
 		tt.set(f)
 		if w := callIAM(f.proxy(), "CreateRole"); w.Code != tt.status || !strings.Contains(w.Body.String(), tt.want) {
-			t.Errorf("%s: got %d %s", tt.name, w.Code, w.Body)
+			t.Errorf("%s: response = %d %s, want %d with %q", tt.name, w.Code, w.Body, tt.status, tt.want)
 		}
 	}
 	for _, bad := range []string{"moto:5000", "http://", "ftp://moto", "http://moto/path", "http://a:b@moto", "http://moto?a"} {
@@ -450,8 +450,15 @@ func TestRejectUsesServiceProtocol(t *testing.T) {
 		if got := w.Header().Get("Content-Type"); got != contentType {
 			t.Errorf("%s: got the content type %q, want %q", tt.service, got, contentType)
 		}
-		if body := w.Body.String(); w.Code != http.StatusBadRequest || !strings.HasPrefix(body, tt.want) || !strings.Contains(body, "--forward-to") {
-			t.Errorf("%s: got %d %q", tt.service, w.Code, body)
+		body := w.Body.String()
+		if w.Code != http.StatusBadRequest {
+			t.Errorf("%s: status = %v, want %v", tt.service, w.Code, http.StatusBadRequest)
+		}
+		if !strings.HasPrefix(body, tt.want) {
+			t.Errorf("%s: body = %q, want the prefix %q", tt.service, body, tt.want)
+		}
+		if want := "--forward-to"; !strings.Contains(body, want) {
+			t.Errorf("%s: body %q lacks %q", tt.service, body, want)
 		}
 	}
 }

@@ -24,8 +24,15 @@ func TestServiceIsJudgedByItsLoadAndByRunning(t *testing.T) {
 			PortTimeout: c.portTimeout, BeforeLoad: func(bool) {},
 		}
 		exit, err := s.Run(t.Context(), time.Hour)
-		if err != nil || exit.Subject()+" "+exit.String() != c.want || exit.OK() != c.ok {
-			t.Errorf("%+v: got %#v, %v", c, exit, err)
+		if err != nil {
+			t.Fatalf("service %q, load %q: Run: %v", c.service, c.load, err)
+		}
+		if exit.Subject()+" "+exit.String() != c.want {
+			t.Errorf("service %q, load %q: outcome = %q, want %q",
+				c.service, c.load, exit.Subject()+" "+exit.String(), c.want)
+		}
+		if exit.OK() != c.ok {
+			t.Errorf("service %q, load %q: OK = %v, want %v", c.service, c.load, exit.OK(), c.ok)
 		}
 	}
 }
@@ -33,8 +40,14 @@ func TestServiceIsJudgedByItsLoadAndByRunning(t *testing.T) {
 func TestServiceThatNeverListensTimesOut(t *testing.T) {
 	s := Service{Argv: []string{"sleep", "3600"}, Load: "true", Marker: "DIR=" + t.TempDir(), PortTimeout: time.Hour}
 	exit, err := s.Run(t.Context(), time.Millisecond)
-	if err != nil || !exit.TimedOut || exit.Early {
-		t.Errorf("got %#v, %v", exit, err)
+	if err != nil {
+		t.Fatalf("Run: %v", err)
+	}
+	if !exit.TimedOut {
+		t.Errorf("exit = %#v, want a timeout", exit)
+	}
+	if exit.Early {
+		t.Error("the service is reported to have exited early")
 	}
 }
 
@@ -46,8 +59,14 @@ func TestCanceledRunDoesNotBlameTheService(t *testing.T) {
 		BeforeLoad: func(bool) { cancel() },
 	}
 	exit, err := s.Run(ctx, time.Hour)
-	if err == nil || !exit.TimedOut || exit.Subject() != "load" {
-		t.Errorf("got %#v, %v", exit, err)
+	if err == nil {
+		t.Error("the canceled Run returned no error")
+	}
+	if !exit.TimedOut {
+		t.Errorf("exit = %#v, want a timeout", exit)
+	}
+	if exit.Subject() != "load" {
+		t.Errorf("blamed process = %q, want load", exit.Subject())
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 )
 
@@ -56,7 +58,7 @@ func TestExitKillsProcessGroup(t *testing.T) {
 		l := listen(t)
 		exit, err := command.Run(t.Context(), program("leave-echo", l.Addr().String(), mode), os.Environ(), DefaultTimeout)
 		if err != nil || !exit.OK() {
-			t.Fatalf("%s: got %+v, %v", mode, exit, err)
+			t.Fatalf("%s: Run = %+v, %v; want a successful exit", mode, exit, err)
 		}
 		conn, err := l.Accept()
 		must(t, err)
@@ -89,7 +91,7 @@ func TestInterruptKillsProcessGroup(t *testing.T) {
 	}
 	defer conn.Close()
 	if r.Problem != "the search was interrupted" {
-		t.Errorf("got %s", r)
+		t.Errorf("problem = %q, want %q:\n%s", r.Problem, "the search was interrupted", r)
 	}
 	if echoes(conn) {
 		t.Error("the child is still alive")
@@ -101,7 +103,13 @@ func TestExitHasTheEndOfTheOutput(t *testing.T) {
 	const script = `printf '%05000d\377' 0; echo end >&2; exit 3`
 	exit, err := command.Run(t.Context(), []string{"sh", "-c", script}, nil, DefaultTimeout)
 	want := strings.Repeat("0", command.MaxOutput-5) + "\uFFFDend\n"
-	if err != nil || exit.Code != 3 || exit.Output != want {
-		t.Errorf("got %+v, %v", exit, err)
+	if err != nil {
+		t.Fatalf("Run: %v", err)
+	}
+	if exit.Code != 3 {
+		t.Errorf("exit code = %v, want 3", exit.Code)
+	}
+	if diff := cmp.Diff(want, exit.Output); diff != "" {
+		t.Errorf("output (-want +got):\n%s", diff)
 	}
 }

@@ -126,7 +126,7 @@ func TestOnlyASuccessfulRepetitionGetsAFollowUp(t *testing.T) {
 		} {
 			got := followUps(candidate{Fault: fault(id)}, &Run{Verdict: c.verdict}, c.calls, baseline, derive(baseline, nil))
 			if len(got) != c.want {
-				t.Errorf("%s, %s: got %q", id, name, ids(got))
+				t.Errorf("%s, %s: follow-ups = %q, want %d", id, name, ids(got), c.want)
 			}
 		}
 	}

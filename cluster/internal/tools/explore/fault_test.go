@@ -67,8 +67,12 @@ func TestAdviceFitsTheFault(t *testing.T) {
 		{"stale-read:Sign,after=UpdateAlias", "/programming-eventual-consistency.html", "instead of the alias"},
 		{"lost-response:CreateGrant", "/API_CreateGrant.html", "Name"},
 	} {
-		if got := causeOf(fault(c.id)); !strings.HasSuffix(got.Documentation, c.page) || !strings.Contains(got.Fix, c.fix) {
-			t.Errorf("%s: got %+v", c.id, got)
+		got := causeOf(fault(c.id))
+		if !strings.HasSuffix(got.Documentation, c.page) {
+			t.Errorf("%s: documentation = %s, want the page %s", c.id, got.Documentation, c.page)
+		}
+		if !strings.Contains(got.Fix, c.fix) {
+			t.Errorf("%s: advice %q lacks %q", c.id, got.Fix, c.fix)
 		}
 	}
 }

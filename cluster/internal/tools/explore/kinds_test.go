@@ -143,7 +143,7 @@ func TestFlawsOfSetupGetNoNote(t *testing.T) {
 	o := pairOptions(t, "round-trip", "fixed", LastingError)
 	o.Setup = report.CommandLine(program("add-replica")...)
 	if r := wantVerdicts(t, o, nil); len(r.Notes) > 0 {
-		t.Errorf("got %s", r)
+		t.Errorf("the report has %d notes, want none:\n%s", len(r.Notes), r)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestSearchWithoutFaultsIsInconclusive(t *testing.T) {
 	r, err := Explore(t.Context(), pairOptions(t, "round-trip", "fixed", ShortPage))
 	must(t, err)
 	if !strings.Contains(r.Problem, "no fault") {
-		t.Errorf("got %s", r)
+		t.Errorf("problem %q lacks %q:\n%s", r.Problem, "no fault", r)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestCheckMustPassWithoutFaults(t *testing.T) {
 	o.Check = "exit 7"
 	r, err := Explore(t.Context(), o)
 	must(t, err)
-	if r.Problem != "the check exited with code 7 without faults" {
-		t.Errorf("got %s", r)
+	if got, want := r.Problem, "the check exited with code 7 without faults"; got != want {
+		t.Errorf("problem = %q, want %q", got, want)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/cluster/internal/base/junit"
 )
 
@@ -26,8 +28,17 @@ func sampleReport() *Report {
 
 func TestFindingsAreGroupedWorstFirst(t *testing.T) {
 	r := sampleReport()
-	if f := r.Findings; len(f) != 2 || f[0].Verdict != RerunFails || len(f[0].Runs) != 2 || f[1].Verdict != Leak {
-		t.Errorf("got %s", r)
+	if len(r.Findings) != 2 {
+		t.Fatalf("the report has %d findings, want 2:\n%s", len(r.Findings), r)
+	}
+	if r.Findings[0].Verdict != RerunFails {
+		t.Errorf("first finding = %v, want %v", r.Findings[0].Verdict, RerunFails)
+	}
+	if len(r.Findings[0].Runs) != 2 {
+		t.Errorf("runs of the first finding = %v, want 2", len(r.Findings[0].Runs))
+	}
+	if r.Findings[1].Verdict != Leak {
+		t.Errorf("second finding = %v, want %v", r.Findings[1].Verdict, Leak)
 	}
 }
 
@@ -56,8 +67,15 @@ lost-response:EnableKey,skip=3 leak`)
 	must(t, err)
 	r := sampleReport()
 	r.Accept(known)
-	if !r.Runs[0].Accepted || r.Runs[1].Accepted || r.Runs[2].Accepted || len(r.Findings) != 1 || len(r.Obsolete) != 1 {
-		t.Errorf("want only the milder verdict accepted, and one obsolete line: %s", r)
+	accepted := []bool{r.Runs[0].Accepted, r.Runs[1].Accepted, r.Runs[2].Accepted}
+	if diff := cmp.Diff([]bool{true, false, false}, accepted); diff != "" {
+		t.Errorf("accepted runs, of which only the first has a milder verdict (-want +got):\n%s", diff)
+	}
+	if len(r.Findings) != 1 {
+		t.Errorf("findings = %+v, want exactly 1", r.Findings)
+	}
+	if len(r.Obsolete) != 1 {
+		t.Errorf("obsolete lines = %+v, want exactly 1", r.Obsolete)
 	}
 	text := known.Updated(r)
 	known, err = ParseKnown(text)
@@ -70,7 +88,7 @@ lost-response:EnableKey,skip=3 leak`)
 		"lost-response:CreateKey lek",
 	} {
 		if _, err := ParseKnown("\n" + bad); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
-			t.Errorf("%s: got %v", bad, err)
+			t.Errorf("ParseKnown(%q) returned %v, want an error in line 2", bad, err)
 		}
 	}
 }
@@ -81,16 +99,32 @@ func TestFormatsEscapeUserText(t *testing.T) {
 	must(t, r.WriteHTML(&page))
 	must(t, r.WriteJUnit(&suites))
 	for format, text := range map[string]string{"text": r.String(), "HTML": page.String(), "JUnit": suites.String()} {
-		if !strings.Contains(text, "Z9") || strings.ContainsAny(text, "\x1b\u202e") || format != "text" && strings.Contains(text, "<img") {
-			t.Errorf("%s: %q", format, text)
+		if !strings.Contains(text, "Z9") {
+			t.Errorf("%s: the user's text is missing: %q", format, text)
+		}
+		if strings.ContainsAny(text, "\x1b\u202e") {
+			t.Errorf("%s: a control character is not escaped: %q", format, text)
+		}
+		if format != "text" && strings.Contains(text, "<img") {
+			t.Errorf("%s: markup is not escaped: %q", format, text)
 		}
 	}
 	var parsed struct {
 		Suite junit.Suite `xml:"testsuite"`
 	}
 	must(t, xml.Unmarshal([]byte(suites.String()), &parsed))
-	if s := parsed.Suite; s.Tests != 4 || s.Failures != 3 || s.Cases[0].Failure.Type != string(Leak) || s.Cases[3].Failure != nil {
-		t.Errorf("got %s", &suites)
+	s := parsed.Suite
+	if s.Tests != 4 {
+		t.Fatalf("JUnit tests = %v, want 4", s.Tests)
+	}
+	if s.Failures != 3 {
+		t.Fatalf("JUnit failures = %v, want 3", s.Failures)
+	}
+	if s.Cases[0].Failure.Type != string(Leak) {
+		t.Errorf("failure of the first case = %q, want %q", s.Cases[0].Failure.Type, string(Leak))
+	}
+	if s.Cases[3].Failure != nil {
+		t.Errorf("failure of the last case = %v, want nil", s.Cases[3].Failure)
 	}
 }
 
@@ -112,8 +146,11 @@ func TestUnreachedFaultIsInconclusive(t *testing.T) {
 	f := Fault{Kind: Outage, Region: "eu-west-1"}
 	r := &Report{Runs: []*Run{{Fault: f, Verdict: NotReached, Detail: "Why."}, {Verdict: Passed}}}
 	r.Accept(Known{f: {Verdict: Failure}})
-	if !strings.Contains(r.String(), "not-reached: outage:eu-west-1: Why.\nInconclusive: 1 fault could not") || r.Obsolete != nil {
-		t.Errorf("got %s", r)
+	if want := "not-reached: outage:eu-west-1: Why.\nInconclusive: 1 fault could not"; !strings.Contains(r.String(), want) {
+		t.Errorf("report %q lacks %q", r.String(), want)
+	}
+	if r.Obsolete != nil {
+		t.Errorf("obsolete lines = %v, want nil", r.Obsolete)
 	}
 	known, err := ParseKnown("outage:eu-west-1 not-reached rarely used")
 	must(t, err)
@@ -137,7 +174,7 @@ func TestGaveUpDoesNotLookLikePassed(t *testing.T) {
 func TestErrorLineShowsTheFaultsError(t *testing.T) {
 	calls := []Call{{Error: "Earlier"}, {Faulted: true}, {Error: "Retry", Message: "why"}, {Error: "Expected"}}
 	if got := firstError(calls); len(got) != 1 || got[0] != "Retry: why" {
-		t.Errorf("got %q", got)
+		t.Errorf("firstError = %q, want only %q", got, "Retry: why")
 	}
 }
 
@@ -148,10 +185,14 @@ func TestKnownOutageCoversClosedConnections(t *testing.T) {
 	}}
 	known := Known{fault("outage:us-east-1"): {Failure, "no failover yet"}}
 	r.Accept(known)
-	if len(r.Findings) > 0 || r.Obsolete != nil {
-		t.Errorf("got %s", r)
+	if len(r.Findings) != 0 {
+		t.Errorf("findings = %+v, want none", r.Findings)
 	}
-	if text := known.Updated(r); !strings.HasSuffix(text, ".\noutage:us-east-1,mode=refuse failure no failover yet\n") {
-		t.Errorf("got %q", text)
+	if r.Obsolete != nil {
+		t.Errorf("obsolete lines = %v, want nil", r.Obsolete)
+	}
+	const want = ".\noutage:us-east-1,mode=refuse failure no failover yet\n"
+	if text := known.Updated(r); !strings.HasSuffix(text, want) {
+		t.Errorf("updated file = %q, want the suffix %q", text, want)
 	}
 }

@@ -251,7 +251,7 @@ func TestSurveyFindsTheFaultsThatACallAllows(t *testing.T) {
 	} {
 		f.try(c.region, c.operation, c.body)
 		if got := possible(r.calls[len(r.calls)-1]); got != c.want {
-			t.Errorf("%+v: got %s", c, got)
+			t.Errorf("%s %s in %s: possible faults = %q, want %q", c.operation, c.body, c.region, got, c.want)
 		}
 	}
 }

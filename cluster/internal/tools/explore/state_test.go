@@ -80,7 +80,7 @@ func TestPoliciesCompareByContent(t *testing.T) {
 		{`{"Effect": "Allow", "kms:ValidTo": 1546257599}`, `{"Effect": "Deny", "kms:ValidTo": 1546257599}`, false},
 	} {
 		if equal := policyDigest(c.a) == policyDigest(c.b); equal != c.equal {
-			t.Errorf("%+v: got %t", c, equal)
+			t.Errorf("the digests of %s and %s are equal: %t, want %t", c.a, c.b, equal, c.equal)
 		}
 	}
 }

@@ -90,13 +90,22 @@ func TestBaselineOfACommandThatKeepsFiles(t *testing.T) {
 	o.Command = once(`"${MERIDIAN_EXPLORE_DIR:?}"`) // empty for each server, but not for the rerun
 	s := &search{Options: &o, timeout: o.Timeout, report: new(Report)}
 	must(t, s.recordBaseline(t.Context()))
-	if s.report.Idempotent || !s.varies || s.usual == 0 || s.timeout != 3*s.usual+time.Minute {
-		t.Errorf("idempotent: %t; the search is %+v", s.report.Idempotent, s)
+	if s.report.Idempotent {
+		t.Error("a command whose rerun fails counts as idempotent")
+	}
+	if !s.varies {
+		t.Error("the search did not notice that the baseline varies")
+	}
+	if s.usual == 0 {
+		t.Error("the search did not measure the command's usual duration")
+	}
+	if s.timeout != 3*s.usual+time.Minute {
+		t.Errorf("timeout = %v, want %v", s.timeout, 3*s.usual+time.Minute)
 	}
 
 	o.Command = once(report.CommandLine(t.TempDir()))
 	if err := s.recordBaseline(t.Context()); err == nil || !strings.Contains(err.Error(), "passed once, but then exited") {
-		t.Errorf("got %v", err)
+		t.Errorf("recordBaseline returned %v, want an error with %q", err, "passed once, but then exited")
 	}
 }
 
@@ -140,7 +149,7 @@ func TestConfigureCanFailTheSearch(t *testing.T) {
 	want := errors.New("no emulator")
 	o.Configure = func(context.Context, *embedded.Config) error { return want }
 	if _, err := Explore(t.Context(), o); !errors.Is(err, want) {
-		t.Errorf("got %v", err)
+		t.Errorf("Explore returned %v, want Configure's error %q", err, want)
 	}
 }
 
@@ -196,8 +205,14 @@ func TestTwoInstancesAlternateAndReportTheFirstFailure(t *testing.T) {
 			exit.Code = c.codes[exit.Output]
 			return exit, nil
 		})
-		if err != nil || !raced || exit.Output != c.want {
-			t.Errorf("%v: got %+v, %t, %v", c.codes, exit, raced, err)
+		if err != nil {
+			t.Fatalf("exit codes %v: run two instances: %v", c.codes, err)
+		}
+		if !raced {
+			t.Errorf("exit codes %v: the instances did not race", c.codes)
+		}
+		if exit.Output != c.want {
+			t.Errorf("exit codes %v: reported instance = %q, want %q", c.codes, exit.Output, c.want)
 		}
 	}
 }

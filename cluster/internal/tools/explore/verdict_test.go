@@ -41,7 +41,7 @@ func TestClassify(t *testing.T) {
 		must(t, err)
 		o := &observation{recording: &recording{fault: f, hits: 1}, exit: c.exit, rerun: c.rerun, snapshot: snapshot{state: c.state}}
 		if got, detail := classify(o, newExpectation(good, good), !f.Kind.lasting()); got != c.want {
-			t.Errorf("%+v: got %s: %s", c, got, detail)
+			t.Errorf("%+v: verdict = %s (%s), want %s", c, got, detail, c.want)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestFollowUps(t *testing.T) {
 			{Operation: "Encrypt", Region: region, invocationID: c.retryID},
 		}
 		if got := ids(followUps(candidate{Fault: f}, &Run{Verdict: Passed}, calls, baseline, derive(baseline, nil))); !slices.Equal(got, c.want) {
-			t.Errorf("%+v: got %q", c, got)
+			t.Errorf("%+v: follow-ups = %q, want %q", c, got, c.want)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestCommandMayFollowAMovedPrimary(t *testing.T) {
 		o := &observation{recording: newRecording(Fault{Kind: PrimaryMoved}, []Call{tagged}), snapshot: snapshot{state: c.state}}
 		o.calls, o.hits = []Call{c.call}, 1
 		if got, detail := classify(o, newExpectation(tag("us-east-1"), tag("us-east-1")), true); got != c.want {
-			t.Errorf("%+v: got %s: %s", c, got, detail)
+			t.Errorf("%+v: verdict = %s (%s), want %s", c, got, detail, c.want)
 		}
 	}
 }

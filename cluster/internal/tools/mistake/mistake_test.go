@@ -29,7 +29,7 @@ func TestExplainRejection(t *testing.T) {
 		{"mrk-1", denied, "", ""},
 	} {
 		if got := (Rejection{c.key, west, c.err, c.worksIn}).Explain().ID; got != c.want {
-			t.Errorf("%+v: got %q", c, got)
+			t.Errorf("%+v: mistake = %q, want %q", c, got, c.want)
 		}
 	}
 }

@@ -138,7 +138,7 @@ func TestDirectory(t *testing.T) {
 	} {
 		put(c[0], c[1])
 		if _, _, err := countEncrypts(dir); !strings.Contains(fmt.Sprint(err), c[0]) {
-			t.Errorf("%q: got %v", c, err)
+			t.Errorf("content %q: error = %v, want one that names %s", c[1], err, c[0])
 		}
 		kmstest.OK(t, os.Remove(filepath.Join(dir, c[0])))
 	}

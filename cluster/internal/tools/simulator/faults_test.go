@@ -25,8 +25,14 @@ func playSchedule(t *testing.T, regions, nodes int, text string) *Result {
 		t.Fatal(err)
 	}
 	late := slices.ContainsFunc(result.Faults, func(a chaos.Applied) bool { return a.Late != "" })
-	if result.Word() != "ok" || result.Worked != len(schedule) || late {
-		t.Fatalf("%s%+v", result.Report, result.Faults)
+	if result.Word() != "ok" {
+		t.Fatalf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+	}
+	if result.Worked != len(schedule) {
+		t.Fatalf("%d of %d faults took effect, want all: %+v", result.Worked, len(schedule), result.Faults)
+	}
+	if late {
+		t.Fatalf("a fault was late: %+v", result.Faults)
 	}
 	return result
 }
@@ -86,8 +92,11 @@ func TestTuningReachesTheServer(t *testing.T) {
 	trial.Tuning.Limits.QueuedCommands = 1
 	trial.For = Duration(40 * time.Second) // only one message in 50 straggles
 	result, err := builtWorker(t).Run(t.Context(), Job{Trial: trial, Account: &Filter{}})
-	if err != nil || result.Word() != "ok" {
-		t.Fatalf("%v\n%s", err, result.Report)
+	if err != nil {
+		t.Fatalf("Run: %v", err)
+	}
+	if result.Word() != "ok" {
+		t.Fatalf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
 	}
 	for _, want := range []string{"reader us-east-1/2 ", "no-response: ", "ThrottlingException"} {
 		if !strings.Contains(string(result.Files[AccountFile]), want) {

@@ -37,8 +37,11 @@ func TestNodesExitOnBadDisks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if result.Word() != "ok" || result.Worked != len(schedule) {
-		t.Errorf("%s%+v", result.Report, result.Faults)
+	if result.Word() != "ok" {
+		t.Errorf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+	}
+	if result.Worked != len(schedule) {
+		t.Errorf("%d of %d faults took effect, want all: %+v", result.Worked, len(schedule), result.Faults)
 	}
 	for _, want := range []string{
 		"the power is off", "exited: .*no space left", "exited: .*input/output error",

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // fakeWorker returns a runner whose worker is a shell script. The script runs in the job's directory.
@@ -42,15 +44,30 @@ func TestSearchStopsOrKeepsGoing(t *testing.T) {
 		esac`)
 	search := Search{Runner: runner, First: 5, Seeds: 6, Workers: 1}
 	summary, err := search.Run(t.Context())
-	if err != nil || summary.Next != 7 || summary.Problems[6] != "fresh: /file" {
-		t.Errorf("got %v\n%s", err, summary)
+	if err != nil {
+		t.Fatalf("Run: %v", err)
+	}
+	if summary.Next != 7 {
+		t.Errorf("next seed = %v, want 7", summary.Next)
+	}
+	if summary.Problems[6] != "fresh: /file" {
+		t.Errorf("problem of seed 6 = %q, want %q", summary.Problems[6], "fresh: /file")
 	}
 
 	search.KeepGoing = true
 	summary, err = search.Run(t.Context())
 	failed := slices.Sorted(maps.Keys(summary.Problems))
-	if err == nil || summary.Next != 11 || summary.Failure.Seed != 6 || !slices.Equal(failed, []uint64{6, 8, 9}) {
-		t.Errorf("with KeepGoing, got %v\n%s", err, summary)
+	if err == nil {
+		t.Error("with KeepGoing, Run returned no error, want that of the broken run")
+	}
+	if summary.Next != 11 {
+		t.Errorf("with KeepGoing, the next seed = %v, want 11", summary.Next)
+	}
+	if summary.Failure.Seed != 6 {
+		t.Errorf("with KeepGoing, the first failed seed = %v, want 6", summary.Failure.Seed)
+	}
+	if diff := cmp.Diff([]uint64{6, 8, 9}, failed); diff != "" {
+		t.Errorf("with KeepGoing, the failed seeds (-want +got):\n%s", diff)
 	}
 
 	search.StopAfter = time.Nanosecond
@@ -64,8 +81,15 @@ func TestLongSearchMustReachWhatItAimsAt(t *testing.T) {
 	settings := Settings{Regions: []string{"us-east-1"}, Nodes: 1} // allows only three situations
 	for seeds, want := range map[int][]string{enoughAims - 1: nil, 20 * enoughAims: {PowerLossInRing, CrashInSnapshot}} {
 		summary, err := Search{Runner: runner, Settings: settings, Seeds: seeds, Workers: 2}.Run(t.Context())
-		if err != nil || !slices.Equal(summary.Unreached, want) || summary.Situations[CrashInAppend] != seeds {
-			t.Errorf("got %v\n%s", err, summary)
+		if err != nil {
+			t.Fatalf("%d seeds: Run: %v", seeds, err)
+		}
+		if !slices.Equal(summary.Unreached, want) {
+			t.Errorf("%d seeds: unreached situations = %q, want %q", seeds, summary.Unreached, want)
+		}
+		if summary.Situations[CrashInAppend] != seeds {
+			t.Errorf("%d seeds: seeds with a crash in an append = %v, want %v",
+				seeds, summary.Situations[CrashInAppend], seeds)
 		}
 	}
 }

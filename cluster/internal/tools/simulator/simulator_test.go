@@ -141,7 +141,7 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 
 func TestMissingWorker(t *testing.T) {
 	if _, err := FindWorker(""); !errors.Is(err, cluster.ErrUsage) || !strings.Contains(err.Error(), "make simulator") {
-		t.Errorf("got %v", err)
+		t.Errorf("FindWorker returned %v, want a usage error that advises `make simulator`", err)
 	}
 }
 
@@ -179,8 +179,17 @@ func TestSeedsReplay(t *testing.T) {
 		Progress: func(line string) { fingerprints[fingerprint.FindString(line)] = true },
 	}
 	summary, err := search.Run(t.Context())
-	if err != nil || summary.Failure != nil || summary.Rechecked != 3 || len(fingerprints) != 3 {
-		t.Errorf("%v\n%s%v", err, summary, summary.Failure)
+	if err != nil {
+		t.Fatalf("Run: %v", err)
+	}
+	if summary.Failure != nil {
+		t.Errorf("a seed failed: %v\n%s", summary.Failure, summary)
+	}
+	if summary.Rechecked != 3 {
+		t.Errorf("replayed seeds = %v, want 3", summary.Rechecked)
+	}
+	if len(fingerprints) != 3 {
+		t.Errorf("distinct fingerprints = %+v, want exactly 3", fingerprints)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 )
@@ -33,11 +35,18 @@ func TestSchedulesAreFairAndHit(t *testing.T) {
 			t.Fatalf("%+v: the schedule does not repeat: %v\n%s", p, err, s)
 		}
 		if problem := unfairness(p, s); problem != "" {
-			t.Fatalf("%+v: %s\n%s", p, problem, s)
+			t.Fatalf("%+v: the schedule is unfair: %s\n%s", p, problem, s)
 		}
-		if s[0].String() != "throttle eu-west-1 attempts fair count 1 for "+s[0].For.String() ||
-			s[1].Kind != chaos.Error || !isOpening(s[0]) || !isOpening(s[1]) || isOpening(s[2]) {
-			t.Fatalf("%+v: the first requests meet no throttle and error:\n%s", p, s)
+		if got, want := s[0].String(), "throttle eu-west-1 attempts fair count 1 for "+s[0].For.String(); got != want {
+			t.Fatalf("%+v: first fault = %q, want %q", p, got, want)
+		}
+		if s[1].Kind != chaos.Error {
+			t.Fatalf("%+v: second fault = %v, want %v", p, s[1].Kind, chaos.Error)
+		}
+		for i, want := range []bool{true, true, false} {
+			if got := isOpening(s[i]); got != want {
+				t.Fatalf("%+v: isOpening(%s) = %t, want %t", p, s[i], got, want)
+			}
 		}
 	}
 }
@@ -128,7 +137,7 @@ func TestSelectedKinds(t *testing.T) {
 			seen[f.Kind] = true
 		}
 		if len(seen) != len(kinds) || slices.ContainsFunc(kinds, func(k chaos.Kind) bool { return !seen[k] }) {
-			t.Errorf("%v:\n%s", kinds, s)
+			t.Errorf("the schedule has the kinds %v, want exactly %v:\n%s", seen, kinds, s)
 		}
 	}
 }
@@ -255,8 +264,9 @@ func TestSeedFixesTheSchedule(t *testing.T) {
 1m17.36s cut eu-west-1 ap-southeast-2 for 1.34s
 `
 	p := Plan{Seed: 7, For: 24 * time.Second, SurviveOutage: []string{east}}
-	if got := "\n" + p.Generate(threeRegions, east).String(); got != want {
-		t.Errorf("got:%s", got)
+	got := "\n" + p.Generate(threeRegions, east).String()
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("schedule of seed 7 (-want +got):\n%s", diff)
 	}
 	for _, f := range p.Generate(chaos.Shape{Regions: []string{east}, Nodes: 2}, east) {
 		if f.Kind == chaos.Cut || strings.Contains(f.Places[0], "/") {

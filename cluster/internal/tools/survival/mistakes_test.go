@@ -177,8 +177,11 @@ func TestAdviceFitsTheSDK(t *testing.T) {
 	} {
 		r := testRun{faults: eastSilent, requests: "2-17 east held @" + sdk, exit: 1}.report(t)
 		fix := r.Mistakes[0].Fix
-		if !strings.Contains(fix, want) || strings.Contains(fix, "boto3") != (sdk == "Boto3") {
-			t.Errorf("%s: %s", sdk, fix)
+		if !strings.Contains(fix, want) {
+			t.Errorf("%s: advice %q lacks %q", sdk, fix, want)
+		}
+		if strings.Contains(fix, "boto3") != (sdk == "Boto3") {
+			t.Errorf("%s: advice = %q, want it to name boto3 exactly for that SDK", sdk, fix)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func TestRejectedRequests(t *testing.T) {
 	}
 	for _, text := range []string{"0 west ok; 1 east ok; 2 west not-found", "0 east down; 1 west not-found"} {
 		if found := newTrace(requests(t, text)).rejectedRequests(nil); found != nil {
-			t.Errorf("%s: got %+v", text, found)
+			t.Errorf("requests %q: mistakes = %+v, want none", text, found)
 		}
 	}
 }

@@ -235,8 +235,11 @@ func TestFormatsKeepUserTextAsText(t *testing.T) {
 	if err := r.WriteHTML(&page); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.WriteJUnit(&suites); err != nil || xml.Unmarshal([]byte(suites.String()), new(struct{})) != nil {
-		t.Fatalf("%v: %s", err, &suites)
+	if err := r.WriteJUnit(&suites); err != nil {
+		t.Fatalf("WriteJUnit: %v", err)
+	}
+	if err := xml.Unmarshal([]byte(suites.String()), new(struct{})); err != nil {
+		t.Fatalf("the JUnit report is not valid XML: %v\n%s", err, &suites)
 	}
 	for want, text := range map[string]string{"failed the program": page.String(), `failures="1"`: suites.String()} {
 		if !strings.Contains(text, want) || !strings.Contains(text, "Z9") || strings.Contains(text, "<img") {

@@ -52,8 +52,17 @@ func TestTracker(t *testing.T) {
 		send(decryptIn(east), notFound, true)
 		send(&rules.Request{Operation: "Sign", Region: east}, succeeded, true)
 		send(decryptIn(east), succeeded, false)
-		if tr.count() != 5 || tr.home != west || !tr.presenceIn(west).away || tr.presenceIn(south).work != 0 {
-			t.Errorf("%d requests, beginning in %s", tr.count(), tr.home)
+		if tr.count() != 5 {
+			t.Errorf("number of requests = %v, want 5", tr.count())
+		}
+		if tr.home != west {
+			t.Errorf("home Region = %q, want %q", tr.home, west)
+		}
+		if !tr.presenceIn(west).away {
+			t.Errorf("the program counts as present in %s, want it away", west)
+		}
+		if got := tr.presenceIn(south).work; got != 0 {
+			t.Errorf("work in an unused Region = %v, want 0", got)
 		}
 	})
 }
@@ -77,15 +86,39 @@ func TestTrackerConvertsTheLog(t *testing.T) {
 	}
 	r := newReport(&Options{})
 	r.observe(tr, nil, now.Add(3*time.Second))
-	if r.Requests != 3 || r.Failed != 2 || r.Missed != 3 || r.end != 5*time.Second || !r.zero.Equal(now) {
-		t.Fatalf("got %+v", r)
+	if r.Requests != 3 {
+		t.Fatalf("Requests = %v, want 3", r.Requests)
+	}
+	if r.Failed != 2 {
+		t.Fatalf("Failed = %v, want 2", r.Failed)
+	}
+	if r.Missed != 3 {
+		t.Fatalf("Missed = %v, want 3", r.Missed)
+	}
+	if r.end != 5*time.Second {
+		t.Fatalf("end of the run = %v, want %v", r.end, 5*time.Second)
+	}
+	if !r.zero.Equal(now) {
+		t.Fatalf("start of the run = %v, want %v", r.zero, now)
 	}
 	first, slow, retry := r.trace.requests[0], r.trace.requests[1], r.trace.requests[2]
-	if slow.key != "k" || slow.err != noResponse || slow.invocation != 0 {
-		t.Errorf("got %+v", slow.outcome)
+	if slow.key != "k" {
+		t.Errorf("the slow request's key = %q, want k", slow.key)
 	}
-	if retry.err != "Bad Gateway" || retry.invocation == 0 || retry.invocation != first.invocation {
-		t.Errorf("got %+v", retry.outcome)
+	if slow.err != noResponse {
+		t.Errorf("the slow request's error = %q, want %q", slow.err, noResponse)
+	}
+	if slow.invocation != 0 {
+		t.Errorf("the slow request's invocation = %v, want 0", slow.invocation)
+	}
+	if retry.err != "Bad Gateway" {
+		t.Errorf("the retry's error = %q, want %q", retry.err, "Bad Gateway")
+	}
+	if retry.invocation == 0 {
+		t.Error("the retry has no invocation")
+	}
+	if retry.invocation != first.invocation {
+		t.Errorf("the retry's invocation = %v, want %v", retry.invocation, first.invocation)
 	}
 }
 

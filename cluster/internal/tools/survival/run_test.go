@@ -133,8 +133,17 @@ func TestRunFailsAtStartUp(t *testing.T) {
 	f.Check, f.Shrink, f.Flags = "true", true, []string{"--seed", "0"}
 	r := f.run(t.Context(), t, ProgramFailed, "ThrottlingException: ", "RetryMaxAttempts", "In place    rule r1",
 		"meridian chaos --seed 0 --fault '0s throttle us-east-1 attempts fair count 1 for 15s' -- ")
-	if r.Requests != 1 || r.Check != nil || resets != 1+r.Shrunk.Runs || r.Schedule == "" {
-		t.Errorf("%d requests, %d resets, the check %v and the schedule %q", r.Requests, resets, r.Check, r.Schedule)
+	if r.Requests != 1 {
+		t.Errorf("Requests = %v, want 1", r.Requests)
+	}
+	if r.Check != nil {
+		t.Errorf("the check ran after the program failed: %v", r.Check)
+	}
+	if resets != 1+r.Shrunk.Runs {
+		t.Errorf("resets of the services = %v, want %v", resets, 1+r.Shrunk.Runs)
+	}
+	if r.Schedule == "" {
+		t.Error("the report has no schedule")
 	}
 	if left, err := f.api.Rules(t.Context()); err != nil || len(left) != 1 || left[0].ID != own.ID {
 		t.Errorf("the rules after the run are %v: %v", left, err)
@@ -232,14 +241,14 @@ func TestRunWithoutAResult(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Run(t.Context(), f.Options); err == nil || !strings.Contains(err.Error(), "sync resume") {
-			t.Errorf("got %v", err)
+			t.Errorf("Run with paused replication returned %v, want the advice `sync resume`", err)
 		}
 	})
 	t.Run("a bad setup", func(t *testing.T) {
 		f := newFixture(t, "true")
 		f.Setup = "echo no bucket; false"
 		if _, err := Run(t.Context(), f.Options); err == nil || !strings.Contains(err.Error(), "no bucket") {
-			t.Errorf("got %v", err)
+			t.Errorf("Run returned %v, want an error with the setup's output %q", err, "no bucket")
 		}
 	})
 	t.Run("a missing command", func(t *testing.T) {

@@ -342,7 +342,7 @@ func TestCoverage(t *testing.T) {
 			t.Errorf("want %q in:%s", shared, r)
 		}
 		if kill := r.Coverage[5]; kill.Planned != 2 || kill.Ran != 1 || kill.Met != 1 {
-			t.Errorf("got %+v", kill)
+			t.Errorf("coverage of kills = %+v, want 2 planned, 1 run and 1 met", kill)
 		}
 	}
 	r := testRun{faults: firstFails, requests: "0 east throttled", generated: true}.report(t)
@@ -445,8 +445,11 @@ func TestCoverageShowsTheSlowestFailover(t *testing.T) {
 
 func TestDryRunIsASuccess(t *testing.T) {
 	r := testRun{faults: firstFails, requests: "0 east throttled; 0.5 east dry-run; 2 east dry-run"}.report(t)
-	if r.Verdict != Passed || r.Failed != 1 {
-		t.Errorf("got %s", r)
+	if r.Verdict != Passed {
+		t.Errorf("verdict = %v, want a pass:\n%s", r.Verdict, r)
+	}
+	if r.Failed != 1 {
+		t.Errorf("failed requests = %v, want 1", r.Failed)
 	}
 }
 
@@ -457,7 +460,13 @@ func TestPassNamesTheOperationsThatMetNoOutage(t *testing.T) {
 		options:  Options{Plan: Plan{SurviveOutage: []string{east}}},
 	}.report(t)
 	named := strings.HasSuffix(r.Summary, "Not tested in an outage of us-east-1: Sign")
-	if r.Verdict != Passed || !named || !strings.Contains(r.String(), "meridian explore --survive-outage us-east-1") {
-		t.Errorf("got %s", r)
+	if r.Verdict != Passed {
+		t.Errorf("verdict = %v, want a pass:\n%s", r.Verdict, r)
+	}
+	if !named {
+		t.Errorf("summary = %q, want it to end with Sign as not tested", r.Summary)
+	}
+	if want := "meridian explore --survive-outage us-east-1"; !strings.Contains(r.String(), want) {
+		t.Errorf("report %q lacks %q", r.String(), want)
 	}
 }

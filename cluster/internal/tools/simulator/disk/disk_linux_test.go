@@ -142,7 +142,7 @@ func TestKilledProcessCannotChangeDurableFiles(t *testing.T) {
 	m.Wrote(int(unlinked.Fd()), Anywhere, 0)
 	m.check(m.Synced(int(unlinked.Fd())))
 	if files, _ := m.cutPower(0, 0); files != "a=old" {
-		t.Errorf("got %q", files)
+		t.Errorf("files after the power loss = %q, want a=old", files)
 	}
 }
 

@@ -37,8 +37,11 @@ func TestAccount(t *testing.T) {
 		if result.Report == nil {
 			t.Fatal(result.Rejected)
 		}
-		if result.Word() != "ok" || result.Situations[simulator.ElectionInHandoff] == 0 {
-			t.Errorf("%s%v", result.Report, result.Situations)
+		if result.Word() != "ok" {
+			t.Errorf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+		}
+		if result.Situations[simulator.ElectionInHandoff] == 0 {
+			t.Errorf("situations %v lack %q", result.Situations, simulator.ElectionInHandoff)
 		}
 		account := func(filter simulator.Filter) string {
 			var text strings.Builder

@@ -20,7 +20,7 @@ func TestMayLackMaterial(t *testing.T) {
 		"fenced by a restored peer":    {[]chaos.Applied{lose("west", "backup"), lose("east", "fence")}, false},
 	} {
 		if got := mayLackMaterial("east", test.faults); got != test.want {
-			t.Errorf("%s: got %t", name, got)
+			t.Errorf("%s: mayLackMaterial = %t, want %t", name, got, test.want)
 		}
 	}
 }

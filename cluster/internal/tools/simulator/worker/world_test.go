@@ -35,8 +35,14 @@ func TestHardwareFaults(t *testing.T) {
 		if result.Report == nil {
 			t.Fatal(result.Rejected)
 		}
-		if result.Word() != "ok" || result.Worked != len(schedule) || result.Situations[simulator.ExitOnHungDisk] == 0 {
-			t.Errorf("%s%+v\n%v", result.Report, result.Faults, result.Situations)
+		if result.Word() != "ok" {
+			t.Errorf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+		}
+		if result.Worked != len(schedule) {
+			t.Errorf("%d of %d faults took effect, want all: %+v", result.Worked, len(schedule), result.Faults)
+		}
+		if result.Situations[simulator.ExitOnHungDisk] == 0 {
+			t.Errorf("situations %v lack %q", result.Situations, simulator.ExitOnHungDisk)
 		}
 		var account strings.Builder
 		if err := w.writeAccount(&account, result.Report, simulator.Filter{From: 4 * time.Second}); err != nil {

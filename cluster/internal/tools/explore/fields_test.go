@@ -53,6 +53,7 @@ func TestFinalStateUsesEveryField(t *testing.T) {
 		"Own.Inc":                                protocol,
 		"Own.Knows":                              protocol,
 		"Own.Owes":                               protocol,
+		"Own.ReportedRole":                       protocol,
 		"Own.SV":                                 protocol,
 		"Shared.Handoff":                         protocol,
 		"Shared.Pending":                         protocol,

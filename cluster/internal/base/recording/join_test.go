@@ -66,6 +66,7 @@ func TestLoad(t *testing.T) {
 		{"no field", []string{first, header(6, 0) + lost}, "", false, "run.2 was not checked"},
 		{"other recording", []string{first, header(7, 6) + lost}, "", false, "run.2 was not checked"},
 		{"unread log", []string{first, header(6, 5) + enabled + end}, "", false, "did not read its log"},
+		{"killed before a read", []string{first, header(6, 5) + enabled, header(7, 6) + lost}, "", false, "its log"},
 		{"killed", []string{unfinished + `{"cli`, header(6, 5) + lost}, "", false, "run has no end"},
 		{"violation before a kill", []string{unfinished + enabled, header(6, 5) + lost}, "", true, "run has no end"},
 		{"violation after a kill", []string{unfinished, header(6, 5) + disable + lost}, "", true, "run has no end"},
@@ -99,6 +100,17 @@ func TestFaultOfTwoPartsCountsOnce(t *testing.T) {
 	want := []history.Mark{{Text: "advance", Kind: history.KindClock, ID: 1, At: 10, Until: 1e9 + 5}}
 	if diff := cmp.Diff(want, h.Spans()); diff != "" {
 		t.Errorf("faults (-want +got):\n%s", diff)
+	}
+}
+
+func TestIdentityFileOfLaterPartCounts(t *testing.T) {
+	without := strings.Replace(header(1, 0), "{", `{"noIdentities":true,`, 1)
+	h, err := Load(write(t, without+end, header(2, 1)+end))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if h.Header.NoIdentities {
+		t.Error("the joined header has NoIdentities, want it unset because the second part had an identity file")
 	}
 }
 

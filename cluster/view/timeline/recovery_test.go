@@ -48,3 +48,16 @@ func TestRecoveryOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoveredRecordDoesNotWaitForEveryPeer(t *testing.T) {
+	lost := json.RawMessage(`{"record":{"version":"1.1","writer":"a"}}`)
+	m := New("a", "b", "down")
+	m.Push(control.Event{Region: "a", Type: "LifeBegun", Data: json.RawMessage(`{"life":2}`)})
+	m.Push(control.Event{Region: "a", Type: "ReplicaCreated", Data: lost})
+	m.Push(control.Event{Region: "b", Type: "ReplicaCreated", Data: lost})
+	for merged := range 3 {
+		if _, ok := m.Next(WaitCauses); !ok {
+			t.Fatalf("merged %d events, want 3", merged)
+		}
+	}
+}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/region/awsjson"
@@ -32,7 +34,7 @@ func record(t *testing.T, r *recorder, maxBytes int64) string {
 	file := filepath.Join(t.TempDir(), "run.jsonl")
 	r.apply(recordConfig{File: file, MaxBytes: maxBytes})
 	if s := r.state(); s.Error != "" || s.File != file {
-		t.Fatalf("%+v", s)
+		t.Fatalf("recorder state = %+v, want the file %s and no error", s, file)
 	}
 	return file
 }
@@ -92,8 +94,11 @@ func TestRecorderInFlightAndRetries(t *testing.T) {
 	if attempt, repeat := h.Entries[1], h.Entries[3]; repeat.Start > attempt.End {
 		t.Errorf("the retry starts at %d, after its first attempt ended at %d", repeat.Start, attempt.End)
 	}
-	if len(h.Marks) != 1 || h.Marks[0].Text != recording.MarkEnd || h.Header.Cluster != "cluster" {
-		t.Errorf("%+v %+v", h.Header, h.Marks)
+	if len(h.Marks) != 1 || h.Marks[0].Text != recording.MarkEnd {
+		t.Errorf("marks = %+v, want only %q", h.Marks, recording.MarkEnd)
+	}
+	if h.Header.Cluster != "cluster" {
+		t.Errorf("the header's cluster ID = %q, want cluster", h.Header.Cluster)
 	}
 }
 
@@ -138,8 +143,14 @@ func TestRecorderIsBounded(t *testing.T) {
 		r.end(r.begin(routed(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`))), response{200, http.Header{}, []byte(`{}`)}, "")
 	}
 	s := r.state()
-	if !s.Full || s.Calls >= 200 || s.Bytes < 4096 || s.Bytes > 8192 {
-		t.Errorf("%+v", s)
+	if !s.Full {
+		t.Error("the recording is not full after exceeding its limit")
+	}
+	if s.Calls >= 200 {
+		t.Errorf("recorded %d requests, want fewer than the 200 sent", s.Calls)
+	}
+	if s.Bytes < 4096 || s.Bytes > 8192 {
+		t.Errorf("recorded %d bytes, want 4096 to 8192", s.Bytes)
 	}
 	if h := recorded(t, file); len(h.Entries) != int(s.Calls) || h.Marks[len(h.Marks)-1].Text != recording.MarkFull {
 		t.Errorf("%d calls, %+v", len(h.Entries), h.Marks)
@@ -147,7 +158,7 @@ func TestRecorderIsBounded(t *testing.T) {
 	next := newRecorder("cluster")
 	next.apply(recordConfig{File: file, MaxBytes: 4096})
 	if s := next.state(); s.File != file+".2" || s.Error != "" {
-		t.Errorf("%+v", s)
+		t.Errorf("state of the next recorder = %+v, want the file %s.2 and no error", s, file)
 	}
 	next.apply(recordConfig{})
 	next.apply(recordConfig{File: filepath.Join(t.TempDir(), "no", "such", "folder"), MaxBytes: 4096})
@@ -167,8 +178,9 @@ func TestRecorderCachesAccounts(t *testing.T) {
 	r.end(r.begin(routed(newRequest("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`))), response{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil}, "")
 	r.apply(recordConfig{})
 	h := recorded(t, file)
-	if h.Entries[0].Account != "111122223333" || h.Entries[1].Account != "111122223333" || h.Entries[2].Account != "" {
-		t.Errorf("%+v", h.Entries)
+	accounts := []string{h.Entries[0].Account, h.Entries[1].Account, h.Entries[2].Account}
+	if diff := cmp.Diff([]string{"111122223333", "111122223333", ""}, accounts); diff != "" {
+		t.Errorf("recorded accounts (-want +got):\n%s", diff)
 	}
 }
 
@@ -194,7 +206,7 @@ func FuzzParseRecordConfig(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		o, err := parseRecordConfig(b)
 		if (err == nil) != (filepath.IsAbs(o.File) && o.MaxBytes > 0 && o.Format == recordConfigFormat) {
-			t.Errorf("%+v, %v", o, err)
+			t.Errorf("parseRecordConfig = %+v, %v; want either a valid configuration or an error", o, err)
 		}
 	})
 }

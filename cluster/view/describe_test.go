@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/region/control"
@@ -111,8 +113,12 @@ func TestGolden(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if want, err := os.ReadFile(file); err != nil || string(want) != text {
-			t.Errorf("%s: %v\n%s", file, err, text)
+		want, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatalf("%s: read the golden file: %v", file, err)
+		}
+		if diff := cmp.Diff(string(want), text); diff != "" {
+			t.Errorf("%s: output (-want +got):\n%s", file, diff)
 		}
 	}
 }
@@ -131,8 +137,11 @@ func TestViolation(t *testing.T) {
 		{state("eu-west-1", "1.3", rotated), 0, 2}, // the "materials" and "pending" properties differ
 	} {
 		c := CompareRegions([]control.KeyState{state("us-east-1", "1.3", nil), tc.other})
-		if len(c.Behind) != tc.behind || len(c.Violations) != tc.violations {
-			t.Errorf("%s: %q %q", tc.other.Shared.Version, c.Behind, c.Violations)
+		if len(c.Behind) != tc.behind {
+			t.Errorf("version %s: Regions behind = %q, want %d", tc.other.Shared.Version, c.Behind, tc.behind)
+		}
+		if len(c.Violations) != tc.violations {
+			t.Errorf("version %s: violations = %q, want %d", tc.other.Shared.Version, c.Violations, tc.violations)
 		}
 	}
 }

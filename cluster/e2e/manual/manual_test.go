@@ -153,7 +153,7 @@ func checkExample(t *testing.T, p *page, e example) []correction {
 		if problem != "" && *update {
 			corrections = append(corrections, correction{step: s, output: result.output})
 		} else if problem != "" {
-			t.Errorf("%s:%d: %s", p.path, s.line, problem)
+			t.Errorf("%s:%d: the output differs from the page: %s", p.path, s.line, problem)
 		}
 		if result.exitCode != 0 && !s.mayFail {
 			t.Errorf("%s:%d: exit code %d", p.path, s.line, result.exitCode)

@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
 func (a *app) recordFinish() *cobra.Command {
@@ -70,6 +71,8 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	case result != nil:
 	case incomplete != nil:
 		result = errInconclusive
+	case slices.ContainsFunc(h.Marks, func(m history.Mark) bool { return m.Kind == history.KindGap }):
+		result = fmt.Errorf("%w: the recording lacks requests from around a restart of the gateway", cluster.ErrUnknown)
 	case !judged:
 		result = fmt.Errorf("%w: nothing was judged: only requests through the gateway are recorded",
 			cluster.ErrUnknown)

@@ -1,5 +1,7 @@
 package family
 
+import "slices"
+
 // This file implements the operator commands for Region loss. They lose no key material even if the
 // "lost" Region is still running, because the primary later adds that Region's material to the key
 // record (rule R11).
@@ -20,11 +22,27 @@ func (d *decision) fenceLost(lost string) error {
 	if h := d.local.Shared.Handoff; h != nil && h.To == lost {
 		d.abortHandoff("the target was declared lost")
 	}
-	r := d.nextRecord()
-	r.Members = fence(r.Members, *m)
-	d.emit(MemberFenced{Record: r, Region: lost})
+	d.fenceAll(func(region string) bool { return region == lost })
 	d.progress()
 	return nil
+}
+
+// fenceAll marks the replicas in all lost Regions as gone. None of them may be the target of a handoff.
+func (d *decision) fenceAll(isLost func(region string) bool) {
+	for _, m := range d.local.Shared.Members {
+		if m.Gone || m.Region == d.env.Region || !isLost(m.Region) {
+			continue
+		}
+		r := d.nextRecord()
+		r.Members = fence(r.Members, m)
+		d.emit(MemberFenced{Record: r, Region: m.Region})
+	}
+}
+
+// isOmitted reports whether a restore has left region out of the cluster.
+func (d *decision) isOmitted(region string) bool {
+	restored := d.env.Life > 1
+	return restored && len(d.env.Peers) > 0 && !slices.Contains(d.env.Peers, region)
 }
 
 func fence(members []Member, m Member) []Member {
@@ -68,5 +86,7 @@ func (d *decision) promote() {
 	d.dropMissingMaterials(&r)
 	d.emit(PrimaryForced{Record: r, Certificate: newCertificate(r, d.env.Region)})
 	d.salvageOwn()
+	// The key's recovery ended only because an operator declared these Regions lost, but a replica cannot fence.
+	d.fenceAll(d.isOmitted)
 	d.progress()
 }

@@ -60,6 +60,43 @@ func (s *fixture) query(from, to string, options []string) {
 	s.deliver(x)
 }
 
+const replicatedToB = `
+	A create m1
+	A replicate B
+	A -> B record
+	B finish
+	B -> A status
+`
+
+func TestFenceDuringRecoveryTakesEffect(t *testing.T) {
+	transcript := runScript(t, replicatedToB+`
+		reborn A
+		A fence B
+		A -> C question
+		A rotate m2
+	`)
+	if !strings.Contains(transcript, "RotationActivated") {
+		t.Errorf("the rotation waits for the fenced replica:\n%s", transcript)
+	}
+}
+
+// B's files are put back without a new life, so its status version goes back.
+func TestRolledBackReplicaDoesNotBlockRotation(t *testing.T) {
+	transcript := runScript(t, replicatedToB+`
+		save B
+		B disable
+		B enable
+		B -> A status
+		restore B
+		A rotate m2
+		A -> B record
+		B -> A status
+	`)
+	if !strings.Contains(transcript, "RotationActivated") {
+		t.Errorf("the primary ignores the replica's report:\n%s", transcript)
+	}
+}
+
 // twoRestored is a scenario in which A and B are restored at the same time. C responds to A before
 // learning of B's restore, then accepts a delayed message that B sent before it.
 const twoRestored = `

@@ -75,3 +75,17 @@ func TestRestoredPrimaryQueriesFencedRegion(t *testing.T) {
 	c.regions["east"].relay.linkTo("west").queue.add(ref, c.now).forceRecord = true // the retry of a lost record
 	c.wantNothingPending(ref)
 }
+
+// Without a new life, the replica's status version does not tell the primary that its stored report is wrong.
+func TestRolledBackReplicaGetsItsMaterial(t *testing.T) {
+	c := newTestCluster(t, 1)
+	ref := c.create("east", 0)
+	c.run(5 * time.Second)
+	c.regions["west"].families[ref].Held = nil
+	c.elect("west")
+	c.run(5 * time.Second)
+
+	if missing := family.MissingMaterials(c.regions["west"].Family(ref)); len(missing) > 0 {
+		t.Errorf("the replica lacks %d materials, want 0", len(missing))
+	}
+}

@@ -137,7 +137,7 @@ func TestOtherTrafficDoesNotExtendHandoff(t *testing.T) {
 		},
 		"the target has reported its latest status": func(primary, target *family.MemberState) {
 			for i := range primary.View {
-				primary.View[i].SV += 10 // so that the primary ignores the consent
+				primary.View[i].SV += 1 << 32 // from a later life, so that the primary ignores the consent
 			}
 		},
 	} {

@@ -59,12 +59,13 @@ type Work struct {
 	What string
 }
 
-// ScheduledWork yields the actions due at or after from, earliest first.
+// ScheduledWork yields the actions due at or after from, earliest first. Unlike [View.Due], it includes those of
+// halted keys, which a recovery or restore would run.
 func (v *View) ScheduledWork(from int64) iter.Seq[Work] {
 	after := dueRow(from, Ref{})[:len(prefixDue)+8] // sorts before every row with that timestamp
 	return func(yield func(Work) bool) {
 		for k := range v.rows.Scan([]byte(prefixDue), after) {
-			w := Work{Ref: parseRef(k[len(prefixDue)+9:]), At: dueTime(k)}
+			w := Work{Ref: dueRef(k), At: dueTime(k)}
 			w.What = v.describeWork(w)
 			if !yield(w) {
 				return

@@ -18,12 +18,13 @@ func live(l *family.MemberState) bool {
 }
 
 // putFamily stores a key's lifecycle and replication state, and is the only writer of those rows
-// (prefix "f/"). It also maintains the indexes of pending replication and of scheduled work, and
+// (prefix "f/"). It also maintains the indexes of pending replication, scheduled work and halted keys, and
 // the key count. It cleans up after deleted keys and erased key material.
 func (s state) putFamily(ref Ref, before, after *family.MemberState) {
 	s.put(familyRow(ref), after)
 	s.updateIndex(obligationRows(s.place, ref, before), obligationRows(s.place, ref, after))
 	s.updateIndex(dueRows(s.place, ref, before), dueRows(s.place, ref, after))
+	s.updateHaltedIndex(ref, before, after)
 	s.erase(ref, before, after)
 	switch was, is := live(before), live(after); {
 	case !was && is:

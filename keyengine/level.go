@@ -88,7 +88,13 @@ func (c RaiseLevel) decide(d *draft) (any, error) {
 	return nil, nil
 }
 
-func (e LevelRaised) evolve(s state) { s.raise(RowLevel, uint64(e.Level)) }
+func (e LevelRaised) evolve(s state) {
+	upgradesAlarms := !s.alarmsEnd() && e.Level >= levelAlarmsEnd
+	s.raise(RowLevel, uint64(e.Level))
+	if upgradesAlarms {
+		s.upgradeAlarms()
+	}
+}
 
 // Level returns this Region's feature level, which is at least 1.
 func (v *View) Level() uint32 { return uint32(max(v.counter(RowLevel), 1)) }

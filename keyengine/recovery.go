@@ -14,7 +14,7 @@ type BeginLife struct{ Life uint64 }
 const MaxLife = 1 << 14
 
 // LifeBegun records the start of a new life (recovery epoch) and suspends the Region's multi-Region
-// keys.
+// keys. It also ends their alarms; see levelAlarmsEnd.
 type LifeBegun struct {
 	Life  uint64   `cbor:"1,keyasint"`
 	Peers []string `cbor:"2,keyasint,omitempty"` // cluster Regions that must respond before keys resume
@@ -48,6 +48,7 @@ func (e LifeBegun) evolve(s state) {
 			FamilyEvent{Ref: ref, Event: family.FamilySuspended{Awaits: awaits}}.evolve(s)
 		}
 	}
+	s.endEarlierAlarms()
 }
 
 // Life returns this Region's life (recovery epoch), which starts at 1.

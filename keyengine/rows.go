@@ -26,6 +26,7 @@ import (
 //	s/unsettled/<account>/<store id>        index of connecting and disconnecting stores
 //	c/clock                                 Region time offset in milliseconds
 //	c/erased/<account>/<key id>/<32 bytes>  index of materials awaiting crypto-shredding
+//	c/halted/<account>/<key id>             index of halted keys: see halted.go
 //	c/keys/<account>                        number of live keys
 //	c/leaf                                  first unused key hierarchy leaf
 //	c/level                                 this Region's feature level, if above 1
@@ -53,6 +54,7 @@ const (
 	prefixPeerLevel     = "c/peer-level/"
 	prefixUsed          = "c/used/"
 	prefixErased        = "c/erased/"
+	prefixHalted        = "c/halted/"
 	prefixSecret        = "m/"
 	prefixObligation    = "o/"
 	prefixDue           = "t/"

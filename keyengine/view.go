@@ -79,11 +79,15 @@ func (v *View) Obligations(dst string) iter.Seq[Ref] {
 	}
 }
 
-// Due yields the keys with scheduled work that is due at or before now, earliest first.
+// Due yields the keys with scheduled work that is due at or before now, earliest first. A halted key has
+// none, although it stays in the index, so that old logs replay to the same rows.
 func (v *View) Due(now int64) iter.Seq[Ref] {
 	return func(yield func(Ref) bool) {
 		for k := range v.rows.Scan([]byte(prefixDue), nil) {
-			if dueTime(k) > now || !yield(parseRef(k[len(prefixDue)+9:])) {
+			if dueTime(k) > now {
+				return
+			}
+			if ref := dueRef(k); !v.isHalted(ref) && !yield(ref) {
 				return
 			}
 		}
@@ -108,10 +112,14 @@ func (v *View) HandoffDeadline(ref Ref, now, timeout int64) (until int64, ok boo
 // NextDue returns the time of the earliest scheduled work, or false if there is none.
 func (v *View) NextDue() (at int64, ok bool) {
 	for k := range v.rows.Scan([]byte(prefixDue), nil) {
-		return dueTime(k), true
+		if !v.isHalted(dueRef(k)) {
+			return dueTime(k), true
+		}
 	}
 	return 0, false
 }
+
+func dueRef(key []byte) Ref { return parseRef(key[len(prefixDue)+9:]) }
 
 func dueTime(key []byte) int64 {
 	return int64(binary.BigEndian.Uint64(key[len(prefixDue):]))

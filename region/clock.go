@@ -148,8 +148,10 @@ func (r *Region) ReadClock() (c ClockStatus) {
 	r.snapshot(func(v *keyengine.View) {
 		c.Offset = v.ClockOffset()
 		for w := range v.ScheduledWork(c.Now + 1) {
-			c.Next = &w
-			break
+			if key, _ := v.Family(w.Ref); key.Halted == "" {
+				c.Next = &w
+				break
+			}
 		}
 		for ref := range v.Due(c.Now) {
 			until, waits := v.HandoffDeadline(ref, c.Now, r.timeoutOfHandoff(v, ref))

@@ -151,11 +151,8 @@ func (w *writer) newProposer(term uint64) *proposer {
 
 // replicate runs cross-Region replication for one leadership term, until ctx is done.
 func (r *Region) replicate(ctx context.Context, term uint64) {
-	for r.life() < r.LeastLife { // peers reject messages from an earlier life (recovery epoch)
-		sleep(ctx, leaderRetryDelay)
-		if ctx.Err() != nil {
-			return
-		}
+	if err := r.awaitLife(ctx); err != nil { // peers reject messages from an earlier life (recovery epoch)
+		return
 	}
 	for {
 		err := r.relay.Start(term)

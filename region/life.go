@@ -28,6 +28,14 @@ func (w *writer) beginLife(p *proposer) {
 	}
 }
 
+// awaitLife waits until this node has applied the start of the life that Config.LeastLife requires.
+func (r *Region) awaitLife(ctx context.Context) error {
+	for r.life() < r.LeastLife && ctx.Err() == nil {
+		sleep(ctx, leaderRetryDelay)
+	}
+	return ctx.Err()
+}
+
 // beginLifeAfter raises this Region's life (recovery epoch) above remembered, the value that a peer
 // Region last saw for it. It is used when a peer, rather than an operator, detects that this Region
 // lost part of its log.

@@ -32,7 +32,7 @@ type Fencing struct {
 // FenceLost declares a Region permanently lost. For each key whose primary is in this Region, it
 // excludes (fences) the lost Region's replica, so that rotation and deletion stop waiting for it.
 // Keys that are suspended while this Region recovers from data loss also stop waiting for the lost
-// Region. FenceLost must run on the leader and is safe to retry.
+// Region, and fence its replica when they resume. FenceLost must run on the leader and is safe to retry.
 //
 // The result lists the fenced keys and, as Headless, the local replicas whose primary was in the lost
 // Region. Those are left unchanged: an operator must choose their new primary with ForcePromote.
@@ -45,13 +45,17 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 	if err != nil {
 		return f, err
 	}
+	if err := r.awaitLife(ctx); err != nil { // a new life makes more keys wait for the lost Region
+		return f, err
+	}
+
 	var affected []keyengine.Ref
 	r.snapshot(func(v *keyengine.View) {
 		for ref, key := range v.Families() {
-			switch {
-			case waitsFor(key, r.Place.Region, lost):
+			if waitsFor(key, r.Place.Region, lost) {
 				affected = append(affected, ref)
-			case key.Live() && key.Shared.Primary == lost:
+			}
+			if key.Live() && key.Shared.Primary == lost {
 				f.Headless = append(f.Headless, r.keyARN(ref))
 			}
 		}
@@ -76,7 +80,7 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 // waitsFor reports whether a multi-Region key, whose state in the local Region is l, needs
 // responses from the lost Region to make progress.
 func waitsFor(l *family.MemberState, local, lost string) bool {
-	if l.Suspended {
+	if l.Suspended && !family.CanResume(local, l) {
 		return family.WaitsFor(local, l, lost)
 	}
 	return l.Live() && l.Shared.Primary == local && slices.ContainsFunc(l.Shared.Members, func(m family.Member) bool {

@@ -78,6 +78,8 @@ type Cluster struct {
 	Backups *Backups `json:"backups,omitempty"`
 	// RestoredFrom has the IDs of the clusters that this one descends from by restore.
 	RestoredFrom []string `json:"restoredFrom,omitempty"`
+	// Omitted has the Regions that a restore left out, by name, until they are added again.
+	Omitted map[string]OmittedRegion `json:"omitted,omitempty"`
 	// History configures event log retention. If nil, records are never archived.
 	History    *History   `json:"history,omitempty"`
 	Fixed      Fixed      `json:"fixed,omitzero"`
@@ -215,6 +217,13 @@ type Region struct {
 	// clears them.
 	RingLineage    *RingLineage `json:"ringLineage,omitempty"`
 	ShredsFromLife uint64       `json:"shredsFromLife,omitempty"`
+}
+
+// OmittedRegion is what a cluster remembers of a Region that a restore left out. Key records and handoff
+// certificates still carry that Region's signatures.
+type OmittedRegion struct {
+	SigningKeys [][]byte `json:"signingKeys"`
+	Life        uint64   `json:"life,omitempty"`
 }
 
 // RingLineage records which key rings a Region's ring descends from. Only earlier releases use it.

@@ -29,5 +29,6 @@ func (a *adminAPI) getBacklog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	backlog.AbortedHandoffs = len(a.repeatableHandoffs())
+	backlog.Halted = a.haltedKeys() // last, because an alarm removes its key from the pending ones
 	writeJSON(w, backlog)
 }

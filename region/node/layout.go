@@ -72,11 +72,12 @@ func (rl *reloader) currentRegion() *layout.Region {
 }
 
 // signingKeys returns a Region's public signing keys from cluster.json, or nil for an unknown
-// Region.
+// Region. A Region that a restore left out is known, but is no peer, so it cannot send messages.
 func (rl *reloader) signingKeys(region string) [][]byte {
-	r, ok := rl.currentLayout().Region(region)
+	c := rl.currentLayout()
+	r, ok := c.Region(region)
 	if !ok {
-		return nil
+		return c.Omitted[region].SigningKeys
 	}
 	return r.SigningKeys()
 }

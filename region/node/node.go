@@ -57,6 +57,7 @@ type Node struct {
 	fairQueue  *httpserver.FairQueue         // shared by all of the node's HTTP servers
 	regionRef  atomic.Pointer[region.Region] // region, for the store's OnApply callback, which starts earlier
 	aborted    abortedHandoffs
+	ringFiles  ringFiles
 
 	members *members
 	heads   *logHeads
@@ -88,7 +89,7 @@ func Start(c Config) (*Node, error) {
 		n.openStore,
 		n.openPort, // the internal port, for Raft and the other nodes
 		n.openLog,
-		c.Safe.Sweep, // erases the temporary files of an interrupted key ring save
+		n.openRingFiles,
 		n.sweepCheckpoints,
 		n.openMembers, // Raft membership changes
 		n.openBus,     // cross-Region messaging
@@ -389,7 +390,7 @@ func (n *Node) openRegion() error {
 
 		// Key material.
 		Ring:        c.Ring, // the keys that wrap key material
-		SaveRing:    func() error { return c.Safe.Save(c.Ring, c.Random) },
+		SaveRing:    n.ringFiles.save,
 		Opening:     n.members.pendingShredders, // nodes that may still decrypt deleted key material
 		Primitives:  primitives,
 		Generator:   c.Generator,

@@ -69,6 +69,8 @@ func (p *replayState) concerns(e keyengine.Event) bool {
 	switch e.(type) {
 	case keyengine.AliasCreated, keyengine.AliasUpdated, keyengine.AliasDeleted:
 		return true
+	case keyengine.LifeBegun, keyengine.LevelRaised: // they suspend keys and end alarms
+		return true
 	}
 	return p.keyID == "" || codec.KeyOf(e) == p.keyID
 }

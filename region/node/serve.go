@@ -55,6 +55,7 @@ func (n *Node) serve() error {
 		identities: n.identities,
 		reloader:   n.reloader,
 		aborted:    &n.aborted,
+		ringFiles:  &n.ringFiles,
 	}
 	n.startServer("commands", n.port.Admin(), admin.adminHandler())
 	if c.Trust == nil { // without certificates, operators authenticate with a token on a separate port

@@ -51,6 +51,7 @@ func Fields() []Setting {
 		{"Level", "", Keep, Keep, Renew},
 		{"Authority", "", Keep, Keep, Renew},
 		{"RestoredFrom", "", Keep, Keep, Renew},
+		{"Omitted", "", Keep, Keep, Renew},
 		{"ClockOffsetSeconds", "", Keep, Keep, Renew}, // from the backups
 		{"Regions", "regions nodes host", Keep, Keep, Renew},
 		{"Host", "", Keep, Keep, Renew},

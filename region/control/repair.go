@@ -1,0 +1,26 @@
+package control
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/meridian-kms/meridian/keyengine"
+)
+
+// HaltedKeys returns the keys that an alarm has halted in the node's Region.
+func (c *Client) HaltedKeys(ctx context.Context) (keys []keyengine.HaltedKey, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/halted", nil, &keys)
+	return keys, err
+}
+
+// RingRepair is the result of [Client.RepairRing]. It is zero if the files were intact.
+type RingRepair struct {
+	Repaired bool   `json:"repaired,omitempty"`
+	Error    string `json:"error,omitempty"` // why the files still cannot be opened
+}
+
+// RepairRing makes the node rewrite its key ring's files from memory if they are damaged.
+func (c *Client) RepairRing(ctx context.Context) (repair RingRepair, err error) {
+	err = c.call(ctx, http.MethodPost, "/v1/ring/repair", nil, &repair)
+	return repair, err
+}

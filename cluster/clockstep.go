@@ -306,6 +306,7 @@ func (s *clockStepper) round() converge.Round {
 			round[rc.region.Name] = s.withoutBlocked(rc.report)
 		}
 	}
+	round.DropHalted()
 	return round
 }
 

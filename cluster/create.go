@@ -362,6 +362,7 @@ func planRegions(f *layout.Cluster, names []string, hosts map[string]string, onD
 		}
 		r := planRegion(f, name, freePort(f), nodes, hosts)
 		r.OnDemand = onDemand
+		succeedOmitted(f, &r)
 		f.Regions = append(f.Regions, r)
 	}
 	if err := f.Validate(); err != nil {

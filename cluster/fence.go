@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region"
@@ -48,25 +50,66 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 	}
 	end := c.faultHistory().During(faultlog.Action(faultlog.Fence, lost, lost+" is declared lost"))
 	defer func() { end(err) }()
-	for _, r := range c.snapshot().Regions {
-		if r.Name == lost {
+
+	isLost := func(r layout.Region) bool { return r.Name == lost }
+	survivors := slices.DeleteFunc(slices.Clone(c.snapshot().Regions), isLost)
+	c.fenceIn(ctx, survivors, &f)
+	responds := force && lookupErr == nil && len(c.Client().Statuses(ctx, r)) > 0 // its replicas then rejoin at once
+	if len(survivors) > 1 && converge.MayRecover(survivors) && !responds {
+		c.fenceRecoveredKeys(ctx, survivors, &f)
+	}
+
+	if len(f.Silent) > 0 {
+		return f, fmt.Errorf("%w: try again when %s can be reached", ErrUnknown, strings.Join(f.Silent, " and "))
+	}
+	_, omitted := c.snapshot().Omitted[lost]
+	if lookupErr != nil && !omitted && len(f.Keys)+len(f.Headless) == 0 { // nothing knows that Region
+		return f, lookupErr
+	}
+	return f, nil
+}
+
+// fenceRecoveredKeys repeats the fence until it affects no further key. A recovering Region learns of keys, replicas
+// and primaries from its peers, and the first fence cannot cover those that arrive after it.
+func (c *Cluster) fenceRecoveredKeys(ctx context.Context, survivors []layout.Region, f *Fencing) {
+	for len(f.Silent) == 0 {
+		waitErr := converge.AwaitRecovery(ctx, survivors, c.Client().Leader)
+		known := len(f.Keys)
+		c.fenceIn(ctx, survivors, f)
+		if len(f.Keys) > known {
 			continue
 		}
-		resp, err := c.fenceAt(ctx, &r, lost)
-		f.Keys = append(f.Keys, resp.Keys...)
-		f.Headless = append(f.Headless, resp.Headless...)
+		if waitErr != nil {
+			c.Note("warning: the other Regions have not caught up with each other. " +
+				"If one of them has yet to get back keys that it lost, repeat this command afterwards")
+		}
+		return
+	}
+}
+
+// fenceIn declares f.Lost lost in each Region. It merges the affected keys into f.Keys, and replaces f.Headless.
+func (c *Cluster) fenceIn(ctx context.Context, regions []layout.Region, f *Fencing) {
+	indexOf := map[string]int{} // in f.Keys, by ARN
+	for i, k := range f.Keys {
+		indexOf[k.Key] = i
+	}
+
+	f.Headless = []string{}
+	for _, r := range regions {
+		resp, err := c.fenceAt(ctx, &r, f.Lost)
 		if err != nil {
 			c.Note("%s did not fence the lost Region: %v", r.Name, err)
 			f.Silent = append(f.Silent, r.Name)
 		}
+		f.Headless = append(f.Headless, resp.Headless...)
+		for _, k := range resp.Keys {
+			if i, listed := indexOf[k.Key]; listed {
+				f.Keys[i].After = k.After
+			} else {
+				f.Keys = append(f.Keys, k)
+			}
+		}
 	}
-	if len(f.Silent) > 0 {
-		return f, fmt.Errorf("%w: try again when %s can be reached", ErrUnknown, strings.Join(f.Silent, " and "))
-	}
-	if lookupErr != nil && len(f.Keys)+len(f.Headless) == 0 { // neither the cluster nor a key has that Region
-		return f, lookupErr
-	}
-	return f, nil
 }
 
 func (c *Cluster) fenceAt(ctx context.Context, r *layout.Region, lost string) (control.Fenced, error) {

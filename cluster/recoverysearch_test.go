@@ -29,7 +29,7 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 	words := strings.Fields(command)
 	verb, args := words[0], words[1:]
 	switch verb {
-	case "start", "restart":
+	case "start", "stop", "restart":
 		var nodes []string
 		for _, target := range args {
 			names, err := c.Client().Resolve(ctx, target)
@@ -37,6 +37,9 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 				return err
 			}
 			nodes = append(nodes, names...)
+		}
+		if verb == "stop" {
+			return c.Stop(ctx, nodes...)
 		}
 		if verb == "restart" {
 			return c.Restart(ctx, nodes...)
@@ -64,8 +67,9 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 }
 
 // TestRecoverySearch checks that following the repair advice always recovers the cluster. It runs
-// seeded random histories of three kinds: "nodes" loses processes, disks and machines (see disaster),
+// seeded random histories of four kinds: "nodes" loses processes, disks and machines (see disaster),
 // "lagging" leaves only a node that is behind, and mistypes passphrases (see laggingSearch),
+// "rollbacks" puts back older copies of Regions, and restores only some Regions (see rollbackSearch),
 // and "backups" mixes several clusters' backups with deletions, damage, crashes, restores, and copies
 // of data directories (see backupSearch).
 // MERIDIAN_TEST_SIZE sets the number of seeds of each kind, and MERIDIAN_TEST_SEED the first seed.
@@ -82,6 +86,7 @@ func TestRecoverySearch(t *testing.T) {
 	}
 	run("nodes", searchNodeLosses)
 	run("lagging", searchLaggingSurvivor)
+	run("rollbacks", searchRollbacks)
 	run("backups", searchBackups)
 }
 
@@ -251,6 +256,9 @@ func (d *disaster) followAdvice() {
 			continue
 		}
 		err = runAdvice(d.t.Context(), d.c, command)
+		if err == nil && advice[0].Then != "" {
+			err = runAdvice(d.t.Context(), d.c, advice[0].Then)
+		}
 		d.t.Logf("%s\n%s: %v", s.Text(), command, err)
 		var step strings.Builder
 		step.WriteString(command)

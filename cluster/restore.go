@@ -239,6 +239,7 @@ func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 	r.file.RestoredFrom = []string{backups[0].ClusterID}
 	if r.original != nil {
 		r.file.RestoredFrom = append([]string{r.original.ID}, r.original.RestoredFrom...)
+		rememberOmitted(r.file, r.original)
 		r.inheritSettings()
 		if err := r.installFiles(settingsFiles); err != nil {
 			return nil, err
@@ -324,7 +325,8 @@ func (r *restorer) warnOfMissingRegions(backups []backup.Info) {
 		return slices.ContainsFunc(backups, func(b backup.Info) bool { return b.Region == region })
 	})
 	if len(missing) > 0 {
-		r.note("warning: there is no backup of %s, so the restored cluster has only the other Regions",
+		r.note("warning: there is no backup of %s, so the restored cluster has only the other Regions. "+
+			"Its multi-Region keys may reject changes until you run `meridian fence REGION --lost` for each",
 			strings.Join(missing, ", "))
 	}
 }

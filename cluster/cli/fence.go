@@ -61,6 +61,10 @@ func (a *app) runFence(ctx context.Context, region string, force bool) error {
 	}
 	var text strings.Builder
 	for _, k := range result.Keys {
+		if k.Before == k.After { // the key is a replica, or is still recovering
+			fmt.Fprintf(&text, "%s no longer waits for %s\n", k.Key, result.Lost)
+			continue
+		}
 		fmt.Fprintf(&text, "%s fenced %s -> %s\n", k.Key, k.Before, k.After)
 	}
 	for _, k := range result.Headless {

@@ -30,19 +30,22 @@ func (c *Client) Lag(ctx context.Context) (lags view.Lags, silent []string) {
 // does not probe the links that no key needs.
 //
 // AwaitConverged does not wait for later writes, so the lags that it returns need not be zero.
-// It returns ErrUnknown if ctx is done first, or after c.StallTimeout without progress. It reports aborted
-// moves of a primary through c.Note.
+// It returns ErrUnknown if ctx is done first, after c.StallTimeout without progress, or at once if a key is halted.
+// It reports aborted moves of a primary through c.Note.
 func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 	var round converge.Round
 	reports := reporter{client: c}
 	poll := func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
 		round = reports.poll(ctx, previous)
-		return round, linksReady(round), nil
+		return round, linksReady(round), checkNotHalted(round)
 	}
 	err := converge.WaitWhileProgressing(ctx, c.StallTimeout, poll)
 	if err == nil {
 		reports.noteAbortedHandoffs(ctx, round, nil)
 		return c.linksOf(round), nil
+	}
+	if errors.Is(err, errHalted) {
+		return c.linksOf(round), err
 	}
 	if errors.Is(err, context.DeadlineExceeded) { // the last round may have been cut short
 		round = (&reporter{client: c}).poll(context.WithoutCancel(ctx), nil)
@@ -121,5 +124,8 @@ func (r *reporter) fetch(
 	report.Pending = slices.DeleteFunc(report.Pending, func(p relay.PendingKey) bool {
 		return !arn.IsMultiRegion(p.Ref.KeyID) // its scheduled work concerns no other Region
 	})
+	for _, key := range report.Halted { // even in a recovered Region, it has yet to catch up
+		report.Pending = append(report.Pending, relay.PendingKey{Ref: key.Ref()})
+	}
 	return report
 }

@@ -57,9 +57,9 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if p, ok := process.Supervisor(c.Dir).Find(); ok {
 		s.SupervisorPID = p.PID
 	}
-	s.Regions, s.Waiting = c.regionStatuses(ctx) // Waiting lists the links with pending replication
-	if err := c.addBackupStatus(&s); err != nil {
-		return s, err
+	s.Regions, s.Waiting = c.regionStatuses(ctx)  // Waiting lists the links with pending replication
+	if err := c.addBackupStatus(&s); err != nil { // the rest of the status is needed most when files are damaged
+		s.BackupCatalogError = err.Error()
 	}
 	for i := range s.Regions {
 		if err := c.addEvidence(ctx, &c.File.Regions[i], &s.Regions[i]); err != nil {
@@ -78,6 +78,7 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 	for i := range regions {
 		wg.Go(func() {
 			regions[i] = c.regionStatus(ctx, &c.File.Regions[i])
+			wg.Go(func() { regions[i].Halted = c.haltedKeys(ctx, regions[i].Leader) })
 			lags[i] = c.lagsOf(ctx, regions[i].Leader)
 		})
 	}

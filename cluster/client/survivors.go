@@ -45,6 +45,10 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 	}
 	c.markEvicted(ctx, s)
 	catalog := backup.Catalog{Dir: c.Dir}
+	if _, err := catalog.Read(); err != nil { // Status reports the error
+		s.BackupsUnknown = true
+		return nil
+	}
 	best, err := catalog.NewestUsable(ctx, c.File, r.Name)
 	s.Backup = best
 	s.MissingBackupDir = catalog.MissingDir(ctx, c.File, r.Name, best)
@@ -112,6 +116,7 @@ func (c *Client) storageExitCode(n view.NodeStatus) int {
 func (c *Client) addVerdict(n *view.NodeStatus, v survivor.Verdict, inaccessible error) {
 	n.Lost = v.Damage != nil
 	n.Salvageable = n.Lost && v.Survives
+	n.NeedsKeyRing = v.NeedsRing
 	if inaccessible != nil {
 		n.Inaccessible = inaccessible.Error()
 		if remedy := fileerr.Remedy(inaccessible); remedy != "" {

@@ -72,6 +72,7 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		nodes = append(nodes, n)
 		unchecked = append(unchecked, lost...)
 	}
+	c.noteHaltedKeys(ctx)
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
 	former := c.checkFormerAuditLogs(signed)
 	regionProblems := append(signed.contradictions(nodes), former.problems...)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,12 +29,21 @@ const ringCheckTimeout = 10 * time.Minute
 // memory. at is the position of the state in statePath.
 func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string, at keystore.Meta) error {
 	node, _ := c.File.Node(n.Name)
+	running := node.Remote || process.Node(c.Dir, n.Name).Alive()
+	var repair control.RingRepair
+	if running {
+		repair = c.repairRing(ctx, n.Name)
+	}
+
 	ringFiles := c.Dir.Node(n.Name).Ring()
 	// A ring is locked if its root key is encrypted, for example with a passphrase. The key's file then has a
 	// plaintext note that describes how to unlock it.
 	lockNote, _ := ringFiles.Note() // Open reports an unreadable root key below
 	locked := lockNote != ""
-	if node.Remote || (locked && process.Node(c.Dir, n.Name).Alive()) {
+	if node.Remote || (locked && running) {
+		if repair.Error != "" {
+			n.Problems = append(n.Problems, ringOnlyInMemory(n.Name, repair.Error))
+		}
 		return c.verifyRingOnNode(ctx, n, at)
 	}
 	if locked { // and the node is stopped, so try the secrets in this process's environment
@@ -49,6 +59,9 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	switch {
 	case errors.Is(err, format.ErrNewer), fileerr.Inaccessible(err):
 		return err // the files may be intact
+	case err != nil && running:
+		n.Problems = append(n.Problems, ringOnlyInMemory(n.Name, cmp.Or(repair.Error, err.Error())))
+		return nil
 	case err != nil:
 		n.Problems = append(n.Problems,
 			fmt.Sprintf("its key ring cannot be opened: %v. %s", err, c.repairAdvice(n.Name)))
@@ -57,6 +70,29 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	return keystore.Read(statePath, func(state rows.Reader) {
 		c.recordRingCheck(ctx, n, at, region.CheckRing(state, ring))
 	})
+}
+
+// repairRing has a running node rewrite its key ring's files from memory if they are damaged. The result is zero if
+// the node does not respond, or runs an earlier release.
+func (c *Client) repairRing(ctx context.Context, name string) control.RingRepair {
+	node, err := control.Connect(c.Network, c.Dir, name)
+	if err != nil {
+		return control.RingRepair{}
+	}
+	ctx, cancel := node.WhileReady(ctx, adminTimeout)
+	defer cancel()
+	repair, _ := node.RepairRing(ctx)
+	if repair.Repaired {
+		c.Note("warning: %s: its key ring was damaged on disk, and the node has rewritten it from memory", name)
+	}
+	return repair
+}
+
+// ringOnlyInMemory describes a running node whose key ring's files could not be repaired.
+func ringOnlyInMemory(name, cause string) string {
+	return fmt.Sprintf("its key ring cannot be opened: %s. Keep %s running, unless another node or a saved key ring "+
+		"has a good copy. The node rewrites the files at the next `meridian verify`, if it runs this release, can "+
+		"write to its directory, and finds a file named keystore of mode 0600 there, even an empty one", cause, name)
 }
 
 func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification, at keystore.Meta) error {

@@ -138,7 +138,8 @@ func (s seeder) configure(ctx context.Context, k *Key, onSetupPolicy bool) error
 // addAliases adds the aliases that k's primary lacks.
 func (s seeder) addAliases(ctx context.Context, k *Key) error {
 	for _, name := range k.Aliases {
-		if err := s.alias(ctx, k.Region, k.ID, name); err != nil {
+		add := func() error { return s.alias(ctx, k.Region, k.ID, name) }
+		if err := s.retryAfterRecovery(ctx, k, add); err != nil {
 			return err
 		}
 	}
@@ -148,7 +149,8 @@ func (s seeder) addAliases(ctx context.Context, k *Key) error {
 // addReplicas adds the replicas that k lacks, and their aliases.
 func (s seeder) addReplicas(ctx context.Context, k *Key) error {
 	for i := range k.Replicas {
-		if err := s.replica(ctx, k, &k.Replicas[i]); err != nil {
+		add := func() error { return s.replica(ctx, k, &k.Replicas[i]) }
+		if err := s.retryAfterRecovery(ctx, k, add); err != nil {
 			return err
 		}
 	}

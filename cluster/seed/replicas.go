@@ -5,9 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -22,6 +27,35 @@ var errNoReplica = errors.New("check `meridian faults` for a partition or paused
 type replicaWaits struct {
 	lag     *lagExemptions
 	blocked sync.Map // the pairs of Regions for which a wait has timed out
+
+	recovery  singleflight.Group
+	recovered atomic.Bool // the wait for recovery is over
+}
+
+// retryAfterRecovery runs step. If that fails as it would in a recovered Region that has yet to get k back from its
+// peers, it waits for the recovery and runs step again.
+func (s seeder) retryAfterRecovery(ctx context.Context, k *Key, step func() error) error {
+	err := step()
+	unavailable := client.IsAPIError(err, kmsapi.NotFoundException) ||
+		client.IsAPIError(err, kmsapi.KMSInvalidStateException)
+	c := s.leaders.client
+	if !unavailable || !arn.IsMultiRegion(k.ID) || !converge.MayRecover(c.File.Regions) {
+		return err
+	}
+	s.replicas.awaitRecovery(ctx, c)
+	return step()
+}
+
+// awaitRecovery waits, once per run, until recovered Regions have got their multi-Region keys back.
+func (w *replicaWaits) awaitRecovery(ctx context.Context, c *client.Client) {
+	// After a timeout, the caller's next request reports what is missing.
+	_, _, _ = w.recovery.Do("", func() (any, error) {
+		if w.recovered.Load() {
+			return nil, nil
+		}
+		defer w.recovered.Store(true)
+		return nil, converge.AwaitRecovery(ctx, c.File.Regions, c.Leader)
+	})
 }
 
 // await polls until the replica of key k in region has left the state Creating. If an earlier run may

@@ -19,6 +19,8 @@ type Advice struct {
 	// Next is the command to run next, without the binary's name. It is empty if there is nothing
 	// to run now.
 	Next string `json:"next,omitempty"`
+	// Then is a second command that must follow Next at once, because the status in between does not show the problem.
+	Then string `json:"then,omitempty"`
 	Cost string `json:"cost,omitempty"` // the data that running Next would lose; empty if none
 	// Stops means that the problem blocks all writes in a Region.
 	Stops bool `json:"stops,omitempty"`
@@ -59,18 +61,18 @@ func DiskFull() Advice {
 func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
 		problem := "nodes are running, but the supervisor or the gateway is not"
-		needsMount := false
+		needsFiles := false // the operator must find or repair files before the recovery
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {
 			problem = notRunning
 			// Another start would fail like the last one, and a recovery needs no running cluster.
 			for _, r := range s.Regions {
 				if r.any(func(n NodeStatus) bool { return n.Damage != "" }) && !r.hasQuorum(NodeStatus.mayBeUsable) {
 					list = append(list, r.quorumLossAdvice())
-					needsMount = needsMount || r.MissingBackupDir != ""
+					needsFiles = needsFiles || r.MissingBackupDir != "" || r.BackupsUnknown || r.needsKeyRing()
 				}
 			}
 		}
-		if needsMount || slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" }) {
+		if needsFiles || slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" }) {
 			return list
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}
@@ -280,7 +282,7 @@ func (r *RegionStatus) advice() (list []Advice) {
 		list = append(list, r.silentHostAdvice(hasLeader, impact))
 	}
 	if hasLeader { // only a leader can change the Raft membership, for example to replace a lost node
-		return append(list, r.membershipAdvice(impact)...)
+		return slices.Concat(list, r.membershipAdvice(impact), r.haltedAdvice())
 	}
 	// Sealed nodes wait for `meridian unseal`, which the caller suggests.
 	anySealed := r.any(func(n NodeStatus) bool { return n.Sealed != "" })
@@ -398,20 +400,35 @@ func (r *RegionStatus) quorumLossAdvice() Advice {
 	if needsMount {
 		a.Says += ". First mount " + r.MissingBackupDir + ", which had a backup or its key ring, unless it is lost"
 	}
-	if len(unread) > 0 || needsMount {
+	needsCatalog := r.BackupsUnknown && a.Cost != costNewest
+	if needsCatalog {
+		a.Says += ". First look for a backup, because backups.json cannot be read"
+	}
+	if r.needsKeyRing() {
+		a.Says += ". Its state is intact, and only the key ring is damaged. First look for a saved or exported copy: " +
+			"`recover-region " + r.Region + " --accept-data-loss --keyring COPY` keeps the keys"
+	}
+	if len(unread) > 0 || needsMount || needsCatalog || r.needsKeyRing() {
 		a.Else, a.ElseCost = a.Next, a.Cost
 		a.Next, a.Cost = "", ""
 	}
 	return a
 }
 
+// needsKeyRing reports whether a node would survive with a copy of the key ring, while none survives without it.
+func (r *RegionStatus) needsKeyRing() bool {
+	return r.any(func(n NodeStatus) bool { return n.NeedsKeyRing }) && !r.any(NodeStatus.survives)
+}
+
+// survives reports whether a recovery can continue from the node.
+func (n NodeStatus) survives() bool { return n.Salvageable || (!n.Lost && !n.silent()) }
+
 // recoveryCommand returns the recover-region command that loses the least data, and describes the
 // loss. It takes a surviving node or a backup, whichever has more, and otherwise an empty Region.
 func (r *RegionStatus) recoveryCommand() (command, cost string) {
 	command = "recover-region " + r.Region + " --accept-data-loss"
-	survives := func(n NodeStatus) bool { return n.Salvageable || (!n.Lost && !n.silent()) }
 	switch {
-	case r.any(survives) && !r.BackupAhead:
+	case r.any(NodeStatus.survives) && !r.BackupAhead:
 		return command, costNewest
 	case r.Backup != nil:
 		keyring := cmp.Or(Quoted(r.Backup.Keyring), "FOLDER")
@@ -435,10 +452,22 @@ func (a *Advice) Detail(program string) string {
 	if a.Next != "" {
 		text += ". Next: `" + program + " " + a.Next + "`" + costClause(a.Cost)
 	}
+	if a.Then != "" { // quoted separately, because the CLI adds its --data flag only after a backquote
+		text += ", and then `" + program + " " + a.Then + "`"
+	}
 	if a.Else != "" {
 		text += ". If the problem persists: `" + program + " " + a.Else + "`" + costClause(a.ElseCost)
 	}
 	return text
+}
+
+// commandLine returns Next and Then as one line for a shell.
+func (a *Advice) commandLine(program string) string {
+	line := program + " " + a.Next
+	if a.Then != "" {
+		line += " && " + program + " " + a.Then
+	}
+	return line
 }
 
 func costClause(cost string) string {

@@ -50,6 +50,10 @@ func (s *Status) inherited() (notices []string) {
 // BackupWarnings describes the backups that may not restore, and those that keep deleted keys.
 func (s *Status) BackupWarnings() (warnings []string) {
 	remedy := "`" + s.program() + " backup --to PLACE --keyring DIRECTORY`"
+	if s.BackupCatalogError != "" {
+		warnings = append(warnings, "the list of backups cannot be read: "+s.BackupCatalogError+
+			". Repair the file, or move it aside and run "+remedy+" for each key ring directory")
+	}
 	if len(s.UnsavedKeyRings) > 0 {
 		warnings = append(warnings, "no saved key ring is known for "+strings.Join(s.UnsavedKeyRings, ", ")+
 			", and a backup cannot be restored without one: run "+remedy+", or give the schedule --backup-keyring")

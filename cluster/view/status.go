@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -71,6 +72,8 @@ type Status struct {
 	UnsavedKeyRings []string `json:"unsavedKeyRings,omitempty"`
 	// MissingKeyRings lists the directories that lack key rings which were saved there, as an empty mount point does.
 	MissingKeyRings []string `json:"missingKeyRings,omitempty"`
+	// BackupCatalogError says why backups.json cannot be read. Nothing is then known about backups.
+	BackupCatalogError string `json:"backupCatalogError,omitempty"`
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
 	// OtherFaults describes the injected faults that no other field shows, such as fault rules.
@@ -100,6 +103,10 @@ type RegionStatus struct {
 	// MissingBackupDir is a missing or empty directory that had Backup or a newer one, or its key ring. It is
 	// set only if the Region has lost its quorum.
 	MissingBackupDir string `json:"missingBackupDir,omitempty"`
+	// BackupsUnknown means that the Region has lost its quorum, and that the list of its backups cannot be read.
+	BackupsUnknown bool `json:"backupsUnknown,omitempty"`
+	// Halted lists the keys that an alarm has halted. It is empty if the Region has no leader.
+	Halted []keyengine.HaltedKey `json:"halted,omitempty"`
 	// Undestroyed reports incomplete crypto-shredding: deleted key material that some nodes,
 	// usually ones that were offline, could still decrypt from old files.
 	Undestroyed *control.Undestroyed `json:"undestroyed,omitempty"`
@@ -130,6 +137,8 @@ type NodeStatus struct {
 	Damage string `json:"damage,omitempty"`
 	// Salvageable means that the node is Lost, but that recover-region can use its state or its Raft log.
 	Salvageable bool `json:"salvageable,omitempty"`
+	// NeedsKeyRing means that the node would be Salvageable with a copy of its key ring, but none is known.
+	NeedsKeyRing bool `json:"needsKeyRing,omitempty"`
 	// Inaccessible says why the node's files could not be inspected. They may be intact.
 	Inaccessible string `json:"inaccessible,omitempty"`
 	// Lost means that the node cannot start because its files are missing or damaged.
@@ -222,6 +231,7 @@ func (s *Status) writeConditions(b *strings.Builder) {
 			}
 		}
 	}
+	writeLabeled(b, "halted", s.halted()...)
 	writeLabeled(b, "sealed", s.sealed()...)        // nodes that cannot decrypt their keys yet
 	writeLabeled(b, "deletion", s.undestroyed()...) // unfinished crypto-shredding
 	writeLabeled(b, "inherited", s.inherited()...)  // old backups that the cluster will not expire
@@ -231,12 +241,12 @@ func (s *Status) writeConditions(b *strings.Builder) {
 }
 
 // writeAdvice ends the output of `meridian status`. It describes each problem whose fix would lose data
-// (Cost) or that has no command to run now (Next), and then lists all commands to run next.
+// (Cost) or is not a single command to run now (Next), and then lists all commands to run next.
 func (s *Status) writeAdvice(b *strings.Builder) {
 	advice := s.Advice()
 	for _, a := range advice {
-		hasLosslessFix := a.Cost == "" && a.Next != ""
-		if hasLosslessFix {
+		hasSimpleFix := a.Cost == "" && a.Next != "" && a.Then == ""
+		if hasSimpleFix {
 			continue // the earlier output already shows the problem
 		}
 		writeLabeled(b, "problem", a.About+": "+a.Says)
@@ -272,13 +282,13 @@ func hostPort(endpoint string) string { return strings.TrimPrefix(endpoint, "htt
 
 func (s *Status) program() string { return cmp.Or(s.Program, "meridian") }
 
-// RepairCommands returns the Next command of each [Advice], prefixed with the binary's name.
+// RepairCommands returns the Next and Then commands of each [Advice], prefixed with the binary's name.
 func (s *Status) RepairCommands() []string { return s.commands(s.Advice()) }
 
 func (s *Status) commands(advice []Advice) (commands []string) {
 	for _, a := range advice {
 		if a.Next != "" {
-			commands = append(commands, s.program()+" "+a.Next)
+			commands = append(commands, a.commandLine(s.program()))
 		}
 	}
 	return commands

@@ -145,7 +145,7 @@ const byHand = ({ diagnosis = [] }) => diagnosis.filter((x) => (x.next ? !/^(sta
 // advice says the same as `meridian status`.
 function advice(x) {
   const command = (line, cost) => [ul({ class: 'typed' }, li(code({ class: 'answer' }, `meridian ${line}`), copies(() => `meridian ${line}\n`), ' ', meridianOnly(`meridian ${line}`))), cost ? p(`This loses ${cost}.`) : null];
-  return div({ key: x.about, class: 'advice' }, p(b(x.about), `: ${x.says}.`), x.next ? command(x.next, x.cost) : null, x.else ? [p('If the problem persists:'), command(x.else, x.elseCost)] : null);
+  return div({ key: x.about, class: 'advice' }, p(b(x.about), `: ${x.says}.`), x.next ? command(x.next, x.cost) : null, x.then ? command(x.then) : null, x.else ? [p('If the problem persists:'), command(x.else, x.elseCost)] : null);
 }
 
 // strange is a problem that the lesson did not make: it takes the sentence back.

@@ -46,6 +46,20 @@ func (round Round) isComplete() bool {
 	return true
 }
 
+// DropHalted removes the work for keys that are halted in any Region, because it may never end.
+func (round Round) DropHalted() {
+	reports := slices.DeleteFunc(slices.Collect(maps.Values(round)), func(b *relay.Backlog) bool { return b == nil })
+	halted := map[keyengine.Ref]bool{}
+	for _, report := range reports {
+		for _, key := range report.Halted {
+			halted[key.Ref()] = true
+		}
+	}
+	for _, report := range reports {
+		report.Pending = slices.DeleteFunc(report.Pending, func(key relay.PendingKey) bool { return halted[key.Ref] })
+	}
+}
+
 // tasks returns each key's pending work, with the value of [relay.PendingKey.Delivered].
 func (round Round) tasks() map[keyengine.Ref]map[task]uint64 {
 	all := map[keyengine.Ref]map[task]uint64{}

@@ -30,6 +30,8 @@ type Verdict struct {
 	// Raft log. Position is where it would continue, except that Seq can be too low.
 	Survives bool
 	Position keystore.Meta
+	// NeedsRing means that the node would survive with a copy of its key ring, but none was found.
+	NeedsRing bool
 
 	Ring   *keyring.Ring // nil if it is lost or locked
 	Locked error         // why the root key provider did not unlock the key ring, which then counts as intact
@@ -84,6 +86,7 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 	v.Survives = ringErr == nil
 	if ringErr != nil && fileErr == nil {
 		v.Survives = v.borrowRing(ctx, d, c, region, rings)
+		v.NeedsRing = !v.Survives
 	}
 	return v, nil
 }

@@ -1,0 +1,68 @@
+package converge
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication/relay"
+)
+
+// Limits of [AwaitRecovery]: without progress, and in all.
+const (
+	recoveryStallTimeout = 10 * time.Second
+	recoveryTimeout      = 2 * time.Minute
+)
+
+// FindLeader connects to a Region's leader.
+type FindLeader func(context.Context, *layout.Region) (*control.Client, error)
+
+// MayRecover reports whether any of the Regions has ever lost part of its log, and so may still be recovering keys.
+func MayRecover(regions []layout.Region) bool {
+	return slices.ContainsFunc(regions, func(r layout.Region) bool { return r.Life > 1 })
+}
+
+// AwaitRecovery waits until the Regions have compared their keys with each other, and have nothing to send each other
+// now. By then, a recovering Region knows of every key that the others hold for it. AwaitRecovery waits neither for
+// Regions that are not listed, nor for halted keys or a lag profile.
+func AwaitRecovery(ctx context.Context, regions []layout.Region, find FindLeader) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
+	defer cancel()
+
+	isListed := func(name string) bool {
+		return slices.ContainsFunc(regions, func(r layout.Region) bool { return r.Name == name })
+	}
+	isBlocked := func(key relay.PendingKey) bool { return key.Idle || (key.To != "" && !isListed(key.To)) }
+	isBusy := func(l relay.Lag) bool { return isListed(l.To) && l.PendingKeys > l.DelayedKeys+l.SaidKeys }
+
+	poll := func(ctx context.Context, previous Round) (Round, bool, error) {
+		round, compared := Round{}, true
+		for _, r := range regions {
+			report := fetchFrom(ctx, &r, find, previous[r.Name])
+			round[r.Name] = report
+			if report == nil {
+				continue
+			}
+			report.Pending = slices.DeleteFunc(report.Pending, isBlocked)
+			report.PendingAll = report.PendingAll || !slices.ContainsFunc(report.Links, isBusy)
+			compared = compared && !slices.ContainsFunc(report.Uncompared, isListed)
+		}
+		round.DropHalted()
+		return round, compared, nil
+	}
+	return WaitWhileProgressing(ctx, recoveryStallTimeout, poll)
+}
+
+// fetchFrom returns a Region's report, or nil if it does not report.
+func fetchFrom(ctx context.Context, r *layout.Region, find FindLeader, previous *relay.Backlog) *relay.Backlog {
+	ctx, cancel := context.WithTimeout(ctx, recoveryStallTimeout)
+	defer cancel()
+	leader, err := find(ctx, r)
+	if err != nil {
+		return nil
+	}
+	report, _ := Fetch(ctx, leader, previous)
+	return report
+}

@@ -1,0 +1,53 @@
+package view
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+)
+
+// halted returns a line for each halted key, with the reason for its alarm.
+func (s *Status) halted() (lines []string) {
+	for _, r := range s.Regions {
+		for _, k := range r.Halted {
+			key := arn.Key{Partition: arn.PartitionOf(r.Region), Region: r.Region, Account: k.Account, ID: k.KeyID}
+			lines = append(lines, key.String()+": "+k.Reason)
+		}
+	}
+	return lines
+}
+
+// haltedAdvice returns the advice for the halted keys of a Region that has a leader. The repair is a recovery from the
+// Region's own nodes. Its --force would skip a node that cannot be read, so it is advised only while all nodes run.
+func (r *RegionStatus) haltedAdvice() []Advice {
+	if len(r.Halted) == 0 {
+		return nil
+	}
+	a := Advice{About: r.Region}
+	a.Says = "an alarm has halted " + Count(len(r.Halted), "key") + ", as happens when older files are put back. "
+	recovery := "recover-region " + r.Region + " --accept-data-loss --force"
+
+	// A recovery needs the Region without a leader, but can read a remote node only while it runs.
+	isRemote := func(n NodeStatus) bool { return n.Host != "" }
+	mustStop := func(n NodeStatus) bool { return !isRemote(n) || n.Name != r.Leader }
+
+	switch {
+	case !slices.ContainsFunc(r.Halted, func(k keyengine.HaltedKey) bool { return !k.Recovered }):
+		a.Says += "The Region has been recovered, so the alarm ends shortly, unless a node runs an earlier release"
+	case r.any(func(n NodeStatus) bool { return n.State != Running || n.Sealed != "" }):
+		a.Says += "First bring back all of the Region's nodes, and then run `status` again"
+	case r.voters(mustStop) == 0:
+		a.Says += "Stop " + r.Leader + ", copy its directory to this host's data directory, and recover the Region"
+		a.Else = recovery
+	default:
+		a.Says += "A recovery fetches what is missing from the other Regions, and keeps all that this one has"
+		if r.any(isRemote) {
+			a.Says += ". Keep the machines from restarting the stopped nodes until it has finished"
+		}
+		a.Next = "stop " + strings.Join(r.names(mustStop), " ")
+		a.Then = recovery
+	}
+	return []Advice{a}
+}

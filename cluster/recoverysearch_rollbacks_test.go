@@ -236,12 +236,26 @@ func (s *rollbackSearch) takeOver(lost []string) {
 		isOther := func(arn string) bool { return !strings.HasSuffix(arn, key) }
 		replicas := slices.DeleteFunc(slices.Clone(headless), isOther)
 		if len(replicas) > 0 {
-			region := strings.Split(s.pick(replicas), ":")[3]
-			s.t.Logf("promote %s in %s", key, region)
-			must(s.t, second(s.c.ForcePromote(s.t.Context(), client.KeyName{ID: key}, region, false)))
+			s.promote(key, replicas)
 		}
 	}
 	must(s.t, awaitConverged(s.t, s.c))
+}
+
+// promote force-promotes one of the replicas, given by ARN, that is not Creating.
+func (s *rollbackSearch) promote(key string, replicas []string) {
+	first := s.IntN(len(replicas))
+	for _, arn := range slices.Concat(replicas[first:], replicas[:first]) {
+		region := strings.Split(arn, ":")[3]
+		m, err := s.user(region).Describe(key)
+		must(s.t, err)
+		if m.KeyState != "Creating" {
+			s.t.Logf("promote %s in %s", key, region)
+			must(s.t, second(s.c.ForcePromote(s.t.Context(), client.KeyName{ID: key}, region, false)))
+			return
+		}
+	}
+	s.t.Fatalf("all of %q are Creating, want one that can be promoted", replicas)
 }
 
 func (s *rollbackSearch) checkKeys() {

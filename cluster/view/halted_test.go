@@ -16,6 +16,16 @@ func TestAdviceQuotesEachCommand(t *testing.T) {
 	}
 }
 
+func TestSurvivorNeedsNoBackupCatalog(t *testing.T) {
+	survivor := view.NodeStatus{Name: "r/1", State: view.Failed, Lost: true, Salvageable: true}
+	r := view.RegionStatus{Region: "r", BackupsUnknown: true, Nodes: []view.NodeStatus{survivor}}
+	s := view.Status{SupervisorPID: 1, FrontPID: 1, Regions: []view.RegionStatus{r}}
+	const want = "recover-region r --accept-data-loss"
+	if got := s.Advice()[0].Next; got != want {
+		t.Errorf("the next step is %q, want %q", got, want)
+	}
+}
+
 func TestHaltedKeyAdvice(t *testing.T) {
 	const recovery = " && meridian recover-region r --accept-data-loss --force"
 	for name, tc := range map[string]struct {

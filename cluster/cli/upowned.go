@@ -6,15 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/scratch"
 )
 
 // tempClusterPrefix starts the name of a temporary cluster's directory. It is one that no user would choose,
@@ -56,11 +55,11 @@ func (a *app) runUpOwned(cmd *cobra.Command, o *upFlags) error {
 
 // superviseTemporary is superviseOwned in a new directory, which it deletes afterwards.
 func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
-	parent, remove, err := scratch.Folder(os.TempDir(), tempClusterPrefix)
+	dir, remove, err := datadir.NewTemp(os.TempDir(), tempClusterPrefix)
 	if err != nil {
 		return fmt.Errorf("cannot create a temporary data directory: %w; set TMPDIR, or choose one with --data", err)
 	}
-	a.data = filepath.Join(parent, "cluster")
+	a.data = dir
 	o.StaleReads.Allow = true // as in an in-memory server: only a test uses these keys
 	err = a.superviseOwned(ctx, o)
 	if errors.Is(err, cluster.ErrUnknown) { // a timeout, whose message refers to the logs

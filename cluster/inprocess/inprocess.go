@@ -140,11 +140,11 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	c.close = sync.OnceValue(c.shutDown)
 	dataDir := o.Folder
 	if dataDir == "" {
-		temp, err := newTempDir()
+		temp, remove, err := newTempDir()
 		if err != nil {
 			return nil, err
 		}
-		dataDir, c.removeTemp = temp.cluster(), temp.remove
+		dataDir, c.removeTemp = temp, remove
 	}
 	var err error
 	if c.Cluster, err = prepare(dataDir); err != nil {

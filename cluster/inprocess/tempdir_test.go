@@ -5,49 +5,11 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/scratch"
 )
-
-// sweep must remove abandoned temporary directories and keep those that are locked, newly created
-// or owned by another program.
-func TestSweep(t *testing.T) {
-	root := t.TempDir()
-	old := time.Now().Add(-time.Hour)
-	for name, holds := range map[string]string{
-		prefix + "left": clusterSubdir, prefix + "used": clusterSubdir, prefix + "new": clusterSubdir, prefix + "clone": ".git", "meridian-clone": ".git", "meridian-chaos-1": clusterSubdir,
-	} {
-		path := filepath.Join(root, name)
-		if err := os.MkdirAll(filepath.Join(path, holds), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if name != prefix+"new" {
-			if err := os.Chtimes(path, old, old); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	release, err := scratch.Hold(filepath.Join(root, prefix+"used"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer release()
-	sweep(root)
-	entries, err := os.ReadDir(root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var names []string
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	if want := []string{"meridian-chaos-1", "meridian-clone", prefix + "clone", prefix + "new", prefix + "used"}; !slices.Equal(names, want) {
-		t.Errorf("directories after sweep = %q, want %q", names, want)
-	}
-}
 
 func TestDetachedListsOnlyLiveBackgroundServers(t *testing.T) {
 	must := func(err error) {
@@ -58,9 +20,10 @@ func TestDetachedListsOnlyLiveBackgroundServers(t *testing.T) {
 	}
 	t.Setenv("TMPDIR", t.TempDir())
 	for _, tc := range []struct{ background, alive bool }{{true, true}, {true, false}, {false, true}} {
-		path, err := os.MkdirTemp("", prefix)
+		path, remove, err := datadir.NewTemp(os.TempDir(), prefix)
 		must(err)
-		dir := layout.Dir(filepath.Join(path, clusterSubdir))
+		t.Cleanup(func() { must(remove()) })
+		dir := layout.Dir(path)
 		must(os.MkdirAll(filepath.Dir(dir.SupervisorLog()), 0o700))
 		if tc.background {
 			must(os.WriteFile(dir.SupervisorLog(), nil, 0o600))

@@ -206,7 +206,7 @@ func TestCausePrecedesEffectAcrossRecovery(t *testing.T) {
 			west + " replica is Enabled",
 			east + " key rejects changes during recovery; primary is Creating",
 		}
-		for _, q := range []control.EventQuery{{}} {
+		for _, q := range []control.EventQuery{{}, {Key: key}} {
 			got := briefHeadings(t, c, q, func(e *timeline.Entry) bool { return e.Key == key || q.Key != "" })
 			if len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
 				t.Errorf("with the key filter %q: got %q, want it to start with %q", q.Key, got, want)

@@ -16,7 +16,21 @@ func TestEventsOfKeyMarksTheEndOfEachCommand(t *testing.T) {
 		{I: 4, Key: "k"},
 	}
 	want := []control.Event{{I: 1, Key: "k", More: true}, {I: 2, Key: "k"}, {I: 4, Key: "k"}}
-	if got := eventsOfKey(record, "k"); !reflect.DeepEqual(got, want) {
+	selector := eventSelector{key: "k"}
+	if got := selector.filter(record); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestEventsOfKeyIncludeItsStoresConnection(t *testing.T) {
+	record := []control.Event{
+		{Type: "KeyCreated", Key: "k", Data: []byte(`{"key":{"storeID":"cks-1"}}`)},
+		{Type: "StoreConnectionChanged", Data: []byte(`{"ref":{"id":"cks-1"}}`)},
+		{Type: "StoreConnectionChanged", Data: []byte(`{"ref":{"id":"cks-2"}}`)},
+		{Type: "CustomStoreUpdated", Data: []byte(`{"ref":{"id":"cks-1"}}`)},
+	}
+	selector := eventSelector{key: "k"}
+	if got, want := selector.filter(record), record[:2]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -97,6 +97,26 @@ func TestRolledBackReplicaDoesNotBlockRotation(t *testing.T) {
 	}
 }
 
+// A deleted replica never changes again, so its status version cannot catch up with the one that the primary stored.
+func TestRolledBackReplicaDoesNotBlockDeletion(t *testing.T) {
+	transcript := runScript(t, replicatedToB+`
+		A -> B record
+		save B
+		B disable
+		B enable
+		B disable
+		B -> A status
+		restore B
+		B schedule-deletion 7
+		wait 7d
+		B tick
+		B -> A status
+	`)
+	if !strings.Contains(transcript, "MemberGone") {
+		t.Errorf("the primary ignores the replica's deletion, want MemberGone:\n%s", transcript)
+	}
+}
+
 // twoRestored is a scenario in which A and B are restored at the same time. C responds to A before
 // learning of B's restore, then accepts a delayed message that B sent before it.
 const twoRestored = `

@@ -179,7 +179,7 @@ func (m *Merger) awaitsCause(e *item) bool {
 	if !ok {
 		return m.awaitsRecovery(e)
 	}
-	if !m.continuesLife(msg.sender, m.knownLife(e.Region, msg.sender)) {
+	if !m.continuesLife(msg.sender, m.knownLife(e.Region, msg.sender)) || m.haltsNext(msg.sender, msg.key) {
 		return false
 	}
 	s := m.streams[stream{msg.sender, msg.key, msg.kind}]

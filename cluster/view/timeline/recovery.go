@@ -24,6 +24,13 @@ func (m *Merger) continuesLife(region string, life uint64) bool {
 	return next.Type != "LifeBegun" || next.payload.Life <= life
 }
 
+// haltsNext reports whether the next event of region halts key. A halted key sends nothing, so the messages that
+// are still missing were lost with a part of the log, and precede the alarm.
+func (m *Merger) haltsNext(region, key string) bool {
+	events := m.queues[region].events
+	return len(events) > 0 && events[0].Type == "AlarmRaised" && events[0].Key == key
+}
+
 // awaitsRecovery reports whether e is a step of a recovery whose cause in another Region may still arrive.
 func (m *Merger) awaitsRecovery(e *item) bool {
 	// A peer responds to the recovering Region only after it has seen the new life.

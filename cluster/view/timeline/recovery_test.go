@@ -61,3 +61,16 @@ func TestRecoveredRecordDoesNotWaitForEveryPeer(t *testing.T) {
 		}
 	}
 }
+
+// The older files of a were put back, so its log lacks the key record that b received and that halts the key.
+func TestAlarmFollowsLostRecord(t *testing.T) {
+	lost := json.RawMessage(`{"record":{"version":"1.1","writer":"a"}}`)
+	for halted, want := range map[string]string{"key": "RecordAccepted", "another key": "AlarmRaised"} {
+		m := New("a", "b")
+		m.Push(control.Event{Region: "a", Key: halted, Time: "2", Type: "AlarmRaised"})
+		m.Push(control.Event{Region: "b", Key: "key", Time: "1", Type: "RecordAccepted", Data: lost})
+		if first, _ := m.Next(WaitAll); first.Type != want {
+			t.Errorf("with an alarm for %q, the first event is %q, want %q", halted, first.Type, want)
+		}
+	}
+}

@@ -26,7 +26,10 @@ func (a *analysis) checkDecrypts() {
 		case r.ok(): // passes
 		case rejection == "" || !a.mustAccept(origin, r):
 			continue
-		case mayHaveErasedOnlyCopy(origin, r):
+		case a.mayAwaitMaterial(origin, r):
+			r.excuse("after a takeover, a Region may lack another's key material until they have converged")
+			continue
+		case mayHaveErasedOnlyCopy(origin, r) && !a.materialSurvived(origin, r):
 			r.excuse("a takeover may have erased the only copy of the key material")
 			continue
 		case mayHaveDeletedPending(origin, r):
@@ -56,6 +59,46 @@ func (a *analysis) describeRejection(origin, r *request) string {
 	return ""
 }
 
+// mayAwaitMaterial reports whether a takeover may have kept the material of origin from reaching the Region of r.
+func (a *analysis) mayAwaitMaterial(origin, r *request) bool {
+	f := origin.key.family
+	return r.Region != origin.Region && r.End >= f.guaranteedUntil && r.floor < a.rejoinedAt(f, r.End)
+}
+
+// rejoinedAt returns when the Regions had converged after all takeovers of the key that began by time t, or never.
+func (a *analysis) rejoinedAt(f *family, t int64) int64 {
+	lastTakeover := always
+	for _, mark := range a.takeovers {
+		if mark.At <= t && (mark.Key == "" || mark.Key == f.id) {
+			lastTakeover = max(lastTakeover, mark.Until)
+		}
+	}
+	for _, quiet := range f.quiets {
+		// A Region that was declared lost cannot rejoin while it is stopped or cut off.
+		if quiet.Since >= lastTakeover && !anyOverlaps(a.disruptions, interval{quiet.At, quiet.At}) {
+			return quiet.At
+		}
+	}
+	return never
+}
+
+// materialSurvived reports whether the history shows that the material of origin outlasted the takeovers before r.
+func (a *analysis) materialSurvived(origin, r *request) bool {
+	f := origin.key.family
+	rejoined := a.rejoinedAt(f, r.End)
+	if r.floor < rejoined {
+		return false
+	}
+	if !f.mayImport && origin.End < f.guaranteedUntil { // every Region had it before the first takeover
+		return true
+	}
+	return slices.ContainsFunc(f.requests, func(use *request) bool {
+		usesMaterial := use == origin || a.origins[cmp.Or(use.Ask.Blob, use.Ask.Signature)] == origin
+		mayBeReimported := f.mayImport && use.End >= r.floor
+		return usesMaterial && use.ok() && use.floor >= rejoined && use.End < f.restored && !mayBeReimported
+	})
+}
+
 // mayHaveErasedOnlyCopy reports whether the Region that served origin may have erased the material before r. After a
 // takeover, no other Region need have had it. A Region erases imported material when it rejoins under a key record
 // that lacks it, and any material when its key is deleted, which can then be replicated again.
@@ -68,6 +111,8 @@ func mayHaveErasedOnlyCopy(origin, r *request) bool {
 		return true
 	case r.End < m.deletionDue:
 		return false
+	case r.Region != origin.Region:
+		return true
 	}
 	// In a split brain, the other primary can replicate the key even before it is deleted here.
 	recreates := func(w *request) bool { return w.Start <= r.End && w.lastEffect() >= m.family.guaranteedUntil }
@@ -145,8 +190,8 @@ func (a *analysis) mustAccept(origin, r *request) bool {
 	switch {
 	case r.End >= f.restored:
 		return false
-	case r.Region != origin.Region && (r.End >= f.guaranteedUntil || (!f.multi && a.detailed)):
-		return false // the Region may lack the material, or have another key with a chosen ID
+	case r.Region != origin.Region && (f.guaranteedUntil == always || (!f.multi && a.detailed)):
+		return false // the Region may have another key with a chosen ID
 	case r.Ask.Signature != "" || r.Ask.Algorithm != "":
 		sameKey := r.key != nil && r.key.family == f && r.Operation != "ReEncrypt"
 		// The algorithm of a ReEncrypt is that of its source, so that of its output is unknown.

@@ -50,8 +50,7 @@ type loggingClient struct {
 
 // Do implements kms.HTTPClient.
 func (c loggingClient) Do(r *http.Request) (*http.Response, error) {
-	_, operation, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
-	a := Attempt{Client: c.name, Operation: operation, Start: c.rec.Now()}
+	a := Attempt{Client: c.name, Operation: operationOf(r), Start: c.rec.Now()}
 	response, err := c.next.Do(r)
 	a.End = c.rec.Now()
 	if err != nil {
@@ -64,4 +63,9 @@ func (c loggingClient) Do(r *http.Request) (*http.Response, error) {
 	}
 	c.log.add(a)
 	return response, err
+}
+
+func operationOf(r *http.Request) string {
+	_, operation, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
+	return operation
 }

@@ -35,6 +35,7 @@ type clientFactory struct {
 	file *layout.Cluster
 	rec  *history.Recorder
 	http *http.Client
+	wrap func(http.RoundTripper) http.RoundTripper // see Options.Transport; may be nil
 
 	attempts attemptLog
 }
@@ -59,11 +60,15 @@ func (f *clientFactory) address(region string, number int) string {
 
 func (f *clientFactory) client(c history.Client, number int) *kms.Client {
 	c.DefaultLevel = f.file.Consistency
+	sender := *f.http
+	if f.wrap != nil {
+		sender.Transport = f.wrap(sender.Transport)
+	}
 	return kms.New(kms.Options{
 		Region:       c.Region,
 		BaseEndpoint: aws.String("http://" + f.address(c.Region, number)),
 		Credentials:  credentials.NewStaticCredentialsProvider(cmp.Or(c.Account, "test"), "test", ""),
-		HTTPClient:   loggingClient{name: c.Name, next: f.http, rec: f.rec, log: &f.attempts},
+		HTTPClient:   loggingClient{name: c.Name, next: &sender, rec: f.rec, log: &f.attempts},
 		APIOptions:   []func(*middleware.Stack) error{f.rec.Middleware(c), labelInvocations},
 	})
 }
@@ -115,6 +120,11 @@ func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *c
 		c.sdk[caller{secondAccount, region}] = f.client(as, number)
 	}
 	return c
+}
+
+// addOption changes the SDK's options for all later requests.
+func (c *client) addOption(change func(*kms.Options)) {
+	c.options = append(c.options, reflect.ValueOf(change))
 }
 
 // send sends a request with the SDK, so that it is retried and recorded as an application's would be. The SDK has a
@@ -183,7 +193,11 @@ func (c *client) step(ctx context.Context, s Step) {
 			return
 		}
 	}
-	response := c.generator.Do(ctx, key, request)
+	generator := c.generator
+	if at.permanent && s.Operation == "PutKeyPolicy" { // an unusual policy could deny the requests of the decrypt loops
+		generator.Unusual = false
+	}
+	response := generator.Do(ctx, key, request)
 	if response.Code == kmsapi.NotFoundException && s.Class == Doomed {
 		at.markDeleted(key)
 	}

@@ -22,7 +22,7 @@ func (r *run) drive(ctx context.Context) {
 	r.report.LoadBegin = r.rec.Now()
 	var wg sync.WaitGroup
 	for i := range r.Clients {
-		c := r.factory.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.keys)
+		c := r.newLoadClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i)
 		wg.Go(func() { c.work(working, NewScript(r.Seed, i, r.report.Shape, r.Pace).only(r.Operations)) })
 	}
 	n := newNemesis(r.c, r.rec, r.Note)

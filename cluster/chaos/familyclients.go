@@ -28,7 +28,7 @@ type plan struct {
 	client    string
 	operation string  // the plan runs if the workload has this operation
 	classes   []Class // they take turns; only a key of class Churn begins without replicas
-	keys      int     // fewer if other plans run too, or if Regions have several nodes, which costs more CPU time
+	keys      int     // fewer if other plans run too, or the clients of several nodes, which cost CPU time
 	pace      time.Duration
 	// moves holds the requests for each key state, where PRIMARY and REPLICA stand for Enabled. A key in a state that
 	// is not listed gets any of them.
@@ -132,7 +132,10 @@ func (r *run) startFamilyClients(ctx context.Context, wg *sync.WaitGroup) {
 	selected := slices.DeleteFunc(slices.Clone(plans), func(p plan) bool {
 		return len(r.Operations) > 0 && !slices.Contains(r.Operations, p.operation)
 	})
-	cost := len(selected) * len(r.c.File.Regions[0].Nodes)
+	cost := len(selected)
+	if !r.FamiliesOnly {
+		cost *= len(r.c.File.Regions[0].Nodes)
+	}
 	for _, p := range selected {
 		for i := range max(p.keys/cost, 1) {
 			at := p.newSlot(i)
@@ -140,7 +143,7 @@ func (r *run) startFamilyClients(ctx context.Context, wg *sync.WaitGroup) {
 			for _, region := range r.report.Shape.Regions {
 				name := fmt.Sprintf("%s %d %s", p.client, i+1, region)
 				c := familyClient{
-					client: r.factory.newClient(name, defaultConsistency, throughGateway, r.keys),
+					client: r.newLoadClient(name, defaultConsistency, throughGateway),
 					plan:   &p,
 					slot:   at,
 					region: region,

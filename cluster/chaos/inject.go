@@ -305,6 +305,7 @@ func (inj *injector) movePrimary(_ Fault, regions []string) error {
 func (inj *injector) atPrimaries(concurrency int, send func(context.Context, *kms.Client, string) error) error {
 	const directly = 1 // see clientFactory.address
 	factory := newClientFactory(inj.c.File, inj.c.Program.Network, inj.rec)
+	factory.wrap = inj.transport
 	defer factory.http.CloseIdleConnections()
 	return inj.bounded(func(ctx context.Context) error {
 		held, silent := inj.c.Client().EveryKey(ctx, 0)

@@ -70,6 +70,8 @@ type nemesis struct {
 	progress   *progress   // nil if a Driver injects the faults
 	simulation *simulation // nil unless the cluster is simulated
 
+	transport func(http.RoundTripper) http.RoundTripper // see Options.Transport
+
 	mu      sync.Mutex
 	applied []Applied
 	locks   map[string]chan struct{} // see locksOf
@@ -164,6 +166,7 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a, owner: owner}
 	inj.simulation = n.simulation
 	inj.progress = n.progress
+	inj.transport = n.transport
 	var err error
 	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
 		err = inj.do(f)
@@ -200,6 +203,7 @@ type injector struct {
 	cleanupCtx context.Context // never canceled, so that the fault is always reverted
 	rec        *history.Recorder
 	progress   *progress
+	transport  func(http.RoundTripper) http.RoundTripper
 	a          *Applied
 	owner      string // marks the fault's rules, so that reverting it leaves overlapping faults active
 

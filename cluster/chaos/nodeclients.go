@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"os"
-	"reflect"
 	"sync"
 	"time"
 
@@ -98,11 +97,11 @@ func (r *run) startNodeClients(ctx context.Context, wg *sync.WaitGroup) {
 		r.startFamilyClients(ctx, wg)
 	}
 	for home, region := range r.c.File.Regions {
-		if replicates && len(region.Nodes) == 1 { // such a cluster tests only replication
+		if replicates && (r.FamiliesOnly || len(region.Nodes) == 1) { // such a run tests only replication
 			continue
 		}
 		newClient := func(name string, number int) *client {
-			return r.factory.newClient(name, defaultConsistency, number, r.keys)
+			return r.newLoadClient(name, defaultConsistency, number)
 		}
 		start := func(c *client, mix []weighted, pace time.Duration) {
 			script := NewScript(r.Seed, stream, shape, pace)
@@ -130,7 +129,7 @@ func (r *run) startNodeClients(ctx context.Context, wg *sync.WaitGroup) {
 				continue
 			}
 			if random.IntN(3) == 0 {
-				writer.options = []reflect.Value{reflect.ValueOf(retryHastily)}
+				writer.addOption(retryHastily)
 			}
 			start(reader, nodeReads, nodeReaderPace)
 			start(writer, nodeWrites, nodeWriterPace)
@@ -182,14 +181,14 @@ func (c hastyClient) Do(r *http.Request) (*http.Response, error) {
 // newRoamingClient returns a client that sends each request to the next node of the Region, and does not wait long
 // for a partitioned one. It therefore brings a recent session token to a node that lags.
 func (r *run) newRoamingClient(region, level string) *client {
-	c := r.factory.newClient("roamer "+region+" "+level, level, 0, r.keys)
+	c := r.newLoadClient("roamer "+region+" "+level, level, 0)
 	c.timeout = roamingTimeout
 	requests := 0
 	nextNode := func(o *kms.Options) {
 		requests++
 		o.BaseEndpoint = new("http://" + r.factory.address(region, directlyTo(requests)))
 	}
-	c.options = []reflect.Value{reflect.ValueOf(nextNode)}
+	c.addOption(nextNode)
 	return c
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -43,12 +44,18 @@ type Options struct {
 	// UpdatePrimaryRegion, ScheduleKeyDeletion and ImportKeyMaterial that Operations allows. A Region of one node then
 	// has only those.
 	NodeClients bool
+	// FamiliesOnly leaves a Region of several nodes only those groups too, and gives them more keys instead.
+	FamiliesOnly bool
 	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
 	Schedule Schedule
 	// Kinds, if not nil, selects the kinds of fault in a generated schedule.
 	Kinds []Kind
 	// Operations, if not empty, limits the workload to some of [Operations].
 	Operations []string
+	// Requests varies the requests of the load.
+	Requests RequestOptions
+	// Transport, if not nil, wraps the HTTP transport of the KMS requests that the clients and the schedule send.
+	Transport func(http.RoundTripper) http.RoundTripper
 	// Lag sets artificial replication delays. It is applied after the initial keys have replicated
 	// and reverted before the convergence check. If nil, the cluster's setting is unchanged.
 	Lag *lagprofile.Profile
@@ -122,6 +129,9 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 		return fmt.Errorf("invalid load duration %s: must be between 1s and %s", o.For, maxAt)
 	case o.Pace < 0:
 		return fmt.Errorf("invalid pace %s: must not be negative", o.Pace)
+	}
+	if err := o.Requests.validate(); err != nil {
+		return err
 	}
 	if !o.unloaded() {
 		if err := validateRegions(c.File.Names()); err != nil {

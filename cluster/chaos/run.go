@@ -64,6 +64,7 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		report:  newReport(c, o),
 		settled: clients.Verdict{Judge: "settled", Unit: "links"},
 	}
+	r.factory.wrap = o.Transport
 	if o.unloaded() { // no built-in workload, so there is no request history to check
 		if err := errors.Join(r.performUnloaded(ctx), rec.Close()); err != nil {
 			return nil, err
@@ -188,13 +189,14 @@ func (r *run) load(ctx context.Context) {
 	r.report.LoadBegin = r.rec.Now()
 	var wg sync.WaitGroup
 	for i := range r.Clients {
-		c := r.factory.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.keys)
+		c := r.newLoadClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i)
 		wg.Go(func() { c.work(ctx, NewScript(r.Seed, i, r.report.Shape, r.Pace).only(r.Operations)) })
 	}
 	if r.NodeClients {
 		r.startNodeClients(ctx, &wg)
 	}
 	nemesis := newNemesis(r.c, r.rec, r.Note)
+	nemesis.transport = r.Transport
 	nemesis.progress = &progress{origin: time.Now(), note: r.Note}
 	if r.Hardware != nil {
 		nemesis.simulation = &simulation{breakHardware: r.Hardware, awaitConvergence: r.awaitConvergence}

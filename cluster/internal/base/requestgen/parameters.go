@@ -63,11 +63,13 @@ func (b *builder) nameKey() {
 	case b.unusual(0.15):
 		b.Account = oneOf(b, b.g.Accounts[:]...)
 		name = b.keyARN(oneOf(b, b.Region, b.Region, b.step.Other))
+	case b.prefersARN():
+		name = b.keyARN(b.Region)
 	}
 	acceptsAlias := b.isCryptographic() || b.Operation == "DescribeKey"
 	if acceptsAlias && b.step.Alias != "" && (b.step.ByAlias || b.unusual(0.2)) {
 		name = b.step.Alias
-		if b.unusual(0.33) {
+		if b.unusual(0.33) || b.prefersARN() {
 			partition := arn.PartitionOf(b.Region)
 			name = arn.Alias{Partition: partition, Region: b.Region, Account: b.key.Account, Name: name}.String()
 		}

@@ -11,6 +11,7 @@ import (
 	"context"
 	"maps"
 	"math/rand/v2"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/jsonpath"
 )
@@ -44,6 +45,8 @@ type Generator struct {
 	// Unusual adds rare parameters and mistakes, such as a key's ARN in the wrong Region or a made-up ciphertext.
 	// Many requests then fail, which tests a checker's model but leaves fewer writes for a fault to lose.
 	Unusual bool
+	// ByARN is the probability that a request names its key or alias by ARN although it need not.
+	ByARN float64
 	// Unpaged leaves out the page size, so that a short list is one response.
 	Unpaged bool
 	// ChangeLists asks for short pages, and creates or deletes an item between two of them.
@@ -137,6 +140,9 @@ func (g *Generator) Create(ctx context.Context, spec Spec, s Step, replicas ...s
 	for _, region := range replicas {
 		if spec.MultiRegion && region != s.Region && !b.unusual(0.3) {
 			in := object{"KeyId": k.ID, "ReplicaRegion": region}
+			if b.prefersARN() {
+				in["KeyId"] = b.keyARN(s.Region)
+			}
 			g.Send(ctx, Request{spec.Account, s.Region, "ReplicateKey", in})
 		}
 	}
@@ -169,6 +175,9 @@ func (b *builder) chance(p float64) bool { return b.random.Float64() < p }
 // unusual is like chance, but always false without [Generator.Unusual].
 func (b *builder) unusual(p float64) bool { return b.g.Unusual && b.chance(p) }
 
+// prefersARN decides [Generator.ByARN]. If that is zero, it leaves the step's other random choices as they are.
+func (b *builder) prefersARN() bool { return b.g.ByARN > 0 && b.chance(b.g.ByARN) }
+
 func oneOf[T any](b *builder, values ...T) T { return values[b.random.IntN(len(values))] }
 
 // send sends the request, and updates what is known about the key.
@@ -179,7 +188,8 @@ func (b *builder) send(ctx context.Context) Response {
 	}
 	b.key.observePrimary(b.Request, response)
 	// An alias may name another key, whose ciphertext is a mistake in a request for this one.
-	if b.Input["KeyId"] != b.step.Alias || b.g.Unusual {
+	name, _ := b.Input["KeyId"].(string)
+	if !strings.Contains(name, "alias/") || b.g.Unusual {
 		b.key.saveOutputs(response)
 	}
 	removesGrant := b.Operation == "RevokeGrant" || b.Operation == "RetireGrant"

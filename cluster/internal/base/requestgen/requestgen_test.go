@@ -230,3 +230,23 @@ func TestListsChangeBetweenPages(t *testing.T) {
 		t.Errorf("got the requests\n%swant %s", got, want)
 	}
 }
+
+func TestByARN(t *testing.T) {
+	s := newStub(t)
+	s.ByARN = 1
+	s.output["CiphertextBlob"] = "blob"
+	key := s.Create(t.Context(), Spec{Account: owner, MultiRegion: true}, Step{Region: east}, west)
+	s.Do(t.Context(), key, Step{Operation: "DisableKey", Region: east})
+	saved := key.Ciphertexts()
+	s.Do(t.Context(), key, Step{Operation: "Encrypt", Region: east, Alias: "alias/a", ByAlias: true})
+
+	for i, resource := range []string{"key/key", "key/key", "alias/a"} {
+		r := s.requests[i+1] // after CreateKey
+		if want := "arn:aws:kms:" + east + ":" + owner + ":" + resource; r.Input["KeyId"] != want {
+			t.Errorf("%s names %v, want %s", r.Operation, r.Input["KeyId"], want)
+		}
+	}
+	if got := key.Ciphertexts(); got != saved {
+		t.Errorf("the key has %d ciphertexts, want %d, because the alias may name another key", got, saved)
+	}
+}

@@ -42,6 +42,8 @@ var likelyKinds = []struct {
 	{"slow-disk", 30, 10},
 	{chaos.Clock, 40, 0},
 	{loseRegion, 40, 0},
+	{chaos.MovePrimary, 25, 0},
+	{"converge", 25, 0},
 }
 
 // generateFaults returns a schedule with the given kinds of fault or, if kinds is nil, with a few random ones.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -24,11 +23,8 @@ const (
 
 const day = 24 * time.Hour
 
-// A focus pairs a group of clients with the faults that its rules need.
-type focus struct {
-	operation string
-	lanes     []lane // they overlap
-}
+// groups holds the operations of which a seed with several Regions has one.
+var groups = []string{handoffs, deletions, imports, handoffs, deletions, handoffs, deletions}
 
 // A lane is a sequence of faults with pauses between them.
 type lane struct {
@@ -40,54 +36,81 @@ type lane struct {
 // An episode strikes the first Region, or its link to the second.
 type episode func(r *rand.Rand, region, peer string) chaos.Schedule
 
-var (
-	takeovers  = []episode{loss(faultspec.ModeSplit), loss(faultspec.ModeFence), loss(faultspec.ModeSplit)}
-	recoveries = []episode{loss(faultspec.ModeBackup), loss(faultspec.ModeEmpty), loss(faultspec.ModeBackup)}
-
-	// A clock advance stops at the time limit of every handoff, so it never gets as far as a deletion while
-	// primaries keep moving.
-	weeks = lane{1500 * time.Millisecond, []episode{advance(8 * day), advance(8 * day), advance(91 * day)}}
-)
-
-var focuses = []focus{
-	{handoffs, []lane{{2500 * time.Millisecond, []episode{killLeader, killLeader, killLeader, longPartition}}}},
-	{deletions, []lane{{2 * time.Second, []episode{weekApart}}, {10 * time.Second, []episode{killLeader}}}},
-	{deletions, []lane{weeks, {3 * time.Second, takeovers}}},
-	{imports, []lane{{4 * time.Second, []episode{longPartition, killLeader, loss(faultspec.ModeBackup)}}}},
-	{handoffs, []lane{{3500 * time.Millisecond, []episode{longPartition}}}},
-	{deletions, []lane{weeks, {4 * time.Second, recoveries}}},
-	{handoffs, []lane{{3 * time.Second, []episode{lateFence, loss(faultspec.ModeBackup), anyLoss}}}},
-}
-
 // shortestFocus is the duration that a run needs for the first episodes.
 const shortestFocus = 15 * time.Second
 
-// focus returns the focus of every third seed, and nil for the others or if the settings rule it out.
-// The focuses take turns.
-func (s Settings) focus(seed uint64) *focus {
+// hasFocus reports whether a trial spends its CPU time on one group of clients. Three in four of those with several
+// Regions do, unless the settings rule it out.
+func (s Settings) hasFocus(t Trial) bool {
 	choosesFaults := s.Schedule != nil || s.Kinds != nil
-	tooSmall := len(s.Regions) == 1 || s.Clients == 1 || (s.For > 0 && s.For < shortestFocus)
-	if seed%3 != 0 || choosesFaults || tooSmall {
-		return nil
-	}
-	return &focuses[seed/3%uint64(len(focuses))]
+	tooSmall := len(t.Regions) == 1 || s.Clients == 1 || (s.For > 0 && s.For < shortestFocus)
+	return t.Seed%4 != 1 && !choosesFaults && !tooSmall
 }
 
-// shape gives the trial a cluster and a workload that spend their CPU time on the focus.
-func (f *focus) shape(r *rand.Rand, t *Trial) {
-	t.Regions = cluster.DefaultRegions()[:pick(r, 2, 2, 3)]
-	t.Nodes = 1
+// focusOn gives the trial a group of clients, few others, and delays that end within the run.
+func (t *Trial) focusOn(r *rand.Rand, group string) {
 	t.For = Duration(time.Minute / time.Duration(len(t.Regions)))
+	if t.Nodes > 1 { // costly
+		t.For = t.For * 2 / 3
+	}
+	t.For = max(t.For, Duration(shortestFocus))
 	t.Clients = 2
 	t.Pace = milliseconds(1000)
 	t.NodeClients = true
-	t.keepOnly(f.operation)
-	t.Tuning.ReadReplica = false
+	t.FamiliesOnly = r.IntN(4) > 0
+	t.keepOnly(group)
+
 	t.Tuning.Straggler /= 5
 	t.Lag = nil
-	if r.IntN(2) == 0 || f.operation == imports {
+	if r.IntN(2) == 0 || group == imports {
 		t.Lag = briefLag(r)
 	}
+}
+
+// chooseLanes returns the lanes of a focus, which overlap. The group decides only how the clock advances.
+func (t *Trial) chooseLanes(r *rand.Rand, group string) (lanes []lane) {
+	outages := []episode{longPartition}
+	if group == deletions {
+		outages = []episode{weekApart}
+	}
+	losesRegions := r.IntN(2) == 0
+	if losesRegions {
+		outages = append(outages, pick(r, regionLosses...), pick(r, regionLosses...))
+	}
+
+	// Leaders are also lost between the outages, while the Regions exchange messages.
+	leaderLosses := []episode{t.leaderLoss(r), t.leaderLoss(r), t.leaderLoss(r)}
+	between := leaderLosses[:pick(r, 0, 1, 3)]
+	main := lane{pause: 2500 * time.Millisecond}
+	for _, outage := range outages {
+		main.episodes = append(main.episodes, outage)
+		main.episodes = append(main.episodes, between...)
+	}
+	lanes = []lane{main, {pick[time.Duration](r, 2, 5, 10) * time.Second, leaderLosses}}
+
+	// A clock advance stops at the time limit of every handoff, so it never gets as far as a deletion while
+	// primaries keep moving.
+	if group == deletions && losesRegions {
+		weeks := []episode{advance(8 * day), advance(8 * day), advance(91 * day)}
+		lanes = append(lanes, lane{1500 * time.Millisecond, weeks})
+	}
+	return lanes
+}
+
+var regionLosses = []episode{
+	loss(faultspec.ModeSplit), loss(faultspec.ModeSplit), loss(faultspec.ModeFence), lateFence,
+	loss(faultspec.ModeBackup), loss(faultspec.ModeBackup), loss(faultspec.ModeEmpty), anyLoss,
+}
+
+// leaderLoss returns a random way to lose a leader. One that is deposed keeps running, with the state of its term.
+func (t *Trial) leaderLoss(r *rand.Rand) episode {
+	const restart, election = 100 * time.Millisecond, 1500 * time.Millisecond
+	ways := []episode{atLeader(chaos.Kill, restart), atLeader(powerLoss, restart)}
+	if t.Nodes >= 3 {
+		isolate := atLeader(chaos.Isolate, election)
+		ways = append(ways, isolate, isolate, atLeader("clog", 2*election), atLeader("hung-disk", election), reelect)
+	}
+	return pick(r, ways...)
 }
 
 // keepOnly leaves the workload one of the three operations that start a group of clients.
@@ -113,12 +136,16 @@ func briefLag(r *rand.Rand) *lagprofile.Profile {
 	}
 }
 
-// faults returns a schedule for the trial's cluster, which must have several Regions.
-func (f *focus) faults(r *rand.Rand, t *Trial) chaos.Schedule {
-	schedule := f.slowLinks(r, t)
-	schedule = append(schedule, f.unreliableLink(r, t)...)
+// focusFaults returns the schedule of a focus. The trial must have several Regions.
+func (t *Trial) focusFaults(r *rand.Rand, group string) chaos.Schedule {
+	schedule := t.slowLinks(r, group)
+	schedule = append(schedule, t.unreliableLink(r, group)...)
+	if r.IntN(4) == 0 {
+		schedule = append(schedule, t.shortStalls(r)...)
+	}
+
 	end := time.Duration(t.For) - faultMargin
-	for _, l := range f.lanes {
+	for _, l := range t.chooseLanes(r, group) {
 		turn := r.IntN(len(l.episodes))
 		for at := faultMargin + l.pause; at < end; at += l.pause/2 + upTo(r, l.pause) {
 			order := r.Perm(len(t.Regions))
@@ -140,11 +167,11 @@ func (f *focus) faults(r *rand.Rand, t *Trial) chaos.Schedule {
 
 // slowLinks returns faults that delay each link between Regions throughout the load. Without them, an exchange takes
 // no virtual time, so no request or fault falls between two of its messages.
-func (f *focus) slowLinks(r *rand.Rand, t *Trial) (schedule chaos.Schedule) {
+func (t *Trial) slowLinks(r *rand.Rand, group string) (schedule chaos.Schedule) {
 	for i, a := range t.Regions {
 		for _, b := range t.Regions[:i] {
 			latency := 150*time.Millisecond + upTo(r, 150*time.Millisecond)
-			if f.operation != handoffs { // each step of a clock advance waits for replication
+			if group != handoffs { // each step of a clock advance waits for replication
 				latency /= 5
 			}
 			delay := chaos.Fault{Kind: chaos.Delay, Places: []string{a, b}, By: latency, For: time.Duration(t.For)}
@@ -155,9 +182,9 @@ func (f *focus) slowLinks(r *rand.Rand, t *Trial) (schedule chaos.Schedule) {
 }
 
 // unreliableLink sometimes returns a fault that duplicates or drops single messages throughout the load.
-func (f *focus) unreliableLink(r *rand.Rand, t *Trial) chaos.Schedule {
+func (t *Trial) unreliableLink(r *rand.Rand, group string) chaos.Schedule {
 	fault := pick(r, chaos.Fault{}, chaos.Fault{Kind: chaos.Duplicate, P: 0.2}, chaos.Fault{Kind: chaos.Drop, P: 0.02})
-	stallsClock := fault.Kind == chaos.Drop && f.operation == deletions
+	stallsClock := fault.Kind == chaos.Drop && group == deletions
 	if fault.Kind == "" || stallsClock {
 		return nil
 	}
@@ -166,8 +193,14 @@ func (f *focus) unreliableLink(r *rand.Rand, t *Trial) chaos.Schedule {
 	return chaos.Schedule{fault}
 }
 
-func killLeader(_ *rand.Rand, region, _ string) chaos.Schedule {
-	return chaos.Schedule{{Kind: chaos.Kill, Places: []string{region + "/leader"}, For: 100 * time.Millisecond}}
+func atLeader(kind chaos.Kind, lasts time.Duration) episode {
+	return func(_ *rand.Rand, region, _ string) chaos.Schedule {
+		return chaos.Schedule{{Kind: kind, Places: []string{region + "/leader"}, For: lasts}}
+	}
+}
+
+func reelect(_ *rand.Rand, region, _ string) chaos.Schedule {
+	return chaos.Schedule{{Kind: "reelect", Places: []string{region}}}
 }
 
 // weekApart lets a deletion's waiting period begin and end while two Regions cannot tell each other.

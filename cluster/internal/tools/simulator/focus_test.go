@@ -1,7 +1,9 @@
 package simulator
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,34 +11,89 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 )
 
-func TestShortSearchHasEveryFocus(t *testing.T) {
-	for first := range uint64(50) {
-		seeds := map[*focus]int{}
-		for i := range uint64(3 * len(focuses)) {
-			seeds[Settings{}.focus(first+i)]++
+func kindOfRun(t Trial) string {
+	switch {
+	case t.isQuiet():
+		return "quiet"
+	case len(t.Regions) == 1:
+		return "busy"
+	case t.Nodes == 1:
+		return "single nodes"
+	}
+	return "full cluster"
+}
+
+func TestShortSearchHasEveryKindOfRun(t *testing.T) {
+	const search = 40
+	var kinds []string
+	for seed := range uint64(3 * search) {
+		kinds = append(kinds, kindOfRun(Settings{}.Trial(seed)))
+	}
+	for first := range len(kinds) - search {
+		got := map[string]int{}
+		for _, kind := range kinds[first : first+search] {
+			got[kind]++
 		}
-		if len(seeds) != len(focuses)+1 || seeds[nil] != 2*len(focuses) {
-			t.Errorf("from seed %d, the focuses have %v seeds", first, seeds)
+		for kind, want := range map[string]int{"full cluster": search / 5, "single nodes": 8, "busy": 10, "quiet": 6} {
+			if got[kind] < want {
+				t.Errorf("from seed %d, %d of %d seeds are %q, want at least %d", first, got[kind], search, kind, want)
+			}
 		}
 	}
 }
 
-func TestShortSearchHasEveryKindOfRun(t *testing.T) {
-	seeds := map[string]int{}
-	for seed := range uint64(36) {
+// TestChoicesAreIndependent requires every pair of values of two choices, among the seeds with several Regions.
+func TestChoicesAreIndependent(t *testing.T) {
+	type choice struct{ name, value string }
+	values := map[choice]bool{}
+	pairs := map[[2]choice]bool{}
+	for seed := range uint64(400) {
 		trial := Settings{}.Trial(seed)
-		switch {
-		case Settings{}.focus(seed) != nil:
-		case len(trial.Regions) > 1:
-			seeds["several Regions"]++
-		case trial.isQuiet():
-			seeds["quiet"]++
-		default:
-			seeds["busy"]++
+		if len(trial.Regions) == 1 {
+			continue
+		}
+		faults := strings.Join(trial.Faults, "\n")
+		choices := []choice{
+			{"shape", kindOfRun(trial)},
+			{"group", inTurn(seed, groups)},
+			{"focus", fmt.Sprint(Settings{}.hasFocus(trial))},
+			{"power loss", fmt.Sprint(strings.Contains(faults, string(powerLoss)))},
+			{"Region loss", fmt.Sprint(strings.Contains(faults, string(loseRegion)))},
+			{"lost responses", fmt.Sprint(trial.Requests.LostResponse > 0)},
+			{"ARNs", fmt.Sprint(trial.Requests.ByARN > 0)},
+			{"unusual requests", fmt.Sprint(trial.Requests.Unusual > 0)},
+		}
+		for _, a := range choices {
+			values[a] = true
+			for _, b := range choices {
+				pairs[[2]choice{a, b}] = true
+			}
 		}
 	}
-	if seeds["several Regions"] < 2 || seeds["quiet"] < 6 || seeds["busy"] < 10 {
-		t.Errorf("without a focus, the seeds are %v", seeds)
+
+	if want := 3 + 7*2; len(values) != want {
+		t.Errorf("the choices have the values %v, want %d", values, want)
+	}
+	for a := range values {
+		for b := range values {
+			if a.name < b.name && !pairs[[2]choice{a, b}] {
+				t.Errorf("no seed has both %v and %v", a, b)
+			}
+		}
+	}
+}
+
+func TestFocusLosesLeadersInEveryWay(t *testing.T) {
+	settings := Settings{Regions: cluster.DefaultRegions()[:2], Nodes: 3}
+	var faults []string
+	for i := range uint64(40) {
+		faults = append(faults, settings.Trial(2*i).Faults...) // even seeds have a focus
+	}
+	all := strings.Join(faults, "\n")
+	for _, kind := range []string{"kill", "power-loss", "isolate", "clog", "hung-disk"} {
+		if want := kind + " us-east-1/leader"; !strings.Contains(all, want) {
+			t.Errorf("no seed has the fault %q", want)
+		}
 	}
 }
 
@@ -48,43 +105,58 @@ func TestFocusRespectsTheSettings(t *testing.T) {
 		{Regions: regions, Nodes: 1, For: time.Second},
 		{Regions: regions, Nodes: 1, For: 5 * time.Minute},
 	} {
-		for i := range uint64(2 * len(focuses)) {
-			trial := s.Trial(3 * i)
+		for seed := range uint64(2 * len(groups)) {
+			trial := s.Trial(seed)
 			schedule, err := trial.Schedule()
-			if err != nil || endOf(schedule) > s.For || trial.Nodes != s.Nodes || !slices.Equal(trial.Regions, s.Regions) {
-				t.Errorf("%+v gave %+v, %v", s, trial, err)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if end := endOf(schedule); end > s.For {
+				t.Errorf("seed %d has faults until %s, want at most %s", seed, end, s.For)
+			}
+			if trial.Nodes != s.Nodes {
+				t.Errorf("seed %d has %d nodes, want %d", seed, trial.Nodes, s.Nodes)
+			}
+			if !slices.Equal(trial.Regions, s.Regions) {
+				t.Errorf("seed %d has the Regions %v, want %v", seed, trial.Regions, s.Regions)
 			}
 		}
 	}
 }
 
 func TestFocusHasItsClientsAndSlowLinks(t *testing.T) {
-	for i := range uint64(5 * len(focuses)) {
-		trial := Settings{}.Trial(3 * i)
+	const links = 3
+	for i := range uint64(2 * len(groups)) {
+		trial := Settings{Regions: cluster.DefaultRegions()}.Trial(2 * i)
+		if !trial.NodeClients {
+			t.Errorf("seed %d has no group of clients", trial.Seed)
+		}
 		for _, operation := range []string{handoffs, deletions, imports} {
-			want := operation == Settings{}.focus(trial.Seed).operation
-			if slices.Contains(trial.Operations, operation) != want || !trial.NodeClients {
-				t.Errorf("seed %d has the workload %v", trial.Seed, trial.Operations)
+			want := operation == inTurn(trial.Seed, groups)
+			if got := slices.Contains(trial.Operations, operation); got != want {
+				t.Errorf("seed %d has %s: %v, want %v", trial.Seed, operation, got, want)
 			}
 		}
+
 		schedule, _ := trial.Schedule()
-		links := len(trial.Regions) * (len(trial.Regions) - 1) / 2
-		firstOther := slices.IndexFunc(schedule, func(f chaos.Fault) bool { return f.Kind != chaos.Delay })
-		if links == 0 || firstOther != links || !slices.IsSortedFunc(schedule, byStart) {
-			t.Errorf("seed %d has %d links and the faults %q", trial.Seed, links, trial.Faults)
+		if got := slices.IndexFunc(schedule, func(f chaos.Fault) bool { return f.Kind != chaos.Delay }); got != links {
+			t.Errorf("seed %d delays %d links, want %d", trial.Seed, got, links)
+		}
+		if !slices.IsSortedFunc(schedule, byStart) {
+			t.Errorf("seed %d has the faults %q, want them sorted", trial.Seed, trial.Faults)
 		}
 	}
 }
 
 func TestSettingsThatLeaveNoFocus(t *testing.T) {
-	const seed = 9
+	const seed = 0
 	for _, s := range []Settings{{For: 5 * time.Second}, {Clients: 1}, {Kinds: []chaos.Kind{chaos.Kill}}} {
-		if s.focus(seed) != nil {
+		if s.hasFocus(s.Trial(seed)) {
 			t.Errorf("%+v has a focus", s)
 		}
 	}
 	for _, s := range []Settings{{For: shortestFocus}, {Clients: 2}, {Regions: []string{}}} {
-		if s.focus(seed) == nil || len(s.Trial(seed).Regions) < 2 {
+		if !s.hasFocus(s.Trial(seed)) {
 			t.Errorf("%+v has no focus", s)
 		}
 	}

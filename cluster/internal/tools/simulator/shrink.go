@@ -113,8 +113,11 @@ func (s *shrinker) removeEachFault() (removed bool) {
 
 // shrinkWorkload removes clients and operations.
 func (s *shrinker) shrinkWorkload() {
+	if s.best.Trial.Requests != (chaos.RequestOptions{}) {
+		s.try(1, func(t *Trial) { t.Requests = chaos.RequestOptions{} })
+	}
 	if s.best.Trial.NodeClients {
-		s.try(1, func(t *Trial) { t.NodeClients = false })
+		s.try(1, func(t *Trial) { t.NodeClients, t.FamiliesOnly = false, false })
 	}
 	for shrunk := true; shrunk && s.best.Trial.Clients > 1; {
 		shrunk = s.try(1, func(t *Trial) { t.Clients /= 2 })

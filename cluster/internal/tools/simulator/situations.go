@@ -34,14 +34,11 @@ type situation struct {
 	tuning         Tuning // overrides the seed's SnapshotEvery and PowerLossAt
 }
 
-// situations lists the rare situations. Replication lag prolongs a handoff or a rotation.
+// situations lists the rare situations at which seeds aim. Replication lag prolongs a rotation.
 var situations = []situation{
-	{ElectionInHandoff, 2, 3, []chaos.Kind{chaos.Lag, chaos.MovePrimary, powerLoss}, Tuning{}},
-	{ElectionInRotation, 2, 3, []chaos.Kind{chaos.Lag, chaos.Rotate, chaos.Kill}, Tuning{}},
 	{ElectionInSkew, 1, 3, []chaos.Kind{"skew", chaos.Isolate}, Tuning{}},
 	{Reelection, 1, 3, []chaos.Kind{"reelect"}, Tuning{}},
 	{ElectionInStall, 1, 3, []chaos.Kind{"slow-disk", chaos.Isolate}, Tuning{}},
-	{AdvanceInPartition, 2, 1, []chaos.Kind{chaos.Clock, chaos.Isolate}, Tuning{}},
 	{SnapshotInRotation, 2, 3, []chaos.Kind{chaos.Lag, chaos.Rotate, powerLoss}, Tuning{SnapshotEvery: 8}},
 	{PowerLossInRing, 1, 1, []chaos.Kind{powerLoss, chaos.Rotate}, Tuning{PowerLossAt: "save "}},
 	{CrashInSnapshot, 1, 1, []chaos.Kind{powerLoss}, Tuning{SnapshotEvery: 8, PowerLossAt: "write snapshot"}},
@@ -50,7 +47,8 @@ var situations = []situation{
 }
 
 // Situations lists the names of the rare situations.
-func Situations() (names []string) {
+func Situations() []string {
+	names := []string{ElectionInHandoff, ElectionInRotation, AdvanceInPartition} // common in seeds with a focus
 	for _, s := range situations {
 		names = append(names, s.name)
 	}

@@ -44,6 +44,9 @@ type Trial struct {
 	Lag         *lagprofile.Profile `json:"lag,omitempty"`
 	Plant       bool                `json:"plant,omitempty"`
 
+	FamiliesOnly bool                 `json:"familiesOnly,omitempty"` // see chaos.Options.FamiliesOnly
+	Requests     chaos.RequestOptions `json:"requests,omitzero"`
+
 	// Aim is the rare situation for which some kinds of fault were chosen. It does not affect the run.
 	Aim string `json:"aim,omitempty"`
 }
@@ -96,25 +99,23 @@ type Settings struct {
 }
 
 // Trial returns the simulated test for a seed: a random cluster, workload and fault schedule, overridden
-// by the settings that are not zero. Each seed has only a few kinds of fault and a random part of the
-// operations (swarm testing), which reaches states that a uniform mix of all does not.
+// by the settings that are not zero. Each choice is independent of the others, and a seed has only a few kinds of fault
+// and a random part of the operations (swarm testing). That reaches states that a uniform mix of all does not.
 //
-// The number of a seed decides whether its run has a focus, has several Regions, or is quiet. Random choices would
-// leave one of those out of many a short search.
+// Random choices would leave a kind of run out of many a short search, so the main ones cycle with the seed's number:
+// the cluster's shape, the group of clients, and whether the run has a focus or is quiet. The lengths of those cycles
+// are coprime, which keeps the choices independent.
 func (s Settings) Trial(seed uint64) Trial {
 	const stream = 1 << 32 // separates this generator from the others that use the seed
 	r := rand.New(rand.NewPCG(seed, stream))
-	t := randomTrial(r, seed%9 == 1)
+	t := randomTrial(r, inTurn(seed, shapes))
 	if s.Schedule != nil { // the user's schedule implies the default cluster and workload mix
 		t.Regions, t.Nodes = cluster.DefaultRegions(), cluster.DefaultNodes
 		t.Tuning, t.Lag = Tuning{}, nil
 		t.Operations = chaos.Operations()
+		t.Requests = chaos.RequestOptions{}
 		t.NodeClients = true
 		t.For = Duration(endOf(s.Schedule) + 5*time.Second)
-	}
-	focus := s.focus(seed)
-	if focus != nil {
-		focus.shape(r, &t)
 	}
 	t.Seed = seed
 	t.Plant = s.Plant // injects a fake lost write, to test the checkers
@@ -122,14 +123,17 @@ func (s Settings) Trial(seed uint64) Trial {
 	if len(s.Regions) > 0 {
 		t.Regions = s.Regions
 	}
-	mayBeQuiet := s.Schedule == nil && len(t.Regions) == 1 && t.Nodes > 1
-	if mayBeQuiet && seed%2 == 0 { // a quiet run is cheap, so it can be longer
-		t.Clients, t.NodeClients = 1, true
-		t.Pace = milliseconds(5000)
-		t.For = max(t.For, Duration(30*time.Second))
-	}
-	if s.Schedule == nil && focus == nil && len(t.Regions) > 1 {
-		t.keepOnly(pick(r, handoffs, deletions, imports))
+
+	group := inTurn(seed, groups)
+	focused := s.hasFocus(t)
+	switch {
+	case s.Schedule != nil:
+	case focused:
+		t.focusOn(r, group)
+	case len(t.Regions) > 1:
+		t.keepOnly(group)
+	case t.Nodes > 1 && seed%2 == 0:
+		t.makeQuiet()
 	}
 	t.For = cmp.Or(Duration(s.For), t.For) // length of the run
 	t.Clients = cmp.Or(s.Clients, t.Clients)
@@ -138,14 +142,37 @@ func (s Settings) Trial(seed uint64) Trial {
 
 	schedule := s.Schedule
 	switch {
-	case focus != nil:
-		schedule = focus.faults(r, &t)
+	case focused:
+		schedule = t.focusFaults(r, group)
 	case schedule == nil:
 		schedule = t.generateFaults(r, s.Kinds)
 	}
 	t.Faults = lines(schedule) // as text, one fault per line
 	return t
 }
+
+// makeQuiet leaves the trial a single writer; see chaos.Options.NodeClients.
+func (t *Trial) makeQuiet() {
+	t.Clients, t.NodeClients = 1, true
+	t.Pace = milliseconds(5000)
+	t.Requests.LostResponse = 0                  // the writer gives up before the SDK would retry
+	t.For = max(t.For, Duration(30*time.Second)) // a quiet run is cheap
+}
+
+// A shape lists the numbers of Regions, and of nodes in each, from which a seed picks.
+type shape struct{ regions, nodes []int }
+
+// One Region runs the Raft, lease and cache code at the lowest cost, and Regions of one node the replication code.
+// Only in a full cluster, which is what `meridian up` starts, does replication pass from one node to another.
+var (
+	oneRegion   = shape{regions: []int{1}, nodes: []int{1, 3, 3, 3, 3, 3, 3, 3, 3, 5}}
+	singleNodes = shape{regions: []int{2, 2, 3}, nodes: []int{1}}
+	fullCluster = shape{regions: []int{2, 2, 3}, nodes: []int{3}}
+
+	shapes = []shape{
+		singleNodes, fullCluster, oneRegion, oneRegion, singleNodes, oneRegion, fullCluster, oneRegion, oneRegion,
+	}
+)
 
 // lines is the inverse of [Trial.Schedule].
 func lines(schedule chaos.Schedule) []string {
@@ -157,18 +184,12 @@ func lines(schedule chaos.Schedule) []string {
 }
 
 // randomTrial returns a random cluster and workload, without faults. pick chooses uniformly, so repeating
-// a value gives it more weight. One Region runs the same Raft, lease and cache code as three, at a third of
-// the cost, and Regions of one node run the same replication code as those of three. A zero in Tuning keeps the
-// node's default.
-func randomTrial(r *rand.Rand, replicates bool) Trial {
-	regions := pick(r, 2, 2, 3)
-	if !replicates {
-		regions = 1
-	}
+// a value gives it more weight. A zero in Tuning keeps the node's default.
+func randomTrial(r *rand.Rand, size shape) Trial {
 	t := Trial{
 		Format:     format,
-		Regions:    cluster.DefaultRegions()[:regions],
-		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 3, 3, 5),
+		Regions:    cluster.DefaultRegions()[:pick(r, size.regions...)],
+		Nodes:      pick(r, size.nodes...),
 		For:        Duration(pick[time.Duration](r, 12, 15, 15, 20, 20, 25, 30, 50) * time.Second),
 		Clients:    pick(r, 2, 2, 3, 5, 8),
 		Pace:       milliseconds(pick(r, 100, 200, 400, 800)), // mean delay between a client's requests
@@ -185,18 +206,18 @@ func randomTrial(r *rand.Rand, replicates bool) Trial {
 			Straggler:     milliseconds(pick(r, 0, 5000, 20_000)),
 			Limits:        randomLimits(r),
 		},
+		Requests: chaos.RequestOptions{
+			LostResponse: pick(r, 0, 0, 0.1, 0.3),
+			ByARN:        pick(r, 0, 0, 0.5, 1),
+			Unusual:      pick(r, 0, 0, 0.25, 0.75),
+		},
 	}
 	t.NodeClients = r.IntN(6) > 0 // their steady writes would hide a defect that needs an idle Region
-	switch {
-	case t.Nodes == 5:
-		t.Regions = t.Regions[:1]
-	case len(t.Regions) > 1 && r.IntN(2*len(t.Regions)) > 0:
-		t.Nodes = 1
-	}
+
 	if len(t.Regions)*t.Nodes > 3 || len(t.Regions) > 2 { // costly
 		t.For = min(t.For, Duration(15*time.Second))
 	}
-	t.Tuning.ReadReplica = len(t.Regions) == 1 && r.IntN(5) == 0
+	t.Tuning.ReadReplica = r.IntN(5*len(t.Regions)) == 0
 	if r.IntN(4) == 0 { // one trial in four has replication delays
 		profile, _ := lagprofile.Preset(pick(r, lagprofile.Presets()...))
 		t.Lag = &profile
@@ -231,6 +252,8 @@ func randomLimits(r *rand.Rand) tuning.Limits {
 func milliseconds(n int) Duration { return Duration(time.Duration(n) * time.Millisecond) }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+func inTurn[T any](seed uint64, choices []T) T { return choices[seed%uint64(len(choices))] }
 
 // subset returns all items, or a random eighth, half or three quarters of them.
 func subset[T any](r *rand.Rand, items []T) []T {

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/seeded"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator/disk"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator/effects"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
@@ -35,6 +36,7 @@ type world struct {
 	c      *bubbletest.Cluster
 	began  time.Time // of the recording
 	events []event
+	writes effects.Recorder
 
 	load     context.Context // canceled when a violation makes the rest of the load pointless
 	stopLoad func()
@@ -100,18 +102,21 @@ func (w *world) play() *simulator.Result {
 	}
 	w.began = time.Now()
 	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{
-		Seed:        trial.Seed,
-		For:         time.Duration(trial.For),
-		Clients:     trial.Clients,
-		Pace:        time.Duration(trial.Pace),
-		NodeClients: trial.NodeClients,
-		Operations:  trial.Operations,
-		Schedule:    schedule,
-		Lag:         trial.Lag,
-		Plant:       trial.Plant, // injects a fake lost write, to test the checkers
-		History:     filepath.Join(w.dir, simulator.RecordingFile),
-		Version:     w.job.Version,
-		Hardware:    w.breakAimed, // injects power, disk and clock faults
+		Seed:         trial.Seed,
+		For:          time.Duration(trial.For),
+		Clients:      trial.Clients,
+		Pace:         time.Duration(trial.Pace),
+		NodeClients:  trial.NodeClients,
+		FamiliesOnly: trial.FamiliesOnly,
+		Operations:   trial.Operations,
+		Requests:     trial.Requests,
+		Transport:    w.writes.Wrap,
+		Schedule:     schedule,
+		Lag:          trial.Lag,
+		Plant:        trial.Plant, // injects a fake lost write, to test the checkers
+		History:      filepath.Join(w.dir, simulator.RecordingFile),
+		Version:      w.job.Version,
+		Hardware:     w.breakAimed, // injects power, disk and clock faults
 	})
 	if errors.Is(err, cluster.ErrUsage) {
 		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": ")}
@@ -128,6 +133,7 @@ func (w *world) play() *simulator.Result {
 		report.Verdicts = slices.DeleteFunc(report.Verdicts, isLoop)
 	}
 	w.checkMaterials(report.Verdicts)
+	report.Verdicts = append(report.Verdicts, w.checkEffects(report))
 	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
 	// cluster may be unable to serve them, which is then no further error.
 	if err := w.readEvents(); err != nil && !report.Violated() {

@@ -1,0 +1,244 @@
+// Package effects is the checker "effects", which judges each write of a simulation at its place in the event log.
+//
+// Under faults, a client cannot tell an ignored write from an overwritten one, or a wrong date from a clock advance.
+// The log has the order and the exact Region time of every write, so this checker needs no knowledge of the faults.
+// It replays each Region's log, and checks that:
+//   - an acknowledged write is there once or had nothing to change, and a rejected write is absent (count.go);
+//   - right after a write, its key is as the request asked (requests.go);
+//   - scheduled work is never early, and none is overdue once the Regions have converged (scheduled.go).
+//
+// The expected effects come from the API's documentation. The package never calls Decide, so that it cannot share a
+// wrong decision with the server.
+package effects
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region"
+)
+
+// Name is the checker's name in a verdict.
+const Name = "effects"
+
+// A Run is what the checker needs to know about a simulation. Its times are true times, not Region times.
+type Run struct {
+	Writes []Write
+	Logs   map[string][]Record // by Region, from the first record
+
+	Began     time.Time // a violation's time counts from here
+	LoadBegan time.Time // earlier writes may have bypassed the Recorder
+	// Converged is when the Regions had converged for the last time, or zero if they did not. The logs must have been
+	// read at least SchedulerDelay later.
+	Converged time.Time
+	// DelaysDeletion is set if a lag profile may postpone the waiting period of a primary key.
+	DelaysDeletion bool
+}
+
+// Check returns the verdict on a run.
+func Check(run Run) clients.Verdict {
+	c := &checker{Run: run, verdict: clients.Verdict{Judge: Name, Unit: "writes"}, unjudged: map[string]int{}}
+	for _, name := range slices.Sorted(maps.Keys(run.Logs)) {
+		c.newReplay(name).check()
+	}
+	for _, reason := range slices.Sorted(maps.Keys(c.unjudged)) {
+		c.verdict.Notes = append(c.verdict.Notes, fmt.Sprintf("%d unjudged: %s", c.unjudged[reason], reason))
+	}
+	return c.verdict
+}
+
+type checker struct {
+	Run
+	verdict  clients.Verdict
+	unjudged map[string]int // writes, by reason
+}
+
+// A replay checks the log of one Region.
+type replay struct {
+	*checker
+	place keyengine.Place
+	log   []Record
+	state rows.Memory
+	lives []region.Session // the first record of each life (recovery epoch) that began with a loss of records
+
+	writes     []*trackedWrite
+	byID       map[string]*trackedWrite   // by idempotency key, and by the request ID of each attempt
+	byPosition map[uint64][]*trackedWrite // by the log position in a successful response
+}
+
+// A trackedWrite is a write and what the log shows of it.
+type trackedWrite struct {
+	Write
+	executions []execution
+	redundant  bool // without an execution, its key was already as it asked
+}
+
+// An execution is a place in the log at which a write was applied.
+type execution struct {
+	record *Record
+	reply  []byte
+}
+
+func (c *checker) newReplay(name string) *replay {
+	r := &replay{
+		checker:    c,
+		place:      keyengine.Place{Partition: arn.PartitionOf(name), Region: name},
+		log:        c.Logs[name],
+		byID:       map[string]*trackedWrite{},
+		byPosition: map[uint64][]*trackedWrite{},
+	}
+	for _, write := range c.Writes {
+		if write.region != name {
+			continue
+		}
+		w := &trackedWrite{Write: write}
+		r.writes = append(r.writes, w)
+		r.byID[w.dedupKey] = w
+		for _, a := range w.attempts {
+			if a.requestID != "" {
+				r.byID[a.requestID] = w
+			}
+			if a.succeeded() {
+				r.byPosition[a.position.Seq] = append(r.byPosition[a.position.Seq], w)
+			}
+		}
+	}
+	return r
+}
+
+func (r *replay) check() {
+	for i := range r.log {
+		record := &r.log[i]
+		for _, c := range record.commands {
+			r.applyCommand(record, c)
+		}
+		for _, w := range r.byPosition[record.Seq] {
+			if len(w.executions) == 0 {
+				w.redundant = r.hasNothingToChange(w, record)
+			}
+		}
+	}
+
+	for _, w := range r.writes {
+		r.checkCount(w)
+	}
+	if !r.Converged.IsZero() {
+		r.checkOverdueWork()
+	}
+}
+
+// applyCommand applies a command's events. If the command is a client's write, it also checks the effect.
+func (r *replay) applyCommand(record *Record, c command) {
+	w := cmp.Or(r.byID[c.requestID], r.byID[c.dedupKey])
+	if w == nil || w.operation != c.operation {
+		if c.dedupKey != "" && record.Applied.After(r.LoadBegan) {
+			r.unjudged[unidentified]++
+		}
+		r.applyEvents(record, c)
+		return
+	}
+
+	w.executions = append(w.executions, execution{record, c.reply})
+	effect, err := r.newEffect(w, record, c.reply)
+	r.applyEvents(record, c)
+	if err == nil {
+		effect.after = r.key(effect.ref)
+		effect.events = c.events
+		err = effect.check()
+	}
+	if err != nil {
+		r.report(record.Applied, "after %s in log record %d, %v", w, record.Seq, err)
+	}
+}
+
+func (r *replay) applyEvents(record *Record, c command) {
+	for _, event := range c.events {
+		switch e := event.(type) {
+		case keyengine.FamilyEvent:
+			r.applyKeyEvent(record, c.operation, e)
+			continue
+		case keyengine.KeyCreated:
+			key := r.key(keyengine.Ref{Account: e.Account, KeyID: e.KeyID})
+			if err := checkNewReplica(memberIn(key, r.place.Region).Init, e.Key); err != nil {
+				r.report(record.Applied, "log record %d creates a replica of %s, but %v", record.Seq, e.KeyID, err)
+			}
+		case keyengine.LifeBegun:
+			r.lives = append(r.lives, region.Session{Life: e.Life, Seq: record.Seq})
+		}
+		keyengine.Evolve(&r.state, r.place, event)
+	}
+}
+
+func (r *replay) applyKeyEvent(record *Record, operation string, e keyengine.FamilyEvent) {
+	t := transition{region: r.place.Region, operation: operation, now: record.at, before: r.key(e.Ref)}
+	keyengine.Evolve(&r.state, r.place, e)
+	t.after = r.key(e.Ref)
+	if err := t.checkSchedule(e.Event, r.DelaysDeletion); err != nil {
+		r.report(record.Applied, "log record %d has %s for key %s, but %v",
+			record.Seq, family.EventName(e.Event), e.Ref.KeyID, err)
+	}
+}
+
+// key returns the current state of a key, which is the zero value if the Region has never had it.
+func (r *replay) key(ref keyengine.Ref) *family.MemberState {
+	if key, ok := keyengine.NewView(&r.state, r.place).Family(ref); ok {
+		return key
+	}
+	return new(family.MemberState)
+}
+
+// report records a violation, unless there already is one.
+func (r *replay) report(at time.Time, format string, args ...any) {
+	where := fmt.Sprintf("%s at %.3f s: ", r.place.Region, at.Sub(r.Began).Seconds())
+	r.verdict.Violation = cmp.Or(r.verdict.Violation, where+fmt.Sprintf(format, args...))
+}
+
+// A transition is the change of one key by a command, or by one of its events.
+type transition struct {
+	region        string
+	operation     string // of the command
+	now           date
+	before, after *family.MemberState
+}
+
+// A date is a Region time in Unix milliseconds, or zero for none.
+type date int64
+
+const (
+	second date = 1000
+	minute      = 60 * second
+	day         = 24 * 60 * minute
+)
+
+func (d date) String() string {
+	if d == 0 {
+		return "none"
+	}
+	return time.UnixMilli(int64(d)).UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+func (d date) plusDays(days uint16) date { return d + date(days)*day }
+
+// equal returns an error unless the named property has the wanted value.
+func equal[T comparable](property string, got, want T) error {
+	if got == want {
+		return nil
+	}
+	return fmt.Errorf("%s is %+v, want %+v", property, got, want)
+}
+
+// require returns an error with the given text unless ok is true.
+func require(ok bool, format string, args ...any) error {
+	if ok {
+		return nil
+	}
+	return fmt.Errorf(format, args...)
+}

@@ -1,0 +1,191 @@
+package effects
+
+import (
+	"bytes"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+type testCase struct {
+	edit      func(*editor)
+	violation string // a regular expression; empty if the run must pass
+	unjudged  string // the reason for one write of a run that passes
+}
+
+func runCases(t *testing.T, cases map[string]testCase) {
+	run := recordRun(t)
+	if v := Check(run); v.Violation != "" {
+		t.Fatalf("the unedited run has a violation: %s", v.Violation)
+	}
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			e := newEditor(t, run)
+			tc.edit(e)
+			v := Check(e.Run)
+			if tc.violation != "" {
+				if !regexp.MustCompile(tc.violation).MatchString(v.Violation) {
+					t.Errorf("got the violation %q, want a match for %q", v.Violation, tc.violation)
+				}
+				return
+			}
+
+			if v.Violation != "" {
+				t.Errorf("got the violation %q, want none", v.Violation)
+			}
+			checked, notes := len(run.Writes), ""
+			if tc.unjudged != "" {
+				checked, notes = checked-1, "1 unjudged: "+tc.unjudged
+			}
+			if v.Checked != checked {
+				t.Errorf("checked %d writes, want %d", v.Checked, checked)
+			}
+			if got := strings.Join(v.Notes, "\n"); got != notes {
+				t.Errorf("got the notes %q, want %q", got, notes)
+			}
+		})
+	}
+}
+
+func TestIgnoredWrite(t *testing.T) {
+	cases := map[string]testCase{}
+	for operation := range expectations {
+		cases[operation] = testCase{violation: "after " + operation + " .*in log record", edit: func(e *editor) {
+			_, c := e.first(operation)
+			c.events = nil
+		}}
+	}
+	cases["the description of a replica"] = testCase{violation: `is "", want "replica"`, edit: func(e *editor) {
+		_, c := e.scheduled(west, "ReplicaCreated")
+		for i, event := range c.events {
+			if created, ok := event.(keyengine.KeyCreated); ok {
+				created.Key.Description = ""
+				c.events[i] = created
+			}
+		}
+	}}
+	runCases(t, cases)
+}
+
+func TestDoubledWrite(t *testing.T) {
+	const twice = `DisableKey \S+ was applied twice`
+	runCases(t, map[string]testCase{
+		"within the window": {violation: twice, edit: func(e *editor) { e.repeat("DisableKey", retryWindow-1) }},
+		"after the window":  {unjudged: lateRetry, edit: func(e *editor) { e.repeat("DisableKey", retryWindow) }},
+		"without any response": {violation: twice, edit: func(e *editor) {
+			e.write("DisableKey").attempts = []attempt{{}, {}}
+			e.repeat("DisableKey", 0)
+		}},
+		"under another idempotency key": {violation: twice, edit: func(e *editor) {
+			e.write("DisableKey").dedupKey = "another"
+			e.repeat("DisableKey", 0)
+		}},
+		"with another response": {violation: "response to CreateKey differs", edit: func(e *editor) {
+			a := &e.write("CreateKey").attempts[0]
+			a.response = bytes.Replace(a.response, []byte(`"KeyId":"`), []byte(`"KeyId":"another`), 1)
+		}},
+	})
+}
+
+func TestMissingWrite(t *testing.T) {
+	const missing = "was acknowledged .* but is missing from the log"
+	remove := func(operation string) func(*editor) {
+		return func(e *editor) {
+			_, c := e.first(operation)
+			*c = command{}
+		}
+	}
+	// recovery removes a write, and begins a life at the given distance from its log record.
+	recovery := func(life, distance uint64) func(*editor) {
+		return func(e *editor) {
+			record, c := e.first("DisableKey")
+			*c = command{}
+			begin := &e.Logs[east][record.Seq-1+distance]
+			begin.commands = append(begin.commands, command{events: []keyengine.Event{keyengine.LifeBegun{Life: life}}})
+		}
+	}
+	runCases(t, map[string]testCase{
+		"of a key":                       {violation: missing, edit: remove("DisableKey")},
+		"of an alias":                    {violation: missing, edit: remove("CreateAlias")},
+		"that a recovery discarded":      {unjudged: lostRecord, edit: recovery(2, 0)},
+		"before the discarded records":   {violation: missing, edit: recovery(2, 1)},
+		"in the life after the recovery": {violation: missing, edit: recovery(1, 0)},
+		"with nothing to change": {edit: func(e *editor) {
+			_, c := e.find(east, func(c command) bool { return c.operation == "EnableKey" && len(c.events) == 0 })
+			*c = command{}
+		}},
+	})
+}
+
+func TestRejectedWrite(t *testing.T) {
+	rejection := attempt{status: http.StatusBadRequest}
+	lateRejection := attempt{status: http.StatusBadRequest, end: time.Unix(1<<40, 0)} // after the clock advance
+	respond := func(attempts ...attempt) func(*editor) {
+		return func(e *editor) { e.write("DisableKey").attempts = attempts }
+	}
+	runCases(t, map[string]testCase{
+		"in every attempt":     {violation: "was rejected, but it is in log", edit: respond(rejection, rejection)},
+		"after a timeout":      {edit: respond(attempt{}, rejection)},
+		"after a server error": {edit: respond(attempt{status: http.StatusInternalServerError}, rejection)},
+		"after the window":     {unjudged: lateRetry, edit: respond(lateRejection)},
+	})
+}
+
+func TestWronglyDatedWrite(t *testing.T) {
+	shift := func(operation string) func(*editor) {
+		return func(e *editor) {
+			record, _ := e.first(operation)
+			record.at++
+		}
+	}
+	runCases(t, map[string]testCase{
+		"creation": {violation: "creation date is", edit: shift("CreateKey")},
+		"deletion": {violation: "the deletion date is", edit: shift("ScheduleKeyDeletion")},
+		"rotation": {violation: "the next rotation date is", edit: shift("EnableKeyRotation")},
+		"handoff":  {violation: "the handoff's start date is", edit: shift("UpdatePrimaryRegion")},
+		"expiry": {violation: "the expiry date is", edit: func(e *editor) {
+			_, c := e.first("ImportKeyMaterial")
+			changeEvent(c, func(placed *family.MaterialPlaced) { placed.Import.ValidTo += 1000 })
+		}},
+		"a rotation on demand that moves the schedule": {violation: "automatic rotation is", edit: func(e *editor) {
+			_, c := e.first("RotateKeyOnDemand")
+			changeEvent(c, func(started *family.RotationStarted) { started.Record.Rotation.NextAt++ })
+		}},
+	})
+}
+
+func TestScheduledWork(t *testing.T) {
+	moveWaitingPeriod := func(by date, lags bool) func(*editor) {
+		return func(e *editor) {
+			e.DelaysDeletion = lags
+			record, _ := e.scheduled(west, "DeletionScheduled")
+			record.at -= by
+		}
+	}
+	cases := map[string]testCase{
+		"a primary's period is short":   {violation: "the deletion date is", edit: moveWaitingPeriod(-1, true)},
+		"a primary's period is long":    {violation: "the deletion date is", edit: moveWaitingPeriod(1, false)},
+		"a lag profile delays a period": {edit: moveWaitingPeriod(1, true)},
+	}
+	for _, event := range []string{"KeyDeleted", "MaterialErased", "RotationStarted"} {
+		omit := func(e *editor) {
+			_, c := e.scheduled(east, event)
+			c.events = nil
+		}
+		cases[event+" is early"] = testCase{violation: event + ".* is early", edit: func(e *editor) {
+			record, _ := e.scheduled(east, event)
+			record.at -= minute
+		}}
+		cases[event+" is overdue"] = testCase{violation: "is overdue since", edit: omit}
+		cases[event+" is late before convergence"] = testCase{edit: func(e *editor) {
+			omit(e)
+			e.Converged = time.Time{}
+		}}
+	}
+	runCases(t, cases)
+}

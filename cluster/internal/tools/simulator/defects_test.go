@@ -6,6 +6,9 @@ const root = "../../../../"
 // occur exactly once in a file.
 type defect struct{ area, name, file, text, replacement string }
 
+// isReal reports whether a release has had the bug. So far, those are the mistakes in the use of Raft.
+func (d defect) isReal() bool { return d.area == "raft" }
+
 // defects is the test set of TestDetectionScore. It has the kinds of bug that fault injection has found in other
 // replicated stores. Do not remove a defect because the search misses it.
 var defects = []defect{{

@@ -51,15 +51,19 @@ func TestDetectionScore(t *testing.T) {
 	worker := buildDefects(t)
 	budget := sizetest.Duration(t, 200*time.Second)
 	first := uint64(sizetest.Seed(t, int(time.Now().Unix())))
-	var tried, found atomic.Int64
+	var tried, found, realTried, realFound atomic.Int64
 	t.Cleanup(func() {
 		fmt.Printf("found %d of %d defects within %s of CPU time each, from seed %d\n",
 			found.Load(), tried.Load(), budget, first)
+		fmt.Printf("found %d of the %d real bugs among them\n", realFound.Load(), realTried.Load())
 	})
 	for _, d := range defects {
 		t.Run(d.area+"/"+d.name, func(t *testing.T) {
 			t.Parallel()
 			tried.Add(1)
+			if d.isReal() {
+				realTried.Add(1)
+			}
 			mutated := Runner{Worker: worker, Env: []string{"MERIDIAN_MUTANT=" + d.name}}
 			var spent time.Duration
 			seeds := uint64(0)
@@ -73,6 +77,9 @@ func TestDetectionScore(t *testing.T) {
 				if result.Violated() && spent <= budget {
 					checkControl(t, worker, result)
 					found.Add(1)
+					if d.isReal() {
+						realFound.Add(1)
+					}
 					fmt.Printf("found  %3d seeds %4.0f s  %s: %.200s\n", seeds, spent.Seconds(), d.name, result.problem())
 					checkReplays(t, mutated, result)
 					if d.name == shrunkDefect {

@@ -22,7 +22,7 @@ import (
 
 func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
 	seen := map[chaos.Kind]bool{}
-	for seed := range uint64(400) {
+	for seed := range uint64(1000) { // some kinds occur only in the few seeds with several Regions and no focus
 		trial := Settings{}.Trial(seed)
 		text, _ := json.Marshal(trial)
 		again, err := ParseTrial(text)
@@ -34,8 +34,10 @@ func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
 			seen[f.Kind] = true
 		}
 	}
-	if len(seen) != len(chaos.Kinds(true)) {
-		t.Errorf("the seeds use only %v", seen)
+	for _, kind := range chaos.Kinds(true) {
+		if !seen[kind] {
+			t.Errorf("no seed has the fault %s", kind)
+		}
 	}
 }
 

@@ -54,7 +54,8 @@ func TestAimedSeedsReachTheirSituations(t *testing.T) {
 					continue
 				}
 				tries++
-				trial.NodeClients = false // they only cost time here
+				// A node saves its key ring when those clients delete material. Otherwise they only cost time here.
+				trial.NodeClients = trial.NodeClients && s.name == PowerLossInRing
 				result, err := runner.Run(t.Context(), Job{Trial: trial})
 				if err != nil {
 					t.Fatal(err)

@@ -109,6 +109,8 @@ func importMaterial(t *testing.T, c *kms.Client) {
 	send(t, c.ImportKeyMaterial, in)
 	send(t, c.DeleteImportedKeyMaterial, kms.DeleteImportedKeyMaterialInput{KeyId: key})
 	send(t, c.ImportKeyMaterial, in)
+	in.ValidTo = new(in.ValidTo.Add(time.Hour))
+	send(t, c.ImportKeyMaterial, in) // changes only the expiry date
 }
 
 func changeMultiRegionKey(t *testing.T, inEast, inWest *kms.Client, converge func()) {

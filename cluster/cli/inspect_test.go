@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
 // keyFixture is a server with one multi-Region key, alias/orders, in two of its three Regions.
@@ -44,6 +46,15 @@ func (f keyFixture) call(t *testing.T, operation string, input map[string]any) a
 // TestInspectionIsTheSameOverHTTP runs each command with --data and with --endpoint.
 func TestInspectionIsTheSameOverHTTP(t *testing.T) {
 	f := newKeyFixture(t)
+	// The logs must be at rest, but each Region also records the feature levels of its two peers, at its own pace.
+	kmstest.Eventually(t, "every Region has logged its peers' feature levels", func() error {
+		events := runWithEnv(nil, "events", "-o", "json", "--data", f.data).stdout
+		if n := strings.Count(events, `"PeerLevelSeen"`); n < 6 {
+			return fmt.Errorf("%d of 6 are logged", n)
+		}
+		return nil
+	})
+
 	const root = "--principal arn:aws:iam::000000000000:root"
 	compare := func(command string, code int, want string) {
 		t.Helper()

@@ -45,7 +45,7 @@ func (r *recoverer) checkNotDiverged(ctx context.Context, file, snapshot string)
 	if len(diverged) == 0 {
 		return nil
 	}
-	problem := fmt.Errorf("%s: %w. These keys would permanently reject changes, or differ between Regions:%s",
+	problem := fmt.Errorf("%s: %w. These keys would reject changes, or differ between Regions:%s",
 		file, errDiverged, backup.ListKeys(r.region.Name, diverged))
 	if r.from.Force {
 		r.Note("warning: %v", problem)

@@ -34,7 +34,7 @@ const (
 	Level16 = 16
 	// Level17 stores imported key material separately for each account that uses the same key ID.
 	Level17 = 17
-	// Level18 accepts key policies that have a condition without values, and lets a new life end an alarm.
+	// Level18 accepts conditions without values, lets a new life end an alarm, and logs a clock advance's target.
 	Level18 = 18
 )
 

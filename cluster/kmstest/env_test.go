@@ -31,6 +31,7 @@ func TestSetenv(t *testing.T) {
 		"AWS_USE_FIPS_ENDPOINT":               "true",
 		"AWS_KMS_KEY_ID":                      "alias/orders",
 		"no_proxy":                            "internal",
+		"NO_PROXY":                            "",
 	} {
 		t.Setenv(name, value)
 	}

@@ -32,7 +32,7 @@ type Source struct {
 	Path      string
 	Test      bool // *_test.go
 	Generated bool // carries the standard header of a generated file
-	Lines     int // without blank ones
+	Lines     int  // without blank ones
 	Syntax    *ast.File
 	set       *token.FileSet
 }

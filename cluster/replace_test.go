@@ -57,7 +57,7 @@ func TestReplaceDamagedNode(t *testing.T) {
 				t.Errorf("the replacement's address = %q, want %q", is.KMS, was.KMS)
 			}
 			if n := countLostDirs(t, c); n != i+1 {
-				t.Errorf("%d directories were moved aside, want %d", n, i+1)
+				t.Errorf("after replacing %s, %d directories are set aside, want %d", victim, n, i+1)
 			}
 			if nodes := members(t, c); nodes != "1 2 3" {
 				t.Errorf("nodes = %q, want 1 2 3", nodes)

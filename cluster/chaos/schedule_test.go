@@ -123,7 +123,7 @@ func TestScriptsCoverAllOperations(t *testing.T) {
 				t.Fatalf("client %d of %s calls %s", client+1, home, s.Region)
 			}
 			if s.Region == s.Other || !slices.Contains(threeRegions().Regions, s.Other) {
-				t.Fatalf("step %+v targets %q, want another Region of the cluster", s, s.Other)
+				t.Fatalf("step %q: Other = %q, want a Region of the cluster besides %s", s.Text, s.Other, s.Region)
 			}
 		}
 	}

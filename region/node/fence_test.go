@@ -45,7 +45,7 @@ func TestSplitBrainMerges(t *testing.T) {
 			t.Fatalf("fenced key %s, want %s", fenced.Keys[0].Key, *id)
 		}
 		if fenced.Keys[0].Before == fenced.Keys[0].After {
-			t.Fatalf("the fence left the key unchanged: %+v", fenced.Keys[0])
+			t.Fatalf("the fence left the key record at version %s, want a new version", fenced.Keys[0].After)
 		}
 		if again, err := must(c.Connect(east))(t).FenceLost(ctx, "eu-west-1"); err != nil || len(again.Keys) != 0 {
 			t.Fatalf("fenced again %+v, %v", again, err)
@@ -68,7 +68,7 @@ func TestSplitBrainMerges(t *testing.T) {
 			t.Fatalf("ForcePromote was rejected: %v", promoted.Fault)
 		}
 		if promoted.Before == promoted.After {
-			t.Fatalf("ForcePromote left the key unchanged: %+v", promoted)
+			t.Fatalf("ForcePromote left the key record at version %s, want a new version", promoted.After)
 		}
 		if len(promoted.Dropped) != 0 {
 			t.Fatalf("Dropped = %+v, want none", promoted.Dropped)

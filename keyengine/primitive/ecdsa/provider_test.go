@@ -50,7 +50,7 @@ func TestImportWithoutPublicKey(t *testing.T) {
 		t.Fatalf("Import: %v", err)
 	}
 	if !in.Equal(m) {
-		t.Error("the key imported without its public half differs from the original")
+		t.Errorf("test key imported without its public half = %x, want the original %x", in.Bytes(), m.Bytes())
 	}
 }
 

@@ -66,7 +66,7 @@ func TestOpenSSL(t *testing.T) {
 		t.Fatalf("Import: %v", err)
 	}
 	if !bytes.Equal(m.Bytes(), key) {
-		t.Fatal("the imported key's encoding differs from OpenSSL's")
+		t.Fatalf("PKCS #8 of the imported test key = %x, want OpenSSL's %x", m.Bytes(), key)
 	}
 	spki, err := p.PublicKey(m)
 	theirs := primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-inform", "DER", "-pubout", "-outform", "DER")

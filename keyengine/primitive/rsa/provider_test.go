@@ -108,7 +108,7 @@ func TestImportIsCanonical(t *testing.T) {
 			t.Fatalf("%s: Import: %v", name, err)
 		}
 		if !in.Equal(m) {
-			t.Errorf("%s: the imported key differs from the canonical one", name)
+			t.Errorf("%s: imported test key = %x, want the canonical %x", name, in.Bytes(), m.Bytes())
 		}
 	}
 }

@@ -122,7 +122,7 @@ func TestOpenSSL(t *testing.T) {
 		t.Fatalf("Import: %v", err)
 	}
 	if !bytes.Equal(m.Bytes(), der) {
-		t.Fatal("the imported key's encoding differs from OpenSSL's")
+		t.Fatalf("PKCS #8 of the imported test key = %x, want OpenSSL's %x", m.Bytes(), der)
 	}
 	spki, err := p.PublicKey(m)
 	if err != nil || !bytes.Equal(spki, primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-pubout", "-outform", "DER")) {

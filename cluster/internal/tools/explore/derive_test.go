@@ -126,7 +126,8 @@ func TestOnlyASuccessfulRepetitionGetsAFollowUp(t *testing.T) {
 		} {
 			got := followUps(candidate{Fault: fault(id)}, &Run{Verdict: c.verdict}, c.calls, baseline, derive(baseline, nil))
 			if len(got) != c.want {
-				t.Errorf("%s, %s: follow-ups = %q, want %d", id, name, ids(got), c.want)
+				t.Errorf("%s, %s: got %d follow-up faults %q, want %d; the calls were %+v",
+					id, name, len(got), ids(got), c.want, c.calls)
 			}
 		}
 	}

@@ -29,7 +29,9 @@ func testEditor(t *testing.T, address string, width int) {
 	p.waitText(`#steps tbody`, "KMSInvalidStateException")
 	p.click(`details:has(.reproduce) summary`)
 	p.waitText(`details[open] .diagram`, "DeletionScheduled")
-	p.waitText(`details[open] .diagram`, "PendingDeletion replica: not")
+	// Each line of a wrapped label is an element of its own.
+	const labels = `[...document.querySelectorAll('details[open] .diagram text')].map((e) => e.textContent).join(' ')`
+	p.until("the diagram labels the replica as unusable", labels+`.includes('PendingDeletion replica: not usable')`)
 	p.waitText(`#steps details:last-of-type .diagram`, "Updating primary")
 	p.audit("outcomes")
 	p.click(`details[open] .reproduce`)

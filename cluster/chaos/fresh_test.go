@@ -83,13 +83,18 @@ type accessChange struct {
 	close, open  func(*accessProbe) error
 }
 
+// probeAccount owns the probes' keys and aliases. Their writes are not recorded, so the recorded clients, which use
+// the default account, must not see them in ListAliases.
+const probeAccount = "333333333333"
+
 // otherAccount is an AWS account whose access depends on the key's policy or grants.
 const otherAccount = "222222222222"
 
 func policy(actions string) *string {
 	return new(fmt.Sprintf(`{"Version": "2012-10-17", "Statement": [
-		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:root"}, "Action": "kms:*", "Resource": "*"},
-		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::%s:root"}, "Action": %q, "Resource": "*"}]}`, otherAccount, actions))
+		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::%s:root"}, "Action": "kms:*", "Resource": "*"},
+		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::%s:root"}, "Action": %q, "Resource": "*"}]}`,
+		probeAccount, otherAccount, actions))
 }
 
 // sharedKeyInput creates a key whose policy lets otherAccount encrypt.
@@ -171,7 +176,7 @@ type accessProbe struct {
 
 func newAccessProbe(t *testing.T, c *bubbletest.Cluster) *accessProbe {
 	region := c.File.Regions[0]
-	d := &accessProbe{Client: c.KMS(region.Name).Trying(testkit.ElectionAttempts).Client}
+	d := &accessProbe{Client: c.KMS(region.Name).As(probeAccount, "test").Trying(testkit.ElectionAttempts).Client}
 	at := []kmstest.User{c.KMS(region.Name).Trying(1)}
 	for _, n := range region.Nodes {
 		at = append(at, c.At(n.Name))

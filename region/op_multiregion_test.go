@@ -95,3 +95,22 @@ func TestRetryIsNotRejectedForItsOwnReplica(t *testing.T) {
 		t.Errorf("the retry of a committed request failed: %v", err)
 	}
 }
+
+// Only a rejection that rests on the target's last status can be overruled, so no other may reach the target.
+func TestFinalRejectionSkipsPrecheck(t *testing.T) {
+	relay := &precheckRelay{ask: func() *kmsapi.Error {
+		t.Error("the target Region got a precheck, want none")
+		return nil
+	}}
+	fx := newFixtureWith(t, fixtureConfig{
+		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
+		relay: func(replication.Region) region.Relay { return relay },
+	})
+	fx.lead(0)
+	var key kmsapi.CreateKeyResponse
+	fx.do(0, "CreateKey", `{"MultiRegion":true}`, &key)
+	id := *key.KeyMetadata.KeyId
+	fx.do(0, "DisableKey", input("KeyId", id), nil)
+
+	fx.wantError(kmsapi.DisabledException, "ReplicateKey", input("KeyId", id, "ReplicaRegion", "eu-west-1"))
+}

@@ -17,7 +17,7 @@ const retryWindow = 15 * minute
 const (
 	lostRecord   = "a recovery of the Region discarded the write's log record"
 	lateRetry    = "more than 15 minutes of Region time passed before the write's retry"
-	unidentified = "the log has a write without a known invocation ID, as under the fault rule lost-response"
+	unidentified = "the fault rule lost-response made a node ignore the write's invocation ID"
 )
 
 func (a attempt) succeeded() bool { return a.status == http.StatusOK }
@@ -68,6 +68,22 @@ func (r *replay) checkCount(w *trackedWrite) {
 		return
 	}
 	r.verdict.Checked++
+}
+
+// checkUnidentified checks a command that matches no recorded write. If a client sent it, it is stored under the wrong
+// idempotency key, so its retry would be applied again.
+func (r *replay) checkUnidentified(record *Record, c command) {
+	// Unlike record.Applied, a record's date survives a restore. No clock advances before the load.
+	precedesLoad := record.at <= date(r.LoadBegan.UnixMilli())
+	switch {
+	case c.dedupKey == "" || precedesLoad:
+	case r.IgnoresInvocations:
+		r.unjudged[unidentified]++
+	default:
+		r.report(record.Applied,
+			"log record %d has %s as request %s, whose idempotency key matches no client's request",
+			record.Seq, c.operation, c.requestID)
+	}
 }
 
 // isForgotten reports whether, at the given time, the Region no longer had to remember the writes in a record.

@@ -41,6 +41,8 @@ type Run struct {
 	Converged time.Time
 	// DelaysDeletion is set if a lag profile may postpone the waiting period of a primary key.
 	DelaysDeletion bool
+	// IgnoresInvocations is set if the fault rule lost-response may have made a node ignore a write's invocation ID.
+	IgnoresInvocations bool
 }
 
 // Check returns the verdict on a run.
@@ -139,9 +141,7 @@ func (r *replay) check() {
 func (r *replay) applyCommand(record *Record, c command) {
 	w := cmp.Or(r.byID[c.requestID], r.byID[c.dedupKey])
 	if w == nil || w.operation != c.operation {
-		if c.dedupKey != "" && record.Applied.After(r.LoadBegan) {
-			r.unjudged[unidentified]++
-		}
+		r.checkUnidentified(record, c)
 		r.applyEvents(record, c)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,12 +63,15 @@ func TestIgnoredWrite(t *testing.T) {
 	}
 	cases["the description of a replica"] = testCase{violation: `is "", want "replica"`, edit: func(e *editor) {
 		_, c := e.scheduled(west, "ReplicaCreated")
-		for i, event := range c.events {
-			if created, ok := event.(keyengine.KeyCreated); ok {
-				created.Key.Description = ""
-				c.events[i] = created
-			}
-		}
+		changeNewKey(c, func(key *keyengine.Key) { key.Description = "" })
+	}}
+	cases["the policy of a replica"] = testCase{violation: "the policy is", edit: func(e *editor) {
+		_, c := e.scheduled(west, "ReplicaCreated")
+		changeNewKey(c, func(key *keyengine.Key) { key.Policy = "{}" })
+	}}
+	cases["the policy of a new key"] = testCase{violation: "the policy is", edit: func(e *editor) {
+		_, c := e.first("CreateKey")
+		changeNewKey(c, func(key *keyengine.Key) { key.Policy = "{}" })
 	}}
 	runCases(t, cases)
 }
@@ -88,6 +92,26 @@ func TestDoubledWrite(t *testing.T) {
 		"with another response": {violation: "response to CreateKey differs", edit: func(e *editor) {
 			a := &e.write("CreateKey").attempts[0]
 			a.response = bytes.Replace(a.response, []byte(`"KeyId":"`), []byte(`"KeyId":"another`), 1)
+		}},
+	})
+}
+
+// A node that drops an invocation ID does not recognize the retry. If an attempt also got no response, nothing links
+// its log record to the write.
+func TestUnidentifiedWrite(t *testing.T) {
+	forget := func(e *editor) {
+		e.Writes = slices.DeleteFunc(e.Writes, func(w Write) bool { return w.operation == "DisableKey" })
+	}
+	runCases(t, map[string]testCase{
+		"without a cause": {violation: "has DisableKey .* matches no client's request", edit: forget},
+		"under the rule lost-response": {unjudged: unidentified, edit: func(e *editor) {
+			forget(e)
+			e.IgnoresInvocations = true
+		}},
+		"before the load, and applied again by a restore": {edit: func(e *editor) {
+			record, _ := e.first("DisableKey")
+			record.commands = append(record.commands, command{operation: "DisableKey", dedupKey: "unknown"})
+			e.LoadBegan = time.UnixMilli(int64(record.at))
 		}},
 	})
 }

@@ -25,6 +25,8 @@ import (
 
 const east, west = "us-east-1", "eu-west-1"
 
+const keyPolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]}`
+
 // recordRun sends each kind of write to a real server, and lets each kind of scheduled work fall due.
 func recordRun(t *testing.T) (run Run) {
 	synctest.Test(t, func(t *testing.T) {
@@ -75,7 +77,7 @@ func send[In, Out any](t *testing.T, op func(context.Context, *In, ...func(*kms.
 }
 
 func changeSingleRegionKey(t *testing.T, c *kms.Client) {
-	key := send(t, c.CreateKey, kms.CreateKeyInput{Description: new("first")}).KeyMetadata.Arn
+	key := send(t, c.CreateKey, kms.CreateKeyInput{Description: new("first"), Policy: new(keyPolicy)}).KeyMetadata.Arn
 	send(t, c.DisableKey, kms.DisableKeyInput{KeyId: key})
 	send(t, c.ScheduleKeyDeletion, kms.ScheduleKeyDeletionInput{KeyId: key})
 	send(t, c.CancelKeyDeletion, kms.CancelKeyDeletionInput{KeyId: key})
@@ -116,6 +118,7 @@ func importMaterial(t *testing.T, c *kms.Client) {
 func changeMultiRegionKey(t *testing.T, inEast, inWest *kms.Client, converge func()) {
 	key := send(t, inEast.CreateKey, kms.CreateKeyInput{MultiRegion: new(true)}).KeyMetadata.KeyId
 	replica := kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: new(west), Description: new("replica")}
+	replica.Policy = new(keyPolicy)
 	send(t, inEast.ReplicateKey, replica)
 	converge()
 	send(t, inEast.UpdatePrimaryRegion, kms.UpdatePrimaryRegionInput{KeyId: key, PrimaryRegion: new(west)})
@@ -184,6 +187,16 @@ func (e *editor) repeat(operation string, after date) {
 	record, c := e.first(operation)
 	again := Record{Seq: uint64(len(e.Logs[east]) + 1), at: record.at + after, commands: []command{*c}}
 	e.Logs[east] = append(e.Logs[east], again)
+}
+
+// changeNewKey changes the settings of the key that a command creates.
+func changeNewKey(c *command, change func(*keyengine.Key)) {
+	for i, event := range c.events {
+		if created, ok := event.(keyengine.KeyCreated); ok {
+			change(&created.Key)
+			c.events[i] = created
+		}
+	}
 }
 
 // changeEvent changes the command's events of type E.

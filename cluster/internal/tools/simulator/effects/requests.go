@@ -159,7 +159,7 @@ func (e *effect) createKey() error {
 
 // requestedSettings returns what CreateKey or ReplicateKey asked for the new key.
 func (e *effect) requestedSettings() family.Init {
-	settings := family.Init{Description: e.in.Description, CreatedAt: int64(e.now)}
+	settings := family.Init{Description: e.in.Description, Policy: e.in.Policy, CreatedAt: int64(e.now)}
 	for _, tag := range e.in.Tags {
 		settings.Tags = append(settings.Tags, family.Tag{Key: tag.TagKey, Value: tag.TagValue})
 	}
@@ -168,7 +168,7 @@ func (e *effect) requestedSettings() family.Init {
 }
 
 func settingsOf(key keyengine.Key) family.Init {
-	return family.Init{Description: key.Description, Tags: key.Tags, CreatedAt: key.CreatedAt}
+	return family.Init{Description: key.Description, Policy: key.Policy, Tags: key.Tags, CreatedAt: key.CreatedAt}
 }
 
 func checkSettings(got, want family.Init) error {
@@ -177,6 +177,7 @@ func checkSettings(got, want family.Init) error {
 	return cmp.Or(
 		require(got.Description == want.Description,
 			"the description is %q, want %q", got.Description, want.Description),
+		require(want.Policy == "" || got.Policy == want.Policy, "the policy is %s, want %s", got.Policy, want.Policy),
 		require(slices.Equal(got.Tags, want.Tags), "the tags are %v, want %v", got.Tags, want.Tags),
 		require(undated || got.CreatedAt == want.CreatedAt,
 			"the creation date is %s, want %s", date(got.CreatedAt), date(want.CreatedAt)),

@@ -15,10 +15,11 @@ import (
 // checkEffects runs the checker "effects" on the recorded writes and the leaders' event logs.
 func (w *world) checkEffects(report *chaos.Report) clients.Verdict {
 	run := effects.Run{
-		Writes:         w.writes.Writes(),
-		Began:          w.began,
-		LoadBegan:      w.began.Add(time.Duration(report.LoadBegin)),
-		DelaysDeletion: w.mayDelayDeletion(report.Faults),
+		Writes:             w.writes.Writes(),
+		Began:              w.began,
+		LoadBegan:          w.began.Add(time.Duration(report.LoadBegin)),
+		DelaysDeletion:     w.mayDelayDeletion(report.Faults),
+		IgnoresInvocations: slices.ContainsFunc(report.Faults, mayLoseResponseToWrite),
 	}
 	converged := func(v clients.Verdict) bool { return v.Judge == "settled" && v.OK() }
 	if slices.ContainsFunc(report.Verdicts, converged) {
@@ -41,6 +42,11 @@ func (w *world) mayDelayDeletion(faults []chaos.Applied) bool {
 	}
 	choosesClasses := func(a chaos.Applied) bool { return a.Fault.Kind == chaos.Lag && len(a.Fault.Flags) > 0 }
 	return slices.ContainsFunc(faults, choosesClasses)
+}
+
+// mayLoseResponseToWrite reports whether a fault is the rule lost-response with flags. By default, it spares writes.
+func mayLoseResponseToWrite(a chaos.Applied) bool {
+	return a.Fault.Kind == chaos.LostResponse && len(a.Fault.Flags) > 0
 }
 
 // readLogs returns the event log of each Region.

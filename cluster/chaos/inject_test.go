@@ -3,8 +3,10 @@ package chaos_test
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,6 +85,38 @@ func TestRequestAndKeyFaults(t *testing.T) {
 			}
 		}
 		t.Errorf("too few keys were rotated: %+v", report.ByOp)
+	})
+}
+
+// A rotationCounter is a transport that counts the RotateKeyOnDemand requests.
+type rotationCounter struct {
+	next  http.RoundTripper
+	count *atomic.Int32
+}
+
+func (c rotationCounter) RoundTrip(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".RotateKeyOnDemand") {
+		c.count.Add(1)
+	}
+	return c.next.RoundTrip(r)
+}
+
+func TestTransportCarriesTheRequestsOfFaults(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		var rotations atomic.Int32
+		_, err := chaos.Run(t.Context(), c.Cluster.Cluster, chaos.Options{
+			For:        time.Second,
+			Clients:    1,
+			Operations: []string{"DescribeKey"},
+			Schedule:   chaos.Schedule{{Kind: chaos.Rotate}},
+			Transport:  func(next http.RoundTripper) http.RoundTripper { return rotationCounter{next, &rotations} },
+		})
+		kmstest.OK(t, err)
+		if rotations.Load() == 0 {
+			t.Error("the transport carried no RotateKeyOnDemand, want those of the fault rotate")
+		}
 	})
 }
 

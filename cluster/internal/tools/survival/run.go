@@ -8,11 +8,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
@@ -222,11 +224,22 @@ func (r *run) test(ctx context.Context) (err error) {
 	if r.Record == "" || history == "" {
 		return nil
 	}
-	data, err := os.ReadFile(history)
-	if err != nil {
-		return err
+	return copyRecording(history, r.Record)
+}
+
+// copyRecording copies each part of a recording. It has several if the gateway was restarted.
+func copyRecording(from, to string) error {
+	for _, part := range recording.Files(from) {
+		data, err := os.ReadFile(part.Path)
+		if err != nil {
+			return err
+		}
+		suffix := strings.TrimPrefix(part.Path, from)
+		if err := os.WriteFile(to+suffix, data, 0o666); err != nil {
+			return err
+		}
 	}
-	return os.WriteFile(r.Record, data, 0o666)
+	return nil
 }
 
 // registerWithJanitor registers the user's cluster, its lag profile and its rules with the janitor.
@@ -251,42 +264,35 @@ func (r *run) registerWithJanitor(ctx context.Context) error {
 	return nil
 }
 
+// recordingFile returns the first file of the gateway's recording.
+func (r *run) recordingFile() string { return filepath.Join(r.dir, "program.jsonl") }
+
 func (r *run) startRecording(ctx context.Context) bool {
-	file := filepath.Join(r.dir, "program.jsonl")
-	_, err := frontdoor.StartRecording(ctx, r.cluster.Client(), file, frontdoor.DefaultRecordBytes)
+	_, err := frontdoor.StartRecording(ctx, r.cluster.Client(), r.recordingFile(), frontdoor.DefaultRecordBytes)
 	if err != nil {
 		r.Note("the responses to your program will not be checked for consistency: %v", err)
 	}
 	return err == nil
 }
 
-// checkRecording stops the recording and adds the verdicts on it. It returns the file's name, or "".
+// checkRecording stops the recording and adds the verdicts on it. It returns its first file's name, or "".
 func (r *run) checkRecording(ctx context.Context) string {
 	limit, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
 	if err := frontdoor.ConvergeRecording(limit, r.cluster.Client()); err != nil {
 		r.Note("the final state of your program's keys will not be checked: %v", err)
 	}
-	recording, err := frontdoor.StopRecording(ctx, r.cluster.Client())
+	_, err := frontdoor.StopRecording(ctx, r.cluster.Client())
 	var h *history.History
 	if err == nil {
-		h, err = readHistory(recording.File)
+		h, err = recording.Load(r.recordingFile())
 	}
 	if err != nil {
 		r.report.Checkers = append(r.report.Checkers, clients.Verdict{Judge: "recording", Undecided: err.Error()})
 		return ""
 	}
 	r.report.Checkers = append(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
-	return recording.File
-}
-
-func readHistory(name string) (*history.History, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return history.Read(f)
+	return r.recordingFile()
 }
 
 // programDir returns the directory for the program's own files.

@@ -16,6 +16,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
@@ -167,8 +169,8 @@ func TestRunMeetsEveryOutage(t *testing.T) {
 			t.Errorf("%s did not depend on the program", i.Fault)
 		}
 	}
-	recording, err := readHistory(f.Record)
-	if err != nil || len(recording.Entries) == 0 {
+	recorded, err := recording.Load(f.Record)
+	if err != nil || len(recorded.Entries) == 0 {
 		t.Errorf("no requests were recorded: %v", err)
 	}
 	for _, checker := range []string{"linearizable", "settled"} {
@@ -176,6 +178,45 @@ func TestRunMeetsEveryOutage(t *testing.T) {
 			t.Errorf("the checker %s has not run", checker)
 		}
 	}
+}
+
+func TestRunChecksEveryPartOfItsRecording(t *testing.T) {
+	f := newFixture(t, os.Args[0], forever)
+	f.Service, f.Check = true, "true"
+	f.Schedule = schedule(t, "0s error us-east-1 count 1 for 100ms")
+	f.Record = filepath.Join(t.TempDir(), "requests.jsonl")
+	f.Note = func(format string, _ ...any) {
+		if strings.Contains(format, "sending SIGTERM") {
+			if err := f.beginNextPart(t.Context()); err != nil {
+				t.Errorf("begin the second part: %v", err)
+			}
+		}
+	}
+	r := f.run(t.Context(), t, Passed)
+
+	if got, want := clients.Summary(r.Checkers), "which was checked with it"; !strings.Contains(got, want) {
+		t.Errorf("the checkers' summary is %q, want %q in it", got, want)
+	}
+	if got := len(recording.Files(f.Record)); got != 2 {
+		t.Errorf("the saved recording has %d parts, want 2", got)
+	}
+}
+
+// beginNextPart makes the gateway continue its recording in a new file, as it does after a restart.
+func (f *fixture) beginNextPart(ctx context.Context) error {
+	c := f.Running.Client()
+	config := c.Dir.RecordFile()
+	if err := os.Link(config, config+".kept"); err != nil {
+		return err
+	}
+	if _, err := frontdoor.StopRecording(ctx, c); err != nil {
+		return err
+	}
+	if err := os.Rename(config+".kept", config); err != nil {
+		return err
+	}
+	_, err := frontdoor.AwaitRecording(ctx, c)
+	return err
 }
 
 func TestRunStopsAServiceAfterItsLastFault(t *testing.T) {

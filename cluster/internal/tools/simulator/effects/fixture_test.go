@@ -25,7 +25,8 @@ import (
 
 const east, west = "us-east-1", "eu-west-1"
 
-const keyPolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]}`
+const keyPolicy = `{"Version":"2012-10-17",
+	"Statement":[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]}`
 
 // recordRun sends each kind of write to a real server, and lets each kind of scheduled work fall due.
 func recordRun(t *testing.T) (run Run) {

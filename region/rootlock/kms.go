@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -12,13 +13,19 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/internal/awsconfig"
 )
 
 // kmsTimeout limits a request to the external KMS, including retries.
 const kmsTimeout = 15 * time.Second
 
+// awsEndpoint matches the URLs of AWS KMS, including its FIPS, dual-stack and VPC endpoints.
+var awsEndpoint = regexp.MustCompile(
+	`^https://([\w-]+\.)?kms(-fips)?\.[\w-]+\.(vpce\.)?(amazonaws\.com(\.cn)?|api\.aws)(:443)?/?$`,
+)
+
 // kmsProvider protects the key that wraps root keys by encrypting it with a key in AWS KMS or
-// another Meridian cluster. It uses the default AWS credential chain.
+// another Meridian cluster.
 type kmsProvider struct {
 	Key      string `json:"key"`                // ARN
 	Endpoint string `json:"endpoint,omitempty"` // empty means the AWS endpoint
@@ -52,6 +59,15 @@ func (r *kmsProvider) context() map[string]string {
 	return map[string]string{"meridian": "root key of a node"}
 }
 
+// loadConfig ignores the variables of `meridian env` only if the key is at AWS. Any other endpoint may be a Meridian
+// cluster that needs those credentials and certificates, and without them the node would stay sealed.
+func (r *kmsProvider) loadConfig(ctx context.Context, region string) (aws.Config, error) {
+	if r.Endpoint == "" || awsEndpoint.MatchString(r.Endpoint) {
+		return awsconfig.ForRegion(ctx, region)
+	}
+	return config.LoadDefaultConfig(ctx, config.WithRegion(region))
+}
+
 // client returns a KMS client for the key's Region. It ignores endpoint environment variables,
 // which may point to this cluster.
 func (r *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
@@ -59,7 +75,7 @@ func (r *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := config.LoadDefaultConfig(ctx, config.WithRegion(region))
+	c, err := r.loadConfig(ctx, region)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,9 @@
 package storage
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -12,6 +15,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+
+	"github.com/meridian-kms/meridian/region/internal/awsconfig"
 )
 
 const (
@@ -129,7 +134,7 @@ func TestEndpointsAfterEnv(t *testing.T) {
 			if got := aws.ToString(b.Options().BaseEndpoint); got != tc.s3 {
 				t.Errorf("the endpoint of S3 is %q, want %q", got, tc.s3)
 			}
-			c, err := loadAWSConfig(t.Context())
+			c, err := awsconfig.ForS3(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -157,10 +162,12 @@ func TestCertificatesAfterEnv(t *testing.T) {
 	own := tempFile(t, "own.pem", string(pem.EncodeToMemory(&pem.Block{
 		Type: "CERTIFICATE", Bytes: server.Certificate().Raw,
 	})))
-	other, err := placeholderCertificate()
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
+	other := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 
 	for name, bundle := range map[string]string{
 		"running cluster": tempFile(t, "authority.pem", string(other)),

@@ -22,6 +22,8 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"github.com/google/uuid"
+
+	"github.com/meridian-kms/meridian/region/internal/awsconfig"
 )
 
 const (
@@ -46,7 +48,7 @@ type bucket struct {
 // openBucket returns a client for the objects under prefix in the named bucket, at AWS or at the
 // S3-compatible endpoint in the AWS configuration.
 func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
-	c, err := loadAWSConfig(ctx)
+	c, err := awsconfig.ForS3(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("load AWS configuration for %s%s: %w", scheme, name, err)
 	}
@@ -59,6 +61,7 @@ func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
 			}
 		}
 		o.Region = region
+		followBucketRegion(o)
 		// Older S3 implementations reject the SDK's default checksums, so Put sends Content-MD5
 		// instead.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired

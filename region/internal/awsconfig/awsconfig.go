@@ -1,4 +1,7 @@
-package storage
+// Package awsconfig loads the user's AWS configuration for Meridian's own clients, without the variables that
+// `meridian env` has exported for the cluster's clients. The SDK always reads the process's environment, which
+// other goroutines share, so options override those variables one by one.
+package awsconfig
 
 import (
 	"cmp"
@@ -20,43 +23,30 @@ import (
 
 type loadOption = func(*config.LoadOptions) error
 
-// loadAWSConfig loads the user's AWS configuration, without the variables that `meridian env` has exported
-// for the cluster's clients. The SDK always reads the process's environment, which other goroutines share,
-// so options override those variables one by one.
-func loadAWSConfig(ctx context.Context) (aws.Config, error) {
-	shell, err := config.LoadDefaultConfig(ctx, restoreTrust(""))
+// ForRegion returns the configuration of a client for a Region of AWS itself.
+func ForRegion(ctx context.Context, region string) (aws.Config, error) {
+	user, err := readUserConfig(ctx)
 	if err != nil {
-		return shell, err
+		return aws.Config{}, err
 	}
-	var user userConfig
-	for _, source := range shell.ConfigSources {
-		switch source := source.(type) {
-		case config.EnvConfig:
-			user.env = source
-		case config.SharedConfig:
-			user.profile = source
-		}
+	return user.load(ctx, config.WithRegion(region))
+}
+
+// ForS3 returns the configuration of a client for S3, for compatible storage, or for an emulator.
+func ForS3(ctx context.Context) (aws.Config, error) {
+	user, err := readUserConfig(ctx)
+	if err != nil {
+		return aws.Config{}, err
+	}
+	if !user.hasExportedKey() {
+		return user.load(ctx)
 	}
 
-	options := []loadOption{restoreTrust(user.profile.CustomCABundle)}
-	if hasExportedEndpoints() {
-		options = append(options, user.endpointOptions()...)
+	c, err := user.load(ctx, config.WithRegion(user.region()))
+	if err == nil && user.needsDevelopmentKey(c) {
+		c.Credentials = user.shellCredentials
 	}
-	var c aws.Config
-	if user.hasExportedKey() {
-		c, err = user.loadWithoutKey(ctx, append(options, config.WithRegion(user.region())))
-	} else {
-		c, err = config.LoadDefaultConfig(ctx, options...)
-	}
-	if err != nil {
-		return c, err
-	}
-
-	c.Credentials = user.restoreProcess(c.Credentials)
-	if user.hasExportedKey() && user.needsDevelopmentKey(c) {
-		c.Credentials = shell.Credentials
-	}
-	return c, nil
+	return c, err
 }
 
 // hasExportedEndpoints reports whether KMS and STS have the same endpoint, as after `meridian env`.
@@ -70,11 +60,48 @@ func profileSelected() bool { return os.Getenv("AWS_PROFILE") != "" }
 
 // userConfig holds the sources of an AWS configuration. The profile is zero if it does not exist.
 type userConfig struct {
-	env     config.EnvConfig
-	profile config.SharedConfig
+	env              config.EnvConfig
+	profile          config.SharedConfig
+	shellCredentials aws.CredentialsProvider // what the SDK finds with all variables in effect
 }
 
-// hasExportedKey reports whether the access key in the environment is meant for Meridian, not for S3.
+func readUserConfig(ctx context.Context) (*userConfig, error) {
+	shell, err := config.LoadDefaultConfig(ctx, restoreTrust(""))
+	if err != nil {
+		return nil, err
+	}
+	user := &userConfig{shellCredentials: shell.Credentials}
+	for _, source := range shell.ConfigSources {
+		switch source := source.(type) {
+		case config.EnvConfig:
+			user.env = source
+		case config.SharedConfig:
+			user.profile = source
+		}
+	}
+	return user, nil
+}
+
+// load returns the configuration with the user's own certificates, endpoints and credentials.
+func (u *userConfig) load(ctx context.Context, options ...loadOption) (c aws.Config, err error) {
+	options = append(options, restoreTrust(u.profile.CustomCABundle))
+	if hasExportedEndpoints() {
+		options = append(options, u.endpointOptions()...)
+	}
+	if u.hasExportedKey() {
+		c, err = u.loadWithoutKey(ctx, options)
+	} else {
+		c, err = config.LoadDefaultConfig(ctx, options...)
+	}
+	if err != nil {
+		return c, err
+	}
+
+	c.Credentials = u.restoreProcess(c.Credentials)
+	return c, nil
+}
+
+// hasExportedKey reports whether the access key in the environment is meant for Meridian, not for AWS.
 func (u *userConfig) hasExportedKey() bool {
 	key := u.env.Credentials
 	hasDevelopmentID := key.AccessKeyID == sigv4.DevelopmentAccessKeyID

@@ -1,4 +1,4 @@
-package storage
+package awsconfig
 
 import (
 	"context"

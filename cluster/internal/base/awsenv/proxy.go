@@ -3,6 +3,7 @@ package awsenv
 import (
 	"cmp"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 )
@@ -27,7 +28,7 @@ func SelectsProxy(variable string) bool {
 
 // proxyFor returns the variable, in upper case, that sends requests for endpoint to a proxy, or "" if none does.
 func proxyFor(endpoint string, env func(string) string) string {
-	if slices.Equal(BypassProxy(endpoint, env), exemptions(env)) {
+	if slices.Equal(BypassProxy(endpoint, env), exemptions(env)) && !hasEmptyNoProxy(env) {
 		return ""
 	}
 	for _, p := range proxies {
@@ -37,6 +38,12 @@ func proxyFor(endpoint string, env func(string) string) string {
 		}
 	}
 	return ""
+}
+
+// hasEmptyNoProxy reports whether no_proxy is set but empty, which makes Python ignore NO_PROXY too. It also reads
+// this process's environment, because env does not distinguish an empty variable from a missing one.
+func hasEmptyNoProxy(env func(string) string) bool {
+	return env("no_proxy") == "" && slices.Contains(os.Environ(), "no_proxy=")
 }
 
 // exemptions returns NO_PROXY and no_proxy, each with the list that a client sees if it prefers that spelling.

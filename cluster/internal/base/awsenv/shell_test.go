@@ -58,6 +58,10 @@ func TestShell(t *testing.T) {
 		{name: "proxy", variables: "http_proxy=p", conflicts: "HTTP_PROXY", changes: both},
 		{name: "proxy for all", variables: "ALL_PROXY=p", conflicts: "ALL_PROXY", changes: both},
 		{name: "exempt", variables: "HTTP_PROXY=p NO_PROXY=a,127.0.0.1"},
+		{
+			name: "empty list", variables: "HTTP_PROXY=p NO_PROXY=127.0.0.1 no_proxy=",
+			conflicts: "HTTP_PROXY", changes: both,
+		},
 		{name: "all exempt", variables: "HTTP_PROXY=p no_proxy=*"},
 		{
 			name: "two lists", variables: "HTTP_PROXY=p NO_PROXY=127.0.0.1 no_proxy=127.0.0.10",
@@ -66,9 +70,11 @@ func TestShell(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			env := environment{"HOME": t.TempDir(), "AWS_CONFIG_FILE": "~/config"}
+			t.Setenv("no_proxy", "unused") // the user's may be empty
 			for variable := range strings.FieldsSeq(tc.variables) {
 				name, value, _ := strings.Cut(variable, "=")
 				env[name] = value
+				t.Setenv(name, value)
 			}
 			if err := os.WriteFile(filepath.Join(env["HOME"], "config"), []byte(tc.config), 0o600); err != nil {
 				t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	netfault "github.com/meridian-kms/meridian/region/fault"
 )
 
 // fault is a change to the server that ends with the test that made it.
@@ -112,9 +113,17 @@ func (k *KMS) partition(a, b string, oneWay bool) {
 	}
 	before, err := k.api.Faults(k.t.Context())
 	OK(k.t, err)
+	existed := func(id string) bool {
+		return slices.ContainsFunc(before, func(f controlapi.Fault) bool { return f.ID == id })
+	}
+	wanted := netfault.Rule{Kind: netfault.Partition, A: a, B: b, OneWay: oneWay}
+	if existed(wanted.ID()) { // adding it again would remove its expiry
+		return
+	}
+
 	added, err := k.api.AddFault(k.t.Context(), controlapi.NetworkFault{Kind: "partition", A: a, B: b, OneWay: oneWay})
 	OK(k.t, err)
-	if slices.ContainsFunc(before, func(f controlapi.Fault) bool { return f.ID == added.ID }) {
+	if existed(added.ID) { // the server resolves names such as us-east-1/leader
 		return
 	}
 

@@ -107,3 +107,12 @@ def test_flag_of_serve_is_rejected():
 def test_nodes_must_be_a_positive_number(nodes):
     with pytest.raises(TypeError, match="option nodes"):
         meridian_kms.start(nodes=nodes)
+
+
+@pytest.mark.meridian(private=True, regions=[US, EU])
+def test_earlier_partition_keeps_its_expiry(meridian):
+    meridian.run("partition", US, EU, "--for", "1h")
+    before = meridian.run("faults")
+
+    meridian.partition(EU, US)
+    assert meridian.run("faults") == before

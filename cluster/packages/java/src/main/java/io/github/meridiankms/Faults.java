@@ -54,11 +54,23 @@ final class Faults {
             throw new MeridianException("a partition needs two different Regions, got " + a + " twice", 400);
         }
         List<Json> before = api.send("GET", "/faults").get("faults").items();
+        if (before.stream().anyMatch(fault -> isPartition(fault, a, b, oneWay))) {
+            return; // adding it again would remove its expiry
+        }
+
         Json added = api.send("POST", "/faults", Map.of("kind", "partition", "a", a, "b", b, "oneWay", oneWay));
         String id = added.get("id").text();
-        if (before.stream().noneMatch(fault -> fault.has("id", id))) {
+        if (before.stream().noneMatch(fault -> fault.has("id", id))) { // the server resolves us-east-1/leader
             undoNetwork.push(() -> remove(id));
         }
+    }
+
+    private static boolean isPartition(Json fault, String a, String b, boolean oneWay) {
+        boolean forward = fault.has("a", a) && fault.has("b", b);
+        boolean backward = fault.has("a", b) && fault.has("b", a);
+        boolean sameLink = oneWay ? forward : forward || backward;
+        boolean fromUser = fault.get("owner").text().isEmpty();
+        return fault.has("kind", "partition") && fault.has("oneWay", true) == oneWay && sameLink && fromUser;
     }
 
     private void remove(String faultId) {

@@ -9,6 +9,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 import software.amazon.awssdk.services.kms.KmsClient;
@@ -24,6 +25,18 @@ class NodesTest {
 
     private static void assertMentions(String want, Throwable error) {
         assertTrue(error.getMessage().contains(want), "got " + error + ", want " + want);
+    }
+
+    @Test
+    @MeridianTest(privateServer = true)
+    void earlierPartitionKeepsItsExpiry(Meridian meridian) {
+        ControlApi api = new ControlApi(meridian.endpoint() + "/_meridian/v1", "");
+        api.send("POST", "/faults", Map.of("kind", "partition", "a", US, "b", "eu-west-1", "for", "1h"));
+        Json before = api.send("GET", "/faults");
+
+        meridian.partition("eu-west-1", US);
+        meridian.heal();
+        assertEquals(before, api.send("GET", "/faults"));
     }
 
     @Test

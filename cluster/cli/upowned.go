@@ -85,6 +85,13 @@ func (a *app) superviseOwned(ctx context.Context, o *upFlags) error {
 	if err := c.ClaimSupervision(); err != nil {
 		return err
 	}
+	dismissWatchdog, err := startWatchdog(c)
+	if err != nil { // a container may have no shell
+		a.note("if this process is killed, its nodes will keep running: %v", err)
+	} else {
+		defer dismissWatchdog()
+	}
+
 	releaseClients, err := o.HoldClients(c) // until the keys of --seed-file exist
 	if err != nil {
 		return err

@@ -121,14 +121,21 @@ func (c *ownedCluster) command(args ...string) *exec.Cmd {
 // killOwner leaves the owner a zombie, and waits until the cluster's processes have exited.
 func (c *ownedCluster) killOwner() {
 	c.t.Helper()
+	c.awaitExitAfter(func() {
+		ok(c.t, c.owner.Process.Kill())
+		if runtime.GOOS != "linux" { // only there are zombies recognized
+			_ = c.owner.Wait()
+		}
+	})
+}
+
+func (c *ownedCluster) awaitExitAfter(kill func()) {
+	c.t.Helper()
 	var pids []int
 	for _, role := range append(process.ChildRoles(c.dir), process.Supervisor(c.dir)) {
 		pids = append(pids, role.Holder())
 	}
-	ok(c.t, c.owner.Process.Kill())
-	if runtime.GOOS != "linux" { // only there are zombies recognized
-		_ = c.owner.Wait()
-	}
+	kill()
 	kmstest.Eventually(c.t, "the cluster's processes have exited", func() error {
 		for _, pid := range pids {
 			if info, alive := process.Inspect(pid); alive {
@@ -147,6 +154,17 @@ func TestTemporaryClusterEndsWithItsOwner(t *testing.T) {
 	if _, err := os.Stat(filepath.Dir(string(c.dir))); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("Stat of the temporary directory returned %v, want it deleted", err)
 	}
+}
+
+func TestOwnedClusterEndsWithItsSupervisor(t *testing.T) {
+	c := startOwnedCluster(t, "--port=0", "--data=kept")
+	ok(t, c.command("pause", "us-east-1/1", "--data", string(c.dir)).Run())
+	supervisor, running := process.Supervisor(c.dir).Find()
+	if !running {
+		t.Fatal("the cluster has no supervisor, want a running one")
+	}
+
+	c.awaitExitAfter(func() { ok(t, syscall.Kill(supervisor.PID, syscall.SIGKILL)) })
 }
 
 func TestExitWithKeepsTheGivenDirectory(t *testing.T) {

@@ -54,8 +54,11 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	if err == nil {
 		incomplete = completeRecording(ctx, c, timeout)
 	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	if incomplete != nil {
-		a.note("the recording does not show convergence: %s", message(incomplete))
+		a.note("cannot confirm convergence: %s", message(incomplete))
 	}
 
 	h, err := readHistory(file)
@@ -91,13 +94,18 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 
 // isPartOf reports whether the file part belongs to the recording that begins in the file first.
 func isPartOf(part, first string) bool {
-	isPart := func(f recording.File) bool { return f.Path == part }
+	isPart := func(f recording.File) bool { return sameFile(f.Path, part) }
 	return part == first || slices.ContainsFunc(recording.Files(first), isPart)
 }
 
-// completeRecording records the converged state, and stops the recording even if that fails.
+// completeRecording records the converged state, and stops the recording even if that fails. After an interrupt,
+// the recording continues, so that the command can be repeated.
 func completeRecording(ctx context.Context, c *client.Client, timeout time.Duration) error {
 	convergeErr := convergeRecording(ctx, c, timeout)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+
 	last, stopErr := frontdoor.StopRecording(ctx, c)
 	switch {
 	case convergeErr != nil || stopErr != nil:

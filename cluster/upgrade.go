@@ -74,7 +74,8 @@ func (c *Cluster) outdatedRegions(ctx context.Context) (names []string, least ui
 	for _, r := range c.snapshot().Regions {
 		if level := c.levelOf(ctx, &r); level > 0 && level < keyengine.FeatureLevel {
 			names = append(names, r.Name)
-			least = min(least, level)
+			// A killed node may not have flushed its level to its state.
+			least = min(least, max(level, c.snapshot().Level))
 		}
 	}
 	return names, least

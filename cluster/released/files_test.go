@@ -25,6 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/throttle"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -154,6 +155,26 @@ func TestUpgradeWarning(t *testing.T) {
 		}
 		if !strings.Contains(warning, fmt.Sprintf("from %d to %d", level, keyengine.FeatureLevel)) || !strings.Contains(warning, "copy "+dir) {
 			t.Errorf("unexpected upgrade warning %q", warning)
+		}
+	})
+}
+
+// The state of a killed node can be at a lower level than its Raft log and cluster.json.
+func TestUpgradeWarningUsesRecordedLevel(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
+		dir := t.TempDir()
+		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), dir)
+		file, err := layout.ReadCluster(layout.Dir(dir))
+		kmstest.OK(t, err)
+		if file.Level >= keyengine.FeatureLevel {
+			return
+		}
+		file.Level = keyengine.FeatureLevel - 1
+		kmstest.OK(t, layout.WriteCluster(layout.Dir(dir), file))
+
+		findings := fmt.Sprint(cluster.Diagnose(t.Context(), dir, os.Getenv))
+		if want := fmt.Sprintf("rises from %d to", file.Level); !strings.Contains(findings, want) {
+			t.Errorf("the findings lack %q: %s", want, findings)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -60,7 +61,8 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 	}
 
 	if len(f.Silent) > 0 {
-		return f, fmt.Errorf("%w: try again when %s can be reached", ErrUnknown, strings.Join(f.Silent, " and "))
+		return f, fmt.Errorf("%w: try again when %s can be reached, unless lost too",
+			ErrUnknown, strings.Join(f.Silent, " and "))
 	}
 	_, omitted := c.snapshot().Omitted[lost]
 	if lookupErr != nil && !omitted && len(f.Keys)+len(f.Headless) == 0 { // nothing knows that Region
@@ -87,7 +89,8 @@ func (c *Cluster) fenceRecoveredKeys(ctx context.Context, survivors []layout.Reg
 	}
 }
 
-// fenceIn declares f.Lost lost in each Region. It merges the affected keys into f.Keys, and replaces f.Headless.
+// fenceIn declares f.Lost lost in each Region. It merges the affected keys into f.Keys, and replaces f.Headless
+// and f.Unpromotable.
 func (c *Cluster) fenceIn(ctx context.Context, regions []layout.Region, f *Fencing) {
 	indexOf := map[string]int{} // in f.Keys, by ARN
 	for i, k := range f.Keys {
@@ -95,6 +98,7 @@ func (c *Cluster) fenceIn(ctx context.Context, regions []layout.Region, f *Fenci
 	}
 
 	f.Headless = []string{}
+	f.Unpromotable = map[string]string{}
 	for _, r := range regions {
 		resp, err := c.fenceAt(ctx, &r, f.Lost)
 		if err != nil {
@@ -102,6 +106,7 @@ func (c *Cluster) fenceIn(ctx context.Context, regions []layout.Region, f *Fenci
 			f.Silent = append(f.Silent, r.Name)
 		}
 		f.Headless = append(f.Headless, resp.Headless...)
+		maps.Copy(f.Unpromotable, resp.Unpromotable)
 		for _, k := range resp.Keys {
 			if i, listed := indexOf[k.Key]; listed {
 				f.Keys[i].After = k.After
@@ -181,5 +186,19 @@ func (c *Cluster) ForcePromote(
 	case resp.Fault != nil:
 		return result, resp.Fault
 	}
+	c.noteUnreachableReplicas(ctx, states[0].Shared, region)
 	return resp.Declared, nil
+}
+
+// noteUnreachableReplicas warns of each Region that does not respond, and that the key now waits for. before is the
+// key record from before the promotion. Only a primary can fence, so a fence without one did not cover this key.
+func (c *Cluster) noteUnreachableReplicas(ctx context.Context, before *control.SharedState, newPrimary string) {
+	for _, m := range before.Members {
+		r, inCluster := c.snapshot().Region(m.Region)
+		isReplica := !m.Gone && m.Region != before.Primary && m.Region != newPrimary
+		if inCluster && isReplica && len(c.Client().Statuses(ctx, r)) == 0 {
+			c.Note("warning: the key's rotation and deletion wait for %s, which does not respond. If it is lost too, "+
+				"run `meridian fence %[1]s --lost` after the last promotion, even if you already have", m.Region)
+		}
+	}
 }

@@ -27,6 +27,8 @@ type Fencing struct {
 	// Headless lists the ARNs of local replicas whose primary is in the lost Region. An operator
 	// must choose a new primary with ForcePromote.
 	Headless []string `json:"headless"`
+	// Unpromotable gives the reason, by ARN, for each of those replicas whose state rules out ForcePromote.
+	Unpromotable map[string]string `json:"unpromotable,omitempty"`
 }
 
 // FenceLost declares a Region permanently lost. For each key whose primary is in this Region, it
@@ -56,7 +58,7 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 				affected = append(affected, ref)
 			}
 			if key.Live() && key.Shared.Primary == lost {
-				f.Headless = append(f.Headless, r.keyARN(ref))
+				f.addHeadless(r.keyARN(ref), key)
 			}
 		}
 	})
@@ -75,6 +77,29 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 			"account", ref.Account, "key", ref.KeyID, "before", change.Before, "after", change.After)
 	}
 	return f, nil
+}
+
+// addHeadless lists a replica whose primary is in the lost Region.
+func (f *Fencing) addHeadless(keyARN string, key *family.MemberState) {
+	f.Headless = append(f.Headless, keyARN)
+	if err := checkPromotable(key); err != nil {
+		if f.Unpromotable == nil {
+			f.Unpromotable = map[string]string{}
+		}
+		f.Unpromotable[keyARN] = err.Error()
+	}
+}
+
+// checkPromotable returns the rejection that ForcePromote would get for a replica. It disregards a recovery in
+// progress, which the fence may end.
+func checkPromotable(key *family.MemberState) error {
+	switch {
+	case key.Halted != "":
+		return &family.Rejection{Cause: family.StateHalted}
+	case !key.Complete:
+		return &family.Rejection{Cause: family.StateCreating, State: key.State}
+	}
+	return key.Allows("ForcePromote")
 }
 
 // waitsFor reports whether a multi-Region key, whose state in the local Region is l, needs

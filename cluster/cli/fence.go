@@ -68,14 +68,18 @@ func (a *app) runFence(ctx context.Context, region string, force bool) error {
 		fmt.Fprintf(&text, "%s fenced %s -> %s\n", k.Key, k.Before, k.After)
 	}
 	for _, k := range result.Headless {
-		fmt.Fprintf(&text, "%s has its primary in %s\n", k, result.Lost)
+		fmt.Fprintf(&text, "%s has its primary in %s", k, result.Lost)
+		if reason := result.Unpromotable[k]; reason != "" {
+			fmt.Fprintf(&text, ", but cannot be promoted: %s", reason)
+		}
+		text.WriteByte('\n')
 	}
 	unaffected := len(result.Keys) == 0 && len(result.Headless) == 0
 	if unaffected && fenceErr == nil && !a.json {
 		a.note("no other Region is waiting for %s", result.Lost)
 	}
 	showErr := a.show(result, text.String())
-	if len(result.Headless) > 0 && !a.json {
+	if len(result.Headless) > len(result.Unpromotable) && !a.json {
 		a.note("choose a new primary for each of these keys with " +
 			"`meridian force-promote KEY --region REGION --accept-data-loss`")
 	}

@@ -13,6 +13,12 @@ func (c *Client) HaltedKeys(ctx context.Context) (keys []keyengine.HaltedKey, er
 	return keys, err
 }
 
+// RingDamage returns why the node cannot open its key ring's files, or "" if it can.
+func (c *Client) RingDamage(ctx context.Context) (damage string, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/ring/damage", nil, &damage)
+	return damage, err
+}
+
 // RingRepair is the result of [Client.RepairRing]. It is zero if the files were intact.
 type RingRepair struct {
 	Repaired bool   `json:"repaired,omitempty"`

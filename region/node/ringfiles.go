@@ -11,7 +11,7 @@ import (
 // last copy of the ring. It therefore repairs them at a save, at shutdown, and for `meridian verify`.
 type ringFiles struct {
 	config *Config
-	mu     sync.Mutex // serializes writes
+	mu     sync.RWMutex // guards the files
 }
 
 func (f *ringFiles) save() error {
@@ -41,6 +41,16 @@ func (f *ringFiles) repair() control.RingRepair {
 	return control.RingRepair{Repaired: repaired}
 }
 
+// check returns why the files cannot be opened. It skips the check during a write, which repairs them anyway.
+func (f *ringFiles) check() error {
+	if !f.mu.TryRLock() {
+		return nil
+	}
+	defer f.mu.RUnlock()
+	_, err := f.config.Safe.Open()
+	return err
+}
+
 // openRingFiles erases the temporary files of an interrupted save, and arranges for the repair at shutdown.
 func (n *Node) openRingFiles() error {
 	n.ringFiles.config = &n.config
@@ -50,4 +60,12 @@ func (n *Node) openRingFiles() error {
 
 func (a *adminAPI) repairRing(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, a.ringFiles.repair())
+}
+
+func (a *adminAPI) getRingDamage(w http.ResponseWriter, _ *http.Request) {
+	var damage string
+	if err := a.ringFiles.check(); err != nil {
+		damage = err.Error()
+	}
+	writeJSON(w, damage)
 }

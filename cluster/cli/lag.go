@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -140,6 +141,10 @@ func (a *app) showLag(ctx context.Context, api *controlapi.Client) error {
 		if all, err := api.Regions(ctx); err == nil && len(all.Regions) == 1 {
 			a.note("%s is the only Region", all.Regions[0].Name)
 		}
+	}
+	for _, region := range slices.Sorted(maps.Keys(now.Halted)) {
+		a.note("warning: an alarm has halted the replication of %s in %s: see `meridian status`",
+			view.Count(len(now.Halted[region]), "key"), region)
 	}
 	return errors.Join(a.show(now.Links, now.Links.Text()), a.unreachableError(now.Unreachable))
 }

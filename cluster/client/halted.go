@@ -63,12 +63,22 @@ func (c *Client) haltedKeys(ctx context.Context, leader string) []keyengine.Halt
 	return keys
 }
 
-// noteHaltedKeys warns of each running Region that has halted keys.
-func (c *Client) noteHaltedKeys(ctx context.Context) {
+// HaltedKeys returns the keys that an alarm has halted, by Region. It omits the Regions that have none, or no leader.
+func (c *Client) HaltedKeys(ctx context.Context) map[string][]keyengine.HaltedKey {
+	halted := map[string][]keyengine.HaltedKey{}
 	for _, r := range c.File.Regions {
 		leader, _ := LeaderOf(c.Statuses(ctx, &r))
 		if keys := c.haltedKeys(ctx, leader); len(keys) > 0 {
-			c.Note("warning: %v %s in %s: %s", errHalted, view.Count(len(keys), "key"), r.Name, haltedNextStep)
+			halted[r.Name] = keys
 		}
+	}
+	return halted
+}
+
+// noteHaltedKeys warns of each running Region that has halted keys.
+func (c *Client) noteHaltedKeys(ctx context.Context) {
+	halted := c.HaltedKeys(ctx)
+	for _, region := range slices.Sorted(maps.Keys(halted)) {
+		c.Note("warning: %v %s in %s: %s", errHalted, view.Count(len(halted[region]), "key"), region, haltedNextStep)
 	}
 }

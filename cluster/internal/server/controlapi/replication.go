@@ -6,12 +6,15 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine"
 )
 
 // Replication is the pending replication between each pair of Regions.
 type Replication struct {
 	Links       view.Lags `json:"links"`
 	Unreachable []string  `json:"unreachable,omitempty"` // Regions that did not respond
+	// Halted lists, by Region, the keys that an alarm has halted. They do not replicate, even if nothing is pending.
+	Halted map[string][]keyengine.HaltedKey `json:"halted,omitempty"`
 }
 
 // KeyReplication is the pending replication of keys.
@@ -38,7 +41,7 @@ func getReplication(r request, _ none) (Replication, error) {
 	lags, unreachable := c.Lag(r.Context())
 	faults, err := c.Faults()
 	lags.MarkCuts(faults)
-	return Replication{Links: lags, Unreachable: unreachable}, err
+	return Replication{Links: lags, Unreachable: unreachable, Halted: c.HaltedKeys(r.Context())}, err
 }
 
 // lookUpKey resolves a key ID, alias or ARN.

@@ -52,6 +52,9 @@ func TestHaltedKey(t *testing.T) {
 		must(t, second(c.Client().AwaitKeyConverged(ctx, client.KeyName{ID: other})))
 		must(t, c.AdvanceClock(ctx, 40*24*time.Hour, func(view.DueEvent) error { return nil }))
 		wantInStatus(t, c, "halted: arn:aws:kms:eu-west-1:000000000000:key/"+key)
+		if halted := c.Client().HaltedKeys(ctx); len(halted[west]) != 1 {
+			t.Errorf("HaltedKeys = %v, want one in %s", halted, west)
+		}
 
 		local := eu.Seal(eu.Make(false), "local")
 		(&disaster{t: t, c: c}).followAdvice()
@@ -70,7 +73,12 @@ func TestRunningNodeRepairsKeyRing(t *testing.T) {
 		time.Sleep(time.Second) // the node saves its key ring after the first key
 
 		corrupt(t, c.Dir.Node(node).Keystore())
+		wantInStatus(t, c, "key ring: "+node+" must keep running")
+		wantInStatus(t, c, "next: meridian verify")
 		c.Verify()
+		if advice := status(t, c.Cluster.Cluster).Diagnosis; len(advice) > 0 {
+			t.Errorf("the advice after the repair is %+v, want none", advice)
+		}
 
 		corrupt(t, c.Dir.Node(node).Keystore())
 		must(t, c.Restart(t.Context(), node))

@@ -49,6 +49,8 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 		return second(c.Remove(ctx, args[0], false))
 	case "replace":
 		return second(c.Replace(ctx, args[0], false))
+	case "verify":
+		return second(c.Client().Verify(ctx))
 	case "heal":
 		return c.Heal(ctx, "", "")
 	case "recover-region":

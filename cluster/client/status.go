@@ -79,6 +79,11 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 		wg.Go(func() {
 			regions[i] = c.regionStatus(ctx, &c.File.Regions[i])
 			wg.Go(func() { regions[i].Halted = c.haltedKeys(ctx, regions[i].Leader) })
+			for j, n := range regions[i].Nodes {
+				if n.KnownLevel > 0 { // the node has responded
+					wg.Go(func() { regions[i].Nodes[j].KeyRingDamage = c.ringDamage(ctx, n.Name) })
+				}
+			}
 			lags[i] = c.lagsOf(ctx, regions[i].Leader)
 		})
 	}

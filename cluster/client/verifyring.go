@@ -72,6 +72,19 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	})
 }
 
+// ringDamage returns why a running node cannot open its key ring's files. The result is empty if it can, does not
+// respond, or runs an earlier release.
+func (c *Client) ringDamage(ctx context.Context, name string) string {
+	node, err := control.Connect(c.Network, c.Dir, name)
+	if err != nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	damage, _ := node.RingDamage(ctx)
+	return damage
+}
+
 // repairRing has a running node rewrite its key ring's files from memory if they are damaged. The result is zero if
 // the node does not respond, or runs an earlier release.
 func (c *Client) repairRing(ctx context.Context, name string) control.RingRepair {

@@ -77,7 +77,9 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}
 	}
-	var sealed []string // nodes that are waiting for the secret that decrypts their keys
+
+	list = s.keyRingAdvice() // first, because other steps stop nodes
+	var sealed []string      // nodes that are waiting for the secret that decrypts their keys
 	for _, r := range s.Regions {
 		for _, a := range r.advice() {
 			a.Stops = r.Leader == "" // the problem blocks the Region's writes
@@ -86,6 +88,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		sealed = append(sealed, r.names(func(n NodeStatus) bool { return n.Sealed != "" })...)
 	}
 	list = mergeByVerb(list, "start ", "resume ") // "start a" and "start b" become "start a b"
+
 	list = append(list, s.electionStormAdvice()...)
 	if identityErr := s.identityError(); identityErr != "" {
 		problem := "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"
@@ -116,6 +119,22 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	}
 	return list
 }
+
+const keyRingInMemory = "must keep running until the key ring on disk is repaired"
+
+// keyRingAdvice returns the advice for the running nodes that cannot open their key ring's files.
+func (s *Status) keyRingAdvice() []Advice {
+	var names []string
+	for _, r := range s.Regions {
+		names = append(names, r.names(NodeStatus.keyRingDamaged)...)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []Advice{{About: strings.Join(names, " "), Says: keyRingInMemory, Next: "verify"}}
+}
+
+func (n NodeStatus) keyRingDamaged() bool { return n.KeyRingDamage != "" }
 
 // stormElections is the number of elections in a minute that make an election storm.
 const stormElections = 5
@@ -273,6 +292,9 @@ func (r *RegionStatus) advice() (list []Advice) {
 		start := r.commandAdvice("start", NodeStatus.down, "stopped"+r.exitHints()+"; "+impact)
 		// What to run if a node crashes again when it is started, and the data that this would lose.
 		start.Else, start.ElseCost = r.crashFallback(hasLeader)
+		if r.needsAlarmRecovery() {
+			start = copyBeforeStart(start)
+		}
 		list = append(list, start)
 	}
 	if r.any(NodeStatus.paused) {

@@ -19,6 +19,21 @@ func (s *Status) halted() (lines []string) {
 	return lines
 }
 
+// needsAlarmRecovery reports whether a key stays halted until the Region is recovered.
+func (r *RegionStatus) needsAlarmRecovery() bool {
+	return slices.ContainsFunc(r.Halted, func(k keyengine.HaltedKey) bool { return !k.Recovered })
+}
+
+// copyBeforeStart turns the advice to start nodes into a fallback, for a Region with halted keys. Its majority runs
+// on older files, so a stopped node may have committed entries that they lack, and Raft would overwrite those.
+func copyBeforeStart(start Advice) Advice {
+	start.Says += ". A stopped node may have newer files than the running ones, and starting it overwrites them. " +
+		"First copy its directory"
+	start.Else, start.ElseCost = start.Next, "keys and changes that only the stopped nodes have"
+	start.Next = ""
+	return start
+}
+
 // haltedAdvice returns the advice for the halted keys of a Region that has a leader. The repair is a recovery from the
 // Region's own nodes. Its --force would skip a node that cannot be read, so it is advised only while all nodes run.
 func (r *RegionStatus) haltedAdvice() []Advice {
@@ -34,10 +49,12 @@ func (r *RegionStatus) haltedAdvice() []Advice {
 	mustStop := func(n NodeStatus) bool { return !isRemote(n) || n.Name != r.Leader }
 
 	switch {
-	case !slices.ContainsFunc(r.Halted, func(k keyengine.HaltedKey) bool { return !k.Recovered }):
+	case !r.needsAlarmRecovery():
 		a.Says += "The Region has been recovered, so the alarm ends shortly, unless a node runs an earlier release"
 	case r.any(func(n NodeStatus) bool { return n.State != Running || n.Sealed != "" }):
 		a.Says += "First bring back all of the Region's nodes, and then run `status` again"
+	case r.any(NodeStatus.keyRingDamaged):
+		a.Says += "First repair the key ring, and then run `status` again"
 	case r.voters(mustStop) == 0:
 		a.Says += "Stop " + r.Leader + ", copy its directory to this host's data directory, and recover the Region"
 		a.Else = recovery

@@ -32,10 +32,11 @@ func TestHaltedKeyAdvice(t *testing.T) {
 		change func(*view.RegionStatus)
 		want   string
 	}{
-		"local nodes":   {func(*view.RegionStatus) {}, "meridian stop r" + recovery},
-		"remote leader": {func(r *view.RegionStatus) { r.Nodes[0].Host = "a" }, "meridian stop r/2 r/3" + recovery},
-		"stopped node":  {func(r *view.RegionStatus) { r.Nodes[2].State = view.Stopped }, "meridian start r/3"},
-		"recovered":     {func(r *view.RegionStatus) { r.Halted[0].Recovered = true }, ""},
+		"local nodes":      {func(*view.RegionStatus) {}, "meridian stop r" + recovery},
+		"remote leader":    {func(r *view.RegionStatus) { r.Nodes[0].Host = "a" }, "meridian stop r/2 r/3" + recovery},
+		"stopped node":     {func(r *view.RegionStatus) { r.Nodes[2].State = view.Stopped }, ""}, // it may have newer files
+		"damaged key ring": {func(r *view.RegionStatus) { r.Nodes[2].KeyRingDamage = "bad" }, "meridian verify"},
+		"recovered":        {func(r *view.RegionStatus) { r.Halted[0].Recovered = true }, ""},
 		"only a remote node": {func(r *view.RegionStatus) {
 			r.Nodes = r.Nodes[:1]
 			r.Nodes[0].Host = "a"

@@ -135,6 +135,8 @@ type NodeStatus struct {
 	Unregistered bool `json:"unregistered,omitempty"`
 	// Damage describes the missing or damaged file that has stopped the node, if its files were inspected.
 	Damage string `json:"damage,omitempty"`
+	// KeyRingDamage says why a running node cannot open its key ring's files, which its next start needs.
+	KeyRingDamage string `json:"keyRingDamage,omitempty"`
 	// Salvageable means that the node is Lost, but that recover-region can use its state or its Raft log.
 	Salvageable bool `json:"salvageable,omitempty"`
 	// NeedsKeyRing means that the node would be Salvageable with a copy of its key ring, but none is known.
@@ -226,11 +228,15 @@ func (s *Status) writeConditions(b *strings.Builder) {
 			if n.Damage != "" {
 				writeLabeled(b, "damaged", n.Name+": "+n.Damage)
 			}
+			if n.keyRingDamaged() {
+				writeLabeled(b, "key ring", n.Name+" "+keyRingInMemory+": "+n.KeyRingDamage)
+			}
 			if n.inaccessible() {
 				writeLabeled(b, "not accessible", n.Name+": "+n.Inaccessible)
 			}
 		}
 	}
+
 	writeLabeled(b, "halted", s.halted()...)
 	writeLabeled(b, "sealed", s.sealed()...)        // nodes that cannot decrypt their keys yet
 	writeLabeled(b, "deletion", s.undestroyed()...) // unfinished crypto-shredding

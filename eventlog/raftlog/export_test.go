@@ -2,7 +2,5 @@ package raftlog
 
 const MaxAppendEntries = maxAppendEntries
 
-const NotifyDelay = notifyDelay
-
 // Notifying returns a transport whose pipelines notify followers of l's commits.
 func (l *Log) Notifying(inner Transport) Transport { return newNotifyTransport(inner, l) }

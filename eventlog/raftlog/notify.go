@@ -2,13 +2,9 @@ package raftlog
 
 import (
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
-
-// notifyDelay gives the next entry a chance to carry the commit index, which saves an RPC under load.
-const notifyDelay = time.Millisecond
 
 // notifyTransport notifies followers of each commit. hashicorp/raft sends the commit index only with the next
 // entry or after Timeouts.Commit, and a timeout short enough for reads would dominate an idle Region's CPU usage.
@@ -129,11 +125,6 @@ func (p *notifyPipeline) run() {
 		p.notify()
 		select {
 		case <-committed:
-		case <-p.closed:
-			return
-		}
-		select {
-		case <-time.After(notifyDelay):
 		case <-p.closed:
 			return
 		}

@@ -16,11 +16,8 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// awaitNotification lets just enough virtual time pass for a commit notification, and too little for Raft's timer.
-func awaitNotification() {
-	time.Sleep(raftlog.NotifyDelay)
-	synctest.Wait()
-}
+// awaitNotification waits for a commit notification. No virtual time passes, so Raft's timer cannot stand in for it.
+func awaitNotification() { synctest.Wait() }
 
 // request returns an AppendEntries request for the entries from prevIndex+1 to last, all of the given term.
 func (l *fakeLeader) request(term, prevIndex, last uint64) *raft.AppendEntriesRequest {
@@ -204,7 +201,7 @@ func TestBacklogPostponesPipelineOnce(t *testing.T) {
 	})
 }
 
-// Each leader hands over before it has notified the followers of its write, which is then left to its successor.
+// Each successor commits entries of its own, and must notify the followers through its new pipelines.
 func TestNotifyAcrossLeadershipTransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers, _ := startPipelined(t)

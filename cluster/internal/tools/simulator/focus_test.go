@@ -97,6 +97,22 @@ func TestFocusLosesLeadersInEveryWay(t *testing.T) {
 	}
 }
 
+func TestHandoffsMeetLongPartitionFirst(t *testing.T) {
+	settings := Settings{Regions: cluster.DefaultRegions()}
+	for i := range uint64(10) {
+		trial := settings.Trial(2 * i * uint64(len(groups))) // a focus on handoffs
+		schedule, _ := trial.Schedule()
+		schedule = slices.DeleteFunc(schedule, func(f chaos.Fault) bool { return f.At == 0 }) // these last throughout
+		partition, jump, next := schedule[0], schedule[1], schedule[2]
+		if partition.Kind != chaos.Isolate || jump.Kind != chaos.Clock {
+			t.Errorf("seed %d opens with %q and %q, want a partition and a clock advance", trial.Seed, partition, jump)
+		}
+		if healed := partition.At + partition.For; next.At < healed {
+			t.Errorf("seed %d has %q at %s, want no fault before %s", trial.Seed, next, next.At, healed)
+		}
+	}
+}
+
 func TestFocusRespectsTheSettings(t *testing.T) {
 	regions := cluster.DefaultRegions()
 	for _, s := range []Settings{

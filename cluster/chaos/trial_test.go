@@ -2,6 +2,7 @@ package chaos_test
 
 import (
 	"context"
+	"math/rand/v2"
 	"path/filepath"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
 )
 
 // A trial is a cluster configuration and the chaos run to perform on it. It serves the tests that add a
@@ -34,6 +36,7 @@ func oneRegion(t *testing.T, seed uint64) trial {
 			Options:   cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3},
 			Crashable: true,
 			Rough:     bubbletest.NewRough(seed),
+			Change:    delayApplies,
 		},
 		run: chaos.Options{
 			Seed:    seed,
@@ -42,6 +45,18 @@ func oneRegion(t *testing.T, seed uint64) trial {
 			Pace:    200 * time.Millisecond,
 			History: filepath.Join(t.TempDir(), "history"),
 		},
+	}
+}
+
+// delayApplies makes a node apply each batch after a random delay. Otherwise all nodes apply a write at the same
+// virtual instant, and a missing read barrier goes unnoticed.
+func delayApplies(c *node.Config) {
+	next := c.Machine.OnWrite
+	c.Machine.OnWrite = func(op string) {
+		if op == "apply" {
+			time.Sleep(rand.N(20 * time.Millisecond))
+		}
+		next(op)
 	}
 }
 

@@ -61,6 +61,9 @@ type Tuning struct {
 	// Disk is the longest time that a healthy disk takes for a write. Without it, writes take no virtual time,
 	// so a fault rarely meets one that is in flight.
 	Disk Duration `json:"disk,omitempty"`
+	// Apply is the longest time that a node takes to begin applying committed entries. Without it, all nodes apply
+	// an entry at the same virtual instant, so a read rarely meets a node that is behind.
+	Apply Duration `json:"apply,omitempty"`
 	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
 	Rough bool `json:"rough,omitempty"`
 	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
@@ -201,6 +204,7 @@ func randomTrial(r *rand.Rand, size shape) Trial {
 			Commit:        milliseconds(pick(r, 0, 0, 50)),
 			Batch:         pick(r, 0, 0, 1, 4),
 			Disk:          milliseconds(pick(r, 0, 2, 10)),
+			Apply:         milliseconds(pick(r, 0, 2, 10, 20)),
 			Rough:         r.IntN(3) > 0,
 			PowerLossAt:   pick(r, "", "", "", "write LastVote", "save ", "write snapshot", "restore"),
 			Straggler:     milliseconds(pick(r, 0, 5000, 20_000)),
@@ -310,6 +314,8 @@ func (t Trial) Validate() error {
 		return errors.New("commit must be between 1ms and 1s")
 	case t.Tuning.Disk < 0 || t.Tuning.Disk > milliseconds(100):
 		return errors.New("disk must be between 0s and 100ms")
+	case t.Tuning.Apply < 0 || t.Tuning.Apply > milliseconds(100):
+		return errors.New("apply must be between 0s and 100ms")
 	case t.Tuning.Straggler < 0:
 		return errors.New("straggler must not be negative")
 	case t.Tuning.Batch < 0 || t.Tuning.Batch > 64:

@@ -216,6 +216,9 @@ func (w *world) configure(c *node.Config) {
 			// The hook runs both before and after a write, so each call sleeps for half of a latency.
 			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2)
 		}
+		if tuning.Apply > 0 && op == "apply" {
+			time.Sleep(rand.N(time.Duration(tuning.Apply)))
+		}
 		if slow := w.slowDisks.of(name); slow != nil {
 			slow.wait(rand.N(slow.longest))
 		}

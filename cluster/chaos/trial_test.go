@@ -2,7 +2,6 @@ package chaos_test
 
 import (
 	"context"
-	"math/rand/v2"
 	"path/filepath"
 	"testing"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -48,17 +48,7 @@ func oneRegion(t *testing.T, seed uint64) trial {
 	}
 }
 
-// delayApplies makes a node apply each batch after a random delay. Otherwise all nodes apply a write at the same
-// virtual instant, and a missing read barrier goes unnoticed.
-func delayApplies(c *node.Config) {
-	next := c.Machine.OnWrite
-	c.Machine.OnWrite = func(op string) {
-		if op == "apply" {
-			time.Sleep(rand.N(20 * time.Millisecond))
-		}
-		next(op)
-	}
-}
+func delayApplies(c *node.Config) { c.Machine.OnWrite = testkit.DelayApplies(c.Machine.OnWrite) }
 
 // play runs the trial in a synctest bubble and then checks that replaying each node's event log
 // reproduces its state.

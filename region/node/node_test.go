@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,8 +49,12 @@ func TestEveryNodeServesRequests(t *testing.T) {
 			t.Errorf("one call made %d keys", len(created))
 		}
 		// A write through one node is immediately visible on the others, even if they lag.
-		must(c.Client("us-east-1/2").DisableKey(ctx, &kms.DisableKeyInput{KeyId: id}))(t)
-		if state := describeKey(c, "us-east-1/3", id).KeyState; state != types.KeyStateDisabled {
+		followers := slices.DeleteFunc(c.File.Regions[0].Names(), func(name string) bool {
+			return name == c.Leader("us-east-1")
+		})
+		c.SetDisk(followers[1], func(string) time.Duration { return 20 * time.Millisecond })
+		must(c.Client(followers[0]).DisableKey(ctx, &kms.DisableKeyInput{KeyId: id}))(t)
+		if state := describeKey(c, followers[1], id).KeyState; state != types.KeyStateDisabled {
 			t.Errorf("after DisableKey the key is %s", state)
 		}
 	})

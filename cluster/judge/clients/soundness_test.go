@@ -22,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/scenario"
@@ -45,8 +46,13 @@ type setup struct {
 
 func (o setup) start(t *testing.T) server {
 	options := bubbletest.Options{Options: cluster.Options{Nodes: o.nodes}}
-	if o.dropIn {
-		options.Change = func(c *node.Config) { c.Cluster.DropIn = true }
+	options.Change = func(c *node.Config) {
+		if o.dropIn {
+			c.Cluster.DropIn = true
+		}
+		if o.nodes > 1 && o.level != "" {
+			c.Machine.OnWrite = testkit.DelayApplies(c.Machine.OnWrite)
+		}
 	}
 	if o.persistent {
 		options.Folder = t.TempDir()

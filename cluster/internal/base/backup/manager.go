@@ -338,7 +338,8 @@ func (m *Manager) write(
 		case errors.Is(err, fs.ErrExist):
 			return usagef("%s %w", file, errNameTaken)
 		default:
-			return fmt.Errorf("backup of %s: %w: nothing was left there; make room, or name another place", m.Name, err)
+			return fmt.Errorf("backup of %s: %w: nothing was left there; correct that, or name another place",
+				m.Name, err)
 		}
 	})
 	return info, err

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	netfault "github.com/meridian-kms/meridian/region/fault"
 )
 
 // fault is a change to the server that ends with the test that made it.
@@ -113,17 +112,10 @@ func (k *KMS) partition(a, b string, oneWay bool) {
 	}
 	before, err := k.api.Faults(k.t.Context())
 	OK(k.t, err)
-	existed := func(id string) bool {
-		return slices.ContainsFunc(before, func(f controlapi.Fault) bool { return f.ID == id })
-	}
-	wanted := netfault.Rule{Kind: netfault.Partition, A: a, B: b, OneWay: oneWay}
-	if existed(wanted.ID()) { // adding it again would remove its expiry
-		return
-	}
-
 	added, err := k.api.AddFault(k.t.Context(), controlapi.NetworkFault{Kind: "partition", A: a, B: b, OneWay: oneWay})
 	OK(k.t, err)
-	if existed(added.ID) { // the server resolves names such as us-east-1/leader
+	// An earlier partition remains, unless it had an expiry, which adding it again has removed.
+	if slices.ContainsFunc(before, func(f controlapi.Fault) bool { return f.ID == added.ID && f.Until.IsZero() }) {
 		return
 	}
 

@@ -103,16 +103,11 @@ async function createHandle(server, account, owner) {
   async function partition(a, b, options = {}) {
     checkOptions(options, ["oneWay"]);
     if (a === b) throw new ControlError(`a partition needs two different Regions, got ${a} twice`, 400);
-    /** @type {{id: string, kind: string, a: string, b: string, oneWay?: boolean, owner?: string}[]} */
+    /** @type {{id: string, until?: string}[]} */
     const before = (await api("GET", "/faults")).faults;
-    const { oneWay = false } = options;
-    const exists = before
-      .filter((fault) => fault.kind === "partition" && !fault.owner && Boolean(fault.oneWay) === oneWay)
-      .some((fault) => (fault.a === a && fault.b === b) || (!oneWay && fault.a === b && fault.b === a));
-    if (exists) return; // adding it again would remove its expiry
-
     const { id } = await api("POST", "/faults", { kind: "partition", a, b, ...options });
-    if (before.some((fault) => fault.id === id)) return; // the server resolves names such as us-east-1/leader
+    // An earlier partition remains, unless it had an expiry, which adding it again has removed.
+    if (before.some((fault) => fault.id === id && !fault.until)) return;
 
     faults.addNetwork(() => api("DELETE", `/faults/${encodeURIComponent(id)}`).catch((error) => {
       if (error.status !== 404) throw error; // already healed

@@ -116,14 +116,10 @@ class Controls:
         """Block replication between two Regions, or only from a to b. Both keep serving requests."""
         if a == b:
             raise ControlError(f"a partition needs two different Regions, got {a} twice", 400)
-        before = self._request("GET", "/faults")["faults"]
-        links = [(a, b)] if one_way else [(a, b), (b, a)]
-        cuts = [fault for fault in before if fault["kind"] == "partition" and "owner" not in fault]
-        if any((fault["a"], fault["b"]) in links and fault.get("oneWay", False) == one_way for fault in cuts):
-            return  # adding it again would remove its expiry
-
+        # An earlier partition remains, unless it has an expiry, which adding it again removes.
+        before = {fault["id"] for fault in self._request("GET", "/faults")["faults"] if "until" not in fault}
         added = self._request("POST", "/faults", {"kind": "partition", "a": a, "b": b, "oneWay": one_way})["id"]
-        if all(fault["id"] != added for fault in before):  # the server resolves names such as us-east-1/leader
+        if added not in before:
             self._faults.add_network(functools.partial(self._remove_fault, added))
 
     def set_lag(

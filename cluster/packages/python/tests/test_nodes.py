@@ -110,9 +110,10 @@ def test_nodes_must_be_a_positive_number(nodes):
 
 
 @pytest.mark.meridian(private=True, regions=[US, EU])
-def test_earlier_partition_keeps_its_expiry(meridian):
-    meridian.run("partition", US, EU, "--for", "1h")
+def test_timed_partition_does_not_become_permanent(meridian):
     before = meridian.run("faults")
+    meridian.run("partition", US, EU, "--for", "1h")
 
     meridian.partition(EU, US)
+    meridian.heal()
     assert meridian.run("faults") == before

@@ -9,6 +9,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.function.Predicate;
 
 /** Injects the faults of one test, and records how to end each without ending anyone else's. */
 final class Faults {
@@ -54,23 +55,13 @@ final class Faults {
             throw new MeridianException("a partition needs two different Regions, got " + a + " twice", 400);
         }
         List<Json> before = api.send("GET", "/faults").get("faults").items();
-        if (before.stream().anyMatch(fault -> isPartition(fault, a, b, oneWay))) {
-            return; // adding it again would remove its expiry
-        }
-
         Json added = api.send("POST", "/faults", Map.of("kind", "partition", "a", a, "b", b, "oneWay", oneWay));
         String id = added.get("id").text();
-        if (before.stream().noneMatch(fault -> fault.has("id", id))) { // the server resolves us-east-1/leader
+        // An earlier partition remains, unless it had an expiry, which adding it again has removed.
+        Predicate<Json> permanent = fault -> fault.get("until").text().isEmpty();
+        if (before.stream().filter(permanent).noneMatch(fault -> fault.has("id", id))) {
             undoNetwork.push(() -> remove(id));
         }
-    }
-
-    private static boolean isPartition(Json fault, String a, String b, boolean oneWay) {
-        boolean forward = fault.has("a", a) && fault.has("b", b);
-        boolean backward = fault.has("a", b) && fault.has("b", a);
-        boolean sameLink = oneWay ? forward : forward || backward;
-        boolean fromUser = fault.get("owner").text().isEmpty();
-        return fault.has("kind", "partition") && fault.has("oneWay", true) == oneWay && sameLink && fromUser;
     }
 
     private void remove(String faultId) {

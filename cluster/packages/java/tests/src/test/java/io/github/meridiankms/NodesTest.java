@@ -29,10 +29,10 @@ class NodesTest {
 
     @Test
     @MeridianTest(privateServer = true)
-    void earlierPartitionKeepsItsExpiry(Meridian meridian) {
+    void timedPartitionDoesNotBecomePermanent(Meridian meridian) {
         ControlApi api = new ControlApi(meridian.endpoint() + "/_meridian/v1", "");
-        api.send("POST", "/faults", Map.of("kind", "partition", "a", US, "b", "eu-west-1", "for", "1h"));
         Json before = api.send("GET", "/faults");
+        api.send("POST", "/faults", Map.of("kind", "partition", "a", US, "b", "eu-west-1", "for", "1h"));
 
         meridian.partition("eu-west-1", US);
         meridian.heal();

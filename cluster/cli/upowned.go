@@ -59,6 +59,13 @@ func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
 	if err != nil {
 		return fmt.Errorf("cannot create a temporary data directory: %w; set TMPDIR, or choose one with --data", err)
 	}
+	dismissWatchdog, err := startWatchdog(dir)
+	if err != nil { // a container may have no shell
+		a.note("if this process is killed, its nodes will keep running: %v", err)
+	} else {
+		defer dismissWatchdog()
+	}
+
 	a.data = dir
 	o.StaleReads.Allow = true // as in an in-memory server: only a test uses these keys
 	err = a.superviseOwned(ctx, o)
@@ -85,13 +92,6 @@ func (a *app) superviseOwned(ctx context.Context, o *upFlags) error {
 	if err := c.ClaimSupervision(); err != nil {
 		return err
 	}
-	dismissWatchdog, err := startWatchdog(c)
-	if err != nil { // a container may have no shell
-		a.note("if this process is killed, its nodes will keep running: %v", err)
-	} else {
-		defer dismissWatchdog()
-	}
-
 	releaseClients, err := o.HoldClients(c) // until the keys of --seed-file exist
 	if err != nil {
 		return err

@@ -156,8 +156,9 @@ func TestTemporaryClusterEndsWithItsOwner(t *testing.T) {
 	}
 }
 
-func TestOwnedClusterEndsWithItsSupervisor(t *testing.T) {
-	c := startOwnedCluster(t, "--port=0", "--data=kept")
+func TestTemporaryClusterEndsWithItsSupervisor(t *testing.T) {
+	c := startOwnedCluster(t, "--port=0")
+	t.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(string(c.dir))) }) // or the next temporary cluster does
 	ok(t, c.command("pause", "us-east-1/1", "--data", string(c.dir)).Run())
 	supervisor, running := process.Supervisor(c.dir).Find()
 	if !running {

@@ -52,7 +52,7 @@ func (r *RegionStatus) haltedAdvice() []Advice {
 	case !r.needsAlarmRecovery():
 		a.Says += "The Region has been recovered, so the alarm ends shortly, unless a node runs an earlier release"
 	case r.any(func(n NodeStatus) bool { return n.State != Running || n.Sealed != "" }):
-		a.Says += "First bring back all of the Region's nodes, and then run `status` again"
+		a.Says += "The repair needs all of the Region's nodes. Run `status` again once they are back"
 	case r.any(NodeStatus.keyRingDamaged):
 		a.Says += "First repair the key ring, and then run `status` again"
 	case r.voters(mustStop) == 0:

@@ -145,7 +145,8 @@ func (s *search) try(t *testing.T, a attempt) outcome {
 	defer os.RemoveAll(dir)
 	writeJSON(t, filepath.Join(dir, "job.json"), a)
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+a.Test+"$")
-	child.Env = append(os.Environ(), childVariable+"="+dir, "TMPDIR="+dir, "GOMAXPROCS=1")
+	// Two runs of a seed generate the same temporary names, so they must not share a directory for them.
+	child.Env = append(os.Environ(), childVariable+"="+dir, "TMPDIR="+dir, "GOTMPDIR="+dir, "GOMAXPROCS=1")
 	output, failure := child.CombinedOutput()
 	var result outcome
 	text, err := os.ReadFile(filepath.Join(dir, "outcome.json"))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -244,6 +245,49 @@ func TestViewsOfSharedProperties(t *testing.T) {
 		got := check(h, Options{}, true).verdict(replicated).Violation
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("violation %q, want %q", got, want)
+		}
+	}
+}
+
+// The primary lists a replica and then drops it. A later read of the replica is explained only by a second request.
+func TestDeclinedReplicaIsCreatedAgain(t *testing.T) {
+	const us, eu = "us-east-1", "eu-west-1"
+	const second = int64(time.Second)
+	shown := func(region, operation, state string, start, end int64, replicas ...string) history.Entry {
+		response := history.Response{Key: "mrk-1", State: state, MultiRegion: true, Primary: us, Replicas: replicas}
+		return call("c", region, "", operation, start*second, end*second+1, history.Request{Key: "mrk-1"}, response)
+	}
+	replicate := func(start, end int64) history.Entry {
+		e := shown(us, "ReplicateKey", "Creating", start, end, eu)
+		e.Ask.ToRegion = eu
+		return e
+	}
+	unknown := func(e history.Entry) history.Entry {
+		e.Outcome = history.Unknown
+		e.Answer = history.Response{}
+		return e
+	}
+
+	for name, tt := range map[string]struct {
+		first, again history.Entry
+		wantViolated bool
+	}{
+		"read during the second request":  {replicate(2, 4), replicate(7, 10), false},
+		"second request without response": {replicate(2, 4), unknown(replicate(7, 7)), false},
+		"second request after the read":   {replicate(2, 4), unknown(replicate(9, 10)), true},
+		"precheck answered in time":       {replicate(2, 2), replicate(7, 10), true},
+	} {
+		h := historyOf(
+			shown(us, "CreateKey", stateEnabled, 1, 1),
+			tt.first,
+			shown(us, "DescribeKey", stateEnabled, 5, 5, eu),
+			shown(us, "DescribeKey", stateEnabled, 6, 6),
+			tt.again,
+			shown(eu, "DescribeKey", stateEnabled, 8, 8, eu),
+		)
+		got := check(h, Options{}, true).verdict(replicated).Violation
+		if (got != "") != tt.wantViolated {
+			t.Errorf("%s: got the violation %q, want one: %v", name, got, tt.wantViolated)
 		}
 	}
 }

@@ -284,7 +284,7 @@ func (a *analysis) addReplications(m *member) {
 		creation.effect = replicate // changes the key state to Creating
 		witness := witnesses.after(r.End)
 		hasOwnWitness := r.ok() && witness != nil && requestsPerWitness[witness] == 1
-		if hasOwnWitness && witness.end < guaranteedUntil {
+		if hasOwnWitness && witness.end < guaranteedUntil && !a.mayBeSuperseded(r, requests, witness.end) {
 			creation.need = missing // the replica does not exist until this step
 			creation.end = witness.end
 			creation.position = cmp.Or(witness.req.Session, noPosition)
@@ -299,6 +299,16 @@ func (a *analysis) addReplications(m *member) {
 		m.births = append(m.births, creation) // the replica's first policy and tags are derived from these
 		m.object.add(creation)
 	}
+}
+
+// mayBeSuperseded reports whether the replica's Region may have declined ReplicateKey r, and created the replica for
+// another of the requests by time t. That one need not have responded by then.
+func (a *analysis) mayBeSuperseded(r *request, requests []*request, t int64) bool {
+	mayFollow := func(other *request) bool {
+		isEarlier := other.ok() && other.End < r.Start
+		return other != r && !isEarlier && other.Start <= t
+	}
+	return a.mayBeUnanswered(r) && slices.ContainsFunc(requests, mayFollow)
 }
 
 // mayBeUnanswered reports whether ReplicateKey or UpdatePrimaryRegion may have gone ahead without a

@@ -24,6 +24,18 @@ func TestMarksExcuse(t *testing.T) {
 		return history.Mark{Kind: history.KindClock, At: at, Until: until, By: 15 * day}
 	}
 	twoAdvances := []history.Mark{advance(10, 20), advance(30, 40)}
+	notFound := call("c", region, "", "DescribeKey", 100, 101, named, history.Response{})
+	notFound.Outcome = history.Fault
+	notFound.Code = "NotFoundException"
+	deletedAt100 := []history.Entry{create, pendingAt100[1], notFound}
+	skewAndPartition := func(by string, partitionAt int64) []history.Mark {
+		begun := history.ScheduledFault{Text: "skew", Kind: "skew", Parameters: map[string]string{"by": by}}
+		ended := begun
+		ended.Ended = true
+		partition := history.Mark{Kind: "partition", At: partitionAt, Until: partitionAt + 10}
+		return []history.Mark{begun.Mark(1), ended.Mark(50), partition}
+	}
+	slowWithoutMajority := skewAndPartition("-960h", 2)
 	for name, tc := range map[string]struct {
 		entries          []history.Entry
 		violated, excuse []history.Mark
@@ -34,6 +46,9 @@ func TestMarksExcuse(t *testing.T) {
 		"a wrong clock": {
 			pendingAt100, twoAdvances, append([]history.Mark{history.ScheduledFault{Kind: "skew"}.Mark(5)}, twoAdvances...),
 		},
+		"a slow clock, unless it is outvoted": {deletedAt100, skewAndPartition("-960h", 60), slowWithoutMajority},
+		"a slow clock, but not a fast one":    {deletedAt100, skewAndPartition("960h", 2), slowWithoutMajority},
+		"a slow clock, by as much as it lags": {deletedAt100, skewAndPartition("-1h", 2), slowWithoutMajority},
 		"a rule that clients cannot see": {
 			[]history.Entry{create, undeclared}, nil, []history.Mark{{Kind: history.KindBypass, ID: 1, At: 3}},
 		},

@@ -300,7 +300,8 @@ func recordOneClient(t *testing.T, seed uint64) *history.History {
 	synctest.Test(t, func(t *testing.T) {
 		d := dice{rand.New(rand.NewPCG(seed, 0))}
 		o := setup{regions: []string{east, west}, flags: []string{"--fixed-ids=blind"}}
-		begin := time.Now().Add(5 * time.Second)
+		// The offset keeps the client's polls for the recording's start from racing with the gateway's own.
+		begin := time.Now().Add(5*time.Second + 50*time.Millisecond)
 		x := newTraffic(d, o.start(t), o.regions)
 		time.Sleep(time.Until(begin)) // the time that a server needs to start varies
 		x.operations = append(slices.Concat(operationGroups...), slices.Repeat([]string{"DescribeKey"}, 10)...)
@@ -352,6 +353,7 @@ func TestSeedRepeatsRecording(t *testing.T) {
 		numbers := map[string]int{}
 		for _, e := range recordOneClient(t, seed).Entries {
 			e.Start, e.End = e.Start/1e6, e.End/1e6
+			e.Complete /= 1e6
 			text, err := json.Marshal(e)
 			kmstest.OK(t, err)
 			all = append(all, digests.ReplaceAllStringFunc(string(text), func(digest string) string {

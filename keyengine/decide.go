@@ -126,6 +126,10 @@ func (d *draft) evolveFamily(ref Ref, c family.Command, offered ...NewMaterial) 
 	}
 	after := *before
 	for _, e := range events {
+		if received, ok := e.(family.StatusReceived); ok && d.Level() >= levelLocalChanges {
+			received.LocalChange = isLocalChange(before, &received.Status)
+			e = received
+		}
 		d.emit(FamilyEvent{Ref: ref, Event: e})
 		family.Evolve(d.place.Region, &after, e)
 	}

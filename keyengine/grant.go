@@ -26,6 +26,10 @@ type Grant struct {
 	SourceARN  string   `cbor:"9,keyasint,omitempty"` // SourceArn constraint for service callers
 	GranteeID  string   `cbor:"10,keyasint,omitempty"`
 	RetiringID string   `cbor:"11,keyasint,omitempty"`
+	// GranteeField and RetiringField say in which of its two request fields a service was named: "Principal" or
+	// "ServicePrincipal". They are empty for other principals, and in grants from before feature level 19.
+	GranteeField  string `cbor:"12,keyasint,omitempty"`
+	RetiringField string `cbor:"13,keyasint,omitempty"`
 }
 
 // IssuedBy reports whether a principal of the given account created the grant.
@@ -125,6 +129,10 @@ func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error
 		Retiring:   retiring,
 		RetiringID: d.idOf(retiring),
 		Name:       val(in.Name),
+	}
+	if d.Level() >= levelGrantFields {
+		g.GranteeField = serviceField(grantee, in.GranteeServicePrincipal)
+		g.RetiringField = serviceField(retiring, in.RetiringServicePrincipal)
 	}
 	if in.Constraints != nil {
 		g.SourceARN = val(in.Constraints.SourceArn)

@@ -162,15 +162,10 @@ func (v *View) grantEntry(f *Facts, r GrantRef, g *Grant) kmsapi.GrantListEntry 
 		CreationDate:   timestamp(g.CreatedAt),
 		IssuingAccount: new("arn:" + v.place.Partition + ":iam::" + g.Issuer + ":root"),
 	}
-	e.GranteePrincipal, e.GranteeServicePrincipal = principalOrService(f.displayPrincipal(g.Grantee, g.GranteeID))
-	e.RetiringPrincipal, e.RetiringServicePrincipal = principalOrService(f.displayPrincipal(g.Retiring, g.RetiringID))
-	if isService(g.Grantee) && g.SourceARN == "" {
-		// A grant created with GranteeServicePrincipal always has a SourceArn. This one has none,
-		// so report its principals in the fields that created it: GranteePrincipal and
-		// RetiringPrincipal.
-		e.GranteePrincipal, e.GranteeServicePrincipal = e.GranteeServicePrincipal, nil
-		e.RetiringPrincipal, e.RetiringServicePrincipal = cmp.Or(e.RetiringPrincipal, e.RetiringServicePrincipal), nil
-	}
+	grantee := f.displayPrincipal(g.Grantee, g.GranteeID)
+	e.GranteePrincipal, e.GranteeServicePrincipal = g.principalOrService(grantee, g.GranteeField)
+	retiring := f.displayPrincipal(g.Retiring, g.RetiringID)
+	e.RetiringPrincipal, e.RetiringServicePrincipal = g.principalOrService(retiring, g.RetiringField)
 	for _, op := range slices.Sorted(slices.Values(g.Operations)) {
 		e.Operations = append(e.Operations, kmsapi.GrantOperation(op))
 	}
@@ -185,13 +180,12 @@ func (v *View) grantEntry(f *Facts, r GrantRef, g *Grant) kmsapi.GrantListEntry 
 	return e
 }
 
-// principalOrService returns name as either a principal ARN or a service principal, for the
-// separate API fields.
-func principalOrService(name string) (principal, service *string) {
+// principalOrService returns one of g's principals in the API field in which CreateGrant named it.
+func (g *Grant) principalOrService(name, field string) (principal, service *string) {
 	switch {
 	case name == "":
 		return nil, nil
-	case isService(name):
+	case isService(name) && cmp.Or(field, g.assumedField()) == fieldServicePrincipal:
 		return nil, new(name)
 	}
 	return new(name), nil

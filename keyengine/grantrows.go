@@ -74,10 +74,11 @@ func parseGrantRef(tail []byte) GrantRef {
 }
 
 // parameters returns a canonical encoding of the grant for detecting duplicate named grants. It
-// ignores the creation time and the order of operations.
+// ignores the creation time, the order of operations and the fields that named the principals.
 func (g *Grant) parameters() []byte {
 	p := *g
 	p.CreatedAt = 0
+	p.GranteeField, p.RetiringField = "", ""
 	p.Operations = slices.Sorted(slices.Values(g.Operations))
 	return canonical.Marshal(p)
 }

@@ -23,6 +23,31 @@ func isServiceName(s string) bool {
 	return ok && name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789.-") == ""
 }
 
+// Values of Grant.GranteeField and Grant.RetiringField.
+const (
+	fieldPrincipal        = "Principal"
+	fieldServicePrincipal = "ServicePrincipal"
+)
+
+// serviceField returns the field in which a request named a principal, or "" if that is no service.
+func serviceField(name string, servicePrincipal *string) string {
+	switch {
+	case servicePrincipal != nil:
+		return fieldServicePrincipal
+	case isService(name):
+		return fieldPrincipal
+	}
+	return ""
+}
+
+// assumedField returns the field for the services of a grant that has not stored theirs.
+func (g *Grant) assumedField() string {
+	if isService(g.Grantee) && g.SourceARN == "" { // GranteeServicePrincipal requires a SourceArn
+		return fieldPrincipal
+	}
+	return fieldServicePrincipal
+}
+
 // ServiceGrant reports whether the grant uses a service principal or SourceArn. Such grants need
 // feature level 12 (Level12).
 func (g *Grant) ServiceGrant() bool {

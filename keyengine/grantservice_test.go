@@ -1,6 +1,7 @@
 package keyengine_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -138,5 +139,50 @@ func TestDaysWithoutUse(t *testing.T) {
 	w.now += 2 * day
 	if !idle("2") {
 		t.Error("a use must reset the day count")
+	}
+}
+
+func TestListGrantsKeepsServiceFields(t *testing.T) {
+	const (
+		plain     = "Principal"
+		service   = "ServicePrincipal"
+		sourceARN = `,"Constraints":{"SourceArn":"` + orders + `"}`
+	)
+	type fields struct{ grantee, retiring string }
+	fieldOf := func(servicePrincipal *string) string {
+		if servicePrincipal != nil {
+			return service
+		}
+		return plain
+	}
+	for _, tt := range []struct {
+		named       fields
+		constraints string
+		atLevel18   fields
+	}{
+		{fields{plain, plain}, "", fields{plain, plain}},
+		{fields{plain, service}, "", fields{plain, plain}},
+		{fields{plain, plain}, sourceARN, fields{service, service}},
+		{fields{plain, service}, sourceARN, fields{service, service}},
+		{fields{service, plain}, sourceARN, fields{service, service}},
+		{fields{service, service}, sourceARN, fields{service, service}},
+	} {
+		request := fmt.Sprintf(`{"KeyId":"$k1","Name":"n","Operations":["Decrypt"],"Grantee%s":%q,"Retiring%s":%q%s}`,
+			tt.named.grantee, logs, tt.named.retiring, logs, tt.constraints)
+		for level, want := range map[uint32]fields{keyengine.Level18: tt.atLevel18, keyengine.Level19: tt.named} {
+			w := newRoleFixture(t, level)
+			w.as(w.admin, "CreateGrant", request)
+			w.raise(keyengine.Level19)
+			w.as(w.admin, "CreateGrant", request) // must find the named grant
+
+			grants := w.as(w.admin, "ListGrants", `{"KeyId":"$k1"}`).(*kmsapi.ListGrantsResponse).Grants
+			if len(grants) != 1 {
+				t.Fatalf("level %d: %s created %d grants, want 1", level, request, len(grants))
+			}
+			got := fields{fieldOf(grants[0].GranteeServicePrincipal), fieldOf(grants[0].RetiringServicePrincipal)}
+			if got != want {
+				t.Errorf("level %d: %s is listed in %v, want %v", level, request, got, want)
+			}
+		}
 	}
 }

@@ -36,6 +36,8 @@ const (
 	Level17 = 17
 	// Level18 accepts conditions without values, lets a new life end an alarm, and logs a clock advance's target.
 	Level18 = 18
+	// Level19 stores the field in which a grant named a service, and marks the statuses that report a local change.
+	Level19 = 19
 )
 
 // Feature gates. The features of one release share a level, so code tests the gate of its own feature instead of a
@@ -56,10 +58,12 @@ const (
 	levelSessionIDs                = Level16 // policies and grants store the unique IDs of role sessions
 	levelSharedMaterialDescription = Level16 // a key record carries the descriptions of imported material
 	levelScopedImports             = Level17 // imported material is stored separately for each account
+	levelGrantFields               = Level19 // see Grant.GranteeField
+	levelLocalChanges              = Level19 // see family.StatusReceived.LocalChange
 )
 
 // FeatureLevel is the highest feature level that this binary supports.
-const FeatureLevel = Level18 + testLevels
+const FeatureLevel = Level19 + testLevels
 
 // RaiseLevel is the command that irreversibly raises the Region's feature level. Every node in the
 // Region must already support the level. Raising to the current level or a lower one is a no-op.

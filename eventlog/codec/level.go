@@ -24,7 +24,7 @@ type revision struct {
 var revisions = func() map[uint16][]revision {
 	m := map[uint16][]revision{}
 	all := slices.Concat(
-		level2(), level12(), level13(), level16Records(), level16Imports(), level17(), level18(), next(),
+		level2(), level12(), level13(), level16Records(), level16Imports(), level17(), level18(), level19(), next(),
 	)
 	for _, r := range all {
 		m[r.number] = append(m[r.number], r)
@@ -129,6 +129,17 @@ func level17() []revision {
 func level18() []revision {
 	return []revision{
 		{11, 2, keyengine.Level18, func(e any) bool { return e.(keyengine.ClockAdvanced).TargetMillis != 0 }},
+	}
+}
+
+// level19 returns the event versions added at feature level 19.
+func level19() []revision {
+	return []revision{
+		{12, 4, keyengine.Level19, func(e any) bool {
+			created := e.(keyengine.GrantCreated)
+			return created.Grant.GranteeField+created.Grant.RetiringField != ""
+		}},
+		{114, 2, keyengine.Level19, func(e any) bool { return e.(family.StatusReceived).LocalChange }},
 	}
 }
 

@@ -118,6 +118,9 @@ type (
 	// StatusReceived stores a replica's latest status report at the primary.
 	StatusReceived struct {
 		Status Status `cbor:"1,keyasint"`
+		// LocalChange means that no shared property has reached the replica since its previous report. The key
+		// engine sets it from feature level 19, for the audit log. No rule of the protocol reads it.
+		LocalChange bool `cbor:"2,keyasint,omitempty"`
 	}
 )
 

@@ -251,11 +251,11 @@ func (a *auditor) auditEvent(
 		a.fillUpdatePrimaryRegion(&e, accepted)
 		e.Fault = rejectionError(event.Reason)
 	case family.StatusReceived:
-		// A replica has reported its state. AWS logs this in the primary's Region, without naming the replica.
+		// AWS logs the copying of shared properties in the primary's Region, without naming the replica.
 		e.Name = "SynchronizeMultiRegionKey"
 		e.API = true // CloudTrail logs it as an API call, although KMS initiates it
 		replicaExists := event.Status.State != family.Deleted
-		return e, replicaExists
+		return e, replicaExists && !event.LocalChange
 	case family.RotationActivated:
 		fillRotateKey(&e, &event.Record)
 	case family.MemberFenced: // an operator declared a Region lost

@@ -31,6 +31,7 @@ func TestEventsOf(t *testing.T) {
 		{"ReceiveRecord", family.RecordAccepted{Record: family.Record{Primary: "us-east-1"}}, ""},
 		{"ReceiveStatus", family.StatusReceived{}, "SynchronizeMultiRegionKey " + local + "  "},
 		{"ReceiveStatus", family.StatusReceived{Status: family.Status{State: family.Deleted}}, ""},
+		{"ReceiveStatus", family.StatusReceived{LocalChange: true}, ""},
 		{"ReceiveRecord", family.PrimaryTaken{}, ""},
 		{"ReceiveRecord", family.Frozen{Attempt: 1}, "UpdatePrimaryRegion " + local + "  "},
 		{"ReceiveRecord", family.HandoffRefused{Attempt: 1, Reason: "AccessDeniedException: no"}, "UpdatePrimaryRegion " + local + "  AccessDeniedException"},

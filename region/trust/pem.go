@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
@@ -22,7 +23,8 @@ func readPEM(path string) ([]byte, error) {
 	}
 	if _, err := x509.ParseCertificates(b); err == nil && len(b) > 0 {
 		return nil, fmt.Errorf(
-			"%s is in DER format, but PEM is required: convert it with `openssl x509 -inform DER -in %s`", path, path,
+			"%s is in DER format, but PEM is required: convert it with `openssl x509 -inform DER -in %s`",
+			path, shellquote.Join(path),
 		)
 	}
 	text, err := textfile.Decode(b)

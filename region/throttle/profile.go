@@ -1,6 +1,7 @@
 package throttle
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -125,14 +126,24 @@ func symmetricRate(region string) float64 {
 //	  symmetric: 100
 //	  CreateKey: 0.5
 func Parse(text []byte, region string) (Profile, error) {
+	base, rates, err := ParseRates(text)
+	if err != nil || base == "off" {
+		return rates, err
+	}
+	quotas := AWS(region)
+	maps.Copy(quotas, rates)
+	return quotas, nil
+}
+
+// ParseRates is like [Parse], but returns the profile as written: its base, "aws" or "off", and its own rates.
+func ParseRates(text []byte) (base string, rates Profile, err error) {
 	r := new(strictyaml.Reader) // collects the file's problems, which r.Err returns
 	root, err := r.Open(text, MaxBytes)
 	if err != nil {
-		return nil, err
+		return "", nil, err
 	}
-	base := ""
-	rates := Profile{}
-	awsQuotas := AWS(region)
+	rates = Profile{}
+	awsQuotas := AWS("")             // all Regions have the same names
 	maxEntries := len(awsQuotas) + 1 // and SM2
 	r.Fields(root, "the file", strictyaml.Members{
 		"base": r.Text(&base),
@@ -150,16 +161,13 @@ func Parse(text []byte, region string) (Profile, error) {
 		}),
 	})
 	if err := r.Err(); err != nil {
-		return nil, err
+		return "", nil, err
 	}
-	switch base {
-	case "aws":
-		maps.Copy(awsQuotas, rates)
-		return awsQuotas, nil
-	case "off", "":
-		return rates, nil
+	base = cmp.Or(base, "off")
+	if base != "aws" && base != "off" {
+		return "", nil, fmt.Errorf("invalid base %q; use aws or off", base)
 	}
-	return nil, fmt.Errorf("invalid base %q; use aws or off", base)
+	return base, rates, nil
 }
 
 func names(p Profile) string {

@@ -57,6 +57,7 @@ const OwnerFile = "node-id"
 // CheckResult is the result of verifying an audit log with [Check].
 type CheckResult struct {
 	First, Last uint64 // range of sequence numbers found; 0 if the log is empty
+	LastHash    string // of record Last, as in a [Head]
 	Problems    []string
 	Lost        []string // holes that a power loss left, which are not problems
 }
@@ -215,8 +216,11 @@ func (v *chainVerifier) checkLine(line []byte) {
 	v.sawZeros = !numbered && (v.sawZeros || hasZeros(line))
 	v.tip = v.tip.next(line) // tip.last is now the hash of this line
 	v.havePrevious = true
+	if numbered {
+		v.result.LastHash = hex.EncodeToString(v.tip.last[:])
+	}
 	storedHash, isHead := v.headHashes[number]
-	if isHead && numbered && storedHash != hex.EncodeToString(v.tip.last[:]) {
+	if isHead && numbered && storedHash != v.result.LastHash {
 		v.problem("record %d does not match the hash stored by other nodes", number)
 	}
 }

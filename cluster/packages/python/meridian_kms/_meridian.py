@@ -7,7 +7,7 @@ import dataclasses
 from typing import Any
 
 from . import _environment
-from ._api import mark_setup, request
+from ._api import ControlError, mark_setup, request
 from ._faults import Faults
 from ._nodes import NodeControls, region_of
 
@@ -37,6 +37,13 @@ class Meridian(NodeControls):
     def node_config(self, node: str) -> dict[str, Any]:
         """Like `config`, for requests to one node. They bypass the gateway, and so its rules, calls and recordings."""
         return {**self.config(region_of(node)), "endpoint_url": self._node(node)["endpoint"]}
+
+    def pinned_config(self, node: str) -> dict[str, Any]:
+        """Like `config`, for requests that the gateway sends to one node only. `check_consistency` judges them."""
+        if not request(self.url, "GET", "/").get("nodeRoutes"):
+            raise ControlError("pinned_config needs a server of Meridian 1.3.0 or later")
+        name = self._node(node)["name"]
+        return {**self.config(region_of(node)), "endpoint_url": f"{self.url}/_meridian/nodes/{name}"}
 
     def set_env(self, region: str | None = None) -> None:
         """Point the AWS clients that are created from now on, also in child processes, at this server and account.

@@ -1,12 +1,12 @@
 package view
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -115,31 +115,26 @@ func (f *DueEvent) Text() string {
 // result from a client request, concern no key, or are replication bookkeeping.
 func DueEventOf(e control.Event) (DueEvent, bool) {
 	f := DueEvent{Time: e.Time, Region: e.Region, Key: e.Key, Event: e.Type}
-	if e.RequestID != "" || e.Key == "" || slices.Contains(bookkeepingEvents(), e.Type) {
+	data := logevent.Decode(&e)
+	if e.RequestID != "" || e.Key == "" || slices.Contains(bookkeepingEvents(), data.Type) {
 		return f, false
 	}
-	var data struct {
-		At     int64  `json:"at"`
-		Region string `json:"region"`
-		Reason string `json:"reason"`
-	}
-	_ = json.Unmarshal(e.Data, &data) // best effort: unparsable fields stay zero
-	switch e.Type {
-	case "KeyDeleted":
+	switch data.Type {
+	case logevent.KeyDeleted:
 		f.What = "deleted"
-	case "DeletionScheduled":
+	case logevent.DeletionScheduled:
 		f.What = "last replica deleted; the primary will be deleted at " + formatMillis(data.At)
-	case "MemberGone":
+	case logevent.MemberGone:
 		f.What = "replica in " + data.Region + " gone"
-	case "RotationStarted":
+	case logevent.RotationStarted:
 		f.What = "automatic rotation started"
-	case "RotationActivated":
+	case logevent.RotationActivated:
 		f.What = "new key material in use"
-	case "RotationAbandoned":
+	case logevent.RotationAbandoned:
 		f.What = "on-demand rotation ended without new key material"
-	case "PrimaryTaken":
+	case logevent.PrimaryTaken:
 		f.What = "became the primary"
-	case "HandoffAborted":
+	case logevent.HandoffAborted:
 		f.What = "handoff of the primary role aborted"
 		if data.Reason != "" {
 			f.What += ": " + data.Reason
@@ -152,11 +147,12 @@ func DueEventOf(e control.Event) (DueEvent, bool) {
 
 // bookkeepingEvents returns the event types that are internal to replication and storage, which
 // `meridian clock advance` hides.
-func bookkeepingEvents() []string {
-	return []string{
-		"MaterialsWrapped", "KeyMaterialDestroyed", "LeavesPassed", "StatusReceived", "StatusAdvanced",
-		"RecordAccepted", "ReplicaReported", "MaterialImported", "ReplicaCompleted",
-		"MaterialSalvaged", "KeyCreated", "ReplicaCreated", "Frozen", "Thawed",
-		"PrimaryRelinquished", "FamilyEnded", "FamilySuspended", "PeerHeard", "FamilyResumed",
+func bookkeepingEvents() []logevent.Type {
+	return []logevent.Type{
+		logevent.MaterialsWrapped, logevent.KeyMaterialDestroyed, logevent.LeavesPassed, logevent.StatusReceived,
+		logevent.StatusAdvanced, logevent.RecordAccepted, logevent.ReplicaReported, logevent.MaterialImported,
+		logevent.ReplicaCompleted, logevent.MaterialSalvaged, logevent.KeyCreated, logevent.ReplicaCreated,
+		logevent.Frozen, logevent.Thawed, logevent.PrimaryRelinquished, logevent.FamilyEnded,
+		logevent.FamilySuspended, logevent.PeerHeard, logevent.FamilyResumed,
 	}
 }

@@ -17,7 +17,7 @@ func TestDueEventDescriptions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return control.Event{Region: "us-east-1", Time: "2026-01-01T00:00:00.000Z", Type: name, Key: id, Data: data}
+		return control.Event{Region: "us-east-1", Time: "2026-01-01T00:00:00.000Z", Type: string(name), Key: id, Data: data}
 	}
 	for _, tc := range []struct {
 		event keyengine.Event
@@ -69,7 +69,7 @@ func TestDueEventDescriptions(t *testing.T) {
 		}
 	}
 	for _, name := range bookkeepingEvents() {
-		if _, shown := DueEventOf(control.Event{Type: name, Key: key}); shown {
+		if _, shown := DueEventOf(control.Event{Type: string(name), Key: key}); shown {
 			t.Errorf("%s is shown", name)
 		}
 	}

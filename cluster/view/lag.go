@@ -1,12 +1,12 @@
 package view
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -301,18 +301,10 @@ func (l *KeyLag) Count(events []control.Event, now int64) {
 // unreplicated reports whether e wrote a key record or replica status report that Region To has not
 // received. For a key record, it also increments *records.
 func (l *KeyLag) unreplicated(e *control.Event, records *int) bool {
-	var payload struct {
-		Record *struct {
-			Version string `json:"version"`
-		} `json:"record"`
-		SV uint64 `json:"sv"`
-	}
-	if json.Unmarshal(e.Data, &payload) != nil {
-		return false
-	}
+	payload := logevent.Decode(e)
 	if l.Records > 0 && payload.Record != nil && timeline.Older(l.Has, payload.Record.Version) {
 		*records++
 		return true
 	}
-	return l.Statuses > 0 && e.Type == "StatusAdvanced" && payload.SV > l.knownSV
+	return l.Statuses > 0 && payload.Type == logevent.StatusAdvanced && payload.SV > l.knownSV
 }

@@ -3,10 +3,10 @@
 package headings
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/view/plain"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 )
@@ -61,7 +61,7 @@ func (g *Grouper) finish(region string) *Command {
 	c.Heading.Text, c.Observable = g.narrator.Heading(events)
 	c.Heading.Outcome = outcome(c.Heading.Text, g.keys.apply(events))
 	c.Observable = c.Observable || c.Heading.Outcome != ""
-	if events[0].Type == "ClockAdvanced" {
+	if logevent.Type(events[0].Type) == logevent.ClockAdvanced {
 		c.Continues = g.addClockStep(&events[0])
 	}
 	c.Heading.More = false
@@ -73,10 +73,7 @@ func (g *Grouper) finish(region string) *Command {
 
 // addClockStep records a ClockAdvanced event, and reports whether it continues the Region's latest advance.
 func (g *Grouper) addClockStep(e *timeline.Entry) (continues bool) {
-	var step struct{ OffsetMillis, TargetMillis int64 }
-	if err := json.Unmarshal(e.Data, &step); err != nil {
-		return false
-	}
+	step := logevent.Decode(&e.Event)
 	latest := g.clockTargets[e.Region]
 	if step.TargetMillis == 0 { // the Region catches up, or an earlier release logged the step
 		return step.OffsetMillis <= latest

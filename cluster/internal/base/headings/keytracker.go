@@ -1,9 +1,9 @@
 package headings
 
 import (
-	"encoding/json"
 	"maps"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 )
 
@@ -37,26 +37,8 @@ type keyTracker struct {
 type trackedKey struct {
 	state    string // the stored state, which is never Updating or Unavailable
 	updating bool
-	record   keyRecord
+	record   logevent.Record
 	store    resource // zero unless the key is in a custom key store
-}
-
-type keyRecord struct {
-	Multi   bool
-	Primary string
-	Handoff struct {
-		To        string
-		Announced bool
-	}
-}
-
-// payload holds the fields of an event's JSON data that affect a description.
-type payload struct {
-	Record     *keyRecord
-	State      string
-	Key        struct{ StoreID string }
-	Ref        struct{ Account, ID string } // of a custom key store
-	Connection struct{ State string }
 }
 
 func newKeyTracker() keyTracker {
@@ -68,10 +50,8 @@ func (t keyTracker) apply(events []timeline.Entry) map[resource]change {
 	changes := map[resource]change{}
 	for i := range events {
 		e := &events[i]
-		var data payload
-		_ = json.Unmarshal(e.Data, &data) // an event with unreadable data is applied by its type alone
-
-		if e.Type == "StoreConnectionChanged" {
+		data := logevent.Decode(&e.Event)
+		if data.Type == logevent.StoreConnectionChanged {
 			store := resource{e.Region, data.Ref.Account, data.Ref.ID}
 			maps.Copy(changes, t.keysInStore(store))
 			t.disconnected[store] = data.Connection.State != "CONNECTED"
@@ -105,34 +85,35 @@ func (t keyTracker) keysInStore(store resource) map[resource]change {
 	return changes
 }
 
-func (k trackedKey) evolve(e *timeline.Entry, data *payload) trackedKey {
+func (k trackedKey) evolve(e *timeline.Entry, data *logevent.Data) trackedKey {
 	if data.Record != nil {
 		k.record = *data.Record
 	}
-	switch e.Type {
-	case "KeyCreated":
+	switch data.Type {
+	case logevent.KeyCreated:
 		if data.Key.StoreID != "" {
 			k.store = resource{e.Region, e.Account, data.Key.StoreID}
 		}
-	case "FamilyCreated", "ReplicaCompleted":
+	case logevent.FamilyCreated, logevent.ReplicaCompleted:
 		k.state = data.State
-	case "ReplicaCreated":
+	case logevent.ReplicaCreated:
 		k.state, k.updating = "Creating", false
-	case "KeyEnabled":
+	case logevent.KeyEnabled:
 		k.state = "Enabled"
-	case "KeyDisabled", "DeletionCancelled":
+	case logevent.KeyDisabled, logevent.DeletionCancelled:
 		k.state = "Disabled"
-	case "ImportAwaited":
+	case logevent.ImportAwaited:
 		k.state = "PendingImport"
-	case "DeletionScheduled":
+	case logevent.DeletionScheduled:
 		k.state = "PendingDeletion"
-	case "ReplicaDeletionAwaited":
+	case logevent.ReplicaDeletionAwaited:
 		k.state = "PendingReplicaDeletion"
-	case "KeyDeleted", "Orphaned", "ReplicaRefused":
+	case logevent.KeyDeleted, logevent.Orphaned, logevent.ReplicaRefused:
 		k.state = deleted
-	case "HandoffBegun", "Frozen": // only an enabled key enters a handoff
+	case logevent.HandoffBegun, logevent.Frozen: // only an enabled key enters a handoff
 		k.state, k.updating = "Enabled", true
-	case "HandoffAborted", "Thawed", "PrimaryTaken", "PrimaryForced", "PrimaryResumed", "Returned":
+	case logevent.HandoffAborted, logevent.Thawed, logevent.PrimaryTaken, logevent.PrimaryForced,
+		logevent.PrimaryResumed, logevent.Returned:
 		k.updating = false
 	}
 	return k

@@ -1,13 +1,13 @@
 package main
 
 import (
-	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -26,24 +26,28 @@ type handoffStep struct {
 
 // stages lists the steps, each with the event that completes it, and whether the new primary logs that.
 var stages = []struct {
-	name, event string
-	atTarget    bool
+	name     string
+	event    logevent.Type
+	atTarget bool
 }{
-	{"1 proposal", "Frozen", true},
-	{"2 consent", "PrimaryRelinquished", false},
-	{"3 offer", "PrimaryTaken", true},
-	{"4 takeover", "Thawed", false},
+	{"1 proposal", logevent.Frozen, true},
+	{"2 consent", logevent.PrimaryRelinquished, false},
+	{"3 offer", logevent.PrimaryTaken, true},
+	{"4 takeover", logevent.Thawed, false},
 }
 
 // handoffEnds lists the events of the old primary that end a handoff at any step. Frozen belongs to the next one.
-var handoffEnds = []string{"Thawed", "Frozen", "HandoffAborted", "Returned", "PrimaryForced", "PrimaryResumed"}
+var handoffEnds = []logevent.Type{
+	logevent.Thawed, logevent.Frozen, logevent.HandoffAborted,
+	logevent.Returned, logevent.PrimaryForced, logevent.PrimaryResumed,
+}
 
 // handoffSteps returns the steps that the events show from beginning to end.
 func handoffSteps(events []event) (steps []handoffStep) {
 	events = slices.Clone(events)
 	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
 	for i, e := range events {
-		if e.Type == "HandoffBegun" {
+		if logevent.Type(e.Type) == logevent.HandoffBegun {
 			steps = append(steps, stepsOf(e, events[i+1:])...)
 		}
 	}
@@ -52,7 +56,8 @@ func handoffSteps(events []event) (steps []handoffStep) {
 
 // stepsOf follows one handoff through the later events.
 func stepsOf(begun event, later []event) (steps []handoffStep) {
-	step := handoffStep{key: begun.Key, from: begun.Region, to: handoffTarget(begun)}
+	data := logevent.Decode(&begun.Event)
+	step := handoffStep{key: begun.Key, from: begun.Region, to: data.HandoffTarget()}
 	step.end = begun.at
 	for _, e := range later {
 		stage := stages[len(steps)]
@@ -60,8 +65,8 @@ func stepsOf(begun event, later []event) (steps []handoffStep) {
 		if stage.atTarget {
 			region = step.to
 		}
-		completes := e.Region == region && e.Type == stage.event
-		ends := e.Region == step.from && slices.Contains(handoffEnds, e.Type)
+		completes := e.Region == region && logevent.Type(e.Type) == stage.event
+		ends := e.Region == step.from && slices.Contains(handoffEnds, logevent.Type(e.Type))
 		if e.Key != step.key || (!completes && !ends) {
 			continue
 		}
@@ -79,14 +84,6 @@ func stepsOf(begun event, later []event) (steps []handoffStep) {
 func dateOf(e event) time.Time {
 	date, _ := time.Parse(time.RFC3339, e.Time) // checkRegionTime reports an invalid one
 	return date
-}
-
-func handoffTarget(begun event) string {
-	var data struct {
-		Record struct{ Handoff struct{ To string } }
-	}
-	_ = json.Unmarshal(begun.Data, &data) // without a target, the step meets nothing there
-	return data.Record.Handoff.To
 }
 
 // handoffLimit is the Region time after which a primary aborts a handoff.
@@ -158,7 +155,7 @@ func (w *world) countLateReplicas(requests []history.Entry) (n int) {
 		createsReplica := func(e event) bool {
 			at := e.at.Sub(w.began).Milliseconds()
 			during := at >= r.Start/1e6 && at <= r.End/1e6
-			return e.Type == "ReplicaCreated" && e.Key == r.Ask.Key && during
+			return logevent.Type(e.Type) == logevent.ReplicaCreated && e.Key == r.Ask.Key && during
 		}
 		if r.Operation == "ReplicateKey" && r.Outcome == history.OK && !slices.ContainsFunc(w.events, createsReplica) {
 			n++

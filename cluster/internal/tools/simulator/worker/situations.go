@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -72,8 +73,8 @@ func (w *world) elections() (changes []logLine, reelections int) {
 // another fault.
 func (w *world) countOverlaps(faults []chaos.Applied) {
 	elections, reelections := w.elections()
-	handoffs := w.periods("HandoffBegun", "PrimaryTaken", "HandoffAborted")
-	rotations := w.periods("RotationStarted", "RotationActivated", "RotationAbandoned")
+	handoffs := w.periods(logevent.HandoffBegun, logevent.PrimaryTaken, logevent.HandoffAborted)
+	rotations := w.periods(logevent.RotationStarted, logevent.RotationActivated, logevent.RotationAbandoned)
 	skews := w.faultPeriods(faults, skew)
 	stalls := w.faultPeriods(faults, slowDisk, starve)
 	partitions := w.faultPeriods(faults, chaos.Isolate, chaos.Cut, chaos.OneWay, chaos.WipeBroker)
@@ -101,7 +102,7 @@ func (w *world) faultPeriods(faults []chaos.Applied, kinds ...chaos.Kind) (list 
 // clockAdvances returns the moments at which a Region advanced its clock.
 func (w *world) clockAdvances() (moments []logLine) {
 	for _, e := range w.events {
-		if e.Type == "ClockAdvanced" {
+		if logevent.Type(e.Type) == logevent.ClockAdvanced {
 			moments = append(moments, logLine{at: e.at})
 		}
 	}
@@ -109,14 +110,14 @@ func (w *world) clockAdvances() (moments []logLine) {
 }
 
 // periods returns the times from each event of the type begin to the key's next event of a type in ends.
-func (w *world) periods(begin string, ends ...string) (list []period) {
+func (w *world) periods(begin logevent.Type, ends ...logevent.Type) (list []period) {
 	open := map[string]time.Time{}
 	for _, e := range w.events {
 		since, isOpen := open[e.Key]
 		switch {
-		case e.Type == begin && !isOpen:
+		case logevent.Type(e.Type) == begin && !isOpen:
 			open[e.Key] = e.at
-		case slices.Contains(ends, e.Type) && isOpen:
+		case slices.Contains(ends, logevent.Type(e.Type)) && isOpen:
 			list = append(list, period{since, e.at})
 			delete(open, e.Key)
 		}

@@ -28,7 +28,7 @@ func TestBriefEvents(t *testing.T) {
 		"us-east-1 CreateAlias alias/orders",
 		"us-east-1 ReplicateKey to eu-west-1",
 		"us-east-1 > eu-west-1 replica is Creating",
-		"eu-west-1 replica is Enabled",
+		"us-east-1 > eu-west-1 replica is Enabled",
 		"us-east-1 UpdatePrimaryRegion to eu-west-1",
 		"us-east-1 > eu-west-1 replica is Updating",
 		"eu-west-1 > us-east-1 becomes a replica",

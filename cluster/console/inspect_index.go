@@ -1,11 +1,11 @@
 package console
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/view/plain"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 )
@@ -32,7 +32,7 @@ type message struct {
 	From     string    `json:"from"`
 	To       string    `json:"to"`
 	Key      string    `json:"key"`
-	Name     string    `json:"name"` // such as "record 1.2" or "status 3"
+	Name     string    `json:"name"` // such as "record 1.2", "status 3" or "key material"
 	State    string    `json:"state"`
 	Reason   string    `json:"reason,omitempty"`   // why it was not delivered
 	Sent     *eventRef `json:"sent,omitempty"`     // nil if the sending event is not indexed
@@ -45,6 +45,8 @@ type message struct {
 	Subject  string `json:"subject,omitempty"`  // empty if no node remembers sending the message
 	Failures int    `json:"failures,omitempty"` // number of failed attempts to send the message
 	Attempt  int    `json:"attempt,omitempty"`  // if positive, this is the nth failed attempt, not the message
+
+	carrier string // for delivered key material, the name of the key record to which it was attached
 }
 
 // indexedEvent is an event without its payload, linked to its cause and its effects.
@@ -52,8 +54,8 @@ type indexedEvent struct {
 	timeline.Entry
 	// Says is a sentence with {key} as a placeholder for the key. It is empty for internal events.
 	Says string `json:"says,omitempty"`
-	// Follows is the previous event on the same key in the same Region, if neither a request nor a
-	// message caused this event.
+	// Follows is the previous event on the same key in the same Region, if no request, key record or
+	// status caused this event.
 	Follows *eventRef  `json:"follows,omitempty"`
 	Sends   []*message `json:"sends,omitempty"`
 	// Command is shared by the events of one command. It is nil until the last of them is indexed.
@@ -75,12 +77,16 @@ type messageStream struct{ from, to, key, kind string }
 
 type regionKey struct{ region, key string }
 
+// knownRecord describes the last key record that a Region stored.
+type knownRecord struct{ version, primary string }
+
 // eventIndex holds the events of all Regions in causal order, and the messages between them.
 type eventIndex struct {
 	events   []*indexedEvent
 	messages []*message
 	streams  map[messageStream][]*message
-	primary  map[regionKey]string // the key's primary Region, as each Region last knew it
+	records  map[regionKey]knownRecord
+	awaited  map[regionKey]*message // the key material that a Creating replica lacks
 	previous map[regionKey]*eventRef
 	narrator plain.Narrator
 	commands headings.Grouper
@@ -89,7 +95,8 @@ type eventIndex struct {
 func newEventIndex() *eventIndex {
 	return &eventIndex{
 		streams:  map[messageStream][]*message{},
-		primary:  map[regionKey]string{},
+		records:  map[regionKey]knownRecord{},
+		awaited:  map[regionKey]*message{},
 		previous: map[regionKey]*eventRef{},
 	}
 }
@@ -101,16 +108,7 @@ func newEventIndex() *eventIndex {
 // key's shared state) sends it to the key's other Regions, and a replica reports each new status to the
 // primary.
 func (x *eventIndex) add(entry timeline.Entry) {
-	var payload struct {
-		Record *struct {
-			Version, Writer, Primary string
-			Members                  []struct {
-				Region string
-				Gone   bool
-			}
-		}
-	}
-	_ = json.Unmarshal(entry.Data, &payload) // other payloads have no key record
+	data := logevent.Decode(&entry.Event)
 	e := &indexedEvent{Entry: entry}
 	e.Data = nil
 	e.Clock = nil
@@ -123,25 +121,27 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	keyInRegion := regionKey{e.Region, e.Key}
 	ref := &eventRef{Region: e.Region, Seq: e.Seq, I: e.I, Time: e.Time}
 
-	if e.From != nil { // a message from another Region caused the event
-		x.deliver(e, ref) // marks that message as delivered
+	byUpdate := e.From != nil && e.From.Message != logevent.KeyMaterialMessage
+	if byUpdate {
+		x.deliver(e, ref)
 	} else if e.RequestID == "" && e.Key != "" { // without a message or request, use the key's previous event
 		e.Follows = x.previous[keyInRegion]
 	}
 	x.previous[keyInRegion] = ref
+	x.trackMaterial(e, &data, ref)
 
-	primary := x.primary[keyInRegion] // from the last key record that this Region stored
+	primary := x.records[keyInRegion].primary
 	isReplica := primary != "" && primary != e.Region
-	switch record := payload.Record; {
+	switch record := data.Record; {
 	case record != nil:
-		x.primary[keyInRegion] = record.Primary
+		x.records[keyInRegion] = knownRecord{record.Version, record.Primary}
 		writtenHere := e.From == nil && record.Writer == e.Region
 		for _, m := range record.Members {
 			if writtenHere && m.Region != e.Region && !m.Gone {
 				e.Sends = append(e.Sends, x.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
 			}
 		}
-	case e.Type == "StatusAdvanced" && isReplica:
+	case data.Type == logevent.StatusAdvanced && isReplica:
 		name := "status" + strings.TrimPrefix(e.Text, e.Type) // such as "status 3"
 		e.Sends = append(e.Sends, x.send(e.Region, primary, e.Key, name, ref))
 	}

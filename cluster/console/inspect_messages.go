@@ -95,7 +95,7 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 	for _, m := range slices.Backward(messages) {
 		m = links.resolve(*m)
 		id := messageID{m.From, m.To, m.Key, m.Name}
-		m.Subject = subjects[id]
+		m.Subject = subjects[messageID{m.From, m.To, m.Key, cmp.Or(m.carrier, m.Name)}]
 		m.Failures = failures[id]
 		m.Time = cmp.Or(m.Sent, m.Received).Time
 		for len(dropped) > 0 && dropped[len(dropped)-1].Time >= m.Time {

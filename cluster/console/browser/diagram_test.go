@@ -36,7 +36,7 @@ func TestDiagrams(t *testing.T) {
 	p.until("no message is pending", `!document.querySelector('.diagram').textContent.includes('has not arrived')`)
 	p.saveDiagram("replicate-key", "lag profile aws-like", "was still Creating", "no key", "Creating replica: not usable",
 		"Enabled replica: usable")
-	p.checkReadmePicture()
+	p.checkBriefPicture()
 	p.audit("replicate")
 	p.checkDiagramFitsPhone()
 	control(t, address, `PUT /lag {"profile": "instant"}`)
@@ -63,8 +63,8 @@ func TestDiagrams(t *testing.T) {
 	p.audit("healed")
 }
 
-// checkReadmePicture checks that the diagram is brief, and has the response while the replica is Creating.
-func (p inspector) checkReadmePicture() {
+// checkBriefPicture checks that the diagram is brief, and has the response while the replica is Creating.
+func (p inspector) checkBriefPicture() {
 	p.Helper()
 	rows := value[[]string](p.page, `[...document.querySelectorAll('.diagram :is(.arrow, .commit)')]
 		.map((row) => [...row.querySelectorAll('text')].map((line) => line.textContent).join(' '))
@@ -75,6 +75,7 @@ func (p inspector) checkReadmePicture() {
 		"NATS: key record 1.1",
 		"Raft commit replica is Creating",
 		"OK",
+		"NATS: key material",
 		"Raft commit replica is Enabled",
 	}
 	if !slices.Equal(rows, want) {

@@ -3,6 +3,8 @@ package timeline
 import (
 	"slices"
 	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 )
 
 // style is an ANSI SGR parameter string, as in ESC [ style m.
@@ -20,18 +22,18 @@ const (
 
 // styleOf returns the terminal style for an event.
 func styleOf(e *Entry) style {
-	switch e.Type {
-	case "AlarmRaised", "MemberFenced", "PrimaryForced", "Orphaned", "Returned", "FamilySuspended",
-		"HandoffAborted", "HandoffRefused":
+	data := logevent.Decode(&e.Event)
+	switch data.Type {
+	case logevent.AlarmRaised, logevent.MemberFenced, logevent.PrimaryForced, logevent.Orphaned, logevent.Returned,
+		logevent.FamilySuspended, logevent.HandoffAborted, logevent.HandoffRefused:
 		return alarmStyle
-	case "StatusAdvanced":
+	case logevent.StatusAdvanced:
 		return dimStyle
 	}
-	f := parsePayload(&e.Event)
 	switch {
 	case e.From != nil:
 		return arrowStyle
-	case f.Record != nil:
+	case data.Record != nil:
 		return writeStyle
 	}
 	return localStyle

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -35,7 +36,7 @@ func (e *Entry) FullText() string {
 // Origin identifies a replication message and the event that sent it.
 type Origin struct {
 	Region  string `json:"region"`
-	Message string `json:"message"`       // such as "record 1.2" or "status 3"
+	Message string `json:"message"`       // such as "record 1.2", "status 3" or "key material"
 	Seq     uint64 `json:"seq,omitempty"` // log position of the sending event; 0 if unknown
 	I       int    `json:"i,omitempty"`
 	Time    string `json:"time,omitempty"` // time of the sending event, by the sender's clock
@@ -60,9 +61,10 @@ type Merger struct {
 	// HideLives likewise hides the events that [control.EventQuery.Lives] adds.
 	HideLives bool
 
-	names   []string
-	queues  map[string]*queue
-	streams map[stream]*sentLog
+	names     []string
+	queues    map[string]*queue
+	streams   map[stream]*sentLog
+	materials materialSources
 }
 
 // queue buffers one Region's events until they are merged.
@@ -77,7 +79,7 @@ type queue struct {
 // item is an event with its parsed payload.
 type item struct {
 	control.Event
-	payload payload
+	payload logevent.Data
 }
 
 // stream identifies a sequence of versioned messages: one sending Region, key and message kind.
@@ -98,7 +100,12 @@ type sentMessage struct {
 
 // New returns a Merger for the event logs of the given Regions.
 func New(regions ...string) *Merger {
-	m := &Merger{names: regions, queues: map[string]*queue{}, streams: map[stream]*sentLog{}}
+	m := &Merger{
+		names:     regions,
+		queues:    map[string]*queue{},
+		streams:   map[stream]*sentLog{},
+		materials: materialSources{},
+	}
 	for _, name := range regions {
 		m.queues[name] = &queue{clock: map[string]uint64{}, lives: map[string]uint64{}}
 	}
@@ -109,7 +116,7 @@ func New(regions ...string) *Merger {
 // are ignored.
 func (m *Merger) Push(e control.Event) {
 	if q := m.queues[e.Region]; q != nil {
-		q.events = append(q.events, item{e, parsePayload(&e)})
+		q.events = append(q.events, item{e, logevent.Decode(&e)})
 	}
 }
 
@@ -209,6 +216,8 @@ func (m *Merger) emit(q *queue, e *item) Entry {
 			}
 		}
 	}
+	m.materials.link(&entry, &e.payload)
+
 	if !entry.Hidden {
 		q.clock[e.Region]++
 	}

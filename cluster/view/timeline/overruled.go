@@ -1,5 +1,7 @@
 package timeline
 
+import "github.com/meridian-kms/meridian/cluster/internal/base/logevent"
+
 // Overruled finds the key record changes that a forced promotion discarded: those that the old
 // primary wrote, but the new primary never received.
 type Overruled struct {
@@ -25,15 +27,15 @@ func NewOverruled() *Overruled {
 // Add processes the next entry in [Merger] order. If the entry is a former primary rejoining as a
 // replica (a Returned event), Add returns that Region's discarded changes.
 func (o *Overruled) Add(e *Entry) (overruled []Entry) {
-	f := parsePayload(&e.Event)
+	f := logevent.Decode(&e.Event)
 	if f.Record == nil {
 		return nil
 	}
 	at, now := member{e.Region, e.Key}, parse(f.Record.Version)
-	if e.Type == "Returned" {
+	if f.Type == logevent.Returned {
 		until, fork := parse(f.Overruled), o.forkPoint(e.Key, now, parse(f.Overruled))
 		for _, w := range o.written[at] {
-			if v := parse(parsePayload(&w.Event).Record.Version); fork.before(v) && !until.before(v) {
+			if v := parse(logevent.Decode(&w.Event).Record.Version); fork.before(v) && !until.before(v) {
 				overruled = append(overruled, w)
 			}
 		}
@@ -42,7 +44,7 @@ func (o *Overruled) Add(e *Entry) (overruled []Entry) {
 		o.base[generation{e.Key, now.gen, now.by}] = before
 	}
 	o.last[at] = now
-	if appliesRemoteRecord(e.Type) {
+	if f.Type.AppliesRemoteRecord() {
 		delete(o.written, at) // accepting another Region's record supersedes this Region's own writes
 	} else {
 		o.written[at] = append(o.written[at], *e)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -40,7 +41,7 @@ us RecordAccepted      2@ap.3.2 -
 	o, got := NewOverruled(), []string{}
 	for _, e := range events {
 		for _, w := range o.Add(&Entry{Event: e}) {
-			got = append(got, e.Region+": "+w.Type+" "+parse(parsePayload(&w.Event).Record.Version).text)
+			got = append(got, e.Region+": "+w.Type+" "+parse(logevent.Decode(&w.Event).Record.Version).text)
 		}
 	}
 	if want := []string{"us: RotationStarted 1.3", "us: RotationSet 1.4", "eu: RotationSet 1@eu.2.2"}; !slices.Equal(got, want) {

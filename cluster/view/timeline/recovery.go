@@ -1,6 +1,10 @@
 package timeline
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
+)
 
 // This file orders events across a recovery. A Region that loses part of its log begins a new life (recovery
 // epoch) with LifeBegun. Each peer logs PeerSeen before it applies or responds to a message of that life.
@@ -21,14 +25,14 @@ func (m *Merger) continuesLife(region string, life uint64) bool {
 		return !q.closed
 	}
 	next := &q.events[0]
-	return next.Type != "LifeBegun" || next.payload.Life <= life
+	return next.payload.Type != logevent.LifeBegun || next.payload.Life <= life
 }
 
 // haltsNext reports whether the next event of region halts key. A halted key sends nothing, so the messages that
 // are still missing were lost with a part of the log, and precede the alarm.
 func (m *Merger) haltsNext(region, key string) bool {
 	events := m.queues[region].events
-	return len(events) > 0 && events[0].Type == "AlarmRaised" && events[0].Key == key
+	return len(events) > 0 && events[0].payload.Type == logevent.AlarmRaised && events[0].Key == key
 }
 
 // awaitsRecovery reports whether e is a step of a recovery whose cause in another Region may still arrive.
@@ -41,10 +45,10 @@ func (m *Merger) awaitsRecovery(e *item) bool {
 		return m.knownLife(peer, e.Region) < m.knownLife(e.Region, e.Region)
 	}
 
-	switch peer := e.payload.Region; e.Type {
-	case "PeerSeen":
+	switch peer := e.payload.Region; e.payload.Type {
+	case logevent.PeerSeen:
 		return m.continuesLife(peer, e.payload.Life) && m.knownLife(peer, peer) < e.payload.Life
-	case "PeerHeard":
+	case logevent.PeerHeard:
 		return !e.payload.Lost && yetToRespond(peer)
 	}
 
@@ -55,16 +59,16 @@ func (m *Merger) awaitsRecovery(e *item) bool {
 
 // namesLifeOf returns the Region whose life e records, if any.
 func (e *item) namesLifeOf() (region string, ok bool) {
-	if e.Type == "LifeBegun" {
+	if e.payload.Type == logevent.LifeBegun {
 		return e.Region, true
 	}
-	return e.payload.Region, e.Type == "PeerSeen"
+	return e.payload.Region, e.payload.Type == logevent.PeerSeen
 }
 
 // recoveredRecord returns the key record that e gets back from a peer, if e's Region wrote it and then lost it.
 func (e *item) recoveredRecord() (message, bool) {
 	record := e.payload.Record
-	if record == nil || record.Writer != e.Region || !appliesRemoteRecord(e.Type) {
+	if record == nil || record.Writer != e.Region || !e.payload.Type.AppliesRemoteRecord() {
 		return message{}, false
 	}
 	return message{e.Region, e.Key, "record", parse(record.Version)}, true

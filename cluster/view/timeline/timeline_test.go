@@ -17,6 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -431,7 +432,7 @@ func TestCustomStoreSummary(t *testing.T) {
 		`{"ref":{"id":"cks-1"},"connection":{"state":"CONNECTED"}}`:                                         "StoreConnectionChanged cks-1 CONNECTED",
 	} {
 		e := control.Event{Type: "StoreConnectionChanged", Data: json.RawMessage(data)}
-		f := parsePayload(&e)
+		f := logevent.Decode(&e)
 		if got := summary(&e, &f); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
@@ -455,7 +456,7 @@ func TestStatusSummaryShowsConsent(t *testing.T) {
 		`"state":"Enabled","ready":1`: "StatusReceived 4: Updating at 1.3, consents to attempt 1",
 	} {
 		e := control.Event{Type: "StatusReceived", Data: json.RawMessage(`{"status":{"sv":4,"applied":"1.3",` + status + `}}`)}
-		f := parsePayload(&e)
+		f := logevent.Decode(&e)
 		if got := summary(&e, &f); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}

@@ -26,6 +26,9 @@ const duration = (millis) => (millis >= 1000 && millis < 10000 ? `${(millis / 10
 /** @type {(name: string) => string} Tells a key record from a log record. */
 const messageName = (name) => name.replace(/^record/, 'key record');
 
+/** @type {(m: Message) => boolean} */
+const isMaterial = (m) => m.name === 'key material';
+
 /**
  * Groups events by log record. Each record is one Raft commit.
  * @param {LogEvent[]} events In causal order.
@@ -196,8 +199,9 @@ export async function loadSequence(id, call, record, effects, brief, previous) {
       });
     }
     if (commit === beforeResponse) rows.push(response(region, call, record));
-    rows.push(...shown.flatMap((e) => e.sends ?? []).flatMap(undelivered));
+    rows.push(...shown.flatMap((e) => e.sends ?? []).filter((m) => !isMaterial(m)).flatMap(undelivered));
   }
+  rows.push(...messages.filter(isMaterial).flatMap(undelivered)); // it follows the key record that announced it
   const summary = effects.total > events.length
     ? [`Only the first ${events.length} of ${effects.total} events are drawn.`]
     : conclusions(rows, initial, messages);

@@ -113,6 +113,9 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 		if endAdded || partOfRegionFault(entries, i) { // a Region's outage is shown once, not per node
 			continue
 		}
+		if e.Kind == faultlog.ForcePromote { // the event log has its heading
+			continue
+		}
 		affected := e.Regions
 		if len(affected) == 0 {
 			affected = regions

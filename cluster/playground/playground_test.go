@@ -158,11 +158,17 @@ func TestHistory(t *testing.T) {
 			if n.Says != "" {
 				got = append(got, n.Says)
 			}
+			if n.Heading != "" {
+				got = append(got, n.Region+": "+n.Heading)
+			}
 		}
 		want := []string{
 			"us-east-1 created {key}", "The link between us-east-1 and eu-west-1 is partitioned", "us-east-1 began to replicate {key} to eu-west-1",
 			"Decrypt in eu-west-1 failed with AccessDeniedException",
 			"The link between us-east-1 and eu-west-1 is healed", "The replica of {key} was created in eu-west-1",
+			"The replica of {key} is Creating in eu-west-1",
+			"us-east-1: CreateKey; now Enabled PRIMARY", "us-east-1: ReplicateKey to eu-west-1",
+			"eu-west-1: replica is Creating", "eu-west-1: replica is Enabled",
 		}
 		slices.Sort(want)
 		if slices.Sort(got); !slices.Equal(got, want) {

@@ -70,13 +70,14 @@ func TestByMouse(t *testing.T) {
 	p.waitText(cell(west), "not replicated yet")
 	p.waitText(`#sentence`, "eu-west-1 has not received its replica of")
 	p.audit("overview")
-	p.waitText(`.history`, "us-east-1 began to replicate")
+	p.waitText(`.history`, "us-east-1: ReplicateKey to eu-west-1")
 	p.click(`#next`) // heals the partition
 	p.waitText(cell(west)+` .bead`, "replica")
 	p.waitText(`#sentence`, "All Regions are in sync.")
 	p.waitText(`.typed`, "meridian heal")
 	p.waitText(`.typed`, "Meridian only")
-	p.waitText(`.history`, "was created in eu-west-1")
+	p.waitText(`.history`, "eu-west-1: replica is Creating")
+	p.waitText(`.history`, "eu-west-1: replica is Enabled")
 
 	p.click(`.keys .name a`) // opens the key's page
 	p.click(`#try > p button`)

@@ -115,8 +115,8 @@ func TestKeyPageFitsTwoScreens(t *testing.T) {
 	control(t, address, farPartition)
 	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": farRegion}, nil)
 	p.waitText("#key-status", "A replica is on its way to "+farRegion)
-	p.waitText("#key-history", "us-east-1 began to replicate the key to "+farRegion+".")
-	p.waitText("#key-history", "eu-west-1 disabled the key.")
+	p.waitText("#key-history", "us-east-1: ReplicateKey to "+farRegion)
+	p.waitText("#key-history", "eu-west-1: DisableKey; now Disabled")
 
 	marked := value[[]string](p.page, `[...document.querySelectorAll('#properties [scope=row]:has(.sign)')]
 		.map((e) => e.lastChild.textContent)`)

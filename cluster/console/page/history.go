@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/plain"
@@ -26,7 +28,10 @@ type HistoryEntry struct {
 	Key    string `json:"key,omitempty"`
 	// Says describes the entry in plain English, with {key} as a placeholder for the key. It is
 	// empty for events that only acknowledge another.
-	Says    string           `json:"says,omitempty"`
+	Says string `json:"says,omitempty"`
+	// Heading is the line that `events --brief` has for a command. It is set in one event of that command. The page
+	// shows it instead of Says, and folds the events that have none.
+	Heading string           `json:"heading,omitempty"`
 	Kind    Kind             `json:"kind,omitempty"`
 	What    string           `json:"what,omitempty"` // outage ID, shared by its Broken and Mended entries
 	Ends    []string         `json:"ends,omitempty"` // Regions affected by the outage
@@ -50,18 +55,35 @@ const (
 // English.
 type History struct {
 	*Feed
-	teller  plain.Narrator    // describes events; used by one goroutine only
-	outages map[string]outage // as of the last call to Changed
+	teller   plain.Narrator    // describes events; used by one goroutine only
+	commands headings.Grouper  // likewise
+	outages  map[string]outage // as of the last call to Changed
 }
 
 // NewHistory returns a History that serves the newest limit entries.
 func NewHistory(limit int) *History { return &History{Feed: NewFeed(limit)} }
 
-// Event adds an event from a Region's log. It skips KeyUsed, which is not a change to the key.
+// Event takes the next event of a Region's log, and adds the events of a command when it has all of them. It skips
+// KeyUsed, which is not a change to the key.
 func (h *History) Event(e *timeline.Entry) {
-	if e.Type == "KeyUsed" {
+	c := h.commands.Add(e)
+	if c == nil {
 		return
 	}
+	// The history of faults has one line for a clock advance, whereas each Region logs it.
+	hasHeading := c.Observable && logevent.Type(c.Heading.Type) != logevent.ClockAdvanced
+	for _, event := range c.Events {
+		switch {
+		case logevent.Type(event.Type) == logevent.KeyUsed:
+		case hasHeading && event.I == c.Heading.I:
+			h.addEvent(&event, c.Heading.FullText())
+		default:
+			h.addEvent(&event, "")
+		}
+	}
+}
+
+func (h *History) addEvent(e *timeline.Entry, heading string) {
 	says := h.teller.Event(e) // can change e.From
 	h.Add(HistoryEntry{
 		Time:    e.Time,
@@ -70,6 +92,7 @@ func (h *History) Event(e *timeline.Entry) {
 		I:       e.I,
 		Key:     e.Key,
 		Says:    says,
+		Heading: heading,
 		Record:  e.Text,
 		From:    e.From,
 		Request: e.RequestID,

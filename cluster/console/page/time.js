@@ -14,6 +14,7 @@ export function learn({ whole, list }) {
   for (const e of list) {
     e.t = Date.parse(e.time);
     e.sent = e.from?.time && e.from.region !== e.region ? Math.min(Date.parse(e.from.time), e.t) : 0;
+    if (e.seq) e.says = e.heading && `${e.region}: ${e.heading}${e.key ? ' ({key})' : ''}`;
     if (!e.says) {
       lines.findLast((l) => l.key === e.key)?.records.push(e);
       continue;

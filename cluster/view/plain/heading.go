@@ -2,12 +2,12 @@ package plain
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -22,11 +22,10 @@ func (t *Narrator) Heading(events []timeline.Entry) (text string, observable boo
 	var changes []string
 	for i := range events {
 		e := &events[i]
-		var data payload
-		_ = json.Unmarshal(e.Data, &data) // an event with unreadable data is described by its type alone
+		data := logevent.Decode(&e.Event)
 		operation = e.Operation
-		argument = cmp.Or(argument, requestArgument(e.Type, &data))
-		internal = cmp.Or(internal, internalHeadings[e.Type])
+		argument = cmp.Or(argument, requestArgument(&data))
+		internal = cmp.Or(internal, internalHeadings[data.Type])
 		for _, change := range t.observableChanges(e, &data) {
 			if !slices.Contains(changes, change) {
 				changes = append(changes, change)
@@ -45,29 +44,30 @@ func (t *Narrator) Heading(events []timeline.Entry) (text string, observable boo
 
 func keyInRegion(e *timeline.Entry) [3]string { return [3]string{e.Account, e.Key, e.Region} }
 
-func (t *Narrator) rememberRecord(e *timeline.Entry, record *keyRecord) {
+func (t *Narrator) rememberRecord(e *timeline.Entry, record *logevent.Record) {
 	if record == nil || !record.Multi {
 		return
 	}
 	if t.records == nil {
-		t.records = map[[3]string]*keyRecord{}
+		t.records = map[[3]string]*logevent.Record{}
 	}
 	t.records[keyInRegion(e)] = record
 }
 
 // requestArgument returns the words that follow the operation's name in a request's heading, if this event
 // has them.
-func requestArgument(event string, data *payload) string {
-	switch event {
-	case "ReplicaAdded":
+func requestArgument(data *logevent.Data) string {
+	switch data.Type {
+	case logevent.ReplicaAdded:
 		return "to " + data.Region
-	case "HandoffBegun":
-		if data.Record != nil && data.Record.Handoff != nil {
-			return "to " + data.Record.Handoff.To
+	case logevent.HandoffBegun:
+		if to := data.HandoffTarget(); to != "" {
+			return "to " + to
 		}
-	case "AliasCreated", "AliasUpdated", "AliasDeleted":
+	case logevent.AliasCreated, logevent.AliasUpdated, logevent.AliasDeleted:
 		return "alias/" + strings.TrimPrefix(data.Name, "alias/")
-	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
+	case logevent.CustomStoreCreated, logevent.CustomStoreUpdated, logevent.CustomStoreDeleted,
+		logevent.StoreConnectionChanged:
 		return data.Ref.ID
 	}
 	return ""
@@ -75,22 +75,22 @@ func requestArgument(event string, data *payload) string {
 
 // observableChanges describes what a client can observe of e. An event of an unknown type is not assumed to
 // be internal, and is described by its name.
-func (t *Narrator) observableChanges(e *timeline.Entry, data *payload) []string {
+func (t *Narrator) observableChanges(e *timeline.Entry, data *logevent.Data) []string {
 	// ReplicaReported usually changes nothing observable, but it also lists a fenced replica again.
-	if e.Type == "RecordAccepted" || e.Type == "ReplicaReported" {
+	if data.Type == logevent.RecordAccepted || data.Type == logevent.ReplicaReported {
 		return recordChanges(e.Region, t.records[keyInRegion(e)], data.Record)
 	}
-	if e.Type == "ReplicaCreated" || e.Type == "ReplicaCompleted" {
+	if data.Type == logevent.ReplicaCreated || data.Type == logevent.ReplicaCompleted {
 		// A Region that has lost its log rebuilds a primary with the events that otherwise create a replica.
 		record := cmp.Or(data.Record, t.records[keyInRegion(e)])
 		if record != nil && record.Primary == e.Region {
 			return []string{"primary is " + cmp.Or(data.State, "Creating")}
 		}
 	}
-	if internalHeadings[e.Type] != "" {
+	if internalHeadings[data.Type] != "" {
 		return nil
 	}
-	text := cmp.Or(observableHeadings[e.Type], e.Type)
+	text := cmp.Or(observableHeadings[data.Type], e.Type)
 	text = strings.ReplaceAll(text, "{peer}", data.Region)
 	text = strings.ReplaceAll(text, "{state}", cmp.Or(data.State, data.Connection.State))
 	if data.Reason != "" {
@@ -101,7 +101,7 @@ func (t *Narrator) observableChanges(e *timeline.Entry, data *payload) []string 
 
 // recordChanges describes the observable differences between two key records that the Region local stored.
 // It leaves out the Region's own role and state, which have events of their own.
-func recordChanges(local string, before, after *keyRecord) []string {
+func recordChanges(local string, before, after *logevent.Record) []string {
 	if before == nil || after == nil {
 		return []string{"shared properties are synchronized"}
 	}
@@ -110,7 +110,7 @@ func recordChanges(local string, before, after *keyRecord) []string {
 		changes = append(changes, "learns that "+after.Primary+" is the primary")
 	}
 	for _, m := range after.Members {
-		wasListed := slices.Contains(before.Members, keyMember{Region: m.Region})
+		wasListed := slices.Contains(before.Members, logevent.Member{Region: m.Region})
 		switch {
 		case m.Region == local:
 		case m.Gone && wasListed:
@@ -121,7 +121,7 @@ func recordChanges(local string, before, after *keyRecord) []string {
 	}
 	switch {
 	case after.Current != before.Current:
-		changes = append(changes, observableHeadings["RotationActivated"])
+		changes = append(changes, observableHeadings[logevent.RotationActivated])
 	case len(after.Materials) > len(before.Materials):
 		changes = append(changes, "learns of new key material")
 	case !slices.Equal(after.Materials, before.Materials):
@@ -138,87 +138,87 @@ func recordChanges(local string, before, after *keyRecord) []string {
 }
 
 // observableHeadings describes the event types whose effect a client can observe.
-var observableHeadings = map[string]string{
-	"FamilyCreated":      "key is created",
-	"DescriptionUpdated": "description changes",
-	"PolicyPut":          "key policy changes",
-	"TagsChanged":        "tags change",
-	"KeyEnabled":         "key is Enabled",
-	"KeyDisabled":        "key is Disabled",
-	"AliasCreated":       "alias is created",
-	"AliasUpdated":       "alias is updated",
-	"AliasDeleted":       "alias is deleted",
-	"GrantCreated":       "grant is created",
-	"GrantRetired":       "grant is retired",
-	"GrantRevoked":       "grant is revoked",
+var observableHeadings = map[logevent.Type]string{
+	logevent.FamilyCreated:      "key is created",
+	logevent.DescriptionUpdated: "description changes",
+	logevent.PolicyPut:          "key policy changes",
+	logevent.TagsChanged:        "tags change",
+	logevent.KeyEnabled:         "key is Enabled",
+	logevent.KeyDisabled:        "key is Disabled",
+	logevent.AliasCreated:       "alias is created",
+	logevent.AliasUpdated:       "alias is updated",
+	logevent.AliasDeleted:       "alias is deleted",
+	logevent.GrantCreated:       "grant is created",
+	logevent.GrantRetired:       "grant is retired",
+	logevent.GrantRevoked:       "grant is revoked",
 
-	"ReplicaAdded":     "lists the replica in {peer}",
-	"ReplicaCreated":   "replica is Creating",
-	"ReplicaCompleted": "replica is {state}",
-	"ReplicaRefused":   "rejects the replica",
+	logevent.ReplicaAdded:     "lists the replica in {peer}",
+	logevent.ReplicaCreated:   "replica is Creating",
+	logevent.ReplicaCompleted: "replica is {state}",
+	logevent.ReplicaRefused:   "rejects the replica",
 
-	"HandoffBegun":        "primary is Updating",
-	"Frozen":              "replica is Updating",
-	"HandoffAborted":      "UpdatePrimaryRegion is rolled back",
-	"PrimaryRelinquished": "becomes a replica",
-	"PrimaryTaken":        "becomes the primary",
-	"Thawed":              "is no longer Updating",
+	logevent.HandoffBegun:        "primary is Updating",
+	logevent.Frozen:              "replica is Updating",
+	logevent.HandoffAborted:      "UpdatePrimaryRegion is rolled back",
+	logevent.PrimaryRelinquished: "becomes a replica",
+	logevent.PrimaryTaken:        "becomes the primary",
+	logevent.Thawed:              "is no longer Updating",
 
-	"RotationSet":       "rotation settings change",
-	"RotationStarted":   "rotation starts",
-	"RotationAbandoned": "rotation ends without new key material",
-	"RotationActivated": "new key material is current",
-	"MaterialAdded":     "key material is imported",
-	"MaterialPlaced":    "key material is imported",
-	"MaterialDescribed": "description of key material changes",
-	"MaterialRemoved":   "imported key material is deleted",
-	"MaterialErased":    "imported key material is deleted",
-	"ImportAwaited":     "key is PendingImport",
+	logevent.RotationSet:       "rotation settings change",
+	logevent.RotationStarted:   "rotation starts",
+	logevent.RotationAbandoned: "rotation ends without new key material",
+	logevent.RotationActivated: "new key material is current",
+	logevent.MaterialAdded:     "key material is imported",
+	logevent.MaterialPlaced:    "key material is imported",
+	logevent.MaterialDescribed: "description of key material changes",
+	logevent.MaterialRemoved:   "imported key material is deleted",
+	logevent.MaterialErased:    "imported key material is deleted",
+	logevent.ImportAwaited:     "key is PendingImport",
 
-	"DeletionScheduled":      "key is PendingDeletion",
-	"ReplicaDeletionAwaited": "key is PendingReplicaDeletion",
-	"DeletionCancelled":      "deletion is canceled",
-	"KeyDeleted":             "key is deleted",
-	"MemberGone":             "no longer lists the key in {peer}",
+	logevent.DeletionScheduled:      "key is PendingDeletion",
+	logevent.ReplicaDeletionAwaited: "key is PendingReplicaDeletion",
+	logevent.DeletionCancelled:      "deletion is canceled",
+	logevent.KeyDeleted:             "key is deleted",
+	logevent.MemberGone:             "no longer lists the key in {peer}",
 
-	"MemberFenced":     "declares the key in {peer} lost",
-	"PrimaryForced":    "becomes the primary by force",
-	"Returned":         "rejoins as a replica",
-	"Orphaned":         "key no longer exists here",
-	"MaterialSalvaged": "key material is recovered",
-	"LifeBegun":        "Region recovers from data loss",
-	"FamilySuspended":  "key rejects changes during recovery",
-	"PrimaryResumed":   "recovery of the key ends",
-	"FamilyResumed":    "recovery of the key ends",
-	"AlarmRaised":      "key rejects changes after an alarm",
+	logevent.MemberFenced:     "declares the key in {peer} lost",
+	logevent.PrimaryForced:    "becomes the primary by force",
+	logevent.Returned:         "rejoins as a replica",
+	logevent.Orphaned:         "key no longer exists here",
+	logevent.MaterialSalvaged: "key material is recovered",
+	logevent.LifeBegun:        "Region recovers from data loss",
+	logevent.FamilySuspended:  "key rejects changes during recovery",
+	logevent.PrimaryResumed:   "recovery of the key ends",
+	logevent.FamilyResumed:    "recovery of the key ends",
+	logevent.AlarmRaised:      "key rejects changes after an alarm",
 
-	"CustomStoreCreated":     "custom key store is created",
-	"CustomStoreUpdated":     "custom key store is updated",
-	"CustomStoreDeleted":     "custom key store is deleted",
-	"StoreConnectionChanged": "custom key store is {state}",
+	logevent.CustomStoreCreated:     "custom key store is created",
+	logevent.CustomStoreUpdated:     "custom key store is updated",
+	logevent.CustomStoreDeleted:     "custom key store is deleted",
+	logevent.StoreConnectionChanged: "custom key store is {state}",
 
-	"ClockAdvanced": "clock is advanced",
+	logevent.ClockAdvanced: "clock is advanced",
 }
 
 // internalHeadings describes the remaining event types. A command without an observable change takes the
 // heading of its first event.
-var internalHeadings = map[string]string{
-	"KeyCreated":           "stores the key's properties",
-	"KeyUsed":              "records the last use of keys",
-	"MaterialsWrapped":     "stores key material",
-	"MaterialImported":     "receives key material",
-	"RecordAccepted":       "receives an update",
-	"ReplicaReported":      "learns that a replica exists",
-	"StatusAdvanced":       "reports to the primary",
-	"StatusReceived":       "receives a report",
-	"HandoffRefused":       "declines to become the primary",
-	"FamilyEnded":          "has no related keys left",
-	"KeyMaterialDestroyed": "destroys deleted key material",
-	"OrphanReleased":       "erases a deleted key's material",
-	"LeavesPassed":         "retires unused wrapping keys",
-	"PeerHeard":            "stops waiting for a Region",
-	"LevelRaised":          "raises its feature level",
-	"PeerLevelSeen":        "learns about another Region",
-	"PeerSeen":             "learns about another Region",
-	"SealingKeyAdvanced":   "rotates its replication key",
+var internalHeadings = map[logevent.Type]string{
+	logevent.KeyCreated:           "stores the key's properties",
+	logevent.KeyUsed:              "records the last use of keys",
+	logevent.MaterialsWrapped:     "stores key material",
+	logevent.MaterialImported:     "receives key material",
+	logevent.RecordAccepted:       "receives an update",
+	logevent.ReplicaReported:      "learns that a replica exists",
+	logevent.StatusAdvanced:       "reports to the primary",
+	logevent.StatusReceived:       "receives a report",
+	logevent.HandoffRefused:       "declines to become the primary",
+	logevent.FamilyEnded:          "has no related keys left",
+	logevent.KeyMaterialDestroyed: "destroys deleted key material",
+	logevent.OrphanReleased:       "erases a deleted key's material",
+	logevent.LeavesPassed:         "retires unused wrapping keys",
+	logevent.PeerHeard:            "stops waiting for a Region",
+	logevent.LevelRaised:          "raises its feature level",
+	logevent.PeerLevelSeen:        "learns about another Region",
+	logevent.PeerSeen:             "learns about another Region",
+	logevent.SealingKeyAdvanced:   "rotates its replication key",
 }

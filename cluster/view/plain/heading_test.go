@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -17,7 +18,7 @@ func TestEveryEventTypeHasAHeading(t *testing.T) {
 	}
 	for _, file := range files {
 		name, _, _ := strings.Cut(file.Name()[len("001-"):], ".")
-		if (observableHeadings[name] == "") == (internalHeadings[name] == "") {
+		if (observableHeadings[logevent.Type(name)] == "") == (internalHeadings[logevent.Type(name)] == "") {
 			t.Errorf("%s must be in either observableHeadings or internalHeadings", name)
 		}
 	}

@@ -99,7 +99,7 @@ function status({ states, silent, awaited, behind, violations }) {
   const waits = [
     ...awaited.map((region) => `A replica is on its way to ${region}, where the key does not exist yet.`),
     ...creating.map((region) => `The replica has reached ${region}, and is not usable yet.`),
-    ...behind.map((text) => `${text}.`),
+    ...behind.map((text) => text),
   ];
   return el('div', { id: 'key-status' },
     failures.map((text) => el('p', { class: 'fail' }, text)),
@@ -211,10 +211,10 @@ const asOfForm = ({ key: id, account, region, seq }, regions) => form('as-of', '
 
 /** @type {(events: LogEvent[], params: Params) => unknown} */
 const sentences = (events, { key: id, account }) => el('ol', null, events.map((e) => {
-  const text = (e.says ?? '').replace(/^\{key\}/, 'The key').replaceAll('{key}', 'the key');
+  const text = `${e.region}: ${e.command?.heading}`;
   return el('li', { key: `${e.region}/${e.seq}/${e.i}` },
     link(clock(e.time), 'key', { key: id, account, region: e.region, seq: e.seq }),
-    el('span', null, `${text}.`));
+    el('span', null, text));
 }));
 
 /** @type {(history: Events, params: Params) => unknown} */
@@ -241,7 +241,7 @@ export const key = {
   async load(params, previous) {
     const [stored, history] = await Promise.all([
       params.seq && previous ? previous.stored : get('key', params), // a past state costs a replay of the log, so load it once
-      get('events', { key: keyID(params), plain: '1' }),
+      get('events', { key: keyID(params), brief: '1' }),
     ]);
     return { stored, history };
   },

@@ -12,8 +12,9 @@ export GOFLAGS := $(shell MERIDIAN_DEBUG_BUILD=$(MERIDIAN_DEBUG_BUILD) scripts/g
 export RAPID_SEED ?= 1
 
 GO      ?= go
-# CI replaces GOTEST with scripts/testlog, which records the skipped tests. Only `make lint` runs vet, which
-# has to analyze every dependency.
+# CI replaces GOTEST with scripts/testlog, which shows progress and records the skipped tests. `make test` always
+# uses it. Only `make lint` runs vet, which has to analyze every dependency.
+TESTLOG := $(or $(GOTEST),$(GO) run ./scripts/testlog test -vet=off)
 GOTEST  ?= $(GO) test -vet=off
 INSTALL := scripts/tools/install.sh
 TOOL    := $(GO) tool -modfile=scripts/tools/go.mod
@@ -57,6 +58,9 @@ BENCH_FLAGS  ?=
 # A package whose tests run longer than this is assumed to hang. The limit leaves room for an overloaded machine.
 TEST_TIMEOUT ?= 2h
 E2E          := ./cluster/e2e
+# What `make test` runs. It prints these two with each failure.
+TEST_PACKAGE := ./...
+TEST_NAME    :=
 
 ##@ Everyday
 
@@ -69,8 +73,11 @@ build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 # timeouts, which would leave one of two cores idle, hence -p. With ALL_TESTS=1, files are on a real disk.
 .PHONY: test
 test: ## run the tests whose inputs have changed; ALL_TESTS=1 adds the slowest
-	MERIDIAN_TEST_SIZE=$(if $(ALL_TESTS),,quick) $(if $(ALL_TESTS),,GOTMPDIR="$$(scripts/testdir.sh)") \
-		GOGC=400 scripts/testenv.sh $(GOTEST) -timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) ./...
+	@echo "testing $(TEST_PACKAGE) (the first run compiles for several minutes)"
+	@MERIDIAN_TEST_SIZE=$(if $(ALL_TESTS),,quick) $(if $(ALL_TESTS),,GOTMPDIR="$$(scripts/testdir.sh)") \
+		GOGC=400 TEST_RERUN='make test$(if $(ALL_TESTS), ALL_TESTS=1)' scripts/testenv.sh $(TESTLOG) \
+		-timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) \
+		$(if $(TEST_NAME),-run '^$(TEST_NAME)$$') $(TEST_PACKAGE)
 
 .PHONY: format
 format: ## format all Go files

@@ -1,17 +1,23 @@
 package main
 
 import (
-	"bytes"
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // sampleModule has a package for each way in which `go test` can end.
 var sampleModule = map[string]string{
-	"go.mod": "module sample\ngo 1.26\n",
+	"go.mod": "module " + module + "sample\ngo 1.26\n",
 	"good/good_test.go": `package good
 import "testing"
 func TestPass(t *testing.T) { t.Log("noise") }
@@ -37,14 +43,20 @@ func TestRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	events, _ := exec.CommandContext(t.Context(), "go", "-C", dir, "test", "-vet=off", "-json", "./...").Output() // fails
+	t.Chdir(dir)
+	t.Setenv("TEST_RERUN", "make test")
 	var out, results strings.Builder
-	if err := record(bytes.NewReader(events), &out, &results); err != nil {
-		t.Fatal(err)
+	if err := goTest([]string{"-vet=off", "./..."}, &out, &results); !errors.Is(err, errTestsFailed) {
+		t.Errorf("got %v, want %v", err, errTestsFailed)
 	}
 	for _, want := range []string{
 		"ok  \tsample/good\t", "wrong result", "--- FAIL: TestFail", "panic: in the background", "FAIL\tsample/bad\t",
 		"undefined: missingName", "FAIL\tsample/broken [build failed]",
+		"[1 of 3, ", "[3 of 3, ",
+		"Failed: sample/bad TestFail\n    bad_test.go:4: wrong result\n",
+		"Rerun:  make test TEST_PACKAGE=./sample/bad TEST_NAME=TestFail\n",
+		"Rerun:  make test TEST_PACKAGE=./sample/broken\n",
+		"\n4 passed, 2 failed, 1 skipped\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, &out)
@@ -65,10 +77,62 @@ func TestRecord(t *testing.T) {
 }
 
 func TestFailureOfGoTestIsAnError(t *testing.T) {
-	t.Chdir(t.TempDir())
-	err := run([]string{"test", "./missing"}, "results")
+	err := run([]string{"test", "-count=many"}, "", io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "go test: exit status") {
-		t.Errorf("testing a missing package: %v", err)
+		t.Errorf("testing with an invalid flag: %v", err)
+	}
+}
+
+func TestActivityIsReportedWhileNothingFinishes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		events, goCommand := io.Pipe()
+		go func() {
+			defer goCommand.Close()
+			time.Sleep(20 * time.Second)
+			fmt.Fprintln(goCommand, `{"Action": "start", "Package": "slow"}`)
+			fmt.Fprintln(goCommand, `{"Action": "output", "Package": "quick", "Output": "ok quick"}`)
+			fmt.Fprintln(goCommand, `{"Action": "pass", "Package": "quick"}`)
+			time.Sleep(40 * time.Second)
+		}()
+
+		var out strings.Builder
+		r := newRecorder(&out, io.Discard, 3)
+		r.compiling = func() []string { return []string{"big"} }
+		if err := r.record(events); err != nil {
+			t.Fatal(err)
+		}
+		const want = `[0 of 3, 15s] compiling big
+[1 of 3, 20s] ok quick
+[1 of 3, 35s] running slow for 15s; compiling big
+[1 of 3, 50s] running slow for 30s; compiling big
+`
+		if out.String() != want {
+			t.Errorf("got:\n%swant:\n%s", &out, want)
+		}
+	})
+}
+
+func TestCompiledBy(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs /proc")
+	}
+	tool := exec.Command("yes") // blocks once the pipe is full
+	tool.Env = []string{"TOOLEXEC_IMPORTPATH=" + module + "region [region.test]"}
+	output, err := tool.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := tool.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer tool.Wait()
+	defer output.Close()
+	if _, err := output.Read(make([]byte, 1)); err != nil { // the kernel has now set up its environment
+		t.Fatal(err)
+	}
+
+	if got := compiledBy(os.Getpid()); !slices.Equal(got, []string{"region"}) {
+		t.Errorf("got %q, want only region", got)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 )
 
 const module = "github.com/meridian-kms/meridian/"
@@ -19,6 +21,9 @@ type event struct {
 	Package string
 	Test    string // empty for an event of the package itself
 	Output  string
+
+	ImportPath  string // the package that build output is about
+	FailedBuild string // the ImportPath whose build made this package fail
 }
 
 // logLine captures the first line of a message of t.Log or t.Skip.
@@ -28,12 +33,44 @@ var logLine = regexp.MustCompile(`^\s+\S+\.go:\d+: (.+)`)
 type packageLog struct {
 	output      []event           // without the output of tests that passed or were skipped
 	lastMessage map[string]string // by test; for a skipped test, this is the reason
+	started     time.Time
+	failed      []string // top-level tests
 }
 
-// record reads the events of `go test -json`. It writes to out what `go test` prints without -v, and to
-// results a line for each test, with its outcome, its name and the reason for a skip, separated by tabs.
-func record(events io.Reader, out, results io.Writer) error {
-	logs := map[string]*packageLog{}
+// recorder follows one run of `go test -json`.
+type recorder struct {
+	out       io.Writer       // gets the progress, and what `go test` prints without -v
+	results   io.Writer       // gets each test's outcome, name and reason for a skip, separated by tabs
+	total     int             // packages
+	compiling func() []string // returns the packages that are being compiled, if known
+	started   time.Time
+
+	mu          sync.Mutex
+	running     map[string]*packageLog
+	finished    int               // packages
+	outcomes    map[string]int    // the number of tests, by action
+	buildOutput map[string]string // by event.ImportPath
+	failures    []failure
+	silence     *time.Timer // fires after maxSilence without output
+}
+
+func newRecorder(out, results io.Writer, total int) *recorder {
+	return &recorder{
+		out:         out,
+		results:     results,
+		total:       total,
+		started:     time.Now(),
+		running:     map[string]*packageLog{},
+		outcomes:    map[string]int{},
+		buildOutput: map[string]string{},
+	}
+}
+
+// record handles the events until they end.
+func (r *recorder) record(events io.Reader) error {
+	stop := r.reportActivity()
+	defer stop()
+
 	lines := bufio.NewReader(events)
 	for {
 		line, err := lines.ReadBytes('\n')
@@ -43,28 +80,77 @@ func record(events io.Reader, out, results io.Writer) error {
 		if err != nil {
 			return err
 		}
-		var e event
-		if json.Unmarshal(line, &e) != nil {
-			fmt.Fprintf(out, "%s", line) // an error of the go command
-			continue
-		}
-		if logs[e.Package] == nil {
-			logs[e.Package] = &packageLog{lastMessage: map[string]string{}}
-		}
-		log := logs[e.Package]
-		switch e.Action {
-		case "build-output":
-			fmt.Fprint(out, e.Output)
-		case "output":
-			log.add(e)
-		case "pass", "fail", "skip":
-			if e.Test == "" {
-				log.print(out, e.Action == "fail")
-			} else if _, err := io.WriteString(results, log.result(e)); err != nil {
-				return err
-			}
+		if err := r.handle(line); err != nil {
+			return err
 		}
 	}
+}
+
+func (r *recorder) handle(line []byte) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	var e event
+	if err := json.Unmarshal(line, &e); err != nil {
+		fmt.Fprintf(r.out, "%s", line) // an error of the go command
+		return nil
+	}
+	if e.Package == "" { // an event of the build
+		r.buildOutput[e.ImportPath] += e.Output
+		fmt.Fprint(r.out, e.Output)
+		return nil
+	}
+
+	e.Package = strings.TrimPrefix(e.Package, module)
+	if r.running[e.Package] == nil {
+		r.running[e.Package] = &packageLog{lastMessage: map[string]string{}, started: time.Now()}
+	}
+	log := r.running[e.Package]
+	switch e.Action {
+	case "output":
+		log.add(e)
+	case "pass", "fail", "skip":
+		if e.Test == "" {
+			return r.finishPackage(log, e)
+		}
+		return r.finishTest(log, e)
+	}
+	return nil
+}
+
+func (r *recorder) finishTest(log *packageLog, e event) error {
+	r.outcomes[e.Action]++
+	if e.Action == "fail" && !strings.Contains(e.Test, "/") {
+		log.failed = append(log.failed, e.Test)
+	}
+	_, err := io.WriteString(r.results, log.result(e))
+	return err
+}
+
+// finishPackage prints the package's closing line, after all its remaining output if it failed.
+func (r *recorder) finishPackage(log *packageLog, e event) error {
+	delete(r.running, e.Package)
+	r.finished++
+	for i, printed := range log.output {
+		if i == len(log.output)-1 {
+			r.printProgress(strings.Replace(strings.TrimSpace(printed.Output), module, "", 1))
+		} else if e.Action == "fail" {
+			fmt.Fprint(r.out, printed.Output)
+		}
+	}
+	if e.Action != "fail" {
+		return nil
+	}
+
+	var err error
+	if len(log.failed) == 0 { // a build error, crash or timeout counts as one failed test, without a name
+		err = r.finishTest(log, e)
+	}
+	for _, test := range log.failed {
+		output := r.buildOutput[e.FailedBuild] + log.outputOf(test)
+		r.failures = append(r.failures, failure{pkg: e.Package, test: test, output: output})
+	}
+	return err
 }
 
 func (l *packageLog) add(e event) {
@@ -83,13 +169,16 @@ func (l *packageLog) add(e event) {
 	l.output = append(l.output, e)
 }
 
-// print writes all remaining output of a failed package, and otherwise only the package's "ok" line.
-func (l *packageLog) print(out io.Writer, failed bool) {
-	for i, e := range l.output {
-		if failed || i == len(l.output)-1 {
-			fmt.Fprint(out, e.Output)
+// outputOf returns the output of a test and its subtests, or all output if test is empty.
+func (l *packageLog) outputOf(test string) string {
+	var b strings.Builder
+	for _, e := range l.output {
+		parent, _, _ := strings.Cut(e.Test, "/")
+		if test == "" || parent == test {
+			b.WriteString(e.Output)
 		}
 	}
+	return b.String()
 }
 
 func (l *packageLog) result(e event) string {
@@ -97,5 +186,5 @@ func (l *packageLog) result(e event) string {
 	if e.Action == "skip" {
 		reason = l.lastMessage[e.Test]
 	}
-	return fmt.Sprintf("%s\t%s: %s\t%s\n", e.Action, strings.TrimPrefix(e.Package, module), e.Test, reason)
+	return fmt.Sprintf("%s\t%s: %s\t%s\n", e.Action, e.Package, e.Test, reason)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // summarize prints the skipped tests grouped by reason, the failed tests, and the totals. results has the lines
-// that [record] wrote: a test's outcome, name and reason for a skip, separated by tabs.
+// that a [recorder] wrote: a test's outcome, name and reason for a skip, separated by tabs.
 //
 // Several steps of a CI job may report the same test. It counts as failed if it ever failed, and as skipped only
 // if it never ran. Of several reasons for a skip, the last is shown.

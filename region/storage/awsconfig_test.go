@@ -23,6 +23,10 @@ const (
 	closedGateway = "http://127.0.0.1:1"
 	ownKey        = "aws_access_key_id = MINE\naws_secret_access_key = x\n"
 	roleARN       = "arn:aws:iam::111122223333:role/backups"
+
+	// Profiles whose credentials cannot be loaded. The SDK rejects the first at once, and the second at its first use.
+	needsMFA  = "[default]\nmfa_serial = m\nsource_profile = base\nrole_arn = " + roleARN + "\n[profile base]\n" + ownKey
+	loggedOut = "[default]\ncredential_process = false\n"
 )
 
 func tempFile(t *testing.T, name, text string) string {
@@ -98,6 +102,10 @@ func TestCredentialsAfterEnv(t *testing.T) {
 		{"own storage", static, []string{"AWS_ENDPOINT_URL_S3=" + issuer.URL}, "MINE in eu-west-1"},
 		{"emulator", "", []string{"AWS_ENDPOINT_URL_S3=" + issuer.URL}, "test in us-east-1"},
 		{"gateway", static, []string{"AWS_ENDPOINT_URL=" + closedGateway}, "test in eu-west-1"},
+		{"gateway by name", static, []string{"AWS_ENDPOINT_URL=https://localhost:1/"}, "test in eu-west-1"},
+		{"gateway without MFA", needsMFA, []string{"AWS_ENDPOINT_URL=" + closedGateway}, "test in us-east-1"},
+		{"emulator without MFA", needsMFA, []string{"AWS_ENDPOINT_URL_S3=" + issuer.URL}, "test in us-east-1"},
+		{"emulator without login", loggedOut, []string{"AWS_ENDPOINT_URL_S3=" + issuer.URL}, "test in us-east-1"},
 		{"without env", static, []string{"AWS_ENDPOINT_URL_KMS="}, "test in us-east-1"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -110,6 +118,27 @@ func TestCredentialsAfterEnv(t *testing.T) {
 				t.Errorf("the client signs with %s, want %s", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestAWSNeverGetsExportedKey(t *testing.T) {
+	key, err := openAfterEnv(t, loggedOut).Options().Credentials.Retrieve(t.Context())
+	if err == nil {
+		t.Errorf("the client signs with %s, want the profile's error", key.AccessKeyID)
+	}
+}
+
+func TestRejectedFallbackNamesProfileError(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer server.Close()
+
+	_, err := openAfterEnv(t, needsMFA, "AWS_ENDPOINT_URL_S3="+server.URL).head(t.Context(), "file")
+	for _, want := range []string{"cannot load your AWS credentials", "MFA", `access key "test"`} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("the error %q lacks %q", err, want)
+		}
 	}
 }
 

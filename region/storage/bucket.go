@@ -155,6 +155,8 @@ func (b *bucket) head(ctx context.Context, name string) (*s3.HeadObjectOutput, e
 			err = getErr
 		} else {
 			read.Body.Close()
+			// GET may have succeeded because the body of its first error named the bucket's Region.
+			out, err = b.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.name, Key: key})
 		}
 	}
 	return out, b.explain("stat", name, err)
@@ -178,6 +180,9 @@ func (b *bucket) explain(op, name string, err error) error {
 	case errors.As(err, &status) && status.HTTPStatusCode() == http.StatusForbidden:
 		key, _ := b.Options().Credentials.Retrieve(context.Background()) // cached by the SDK
 		err = fmt.Errorf("access key %.40q lacks permission, or its secret is wrong: %w", key.AccessKeyID, err)
+		if reason, ok := awsconfig.FallbackReason(key); ok {
+			err = fmt.Errorf("cannot load your AWS credentials (%s), and %w", reason, err)
+		}
 	}
 	return &fs.PathError{Op: op, Path: b.String() + name, Err: err}
 }

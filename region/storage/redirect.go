@@ -1,8 +1,11 @@
 package storage
 
 import (
+	"bytes"
 	"context"
+	"encoding/xml"
 	"errors"
+	"io"
 	"net/http"
 	"sync/atomic"
 
@@ -12,6 +15,11 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
+const (
+	bucketRegionHeader = "X-Amz-Bucket-Region"
+	maxErrorBody       = 64 << 10 // bytes that are searched for a Region
+)
+
 // followBucketRegion makes the client of one bucket switch to the Region that S3 names when it rejects the
 // configured one, as the AWS CLI does. The configured Region may be left over from `meridian env`. It cannot be
 // ignored for that reason, because tools that export a real access key set the same two variables.
@@ -19,7 +27,12 @@ func followBucketRegion(o *s3.Options) {
 	r := &regionRedirect{resolver: o.EndpointResolverV2, configured: o.Region}
 	o.EndpointResolverV2 = r
 	o.APIOptions = append(o.APIOptions, func(stack *middleware.Stack) error {
-		return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("RegionRedirect", r.detect), middleware.Before)
+		detect := middleware.DeserializeMiddlewareFunc("RegionRedirect", r.detect)
+		fromBody := middleware.DeserializeMiddlewareFunc("RegionFromBody", copyRegionFromBody)
+		return errors.Join(
+			stack.Deserialize.Add(detect, middleware.Before),
+			stack.Deserialize.Add(fromBody, middleware.After), // gets the response before the SDK consumes its body
+		)
 	})
 }
 
@@ -49,13 +62,41 @@ func (r *regionRedirect) detect(
 		return out, metadata, err
 	}
 
-	status := rejection.HTTPStatusCode()
-	misdirected := status == http.StatusMovedPermanently || status == http.StatusBadRequest
-	region := rejection.Response.Header.Get("X-Amz-Bucket-Region")
-	if misdirected && region != "" && region != r.configured {
+	region := rejection.Response.Header.Get(bucketRegionHeader)
+	if mayBeMisdirected(rejection.HTTPStatusCode()) && region != "" && region != r.configured {
 		r.reported.Store(&region)
 		err = wrongRegionError{err}
 	}
+	return out, metadata, err
+}
+
+// mayBeMisdirected reports whether storage uses an HTTP status for requests to the wrong Region.
+func mayBeMisdirected(status int) bool {
+	switch status {
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect, http.StatusBadRequest:
+		return true
+	}
+	return false
+}
+
+// copyRegionFromBody sets bucketRegionHeader in a rejection that names the Region only in its body, from which
+// the SDK keeps just the code and the message.
+func copyRegionFromBody(
+	ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler,
+) (middleware.DeserializeOutput, middleware.Metadata, error) {
+	out, metadata, err := next.HandleDeserialize(ctx, in)
+	resp, ok := out.RawResponse.(*smithyhttp.Response)
+	if err != nil || !ok || !mayBeMisdirected(resp.StatusCode) || resp.Header.Get(bucketRegionHeader) != "" {
+		return out, metadata, err
+	}
+
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxErrorBody))
+	resp.Body.Close()
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+
+	var rejection struct{ Region string }
+	_ = xml.Unmarshal(body, &rejection) // the SDK reports a malformed body
+	resp.Header.Set(bucketRegionHeader, rejection.Region)
 	return out, metadata, err
 }
 

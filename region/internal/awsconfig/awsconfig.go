@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
@@ -42,11 +41,32 @@ func ForS3(ctx context.Context) (aws.Config, error) {
 		return user.load(ctx)
 	}
 
-	c, err := user.load(ctx, config.WithRegion(user.region()))
-	if err == nil && user.needsDevelopmentKey(c) {
-		c.Credentials = user.shellCredentials
+	region := config.WithRegion(user.region())
+	withExportedKey, err := config.LoadDefaultConfig(ctx, append(user.restoreOptions(), region)...)
+	if err != nil {
+		return aws.Config{}, err
 	}
-	return c, err
+	endpoint := s3.NewFromConfig(withExportedKey).Options().BaseEndpoint
+	if endpoint == nil { // AWS itself never gets the exported key
+		return user.load(ctx, region)
+	}
+	if isGateway(*endpoint) && !profileSelected() {
+		return withExportedKey, nil
+	}
+
+	// The endpoint may be storage that needs the user's credentials, or an emulator that accepts any.
+	own, err := user.load(ctx, region)
+	foundNothing := aws.IsCredentialsProvider(own.Credentials, (*ec2rolecreds.Provider)(nil)) // the SDK's last resort
+	if foundNothing && !profileSelected() {
+		return withExportedKey, nil
+	}
+	c := withExportedKey
+	c.Credentials = aws.NewCredentialsCache(fallbackProvider{
+		own:      own.Credentials,
+		loadErr:  err,
+		exported: user.env.Credentials,
+	})
+	return c, nil
 }
 
 // hasExportedEndpoints reports whether KMS and STS have the same endpoint, as after `meridian env`.
@@ -60,9 +80,8 @@ func profileSelected() bool { return os.Getenv("AWS_PROFILE") != "" }
 
 // userConfig holds the sources of an AWS configuration. The profile is zero if it does not exist.
 type userConfig struct {
-	env              config.EnvConfig
-	profile          config.SharedConfig
-	shellCredentials aws.CredentialsProvider // what the SDK finds with all variables in effect
+	env     config.EnvConfig
+	profile config.SharedConfig
 }
 
 func readUserConfig(ctx context.Context) (*userConfig, error) {
@@ -70,7 +89,7 @@ func readUserConfig(ctx context.Context) (*userConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	user := &userConfig{shellCredentials: shell.Credentials}
+	user := new(userConfig)
 	for _, source := range shell.ConfigSources {
 		switch source := source.(type) {
 		case config.EnvConfig:
@@ -82,12 +101,18 @@ func readUserConfig(ctx context.Context) (*userConfig, error) {
 	return user, nil
 }
 
-// load returns the configuration with the user's own certificates, endpoints and credentials.
-func (u *userConfig) load(ctx context.Context, options ...loadOption) (c aws.Config, err error) {
-	options = append(options, restoreTrust(u.profile.CustomCABundle))
+// restoreOptions select the user's own certificates and endpoints.
+func (u *userConfig) restoreOptions() []loadOption {
+	options := []loadOption{restoreTrust(u.profile.CustomCABundle)}
 	if hasExportedEndpoints() {
 		options = append(options, u.endpointOptions()...)
 	}
+	return options
+}
+
+// load returns the configuration with the user's own certificates, endpoints and credentials.
+func (u *userConfig) load(ctx context.Context, options ...loadOption) (c aws.Config, err error) {
+	options = append(options, u.restoreOptions()...)
 	if u.hasExportedKey() {
 		c, err = u.loadWithoutKey(ctx, options)
 	} else {
@@ -112,18 +137,6 @@ func (u *userConfig) hasExportedKey() bool {
 		return false
 	}
 	return os.Getenv("AWS_ENDPOINT_URL_KMS") != "" || profileSelected()
-}
-
-// needsDevelopmentKey reports whether c's S3 endpoint is presumably an emulator: the cluster's gateway, or
-// a custom endpoint for which the user has no credentials.
-func (u *userConfig) needsDevelopmentKey(c aws.Config) bool {
-	endpoint := s3.NewFromConfig(c).Options().BaseEndpoint
-	if endpoint == nil || profileSelected() {
-		return false
-	}
-	isGateway := strings.TrimSuffix(*endpoint, "/") == os.Getenv("AWS_ENDPOINT_URL_KMS")
-	foundNothing := aws.IsCredentialsProvider(c.Credentials, (*ec2rolecreds.Provider)(nil)) // the SDK's last resort
-	return isGateway || foundNothing
 }
 
 // region prefers the profile's Region to the one that `meridian env` exports in two variables.

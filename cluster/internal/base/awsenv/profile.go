@@ -2,12 +2,19 @@ package awsenv
 
 import (
 	"cmp"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 )
 
-const defaultProfile = "default"
+const (
+	defaultProfile = "default"
+	// In Python's configparser, which botocore uses, every section inherits the keys of this one.
+	inheritedSection = "DEFAULT"
+
+	maxConfigSize = 16 << 20 // bytes, enough for tens of thousands of profiles
+)
 
 // readProfile returns the keys that a profile sets to true, each with the file that does so.
 //
@@ -19,18 +26,33 @@ func readProfile(name string, env func(string) string) map[string]string {
 		cmp.Or(env("AWS_CONFIG_FILE"), "~/.aws/config"),
 		cmp.Or(env("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"),
 	} {
+		if _, err := os.Stat(path); err != nil {
+			path = os.Expand(path, env) // as botocore does
+		}
 		if rest, ok := strings.CutPrefix(path, "~/"); ok {
 			path = filepath.Join(env("HOME"), rest)
 		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			continue // clients cannot read it either
-		}
-		for _, key := range enabledKeys(string(text), name) {
+		for _, key := range enabledKeys(readConfig(path), name) {
 			files[key] = path
 		}
 	}
 	return files
+}
+
+// readConfig returns up to maxConfigSize bytes of a file, or "" if it is unreadable. Like botocore, it ignores
+// pipes and devices, which may block or never end.
+func readConfig(path string) string {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	text, _ := io.ReadAll(io.LimitReader(file, maxConfigSize)) // the part before an error still counts
+	return string(text)
 }
 
 // enabledKeys returns the keys that an AWS configuration file sets to true in a profile. It accepts
@@ -48,7 +70,7 @@ func enabledKeys(text, profile string) []string {
 
 		if header, ok := strings.CutPrefix(line, "["); ok {
 			name := strings.TrimPrefix(strings.Join(strings.Fields(header), " "), "profile ")
-			inProfile = strings.Trim(name, `] "'`) == profile
+			inProfile = strings.Trim(name, `] "'`) == profile || line == "["+inheritedSection+"]"
 			blockIndent = -1
 			continue
 		}

@@ -11,7 +11,7 @@ import (
 // proxies maps each proxy variable to the prefix of the URLs that it applies to. Clients also read these
 // variables in lower case.
 var proxies = []struct{ variable, urlPrefix string }{
-	{"HTTP_PROXY", "http:"},
+	{"HTTP_PROXY", ""}, // the SDK for Java uses it for HTTPS too
 	{"HTTPS_PROXY", "https:"},
 	{"ALL_PROXY", ""},
 }

@@ -10,7 +10,7 @@ import (
 func AlwaysUnset() []string {
 	var names []string
 	for _, s := range settings {
-		if s.inShell == alwaysUnset {
+		if s.inShell == alwaysUnset || s.inShell == alwaysOff {
 			names = append(names, s.variable)
 		}
 	}
@@ -32,7 +32,7 @@ func ForShell(endpoint string, env func(string) string) Changes {
 		onInProfile := profile[s.profileKey] != ""
 		onInShell := s.activeIn(env)
 		switch {
-		case onInProfile, onInShell && s.inShell == turnOff:
+		case s.inShell == alwaysOff, onInProfile, onInShell && s.inShell == turnOff:
 			c.Export = append(c.Export, [2]string{s.variable, "false"})
 		case onInShell && s.inShell == unsetIfSet:
 			c.Unset = append(c.Unset, s.variable)

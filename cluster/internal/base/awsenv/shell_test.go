@@ -12,6 +12,9 @@ import (
 
 const testEndpoint = "http://127.0.0.1:4566"
 
+// honorEndpoints is exported in every shell.
+var honorEndpoints = [2]string{"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "false"}
+
 type environment map[string]string
 
 func (e environment) get(name string) string { return e[name] }
@@ -52,9 +55,14 @@ func TestShell(t *testing.T) {
 		},
 		{
 			name: "second eval", variables: "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false",
-			config:  "[default]\nignore_configured_endpoint_urls = true",
-			changes: "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false",
+			config: "[default]\nignore_configured_endpoint_urls = true",
 		},
+		{
+			name: "variable in the path", variables: "AWS_CONFIG_FILE=${HOME}/config",
+			config:    "[default]\nuse_fips_endpoint = true",
+			conflicts: "use_fips_endpoint", changes: "AWS_USE_FIPS_ENDPOINT=false",
+		},
+		{name: "endless file", variables: "AWS_CONFIG_FILE=/dev/zero"},
 		{name: "proxy", variables: "http_proxy=p", conflicts: "HTTP_PROXY", changes: both},
 		{name: "proxy for all", variables: "ALL_PROXY=p", conflicts: "ALL_PROXY", changes: both},
 		{name: "exempt", variables: "HTTP_PROXY=p NO_PROXY=a,127.0.0.1"},
@@ -89,8 +97,11 @@ func TestShell(t *testing.T) {
 			}
 
 			changes := ForShell(testEndpoint, env.get)
+			if slices.Index(changes.Export, honorEndpoints) != 0 {
+				t.Fatalf("the exports are %q, want %q first", changes.Export, honorEndpoints)
+			}
 			words := slices.Clone(changes.Unset)
-			for _, v := range changes.Export {
+			for _, v := range changes.Export[1:] {
 				words = append(words, v[0]+"="+v[1])
 			}
 			if got := strings.Join(words, " "); got != tc.changes {
@@ -109,10 +120,12 @@ func TestShell(t *testing.T) {
 }
 
 func TestHTTPSProxyAndIPv6(t *testing.T) {
-	got := ForShell("https://[::1]:4566", environment{"https_proxy": "p", "no_proxy": "a"}.get)
-	want := Changes{Export: [][2]string{{"NO_PROXY", "a,::1,[::1]"}, {"no_proxy", "a,::1,[::1]"}}}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("changes (-want +got):\n%s", diff)
+	want := Changes{Export: [][2]string{honorEndpoints, {"NO_PROXY", "a,::1,[::1]"}, {"no_proxy", "a,::1,[::1]"}}}
+	for _, proxy := range []string{"https_proxy", "HTTP_PROXY"} {
+		got := ForShell("https://[::1]:4566", environment{proxy: "p", "no_proxy": "a"}.get)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("changes with %s (-want +got):\n%s", proxy, diff)
+		}
 	}
 }
 
@@ -122,6 +135,7 @@ var profileTexts = map[string]string{
 	"[default]\n# a = true\n= true\n[profile other]\nb = true": "",
 	"[default]\ns3 =\n  a = true\n\n  b = true\nc = true":      "c",
 	"[default]\ns3 =\n[profile default]\n  a = true":           "a",
+	"[DEFAULT]\na = true\n[profile DEFAULT]\nb = true":         "a",
 	"a = true\n[services default]\nb = true":                   "",
 }
 

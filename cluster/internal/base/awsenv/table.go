@@ -15,6 +15,9 @@ const (
 	alwaysUnset                    // in every shell
 	unsetIfSet
 	turnOff // export "false" if it is on
+	// alwaysOff is alwaysUnset, followed by an export of "false". It is for a setting that sends clients to AWS, so
+	// that nothing depends on whether this package reads a profile as every SDK does.
+	alwaysOff
 )
 
 // setting is an environment variable that selects an AWS client's endpoint or credentials.
@@ -43,7 +46,7 @@ var settings = []setting{
 		variable:   "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
 		profileKey: "ignore_configured_endpoint_urls",
 		property:   "aws.ignoreConfiguredEndpointUrls",
-		inShell:    alwaysUnset,
+		inShell:    alwaysOff,
 		effect:     "clients ignore all configured endpoints and call the real AWS",
 	},
 	{

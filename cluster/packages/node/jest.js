@@ -36,7 +36,8 @@ function subscribe(finishFile) {
   /** @type {((event: {name: string, test: JestTest}) => Promise<void>)[] | undefined} */
   const handlers = globals[Symbol.for("EVENT_HANDLERS")];
   if (handlers) {
-    handlers.push(async (event) => {
+    // Handlers run in order, and a later one sends the test's result to the reporters.
+    handlers.unshift(async (event) => {
       if (event.name === "test_done") await finishTest(event.test);
       if (event.name === "run_finish") await finishFile();
     });

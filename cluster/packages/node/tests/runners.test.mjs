@@ -105,6 +105,19 @@ for (const runner of [jest30, jest29]) {
   });
 }
 
+test("jest: reporters learn of an unmatched rule when its test ends", (t) => {
+  const dir = createProject(t);
+  const reporter = join(dir, "reporter.cjs");
+  const reporterSource = `module.exports = class {
+    onTestCaseResult(_, { status }) { require("node:fs").writeFileSync(__dirname + "/status", status); }
+  };`;
+  writeFileSync(reporter, reporterSource);
+
+  const runner = { ...jest30, command: [...jest30.command, `--reporters=${reporter}`] };
+  run(t, runner, `test("unmatched", withHandle((meridian) => meridian.addRule("throttle")));`);
+  assert.equal(readFileSync(join(dir, "status"), "utf8"), "failed");
+});
+
 test("jest: forTest outside a test is an error", (t) => {
   const { failures } = run(t, jest30, `beforeAll(() => forTest()); test("any", () => {});`);
   assert.match(failures[0], /elsewhere, use start/);

@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/region/fault"
 )
 
 func TestFenceNamesUnpromotableReplicas(t *testing.T) {
@@ -56,4 +59,43 @@ func TestForcePromoteNamesRegionsToFence(t *testing.T) {
 			t.Errorf("the note %q lacks %q", notes[0], want)
 		}
 	})
+}
+
+// The two surviving Regions are partitioned, so any wait for their replication lasts until its timeout.
+func TestFenceWaitsOnlyForUnrecoveredKeys(t *testing.T) {
+	const third = "ap-southeast-2"
+	for name, recovered := range map[string]bool{"after the recovery": true, "during the recovery": false} {
+		t.Run(name, func(t *testing.T) {
+			withSingleNodes(t, []string{east, west, third}, func(t *testing.T, c *bubbletest.Cluster) {
+				ctx, eu := t.Context(), c.KMS(west)
+				key := eu.Make(true)
+				eu.Replicate(key, c.KMS(east))
+				eu.Replicate(key, c.KMS(third))
+				must(t, awaitConverged(t, c))
+
+				partition := fault.Rule{Kind: fault.Partition, A: west, B: third}
+				if !recovered {
+					must(t, c.AddFault(ctx, partition))
+				}
+				must(t, c.Stop(ctx, third+"/1"))
+				must(t, second(c.RecoverRegion(ctx, third, cluster.RecoverOptions{Force: true})))
+				if recovered {
+					must(t, awaitConverged(t, c))
+					must(t, c.AddFault(ctx, partition))
+				}
+				must(t, second(eu.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key})))
+				must(t, c.Stop(ctx, east+"/1"))
+
+				start := time.Now()
+				fencing, err := c.FenceLost(ctx, east, false)
+				must(t, err)
+				if len(fencing.Keys) == 0 {
+					t.Error("no key was fenced")
+				}
+				if waited := time.Since(start) > time.Second; waited == recovered {
+					t.Errorf("the fence took %v of virtual time, want a wait only during the recovery", time.Since(start))
+				}
+			})
+		})
+	}
 }

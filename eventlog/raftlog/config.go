@@ -37,6 +37,10 @@ type Config struct {
 	Snapshots Snapshots
 	Batch     int // entries per AppendEntries RPC and per applied batch; the default and maximum is 64
 
+	// NoCommitNotifications makes followers lag: they learn of a commit only with the next entry, or after one to
+	// two times Timeouts.Commit.
+	NoCommitNotifications bool
+
 	// Stores replaces the files in Dir, for tests on an in-memory file system. The caller closes
 	// the stores after the log.
 	Stores *Stores

@@ -81,6 +81,9 @@ func (t *notifyTransport) AppendEntriesPipeline(id raft.ServerID, to raft.Server
 	if err != nil {
 		return nil, err
 	}
+	if t.log.cfg.NoCommitNotifications {
+		return inner, nil
+	}
 	p := &notifyPipeline{
 		AppendPipeline: inner,
 		log:            t.log,

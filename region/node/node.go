@@ -336,6 +336,9 @@ func (n *Node) openLog() (err error) {
 		Wrote:         n.metrics.ObserveLogWrite,
 		OnWrite:       c.Machine.OnWrite,
 		Intercept:     c.Machine.InterceptLog,
+
+		// These levels are chosen to test code against stale reads, which a prompt follower would hardly ever serve.
+		NoCommitNotifications: c.Consistency.Level == region.Eventual || c.Consistency.Level == region.Flapping,
 	})
 	if err != nil {
 		transport.Close()

@@ -59,8 +59,10 @@ type Node struct {
 	aborted    abortedHandoffs
 	ringFiles  ringFiles
 
-	members *members
-	heads   *logHeads
+	members        *members
+	heads          *logHeads
+	directRequests atomic.Uint64 // see [control.Status.DirectRequests]
+
 	joining atomic.Bool // node.json does not yet record Raft membership
 
 	servers  []*httpserver.Server

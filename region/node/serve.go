@@ -79,8 +79,19 @@ func (n *Node) serve() error {
 	}
 
 	// The hold makes direct clients wait while the keys of a seed file are being created.
-	n.startServer("AWS API listener", c.KMS, admin.hold.wrap(public, kmsAPI, c.Region.Name))
+	n.startServer("AWS API listener", c.KMS, n.countDirect(admin.hold.wrap(public, kmsAPI, c.Region.Name)))
 	return nil
+}
+
+// countDirect counts the KMS requests that bypass the gateway, and so its recordings.
+func (n *Node) countDirect(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fromGateway := r.Header.Get(forward.RequestIDHeader) != "" // in a cluster without certificates
+		if r.Header.Get("X-Amz-Target") != "" && !fromGateway {
+			n.directRequests.Add(1)
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // signatureVerifier returns the verifier of SigV4 signatures on requests for this node's Region.

@@ -41,6 +41,7 @@ func (n *Node) Status() control.Status {
 	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
 	s.LastIndex, s.LastTerm = n.log.Last()
 	s.RecentElections = raft.RecentTerms
+	s.DirectRequests = n.directRequests.Load()
 	if own, member := n.membership(context.Background()); member && !own.Voter {
 		s.Role = control.Nonvoter
 	}

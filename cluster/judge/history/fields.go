@@ -308,13 +308,17 @@ func (d digest) response(e *Entry, request, f fields) Response {
 	case "ListResourceTags":
 		resp.Tags = f.tags()
 	case "GetKeyRotationStatus":
-		resp.Rotation = &Rotation{
-			Enabled:    f.flag("KeyRotationEnabled"),
-			Days:       int(f.number("RotationPeriodInDays")),
-			InProgress: f["OnDemandRotationStartDate"] != nil,
-		}
+		resp.Rotation = f.rotation()
 	}
 	return resp
+}
+
+func (f fields) rotation() *Rotation {
+	return &Rotation{
+		Enabled:    f.flag("KeyRotationEnabled"),
+		Days:       int(f.number("RotationPeriodInDays")),
+		InProgress: f["OnDemandRotationStartDate"] != nil,
+	}
 }
 
 // setLists copies the items of a list response into a.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/storedkey"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
@@ -38,6 +39,9 @@ type History struct {
 	Injected []Entry
 	// Notes tell the user which files the history covers, and what they lack. [Read] leaves it empty.
 	Notes []string
+	// Stored holds the states of keys that the gateway read at the start and at the end. Each entry has the responses
+	// of all operations that read one key in one Region.
+	Stored []Entry
 }
 
 // Header is the first line of a history file.
@@ -110,6 +114,11 @@ type Entry struct {
 	Complete int64 `json:"complete,omitempty"`
 	// Resent is set for a retried write whose first attempt may precede this part of the recording.
 	Resent bool `json:"resent,omitempty"`
+	// Retry is set for an attempt of a write other than the first of its Invocation.
+	Retry bool `json:"retry,omitempty"`
+
+	// Details is set only in [History.Stored].
+	Details *storedkey.Details `json:"details,omitempty"`
 }
 
 // Root is the value of [Entry.Caller] for the root user of the caller's account.
@@ -235,7 +244,7 @@ func (h *History) add(text []byte, number int) error {
 	if h.Header.Format == 0 {
 		return h.parseHeader(text)
 	}
-	if len(h.Entries)+len(h.Injected)+len(h.Marks) >= maxEntries {
+	if len(h.Entries)+len(h.Injected)+len(h.Marks)+len(h.Stored) >= maxEntries {
 		return fmt.Errorf("more than the limit of %d calls and marks: record a shorter run", maxEntries)
 	}
 	var l line
@@ -246,6 +255,8 @@ func (h *History) add(text []byte, number int) error {
 	case l.Mark != nil && l.Entry != nil:
 		return errors.New("the line mixes call and mark fields: " +
 			"a history line is either an API call or a marker, not both")
+	case l.Mark != nil && l.Stored != nil:
+		return h.addStored(*l.Stored, number)
 	case l.Mark != nil:
 		if l.Scheduled == nil {
 			l.Scheduled = parseScheduled(l.Mark)

@@ -32,6 +32,10 @@ type Mark struct {
 
 	Scheduled  *ScheduledFault `json:"scheduled,omitempty"`  // set if a fault of a chaos schedule begins or ends
 	Checkpoint *Checkpoint     `json:"checkpoint,omitempty"` // set if a gateway's recording ends
+
+	Stored *Entry `json:"stored,omitempty"` // [Read] moves it to [History.Stored], and drops the mark
+	Caveat bool   `json:"caveat,omitempty"` // Text says what cannot be judged
+	Direct uint64 `json:"direct,omitempty"` // the number of requests that went to the nodes' own ports
 }
 
 // A Checkpoint says how far a gateway has searched the Regions' logs for unrecorded writes.

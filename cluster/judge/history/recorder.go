@@ -36,6 +36,7 @@ type Recorder struct {
 	written int64
 	err     error // first write error, after which nothing is written
 	keys    map[Key]bool
+	aliases map[Key]bool
 }
 
 // NewRecorder starts a history on w with the given header. Call Close to flush the history; Close
@@ -46,6 +47,7 @@ func NewRecorder(w io.Writer, h Header) (*Recorder, error) {
 		return nil, fmt.Errorf("generate the history's hash key: %w", err)
 	}
 	r := &Recorder{began: time.Now(), digest: key, w: bufio.NewWriterSize(w, 64<<10), keys: map[Key]bool{}}
+	r.aliases = map[Key]bool{}
 	h.Format = Format
 	h.Detail = revision
 	h.Began = r.began.UTC()
@@ -80,28 +82,38 @@ func (r *Recorder) Add(e Entry) {
 	r.Remember(e)
 }
 
-// Remember adds the key of a request to [Recorder.Keys], without recording the request.
+// Remember adds what a request names to [Recorder.Keys] and [Recorder.Aliases], without recording the request.
 func (r *Recorder) Remember(e Entry) {
 	key := Key{
 		Account: cmp.Or(e.Answer.Owner, accountOf(e.Ask.Named), e.Account, DefaultAccount),
 		ID:      cmp.Or(e.Answer.Key, e.Ask.Key, e.Ask.Target),
 	}
-	if e.Outcome == Fault || key.ID == "" {
+	if e.Outcome == Fault {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.keys[key] = true
+	if key.ID != "" {
+		r.keys[key] = true
+	}
+	if e.Ask.Alias != "" && isWrite(e.Operation) {
+		r.aliases[Key{Account: key.Account, ID: e.Ask.Alias}] = true
+	}
 }
 
 // Key identifies a KMS key in all Regions.
 type Key struct{ Account, ID string }
 
 // Keys returns the keys that the recorded requests have used or may have changed, in sorted order.
-func (r *Recorder) Keys() []Key {
+func (r *Recorder) Keys() []Key { return r.sorted(r.keys) }
+
+// Aliases returns the aliases that the recorded requests may have changed, each with its name as the ID.
+func (r *Recorder) Aliases() []Key { return r.sorted(r.aliases) }
+
+func (r *Recorder) sorted(set map[Key]bool) []Key {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(r.keys), func(a, b Key) int {
+	return slices.SortedFunc(maps.Keys(set), func(a, b Key) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.ID, b.ID))
 	})
 }
@@ -147,6 +159,7 @@ type Exchange struct {
 	AccessKey    string // the caller's, to tell retries from the requests of other callers
 	Complete     int64  // see [Entry.Complete]; Observe lowers it to the end of the request
 	Resent       bool   // see [Entry.Resent]
+	Retry        bool   // the SDK has marked the request as a retry
 }
 
 // Observe records s, a KMS request and its response as seen by a proxy, for the consistency checkers. It
@@ -171,10 +184,12 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 	// The SDK's retries of one write get the same hash, by which the checkers merge them.
 	if id := invocationID(s.Request); id != "" && isWrite(s.Operation) {
 		e.Invocation = r.digest.of(strings.Join([]string{id, s.AccessKey, s.Region, s.Operation, string(s.Body)}, " "))
+		e.Retry = s.Retry
 	}
 	switch {
 	case s.Status == http.StatusOK:
 		e.Outcome = OK
+		e.Ask.setRetiredGrant(s.Header)
 		e.Answer = r.digest.response(&e, request, parse(s.Answer))
 	case s.Status == 0: // there was no response
 		e.Outcome = Unknown

@@ -47,7 +47,7 @@ type part struct {
 
 func newPart(path string, h *history.History) *part {
 	p := &part{History: h, name: filepath.Base(path), resumed: map[string]bool{}}
-	for _, entries := range [][]history.Entry{h.Entries, h.Injected} {
+	for _, entries := range [][]history.Entry{h.Entries, h.Injected, h.Stored} {
 		for i := range entries {
 			p.last = max(p.last, entries[i].End)
 			p.complete = max(p.complete, entries[i].Complete)
@@ -98,6 +98,7 @@ func join(parts []*part) *joiner {
 		}
 		j.Entries = concat(j.Entries, p.Entries)
 		j.Injected = concat(j.Injected, p.Injected)
+		j.Stored = concat(j.Stored, p.Stored)
 		j.addMarks(p)
 	}
 	for i, p := range parts {
@@ -129,7 +130,7 @@ func (j *joiner) mergeHeader(h history.Header) {
 
 // relabel gives the requests of the nth part their times, files and clients in the joined history.
 func (p *part) relabel(n int) {
-	for _, entries := range [][]history.Entry{p.Entries, p.Injected} {
+	for _, entries := range [][]history.Entry{p.Entries, p.Injected, p.Stored} {
 		for i := range entries {
 			e := &entries[i]
 			e.File = p.name

@@ -1,0 +1,60 @@
+package history
+
+import (
+	"errors"
+	"maps"
+	"net/http"
+	"strings"
+
+	"github.com/meridian-kms/meridian/internal/storedkey"
+)
+
+// AtStart is the client name of the entries in [History.Stored] that hold a key's starting state.
+const AtStart = "at start"
+
+// AddStored records the stored state of a key. e says who read it, where and when.
+func (r *Recorder) AddStored(e Entry, key storedkey.Key) {
+	all := fields{}
+	truncated := false
+	for _, text := range key.Responses {
+		response := parse(text)
+		truncated = truncated || response.flag("Truncated")
+		maps.Copy(all, response)
+	}
+
+	e.Account = omitIfEqual(key.Account, DefaultAccount)
+	e.Operation = "DescribeKey"
+	e.Outcome = OK
+	e.Details = &key.Details
+	e.Answer = r.digest.response(&e, fields{}, all)
+	e.Answer.More = truncated
+	e.Answer.Tags = all.tags()
+	if all["KeyRotationEnabled"] != nil {
+		e.Answer.Rotation = all.rotation()
+	}
+	r.AddMark(Mark{Text: "stored state", At: e.End, Stored: &e})
+}
+
+// addStored adds the stored state on a line of a history file.
+func (h *History) addStored(e Entry, line int) error {
+	if err := e.validate(); err != nil {
+		return err
+	}
+	if e.Details == nil || e.Answer.Key == "" || e.Outcome != OK {
+		return errors.New(`a stored state requires "details", the outcome "ok", and a key in "answer"`)
+	}
+	e.Line = line
+	h.Stored = append(h.Stored, e)
+	return nil
+}
+
+// setRetiredGrant names the key and the grant that a RetireGrant identified by a token, which only nodes can open.
+func (req *Request) setRetiredGrant(response http.Header) {
+	keyARN, grant, found := strings.Cut(response.Get("X-Meridian-Retired-Grant"), " ")
+	if !found {
+		return
+	}
+	req.Key, _ = parseKeyRef(keyARN)
+	req.Named = keyARN
+	req.Grant = grant
+}

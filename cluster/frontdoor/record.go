@@ -36,6 +36,8 @@ type Recording struct {
 	Full  bool   `json:"full,omitempty"`  // the recording stopped at its size limit
 	Error string `json:"error,omitempty"` // why recording failed
 	Sweep Sweep  `json:"sweep,omitzero"`  // see [ConvergeRecording]
+	// Starting is set while the gateway reads the state of the existing keys.
+	Starting bool `json:"starting,omitempty"`
 }
 
 // recorder writes the requests that pass through the gateway to a history file while recording
@@ -74,7 +76,6 @@ type pendingCall struct {
 	call       history.Exchange
 	arrived    time.Time
 	invocation string
-	retry      bool   // the SDK has marked the request as a retry
 	writeID    string // the request ID, if the request is a write
 	// rec is the recording that was active when the request arrived, or nil. call.Start is on its clock.
 	rec *history.Recorder
@@ -102,7 +103,6 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 	pending := &pendingCall{
 		arrived:    x.start,
 		invocation: x.InvocationID,
-		retry:      x.Retry,
 		call: history.Exchange{
 			Client:    name,
 			Region:    x.Region,
@@ -110,6 +110,7 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 			Request:   req.Header,
 			Body:      x.Body,
 			AccessKey: x.AccessKey,
+			Retry:     x.Retry,
 		},
 	}
 	if r.rec != nil { // a recording is active, and has its own clock
@@ -189,7 +190,7 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 	}
 	call.Start = r.startTime(pending, arrived)
 	call.Complete = r.completeUntil()
-	retriesUnseen := pending.retry && pending.writeID != "" && !backdated
+	retriesUnseen := call.Retry && pending.writeID != "" && !backdated
 	call.Resent = r.continued && retriesUnseen && time.Duration(call.Start) < keyengine.DedupWindow*time.Millisecond
 	outcome := r.rec.Observe(call) // appends to the history
 	if outcome == history.Unknown && pending.invocation != "" && !call.Resent {
@@ -345,7 +346,24 @@ func (r *recorder) open() (err error) {
 	for pending := range r.inflight {
 		r.monitor.expect(pending.writeID) // these writes did pass through the gateway
 	}
+	if r.config.StartingState && !r.continued {
+		r.beginStartingState()
+	}
 	return nil
+}
+
+// beginStartingState records the state of the existing keys in the background, in at most half of the recording's
+// size. The caller holds r.mu.
+func (r *recorder) beginStartingState() {
+	m, maxBytes := r.monitor, r.config.MaxBytes/2
+	r.status.Starting = true
+	m.tasks.Go(func() {
+		m.readStartingState(maxBytes)
+		_ = m.rec.Flush() // the next reload reports an error
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.status.Starting = false
+	})
 }
 
 // close ends the recording. It records the in-flight requests with an unknown outcome, adds a final annotation

@@ -40,6 +40,8 @@ type recordConfig struct {
 	Format   int    `json:"format"`
 	File     string `json:"file"` // absolute path of the history file
 	MaxBytes int64  `json:"maxBytes"`
+	// StartingState makes the recording begin with the state of the existing keys.
+	StartingState bool `json:"startingState,omitempty"`
 	// A new value of QuietSince makes the gateway run a [Sweep].
 	QuietSince time.Time `json:"quietSince,omitzero"`
 }
@@ -93,13 +95,17 @@ func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Ove
 // RequestRecording writes record.json so that the gateway records every request to file, now or
 // when it next starts. The file must not exist, because a history file holds exactly one recording.
 func RequestRecording(c *client.Client, file string, maxBytes int64) error {
-	file, err := filepath.Abs(file)
+	return requestRecording(c, recordConfig{File: file, MaxBytes: maxBytes})
+}
+
+func requestRecording(c *client.Client, cfg recordConfig) error {
+	file, err := filepath.Abs(cfg.File)
 	if err != nil {
 		return err
 	}
-	if maxBytes < 1<<10 {
+	if cfg.MaxBytes < 1<<10 {
 		return fmt.Errorf("%w: the recording size limit of %d bytes is too small: use at least 1024",
-			client.ErrUsage, maxBytes)
+			client.ErrUsage, cfg.MaxBytes)
 	}
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -109,7 +115,8 @@ func RequestRecording(c *client.Client, file string, maxBytes int64) error {
 	if err := CheckRecording(c, file); err != nil {
 		return err
 	}
-	cfg := recordConfig{Format: recordConfigFormat, File: file, MaxBytes: maxBytes}
+	cfg.Format = recordConfigFormat
+	cfg.File = file
 	return layout.WriteFile(c.Dir.RecordFile(), cfg, 0o644)
 }
 
@@ -139,12 +146,12 @@ func CheckRecording(c *client.Client, file string) error {
 }
 
 // StartRecording is like [RequestRecording], but requires a running gateway and waits until
-// recording has started.
+// recording has started. The recording begins with the state of the existing keys.
 func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes int64) (Recording, error) {
 	if _, err := FetchOverview(ctx, c); err != nil {
 		return Recording{}, fmt.Errorf("cannot start recording: %w", err)
 	}
-	if err := RequestRecording(c, file, maxBytes); err != nil {
+	if err := requestRecording(c, recordConfig{File: file, MaxBytes: maxBytes, StartingState: true}); err != nil {
 		return Recording{}, err
 	}
 	return AwaitRecording(ctx, c)
@@ -159,6 +166,9 @@ func AwaitRecording(ctx context.Context, c *client.Client) (Recording, error) {
 		return Recording{}, err
 	}
 	now, err := await(ctx, c, func(r Recording) bool { return r.Error != "" || strings.HasPrefix(r.File, cfg.File) })
+	if err == nil && now.Starting {
+		now, err = await(ctx, c, func(r Recording) bool { return !r.Starting })
+	}
 	if err == nil && now.Error != "" {
 		err = errors.Join(fmt.Errorf("the gateway cannot record: %s", now.Error), os.Remove(c.Dir.RecordFile()))
 	}

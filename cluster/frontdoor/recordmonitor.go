@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultmarks"
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/eventlog"
@@ -56,10 +57,13 @@ type monitor struct {
 	mu       sync.Mutex
 	own      map[string]int        // numbers the recorded writes that no log has shown yet, by request ID
 	writes   int                   // the last such number
-	created  map[string]bool       // IDs of the keys that recorded requests have created
-	cursors  map[string]*logCursor // by Region; empty until a request has been answered
+	created  map[string]bool       // IDs of the keys that recorded requests have created or replicated
+	cursors  map[string]*logCursor // by Region; empty until a response shows a position
 	bypassed bool                  // some write has bypassed the gateway
 	resetAt  int64                 // when the last reset began; the logs are newer
+
+	direct        uint64             // requests to the nodes' own ports during the recording
+	directCounted map[nodeRun]uint64 // the latest counter of each node
 
 	inherited map[string]history.LogPosition // where the earlier parts stopped, by Region; nil until loaded
 	resumed   map[string]bool                // the Regions whose logs have been read from there
@@ -99,6 +103,8 @@ func startMonitor(c client.Client, rec *history.Recorder, earlier []recording.Fi
 		created: map[string]bool{},
 		cursors: map[string]*logCursor{},
 		polling: make(chan struct{}, 1),
+
+		directCounted: map[nodeRun]uint64{},
 	}
 	m.identity = identityVersion(c.Dir)
 	m.ctx, m.stop = context.WithCancel(context.Background())
@@ -122,6 +128,7 @@ func (m *monitor) finish() {
 	unread := m.poll(context.Background())
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.markDirectRequests()
 	for _, region := range unread {
 		if cursor := m.cursors[region]; cursor != nil && m.bypassed {
 			m.rec.AddMark(history.Mark{
@@ -152,12 +159,12 @@ func (m *monitor) observe(call *history.Exchange) {
 	if cursor := m.cursors[call.Region]; ok && (cursor == nil || cursor.log != log) {
 		m.cursors[call.Region] = m.newCursor(call.Region, log, seq)
 	}
-	if call.Operation != "CreateKey" {
+	if call.Operation != "CreateKey" && call.Operation != "ReplicateKey" {
 		return
 	}
-	var out kmsapi.CreateKeyResponse
+	var out struct{ KeyMetadata, ReplicaKeyMetadata *kmsapi.KeyMetadata }
 	_ = json.Unmarshal(call.Answer, &out) // an error has no metadata
-	if key := out.KeyMetadata; key != nil {
+	if key := cmp.Or(out.KeyMetadata, out.ReplicaKeyMetadata); key != nil {
 		m.created[*key.KeyId] = true
 	}
 }
@@ -245,7 +252,7 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	began := m.rec.Now()
-	statuses := c.Statuses(ctx, region)
+	statuses := m.statuses(ctx, c, region)
 	leaderName, _ := client.LeaderOf(statuses)
 	if leaderName == "" {
 		return fmt.Errorf("%s has no leader", region.Name)
@@ -328,7 +335,7 @@ func (m *monitor) markBypasses(region string, cursor *logCursor, record *eventlo
 		}
 		if strings.HasSuffix(operation, "Alias") {
 			mark.Key = ""
-			mark.Alias = aliasOf(e)
+			mark.Alias = logevent.Decode(&e).Name
 		}
 		target := cmp.Or(mark.Key, mark.Alias)
 		duplicate := mark == last // one request can cause several events
@@ -371,11 +378,4 @@ func (m *monitor) foreignWrites(record *eventlog.Record) map[string]string {
 		delete(m.own, command.RequestID)
 	}
 	return foreign
-}
-
-// aliasOf returns the alias that an event changes, or "".
-func aliasOf(e control.Event) string {
-	var data struct{ Name string }
-	_ = json.Unmarshal(e.Data, &data) // other events lack the field
-	return data.Name
 }

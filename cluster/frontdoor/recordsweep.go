@@ -45,7 +45,13 @@ func (m *monitor) sweep(since time.Time) Sweep {
 	var g errgroup.Group
 	for i := range readers {
 		readers[i] = sweeper{rec: m.rec, region: &c.File.Regions[i]}
-		g.Go(func() error { return readers[i].readAll(m.ctx, c, keys) })
+		g.Go(func() error {
+			// This comes first, because only its session token shows the checkers which unrecorded writes it has seen.
+			if err := m.readFinalState(c, readers[i].region); err != nil {
+				return err
+			}
+			return readers[i].readAll(m.ctx, c, keys)
+		})
 	}
 	result := Sweep{Since: since, Done: true, Keys: len(keys)}
 	if err := g.Wait(); err != nil {

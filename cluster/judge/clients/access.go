@@ -259,7 +259,7 @@ func (q query) hasFurtherChecks() bool {
 	r, f := q.req, q.key.family
 	keyMayExist := q.hasPolicy(anyRuling)
 	switch {
-	case f.creation == nil && !f.multi && keyMayExist: // an AWS managed key denies most operations
+	case f.mayBeManaged() && keyMayExist: // an AWS managed key denies most operations
 		return true
 	case r.op.keyPolicy == sufficient:
 		return false

@@ -72,8 +72,13 @@ func (a *analysis) addAliasSteps(r *request) {
 func (a *analysis) addAliasList(r *request) {
 	names := sortedKeys(r.Answer.Aliases)
 	for _, name := range names {
-		if o := a.alias(r.account(), r.Region, name); o != nil {
-			o.add(stepOf(r).reading(is(r.Answer.Aliases[name])))
+		o := a.alias(r.account(), r.Region, name)
+		if o == nil {
+			continue
+		}
+		o.add(stepOf(r).reading(is(r.Answer.Aliases[name])))
+		if r.stored != nil { // the key's other lists must have it too
+			a.aliasesOf(r.account(), r.key).include(name, o)
 		}
 	}
 	if r.Ask.Key == "" {

@@ -16,6 +16,7 @@ type analysis struct {
 	*findings
 	directory
 
+	started   int64 // when the starting state had been read
 	requests  []*request
 	bypassed  map[string][]history.Mark // by key ID or alias name; "" for whole Regions
 	positions map[string][]position     // by log, with increasing end and seq
@@ -48,8 +49,10 @@ func analyze(h *history.History, f *findings) ([]*analysis, []*request) {
 	c := newConditions(h)
 	requests := requestsOf(h, c)
 	var parts []*analysis
-	for i, part := range splitAtResets(requests, c.resets) {
+	started := startedAt(h)
+	for i, part := range splitAtResets(withStoredReads(h, requests, started), c.resets) {
 		a := &analysis{
+			started:        started,
 			conditions:     c.after(i),
 			findings:       f,
 			bypassed:       map[string][]history.Mark{},
@@ -144,6 +147,7 @@ func (a *analysis) addSteps() {
 	}
 	for _, m := range a.members {
 		a.addExpirySteps(m)
+		a.addDeletionDateSteps(m)
 	}
 	for _, f := range a.families { // the primary Region, the list of replicas, and rotation
 		a.addSharedSteps(f)

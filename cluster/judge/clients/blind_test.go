@@ -334,7 +334,7 @@ func recordOneClient(t *testing.T, seed uint64) *history.History {
 func serializeSweep(h *history.History) {
 	first := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return strings.HasPrefix(e.Client, "sweep ") })
 	reads := h.Entries[first:]
-	line, start := reads[0].Line, reads[0].End
+	line, start := h.Entries[first-1].Line+1, reads[0].End
 	slices.SortStableFunc(reads, func(a, b history.Entry) int { return cmp.Compare(a.Region, b.Region) })
 	for i := range reads {
 		reads[i].Line = line + i

@@ -36,6 +36,9 @@ type Coverage struct {
 	Judged   int        `json:"judged"`
 	Unjudged []Unjudged `json:"unjudged,omitempty"` // the others, with the commonest reason first
 	Notes    []string   `json:"notes,omitempty"`    // which files were checked, and what they lack
+
+	Bypassed uint64   `json:"bypassed,omitempty"` // requests that went to a node's own port, and were not recorded
+	Caveats  []string `json:"caveats,omitempty"`  // which state of the keys was not judged
 }
 
 // Unjudged counts the requests that were not judged for one reason.
@@ -63,6 +66,15 @@ func Summary(verdicts []Verdict) string {
 		b.WriteByte('\n')
 		for _, u := range c.Unjudged {
 			escape.Fprintf(&b, "    %d unjudged: %s\n", u.Requests, u.Reason)
+		}
+		switch {
+		case c.Bypassed == 1:
+			b.WriteString("1 request bypassed the recording: it went to a node's own port\n")
+		case c.Bypassed > 1:
+			escape.Fprintf(&b, "%d requests bypassed the recording: they went to a node's own port\n", c.Bypassed)
+		}
+		for _, caveat := range c.Caveats {
+			escape.Fprintf(&b, "%s\n", caveat)
 		}
 		if c.Judged == 0 {
 			b.WriteString("nothing was judged, so this check says nothing about consistency\n")

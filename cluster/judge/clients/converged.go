@@ -39,7 +39,7 @@ func (a *analysis) checkConverged(f *family) {
 				continue
 			}
 			r.judged = true
-			a.counts[converged]++
+			a.countOnce(converged, r)
 		}
 		for _, r := range absences {
 			if firstDescribe != nil && lists(firstDescribe, r.Region) {

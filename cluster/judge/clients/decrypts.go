@@ -126,6 +126,9 @@ func (f *family) sharedOnlyImport(t int64) bool {
 	if len(f.imports) == 0 || t >= f.knownUntil || slices.ContainsFunc(f.writes["ImportKeyMaterial"], addsMaterial) {
 		return false
 	}
+	if len(f.start.storedMaterials()) > 1 {
+		return false
+	}
 	precedesTakeover := func(w *request) bool { return w.ok() && w.End < f.guaranteedUntil }
 	for _, m := range f.members {
 		if !slices.ContainsFunc(m.writesIn("ImportKeyMaterial"), precedesTakeover) {

@@ -13,7 +13,10 @@ func (a *analysis) findDeletionDates(m *member) {
 	f := m.family
 	unknown := &deadline{earliest: a.reached(0, shortestPeriod)} // set by a request that the history lacks
 	var initial *deadline
-	if f.creation == nil {
+	switch {
+	case m.startsDoomed() && m.start.details().Deletion != 0:
+		initial = a.deadlineOn(m.start.details().Deletion, m.start, m.start)
+	case m.startsDoomed(), f.origin() == nil:
 		initial = unknown
 	}
 	cancellations := m.writesIn("CancelKeyDeletion")
@@ -22,6 +25,9 @@ func (a *analysis) findDeletionDates(m *member) {
 		settings = append(settings, setting{step: stepOf(r)})
 	}
 	m.deletionDue = never
+	if m.startsDoomed() {
+		m.deletionDue = initial.earliest
+	}
 	for _, r := range m.writesIn("ScheduleKeyDeletion") {
 		due := a.deletionDate(m, r)
 		settings = append(settings, setting{stepOf(r), due})
@@ -35,7 +41,7 @@ func (a *analysis) findDeletionDates(m *member) {
 	}
 	// A key from before the history may be about to be deleted, unless a response shows otherwise. After
 	// a ReplicateKey, that response may be about a new replica.
-	if f.creation == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
+	if f.origin() == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
 		m.deletionDue = always
 	}
 	m.deletable = min(m.deletionDue, f.guaranteedUntil)
@@ -82,7 +88,7 @@ func (a *analysis) postponeAfter(due *deadline, replica *member, period time.Dur
 			first = both
 		}
 	}
-	if first == nil {
+	if first == nil || replica.startsDoomed() {
 		return
 	}
 	f := replica.family

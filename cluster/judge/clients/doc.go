@@ -28,6 +28,9 @@
 // set but no response shows (deletion.go, imports.go). Their values in a request's window, and bounds on
 // Region time (clock.go), decide which background steps are possible or overdue (outlook.go).
 //
+// A gateway's recording starts and ends with the stored state of its keys, which counts as reads (stored.go). If
+// no work on a key was in progress, its starting state takes the place of its creation (start.go).
+//
 // The other checks need no search: each response against its request (responses.go), accounts, Regions
 // and ciphertexts against each other (isolation.go, decrypts.go), authorization against the registers of
 // policies and grants (access.go), rotations (material.go, rotation.go) and convergence (converged.go).

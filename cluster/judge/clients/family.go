@@ -20,13 +20,14 @@ type family struct {
 	writes   map[string][]*request // those that may have taken effect, by operation
 
 	creation  *request // nil unless exactly one CreateKey of the history returned the key
+	start     *request // the primary's starting state, if that takes the place of the creation
 	described *request // the first response that shows its whole kind, or nil
 
 	imported, mayImport bool // the origin is EXTERNAL, or may be
 	mayBeInStore        bool // a custom key store can make the key unavailable
 	symmetric           bool // a response has named its material, which only a symmetric key does
 
-	knownUntil        int64 // until when the history has the creation and every later write
+	knownUntil        int64 // until when the history has the origin and every later write
 	importsKnownUntil int64 // until when imports is valid
 	guaranteedUntil   int64 // from when a restore or takeover suspends the multi-Region guarantees
 	restored          int64 // from when a restore may have lost key material
@@ -51,6 +52,7 @@ type familyID struct {
 type member struct {
 	family  *family
 	region  string
+	start   *request // its part of the family's start, or nil
 	initial states
 	object  *object
 	gaps    []interval
@@ -58,7 +60,7 @@ type member struct {
 	policy         *object
 	deletion       *timeline[*deadline]
 	births         []step     // the requests that give the key its first policy and tags
-	grantCreations []*request // the CreateGrant requests that may have taken effect
+	grantCreations []*request // the CreateGrant requests that may have taken effect, after the starting grants
 	// unansweredGrants holds those whose outcome is unknown.
 	unansweredGrants []*request
 
@@ -207,11 +209,12 @@ func (a *analysis) memberIn(f *family, region string) *member {
 func (a *analysis) assess(f *family) {
 	creations := slices.DeleteFunc(slices.Clone(f.writes["CreateKey"]), func(r *request) bool { return !r.ok() })
 	unrelated := f.multi && (len(creations) > 1 || f.hasUnlinkedPrimaries()) // clients chose one ID for several keys
-	if len(creations) == 1 && !unrelated {
+	existed := a.findStart(f)
+	if len(creations) == 1 && !unrelated && !existed {
 		f.creation = creations[0]
 	}
 	f.knownUntil = always
-	if f.creation != nil {
+	if f.origin() != nil {
 		f.knownUntil = never
 	}
 	a.findGaps(f)
@@ -453,6 +456,6 @@ func (a *analysis) assessMember(m *member) {
 	}
 	a.findDeletionDates(m)
 	m.refusable = never
-	m.grantCreations = m.writesIn("CreateGrant")
+	m.grantCreations = append(m.startingGrants(), m.writesIn("CreateGrant")...)
 	m.unansweredGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
 }

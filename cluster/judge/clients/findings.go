@@ -34,7 +34,8 @@ type findings struct {
 	reads     map[string]int           // by consistency level
 	staleness map[string]time.Duration // the maximum, by consistency level
 
-	stillCreating map[string]bool // the IDs of the keys that converged has excused
+	stillCreating map[string]bool     // the IDs of the keys that converged has excused
+	unknownStarts map[string][]string // the IDs of the keys whose starting state is of no use, by the reason
 
 	retries          []*request // the attempts that a Region must have deduplicated
 	objectCount      int
@@ -52,6 +53,7 @@ func check(h *history.History, o Options, linearize bool) *findings {
 		staleness:  map[string]time.Duration{},
 
 		stillCreating: map[string]bool{},
+		unknownStarts: map[string][]string{},
 	}
 	parts, requests := analyze(h, f)
 	generated := map[string]*request{} // the CreateKey requests so far, by key ID
@@ -62,6 +64,7 @@ func check(h *history.History, o Options, linearize bool) *findings {
 			a.checkScope(r)
 			a.checkBinding(r)
 			a.checkAccess(r)
+			a.checkStoredImports(r)
 		}
 		for _, object := range a.objects {
 			a.checkObject(object, o, linearize)
@@ -101,7 +104,7 @@ func (a *analysis) checkObject(o *object, options Options, linearize bool) {
 // countOnce counts r for a checker, and reports whether it did so for the first time.
 func (f *findings) countOnce(checker string, r *request) bool {
 	bit := uint16(1) << slices.Index(checkers, checker)
-	if r.counted&bit != 0 {
+	if r.counted&bit != 0 || r.stored != nil {
 		return false
 	}
 	r.counted |= bit
@@ -244,7 +247,10 @@ func (f *findings) coverageOf(h *history.History, requests []*request) Coverage 
 		}
 	}
 
-	c := Coverage{Notes: h.Notes}
+	c := Coverage{Notes: h.Notes, Caveats: f.caveatsOf(h)}
+	for _, m := range h.Marks {
+		c.Bypassed += m.Direct
+	}
 	reasons := map[string]int{}
 	for _, r := range requests {
 		switch {

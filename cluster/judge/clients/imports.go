@@ -3,7 +3,6 @@ package clients
 import (
 	"cmp"
 	"slices"
-	"time"
 )
 
 // This file models imported key material. Each Region's copy of each material is a register: it is nil while the Region
@@ -33,26 +32,37 @@ func (a *analysis) findImports(f *family) {
 	}
 	imports := f.writes["ImportKeyMaterial"]
 	first := firstImport(imports)
+	earlier := f.start.storedMaterials()
 	var ids []string
+	for _, material := range earlier {
+		ids = append(ids, material.ID)
+	}
 	for _, r := range imports {
 		switch {
 		case r.ok():
 			ids = append(ids, r.Answer.Material)
-		case r.Ask.NewMaterial || first == nil:
+		case r.Ask.NewMaterial, first == nil && len(earlier) == 0:
 			ids = append(ids, unseenMaterial)
 		}
 	}
 	slices.Sort(ids)
 	expiries := map[*request]*deadline{}
 	for _, r := range imports {
-		expiries[r] = a.expiryDate(f, r)
+		expiries[r] = a.expiryDate(r.Ask.ValidTo, r, f.origin())
 	}
 	for _, id := range slices.Compact(ids) {
 		x := &importedMaterial{id: id, copies: map[*member]*timeline[*deadline]{}}
 		x.first = first != nil && first.Answer.Material == id
+		if len(earlier) > 0 {
+			x.first = earlier[0].ID == id
+		}
 		x.permanent = a.permanentFrom(f, id)
 		for _, m := range f.members {
-			x.copies[m] = newDeadlines(nil, nil, nil, x.settingsIn(m, expiries))
+			var initial *deadline
+			if stored, _ := m.start.storedMaterial(id); stored.Held {
+				initial = a.expiryDate(stored.ValidTo, m.start, m.start)
+			}
+			x.copies[m] = newDeadlines(initial, nil, nil, x.settingsIn(m, expiries))
 		}
 		f.imports = append(f.imports, x)
 	}
@@ -82,13 +92,19 @@ func firstImport(imports []*request) *request {
 func (a *analysis) permanentFrom(f *family, id string) int64 {
 	imports := f.writes["ImportKeyMaterial"]
 	introduced := never
+	if stored, ok := f.start.storedMaterial(id); ok {
+		if !stored.Pending {
+			return always
+		}
+		introduced = always
+	}
 	for _, r := range imports {
 		if !r.ok() || r.Answer.Material == id {
 			introduced = min(introduced, r.Start)
 		}
 	}
 	precedes := func(r *request) bool { return r.ok() && r.End < introduced }
-	if !slices.ContainsFunc(imports, precedes) { // it may be the first
+	if len(f.start.storedMaterials()) == 0 && !slices.ContainsFunc(imports, precedes) { // it may be the first
 		return always
 	}
 	from := never
@@ -101,15 +117,12 @@ func (a *analysis) permanentFrom(f *family, id string) int64 {
 	return from
 }
 
-// expiryDate returns the date on which the material that r imports expires.
-func (a *analysis) expiryDate(f *family, r *request) *deadline {
-	if r.Ask.ValidTo == 0 {
+// expiryDate returns the deadline of material that expires at validTo, or never if that is 0.
+func (a *analysis) expiryDate(validTo int64, cause, from *request) *deadline {
+	if validTo == 0 {
 		return &deadline{earliest: never}
 	}
-	const rounding = 2 * time.Second // both dates are in whole seconds
-	const longest = int64(100 * 365 * day / time.Second)
-	seconds := min(max(r.Ask.ValidTo-f.creation.Answer.Created, 0), longest)
-	return a.newDeadline(r, f.creation, time.Duration(seconds)*time.Second, rounding)
+	return a.deadlineOn(validTo, cause, from)
 }
 
 // settingsIn returns the writes to the copy of material x in the Region of m.
@@ -171,7 +184,9 @@ func (f *family) mayReimport(r *request) bool {
 	mayAdd := func(w *request) bool {
 		return w.Ask.NewMaterial && w.Start <= r.End && (!w.ok() || w.Answer.Material == r.Answer.Material)
 	}
-	return f.mayNeed(r.Answer.Material, always) || slices.ContainsFunc(f.writes["ImportKeyMaterial"], mayAdd)
+	_, addedEarlier := f.start.storedMaterial(r.Answer.Material)
+	mayBeAdded := addedEarlier || slices.ContainsFunc(f.writes["ImportKeyMaterial"], mayAdd)
+	return mayBeAdded || f.mayNeed(r.Answer.Material, always)
 }
 
 // noMaterial is an ID that no material has.

@@ -87,7 +87,7 @@ func (f *family) kindAt(r *request) *kind {
 	if f.described == nil {
 		return nil
 	}
-	sameKey := f.creation != nil || f.described.Region == r.Region
+	sameKey := f.origin() != nil || f.described.Region == r.Region
 	if !sameKey || max(r.End, f.described.End) >= f.restored {
 		return nil
 	}

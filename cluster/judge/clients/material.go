@@ -131,7 +131,7 @@ func (a *analysis) checkMaterial(f *family) {
 		if !a.explainsListedRotations(f, r) {
 			schedule, enable := a.explainNextRotation(f, r)
 			text := "key " + f.id + " shows a rotation that no request or schedule explains" + schedule
-			a.report(checker, text, f.creation, enable, r)
+			a.report(checker, text, f.origin(), enable, r)
 		}
 	}
 	a.checkRotationsEnd(f, checker)
@@ -141,13 +141,13 @@ func (a *analysis) checkMaterial(f *family) {
 // explainsListedRotations reports whether the rotations that r lists, or shows to be in progress, may
 // have been started.
 func (a *analysis) explainsListedRotations(f *family, r *request) bool {
-	if r.End >= min(f.knownUntil, f.firstGap()) {
+	if r.End >= min(f.knownUntil, f.firstGap()) || f.mayPrecedeStart(r) {
 		return true
 	}
 	if status := r.Answer.Rotation; status != nil && status.InProgress {
 		return firstStart(f.writes["RotateKeyOnDemand"]) <= r.End
 	}
-	return len(r.Answer.Rotations) == 0 || a.mayHaveRotated(f, len(r.Answer.Rotations), r)
+	return len(r.Answer.Rotations) == 0 || a.mayHaveRotated(f, len(r.Answer.Rotations)-f.earlierRotations(), r)
 }
 
 // checkRotationsEnd checks that no acknowledged RotateKeyOnDemand of key f is lost: reads must stop showing
@@ -208,7 +208,7 @@ func (a *analysis) checkOldMaterialReplaced(
 // endsAtOnce reports whether a rotation has ended when it is acknowledged. That is so if it has no
 // replica to wait for, and no lag profile has given it, or an earlier one that it joins, a duration.
 func (a *analysis) endsAtOnce(f *family, rotation *request) bool {
-	return a.detailed && rotation.End < min(f.knownUntil, a.firstLag, firstStart(f.writes["ReplicateKey"]))
+	return a.detailed && rotation.End < min(f.knownUntil, a.firstLag, f.firstReplica())
 }
 
 // rotationEnd returns the first response that shows that a rotation has ended, or nil.
@@ -233,7 +233,7 @@ func (a *analysis) checkRotationsListed(f *family, rotations []*request) {
 			continue
 		}
 		due := countWhile(rotations, func(rotation *request) bool { return rotation.End < r.floor })
-		if listed := len(r.Answer.Rotations); listed < due {
+		if listed := max(0, len(r.Answer.Rotations)-f.earlierRotations()); listed < due {
 			const lost = "an acknowledged rotation of key %s is lost: ListKeyRotations shows %d of %d"
 			a.report(linearizable, fmt.Sprintf(lost, f.id, listed, due), append(rotations[:due:due], r)...)
 		}

@@ -34,6 +34,8 @@ type request struct {
 	violates bool   // it is part of a counterexample, and so judged in any case
 	counted  uint16 // a bit for each checker that has counted the request
 
+	stored *history.Entry // the stored state that the request stands for, if no client sent it
+
 	synthetic bool     // a copy that is not in the history
 	expires   int64    // if it is not 0, the copy cannot take effect later
 	retryOf   *request // the attempt into which this one was merged

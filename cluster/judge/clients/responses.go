@@ -104,7 +104,7 @@ func (a *analysis) mayHaveReplicas(r *request) bool {
 	}
 	f := r.key.family
 	isReplica := r.Answer.Primary != "" && r.Answer.Primary != r.Region
-	return !isReplica && r.End >= min(f.knownUntil, firstStart(f.writes["ReplicateKey"]))
+	return !isReplica && (r.End >= min(f.knownUntil, f.firstReplica()) || f.mayPrecedeStart(r))
 }
 
 // wrongEcho checks the fields of a response that follow from its request.

@@ -35,7 +35,7 @@ func (f *family) findRotationSchedules() {
 	const shortestPeriod = 90 * day
 	writes := slices.Concat(f.writes["EnableKeyRotation"], f.writes["DisableKeyRotation"])
 	slices.SortStableFunc(writes, byStart)
-	if f.creation == nil {
+	if f.mayHaveEarlierSchedule() {
 		end := replacedBy(writes, always, shortestPeriod)
 		f.schedules = append(f.schedules, rotationSchedule{period: shortestPeriod, mayLast: interval{0, end}})
 	}
@@ -98,9 +98,11 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 	}
 	if f.creation == nil { // the key may be older than the history
 		mayBeStale := func(s sighting) bool { return !s.req.strong() }
-		if f.multi || slices.ContainsFunc(f.materials, mayBeStale) {
+		if (f.multi && f.start == nil) || slices.ContainsFunc(f.materials, mayBeStale) {
 			return true // a replica or a stale read can show any number of materials from before the history
 		}
+	}
+	if f.mayHaveEarlierSchedule() {
 		n -= 2 // when the history begins, one rotation may be in progress, and another one due
 	}
 	for _, s := range f.schedules {
@@ -131,7 +133,7 @@ func (a *analysis) explainNextRotation(f *family, r *request) (string, *request)
 
 // checkRotatesInTime checks that no material stays current after the clock was advanced by a whole rotation period.
 func (a *analysis) checkRotatesInTime(f *family, materials []*lifetime, checker string) {
-	if f.creation == nil || len(a.clocks) == 0 {
+	if f.mayHaveEarlierSchedule() || len(a.clocks) == 0 {
 		return
 	}
 	for _, l := range materials {
@@ -166,9 +168,9 @@ func (a *analysis) mayPostponeRotation(f *family, due *deadline, read *request) 
 	if read.End >= min(f.knownUntil, f.firstHandoff, a.firstLag) || f.mayBeSuspended(read.End) {
 		return true
 	}
-	hasReplicas := firstStart(f.writes["ReplicateKey"]) <= advance.end
+	hasReplicas := f.firstReplica() <= advance.end
 	if hasReplicas && f.quietBefore(read.Start) < advance.end {
 		return true
 	}
-	return f.creation.key.mayBe(anyState&^enabled, advance)
+	return f.origin().key.mayBe(anyState&^enabled, advance)
 }

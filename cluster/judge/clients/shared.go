@@ -50,6 +50,14 @@ func (f *family) quietBefore(t int64) int64 {
 	return f.quiets[n-1].At
 }
 
+// convergedBefore returns the last time before t at which the Regions are known to have agreed about the key.
+func (f *family) convergedBefore(t int64) int64 {
+	if f.start == nil {
+		return f.quietBefore(t)
+	}
+	return max(f.quietBefore(t), f.start.End+1)
+}
+
 // provesPrimary reports whether r itself shows that its Region acted as the primary. The roles that a
 // Region shows while it is Updating may be those of a handoff that is later aborted.
 func (f *family) provesPrimary(r *request) bool {
@@ -96,7 +104,7 @@ func (f *family) readStep(r *request, atPrimary bool) step {
 		s.lagging = true
 		s.floor = always
 		if r.strong() {
-			s.floor = min(f.quietBefore(r.Start), r.Start-1)
+			s.floor = min(f.convergedBefore(r.Start), r.Start-1)
 		}
 	}
 	return s
@@ -294,7 +302,7 @@ func (a *analysis) addMemberSteps(f *family) {
 
 // checkReplicaExisted checks that some request may have created the replica which made ReplicateKey r fail.
 func (a *analysis) checkReplicaExisted(f *family, r *request) {
-	if !a.extended || r.End >= min(f.knownUntil, f.guaranteedUntil) || f.creation.Ask.Chosen {
+	if !a.extended || f.creation == nil || r.End >= min(f.knownUntil, f.guaranteedUntil) || f.creation.Ask.Chosen {
 		return
 	}
 	target := f.members[r.Ask.ToRegion]
@@ -367,8 +375,7 @@ func showsRotation(r *request) bool {
 	if status == nil || status.Enabled {
 		return status != nil
 	}
-	mayBeManaged := !f.multi && f.creation == nil &&
-		len(f.writes["EnableKeyRotation"])+len(f.writes["DisableKeyRotation"]) == 0
+	mayBeManaged := f.mayBeManaged() && len(f.writes["EnableKeyRotation"])+len(f.writes["DisableKeyRotation"]) == 0
 	return !mayBeManaged && !r.key.mayBe(pendingDeletion, interval{r.floor, r.End})
 }
 

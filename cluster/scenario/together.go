@@ -362,7 +362,11 @@ func printRace(out io.Writer, race *modelcheck.Race) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	var operations, regions string
 	for _, c := range race.Calls {
-		operations, regions = operations+"\t"+c.Operation, regions+"\tin "+c.Region
+		operations += "\t" + c.Operation
+		if c.Target != "" {
+			operations += " to " + c.Target
+		}
+		regions += "\tin " + c.Region
 	}
 	fmt.Fprintf(table, "\n%s%s\t\n%s%s\t%s\n", indent, operations, indent, regions, strings.Join(race.Regions, "\t"))
 	for i, o := range race.Outcomes {

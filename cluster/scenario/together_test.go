@@ -31,7 +31,10 @@ check us-east-1 $k is Enabled PRIMARY and eu-west-1 $k is Enabled REPLICA`)
 	if report.Verdict != scenario.Passed {
 		t.Fatal(out)
 	}
-	for _, want := range []string{"5 outcome(s) in ", "us-east-1: the handoff timeout passes (HandoffAborted)", "✓      outcomes 5"} {
+	for _, want := range []string{
+		"UpdatePrimaryRegion to eu-west-1  ScheduleKeyDeletion",
+		"5 outcome(s) in ", "us-east-1: the handoff timeout passes (HandoffAborted)", "✓      outcomes 5",
+	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the transcript lacks %q:\n%s", want, out)
 		}

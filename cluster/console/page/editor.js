@@ -19,7 +19,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {string[]} trace
  * @property {import('./outcome.js').Step[]} steps
  * @property {string} [scenario] A scenario that reproduces the outcome.
- * @typedef {{calls: Array<{region: string, operation: string}>, regions: string[], states: number,
+ * @typedef {{calls: Array<{region: string, operation: string, target?: string}>, regions: string[], states: number,
  *   initial: import('./outcome.js').Key[], outcomes: Outcome[]}} Race
  * @typedef {object} Step
  * @property {number} line
@@ -119,11 +119,14 @@ const outcomeTrace = (race, outcome, index) => details(
   pre({ tabindex: 0 }, outcome.trace.join('\n')),
   outcome.scenario ? button({ type: 'button', class: 'plain reproduce', onClick: () => load(outcome.scenario ?? '') }, 'Open as a scenario') : null);
 
+/** @type {(call: Race['calls'][number]) => string} */
+const callHeading = ({ operation, region, target }) => `${operation}\nin ${region}${target ? `\nto ${target}` : ''}`;
+
 /** @type {(race: Race, line: number) => VNode[]} */
 const outcomes = (race, line) => [
   div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': `Outcomes of line ${line}` }, table(
     caption(`${count(race.outcomes.length, 'outcome')} in ${count(race.states, 'state')}`),
-    thead(tr(['No.', ...race.calls.map((c) => `${c.operation}\nin ${c.region}`), ...race.regions.map((r) => `Key in\n${r}`)].map((name) => th({ scope: 'col' }, name)))),
+    thead(tr(['No.', ...race.calls.map(callHeading), ...race.regions.map((r) => `Key in\n${r}`)].map((name) => th({ scope: 'col' }, name)))),
     tbody(race.outcomes.map(outcomeRow)))),
   ...race.outcomes.map((outcome, index) => outcomeTrace(race, outcome, index)),
 ];

@@ -299,7 +299,7 @@ sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
 
 .PHONY: scenarios
 scenarios: ## run every scenario of the library on all three backends
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess)$$' -timeout 20m ./cluster/scenario
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess|TestSlowReaderOnRealNodes)$$' -timeout 20m ./cluster/scenario
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
 
 .PHONY: slowlink

@@ -164,6 +164,7 @@ func TestHistory(t *testing.T) {
 		}
 		want := []string{
 			"us-east-1 created {key}", "The link between us-east-1 and eu-west-1 is partitioned", "us-east-1 began to replicate {key} to eu-west-1",
+			"DescribeKey in eu-west-1 failed with NotFoundException",
 			"Decrypt in eu-west-1 failed with AccessDeniedException",
 			"The link between us-east-1 and eu-west-1 is healed", "The replica of {key} was created in eu-west-1",
 			"The replica of {key} is Creating in eu-west-1",

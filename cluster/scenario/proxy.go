@@ -22,7 +22,8 @@ type proxyAction struct {
 func (*proxyAction) needs() []world.Feature { return []world.Feature{world.Proxies} }
 
 func (p *proxyAction) run(ctx context.Context, r *runner) error {
-	return r.backend.Proxy(ctx, p.host, func(s *xksproxy.Settings) error {
+	host := fmt.Sprint(language.Resolve(p.host, r.vars))
+	return r.backend.Proxy(ctx, host, func(s *xksproxy.Settings) error {
 		if p.credentialVar != "" {
 			access := s.Credentials[len(s.Credentials)-1]
 			r.vars[p.credentialVar] = map[string]any{
@@ -42,6 +43,9 @@ func (p *parser) parseProxy(words []string) (action, error) {
 		"proxy HOST takes 1m, or proxy HOST disables|enables KEY")
 	if len(words) < 2 || strings.HasPrefix(words[0], "$") {
 		return nil, errUsage
+	}
+	if err := p.checkVariables(words[0]); err != nil {
+		return nil, err
 	}
 	a := &proxyAction{host: words[0]}
 	verb, rest := words[1], words[2:]

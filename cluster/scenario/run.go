@@ -164,8 +164,15 @@ func (noAudience) Made(_, _ string) {}
 func (noAudience) Ended(Step)       {}
 func (noAudience) Helped() bool     { return true }
 
-// RunInteractive executes a scenario on backend w at the pace set by the Audience.
+// RunInteractive executes a scenario on backend w at the pace set by the Audience. It first removes the
+// backend's lag profile, because a lesson's text and timeouts allow only for the lag that the lesson sets itself.
+// Closing the backend restores the profile.
 func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience) Report {
+	if w.Can(world.Lags) == nil {
+		if err := w.SetLag(ctx, lagprofile.Profile{}); err != nil {
+			return Report{Scenario: s.Name, World: w.Name(), Verdict: Broken, Reason: "remove the lag: " + err.Error()}
+		}
+	}
 	_, report := run(ctx, s, w, io.Discard, a, Options{Responses: true})
 	return report
 }
@@ -282,7 +289,19 @@ func (r *runner) runStep(ctx context.Context, st step) error {
 	if err := ctx.Err(); err != nil { // steps that never wait would not notice a cancellation
 		return err
 	}
+	if hasSteps(st.action) { // its result follows its steps
+		fmt.Fprintf(r.out, "%9s   %3d  %s\n", formatSeconds(r.backend.Now()-r.start), st.line, st.text)
+	}
 	return st.action.run(ctx, r)
+}
+
+// hasSteps reports whether a is a block whose steps have their own lines in the transcript.
+func hasSteps(a action) bool {
+	switch a.(type) {
+	case *taskAction, *repeatAction, *meanwhileAction:
+		return true
+	}
+	return false
 }
 
 // recordFailure sets the report's verdict for a step that failed with err, and returns the error to
@@ -322,6 +341,10 @@ func (r *runner) awaitAudience(ctx context.Context, line int) error {
 func (r *runner) print(st step, result Step, err error) {
 	if t, ok := st.action.(*narration); ok {
 		r.printNarration(t)
+		return
+	}
+	if result.OK && hasSteps(st.action) {
+		fmt.Fprintf(r.out, "%9s ✓      end\n", formatSeconds(r.backend.Now()-r.start))
 		return
 	}
 	mark := "✓"

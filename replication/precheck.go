@@ -38,7 +38,7 @@ func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agre
 			case <-ctx.Done():
 			}
 		}
-		r.log.Info("precheck failed; the peer will check when the key record arrives", "from", dst,
+		r.log.Info("precheck failed; the peer will check when the key record arrives", "to", dst,
 			"operation", p.Operation, "key", p.KeyID, "err", err)
 		return false, nil
 	}

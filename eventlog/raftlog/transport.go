@@ -25,6 +25,9 @@ type Transport interface {
 // follower and shutdown would deadlock.
 const maxPipelinedRPCs = 64 + maxAppendEntries
 
+// maxPooled limits the idle connections to one node.
+const maxPooled = 4
+
 // RPC timeouts and size limits. The base timeout is short so that failed peers are detected
 // quickly; large transfers get extra time.
 const (
@@ -57,7 +60,7 @@ func NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.L
 func (t Timeouts) NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
 	timeout := t.scale(rpcTimeout)
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: stream, MaxPool: 4, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: timeout, Logger: Logger(log),
+		Stream: stream, MaxPool: maxPooled, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: timeout, Logger: Logger(log),
 	})
 	n := &Network{stream: stream, resolver: resolver, timeout: timeout, log: log, NetworkTransport: inner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -98,14 +101,30 @@ func (n *Network) AppendEntries(
 func (n *Network) RequestVote(
 	id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	return n.NetworkTransport.RequestVote(id, n.resolver.resolve(id, to), args, resp)
+	to = n.resolver.resolve(id, to)
+	return n.retryPooled(func() error { return n.NetworkTransport.RequestVote(id, to, args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *Network) RequestPreVote(
 	id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	return n.NetworkTransport.RequestPreVote(id, n.resolver.resolve(id, to), args, resp)
+	to = n.resolver.resolve(id, to)
+	return n.retryPooled(func() error { return n.NetworkTransport.RequestPreVote(id, to, args, resp) })
+}
+
+// retryPooled repeats an idempotent RPC that fails before its timeout, until it has had a new connection. Raft keeps
+// idle connections to a peer that has since restarted, and asks for each vote only once per election. Each failure
+// discards one of them, so that the winner's first entries do not meet them either.
+func (n *Network) retryPooled(send func() error) (err error) {
+	start := time.Now()
+	for range maxPooled + 1 {
+		err = send()
+		if err == nil || time.Since(start) >= n.timeout {
+			break
+		}
+	}
+	return err
 }
 
 // TimeoutNow implements raft.Transport.

@@ -3,6 +3,7 @@ package raftlog_test
 import (
 	"context"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -122,4 +123,50 @@ func TestLargeEntriesOnSlowLink(t *testing.T) {
 			last = sent.Entries[len(sent.Entries)-1].Index
 		}
 	})
+}
+
+// A voter's restart leaves the candidate with a pool full of closed connections.
+func TestVoteAfterRestart(t *testing.T) {
+	for name, ask := range map[string]func(*raftlog.Network, raft.ServerAddress) error{
+		"vote": func(n *raftlog.Network, to raft.ServerAddress) error {
+			return n.RequestVote("voter", to, new(raft.RequestVoteRequest), new(raft.RequestVoteResponse))
+		},
+		"pre-vote": func(n *raftlog.Network, to raft.ServerAddress) error {
+			return n.RequestPreVote("voter", to, new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			network := memnet.New()
+			candidate, _ := transport(t, network)
+			voter, host := transport(t, network)
+			addr := voter.LocalAddr()
+			var requests sync.WaitGroup
+			for range 10 {
+				requests.Go(func() {
+					if err := ask(candidate, addr); err != nil {
+						t.Errorf("%s before the restart: %v", name, err)
+					}
+				})
+			}
+			synctest.Wait() // each request has its own connection
+			respondWith(t, voter, raft.AppendEntriesResponse{})
+			requests.Wait()
+			voter.Close()
+			host.Kill()
+			synctest.Wait()
+
+			host = network.Host()
+			defer host.Kill()
+			l, err := host.Listen(string(addr))
+			if err != nil {
+				t.Fatal(err)
+			}
+			voter = raftlog.NewTransport(stream{l, host}, nil, nil)
+			defer voter.Close()
+			respondWith(t, voter, raft.AppendEntriesResponse{})
+			if err := ask(candidate, addr); err != nil {
+				t.Errorf("%s after the restart: %v", name, err)
+			}
+		})
+	}
 }

@@ -73,7 +73,8 @@ func (r *Region) holdLease(ctx context.Context, lessee *lease.Lessee) (held bool
 		return true
 	case !l.Leader && l.Addr != "":
 		held = r.leaseFrom(ctx, lessee, l.Addr, term)
-		if held && r.Log.Term() == term { // the connection broke, perhaps because the leader exited
+		// The leader may have exited. A newer term does not rule that out: its candidate may lack entries, and lose.
+		if held {
 			r.wg.Go(func() { r.campaignIfLeaderExited(ctx, l.ID, term) })
 		}
 	}

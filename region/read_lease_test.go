@@ -1,0 +1,67 @@
+package region
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/lease"
+)
+
+// followerLog is the log of a node that has heard of no leader after n1.
+type followerLog struct {
+	eventlog.Log
+	term atomic.Uint64
+}
+
+func (*followerLog) Leadership() eventlog.Leadership {
+	return eventlog.Leadership{ID: "n1", Addr: "n1"}
+}
+func (l *followerLog) Term() uint64 { return l.term.Load() }
+
+// The first candidate lacks entries. Its request for a vote raises the second's term before that node notices that
+// its connection to the killed leader has broken.
+func TestSecondCandidateRunsAfterLostElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		place, stored := keyengine.Place{Partition: "aws", Region: "us-east-1"}, new(rows.Memory)
+		keyengine.Evolve(stored, place, keyengine.LevelRaised{Level: levelReadLeases})
+		s := &state{newest: keyengine.NewView(stored, place), started: time.Now()}
+		r := &Region{state: s, follower: &follower{state: s}}
+		log := new(followerLog)
+		near, far := net.Pipe()
+		campaigned := false
+		r.Log = log
+		r.Leases = &Leases{
+			ID: "n3",
+			Members: func() ([]lease.Member, bool) {
+				return []lease.Member{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}, {ID: "n3", Voter: true}}, true
+			},
+			Dial:     func(context.Context, string) (net.Conn, error) { return near, nil },
+			Gone:     func(context.Context, string) bool { return true },
+			Campaign: func() { campaigned = true },
+		}
+		r.wg.Go(func() { r.holdLease(t.Context(), lease.NewLessee(0)) })
+
+		leader := forward.NewLeaseConn(far)
+		if err := leader.Receive(new(forward.LeaseHello), time.Now().Add(time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.Send(forward.Frame(lease.LeaderMessage{Left: lease.Length})); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		log.term.Add(1)
+		leader.Close()
+		r.wg.Wait()
+		if !campaigned {
+			t.Error("the node waits for its election timeout")
+		}
+	})
+}

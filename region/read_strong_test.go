@@ -187,3 +187,28 @@ func TestRejectionOfEarlierTermIsRetried(t *testing.T) {
 		}
 	})
 }
+
+// A leader that is cut off knows of no later term. Its batch has only a rejection, so no append fails either.
+func TestUnconfirmedLeaderReturnsNoRejection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newStrongLoad(t, func(l eventlog.Log) eventlog.Log { return announcedTermLog{l} })
+		synctest.Wait()
+		fx.w.group.Cut(0)
+		fx.w.group.Elect(1)
+		fx.w.do(1, "CreateAlias", input("AliasName", "alias/a", "TargetKeyId", fx.key), nil)
+		_, _, err := fx.w.call(0, "DeleteAlias", "", input("AliasName", "alias/a"))
+		if code(err) != kmsapi.KMSInternalException {
+			t.Errorf("DeleteAlias of an alias that exists returned %v, want KMSInternalException", err)
+		}
+	})
+}
+
+// announcedTermLog stays in a leader's term for as long as the node believes that it leads.
+type announcedTermLog struct{ eventlog.Log }
+
+func (l announcedTermLog) Term() uint64 {
+	if lead := l.Leadership(); lead.Leader {
+		return lead.Term
+	}
+	return l.Log.Term()
+}

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -165,4 +166,34 @@ func TestNodeMovesToAnotherAddress(t *testing.T) {
 			t.Errorf("the request in flight ended after %v with %v, want no renewal", time.Since(start), err)
 		}
 	})
+}
+
+// The late response to a request that timed out must not be taken for that of the next request.
+func TestTimedOutConnectionIsNotReused(t *testing.T) {
+	for _, method := range []string{http.MethodGet, http.MethodPost} { // dedicated and multiplexed
+		for _, limit := range []time.Duration{watchDelay / 2, 2 * watchDelay} {
+			synctest.Test(t, func(t *testing.T) {
+				port := listenOn(t, memnet.New().Host(), testHello)
+				serve(t, port, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					time.Sleep(time.Second)
+					io.WriteString(w, r.URL.RawQuery)
+				}))
+				pool := port.PoolTo(port.Addr().String())
+				defer pool.Close()
+				send := func(query string, limit time.Duration) (string, error) {
+					r := httptest.NewRequest(method, "http://node/?"+query, nil)
+					resp := &Response{Header: http.Header{}}
+					_, err := pool.Exchange(t.Context(), limit, r, nil, nil, resp)
+					return string(resp.Body), err
+				}
+
+				if _, err := send("first", limit); !errors.Is(err, os.ErrDeadlineExceeded) {
+					t.Fatalf("the first %s returned %v, want a timeout", method, err)
+				}
+				if got, err := send("second", time.Minute); got != "second" {
+					t.Errorf("the second %s got the response %q and %v, want its own", method, got, err)
+				}
+			})
+		}
+	}
 }

@@ -1,0 +1,178 @@
+// Package ticket keeps a write that the gateway has given up from taking effect after a later one.
+//
+// The gateway numbers its attempts to forward a write. Each attempt carries a ticket, which lists the attempts that
+// the gateway was waiting for when it issued the ticket. Every other attempt with a lower number is over. A node
+// remembers each gateway's newest ticket, and the leader does not execute an attempt that is over.
+// region/DESIGN.md has the argument.
+package ticket
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+	"sync"
+)
+
+// A Ticket identifies one attempt of a write. The zero value is no ticket.
+type Ticket struct {
+	issuer  uint64
+	awaited []span // ascending; the last number is the ticket's own
+}
+
+// A span holds the numbers from start up to, but not including, end.
+type span struct{ start, end uint64 }
+
+// find returns the index of the span that holds n, if there is one.
+func find(spans []span, n uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(spans, n, func(s span, n uint64) int {
+		switch {
+		case s.end <= n:
+			return -1
+		case s.start > n:
+			return 1
+		}
+		return 0
+	})
+}
+
+// number returns the attempt's number, which starts at 1, or 0 for no ticket.
+func (t Ticket) number() uint64 {
+	if len(t.awaited) == 0 {
+		return 0
+	}
+	return t.awaited[len(t.awaited)-1].end - 1
+}
+
+// String encodes t as varints in base64: the issuer, and then each span's distance from the previous one and its
+// length. That takes about three characters for each span. The zero Ticket gives "".
+func (t Ticket) String() string {
+	if len(t.awaited) == 0 {
+		return ""
+	}
+	b := binary.AppendUvarint(make([]byte, 0, 64), t.issuer)
+	var previous span
+	for _, s := range t.awaited {
+		b = binary.AppendUvarint(b, s.start-previous.end)
+		b = binary.AppendUvarint(b, s.end-s.start)
+		previous = s
+	}
+	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+// Parse is the inverse of [Ticket.String]. Malformed text gives the zero Ticket.
+func Parse(text string) Ticket {
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil {
+		return Ticket{}
+	}
+	next := func() uint64 { // 0 after an error
+		v, size := binary.Uvarint(b)
+		b = b[max(size, 0):]
+		return v
+	}
+
+	t := Ticket{issuer: next()}
+	var previous span
+	for len(b) > 0 {
+		start := previous.end + next()
+		end := start + next()
+		if start <= previous.end || end <= start {
+			return Ticket{}
+		}
+		previous = span{start, end}
+		t.awaited = append(t.awaited, previous)
+	}
+	return t
+}
+
+// An Issuer issues a gateway's tickets for one Region. The zero value is ready to use.
+type Issuer struct {
+	mu      sync.Mutex
+	id      uint64 // random, so that neither a restart nor a second gateway can void a live attempt
+	last    uint64 // the number of the newest ticket
+	awaited []span
+	decided Ticket // the newest ticket whose write has a known outcome
+	// givenUpAt is the value of last when the gateway most recently gave up an attempt.
+	givenUpAt uint64
+}
+
+// Begin returns the ticket for a new attempt. The caller must pass it to [Issuer.End] once.
+func (is *Issuer) Begin() Ticket {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	if is.last == 0 {
+		is.id = rand.Uint64()
+	}
+	is.last++
+
+	if n := len(is.awaited); n > 0 && is.awaited[n-1].end == is.last {
+		is.awaited[n-1].end++
+	} else {
+		is.awaited = append(is.awaited, span{is.last, is.last + 1})
+	}
+	return Ticket{issuer: is.id, awaited: slices.Clone(is.awaited)}
+}
+
+// End notes that the gateway no longer waits for the attempt t. decided means that the write succeeded or was
+// rejected. End reports whether t is the first such write to follow the last attempt that was given up.
+func (is *Issuer) End(t Ticket, decided bool) (overtook bool) {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	n := t.number()
+	i, _ := find(is.awaited, n)
+	rest := []span{{is.awaited[i].start, n}, {n + 1, is.awaited[i].end}}
+	rest = slices.DeleteFunc(rest, func(s span) bool { return s.start == s.end })
+	is.awaited = slices.Replace(is.awaited, i, i+1, rest...)
+
+	if !decided {
+		is.givenUpAt = is.last
+		return false
+	}
+	previous := is.decided.number()
+	if n > previous {
+		is.decided = t
+	}
+	return is.givenUpAt != 0 && previous <= is.givenUpAt && is.givenUpAt < n
+}
+
+// Decided returns the newest ticket whose write succeeded or was rejected, if any.
+func (is *Issuer) Decided() Ticket {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	return is.decided
+}
+
+// A Ledger holds the newest ticket that a node has seen from each issuer. The zero value is ready to use.
+type Ledger struct {
+	mu     sync.Mutex
+	newest map[uint64]Ticket
+}
+
+// Note records that the node has seen t.
+func (l *Ledger) Note(t Ticket) {
+	if t.number() == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.newest == nil {
+		l.newest = map[uint64]Ticket{}
+	}
+	if t.number() > l.newest[t.issuer].number() {
+		l.newest[t.issuer] = t
+	}
+}
+
+// Overtaken reports whether the node has seen a ticket that was issued after the attempt t was over. A nil Ledger
+// has seen none.
+func (l *Ledger) Overtaken(t Ticket) bool {
+	if l == nil || t.number() == 0 {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	newest := l.newest[t.issuer]
+	_, awaited := find(newest.awaited, t.number())
+	return t.number() < newest.number() && !awaited
+}

@@ -1,0 +1,111 @@
+package ticket
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// Two gateways begin and end attempts at random, and their tickets reach a node in any order. An attempt is
+// overtaken exactly if it had ended before its gateway issued a ticket that the node has seen.
+func TestOvertaken(t *testing.T) {
+	type attempt struct {
+		ticket       Ticket
+		gateway      int
+		began, ended int // steps; ended is 0 while the gateway waits
+	}
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var gateways [2]Issuer
+		var newestSeen [2]int
+		var node Ledger
+		var attempts []*attempt
+		for step := 1; step <= 200; step++ {
+			g := random.IntN(2)
+			attempts = append(attempts, &attempt{ticket: gateways[g].Begin(), gateway: g, began: step})
+			if a := attempts[random.IntN(step)]; a.ended == 0 {
+				gateways[a.gateway].End(a.ticket, random.IntN(2) == 0)
+				a.ended = step
+			}
+			seen := attempts[random.IntN(step)]
+			node.Note(Parse(seen.ticket.String()))
+			newestSeen[seen.gateway] = max(newestSeen[seen.gateway], seen.began)
+
+			for _, a := range attempts {
+				want := a.ended != 0 && a.ended < newestSeen[a.gateway]
+				if got := node.Overtaken(a.ticket); got != want {
+					t.Fatalf("seed %d, step %d: attempt %d is overtaken: %t, want %t", seed, step, a.began, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestManyFailuresBehindSlowWrite(t *testing.T) {
+	var gateway Issuer
+	slow := gateway.Begin()
+	first := gateway.Begin()
+	gateway.End(first, false)
+	for range 10_000 {
+		gateway.End(gateway.Begin(), false)
+	}
+	text := gateway.Begin().String()
+	if len(text) > 32 {
+		t.Errorf("the ticket has %d characters, want at most 32", len(text))
+	}
+
+	var node Ledger
+	node.Note(Parse(text))
+	if node.Overtaken(slow) {
+		t.Error("the write that the gateway still waits for is overtaken")
+	}
+	if !node.Overtaken(first) {
+		t.Error("the first failed write can still take effect")
+	}
+}
+
+func TestDecided(t *testing.T) {
+	var gateway Issuer
+	for i, step := range []struct {
+		decided, overtook bool
+		newest            uint64
+	}{
+		{decided: true, newest: 1},
+		{newest: 1},
+		{newest: 1},
+		{decided: true, overtook: true, newest: 4},
+		{decided: true, newest: 5},
+	} {
+		if got := gateway.End(gateway.Begin(), step.decided); got != step.overtook {
+			t.Errorf("attempt %d overtook another: %t, want %t", i+1, got, step.overtook)
+		}
+		if got := gateway.Decided().number(); got != step.newest {
+			t.Errorf("after attempt %d, the newest decided one is %d, want %d", i+1, got, step.newest)
+		}
+	}
+}
+
+// Gateways and nodes can be of different releases.
+func TestEncodingIsFrozen(t *testing.T) {
+	const want = "BwECAgE"
+	if got := (Ticket{7, []span{{1, 3}, {5, 6}}}).String(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for _, text := range []string{"", "BwECAgE", "BwEC_w", "BwAA", "Bw", "_______________-", "?"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		parsed := Parse(text)
+		if again := Parse(parsed.String()); !slices.Equal(again.awaited, parsed.awaited) {
+			t.Errorf("encoding changed %v to %v", parsed.awaited, again.awaited)
+		}
+		var node Ledger
+		node.Note(parsed)
+		if node.Overtaken(parsed) {
+			t.Error("the ticket overtakes itself")
+		}
+	})
+}

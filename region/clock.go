@@ -2,52 +2,48 @@ package region
 
 import (
 	"context"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/singleflight"
-
+	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/keyengine"
-)
-
-// How often a node samples the voters' clocks, and how long it waits for their responses.
-const (
-	clockInterval = 30 * time.Second
-	clockTimeout  = 500 * time.Millisecond
 )
 
 // Clock is one node's estimate of Region time, the adjustable clock that a Region's nodes share, in
 // Unix milliseconds.
 //
-// It is the last sampled median of a quorum's wall clocks, plus the monotonic time since that
-// sample, plus the offset logged by AdvanceClock. The median keeps a single node with a wrong clock
-// from deleting keys early.
+// It is the time on which a quorum's wall clocks last agreed, plus the monotonic time since then, plus the offset
+// logged by AdvanceClock. The leader dates no log record while that time is in doubt, so that a single wrong clock
+// cannot delete keys early.
 type Clock struct {
-	wall   func() time.Time
-	offset func() int64 // milliseconds, read from the replicated state
+	wall       func() time.Time
+	offset     func() int64  // milliseconds, read from the replicated state
+	voteWanted chan struct{} // wakes watchClock
+	agreed     wake.Signal   // broadcast after each agreement
 
-	mu      sync.Mutex
-	base    int64     // Unix milliseconds at the last sample
-	sampled time.Time // local time of the last sample, with its monotonic reading
-
-	checked    atomic.Pointer[time.Time] // local time at which the last finished call of correct began
-	suspect    atomic.Bool               // no quorum has responded since startup, or since the wall clock jumped
-	correcting singleflight.Group
+	mu         sync.Mutex
+	base       time.Time // the estimate at the local time sampled
+	sampled    time.Time // with its monotonic reading
+	everAgreed bool      // base comes from an agreement
+	confirmed  bool      // nothing has put that agreement in doubt
+	checked    time.Time // the local time from which jumps of the wall clock are measured
+	jumpedAt   time.Time // when the last jump was noticed
+	votes      uint64    // the number of the newest vote
+	obsolete   uint64    // the votes up to this one began before a doubt, or before a vote that has agreed
+	health     ClockHealth
 }
 
-// NewClock returns a Clock that follows the local wall clock, plus offset, until its first sample.
+// NewClock returns a Clock that follows the local wall clock, plus offset, until it is corrected.
 func NewClock(wall func() time.Time, offset func() int64) *Clock {
 	now := wall()
-	c := &Clock{wall: wall, offset: offset, base: now.UnixMilli(), sampled: startOfMillisecond(now)}
-	c.checked.Store(&now)
-	return c
-}
-
-// startOfMillisecond returns the instant at which t.UnixMilli() began. Unlike Truncate, it keeps the monotonic reading.
-func startOfMillisecond(t time.Time) time.Time {
-	return t.Add(-(time.Duration(t.Nanosecond()) % time.Millisecond))
+	return &Clock{
+		wall:       wall,
+		offset:     offset,
+		voteWanted: make(chan struct{}, 1),
+		base:       now.Round(0),
+		sampled:    now,
+		checked:    now,
+	}
 }
 
 // Now returns the Region time in Unix milliseconds. The result is never less than last.
@@ -55,53 +51,11 @@ func (c *Clock) Now(last int64) int64 {
 	offset := c.offset() // reads the store, so call it outside the lock
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return max(last, c.base+c.wall().Sub(c.sampled).Milliseconds()+offset)
+	return max(last, c.estimateLocked(c.wall()).UnixMilli()+offset)
 }
 
-// Sample sets the clock to the lower median of a quorum's readings. It sorts readings in place.
-func (c *Clock) Sample(readings []int64) { c.setToMedian(readings, c.wall()) }
-
-// setToMedian is like Sample, for readings that were taken at the local time at.
-func (c *Clock) setToMedian(readings []int64, at time.Time) {
-	slices.Sort(readings)
-	median := readings[(len(readings)-1)/2]
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.base, c.sampled = median, startOfMillisecond(at)
-}
-
-// sample sets the clock from this node's wall clock and those returned by readPeers. It returns
-// false, leaving the clock unchanged, if there are fewer than quorum readings in total.
-func (c *Clock) sample(ctx context.Context, readPeers func(context.Context) []int64, quorum int) bool {
-	readings, at := c.read(ctx, readPeers)
-	if len(readings) < quorum {
-		return false
-	}
-	c.setToMedian(readings, at)
-	return true
-}
-
-// read returns the wall clocks of this node and of the peers that respond within clockTimeout, and the local
-// time at which it finished.
-//
-// A peer's reading is already old when it arrives. If this node's clock showed the same time at some point of the
-// round trip, the two agree as far as can be measured, and the current local reading replaces the peer's. Regions
-// on one machine therefore have the same time. A fast local clock gains at most the request's travel time this way.
-func (c *Clock) read(ctx context.Context, readPeers func(context.Context) []int64) (readings []int64, at time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
-	defer cancel()
-	began := time.Now()
-	readings = readPeers(ctx)
-	at = c.wall()
-	rtt := min(time.Since(began), clockTimeout) // neither a jump of the wall clock nor a pause widens the interval
-	sent, received := at.Add(-rtt).UnixMilli(), at.UnixMilli()
-	for i, reading := range readings {
-		if sent <= reading && reading <= received {
-			readings[i] = received
-		}
-	}
-	return append(readings, received), at
-}
+// estimateLocked returns the time, without the offset, at the given local time.
+func (c *Clock) estimateLocked(local time.Time) time.Time { return c.base.Add(local.Sub(c.sampled)) }
 
 // AdvanceClock raises the Region's clock offset to offset milliseconds and must be called on the
 // leader. It returns once the change is applied locally, without waiting for the scheduled work

@@ -2,100 +2,142 @@ package region
 
 import (
 	"context"
-	"slices"
 	"time"
+
+	"github.com/meridian-kms/meridian/region/internal/clockvote"
 )
 
-// Between samples, a Clock follows the monotonic clock, which stops while the machine sleeps. On waking, the node
+// Between votes, a Clock follows the monotonic clock, which stops while the machine sleeps. On waking, the node
 // sees its wall clock jump, just as if someone had set it wrongly. Only the other nodes' clocks can tell the two
-// cases apart, so a jump makes the node read them.
+// cases apart, so a jump puts the time in doubt until a vote that began after it ends in agreement.
 
-const (
-	clockTolerance   = time.Second // smaller errors and jumps are left alone
-	jumpPollInterval = time.Second
-)
+// jumpTolerance is the largest jump of the wall clock that waits for the next periodic vote.
+const jumpTolerance = time.Second
 
-// initClock sets Region time before a follower serves its first request. Until then, the node has only its own wall
-// clock, and one that is ahead would expire imported key material early. Without a quorum, watchClock tries again.
-func (r *Region) initClock(ctx context.Context) {
-	if r.proposer.Load() != nil { // a leader has just sampled the clocks
-		return
-	}
-	sampled := r.sampleClock(ctx)
-	if !sampled {
-		r.clock.suspect.Store(true)
-	}
+// jump returns how much the wall clock has gained on the monotonic clock between two local times.
+func jump(from, to time.Time) time.Duration {
+	return to.Round(0).Sub(from) - to.Sub(from) // Round strips the monotonic reading
 }
 
-// watchClock corrects Region time after each jump of the wall clock, until ctx is done. A follower also corrects
-// it periodically, because it does not notice when the other nodes' clocks are set.
-func (r *Region) watchClock(ctx context.Context) {
-	last := time.Now()
-	every(ctx, jumpPollInterval, func() {
-		due := time.Since(last) >= clockInterval && r.proposer.Load() == nil // the leader runs resampleClock
-		if due || r.clock.jumped() || r.clock.suspect.Load() {
-			last = time.Now()
-			r.correctClock(ctx)
-		}
-	})
-}
-
-// correctClockAfterJump delays a request that arrives before watchClock has handled a jump, for up to clockTimeout.
-func (r *Region) correctClockAfterJump() {
-	if r.clock.jumped() {
-		r.correctClock(context.Background()) // other requests share the result
-	}
-}
-
-// correctClock compares Region time with the voters' clocks. Concurrent calls share one comparison.
-func (r *Region) correctClock(ctx context.Context) {
-	_, _, _ = r.clock.correcting.Do("", func() (any, error) {
-		clocks := len(r.neighbours.Load().OtherVoters) + 1 // a read replica's own clock counts too
-		moved := r.clock.correct(ctx, r.otherClocks, clocks/2+1)
-		if moved && r.relay != nil {
-			r.relay.TimeMoved()
-		}
-		return nil, nil
-	})
-}
-
-// jumped reports whether the wall clock has moved relative to the monotonic clock since the last call of correct.
-func (c *Clock) jumped() bool {
-	checked := *c.checked.Load()
-	now := c.wall()
-	wallElapsed := now.Round(0).Sub(checked) // Round strips the monotonic reading
-	return (wallElapsed - now.Sub(checked)).Abs() > clockTolerance
-}
-
-// correct clamps the clock to this node's wall clock and those returned by readPeers, if they are a quorum. It
-// reports whether the clock moved.
-func (c *Clock) correct(ctx context.Context, readPeers func(context.Context) []int64, quorum int) (moved bool) {
-	began := c.wall()
-	defer c.checked.Store(&began)
-	if c.jumped() {
-		c.suspect.Store(true)
-	}
-	readings, _ := c.read(ctx, readPeers)
-	if len(readings) < quorum {
-		return false
-	}
-	c.suspect.Store(false)
-	return c.clamp(readings)
-}
-
-// clamp moves the clock into the interval from the lower to the upper median of readings, and reports whether it
-// moved. If one of several readings is wrong, the true time is still in that interval, so the clock never gets worse.
-func (c *Clock) clamp(readings []int64) (moved bool) {
-	slices.Sort(readings)
-	n := len(readings)
-	lower, upper := readings[(n-1)/2], readings[n/2]
+// inDoubt reports whether the time lacks a quorum's agreement. It also notices a jump of the wall clock.
+func (c *Clock) inDoubt() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	estimate := c.base + c.wall().Sub(c.sampled).Milliseconds()
-	shift := min(max(estimate, lower), upper) - estimate
-	if max(shift, -shift) <= clockTolerance.Milliseconds() {
+	c.noteJumpLocked()
+	return !c.confirmed
+}
+
+func (c *Clock) noteJumpLocked() {
+	now := c.wall()
+	if jump(c.checked, now).Abs() > jumpTolerance {
+		c.checked = now
+		c.jumpedAt = time.Now()
+		c.doubtLocked()
+	}
+}
+
+// doubt withdraws the last agreement, and asks for a vote.
+func (c *Clock) doubt() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.doubtLocked()
+}
+
+func (c *Clock) doubtLocked() {
+	c.confirmed = false
+	c.obsolete = c.votes
+	c.requestVote()
+}
+
+// requestVote wakes watchClock.
+func (c *Clock) requestVote() {
+	select {
+	case c.voteWanted <- struct{}{}:
+	default: // a wakeup is already pending
+	}
+}
+
+// await waits until the time is not in doubt, ctx is done, or stop, which may be nil, is closed.
+func (c *Clock) await(ctx context.Context, stop <-chan struct{}) {
+	for c.inDoubt() {
+		agreed := c.agreed.Wait()
+		if !c.inDoubt() { // the agreement came before the subscription
+			return
+		}
+		select {
+		case <-agreed:
+		case <-stop:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// correctClockAfterJump delays a request until the vote after a jump has ended, but not beyond clockTimeout after
+// that jump. Reads then go on with the time that the node has kept.
+func (r *Region) correctClockAfterJump() {
+	if r.manual || !r.clock.inDoubt() {
+		return
+	}
+	r.clock.mu.Lock()
+	deadline := r.clock.jumpedAt.Add(clockTimeout)
+	r.clock.mu.Unlock()
+
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	r.clock.await(ctx, nil)
+}
+
+// ballot returns this node's part in a vote, at the local time now.
+func (c *Clock) ballot(now time.Time) clockvote.Ballot {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	b := clockvote.Ballot{Clock: clockvote.At(now)}
+	if c.everAgreed {
+		b.Kept = c.estimateLocked(now)
+		b.Leapt = jump(c.sampled, now) > clockvote.Tolerance
+	}
+	return b
+}
+
+// beginVote returns the number and the local time of a new vote.
+func (c *Clock) beginVote() (number uint64, began time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteJumpLocked()
+	c.votes++
+	return c.votes, c.wall()
+}
+
+// correct applies what vote v has found so far, unless v is obsolete. It reports whether the time moved noticeably.
+func (c *Clock) correct(v *clockVote) (moved bool) {
+	result := v.result()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteJumpLocked()
+	if v.number <= c.obsolete {
 		return false
 	}
-	c.base += shift
-	return true
+	c.health.judgeSystemClock(v)
+
+	hasQuorum := !result.Time.IsZero()
+	if result.Agreed || (hasQuorum && !c.everAgreed) {
+		moved = result.Time.Sub(c.estimateLocked(v.began)).Abs() > jumpTolerance
+		c.base, c.sampled = result.Time, v.began
+	}
+
+	switch {
+	case result.Agreed:
+		c.confirmed = true
+		c.everAgreed = true
+		c.checked = v.began
+		c.obsolete = v.number - 1
+		c.health.Undecided = ""
+		c.agreed.Broadcast()
+	case hasQuorum || !c.confirmed: // unreachable peers alone do not withdraw an agreement
+		c.confirmed = false
+		c.health.Undecided = v.describeClocks()
+	}
+	return moved
 }

@@ -6,6 +6,8 @@ import (
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -99,4 +101,15 @@ func (m Manual) Report(ctx context.Context) {
 // Deprecated: Use [Region.CheckServing].
 func (r *Region) Serves(ctx context.Context, call *kmsapi.Call) error {
 	return r.CheckServing(ctx, call)
+}
+
+// Sample sets the clock to the lower median of a quorum's readings. It sorts readings in place.
+//
+// Deprecated: A [Region] corrects its own clock.
+func (c *Clock) Sample(readings []int64) {
+	slices.Sort(readings)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.base = time.UnixMilli(readings[(len(readings)-1)/2])
+	c.sampled = c.wall()
 }

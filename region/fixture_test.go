@@ -39,6 +39,7 @@ type fixture struct {
 	down          atomic.Bool // makes RPCs between nodes fail
 	calls         atomic.Int64
 	skew          [3]atomic.Int64 // wall clock offset per node, in nanoseconds
+	clockDelay    [3]atomic.Int64 // one-way delay of a request for each node's clocks
 	staleClaims   atomic.Int64    // Leadership calls for which node 1 still claims to lead term 1
 	generated     atomic.Int64    // number of key materials generated
 	lastGenerator atomic.Int32    // index of the node that last generated material

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/ticket"
 	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
@@ -52,6 +53,12 @@ var errQueueFull = &kmsapi.Error{
 	Message: "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.",
 }
 
+// errOvertaken refuses an attempt of a write that the gateway has given up. Only the audit log shows it.
+var errOvertaken = &kmsapi.Error{
+	Code:    kmsapi.KMSInternalException,
+	Message: "The request was not executed, because the gateway had given it up and has forwarded a later write.",
+}
+
 // proposal is a command waiting for the leader to execute it and append the resulting events to the
 // log.
 type proposal struct {
@@ -62,6 +69,7 @@ type proposal struct {
 	done     chan outcome      // receives at most one outcome
 	traceCtx context.Context   // trace context, or nil if not traced
 	canceled <-chan struct{}   // closed if the submitter has stopped waiting; may be nil
+	ticket   ticket.Ticket     // zero unless the command came through a gateway
 }
 
 // abandoned reports whether nobody waits for the outcome any more.
@@ -98,6 +106,10 @@ type proposer struct {
 	applied func() eventlog.Position
 
 	hashEvery uint64
+	clock     *Clock         // no batch begins while it is in doubt; may be nil
+	tickets   *ticket.Ledger // may be nil
+	// batchDone is closed when the latest batch has ended. It is nil before the first.
+	batchDone atomic.Pointer[chan struct{}]
 
 	newest atomic.Uint64 // sequence number of the latest record passed to Append, or 0
 	// announce notifies read lease holders of a log record and blocks until it may be appended.
@@ -213,6 +225,12 @@ func (p *proposer) run(ctx context.Context) {
 			case next = <-p.queue:
 			}
 		}
+		if p.clock != nil {
+			p.clock.await(ctx, nil)
+		}
+		if ctx.Err() != nil {
+			return
+		}
 		var err error
 		next, err = p.round(next)
 		if err != nil {
@@ -226,6 +244,10 @@ func (p *proposer) run(ctx context.Context) {
 // conflicts with the batch, round returns it to start the next one. An error means that the
 // proposer must stop, because it no longer knows the log's contents.
 func (p *proposer) round(first *proposal) (next *proposal, err error) {
+	done := make(chan struct{})
+	defer close(done)
+	p.batchDone.Store(&done)
+
 	b := newBatch(p)
 	defer p.endRound(b)
 	for pr := first; pr != nil; pr = p.next(len(b.taken)) {
@@ -244,6 +266,20 @@ func (p *proposer) round(first *proposal) (next *proposal, err error) {
 		return nil, nil
 	}
 	return nil, b.commit()
+}
+
+// awaitBatch waits until the batch in progress, if any, has ended, or ctx is done.
+func (p *proposer) awaitBatch(ctx context.Context) error {
+	done := p.batchDone.Load()
+	if done == nil || p.inline {
+		return nil
+	}
+	select {
+	case <-*done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // endRound updates the estimates of the load after batch b.
@@ -332,6 +368,9 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 		if operation, reply, ok := b.view.CachedReply(pr.dedup); ok && operation == pr.command.Operation() {
 			return outcome{reply: json.RawMessage(reply)}
 		}
+	}
+	if b.p.tickets.Overtaken(pr.ticket) {
+		return outcome{err: errOvertaken}
 	}
 	pr.facts.Now = b.record.At
 	// Each new key material is wrapped by its own key. These keys, called leaves, are numbered, and the engine

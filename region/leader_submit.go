@@ -8,8 +8,10 @@ import (
 	"fmt"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/ticket"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/inject"
 )
 
 // dedupKey returns the idempotency key under which a retry finds the original response. The key
@@ -52,11 +54,15 @@ func (w *writer) activeProposer() (*proposer, error) {
 
 // syncedProposer is like activeProposer, but first waits for the in-flight log record to be
 // applied. Use it in handlers that read state before proposing, because the client may already have
-// seen that record on a follower.
+// seen that record on a follower. It may also hold a write that the gateway has given up, which must not
+// take effect after this request has been rejected.
 func (w *writer) syncedProposer(ctx context.Context) (*proposer, error) {
 	p, err := w.activeProposer()
 	if err != nil {
 		return nil, err
+	}
+	if err := p.awaitBatch(ctx); err != nil {
+		return nil, eventlog.ErrNotLeader
 	}
 	if err := w.Store.WaitApplied(ctx, p.newest.Load()); err != nil {
 		return nil, eventlog.ErrNotLeader
@@ -84,8 +90,12 @@ func proposeWithSeq[Reply any](
 		return nil, 0, w.decideInPast(call, c)
 	}
 
+	if err := w.awaitAgreedTime(ctx, p); err != nil {
+		return nil, 0, err
+	}
 	o := p.submit(ctx, &proposal{
 		dedup:   dedupKey(call, c.Operation()), // the idempotency key, which identifies a retry
+		ticket:  ticket.Parse(inject.From(ctx).Ticket),
 		command: c,
 		secrets: secrets,
 		facts: keyengine.Facts{ // the deterministic engine's external inputs; the proposer adds the time

@@ -50,17 +50,17 @@ func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 		wg.Go(l.run)
 		wg.Go(l.expireExitedNode) // spares writes the wait for a dead node's lease
 	}
+	// Both clocks of a virtual machine can stop while it is paused, so only a new vote shows that they are right.
+	r.clock.doubt()
+	p.clock = r.clock
 	r.proposer.Store(p)
 	wg.Go(func() {
-		// Sample a quorum's clocks before proposing anything. If this node's clock were wrong, keys
-		// could be deleted early.
-		r.awaitClockSample(ctx)
-		wg.Go(func() { r.resampleClock(ctx) })
 		p.run(ctx)
 		for ctx.Err() == nil { // a commit failed or has an unknown outcome: only a new term can resolve it
 			r.stepDown(ctx)
 		}
 	})
+	wg.Go(func() { r.yieldIfOutvoted(ctx) })
 	r.startMaintenance(ctx, &wg)
 	if r.relay != nil {
 		wg.Go(func() { r.replicate(ctx, term) })
@@ -85,32 +85,6 @@ func (r *Region) startMaintenance(ctx context.Context, wg *sync.WaitGroup) {
 		wg.Go(func() { r.whilePending(ctx, confirmInterval, func() bool { return r.confirmDestroyed(ctx) }) })
 	}
 	wg.Go(func() { r.raiseLevelToLatest(ctx) }) // enables newer formats after an upgrade
-}
-
-// sampleClock sets Region time from the voters' clocks, and reports whether a quorum responded.
-func (r *Region) sampleClock(ctx context.Context) bool {
-	quorum := r.neighbours.Load().Voters/2 + 1
-	return r.clock.sample(ctx, r.otherClocks, quorum)
-}
-
-// awaitClockSample retries sampleClock until it succeeds or ctx is done.
-func (r *Region) awaitClockSample(ctx context.Context) {
-	for {
-		sampled := r.sampleClock(ctx)
-		if sampled || ctx.Err() != nil {
-			return
-		}
-		sleep(ctx, leaderRetryDelay)
-	}
-}
-
-// resampleClock calls sampleClock periodically until ctx is done.
-func (r *Region) resampleClock(ctx context.Context) {
-	every(ctx, tuning.Min(tuning.Lowered.ClockInterval, clockInterval), func() {
-		if sampled := r.sampleClock(ctx); !sampled {
-			r.Logger.Debug("clock not sampled: fewer than a quorum of nodes responded")
-		}
-	})
 }
 
 // raiseLevelToLatest retries raiseLevel until the Region is at this binary's feature level, or ctx is
@@ -139,6 +113,7 @@ func (w *writer) newProposer(term uint64) *proposer {
 		queue:     make(chan *proposal, tuning.Min(tuning.Lowered.QueuedCommands, maxQueued)),
 		stopped:   make(chan struct{}),
 		throttled: &w.throttled,
+		tickets:   w.Tickets,
 		archived:  &w.archived,
 		observe:   w.Observe,
 		linkTrace: w.traceLinker(),
@@ -176,26 +151,4 @@ func (r *Region) stepDown(ctx context.Context) {
 		r.Logger.Warn("failed to transfer leadership", "err", err)
 		sleep(ctx, time.Second)
 	}
-}
-
-// otherClocks returns the wall clocks, in Unix milliseconds, of the other voters that respond in
-// time.
-func (r *Region) otherClocks(ctx context.Context) []int64 {
-	others := r.neighbours.Load().OtherVoters
-	results := make(chan int64, len(others))
-	var wg sync.WaitGroup
-	for _, addr := range others {
-		wg.Go(func() {
-			if ms, err := r.Peers.Clock(ctx, addr); err == nil {
-				results <- ms
-			}
-		})
-	}
-	wg.Wait()
-	close(results)
-	var readings []int64
-	for ms := range results {
-		readings = append(readings, ms)
-	}
-	return readings
 }

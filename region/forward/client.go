@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -82,11 +83,18 @@ type MemberStatus struct {
 type Client struct {
 	port  *Port
 	mu    sync.Mutex
-	pools map[string]*ConnPool // by address; nil after Close
+	pools map[poolKey]*ConnPool // nil after Close
+}
+
+// poolKey selects a connection pool. The requests for a node's clocks have their own, because writes can depend on
+// them: other requests close their connection when they time out, and a slow link may allow no new one.
+type poolKey struct {
+	addr   string
+	clocks bool
 }
 
 // NewClient returns a Client that dials through port.
-func NewClient(port *Port) *Client { return &Client{port: port, pools: map[string]*ConnPool{}} }
+func NewClient(port *Port) *Client { return &Client{port: port, pools: map[poolKey]*ConnPool{}} }
 
 // Close closes idle connections. Connections in use close when their request finishes.
 func (c *Client) Close() {
@@ -101,7 +109,8 @@ func (c *Client) Close() {
 // Forward sends call to the node at addr, preserving its signed headers and body. After an error,
 // the request may or may not have been executed.
 func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Response, error) {
-	directive := inject.Directive{Effect: call.Injected, Via: inject.From(ctx).Via}
+	received := inject.From(ctx)
+	directive := inject.Directive{Effect: call.Injected, Via: received.Via, Ticket: received.Ticket}
 	extra := http.Header{RequestIDHeader: directive.Header(call.RequestID)}
 	trace.Inject(ctx, extra)
 	r := &http.Request{
@@ -156,8 +165,9 @@ func (c *Client) CheckDisk(ctx context.Context, addr string) error {
 	return nil
 }
 
-func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err error) {
-	r := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}, Host: addr}
+func get[T any](ctx context.Context, c *Client, addr, target string) (v T, err error) {
+	path, query, _ := strings.Cut(target, "?")
+	r := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path, RawQuery: query}, Host: addr}
 	resp, err := c.roundTrip(ctx, addr, r, nil, nil)
 	if err != nil {
 		return v, err
@@ -175,11 +185,15 @@ func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err err
 func (c *Client) roundTrip(
 	ctx context.Context, addr string, r *http.Request, body []byte, extra http.Header,
 ) (*Response, error) {
+	key := poolKey{addr: addr, clocks: r.URL.Path == pathClock}
 	c.mu.Lock()
-	pool := c.pools[addr]
+	pool := c.pools[key]
 	if pool == nil && c.pools != nil {
 		pool = c.port.PoolTo(addr)
-		c.pools[addr] = pool
+		if key.clocks {
+			pool.dialTimeout = 2 * helloTimeout // enough for every handshake that the peer accepts
+		}
+		c.pools[key] = pool
 	}
 	c.mu.Unlock()
 	if pool == nil {

@@ -35,7 +35,7 @@ type diskChecker interface {
 //   - Standing returns this node's Raft membership status.
 //   - RecordUses tells the leader which keys another node has used, for GetKeyLastUsage.
 //
-// If peer has a method CheckDisk, it also serves [Client.CheckDisk].
+// If peer has a method CheckDisk, it also serves [Client.CheckDisk], and likewise for Clocks.
 func Handler(calls http.Handler, peer Peer) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /{$}", calls)
@@ -47,8 +47,8 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 		}
 		writeJSON(w, pos)
 	})
-	mux.HandleFunc("GET "+pathClock, func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, peer.WallClock())
+	mux.HandleFunc("GET "+pathClock, func(w http.ResponseWriter, r *http.Request) {
+		serveClocks(w, r, peer)
 	})
 	mux.HandleFunc("GET "+pathMemberStatus, func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, peer.Standing())

@@ -1,5 +1,5 @@
 // Package inject carries the gateway's instructions for one request to a node: an injected fault, the
-// earlier state from which to serve a stale read, or the AWS service that makes the request.
+// earlier state from which to serve a stale read, the AWS service that makes the request, or a write's ticket.
 //
 // A directive travels as additional values of the internal request ID header. Every release of the
 // gateway overwrites that header, and a node reads it only on its authenticated internal port, so a
@@ -57,6 +57,8 @@ type Directive struct {
 	// may set it, because an older node would execute the request.
 	Authenticate bool `json:"-"`
 	Via          Via  `json:"-"`
+	// Ticket lets the leader refuse a write that the gateway has given up, once a later one has overtaken it.
+	Ticket string `json:"-"`
 
 	// At most one of the remaining fields is set. If the selected state is out of reach or does not
 	// change the response, the node serves the request normally.
@@ -82,7 +84,7 @@ const stalePrefix = "stale-query="
 // request.
 func (d Directive) Header(requestID string) []string {
 	values := []string{requestID}
-	if d.Effect != "" || d.DryRun || d.Authenticate || d.Via.Service != "" {
+	if d.Effect != "" || d.DryRun || d.Authenticate || d.Via.Service != "" || d.Ticket != "" {
 		v := url.Values{"effect": {d.Effect}} // the fault's name, for the audit log
 		// In a dry run, the node does not execute the request, and audits it as failed with this error, if any.
 		// The presence of "code" signals a dry run, even if it is empty.
@@ -99,6 +101,9 @@ func (d Directive) Header(requestID string) []string {
 		if d.Via.Service != "" { // another AWS service sends the request, for the caller or as itself
 			v.Set("via", d.Via.Service)
 			v.Set("as-service", strconv.FormatBool(d.Via.AsService))
+		}
+		if d.Ticket != "" {
+			v.Set("ticket", d.Ticket)
 		}
 		values = append(values, v.Encode())
 	}
@@ -131,6 +136,7 @@ func Accept(r *http.Request, header []string) *http.Request {
 		d.Status, _ = strconv.Atoi(v.Get("status"))
 		d.Authenticate = v.Has("authenticate")
 		d.Via = Via{Service: v.Get("via"), AsService: v.Get("as-service") == "true"}
+		d.Ticket = v.Get("ticket")
 	}
 	r = r.WithContext(context.WithValue(r.Context(), contextKey{}, d))
 	if d.DryRun && r.URL.Path == DryRunPath {

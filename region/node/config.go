@@ -67,6 +67,7 @@ type Config struct {
 	Wall        func() time.Time
 	Random      io.Reader
 	RegionTime  func() time.Time               // base clock for Region time; nil means Wall
+	SystemTime  func() time.Time               // checks signatures and dates STS sessions; nil means Wall
 	DrawID      func(account string, b []byte) // fills b with the bytes of a new ID; nil means Random
 	// Generator generates key material. If nil, RSA keys come from a bounded pool and all other
 	// material is generated inline.

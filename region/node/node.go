@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/internal/ticket"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/audit"
@@ -58,6 +59,7 @@ type Node struct {
 	regionRef  atomic.Pointer[region.Region] // region, for the store's OnApply callback, which starts earlier
 	aborted    abortedHandoffs
 	ringFiles  ringFiles
+	tickets    ticket.Ledger
 
 	members        *members
 	heads          *logHeads
@@ -72,6 +74,9 @@ type Node struct {
 // Start starts a node and takes ownership of the listeners in c. On error it stops all components
 // that it started and closes the listeners.
 func Start(c Config) (*Node, error) {
+	if c.SystemTime == nil {
+		c.SystemTime = c.Wall
+	}
 	n := &Node{
 		config:    c,
 		started:   c.Wall(),
@@ -388,6 +393,7 @@ func (n *Node) openRegion() error {
 		Log:         n.log,
 		Peers:       n.peers,
 		Leases:      n.leases(),
+		Tickets:     &n.tickets,
 		Consistency: c.Consistency,
 		HashEvery:   c.HashEvery,               // log records between comparisons of the state digest
 		Able:        n.members.minFeatureLevel, // newest storage and wire format that all nodes support
@@ -405,6 +411,7 @@ func (n *Node) openRegion() error {
 		// Time and randomness.
 		Wall:       c.Wall,
 		RegionTime: c.RegionTime,
+		SystemTime: c.SystemTime,
 		Random:     c.Random,
 		DrawID:     c.DrawID, // generates the bytes of new IDs
 
@@ -424,6 +431,7 @@ func (n *Node) openRegion() error {
 		Observe: n.metrics.ObserveRound,
 		Logger:  c.Logger,
 	})
+	n.region.SetNeighbours(group) // read replicas do not vote on the time
 	n.auditor.region = n.region
 	n.members.leases = n.region // membership changes must wait for read leases
 	n.regionRef.Store(n.region)

@@ -11,7 +11,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/internal/ticket"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
@@ -66,14 +68,14 @@ func (n *Node) serve() error {
 	}
 
 	// Other nodes forward KMS requests to the leader, and make internal RPCs such as ReadIndex.
-	fromNodes := forward.Handler(n.traced("leader", forwarded(kmsAPI)), peer{n.region, n})
+	fromNodes := forward.Handler(n.traced("leader", n.forwarded(kmsAPI)), peer{n.region, n})
 	n.startServer("forwarding", n.port.Calls(), fromNodes)
 
 	// The gateway sends clients' requests. For fault injection, it can also have a request only authenticated,
 	// or send a probe, which lists the stale responses that the request could get.
 	forGateway := n.withAuthenticateOnly(public, verifier, kmsAPI, stsAPI)
 	forGateway = n.withProbes(forGateway, kmsVerifier)
-	gatewayServer := n.startServer("gateway listener", n.port.Front(), fromFront(forGateway))
+	gatewayServer := n.startServer("gateway listener", n.port.Front(), n.fromFront(forGateway))
 	if c.Machine.Near != nil { // a gateway in this process bypasses the network
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, gatewayServer))
 	}
@@ -104,7 +106,7 @@ func (n *Node) signatureVerifier() *sigv4.Verifier {
 	}
 	return &sigv4.Verifier{
 		Credentials:    lookup,
-		Now:            time.Now,
+		Now:            c.SystemTime,
 		UnsignedRegion: unsignedRegion,
 		Regions:        func(region string) bool { return region == c.Region.Name },
 	}
@@ -116,11 +118,11 @@ func (n *Node) stsHandler(lookup credentialLookup, unsignedRegion string) http.H
 	c := &n.config
 	return sts.New(sts.Config{
 		Verifier: &sigv4.Verifier{
-			Credentials: lookup, Now: time.Now, Service: sts.Service, UnsignedRegion: unsignedRegion,
+			Credentials: lookup, Now: c.SystemTime, Service: sts.Service, UnsignedRegion: unsignedRegion,
 			Regions: func(region string) bool { return n.reloader.knownRegion(region) || region == sts.GlobalRegion },
 		},
 		Sessions: n.identities, Partition: c.place().Partition, Region: c.Region.Name,
-		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.observeSTSRequest,
+		RequestID: uuid.NewString, Now: c.SystemTime, Logger: c.Logger, Observe: n.observeSTSRequest,
 		CheckPolicy: n.region.CheckSessionPolicy,
 	})
 }
@@ -152,17 +154,27 @@ func (n *Node) publicHandler(kms, tokens http.Handler) http.Handler {
 // fromFront wraps h for requests from the gateway, which is trusted to supply the
 // client's address and the request ID. The gateway supplies the ID because it may retry a request
 // on another node.
-func fromFront(h http.Handler) http.Handler {
+func (n *Node) fromFront(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.RemoteAddr = r.Header.Get(forward.SourceHeader)
 		r.Header.Del(forward.SourceHeader)
 		if id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader)); err == nil {
 			w.Header()[awsjson.RequestIDHeader] = []string{id.String()}
 		}
-		r = inject.Accept(r, r.Header[forward.RequestIDHeader])
-		r.Header.Del(forward.RequestIDHeader)
+		r = n.acceptDirective(r)
 		h.ServeHTTP(w, r)
 	})
+}
+
+// acceptDirective moves the gateway's directive from r's header to its context. It notes the ticket at once,
+// because a write can be rejected without being proposed, and because readiness probes carry tickets too.
+func (n *Node) acceptDirective(r *http.Request) *http.Request {
+	r = inject.Accept(r, r.Header[forward.RequestIDHeader])
+	r.Header.Del(forward.RequestIDHeader)
+	if text := inject.From(r.Context()).Ticket; text != "" {
+		n.tickets.Note(ticket.Parse(text))
+	}
+	return r
 }
 
 // credentialLookup resolves an access key ID and session token for SigV4 verification.
@@ -214,11 +226,16 @@ func acceptUnknown(lookup credentialLookup, account string) credentialLookup {
 }
 
 // forwarded returns the handler for KMS requests that another node forwarded to this one.
-func forwarded(api *awsjson.Handler) http.Handler {
+func (n *Node) forwarded(api *awsjson.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
 		if apiErr != nil {
 			api.Reject(w, apiErr)
+			return
+		}
+		if n.region.ClockHealth().Outvoted { // the sender retries until this node has transferred its leadership
+			w.Header().Set(region.HeaderUnready, "1")
+			http.Error(w, "this node's system clock is wrong", http.StatusServiceUnavailable)
 			return
 		}
 		id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader))
@@ -226,8 +243,7 @@ func forwarded(api *awsjson.Handler) http.Handler {
 			http.Error(w, "forwarded request has no valid request ID", http.StatusBadRequest)
 			return
 		}
-		r = inject.Accept(r, r.Header[forward.RequestIDHeader])
-		r.Header.Del(forward.RequestIDHeader)
+		r = n.acceptDirective(r)
 		source := r.Header.Get(forward.SourceHeader)
 		r.Header.Del(forward.SourceHeader)
 		resp := api.Handle(r.Context(), awsjson.Request{

@@ -65,13 +65,16 @@ func (n *Node) Status() control.Status {
 }
 
 // ready reports whether this node can serve requests: it has caught up at least once, knows the
-// leader, and has had recent contact with the leader.
+// leader, has had recent contact with the leader, and no majority contradicts its system clock.
 func (n *Node) ready() bool { return n.notReadyReason() == "" }
 
 // notReadyReason returns why this node is not ready, or "" if it is ready.
 func (n *Node) notReadyReason() string {
 	l := n.log.Leadership()
+	clocks := n.region.ClockHealth()
 	switch {
+	case clocks.Outvoted:
+		return "has a system clock that is over five minutes wrong, and rejects valid signatures: " + clocks.Disputed
 	case n.joining.Load():
 		return "has not finished joining its Region"
 	case !n.region.Ready():

@@ -107,7 +107,7 @@ var defects = []defect{{
 	"!m.Gone && (d.local.Inc.Less(m.Inc) || !d.local.Live()):",
 }, {
 	"time", "the leader believes the fastest clock",
-	"region/clock.go", "readings[(len(readings)-1)/2]", "readings[len(readings)-1]",
+	"region/internal/clockvote/clockvote.go", "return lower", "return ranks[len(ranks)-1]",
 }, {
 	"time", "Region time can go backwards",
 	"region/clock.go", "return max(last, ", "return max(0, ",

@@ -9,8 +9,8 @@ import (
 )
 
 // checkRegionTime is the checker "time": no event is dated after the true time plus the scheduled clock advances, so
-// no wrong clock has made a deletion or an expiry early. An event may be dated earlier, because the leader prefers a
-// slow clock to a fast one. The faults' times count from began.
+// no wrong clock has made a deletion or an expiry early. An event may be dated earlier, because of two clocks that
+// agree, the leader may take the slower. The faults' times count from began.
 func checkRegionTime(events []event, faults []chaos.Applied, began time.Time) clients.Verdict {
 	v := clients.Verdict{Judge: "time", Unit: "events"}
 	for _, e := range events {

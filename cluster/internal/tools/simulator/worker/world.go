@@ -205,6 +205,7 @@ func (w *world) configure(c *node.Config) {
 	c.Timeouts.Election = time.Duration(tuning.Election)
 	c.Timeouts.Commit = time.Duration(tuning.Commit)
 	c.Wall = w.clockOf(name)
+	c.SystemTime = time.Now // a skew does not affect signatures
 	w.processors.assign(name)
 	c.Machine.OnApply = w.observeApplies(c)
 	nextHook := c.Machine.OnWrite

@@ -1,0 +1,138 @@
+package region
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/internal/clockvote"
+)
+
+// ClockHealth holds the problems that a node has found by comparing its clocks with the other voters'.
+type ClockHealth struct {
+	// Undecided describes the clocks while no majority agrees on Region time. A leader then writes nothing.
+	Undecided string
+	// Disputed describes the system clocks while this node's differs from another, and no majority confirms it.
+	Disputed string
+	// Outvoted means that a majority contradicts this node's system clock, so the node rejects valid signatures.
+	Outvoted bool
+}
+
+// ClockHealth returns the current problems with the clocks.
+func (st *state) ClockHealth() ClockHealth {
+	st.clock.mu.Lock()
+	defer st.clock.mu.Unlock()
+	return st.clock.health
+}
+
+// judgeSystemClock updates h from a vote. An outvoted clock stays so until a majority confirms it.
+func (h *ClockHealth) judgeSystemClock(v *clockVote) {
+	own := v.readings[0].system
+	if own.Earliest.IsZero() {
+		return
+	}
+	var others []clockvote.Interval
+	for _, reading := range v.readings[1:] {
+		others = append(others, v.systemClock(reading))
+	}
+	switch clockvote.Judge(own, others, v.quorum()) {
+	case clockvote.Confirmed:
+		h.Disputed = ""
+		h.Outvoted = false
+	case clockvote.Outvoted:
+		h.Disputed = v.describe(v.systemClock)
+		h.Outvoted = true
+	case clockvote.Disputed:
+		if v.complete {
+			h.Disputed = v.describe(v.systemClock)
+		}
+	case clockvote.Unknown:
+	}
+}
+
+// systemClock returns a node's system clock. A node of an earlier release sends only the source of its Region time,
+// which is that clock unless the cluster's time is fixed. Its difference from this node's is harmless in that case.
+func (v *clockVote) systemClock(reading clockReading) clockvote.Interval {
+	if !reading.system.Earliest.IsZero() {
+		return reading.system
+	}
+	own := v.readings[0]
+	return clockvote.At(own.system.Earliest.Add(reading.ballot.Clock.Latest.Sub(own.ballot.Clock.Latest)))
+}
+
+// describeClocks lists the clocks from which Region time is taken.
+func (v *clockVote) describeClocks() string {
+	return v.describe(func(reading clockReading) clockvote.Interval { return reading.ballot.Clock })
+}
+
+// describe lists one clock of each node.
+func (v *clockVote) describe(clock func(clockReading) clockvote.Interval) string {
+	var parts []string
+	for _, reading := range v.readings {
+		parts = append(parts, reading.node+" shows "+clock(reading).Latest.UTC().Format(time.RFC3339))
+	}
+	slices.Sort(parts)
+	if missing := v.voters - len(v.readings); missing > 0 {
+		parts = append(parts, fmt.Sprintf("%d of %d did not respond", missing, v.voters))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// reportClockHealth logs the problems that are new since before.
+func (r *Region) reportClockHealth(before ClockHealth) {
+	h := r.ClockHealth()
+	if h.Undecided != "" && before.Undecided == "" {
+		r.Logger.Warn("no majority of the nodes agrees on the time; writes wait if this node leads",
+			"clocks", h.Undecided)
+	}
+	if h.Outvoted && !before.Outvoted {
+		r.Logger.Warn("this node's system clock is wrong; it is not ready until that is set", "clocks", h.Disputed)
+	}
+}
+
+// yieldIfOutvoted transfers leadership whenever this node's system clock is outvoted, until ctx is done. The leader
+// verifies the signature of each forwarded request again, and so would reject all of the Region's writes.
+func (r *Region) yieldIfOutvoted(ctx context.Context) {
+	for ctx.Err() == nil {
+		voted := r.clock.agreed.Wait()
+		if r.ClockHealth().Outvoted {
+			r.stepDown(ctx)
+			sleep(ctx, clockRetryInterval)
+			continue
+		}
+		select {
+		case <-voted:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// maxClockWait limits how long a client's write waits for agreement on the time. It leaves a forwarding node, which
+// may first have had to find the leader, the time to pass the error on.
+const maxClockWait = maxRequestTime - leaderTimeout - 2*time.Second
+
+// awaitAgreedTime holds a client's write for proposer p while the time is in doubt. The proposer would wait too,
+// but the client would then get an error that calls the Region overloaded.
+func (w *writer) awaitAgreedTime(ctx context.Context, p *proposer) error {
+	if w.manual || !w.clock.inDoubt() {
+		return nil
+	}
+	waiting, cancel := context.WithTimeout(ctx, maxClockWait)
+	defer cancel()
+	w.clock.await(waiting, p.stopped)
+	if waiting.Err() == nil {
+		return nil
+	}
+	if w.proposer.Load() != p {
+		return eventlog.ErrNotLeader
+	}
+	return kmsapi.Errorf(kmsapi.KMSInternalException,
+		"Region %s accepts no writes until a majority of its nodes' clocks agree within five minutes: %s. "+
+			"Set the wrong clock, or bring back the missing nodes.",
+		w.Place.Region, cmp.Or(w.ClockHealth().Undecided, "too few nodes have responded"))
+}

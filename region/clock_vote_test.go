@@ -1,0 +1,160 @@
+package region_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/forward"
+)
+
+// Clocks is the optional method of region.Peers. Each direction takes the node's clockDelay.
+func (fx *fixture) Clocks(ctx context.Context, addr string) (forward.Clocks, error) {
+	if fx.down.Load() {
+		return forward.Clocks{}, errDown
+	}
+	i := fx.index(addr)
+	travel := func() {
+		select {
+		case <-time.After(time.Duration(fx.clockDelay[i].Load())):
+		case <-ctx.Done():
+		}
+	}
+	travel()
+	clocks := fx.nodes[i].Clocks()
+	travel()
+	return clocks, ctx.Err()
+}
+
+// unreachable is a delay that outlasts every request.
+const unreachable = time.Hour
+
+func (fx *fixture) delayClocks(d time.Duration, nodes ...int) {
+	for _, i := range nodes {
+		fx.clockDelay[i].Store(int64(d))
+	}
+}
+
+// wantWrite creates a key at a node. It checks how far the key's date is ahead of the bubble's clock, and that the
+// write took at most the given virtual time.
+func (fx *fixture) wantWrite(node int, ahead, within time.Duration) {
+	fx.t.Helper()
+	began := time.Now()
+	var created kmsapi.CreateKeyResponse
+	fx.do(node, "CreateKey", `{}`, &created)
+	dated := time.UnixMilli(int64(*created.KeyMetadata.CreationDate))
+	if got := time.Until(dated).Round(time.Minute); got != ahead {
+		fx.t.Errorf("the key is dated %v ahead, want %v", got, ahead)
+	}
+	if took := time.Since(began); took > within {
+		fx.t.Errorf("the write took %v, want at most %v", took, within)
+	}
+}
+
+func TestKeptTimeBreaksTie(t *testing.T) {
+	for _, wrong := range []int{0, 1} {
+		for _, by := range []time.Duration{weekend, -weekend} {
+			withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
+				clocks.jump(weekend, 0, 1, 2) // the log's last date is now no help
+				time.Sleep(2 * time.Second)
+				fx.delayClocks(unreachable, 2)
+				clocks.jump(by, wrong)
+				time.Sleep(time.Minute)
+				fx.lead(1)
+				fx.wantWrite(1, weekend, time.Second)
+			})
+		}
+	}
+}
+
+func TestWritesWaitForAgreement(t *testing.T) {
+	for _, wrong := range []int{0, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			clocks := new(machineClocks)
+			clocks.jump(-weekend, wrong)
+			fx := newFixtureWith(t, fixtureConfig{
+				place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
+				regionTime: clocks.source,
+				able:       func(context.Context) (uint32, error) { return 2, nil }, // the leader has a write of its own
+			})
+			fx.delayClocks(unreachable, 2)
+			fx.lead(0)
+			_, _, err := fx.call(1, "CreateKey", "", `{}`)
+			if code(err) != kmsapi.KMSInternalException {
+				t.Fatalf("CreateKey returned %v, want KMSInternalException", err)
+			}
+			for _, want := range []string{"us-east-1/1 shows", "us-east-1/2 shows", "1 of 3 did not respond"} {
+				if !strings.Contains(err.Error(), want) {
+					t.Errorf("the error lacks %q: %v", want, err)
+				}
+			}
+			if seq := fx.nodes[0].Store.Applied().Seq; seq != 0 {
+				t.Errorf("the leader has dated %d records", seq)
+			}
+			fx.do(1, "ListKeys", `{}`, nil)
+
+			fx.delayClocks(0, 2)
+			fx.wantWrite(1, 0, time.Second)
+			time.Sleep(time.Minute) // the requests from before the repair time out
+			if got := fx.nodes[0].ClockHealth().Undecided; got != "" {
+				t.Errorf("the leader still reports %q", got)
+			}
+		})
+	}
+}
+
+func TestWriteAfterSleepOverSlowLinks(t *testing.T) {
+	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
+		fx.delayClocks(4*time.Second, 0, 1, 2)
+		clocks.jump(weekend, 0, 1, 2)
+		fx.wantWrite(0, weekend, 9*time.Second)
+	})
+}
+
+func TestVoteFromBeforeSleepIsVoid(t *testing.T) {
+	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
+		fx.delayClocks(time.Second, 0, 1, 2)
+		fx.lead(1)
+		time.Sleep(1500 * time.Millisecond) // the responses are in flight
+		clocks.jump(weekend, 0, 1, 2)
+		fx.wantWrite(1, weekend, 3*time.Second)
+	})
+}
+
+func TestNewLeaderDoesNotWaitForFrozenNode(t *testing.T) {
+	withMachineClocks(t, func(_ *testing.T, fx *fixture, _ *machineClocks) {
+		fx.delayClocks(unreachable, 0)
+		fx.lead(1)
+		fx.wantWrite(1, 0, 0)
+	})
+}
+
+// Both clocks of the third node stood still, so it has seen no jump.
+func TestNewLeaderWasPaused(t *testing.T) {
+	withMachineClocks(t, func(_ *testing.T, fx *fixture, clocks *machineClocks) {
+		clocks.jump(weekend, 0, 1)
+		time.Sleep(2 * time.Second)
+		fx.delayClocks(unreachable, 0)
+		fx.lead(2)
+		fx.wantWrite(2, weekend, time.Second)
+	})
+}
+
+// Regions on one machine must show the same time, or an effect in one is dated before its cause in another.
+func TestVoteAllowsForRoundTrip(t *testing.T) {
+	withMachineClocks(t, func(t *testing.T, fx *fixture, clocks *machineClocks) {
+		fx.delayClocks(40300*time.Microsecond, 0, 1, 2)
+		clocks.jump(weekend, 0, 1, 2)
+		time.Sleep(2 * time.Second)
+		for range 10 {
+			time.Sleep(100 * time.Microsecond)
+			if lag := time.Now().Add(weekend).UnixMilli() - fx.nodes[0].Now(); lag != 0 {
+				t.Fatalf("Region time is %d ms behind", lag)
+			}
+		}
+	})
+}

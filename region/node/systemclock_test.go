@@ -1,0 +1,158 @@
+package node_test
+
+import (
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unsafe"
+
+	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// withMonotonic has a monotonic reading, unlike the times in a synctest bubble.
+var withMonotonic = time.Now()
+
+// wallClocks holds the error of each node's wall clock, by name. The monotonic clocks are right.
+type wallClocks struct{ sync.Map }
+
+func (w *wallClocks) of(name string) func() time.Time {
+	return func() time.Time {
+		off, _ := w.LoadOrStore(name, time.Duration(0))
+		now := time.Now()
+		t := withMonotonic.Add(now.Add(off.(time.Duration)).Sub(withMonotonic))
+		(*[2]int64)(unsafe.Pointer(&t))[1] = now.UnixNano() // package time cannot set the monotonic reading
+		return t
+	}
+}
+
+func (w *wallClocks) asWall(c *node.Config)       { c.Wall = w.of(c.Node.Name) }
+func (w *wallClocks) asRegionTime(c *node.Config) { c.RegionTime = w.of(c.Node.Name) }
+
+func TestWrongSystemClockIsNotReady(t *testing.T) {
+	for _, off := range []time.Duration{6 * time.Minute, -6 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			var clocks wallClocks
+			c := nodetest.NewWith(t, clocks.asWall, 3, "us-east-1")
+			c.Ready()
+			wrong := c.Leader("us-east-1")
+			clocks.Store(wrong, off)
+			time.Sleep(3 * time.Second)
+
+			_, err := c.Client(wrong).ListKeys(t.Context(), nil, noRetry)
+			if err == nil || !strings.Contains(err.Error(), "InvalidSignatureException") {
+				t.Fatalf("the node with the wrong clock returned %v, want InvalidSignatureException", err)
+			}
+			status, got := getProbe(c, wrong, "ready")
+			if status != http.StatusServiceUnavailable {
+				t.Errorf("its readiness probe returned %d, want 503", status)
+			}
+			if why, _ := got["why"].(string); !strings.Contains(why, "system clock") {
+				t.Errorf("the reason is %q, want its system clock", why)
+			}
+			for name, n := range c.Nodes {
+				if name == wrong {
+					continue
+				}
+				if !n.Status().Ready {
+					t.Errorf("%s is not ready, although its clock is right", name)
+				}
+				must(c.Client(name).CreateKey(t.Context(), nil, noRetry))(t)
+			}
+
+			clocks.Delete(wrong)
+			c.Ready()
+		})
+	}
+}
+
+func TestRegionTimeDoesNotAffectReadiness(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clocks wallClocks
+		clocks.Store(east, time.Hour)
+		c := nodetest.NewWith(t, clocks.asRegionTime, 3, "us-east-1")
+		c.Ready()
+		admin := must(c.Connect(c.Leader("us-east-1")))(t)
+		must(admin.AdvanceClock(t.Context(), (24 * time.Hour).Milliseconds()))(t)
+		time.Sleep(15 * time.Second)
+		for name, n := range c.Nodes {
+			if !n.Status().Ready {
+				t.Errorf("%s is not ready", name)
+			}
+		}
+	})
+}
+
+// One node is down, and the other two restart, first with right clocks and then with a wrong one.
+func TestRestartWithOneNodeDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const second, third = "us-east-1/2", "us-east-1/3"
+		var clocks wallClocks
+		c := nodetest.NewWith(t, clocks.asRegionTime, 3, "us-east-1")
+		c.Ready()
+		c.Stop(third)
+		writeAfterRestart := func(names ...string) error {
+			for _, name := range names {
+				c.Kill(name)
+			}
+			for _, name := range names {
+				c.Start(name)
+			}
+			c.Ready()
+			_, err := c.Client(east).CreateKey(t.Context(), nil, noRetry)
+			return err
+		}
+		if err := writeAfterRestart(east, second); err != nil {
+			t.Fatalf("with right clocks: %v", err)
+		}
+
+		clocks.Store(second, -time.Hour)
+		for _, name := range []string{east, second} {
+			if err := writeAfterRestart(name); err != nil {
+				t.Fatalf("after a restart of only %s: %v", name, err)
+			}
+			time.Sleep(2 * time.Second)
+		}
+
+		err := writeAfterRestart(east, second)
+		if err == nil || !strings.Contains(err.Error(), second+" shows") {
+			t.Errorf("without a kept time, CreateKey returned %v, want an error that names the clocks", err)
+		}
+		c.Start(third)
+		must(c.Client(east).CreateKey(t.Context(), nil, noRetry))(t)
+	})
+}
+
+// The links are nearly so slow that Raft's RPCs time out. The second is also too slow to dial.
+func TestSleepOnSlowestLinks(t *testing.T) {
+	const ms = time.Millisecond
+	for _, link := range []struct{ election, rtt time.Duration }{{500 * ms, 1800 * ms}, {2000 * ms, 6000 * ms}} {
+		synctest.Test(t, func(t *testing.T) {
+			var clocks wallClocks
+			c := nodetest.NewWith(t, func(config *node.Config) {
+				clocks.asRegionTime(config)
+				config.Timeouts = raftlog.Timeouts{Heartbeat: link.election, Election: link.election}
+			}, 3, "us-east-1")
+			c.Ready()
+			leader := c.Leader("us-east-1")
+			for rtt := 200 * ms; rtt <= link.rtt; rtt += 200 * ms { // a sudden step would depose the leader
+				c.Faults(fault.Rule{Kind: fault.Delay, A: "us-east-1", B: "us-east-1", Latency: rtt / 2})
+				time.Sleep(2 * time.Second)
+			}
+			defer c.Faults()
+
+			for name := range c.Nodes {
+				clocks.Store(name, 60*time.Hour)
+			}
+			created := must(c.Client(leader).CreateKey(t.Context(), nil, noRetry))(t)
+			if got := time.Until(*created.KeyMetadata.CreationDate).Round(time.Minute); got != 60*time.Hour {
+				t.Errorf("with a round trip of %v, the key is dated %v ahead, want 60h", link.rtt, got)
+			}
+		})
+	}
+}

@@ -55,9 +55,8 @@ func TestRetryKeepsRequestID(t *testing.T) {
 	for name, n := range d.nodes {
 		n.do = func(w http.ResponseWriter, r *http.Request) {
 			ids <- r.Header.Get(forward.RequestIDHeader)
-			if len(r.Header.Values(forward.RequestIDHeader)) != 1 {
-				t.Errorf("node %s received the request IDs %q, want exactly one",
-					name, r.Header.Values(forward.RequestIDHeader))
+			if got := r.Header.Values(forward.RequestIDHeader); len(got) != 2 || !strings.Contains(got[1], "ticket=") {
+				t.Errorf("node %s received %q, want one request ID and a ticket", name, got)
 			}
 			if len(ids) < 2 {
 				panic(http.ErrAbortHandler)

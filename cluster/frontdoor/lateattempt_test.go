@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// A paused node executes its copy of a write when it resumes, even if another node has rejected the retry.
+// A paused node may execute its copy of a write when it resumes, if the retry was rejected before it reached the leader.
 func TestRejectedRetryHasUnknownOutcome(t *testing.T) {
 	for operation, want := range map[string][]string{
 		"DisableKey":  {"KMSInternalException", "ValidationException"},

@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/internal/ticket"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -24,10 +26,11 @@ type pool struct {
 	near     *forward.LocalNodes
 	backends atomic.Pointer[[]*backend] // copy-on-write
 	counter  atomic.Uint64              // round-robin counter
+	tickets  ticket.Issuer              // for the attempts of writes
 
 	nodeReady      wake.Signal // broadcast when a node becomes ready
 	requestArrived wake.Signal // broadcast for each client request
-	probeNow       wake.Signal // broadcast when a request finds no ready node
+	probeNow       wake.Signal // broadcast when a request finds no ready node, or the nodes need a new ticket
 }
 
 // backend holds the connections to one node and its readiness.
@@ -36,6 +39,7 @@ type backend struct {
 	node        layout.Node
 	host        string // host part of the node's address
 	conns       *forward.ConnPool
+	tickets     *ticket.Issuer // the pool's
 	ready       atomic.Bool
 	respondedAt atomic.Pointer[time.Time] // when the node last responded to a request or a probe; nil if never
 	stopProbes  context.CancelFunc        // stops the readiness probes; nil until they have started
@@ -103,7 +107,7 @@ func (p *pool) set(nodes []layout.Node) (removed []*backend) {
 	for _, n := range nodes {
 		host, _, _ := net.SplitHostPort(n.KMS)
 		dial := func(ctx context.Context, multiplexed bool) (net.Conn, error) { return p.dial(ctx, n, multiplexed) }
-		b := &backend{name: n.Name, node: n, host: host, conns: forward.NewConnPool(dial)}
+		b := &backend{name: n.Name, node: n, host: host, conns: forward.NewConnPool(dial), tickets: &p.tickets}
 		if i := slices.IndexFunc(removed, func(was *backend) bool { return was.node == n }); i >= 0 {
 			b = removed[i]
 			removed = slices.Delete(removed, i, i+1)
@@ -119,6 +123,15 @@ func (p *pool) set(nodes []layout.Node) (removed []*backend) {
 func (p *pool) setReady(b *backend, ready bool) {
 	if was := b.ready.Swap(ready); ready && !was {
 		p.nodeReady.Broadcast()
+	}
+}
+
+// endAttempt notes that the gateway no longer waits for the write with ticket t. If that has overtaken another,
+// every node learns so at once.
+func (p *pool) endAttempt(t ticket.Ticket, decided bool) {
+	overtook := p.tickets.End(t, decided)
+	if overtook {
+		p.probeNow.Broadcast()
 	}
 }
 
@@ -222,7 +235,7 @@ const minProbeInterval = 5 * time.Millisecond
 // watchNode probes the readiness of node b until ctx is done. The interval starts short after each change of
 // readiness and doubles up to probeInterval, with two exceptions:
 //   - While the Region gets no requests, a ready node is probed less often, until the next request arrives.
-//   - A request that finds no ready node signals p.probeNow, which triggers a probe at once.
+//   - The signal p.probeNow triggers a probe at once.
 func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer b.conns.Close()
 	gauge := d.metrics.ready.WithLabelValues(b.name)
@@ -285,7 +298,10 @@ func (d *Door) isReady(ctx context.Context, b *backend) bool {
 		return false
 	}
 	resp := &forward.Response{Header: http.Header{}}
-	_, err = b.conns.Exchange(ctx, d.timing.probeTimeout, r, nil, nil, resp)
+	// The node may lead next, and must then know which writes have been overtaken.
+	directive := inject.Directive{Ticket: b.tickets.Decided().String()}
+	extraHeader := http.Header{forward.RequestIDHeader: directive.Header("")}
+	_, err = b.conns.Exchange(ctx, d.timing.probeTimeout, r, nil, extraHeader, resp)
 	if err != nil {
 		busy := errors.Is(err, os.ErrDeadlineExceeded) && b.respondedWithin(d.timing.probeTimeout)
 		return busy && b.ready.Load()

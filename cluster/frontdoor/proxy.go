@@ -55,8 +55,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 	p.requestArrived.Broadcast() // the nodes of an idle Region are probed less often; return to the normal rate
 	start := time.Now()
 	directive.Via = x.via // the AWS service that makes the request for its caller, if any
-	// One header carries the directive and the request ID, by which the Region recognizes a retry at another node.
-	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
+	isWrite := x.op != nil && !x.readOnly() && !directive.Probe
 	sticky := d.stickyInterval(r) // for how long successive requests prefer the same node
 	var tried []*backend
 	var askedForProbe bool
@@ -101,15 +100,19 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			abandon = d.abandonIfSilent(p, b, tried, start)
 		}
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
-		outcome, err := func() (string, error) {
+		outcome, err := func() (outcome string, err error) {
 			defer d.gate.LeaveOutside(scope)
-			return d.attempt(x, b, abandon, extraHeader, &resp)
+			if isWrite {
+				t := p.tickets.Begin()
+				directive.Ticket = t.String()
+				defer func() { p.endAttempt(t, outcome == answered && resp.Status < http.StatusInternalServerError) }()
+			}
+			return d.attempt(x, b, abandon, directive, &resp)
 		}()
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
 			return resp.unlessUndecided(w, x.RequestID, unanswered)
 		}
-		isWrite := x.op != nil && !x.readOnly() && !directive.Probe
 		if outcome == unknown && isWrite {
 			unanswered = b
 		}
@@ -137,8 +140,8 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 }
 
 // unlessUndecided returns r, unless it rejects a write that the node unanswered, if not nil, may yet execute.
-// A Region deduplicates only the writes that it has accepted, so that node's copy could still succeed, for
-// example when the node resumes from a pause. The client must not be told that the write had no effect.
+// A Region deduplicates only the writes that it has accepted, and a ticket stops that node's copy only if the
+// rejection came from a leader that knows tickets. The client must not be told that the write had no effect.
 func (r response) unlessUndecided(w http.ResponseWriter, requestID string, unanswered *backend) response {
 	rejected := r.Status >= http.StatusBadRequest && r.Status < http.StatusInternalServerError
 	if unanswered == nil || !rejected {
@@ -187,7 +190,7 @@ func (d *Door) stickyInterval(r *http.Request) time.Duration {
 // The caller must have entered d.gate, which keeps requests and resets apart.
 // If abandon is not nil, it can end the wait for the response early.
 func (d *Door) attempt(
-	x *exchange, b *backend, abandon func() bool, extraHeader http.Header, resp *response,
+	x *exchange, b *backend, abandon func() bool, directive inject.Directive, resp *response,
 ) (outcome string, err error) {
 	r := x.r
 	ctx, span := trace.Start(r.Context(), "pass to node")
@@ -196,6 +199,8 @@ func (d *Door) attempt(
 	if r.URL.Path == "" || r.URL.Path[0] != '/' {
 		return unsent, errors.New("the request target is not an absolute path")
 	}
+	// One header carries the directive and the request ID, by which the Region recognizes a retry at another node.
+	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
 	if span.Recording() {
 		trace.Inject(ctx, extraHeader)
 	}

@@ -14,33 +14,6 @@ import (
 // moves with the history's own time and with every advance that may have taken effect. At least, it moves with the
 // advances that succeeded: the clock may be fixed, and stand still between them.
 
-// addSlowClocks allows for each slow clock that no healthy majority may have outvoted, because of another fault. A new
-// leader then adopts it, and Region time later catches up at once, as after an advance that a Region applies late.
-func (c *conditions) addSlowClocks(marks []history.Mark) {
-	disruptions := merged(slices.Clone(c.disruptions))
-	for i, m := range marks {
-		fault := m.Scheduled
-		if fault == nil || fault.Kind != "skew" || fault.Ended {
-			continue
-		}
-		by, err := time.ParseDuration(fault.Parameters["by"])
-		if err != nil || by >= 0 {
-			continue
-		}
-
-		span := interval{m.At, never}
-		for _, later := range marks[i:] {
-			if s := later.Scheduled; s != nil && s.Ended && s.Text == fault.Text {
-				span.end = later.At
-				break
-			}
-		}
-		if anyOverlaps(disruptions, span) {
-			c.clocks = append(c.clocks, history.Mark{At: m.At, Until: span.end, By: -by, Failed: true})
-		}
-	}
-}
-
 // reached returns the earliest time by which d of Region time may have passed since time from. It also
 // counts the earlier advances of the clock that failed, because a Region that was down applies one late.
 func (c *conditions) reached(from int64, d time.Duration) int64 {

@@ -117,7 +117,6 @@ func newConditions(h *history.History) *conditions {
 		}
 		c.add(history.Mark{Kind: history.KindLag, At: always, Until: never, Aliases: true})
 	}
-	c.addSlowClocks(h.Marks)
 	c.sortByTime()
 	// No user or role can have been deleted if there were none at the start, and the identity file that defines
 	// them was never replaced.

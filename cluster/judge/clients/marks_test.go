@@ -28,14 +28,10 @@ func TestMarksExcuse(t *testing.T) {
 	notFound.Outcome = history.Fault
 	notFound.Code = "NotFoundException"
 	deletedAt100 := []history.Entry{create, pendingAt100[1], notFound}
-	skewAndPartition := func(by string, partitionAt int64) []history.Mark {
-		begun := history.ScheduledFault{Text: "skew", Kind: "skew", Parameters: map[string]string{"by": by}}
-		ended := begun
-		ended.Ended = true
-		partition := history.Mark{Kind: "partition", At: partitionAt, Until: partitionAt + 10}
-		return []history.Mark{begun.Mark(1), ended.Mark(50), partition}
+	slowWithoutMajority := []history.Mark{
+		history.ScheduledFault{Kind: "skew", Parameters: map[string]string{"by": "-960h"}}.Mark(1),
+		{Kind: "partition", At: 2, Until: 12},
 	}
-	slowWithoutMajority := skewAndPartition("-960h", 2)
 	for name, tc := range map[string]struct {
 		entries          []history.Entry
 		violated, excuse []history.Mark
@@ -46,9 +42,7 @@ func TestMarksExcuse(t *testing.T) {
 		"a wrong clock": {
 			pendingAt100, twoAdvances, append([]history.Mark{history.ScheduledFault{Kind: "skew"}.Mark(5)}, twoAdvances...),
 		},
-		"a slow clock, unless it is outvoted": {deletedAt100, skewAndPartition("-960h", 60), slowWithoutMajority},
-		"a slow clock, but not a fast one":    {deletedAt100, skewAndPartition("960h", 2), slowWithoutMajority},
-		"a slow clock, by as much as it lags": {deletedAt100, skewAndPartition("-1h", 2), slowWithoutMajority},
+		"an advance, but not a slow clock": {deletedAt100, slowWithoutMajority, twoAdvances},
 		"a rule that clients cannot see": {
 			[]history.Entry{create, undeclared}, nil, []history.Mark{{Kind: history.KindBypass, ID: 1, At: 3}},
 		},

@@ -60,6 +60,7 @@ func (f *clientFactory) address(region string, number int) string {
 
 func (f *clientFactory) client(c history.Client, number int) *kms.Client {
 	c.DefaultLevel = f.file.Consistency
+	c.Direct = f.address(c.Region, number) != f.file.Addr(f.file.Port)
 	sender := *f.http
 	if f.wrap != nil {
 		sender.Transport = f.wrap(sender.Transport)

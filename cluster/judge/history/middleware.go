@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
 	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -24,6 +26,10 @@ type Client struct {
 
 	Account      string // the account of the client's credentials; empty for the default account
 	DefaultLevel string // the cluster's consistency level, if it has one
+
+	// Direct is set if the client bypasses the gateway. An attempt of a write that it gave up can then take effect
+	// even after a retry was rejected, so the outcome of such a write is unknown.
+	Direct bool
 }
 
 // Middleware returns an option for kms.Options.APIOptions that records each request, with its
@@ -65,6 +71,9 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
 				r.setOutcome(&e, request, out.Result, meta, err)
+				if c.Direct && e.Outcome == Fault && leftAttempt(op, meta) {
+					e.Outcome = Unknown
+				}
 				tokens.observe(e.Session) // the token in the response
 				r.Add(e)
 				return out, meta, err
@@ -82,18 +91,32 @@ func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middlew
 		e.Answer = r.digest.response(e, request, fieldsOf(result))
 		return
 	}
-	status := 0
-	var response *smithyhttp.ResponseError
-	if errors.As(err, &response) && response.Response != nil {
-		status = response.HTTPStatusCode()
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {
 		e.setResponseHeaders(response.Response.Header)
 	}
-	var apiErr smithy.APIError
-	if status == 0 || !errors.As(err, &apiErr) {
-		e.Outcome = Unknown
-		return
+	e.Outcome, e.Code = outcomeOfError(e.Operation, err)
+}
+
+// outcomeOfError returns the outcome and the error code of an SDK call, or of one attempt, that failed with err.
+func outcomeOfError(op string, err error) (Outcome, string) {
+	status := 0
+	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {
+		status = response.HTTPStatusCode()
 	}
-	e.Outcome, e.Code = outcome(e.Operation, status, apiErr.ErrorCode())
+	apiErr, ok := errors.AsType[smithy.APIError](err)
+	if status == 0 || !ok {
+		return Unknown, ""
+	}
+	return outcome(op, status, apiErr.ErrorCode())
+}
+
+// leftAttempt reports whether a failed SDK call was a write, and had an attempt with an unknown outcome.
+func leftAttempt(op string, meta middleware.Metadata) bool {
+	attempts, _ := retry.GetAttemptResults(meta)
+	return isWrite(op) && slices.ContainsFunc(attempts.Results, func(attempt retry.AttemptResult) bool {
+		result, _ := outcomeOfError(op, attempt.Err)
+		return result == Unknown
+	})
 }
 
 // setResponseHeaders copies the node, session token, caller and staleness from the response headers.

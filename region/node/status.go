@@ -34,6 +34,7 @@ func (n *Node) Status() control.Status {
 		Endpoint:     "http://" + c.Node.KMS,
 		FaultVersion: c.Faults.Version(), // of the injected network faults
 		Identity:     control.Identity(n.identities.State()),
+		Clocks:       control.ClockHealth(n.region.ClockHealth()),
 		StartedAt:    n.started.UnixMilli(),
 	}
 

@@ -123,6 +123,9 @@ func TestRestartWithOneNodeDown(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), second+" shows") {
 			t.Errorf("without a kept time, CreateKey returned %v, want an error that names the clocks", err)
 		}
+		if got := c.Nodes[c.Leader("us-east-1")].Status().Clocks.Undecided; !strings.Contains(got, second+" shows") {
+			t.Errorf("the leader's status has %q, want the clocks", got)
+		}
 		c.Start(third)
 		must(c.Client(east).CreateKey(t.Context(), nil, noRetry))(t)
 	})

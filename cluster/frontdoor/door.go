@@ -323,6 +323,7 @@ func (d *Door) Handler(region string) http.Handler {
 	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))
 	kmsAndSTS := func(w http.ResponseWriter, r *http.Request) { d.serveInstrumented(w, r, region) }
 	mux.Handle("/", d.rejectCrossSite(kmsAndSTS))
+	mux.Handle(pinnedPrefix, d.rejectCrossSite(d.servePinned))
 	// Requests for other AWS services bypass mux. No client may send the headers that nodes trust from the gateway.
 	return stripInternalHeaders(d.routeByService(mux))
 }
@@ -387,6 +388,8 @@ type Overview struct {
 	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys. The
 	// gateway of an older release can only hold all requests.
 	ScopedHolds bool `json:"scopedHolds,omitempty"`
+	// NodeRoutes means that the gateway sends a request for /_meridian/nodes/NAME to that node alone.
+	NodeRoutes bool `json:"nodeRoutes,omitempty"`
 }
 
 // RegionOverview lists a Region's endpoint and nodes.
@@ -405,6 +408,7 @@ func (d *Door) overview() Overview {
 		Recording: d.recorder.state(),
 
 		ScopedHolds: true,
+		NodeRoutes:  true,
 	}
 	d.followLock() // the holder of the lock polls the overview
 	o.Holding = d.gate.Holding()

@@ -24,6 +24,7 @@ type exchange struct {
 	forSTS       bool              // the request is signed for STS
 	signedRegion string            // unverified; empty if the request is not signed
 	pool         *pool             // nil until the request is routed
+	pinned       string            // the only node that may serve the request, if its path names one
 	via          inject.Via        // set if a forwarded service makes the request
 
 	outcome   rules.Response

@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
@@ -17,6 +18,7 @@ var internalHeaders = [...]string{
 	forward.RequestIDHeader,
 	forward.SourceHeader,
 	trace.Header,
+	sigv4.SignedPathHeader,
 	"X-Meridian-Authenticate-Only", // nodes of older releases obey it
 }
 

@@ -63,7 +63,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 	var unanswered *backend  // a node that has received this write, and may yet execute it
 	for {
 		becameReady := p.nodeReady.Wait() // subscribe before pick, to avoid a lost wakeup
-		b := p.pick(tried, sticky)
+		b := x.pick(p, tried, sticky)
 		if b == nil {
 			// Wait for a ready node. Meanwhile, let another request have this one's slot in the concurrency limit.
 			httpserver.ReleaseSlot(r.Context())
@@ -96,7 +96,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 
 		tried = append(tried, b)
 		var abandon func() bool
-		if x.retryable() {
+		if x.retryable() && x.pinned == "" {
 			abandon = d.abandonIfSilent(p, b, tried, start)
 		}
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
@@ -126,6 +126,8 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		}
 		d.log.Warn("request to node failed", "node", b.name, "err", err, "outcome", outcome)
 		switch {
+		case x.pinned != "":
+			return pinnedFailure(w, x, outcome, lastUnready)
 		case outcome == unsent: // the node did not execute the request, so a retry is safe
 			p.setReady(b, false) // until its next successful readiness probe
 		case !x.retryable(): // the node may have executed it, and the Region could not recognize a retry

@@ -10,14 +10,19 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
 // route returns the node pool of a request's Region. It takes the Region from, in order of precedence, the port
 // (portRegion is empty for the shared one), the SigV4 credential scope and the host name. If none of them
 // names a Region, the request's signature is missing or malformed, and it gets a default Region or an error.
+// A path that names a node overrides all of that.
 func (d *Door) route(x *exchange, portRegion string) (*pool, *kmsapi.Error) {
 	r := x.r
+	if path := r.Header.Get(sigv4.SignedPathHeader); path != "" { // only servePinned sets it
+		return d.routePinned(x, path)
+	}
 	if region := cmp.Or(portRegion, x.signedRegion); region != "" {
 		return d.poolForRequest(x, region)
 	}

@@ -9,10 +9,14 @@ import (
 	"strings"
 )
 
+// SignedPathHeader holds the escaped path that a client has signed, if the gateway has since replaced it with "/".
+// It grants nothing, because the path does not decide what a request does.
+const SignedPathHeader = "X-Meridian-Signed-Path"
+
 // appendCanonical appends the SigV4 canonical request to b.
 func appendCanonical(b []byte, r *http.Request, a *authorization, payload string) []byte {
 	c := bytes.NewBuffer(b)
-	for _, line := range [...]string{r.Method, canonicalPath(r.URL), canonicalQuery(r.URL.RawQuery, a.presigned)} {
+	for _, line := range [...]string{r.Method, canonicalPath(r), canonicalQuery(r.URL.RawQuery, a.presigned)} {
 		c.WriteString(line)
 		c.WriteByte('\n')
 	}
@@ -30,8 +34,11 @@ func appendCanonical(b []byte, r *http.Request, a *authorization, payload string
 }
 
 // canonicalPath returns the path URI-encoded twice, as all AWS services except S3 require.
-func canonicalPath(u *url.URL) string {
-	path := u.EscapedPath()
+func canonicalPath(r *http.Request) string {
+	path := r.URL.EscapedPath()
+	if signed := r.Header[SignedPathHeader]; len(signed) > 0 {
+		path = signed[0]
+	}
 	if path == "" || path == "/" {
 		return "/"
 	}

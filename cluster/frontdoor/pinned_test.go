@@ -1,0 +1,57 @@
+package frontdoor_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+func TestPinnedRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{firstRegion}, Nodes: 3}})
+		pinned := func(node string) kmstest.User {
+			return kmstest.At(t, c.HTTP, firstRegion, c.File.Addr(c.File.Port)+"/_meridian/nodes/"+node).Trying(1)
+		}
+		nodes := c.File.Regions[0].Names()
+		leader := c.Leader(firstRegion)
+		follower := nodes[slices.IndexFunc(nodes, func(name string) bool { return name != leader })]
+
+		var key string
+		h := recordBlock(t, c, func() {
+			for _, node := range nodes {
+				key = pinned(node).Make(false) // the leader verifies a forwarded write's signature again
+			}
+
+			kmstest.OK(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: follower, B: firstRegion}))
+			time.Sleep(10 * time.Second) // until it is not ready
+			_, err := pinned(follower).Describe(key)
+			kmstest.Refused(t, err, kmsapi.KMSInternalException)
+		})
+		var responded []string
+		for _, e := range h.Entries {
+			responded = append(responded, e.Node)
+		}
+		if want := append(nodes, follower); !slices.Equal(responded, want) {
+			t.Errorf("the recording has responses from %v, want %v", responded, want)
+		}
+
+		kmstest.OK(t, c.Kill(t.Context(), follower))
+		_, err := pinned(follower).Describe(key)
+		kmstest.Refused(t, err, kmsapi.KMSInternalException)
+
+		_, err = pinned(leader).As("test", "wrong").Describe(key)
+		kmstest.Refused(t, err, kmsapi.InvalidSignatureException)
+
+		for _, unknown := range []string{"", firstRegion, firstRegion + "/4", "nowhere/1"} {
+			_, err = pinned(unknown).Describe(key)
+			kmstest.Refused(t, err, kmsapi.ValidationException)
+		}
+	})
+}

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// Limits on what one request reads of the Raft log.
+const (
+	raftTailEntries = 32
+	raftTailBytes   = 256 << 10
+)
+
+// getRaftTail describes the newest entries of this node's Raft log, including uncommitted ones.
+func (a *adminAPI) getRaftTail(w http.ResponseWriter, _ *http.Request) {
+	tail, err := a.log.Tail(raftTailEntries, raftTailBytes)
+	if err != nil {
+		writeError(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	response := control.RaftTail{
+		Entries:   []control.RaftEntry{},
+		Commit:    tail.Commit,
+		Applied:   tail.Applied,
+		Snapshot:  tail.Snapshot,
+		Candidate: a.log.Stats().Role == raftlog.RoleCandidate,
+	}
+	for _, e := range tail.Entries {
+		entry := control.RaftEntry{Index: e.Index, Term: e.Term}
+		switch {
+		case slices.Contains(tail.Corrupt, e.Index):
+			entry.Kind = "corrupt"
+		case e.Type == raft.LogCommand:
+			entry.Kind = "record"
+			nameOperations(&entry, e.Data)
+		case e.Type == raft.LogNoop:
+			entry.Kind = "election"
+		case e.Type == raft.LogBarrier:
+			entry.Kind = "barrier"
+		default:
+			entry.Kind = "members"
+		}
+		response.Entries = append(response.Entries, entry)
+	}
+	writeJSON(w, response)
+}
+
+// nameOperations describes the log record in data, if this release can decode it. It copies only the names of
+// operations.
+func nameOperations(entry *control.RaftEntry, data []byte) {
+	encoded, _, err := codec.SplitEntry(data)
+	if err != nil {
+		return
+	}
+	record, err := codec.DecodeRecord(encoded)
+	if err != nil {
+		return
+	}
+	entry.Commands = len(record.Commands)
+	entry.Rejected = record.Term != entry.Term
+	for _, command := range record.Commands {
+		if !slices.Contains(entry.Operations, command.Operation) {
+			entry.Operations = append(entry.Operations, command.Operation)
+		}
+		_, isRequest := kmsapi.Lookup(command.Operation)
+		if isRequest && entry.Request == "" {
+			entry.Request = command.Operation
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -13,9 +14,16 @@ import (
 const maxResponseBytes = 4 << 20
 
 // Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
-// directly to c.Node if that is set. A network failure is returned as a response with the code
-// Unavailable, and is an error only if ctx is done.
+// directly to c.Node if that is set. A network failure, or REGION/leader during an election, is returned as a
+// response with the code Unavailable, and is an error only if ctx is done.
 func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
+	if strings.HasSuffix(c.Node, "/leader") {
+		leader, err := w.c.Client().ResolveLeader(ctx, c.Node)
+		if err != nil {
+			return world.Response{Code: world.Unavailable, Text: err.Error()}, ctx.Err()
+		}
+		c.Node = leader
+	}
 	addr := w.file.Addr(w.file.Port)
 	if c.Node != "" {
 		n, ok := w.file.Node(c.Node)

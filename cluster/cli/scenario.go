@@ -98,7 +98,8 @@ func (a *app) scenarioRun() *cobra.Command {
 		Use:   "run FILE|NAME...",
 		Short: "Run scenarios and check their expectations",
 		Long: `Runs built-in scenarios or scenario files and prints each step as it completes. On the sim
-backend, the same seed reproduces the same run.
+backend, the same seed reproduces the same run. A scenario that checks Raft logs needs real
+nodes, so its default backend is inprocess.
 
 On the running cluster (--world cluster), a scenario leaves its keys and any clock advance
 behind; it undoes its own faults and restarts the nodes that it stopped. Steps that declare a
@@ -125,6 +126,7 @@ timed out, or a scenario was skipped or interrupted.`,
 				}
 				all = append(all, s)
 			}
+			o.backendChosen = cmd.Flags().Changed("world")
 			return a.runScenarios(cmd.Context(), all, o)
 		},
 	}
@@ -147,6 +149,8 @@ type scenarioFlags struct {
 	events    bool
 	responses bool
 	export    string // directory for the outcomes of together blocks
+
+	backendChosen bool // --world was given
 }
 
 // findScenario parses the scenario file at arg or, if no such file exists, returns the built-in
@@ -216,6 +220,9 @@ func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scen
 func (a *app) runScenario(
 	ctx context.Context, s *scenario.Scenario, o scenarioFlags, out io.Writer,
 ) (scenarioResult, error) {
+	if !o.backendChosen && slices.Contains(s.Needs(), world.RaftLogs) {
+		o.backend = "inprocess" // sim would skip it
+	}
 	backend, err := a.newBackend(ctx, s, o)
 	if err != nil {
 		return scenarioResult{}, err

@@ -31,6 +31,7 @@ type condition interface {
 //	PLACE answers | PLACE silent | converged | invariants hold
 //	losing REGION costs nothing|WHAT... of $key | REGION is behind REGION in $key
 //	REGION has caught up with REGION in $key
+//	PLACE has no|uncommitted|applied OPERATION [on one node|on a majority]
 func (p *parser) parseCondition(words []string) (condition, error) {
 	if at := slices.Index(words, "and"); at > 0 {
 		first, err := p.parseCondition(words[:at])
@@ -52,6 +53,8 @@ func (p *parser) parseCondition(words []string) (condition, error) {
 		return p.parseBehind(words)
 	case len(words) == 8 && slices.Equal(words[1:5], []string{"has", "caught", "up", "with"}) && words[6] == "in":
 		return p.parseCaughtUp(words)
+	case len(words) >= 4 && words[1] == "has" && words[2] != "caught":
+		return p.parseLogCondition(words)
 	case len(words) >= 4 && words[2] == "in" && (words[1] == "decrypts" || words[1] == "fails"):
 		return p.parseDecrypt(words)
 	case len(words) == 2 && (words[1] == "answers" || words[1] == "silent"):
@@ -69,7 +72,7 @@ func (p *parser) parseCondition(words []string) (condition, error) {
 const conditionForms = "REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH = VALUE, REGION $key rotations N, " +
 	"$ciphertext decrypts in REGION, $ciphertext fails in REGION [CODE], REGION answers, REGION silent, converged, " +
 	"losing REGION costs nothing|WHAT of $key, REGION is behind REGION in $key, " +
-	"REGION has caught up with REGION in $key, or invariants hold"
+	"REGION has caught up with REGION in $key, " + logConditionForm + ", or invariants hold"
 
 // andCondition holds if both of its operands hold.
 type andCondition struct{ left, right condition }

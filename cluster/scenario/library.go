@@ -35,6 +35,7 @@ func Library() ([]*Scenario, error) {
 // Lessons returns the names of the introductory scenarios in recommended order.
 func Lessons() []string {
 	return []string{
+		"one-replicate-key", "an-entry-is-overwritten", "an-entry-outlives-its-leader", "committed-but-not-sent",
 		"replica-stuck-in-creating", "terraform-gives-up-on-a-slow-replica", "what-would-be-lost",
 		"a-region-comes-back-after-another-took-over",
 		"a-minute-until-the-new-primary-shows", "a-grant-that-does-not-count-yet",

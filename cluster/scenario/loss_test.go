@@ -23,7 +23,7 @@ import (
 func TestLossPredictionsMatchOutcome(t *testing.T) {
 	all := sizetest.IsLong(t)
 	tried := map[string]int{}
-	for i, s := range library(t) {
+	for i, s := range simLibrary(t) {
 		for _, at := range stopPoints(s.Steps(), i, all) {
 			for j, region := range s.Regions {
 				if all || j == (i+at)%len(s.Regions) {

@@ -112,6 +112,7 @@ type runner struct {
 	options  Options
 	start    time.Duration
 	report   *Report
+	logStart map[string]uint64 // by Region, the commit index before the first step; see logCondition
 
 	vars       map[string]any
 	ciphers    map[string]savedCiphertext
@@ -205,8 +206,12 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 		fmt.Fprintf(out, "skipped: %s\n", reason)
 		return r, *r.report
 	}
+	err := r.markLogStart(ctx)
+	if err == nil {
+		err = r.runSteps(ctx, s.steps)
+	}
 	// errStop means that a failed step has already set the verdict.
-	if err := r.runSteps(ctx, s.steps); err != nil && !errors.Is(err, errStop) {
+	if err != nil && !errors.Is(err, errStop) {
 		r.report.Verdict, r.report.Reason = Broken, err.Error()
 	}
 	r.report.Decrypts = r.decrypts
@@ -230,11 +235,15 @@ func SkipReason(s *Scenario, w world.World) string {
 	}
 	for _, region := range s.Regions {
 		if len(w.Nodes(region)) == 0 {
-			return "the cluster has no Region " + region
+			return fmt.Sprintf("the cluster has no Region %s: start one with `meridian up --regions %s`",
+				region, strings.Join(s.Regions, ","))
 		}
 		if n := len(w.Nodes(region)); n < s.Nodes {
-			return fmt.Sprintf("%s has %d node(s), but the scenario needs %d: run `meridian add %s` to add one",
-				region, n, s.Nodes, region)
+			advice := fmt.Sprintf("run `meridian add %s` to add one", region)
+			if n == 1 { // as under `meridian serve`
+				advice = fmt.Sprintf("start a cluster with `meridian up --nodes %d`", s.Nodes)
+			}
+			return fmt.Sprintf("%s has %d node(s), but the scenario needs %d: %s", region, n, s.Nodes, advice)
 		}
 	}
 	for _, f := range s.Needs() {

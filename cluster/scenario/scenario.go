@@ -30,6 +30,8 @@ type Scenario struct {
 	Not     map[string]string // skip reasons by backend name
 	Text    string
 	steps   []step
+
+	logConditions []logCondition // of all steps
 }
 
 // step is a parsed action with its source line.
@@ -67,6 +69,9 @@ func (s *Scenario) Needs() []world.Feature {
 	var all []world.Feature
 	for _, st := range s.steps {
 		all = append(all, st.action.needs()...)
+	}
+	if len(s.logConditions) > 0 {
+		all = append(all, world.RaftLogs)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

@@ -34,6 +34,14 @@ func library(t *testing.T) []*scenario.Scenario {
 	return all
 }
 
+// simLibrary returns the built-in scenarios that the backend sim can run.
+func simLibrary(t *testing.T) []*scenario.Scenario {
+	t.Helper()
+	return slices.DeleteFunc(library(t), checksLogs)
+}
+
+func checksLogs(s *scenario.Scenario) bool { return slices.Contains(s.Needs(), world.RaftLogs) }
+
 func simulated(t *testing.T, s *scenario.Scenario, seed uint64) world.World {
 	t.Helper()
 	w, err := virtual.New(virtual.Options{Seed: seed, Regions: s.Regions, Nodes: s.Nodes, Generator: new(rsatest.Generator)})
@@ -97,7 +105,7 @@ func TestLessons(t *testing.T) {
 // TestRerunOnSameBackend checks that scenarios still pass when keys and aliases from an earlier run
 // exist.
 func TestRerunOnSameBackend(t *testing.T) {
-	for _, s := range library(t) {
+	for _, s := range simLibrary(t) {
 		if s.Nodes > 1 || !slices.Contains(scenario.Lessons(), s.Name) && !strings.Contains(s.Text, "AliasName=") {
 			continue
 		}
@@ -177,7 +185,7 @@ wait until us-east-1 silent`)
 // with a golden transcript. The -update flag regenerates the transcripts.
 func TestLibraryInTheSimulation(t *testing.T) {
 	var table strings.Builder
-	for _, s := range library(t) {
+	for _, s := range simLibrary(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			var out bytes.Buffer
 			report := scenario.Run(t.Context(), s, simulated(t, s, 1), &out)

@@ -11,6 +11,9 @@ import (
 // waits for the same conditions where a command can observe them, so it can be pasted whole.
 // Requests that are expected to fail carry a "# fails" comment.
 func (s *Scenario) Script() []string {
+	if s.catchesUncommittedEntry() {
+		return []string{"meridian up --detach", "meridian scenario run " + shellQuote(s.Name) + " --world cluster"}
+	}
 	return append([]string{"meridian up --detach", `eval "$(meridian env)"`}, scriptLines(flatten(s.steps))...)
 }
 

@@ -14,7 +14,7 @@ import (
 // TestShownOutputIsPartOfResponse runs every built-in scenario and checks that each line that the
 // console shows under a command is the response's error or one of its fields.
 func TestShownOutputIsPartOfResponse(t *testing.T) {
-	for _, s := range library(t) {
+	for _, s := range simLibrary(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			requests := 0
 			for _, step := range scenario.RunWith(t.Context(), s, simulated(t, s, 1), io.Discard, scenario.Options{Responses: true}).Steps {

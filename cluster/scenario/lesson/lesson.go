@@ -29,35 +29,40 @@ type Offer struct {
 	Name   string `json:"name"`
 	Title  string `json:"title"`
 	Lesson bool   `json:"lesson,omitempty"` // whether this is an introductory lesson
+	Topic  string `json:"topic,omitempty"`  // empty for an introductory lesson
 	Steps  int    `json:"steps"`            // number of pages
 	First  string `json:"first"`            // narration of the first page
 	Unable string `json:"unable,omitempty"` // why this backend cannot run the scenario, if it cannot
 }
 
-// Offers lists the built-in scenarios, introductory lessons first, and marks those that backend w
-// cannot run.
+// Offers lists the introductory lessons and then the other built-in scenarios by topic. It marks those that
+// backend w cannot run.
 func Offers(w world.World) (all []Offer, err error) {
 	library, err := scenario.Library()
-	lessons := scenario.Lessons()
-	rank := func(name string) int {
-		if i := slices.Index(lessons, name); i >= 0 {
-			return i
+	if err != nil {
+		return nil, err
+	}
+	featured := topic{scenarios: scenario.Lessons()}
+	for _, t := range append([]topic{featured}, topics()...) {
+		for _, name := range t.scenarios {
+			i := slices.IndexFunc(library, func(s *scenario.Scenario) bool { return s.Name == name })
+			if i < 0 {
+				return nil, errors.New("the list of lessons names the unknown scenario " + name)
+			}
+			s := library[i]
+			parts := s.Parts()
+			all = append(all, Offer{
+				Name:   s.Name,
+				Title:  s.Title,
+				Lesson: t.title == "",
+				Topic:  t.title,
+				Steps:  len(parts),
+				First:  parts[0].Says,
+				Unable: scenario.SkipReason(s, w),
+			})
 		}
-		return len(lessons)
 	}
-	slices.SortStableFunc(library, func(a, b *scenario.Scenario) int { return rank(a.Name) - rank(b.Name) })
-	for _, s := range library {
-		parts := s.Parts()
-		all = append(all, Offer{
-			Name:   s.Name,
-			Title:  s.Title,
-			Lesson: slices.Contains(lessons, s.Name),
-			Steps:  len(parts),
-			First:  parts[0].Says,
-			Unable: scenario.SkipReason(s, w),
-		})
-	}
-	return all, err
+	return all, nil
 }
 
 // Lesson is the state of the current or most recent interactive scenario run.
@@ -76,10 +81,16 @@ type Lesson struct {
 	Waits   bool              `json:"waits"`   // paused until a viewer advances or completes a task
 	Verdict scenario.Verdict  `json:"verdict"` // empty until the run ends
 	Reason  string            `json:"reason"`
+	// Logs lists the Regions whose Raft logs the console draws in place of the map, if the scenario checks logs.
+	Logs []string `json:"logs,omitempty"`
 }
 
 // newLesson returns the state of a run before its first step.
 func newLesson(s *scenario.Scenario) Lesson {
+	var logs []string
+	if slices.Contains(s.Needs(), world.RaftLogs) {
+		logs = s.Regions
+	}
 	return Lesson{
 		Name:    s.Name,
 		Title:   s.Title,
@@ -90,6 +101,7 @@ func newLesson(s *scenario.Scenario) Lesson {
 		Script:  s.Script(),
 		Steps:   []scenario.Step{},
 		Playing: true,
+		Logs:    logs,
 	}
 }
 

@@ -1,6 +1,7 @@
 package lesson_test
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,12 +17,15 @@ import (
 // before the earlier ones have finished.
 func TestViewerAheadOfScenario(t *testing.T) {
 	for _, name := range scenario.Lessons() {
+		s, err := scenario.Find(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if slices.Contains(s.Needs(), world.RaftLogs) {
+			continue // needs real nodes
+		}
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, err := scenario.Find(name)
-				if err != nil {
-					t.Fatal(err)
-				}
 				var backendMu sync.Mutex
 				p := lesson.NewPlayer(&backendMu)
 				err = p.Play(t.Context(), s, func() (world.World, error) {

@@ -144,9 +144,13 @@ func (w *World) Nodes(region string) (names []string) {
 	return names
 }
 
-// Can reports whether the backend supports a feature, with an error if it does not. It implements
-// world.World.
-func (*World) Can(world.Feature) error { return nil }
+// Can implements world.World. The simulation supports every feature but Raft logs.
+func (*World) Can(f world.Feature) error {
+	if f == world.RaftLogs {
+		return fmt.Errorf("%w %s, which only real nodes have: use `meridian up`", world.ErrUnsupported, f)
+	}
+	return nil
+}
 
 // Close implements world.World. It stops the external key store proxies, the simulation's only
 // background work.

@@ -114,6 +114,7 @@ const (
 	Fencing           Feature = "declare a Region lost for ever"
 	Promoting         Feature = "promote without the old primary's consent"
 	Proxies           Feature = "run a proxy of an external key manager"
+	RaftLogs          Feature = "read Raft logs"
 )
 
 // World is a backend that scenarios run on. A returned error means that the backend itself failed;

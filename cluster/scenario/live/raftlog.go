@@ -1,0 +1,27 @@
+package live
+
+import (
+	"context"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// raftTailTimeout limits the wait for a node's log. A paused node never responds.
+const raftTailTimeout = 5 * time.Second
+
+// RaftTail returns the end of the Raft log of a node, which may be named REGION/leader.
+func (w *World) RaftTail(ctx context.Context, node string) (control.RaftTail, error) {
+	c := w.c.Client()
+	node, err := c.ResolveLeader(ctx, node)
+	if err != nil {
+		return control.RaftTail{}, err
+	}
+	admin, err := control.Connect(c.Network, c.Dir, node)
+	if err != nil {
+		return control.RaftTail{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, raftTailTimeout)
+	defer cancel()
+	return admin.RaftTail(ctx)
+}

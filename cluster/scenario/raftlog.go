@@ -1,0 +1,149 @@
+package scenario
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// raftBackend is a backend that supports [world.RaftLogs].
+type raftBackend interface {
+	RaftTail(ctx context.Context, node string) (control.RaftTail, error)
+}
+
+// How far an operation has come in one node's log, as a condition spells it.
+const (
+	stageAbsent      = "no"
+	stageUncommitted = "uncommitted"
+	stageApplied     = "applied"
+)
+
+// On how many nodes of a Region a logCondition must hold.
+const (
+	onAllNodes = ""
+	onOneNode  = "on one node"
+	onMajority = "on a majority"
+)
+
+const logConditionForm = "PLACE has no|uncommitted|applied OPERATION [on one node|on a majority]"
+
+// logCondition tests the newest entry with an operation in the Raft logs of a node or Region. It ignores the entries
+// that were committed before the run, so that an earlier run cannot satisfy it.
+type logCondition struct{ place, stage, operation, quantity string }
+
+// parseLogCondition parses logConditionForm. words has at least four elements.
+func (p *parser) parseLogCondition(words []string) (condition, error) {
+	c := logCondition{place: words[0], stage: words[2], operation: words[3], quantity: strings.Join(words[4:], " ")}
+	validStage := slices.Contains([]string{stageAbsent, stageUncommitted, stageApplied}, c.stage)
+	validQuantity := slices.Contains([]string{onAllNodes, onOneNode, onMajority}, c.quantity)
+	if !validStage || !validQuantity {
+		return nil, errors.New("usage: " + logConditionForm)
+	}
+	if c.quantity != onAllNodes && strings.Contains(c.place, "/") {
+		return nil, fmt.Errorf("%s is a node: name its Region, or remove `%s`", c.place, c.quantity)
+	}
+	operations := []string{keyengine.ReceiveRecord{}.Operation(), keyengine.ReceiveStatus{}.Operation()}
+	for op := range kmsapi.Operations() {
+		operations = append(operations, op.Name)
+	}
+	if !slices.Contains(operations, c.operation) {
+		return nil, language.Unknown("operation", c.operation, operations)
+	}
+	p.s.logConditions = append(p.s.logConditions, c)
+	return c, p.checkPlace(c.place)
+}
+
+func (c logCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	region, _, isNode := strings.Cut(c.place, "/")
+	nodes := r.backend.Nodes(region)
+	if isNode {
+		nodes = []string{c.place}
+	}
+	var matching, unknown int
+	var got []string
+	for _, node := range nodes {
+		stage, err := c.stageOn(ctx, r, node, r.logStart[region])
+		if err != nil {
+			unknown++
+			got = append(got, fmt.Sprintf("%s: %v", node, err))
+			continue
+		}
+		if stage == c.stage {
+			matching++
+		}
+		got = append(got, fmt.Sprintf("%s has %s %s", node, stage, c.operation))
+	}
+
+	ok := matching == len(nodes)
+	switch c.quantity {
+	case onOneNode:
+		ok = matching == 1 && unknown == 0
+	case onMajority:
+		ok = matching > len(nodes)/2
+	}
+	return ok, strings.Join(got, "; "), ctx.Err()
+}
+
+// stageOn returns the stage of the operation's newest entry after the index start in a node's log.
+func (c logCondition) stageOn(ctx context.Context, r *runner, node string, start uint64) (string, error) {
+	tail, err := r.backend.(raftBackend).RaftTail(ctx, node) // markLogStart has checked the type
+	if err != nil {
+		return "", err
+	}
+	unread := tail.Snapshot // the newest index that the loop has not seen
+	for _, e := range slices.Backward(tail.Entries) {
+		unread = e.Index - 1
+		switch {
+		case e.Index <= start:
+			return stageAbsent, nil
+		case e.Term == 0:
+			return "", fmt.Errorf("entry %d is corrupt", e.Index)
+		case !slices.Contains(e.Operations, c.operation):
+		case e.Index > tail.Commit:
+			return stageUncommitted, nil
+		case e.Index > tail.Applied || e.Rejected:
+			return "committed but not applied", nil
+		default:
+			return stageApplied, nil
+		}
+	}
+	if unread > start {
+		return "", fmt.Errorf("no %s after entry %d, and older entries cannot be checked", c.operation, unread)
+	}
+	return stageAbsent, nil
+}
+
+// markLogStart records the commit index of each Region whose logs the scenario checks.
+func (r *runner) markLogStart(ctx context.Context) error {
+	r.logStart = map[string]uint64{}
+	for _, c := range r.scenario.logConditions {
+		region, _, _ := strings.Cut(c.place, "/")
+		if _, marked := r.logStart[region]; marked {
+			continue
+		}
+		backend, ok := r.backend.(raftBackend)
+		if !ok {
+			return fmt.Errorf("%w %s", world.ErrUnsupported, world.RaftLogs)
+		}
+		tail, err := backend.RaftTail(ctx, region+"/leader")
+		if err != nil {
+			return fmt.Errorf("read the Raft log of %s: %w", region, err)
+		}
+		r.logStart[region] = tail.Commit
+	}
+	return nil
+}
+
+// catchesUncommittedEntry reports whether the scenario expects an entry to stay uncommitted. Its request must then
+// reach a leader in the moment before that leader steps down, which commands in a shell are too slow for.
+func (s *Scenario) catchesUncommittedEntry() bool {
+	return slices.ContainsFunc(s.logConditions, func(c logCondition) bool { return c.stage == stageUncommitted })
+}

@@ -1,0 +1,134 @@
+package scenario_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+const threeNodes = "title t\nregions us-east-1\nnodes 3\n"
+
+// runOnCluster runs steps on c, and returns the report and the transcript.
+func runOnCluster(t *testing.T, c *bubbletest.Cluster, steps string) (scenario.Report, string) {
+	t.Helper()
+	s, err := scenario.Parse("test", threeNodes+steps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	report := runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out)
+	return report, out.String()
+}
+
+func newCluster(t *testing.T, nodes int, regions ...string) *bubbletest.Cluster {
+	return bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: nodes}})
+}
+
+func TestLogConditionFailsWithoutEvidence(t *testing.T) {
+	const create = "in us-east-1 CreateKey\nwait until us-east-1 has applied CreateKey\n"
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, "us-east-1")
+		for _, test := range []struct{ steps, want string }{
+			{create + "check us-east-1 has no CreateKey", "us-east-1/1 has applied CreateKey"},
+			{create + "check us-east-1/2 has uncommitted CreateKey", "us-east-1/2 has applied CreateKey"},
+			{create + "check us-east-1 has applied CreateKey on one node", "us-east-1/3 has applied CreateKey"},
+			{"check us-east-1 has applied CreateKey on a majority", "has no CreateKey"}, // those of earlier runs
+			{"repeat 40\nin us-east-1 CreateKey\nend\ncheck us-east-1 has no DisableKey", "cannot be checked"},
+			{"kill us-east-1/3\ncheck us-east-1 has no DisableKey", "us-east-1/3: "},
+		} {
+			report, transcript := runOnCluster(t, c, test.steps)
+			if report.Verdict != scenario.Failed {
+				t.Errorf("verdict = %s, want failed:\n%s", report.Verdict, transcript)
+			}
+			if !strings.Contains(transcript, test.want) {
+				t.Errorf("the transcript lacks %q:\n%s", test.want, transcript)
+			}
+		}
+	})
+}
+
+func TestInvalidLogConditions(t *testing.T) {
+	for condition, want := range map[string]string{
+		"us-east-1 has lost CreateKey":               "usage: PLACE has",
+		"us-east-1 has no CreateKey on two nodes":    "usage: PLACE has",
+		"us-east-1 has no CreatKey":                  `did you mean "CreateKey"?`,
+		"us-east-1/1 has no CreateKey on a majority": "name its Region",
+		"eu-west-1 has no CreateKey":                 "unknown Region",
+	} {
+		_, err := scenario.Parse("test", threeNodes+"check "+condition)
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: error = %v, want %q", condition, err, want)
+		}
+	}
+}
+
+func TestRequestToLeader(t *testing.T) {
+	const steps = `in us-east-1/leader CreateKey
+kill us-east-1/leader
+wait until us-east-1/leader answers
+kill us-east-1/leader
+in us-east-1/leader CreateKey
+expect unavailable`
+	report, transcript := runText(t, threeNodes+steps)
+	if report.Verdict != scenario.Passed {
+		t.Errorf("in sim, verdict = %s, want passed:\n%s", report.Verdict, transcript)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		report, transcript := runOnCluster(t, newCluster(t, 3, "us-east-1"), steps)
+		if report.Verdict != scenario.Passed {
+			t.Errorf("on real nodes, verdict = %s, want passed:\n%s", report.Verdict, transcript)
+		}
+	})
+}
+
+// TestRaftLessonsInARow runs the lessons that check logs as a reader does: on one cluster, whichever node leads.
+func TestRaftLessonsInARow(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			if nodes > 3 {
+				sizetest.Slow(t)
+			}
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, nodes, "us-east-1", "eu-west-1")
+				for _, s := range library(t) {
+					if checksLogs(s) {
+						var out bytes.Buffer
+						checkPassed(t, runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out), &out)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestRaftTailIsBoundedAndHasNoPayload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, "us-east-1")
+		runOnCluster(t, c, "repeat 40\nin us-east-1 CreateKey MultiRegion=true Description=private\nend")
+		tail, err := live.Running(c.Cluster.Cluster, true).RaftTail(t.Context(), "us-east-1/leader")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(tail.Entries) != 32 {
+			t.Fatalf("got %d entries, want 32", len(tail.Entries))
+		}
+		got := tail.Entries[0]
+		want := control.RaftEntry{
+			Index: got.Index, Term: got.Term, Kind: "record", Operations: []string{"CreateKey"}, Request: "CreateKey", Commands: 1,
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("entry (-want +got):\n%s", diff)
+		}
+	})
+}

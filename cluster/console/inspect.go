@@ -56,10 +56,12 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 	mux.Handle("GET "+inspectPath+"/", http.StripPrefix(Path, http.FileServerFS(files)))
 	mux.HandleFunc("GET "+inspectPath, servePage)
 	mux.HandleFunc("GET "+inspectPath+"/{$}", servePage)
-	events := &eventCache{}
+	events := &eventCache{window: indexedRecords}
+	logs := &logWatcher{events: eventCache{window: pictureRecords}}
 	for route, serve := range map[string]func(inspectRequest) (any, error){
 		"GET regions":        listRegions,
 		"GET nodes":          listNodes,
+		"GET logs":           logs.getLogs,
 		"GET events":         events.listEvents,
 		"GET record":         events.getRecord,
 		"GET messages":       events.listMessages,
@@ -176,6 +178,15 @@ type raftNode struct {
 	CutFrom []string `json:"cutFrom,omitempty"`
 	// Isolated reports that partitions block both directions between this node and each of the others.
 	Isolated bool `json:"isolated,omitempty"`
+
+	progress nodeProgress
+}
+
+// nodeProgress is the rest of a node's status that tells a logWatcher to read the node's log again.
+type nodeProgress struct {
+	startedAt           int64
+	lastIndex, lastTerm uint64
+	leader              string // as far as the node knows
 }
 
 type raftGroup struct {
@@ -189,6 +200,11 @@ func listNodes(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return raftGroups(r, faults), nil
+}
+
+// raftGroups queries the nodes of all Regions concurrently.
+func raftGroups(r inspectRequest, faults []fault.Rule) []raftGroup {
 	groups := make([]raftGroup, len(r.cluster.File.Regions))
 	var wg sync.WaitGroup
 	for i, region := range r.cluster.File.Regions {
@@ -198,7 +214,7 @@ func listNodes(r inspectRequest) (any, error) {
 		})
 	}
 	wg.Wait()
-	return groups, nil
+	return groups
 }
 
 // markPartitions sets CutFrom and Isolated for each node.
@@ -254,6 +270,8 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 				Commit:  s.CommitIndex,
 				Applied: s.AppliedIndex,
 				Seq:     s.Seq,
+
+				progress: nodeProgress{s.StartedAt, s.LastIndex, s.LastTerm, s.Leader},
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -19,8 +20,7 @@ import (
 )
 
 const (
-	// indexedRecords is how many of each Region's newest records a new index reads. The index is
-	// rebuilt when it has grown to twice that.
+	// indexedRecords is the eventCache.window for the lists of events and messages.
 	indexedRecords = 30000
 	// indexIdleTimeout is how long the index stays in memory after the last request.
 	indexIdleTimeout = 5 * time.Minute
@@ -29,6 +29,10 @@ const (
 // eventCache keeps an eventIndex current. Each request reads only the records that were appended
 // since the previous one, so nothing runs while the inspector is closed.
 type eventCache struct {
+	// window is how many of each Region's newest records a new index reads. The index is rebuilt when it has grown
+	// to twice that.
+	window uint64
+
 	mu        sync.Mutex
 	index     *eventIndex // nil until first used, and when idle
 	merger    *timeline.Merger
@@ -44,6 +48,7 @@ type eventSource interface {
 // logCursor is the read position in one Region's event log.
 type logCursor struct {
 	window uint64        // number of records that the first read returns
+	limit  uint64        // number of records after which the cursor is stale; by default 2*indexedRecords
 	first  uint64        // first indexed record
 	last   control.Event // last event read; zero if none
 	stale  bool          // the log no longer contains last, or the index is too large
@@ -66,6 +71,10 @@ func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (
 			cur.first = head - cur.window + 1
 		}
 	}
+	if head > cur.first+cmp.Or(cur.limit, 2*indexedRecords) {
+		cur.stale = true
+		return nil
+	}
 	pastLast := firstRead // whether the stream has passed last, so that the following events are new
 	for e, err := range node.Events(ctx, control.EventQuery{From: max(cur.first, last.Seq), Raft: true}) {
 		if err != nil {
@@ -82,9 +91,7 @@ func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (
 		}
 		pastLast = sameEvent(&e, &last)
 	}
-	replaced := !pastLast && cur.err == nil
-	tooLarge := head > cur.first+2*indexedRecords
-	cur.stale = replaced || tooLarge
+	cur.stale = !pastLast && cur.err == nil
 	return events
 }
 
@@ -148,7 +155,7 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		ec.merger = timeline.New(regions...)
 		ec.cursors = map[string]*logCursor{}
 		for _, region := range regions {
-			ec.cursors[region] = &logCursor{window: indexedRecords}
+			ec.cursors[region] = &logCursor{window: ec.window, limit: 2 * ec.window}
 		}
 		ec.pull(ctx, c)
 	}

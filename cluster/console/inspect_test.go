@@ -28,6 +28,7 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 	for _, route := range [][2]string{
 		{"GET", "regions"},
 		{"GET", "nodes"},
+		{"GET", "logs"},
 		{"GET", "events"},
 		{"GET", "record"},
 		{"GET", "messages"},

@@ -1,0 +1,270 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+const (
+	// pictureRecords is how many of each Region's newest records the Raft page reads for headings and messages.
+	pictureRecords = 1000
+	// maxDrawnMessages limits raftLogs.Messages.
+	maxDrawnMessages = 200
+
+	// A picture is reused for this long while no node's status changes. The shorter time applies while it shows
+	// something that can change by itself, such as the reason why a message is pending.
+	steadyPictureAge   = 10 * time.Second
+	changingPictureAge = 500 * time.Millisecond
+)
+
+// raftLogs is the picture that the Raft page draws.
+type raftLogs struct {
+	Groups   []raftGroup        `json:"groups"`
+	Faults   []fault.Rule       `json:"faults"`
+	Logs     map[string]nodeLog `json:"logs"`     // by node name
+	Records  []loggedRecord     `json:"records"`  // of the committed entries in Logs
+	Messages []*message         `json:"messages"` // those that the records applied, and the pending ones
+}
+
+// nodeLog is the end of a node's Raft log, as the node last reported it.
+type nodeLog struct {
+	control.RaftTail
+	Current     bool      `json:"current"`               // the node reported it for this picture
+	LastSeen    time.Time `json:"lastSeen,omitzero"`     // unless Current; zero if the node never reported it
+	Unsupported bool      `json:"unsupported,omitempty"` // the node's release cannot report its log
+	// Overwritten has the log records that the node reported earlier, and has since replaced.
+	Overwritten []control.RaftEntry `json:"overwritten,omitempty"`
+
+	raftID string // a replacement has the node's name, but another log
+}
+
+// loggedRecord links a Raft entry to its record in the event log.
+type loggedRecord struct {
+	Region  string `json:"region"`
+	Seq     uint64 `json:"seq"`
+	Index   uint64 `json:"index"`
+	Term    uint64 `json:"term"`
+	Heading string `json:"heading"`
+	Brief   bool   `json:"brief"` // `events --brief` shows it
+}
+
+// logWatcher builds the Raft page's picture. It keeps the previous one, which knows the logs of dead nodes and the
+// entries that have since been overwritten. A poll of an idle cluster costs one status query for each node.
+type logWatcher struct {
+	events eventCache
+
+	mu        sync.Mutex
+	identity  string    // the logIdentity that picture was read from
+	picture   raftLogs  // its contents are never modified, because responses share them
+	confirmed time.Time // when the nodes' statuses last matched picture
+	expires   time.Time
+}
+
+// getLogs returns the end of each node's Raft log, and the replication messages between the entries.
+func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
+	// Other viewers share the picture, so a closed tab must not make the nodes look silent.
+	ctx, cancel := context.WithTimeout(r.console.ctx, inspectTimeout)
+	defer cancel()
+	r.Request = r.WithContext(ctx)
+
+	faults, err := r.cluster.Faults()
+	if err != nil {
+		return nil, err
+	}
+	next := raftLogs{Groups: raftGroups(r, faults), Faults: append([]fault.Rule{}, faults...)}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if identity := logIdentity(r.cluster.File); identity != w.identity {
+		w.identity = identity
+		w.picture = raftLogs{}
+	}
+	unchanged := reflect.DeepEqual(next.Groups, w.picture.Groups) && reflect.DeepEqual(next.Faults, w.picture.Faults)
+	if unchanged && time.Now().Before(w.expires) {
+		w.confirmed = time.Now()
+		return w.picture, nil
+	}
+
+	next.Logs = w.readLogs(ctx, r.cluster, next.Groups)
+	_, err = w.events.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
+		next.addRecords(x)
+		next.addMessages(x, links)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	w.picture = next
+	w.confirmed = time.Now()
+	w.expires = w.confirmed.Add(next.maxAge())
+	return next, nil
+}
+
+// readLogs reads the logs of all nodes concurrently. The caller holds mu.
+func (w *logWatcher) readLogs(ctx context.Context, c *client.Client, groups []raftGroup) map[string]nodeLog {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	logs := map[string]nodeLog{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, g := range groups {
+		for _, n := range g.Nodes {
+			wg.Go(func() {
+				log := w.readLog(ctx, c, n)
+				mu.Lock()
+				defer mu.Unlock()
+				logs[n.Name] = log
+			})
+		}
+	}
+	wg.Wait()
+	return logs
+}
+
+// readLog returns a node's current log, or else the last one seen.
+func (w *logWatcher) readLog(ctx context.Context, c *client.Client, n raftNode) nodeLog {
+	listed, _ := c.File.Node(n.Name)
+	unknown := nodeLog{RaftTail: control.RaftTail{Entries: []control.RaftEntry{}}, raftID: listed.ID}
+	last := w.picture.Logs[n.Name]
+	if last.raftID != listed.ID {
+		last = unknown
+	}
+	if last.Current {
+		last.Current = false
+		last.LastSeen = w.confirmed.UTC()
+	}
+	if n.State != view.Running {
+		return last
+	}
+
+	node, err := control.Connect(c.Network, c.Dir, n.Name)
+	if err != nil {
+		return last
+	}
+	tail, err := node.RaftTail(ctx)
+	if errors.Is(err, errors.ErrUnsupported) {
+		unknown.Unsupported = true
+		return unknown
+	}
+	if err != nil {
+		return last
+	}
+	return nodeLog{RaftTail: tail, Current: true, Overwritten: overwritten(last, tail.Entries), raftID: listed.ID}
+}
+
+// overwritten returns the log records of before that a node has replaced, given its entries now. It says nothing about
+// a record that is older than those entries.
+func overwritten(before nodeLog, now []control.RaftEntry) (lost []control.RaftEntry) {
+	for _, old := range slices.Concat(before.Overwritten, before.Entries) {
+		// Terms never decrease along a log, so a higher term at a lower index also rules the record out.
+		replaced := slices.ContainsFunc(now, func(e control.RaftEntry) bool {
+			if e.Index == old.Index {
+				return e.Term != old.Term && e.Term != 0 // a corrupt entry's term is unknown
+			}
+			return e.Index < old.Index && e.Term > old.Term
+		})
+		if replaced && old.Commands > 0 {
+			lost = append(lost, old)
+		}
+	}
+	return lost
+}
+
+// addRecords sets Records.
+func (l *raftLogs) addRecords(x *eventIndex) {
+	type entryID struct {
+		region      string
+		index, term uint64
+	}
+	drawn := map[entryID]bool{}
+	for _, g := range l.Groups {
+		for _, n := range g.Nodes {
+			for _, e := range l.Logs[n.Name].Entries {
+				drawn[entryID{g.Region, e.Index, e.Term}] = true
+			}
+		}
+	}
+
+	l.Records = []loggedRecord{}
+	positions := map[entryID]int{} // in Records
+	for _, e := range x.events {
+		id := entryID{e.Region, e.Index, e.Term}
+		if !drawn[id] || e.Command == nil {
+			continue
+		}
+		record := loggedRecord{
+			Region:  e.Region,
+			Seq:     e.Seq,
+			Index:   e.Index,
+			Term:    e.Term,
+			Heading: e.Command.Heading,
+			Brief:   e.Command.Brief,
+		}
+		i, listed := positions[id]
+		switch {
+		case !listed:
+			positions[id] = len(l.Records)
+			l.Records = append(l.Records, record)
+		case record.Brief && !l.Records[i].Brief: // a group commit is named after what a client can observe
+			l.Records[i] = record
+		}
+	}
+}
+
+// addMessages sets Messages, newest first. Messages that would have the same arrow are listed once, because a group
+// commit can send hundreds.
+func (l *raftLogs) addMessages(x *eventIndex, links *linkStates) {
+	drawn := map[eventRef]bool{}
+	for _, r := range l.Records {
+		drawn[eventRef{Region: r.Region, Seq: r.Seq}] = true
+	}
+	drawnSeq := func(e *eventRef) uint64 {
+		if e == nil || !drawn[eventRef{Region: e.Region, Seq: e.Seq}] {
+			return 0
+		}
+		return e.Seq
+	}
+
+	type arrow struct {
+		stream         messageStream
+		sent, received uint64 // zero if that record is not drawn
+	}
+	listed := map[arrow]bool{}
+	l.Messages = []*message{}
+	for _, m := range slices.Backward(x.messages) {
+		m = links.resolve(*m)
+		a := arrow{streamOf(m.From, m.To, "", m.Name), drawnSeq(m.Sent), drawnSeq(m.Received)}
+		visible := a.received > 0 || m.State == messagePending
+		if visible && !listed[a] && len(l.Messages) < maxDrawnMessages {
+			listed[a] = true
+			l.Messages = append(l.Messages, m)
+		}
+	}
+}
+
+// maxAge returns for how long the picture may be reused.
+func (l *raftLogs) maxAge() time.Duration {
+	if slices.ContainsFunc(l.Messages, func(m *message) bool { return m.State == messagePending }) {
+		return changingPictureAge
+	}
+	for _, g := range l.Groups {
+		for _, n := range g.Nodes {
+			log := l.Logs[n.Name]
+			unread := !log.Current && !log.Unsupported
+			mayCampaign := n.progress.leader == "" && !log.Candidate
+			if n.State == view.Running && (unread || mayCampaign) {
+				return changingPictureAge
+			}
+		}
+	}
+	return steadyPictureAge
+}

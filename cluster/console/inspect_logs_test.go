@@ -1,0 +1,63 @@
+package console
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+func TestOverwritten(t *testing.T) {
+	// records returns consecutive log records with the given terms.
+	records := func(first uint64, terms ...uint64) (entries []control.RaftEntry) {
+		for i, term := range terms {
+			entries = append(entries, control.RaftEntry{Index: first + uint64(i), Term: term, Commands: 1})
+		}
+		return entries
+	}
+	for _, c := range []struct {
+		name                string
+		marked, before, now []control.RaftEntry
+		want                []uint64
+	}{
+		{name: "log grew", before: records(1, 2, 2), now: records(1, 2, 2, 3)},
+		{name: "replaced and truncated", before: records(1, 2, 2, 2), now: records(1, 2, 3), want: []uint64{2, 3}},
+		{name: "replaced by a lower term", before: records(1, 2, 4), now: records(1, 2, 3), want: []uint64{2}},
+		{name: "too old to tell", before: records(1, 2, 2), now: records(50, 3, 3)},
+		{name: "became corrupt", before: records(1, 2, 2), now: records(1, 2, 0)},
+		{name: "mark stays", marked: records(2, 2), before: records(1, 2, 3), now: records(1, 2, 3, 3), want: []uint64{2}},
+		{name: "a later leader restored it", marked: records(2, 2), before: records(1, 2), now: records(1, 2, 2, 4)},
+	} {
+		var got []uint64
+		for _, e := range overwritten(nodeLog{RaftTail: control.RaftTail{Entries: c.before}, Overwritten: c.marked}, c.now) {
+			got = append(got, e.Index)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: overwritten entries = %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestMessagesOfAGroupCommitShareAnArrow(t *testing.T) {
+	x := newEventIndex()
+	deliver := func(key string, receivedSeq uint64) {
+		x.messages = append(x.messages, &message{
+			From: "a", To: "b", Key: key, Name: "record 1.1", State: messageDelivered,
+			Sent: &eventRef{Region: "a", Seq: 1}, Received: &eventRef{Region: "b", Seq: receivedSeq},
+		})
+	}
+	deliver("not drawn", 1)
+	deliver("k1", 2)
+	deliver("k2", 2)
+	deliver("k3", 3)
+
+	l := raftLogs{Records: []loggedRecord{{Region: "a", Seq: 1}, {Region: "b", Seq: 2}, {Region: "b", Seq: 3}}}
+	l.addMessages(x, &linkStates{})
+	var got []string
+	for _, m := range l.Messages {
+		got = append(got, m.Key)
+	}
+	if want := []string{"k3", "k2"}; !slices.Equal(got, want) {
+		t.Errorf("keys of the listed messages = %q, want %q", got, want)
+	}
+}

@@ -471,8 +471,8 @@ screenshot: build ## regenerate docs/console.png (needs Chromium and curl)
 	scripts/screenshot/run.sh bin/meridian bin/screenshot docs/console.png
 
 .PHONY: diagrams
-diagrams: build ## regenerate the sequence diagrams in docs (needs Chromium)
-	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GOTEST) -count=1 -tags browser -run '^TestDiagrams$$' ./cluster/console/browser
+diagrams: build ## regenerate the sequence diagrams and the Raft picture in docs (needs Chromium)
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GOTEST) -count=1 -tags browser -run '^Test(Diagrams|RaftPicture)$$' ./cluster/console/browser
 
 .PHONY: released
 released: api ## record the data, responses and CLI of the binary BEFORE as release NAME, and the Go API

@@ -262,6 +262,7 @@ func (p inspector) faultRulesAndDenial(key string) {
 // election kills a leader and waits for another node to lead in a higher term.
 func (p inspector) election() {
 	p.visit("nodes?region="+east, "Raft nodes of "+east)
+	p.submit("#node-table summary")
 	const leaderTerm = `Number(document.querySelector('#view tr:has([data-label=Role] b) [data-label=Term]')?.textContent ?? 0)`
 	p.until("a leader is shown", leaderTerm+" > 0")
 	p.until("the commit index is shown", `Number(document.querySelector('[data-label="Commit index"]').textContent) > 0`)

@@ -87,7 +87,7 @@ func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 	defer func() { t.Logf("%d cells were compared with the API", cells.compared) }()
 	p.dark(v.dark)
 	p.until("the lessons are offered", `document.querySelectorAll('.shelf li').length > 10`)
-	names := scenario.Lessons()
+	names := value[[]string](p, `state.stories.filter((s) => s.lesson && !s.unable).map((s) => s.name)`)
 	if v.quick {
 		names = names[:3]
 	}
@@ -96,12 +96,15 @@ func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		showsKeys := !slices.Contains(s.Needs(), world.RaftLogs)
 		p.use(v, `#next`, kb.Enter) // opens the next lesson
 		p.until(name+" begins", fmt.Sprintf(`state.lesson.name === %q && !state.coming`, name))
 		for n, part := range s.Parts() {
 			p.waitText(`#sentence`, part.Says)
 			if !v.keyboard { // keyboard runs deliberately outpace the scenario
 				p.until("its step is played", `state.lesson.at >= state.step && state.lesson.waits || !state.lesson.playing`)
+			}
+			if showsKeys && !v.keyboard {
 				cells.check(fmt.Sprintf("step %d of %s", n+1, name))
 			}
 			if n == 0 || len(part.Answers) > 0 || part.Yours {
@@ -122,7 +125,7 @@ func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 		}
 		p.waitText(`#tell pre`, "meridian up --detach")
 		p.until("it went as it should", `state.lesson.verdict === 'passed'`)
-		if cells.compared == 0 && !v.keyboard {
+		if showsKeys && cells.compared == 0 && !v.keyboard {
 			t.Errorf("no cell was compared in %s", name)
 		}
 		if !v.quick {

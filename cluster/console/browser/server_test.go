@@ -15,30 +15,37 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // startServer runs `meridian serve` or `meridian up` with two Regions and those in more, and returns its URL.
 func startServer(t *testing.T, command string, more ...string) string {
+	t.Helper()
+	address, _ := startBinary(t, command, append([]string{east, west}, more...), 1, "--allow-stale-reads")
+	return address
+}
+
+// startBinary runs `meridian serve` or `meridian up`, and returns its URL and data directory.
+func startBinary(t *testing.T, command string, regions []string, nodes int, flags ...string) (string, layout.Dir) {
 	t.Helper()
 	binary := os.Getenv("MERIDIAN_BINARY")
 	if binary == "" {
 		t.Skip("MERIDIAN_BINARY is not set: run `make browser`")
 	}
 	data := filepath.Join(t.TempDir(), "data")
-	port := strconv.Itoa(clustertest.FreePort(t, 2+len(more), 1))
+	port := strconv.Itoa(clustertest.FreePort(t, len(regions), nodes))
 	meridian := func(args ...string) {
 		if out, err := exec.Command(binary, append(args, "--data", data)...).CombinedOutput(); err != nil {
 			t.Fatalf("meridian %s: %v\n%s", args[0], err, out)
 		}
 	}
 	t.Cleanup(func() { meridian("down") })
-	regions := strings.Join(append([]string{east, west}, more...), ",")
-	args := []string{command, "--detach", "--port", port, "--regions", regions, "--allow-stale-reads"}
+	args := append([]string{command, "--detach", "--port", port, "--regions", strings.Join(regions, ",")}, flags...)
 	if command == "up" {
-		args = append(args, "--nodes", "1")
+		args = append(args, "--nodes", strconv.Itoa(nodes))
 	}
 	meridian(args...)
-	return "http://127.0.0.1:" + port
+	return "http://127.0.0.1:" + port, layout.Dir(data)
 }
 
 // control sends "METHOD PATH BODY" to the control API, and returns the response body.
@@ -72,7 +79,7 @@ func testServer(t *testing.T, command string) {
 	address := startServer(t, command)
 	p := inspector{open(t, address+"/_meridian/", 1440, 900)}
 	p.waitText(currentTab, "Lessons")
-	p.waitText(".shelf", "A replica is stuck in Creating")
+	p.waitText(".shelf", "Follow one ReplicateKey")
 	p.waitText("#sentence", "All Regions are in sync.")
 
 	p.load(address + "/_meridian/")
@@ -92,7 +99,7 @@ func testServer(t *testing.T, command string) {
 		{"Replication", "Replication messages", "delivered"},
 		{"Raft", "Raft nodes", "leader"},
 		{"Event log", "Event log", "replica is Enabled"},
-		{"Lessons", "A fault rule", "A replica is stuck in Creating"},
+		{"Lessons", "A fault rule", "Follow one ReplicateKey"},
 		{"Editor", "Scenario editor", "Race example"},
 	} {
 		p.follow("nav", view.tab, view.heading)

@@ -90,8 +90,7 @@ func TestLessonOutputOnTheSite(t *testing.T) { testLessonOutput(t, site(t)) }
 // testLessonOutput checks, on a phone, that a lesson explains a wrong answer and shows each command
 // with its real response.
 func testLessonOutput(t *testing.T, address string) {
-	p := open(t, address, 390, 844)
-	p.click(`#next`)
+	p := open(t, address+"?story=replica-stuck-in-creating", 390, 844)
 	p.waitText(`.typed`, `KeyMetadata.KeyState: "Enabled"`)
 	p.click(`#next`)
 	p.waitText(`#sentence`, "A network partition")
@@ -100,6 +99,7 @@ func testLessonOutput(t *testing.T, address string) {
 	p.click(`#guesses button`)
 	p.waitText(`#explanation`, "Not quite.")
 	p.waitText(`#explanation`, "Replication is asynchronous.")
+	p.click(`#commands > summary`)
 	p.click(`.typed summary`)
 	p.waitText(`.typed details[open] pre`, `"KeyState": "Creating"`)
 	p.audit("explanation")

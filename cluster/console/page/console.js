@@ -2,13 +2,14 @@
 import { ask, copies, listen, menu, perform } from './acts.js';
 import { scenario } from './copy.js';
 import { editing, editor } from './editor.js';
-import { banner, faultList, followFaults } from './injected.js';
+import { banner, faultList, followFaults, needsStream } from './injected.js';
 import { keyPage, learn as learnKey } from './key.js';
+import { logStage, showsLogs } from './lessonview.js';
 import { inspection, learning, navigation, startNavigation } from './navigation.js';
 import { inspecting } from './route.js';
 import { stage } from './stage.js';
 import { at, beat, chosen, draw, go, now as regionTime, show, span, state, tags } from './state.js';
-import { guess, headline, lastCommands, leave, learn as learnLesson, onward, part, play, shelf, tell } from './tell.js';
+import { guess, headline, lastCommands, leave, learn as learnLesson, onward, part, play, shelf, tell, yours } from './tell.js';
 import { happened, learn as learnHistory, present, step } from './time.js';
 
 const { aside, button, div, header, i: mark, li, p, path, span: text, svg, ul } = tags;
@@ -60,6 +61,7 @@ async function follow() {
   let marks = {}; // of what the page has
   for (let silent = 0; ;) {
     if (document.hidden) await new Promise((seen) => { document.addEventListener('visibilitychange', seen, { once: true }); });
+    while (!needsStream()) await new Promise((done) => { setTimeout(done, 100); });
     try {
       for await (const news of listen(`live?${new URLSearchParams(marks)}`)) {
         silent = 0;
@@ -69,7 +71,7 @@ async function follow() {
           if (value) take[name]?.(value);
           else if (name === 'status') draw({ lost: ['The cluster status is unavailable.', error] });
         }
-        if (document.hidden) break;
+        if (document.hidden || !needsStream()) break;
       }
     } catch (e) {
       silent ||= Date.now();
@@ -104,9 +106,9 @@ const page = () => {
       navigation(Boolean(part() || state.over), leave),
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),
-    editing() && !state.lost?.[2] ? editor() : inspecting() && !state.lost?.[2] ? inspection(banner(headline())) : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
+    editing() && !state.lost?.[2] ? editor() : inspecting() && !state.lost?.[2] ? inspection(banner(needsStream() ? headline() : null)) : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
       tell(present()),
-      state.lost?.[2] ? null : stage(chosen() ? keyPage() : null, happened()),
+      state.lost?.[2] ? null : showsLogs() && !chosen() && (!at() || state.back !== null) ? logStage(yours() && part()) : stage(chosen() ? keyPage() : null, happened()),
       aside(part() && !at() ? faultList() : null, learning() ? shelf() : null,
         state.deeds.length && !part() ? p({ class: 'deeds' }, 'Your actions: ', copies(lastCommands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
         ul({ class: 'legend', 'aria-label': 'Legend' }, li(mark({ class: 'hatch' }), 'injected fault'), li(mark({ class: 'wait' }), 'replication pending'), li(mark({ class: 'fail' }), 'request failed')),

@@ -1,7 +1,7 @@
 // Everything that is injected into the cluster: as a list with buttons, as marks on the map, and as a headline.
 import { ask, perform } from './acts.js';
 import { elements } from './output.js';
-import { onSite } from './route.js';
+import { onSite, routeName } from './route.js';
 import { draw, state } from './state.js';
 
 const { a, button, code, div, h2, i: swatch, li, p, section, span, ul } = elements;
@@ -64,6 +64,13 @@ async function refresh() {
   listError = result.error ?? '';
   if (JSON.stringify([listed, listError]) !== before) draw();
 }
+
+/**
+ * Reports whether the page needs the stream of statuses, keys and history. The Raft view shows none of them, and they
+ * cost the cluster more than its picture does. After a failure, the stream finds the cause or asks for the access code.
+ * @returns {boolean}
+ */
+export const needsStream = () => onSite() || routeName() !== 'nodes' || Boolean(listError || state.lost);
 
 /** Keeps the list current while the page is visible and connected. */
 export async function followFaults() {

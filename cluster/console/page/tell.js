@@ -1,6 +1,7 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, commandLine, copies, perform } from './acts.js';
 import { faultHeadline, faultList, outageHeadline } from './injected.js';
+import { foldOnPhone, lessonList, showsLogs } from './lessonview.js';
 import { faultText, linksOf } from './links.js';
 import { learning } from './navigation.js';
 import { commandOutput, meridianOnly } from './output.js';
@@ -121,7 +122,7 @@ function judge(status) {
   const bad = late ? links.find((l) => l.waits.includes(late)) : links.find((l) => l.faults.length);
   const repair = bad?.faults.length ? fix('Heal the link', advised(status, 'heal')) : null;
   if (late) {
-    const why = late.paused ? 'Replication is paused.' : bad.faults.length ? `The link is ${bad.faults[0].kind === 'partition' ? 'partitioned' : 'degraded'}.` : late.delayedKeys ? 'A lag profile is delaying replication, as can happen on AWS.' : 'The updates are in flight.';
+    const why = late.paused ? 'Replication is paused.' : bad.faults.length ? `The link is ${bad.faults[0].kind === 'partition' ? 'partitioned' : 'degraded'}.` : late.delayedKeys ? 'A lag profile is delaying replication.' : 'The updates are in flight.';
     const fresh = state.keys.rows.filter((r) => r.members[state.keys.regions.indexOf(late.to)]?.promised);
     return { says: `${place(late.to)} has not received ${fresh.length === 1 ? `its replica of ${nameOf(fresh[0].key)}` : `updates for ${count(late.pendingKeys, 'key')}`}.`, why: `${why} Updates are resent until they are acknowledged.`, kind: 'wait', ends: bad.ends, fix: repair };
   }
@@ -135,7 +136,7 @@ function judge(status) {
     const mends = fix('Start it', advised(status, 'start', where)) ?? fix('Resume it', advised(status, 'resume', where));
     return { says: `${count(down.length, 'node')} in ${place(where)} ${down.length === 1 ? 'is' : 'are'} down.`, why: 'The Region stays available while a majority of its nodes is running.', ends: [where], fix: mends && { ...mends, ends: [] } };
   }
-  if (status.faults.length) return { says: 'A Region has an internal network fault.', why: 'It stays available while a majority of its nodes can communicate.', ends: [], fix: fix('Heal it', advised(status, 'heal')) };
+  if (status.faults.length) return { says: 'A Region has an internal network fault.', why: 'It stays available while a majority of its nodes can communicate.', ends: status.faults.map((f) => f.a.split('/')[0]), fix: fix('Heal it', advised(status, 'heal')) };
   return byHand(status).length ? { says: 'The cluster needs operator action.', why: 'The Regions keep serving requests.', ends: [] } : null;
 }
 
@@ -192,9 +193,9 @@ function step(now) {
   });
   const label = here === parts.length - 1 ? 'summary' : now.answers ? 'show the answer' : now.yours ? 'do it for me' : parts[here + 1].next;
   return {
-    words: [big(now.says), heard && p({ id: 'explanation' }, heard), now.yours && !past ? p('Use the button on the map.') : null],
+    words: [big(now.says), heard && p({ id: 'explanation' }, heard), now.yours && !past ? p(showsLogs() ? 'Use the button next to the logs.' : 'Use the button on the map.') : null],
     more: now.answers ? div({ id: 'guesses', role: 'group', 'aria-label': 'What do you think?' }, now.answers.map((x, i) => button({ key: x, type: 'button', disabled: past, onClick: () => guess(i) }, x)))
-      : now.yours ? [state.deed?.error && !past ? typed([[state.deed.line, state.deed.answer, true]]) : null, details(summary('Equivalent command'), typed(commands))] : typed(commands),
+      : now.yours ? [state.deed?.error && !past ? typed([[state.deed.line, state.deed.answer, true]]) : null, details(summary('Equivalent command'), typed(commands))] : foldOnPhone(typed(commands)),
     hands: (now.answers || now.yours) && !past,
     acts: [here ? backwards() : null, turn(label, () => onward(1), 'Next')],
   };
@@ -269,12 +270,11 @@ export function tell(line) {
     div({ role: 'status', class: 'words' }, words), more, acts?.some(Boolean) ? div({ class: `go ${hands ? 'hands' : ''}` }, acts) : null, after);
 }
 
-// shelf offers the lessons; the other stories are behind All.
+// shelf offers the lessons.
 export function shelf() {
   if (part() || chosen() || state.lost || !state.stories.length) return null;
   const book = (s) => li({ key: s.name }, button({ type: 'button', disabled: Boolean(s.unable), onClick: () => play(s.name) }, text(s.title), small(s.unable ? 'unavailable' : done.has(s.name) ? 'done' : `${Math.max(1, Math.round(s.steps / 4))} min`)), s.unable ? small(s.unable) : null);
-  return section({ class: 'shelf' }, h2('Lessons'), ul(lessons().map(book)),
-    details(summary(`All ${state.stories.length} scenarios`), ul(state.stories.filter((s) => !s.lesson).map(book))));
+  return section({ class: 'shelf' }, lessonList(state.stories, book));
 }
 
 export const lastCommands = () => state.deeds.map(({ act }) => commandLine(act)).join('\n') + '\n';

@@ -1,5 +1,6 @@
-// The Raft view: each Region's nodes, with controls to kill, pause and restart them.
+// The Raft view: each node's log as a picture and as a table, with controls to kill, pause and isolate nodes.
 import { get, send } from './api.js';
+import { picture } from './logs.js';
 import { button, el, link, note, recordLink, table } from './ui.js';
 
 /**
@@ -45,14 +46,38 @@ function raftGroup({ region, leader, nodes: members }, run) {
     }));
 }
 
-/** @type {import('./ui.js').View<RaftGroup[]>} */
+/**
+ * Renders the buttons of a node in the picture.
+ * @param {import('./logmodel.js').Row} node
+ * @param {RaftGroup[]} groups
+ * @param {import('./ui.js').Context['run']} run
+ */
+function controls({ name, state, faults }, groups, run) {
+  const [region] = name.split('/');
+  /** @type {(label: string, verb: string, targets: string[][]) => unknown} */
+  const control = (label, verb, targets) => button(label, () => run(`${label} ${name}`, async () => {
+    for (const at of targets) await send('POST', 'act', { do: verb, at });
+  }), { class: 'plain', 'aria-label': `${label} ${name}` });
+
+  const buttons = (actions[state] ?? []).map((label) => control(label, label.toLowerCase(), [[name]]));
+  const hasPeers = groups.some((g) => g.region === region && g.nodes.length > 1);
+  if (faults.length) buttons.push(control('Heal', 'heal', faults.map((f) => [f.a, f.b])));
+  else if (hasPeers && state === 'running') buttons.push(control('Isolate', 'partition', [[name, region]]));
+  return buttons;
+}
+
+/** @type {import('./ui.js').View<import('./logmodel.js').Logs>} */
 export const nodes = {
   tab: 'nodes',
   title: ({ region }) => (region ? `Raft nodes of ${region}` : 'Raft nodes'),
-  load: (params) => get('nodes', params),
-  render: (groups, { params, run }) => [
-    note('Each Region is one Raft group. Kill or pause a leader (Meridian only), and the remaining majority elects another in a higher term.'),
-    groups.some((g) => g.nodes.length < 3) ? note('A Region needs three nodes to survive the loss of one. Start a cluster with ', el('code', null, 'meridian up'), ' to see an election.') : null,
-    groups.filter((g) => !params.region || g.region === params.region).map((g) => raftGroup(g, run)),
-  ],
+  load: (params) => get('logs', params),
+  render(logs, { params, run }) {
+    const groups = logs.groups.filter((g) => !params.region || g.region === params.region);
+    return [
+      note('Each row is a node’s Raft log. A leader appends, a majority commits, and each node applies to Pebble.'),
+      picture(logs, groups, (node) => controls(node, groups, run)),
+      groups.some((g) => g.nodes.length < 3) ? note('A Region needs three nodes to survive the loss of one. Start a cluster with ', el('code', null, 'meridian up'), ' to see an election.') : null,
+      el('details', { id: 'node-table' }, el('summary', null, 'Terms and indexes as a table'), groups.map((g) => raftGroup(g, run))),
+    ];
+  },
 };

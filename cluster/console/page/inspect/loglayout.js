@@ -1,0 +1,102 @@
+// Places the columns of the Raft picture. It has no DOM.
+//
+// Regions share no clock, so the only order between two logs is that a message is sent before it is applied. Each
+// entry therefore stands as far to the right as its arrows allow, which keeps the newest entries in view.
+
+/**
+ * @typedef {import('./logmodel.js').Cell} Cell
+ * @typedef {import('./logmodel.js').Message} Message
+ * @typedef {import('./logmodel.js').Region} Region
+ *
+ * @typedef {object} Column One index of one Region's logs, or the place after them where pending messages end.
+ * @property {number} band the Region's position in the picture
+ * @property {number} index Infinity for pending messages
+ * @property {Cell[]} cells
+ * @property {Message[]} incoming
+ * @property {boolean} skips the indexes just before it are not drawn
+ * @property {number} width
+ * @property {number} x
+ *
+ * @typedef {{ from?: Column, fromBand: number, to: Column, messages: Message[] }} Arrow from is absent if not drawn
+ */
+
+const gap = 4;
+const skipWidth = 24;
+/** The space that an arrow gets between the cells of a Region that it only crosses. */
+export const laneWidth = 24;
+
+/** @type {(cells: Cell[], end?: import('./api.js').EventRef) => boolean} */
+const hasRecord = (cells, end) => cells.some(({ record }) => record && record.region === end?.region && record.seq === end.seq);
+
+/** @type {(region: Region, band: number, messages: Message[]) => Column[]} */
+function columnsOf({ name, rows }, band, messages) {
+  const all = rows.flatMap((row) => row.cells);
+  const indexes = [...new Set(all.map((c) => c.entry.index))].sort((a, b) => a - b);
+  const addressed = messages.filter((m) => m.to === name);
+  const columns = indexes.map((index, i) => {
+    const cells = all.filter((c) => c.entry.index === index);
+    const incoming = addressed.filter((m) => hasRecord(cells, m.received));
+    return { band, index, cells, incoming, skips: i > 0 && indexes[i - 1] < index - 1, width: 0, x: 0 };
+  });
+  const incoming = addressed.filter((m) => m.state === 'pending');
+  if (incoming.length) columns.push({ band, index: Infinity, cells: [], incoming, skips: false, width: 0, x: 0 });
+  return columns;
+}
+
+/** @type {(regions: Region[], bands: Column[][]) => Arrow[]} One arrow for all messages between two columns. */
+function arrowsOf(regions, bands) {
+  /** @type {Arrow[]} */
+  const arrows = [];
+  for (const to of bands.flat()) {
+    for (const message of to.incoming) {
+      const fromBand = regions.findIndex((r) => r.name === message.from);
+      const from = bands[fromBand]?.find((c) => hasRecord(c.cells, message.sent));
+      const same = arrows.find((a) => a.from === from && a.to === to);
+      if (same) same.messages.push(message);
+      else arrows.push({ from, fromBand, to, messages: [message] });
+    }
+  }
+  return arrows;
+}
+
+/**
+ * Sets each column's x, in a sweep from the right edge at 0 to the left.
+ * @type {(bands: Column[][], arrows: Arrow[]) => void}
+ */
+function sweep(bands, arrows) {
+  const queues = bands.map((columns) => ({ waiting: [...columns], edge: 0 }));
+  const placed = new Set();
+  while (queues.some((q) => q.waiting.length)) {
+    const candidates = queues.flatMap((queue) => queue.waiting.slice(-1).map((column) => {
+      const targets = arrows.filter((a) => a.from === column).map((a) => a.to);
+      const crossed = queues.filter((_, band) => targets.some((to) => (band - column.band) * (band - to.band) < 0));
+      const right = Math.min(queue.edge, ...targets.map((to) => to.x + laneWidth / 2), ...crossed.map((q) => q.edge));
+      return { queue, column, crossed, right, ready: targets.every((to) => placed.has(to)) };
+    }));
+    candidates.sort((a, b) => Number(b.ready) - Number(a.ready) || b.right - a.right || b.crossed.length - a.crossed.length);
+
+    const { queue, column, crossed, right } = candidates[0];
+    column.x = right - column.width;
+    placed.add(column);
+    queue.waiting.pop();
+    queue.edge = column.x - (column.skips ? skipWidth : gap);
+    for (const other of crossed) other.edge = right - laneWidth;
+  }
+}
+
+/**
+ * @param {Region[]} regions from top to bottom
+ * @param {Message[]} messages
+ * @param {(column: Column) => number} widthOf
+ * @returns {{ bands: Column[][], arrows: Arrow[], width: number }} bands has each Region's columns
+ */
+export function layOut(regions, messages, widthOf) {
+  const bands = regions.map((region, band) => columnsOf(region, band, messages));
+  const columns = bands.flat();
+  for (const column of columns) column.width = widthOf(column);
+  const arrows = arrowsOf(regions, bands);
+  sweep(bands, arrows);
+  const width = Math.max(0, ...columns.map((c) => -c.x));
+  for (const column of columns) column.x += width;
+  return { bands, arrows, width };
+}

@@ -1,0 +1,251 @@
+// What the nodes' Raft logs mean: the stage and name of each entry, and what to notice in each Region. It has no DOM.
+
+/**
+ * The types of cluster/console/inspect_logs.go.
+ * @typedef {{
+ *   index: number, term: number, kind: string,
+ *   operations?: string[], request?: string, commands?: number, rejected?: boolean,
+ * }} Entry
+ * @typedef {{
+ *   entries: Entry[], commit: number, applied: number, snapshot?: number, candidate?: boolean,
+ *   current: boolean, lastSeen?: string, unsupported?: boolean, overwritten?: Entry[],
+ * }} NodeLog
+ * @typedef {{ region: string, seq: number, index: number, term: number, heading: string, brief: boolean }} LogRecord
+ * @typedef {{ kind: string, a: string, b: string }} Fault
+ * @typedef {import('./nodes.js').RaftGroup} RaftGroup
+ * @typedef {import('./api.js').Message} Message
+ * @typedef {{
+ *   groups: RaftGroup[], faults: Fault[], logs: Record<string, NodeLog>, records: LogRecord[], messages: Message[],
+ * }} Logs
+ */
+/**
+ * @typedef {object} Cell One position in one node's log.
+ * @property {Entry} entry
+ * @property {'appended' | 'committed' | 'applied' | 'corrupt' | 'truncated'} stage as far as its own node knows
+ * @property {string} name empty for bookkeeping
+ * @property {LogRecord} [record]
+ * @property {boolean} [doomed] a conflicting entry is committed
+ * @property {Entry} [replaced] the overwritten entry that was here
+ *
+ * @typedef {import('./nodes.js').RaftNode & {
+ *   number: string, leads: boolean, log: NodeLog, cells: Cell[], behind: number, faults: Fault[],
+ * }} Row a node; behind is the number of committed entries beyond the end of its log
+ * @typedef {{ name: string, rows: Row[], commit: number }} Region
+ * @typedef {{ text: string, tone: '' | 'wait' | 'fail' }} Caption
+ */
+
+/** How many entries are drawn of a node whose log ends before the part that the others reported. */
+const stragglerCells = 3;
+
+/** @type {(log: NodeLog) => number} */
+const lastIndex = (log) => log.entries.at(-1)?.index ?? log.snapshot ?? 0;
+
+/** @type {(entry: Entry) => string} */
+export const operationOf = (entry) => entry.request ?? entry.operations?.[0] ?? 'A record';
+
+/** @type {(messages: Message[]) => string} What the messages carry, such as "key record and key material". */
+export function cargoOf(messages) {
+  const kinds = messages.map((m) => m.name.replace(/ [\d.]+$/, '').replace(/^record/, 'key record'));
+  return [...new Set(kinds)].sort().reverse().join(' and ');
+}
+
+/** @type {(entry: Entry, log: NodeLog) => Cell['stage']} */
+function stageOf(entry, log) {
+  if (entry.kind === 'corrupt') return 'corrupt';
+  if (entry.index > log.commit) return 'appended';
+  const changesPebble = entry.kind === 'record' && !entry.rejected;
+  return changesPebble && entry.index <= log.applied ? 'applied' : 'committed';
+}
+
+/** @type {(entry: Entry, record?: LogRecord) => string} */
+function nameOf(entry, record) {
+  if (entry.kind === 'corrupt') return 'corrupt';
+  const name = entry.request ?? (record?.brief ? record.heading.replace(/(;| \().*/, '') : '');
+  const more = (entry.commands ?? 1) - 1;
+  return name && more > 0 ? `${name} +${more}` : name;
+}
+
+/**
+ * Reports whether a log has committed an entry that cannot be in one log with the given one.
+ * @type {(log: NodeLog, entry: Entry) => boolean}
+ */
+function rulesOut(log, { index, term }) {
+  const committed = log.entries.filter((e) => e.index <= log.commit && e.kind !== 'corrupt');
+  return committed.some((e) => (e.index === index && e.term !== term) || (e.index < index && e.term > term));
+}
+
+/** @type {(log: NodeLog, peers: NodeLog[], records: LogRecord[]) => Cell[]} */
+function cellsOf(log, peers, records) {
+  /** @type {Cell[]} */
+  const cells = log.entries.map((entry) => {
+    const record = records.find((r) => r.index === entry.index && r.term === entry.term);
+    const stage = stageOf(entry, log);
+    const doomed = stage === 'appended' && peers.some((peer) => rulesOut(peer, entry));
+    return { entry, stage, record, doomed, name: nameOf(entry, record) };
+  });
+  for (const entry of log.overwritten ?? []) {
+    const successor = cells.find((c) => c.entry.index === entry.index);
+    if (successor) successor.replaced = entry;
+    else cells.push({ entry, stage: 'truncated', name: '', replaced: entry });
+  }
+  if (log.snapshot) {
+    cells.unshift({ entry: { index: log.snapshot, term: 0, kind: 'snapshot' }, stage: 'applied', name: 'snapshot' });
+  }
+  return cells;
+}
+
+/** @type {(faults: Fault[], region: string, node: string) => Fault[]} The faults inside a Region that name the node. */
+function faultsOf(faults, region, node) {
+  const inside = faults.filter((f) => [f.a, f.b].every((end) => end.split('/')[0] === region));
+  return inside.filter((f) => f.a === node || f.b === node || f.a === f.b);
+}
+
+/** @type {(logs: Logs, group: RaftGroup) => Region} */
+export function regionOf(logs, { region, leader, nodes }) {
+  const peers = nodes.map((n) => logs.logs[n.name]);
+  const records = logs.records.filter((r) => r.region === region);
+  const commit = Math.max(...peers.map((log) => log.commit));
+  // The rows begin together, so that a blank never stands for an entry that a node merely did not report.
+  const first = Math.max(0, ...peers.map((log) => (log.snapshot ? 0 : log.entries[0]?.index ?? 0)));
+  const rows = nodes.map((node, i) => {
+    const log = peers[i];
+    const cells = cellsOf(log, peers, records);
+    const recent = cells.filter((c) => c.entry.index >= first);
+    return {
+      ...node,
+      number: node.name.split('/')[1],
+      leads: node.name === leader,
+      log,
+      cells: recent.length ? recent : cells.slice(-stragglerCells),
+      behind: log.current ? Math.max(0, commit - lastIndex(log)) : 0,
+      faults: faultsOf(logs.faults, region, node.name),
+    };
+  });
+  return { name: region, rows, commit };
+}
+
+/** @type {(row: Row) => string} The node's Raft role, or why it has none. */
+export function roleOf({ state, role, leads, term, log }) {
+  if (state !== 'running') return state;
+  if (leads) return `leader, term ${term}`;
+  if (role === 'leader') return 'deposed leader';
+  return log.current && log.candidate ? 'candidate' : role;
+}
+
+/** @type {Record<string, string>} */
+const faultWords = { partition: 'partitioned', delay: 'delayed', drop: 'lossy link', duplicate: 'duplicates' };
+
+/** @type {(row: Row) => string} What a reader must know to interpret the node's row, if anything. */
+export function remarkOf({ log, isolated, faults, behind }) {
+  if (log.unsupported) return 'earlier release';
+  if (log.lastSeen) return 'as last seen';
+  if (!log.current) return 'log not seen';
+  if (isolated) return 'isolated';
+  if (faults.length) return faultWords[faults[0].kind] ?? faults[0].kind;
+  return behind > stragglerCells ? `${behind.toLocaleString('en')} behind` : '';
+}
+
+/** @type {Record<string, string>} */
+const kindTexts = {
+  election: 'the empty entry with which a new leader begins its term',
+  barrier: 'a barrier, with which the leader waits until earlier entries are applied',
+  members: 'the list of the Region’s nodes',
+};
+
+const stageTexts = {
+  appended: 'The node has appended it, but does not know it to be committed.',
+  committed: 'It is committed.',
+  applied: 'It is committed, and applied to Pebble.',
+  truncated: 'A new leader has removed it.',
+};
+
+/** @type {(row: Row, cell: Cell) => string} */
+export function describe(row, { entry, stage, record, doomed, replaced }) {
+  if (entry.kind === 'snapshot') return `${row.name} has the entries up to ${entry.index} only as a snapshot of Pebble.`;
+  if (stage === 'corrupt') {
+    return `Entry ${entry.index} of ${row.name} cannot be read from its disk. Run: meridian replace ${row.name}`;
+  }
+  const content = record?.heading ?? kindTexts[entry.kind] ?? entry.operations?.join(', ') ?? 'a log record';
+  return [
+    `Entry ${entry.index} of ${row.name}, term ${entry.term}: ${content}.`,
+    stageTexts[stage],
+    doomed && 'It will be overwritten.',
+    entry.rejected && 'It was decided in another term, so every node rejects it.',
+    replaced && replaced !== entry && `It overwrote ${operationOf(replaced)} of term ${replaced.term}.`,
+    row.log.lastSeen && `The node was last seen at ${row.log.lastSeen.slice(11, 19)} UTC.`,
+  ].filter(Boolean).join(' ');
+}
+
+/** @type {(entry: Entry) => string} */
+const mention = (entry) => `${operationOf(entry)} (entry ${entry.index})`;
+
+/** @type {(region: Region) => Caption | undefined} Describes an entry that is in danger or lost, if there is one. */
+function entryCaption({ rows, commit }) {
+  const cells = rows.flatMap((row) => row.cells.map((cell) => ({ ...cell, node: row.number })));
+  cells.sort((a, b) => b.entry.index - a.entry.index);
+  const requests = cells.filter((c) => c.entry.request && c.stage !== 'truncated');
+
+  const corrupt = cells.find((c) => c.stage === 'corrupt');
+  if (corrupt) return { text: `Entry ${corrupt.entry.index} is corrupt on node ${corrupt.node}’s disk.`, tone: 'fail' };
+
+  const doomed = requests.find((c) => c.doomed);
+  if (doomed) {
+    const reason = 'a newer leader has committed another entry';
+    return { text: `Node ${doomed.node}’s ${mention(doomed.entry)} will be lost: ${reason}.`, tone: 'fail' };
+  }
+
+  const hasLeader = rows.some((row) => row.leads);
+  const open = requests.find((c) => c.entry.index > commit)?.entry;
+  if (open) {
+    const holders = requests.filter((c) => c.entry.index === open.index && c.entry.term === open.term).length;
+    const outlook = hasLeader ? 'and not known to be committed' : 'and there is no leader to commit it';
+    return { text: `${mention(open)} is on ${holders} of ${rows.length} nodes, ${outlook}.`, tone: 'wait' };
+  }
+  if (!hasLeader) return undefined;
+
+  const lost = cells.find((c) => c.replaced?.request)?.replaced;
+  if (lost && lost.index >= (requests[0]?.entry.index ?? 0)) {
+    return { text: `${mention(lost)} was never committed, and a new leader overwrote it.`, tone: 'fail' };
+  }
+
+  const unaware = requests.find((c) => c.stage === 'appended' && c.record);
+  if (!unaware) return undefined;
+  return { text: `${mention(unaware.entry)} is committed, but node ${unaware.node} has not learned that.`, tone: 'wait' };
+}
+
+/** @type {(leader: Row, messages: Message[]) => string} Describes the latest change that a client can observe. */
+function latestChange(leader, messages) {
+  const changes = leader.cells.filter((c) => c.name && c.stage === 'applied' && c.record);
+  const latest = changes.at(-1);
+  if (!latest) return `Node ${leader.number} leads in term ${leader.term}.`;
+
+  /** @type {(m: Message, cell: Cell) => boolean} */
+  const caused = (m, { record }) => m.to === record?.region && m.received?.seq === record.seq;
+  const cause = messages.find((m) => caused(m, latest));
+  if (!cause || latest.entry.request) {
+    const subject = latest.entry.request ? mention(latest.entry) : `entry ${latest.entry.index}`;
+    return `Node ${leader.number} leads, and has applied ${subject} to Pebble.`;
+  }
+  const sentTogether = messages.filter((m) => m.from === cause.from && m.sent?.seq === cause.sent?.seq);
+  const arrived = sentTogether.filter((m) => changes.some((cell) => caused(m, cell)));
+  return `NATS brought the ${cargoOf(arrived)} from ${cause.from}.`;
+}
+
+/** @type {(region: Region, messages: Message[]) => Caption} Says in one sentence what to notice in a Region. */
+export function captionOf(region, messages) {
+  const aboutEntry = entryCaption(region);
+  if (aboutEntry) return aboutEntry;
+
+  const leader = region.rows.find((row) => row.leads);
+  if (!leader) return { text: 'There is no leader: an election needs a majority of the voters.', tone: 'fail' };
+
+  const pending = messages.find((m) => m.from === region.name && m.state === 'pending' && m.reason);
+  if (pending) return { text: `A committed change has not reached ${pending.to}: ${pending.reason}.`, tone: 'wait' };
+
+  const absent = region.rows.find((row) => row.state !== 'running' || row.behind > stragglerCells);
+  if (absent) {
+    const state = absent.behind ? `${absent.behind.toLocaleString('en')} entries behind` : absent.state;
+    return { text: `Node ${absent.number} is ${state}, and node ${leader.number} leads in term ${leader.term}.`, tone: '' };
+  }
+  return { text: latestChange(leader, messages), tone: '' };
+}

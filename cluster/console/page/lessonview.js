@@ -1,0 +1,103 @@
+// Parts of the lessons' pages: the Raft picture in place of the map, the list by topic, and commands on a phone.
+import { ask, perform } from './acts.js';
+import { elements } from './output.js';
+import { draw, state } from './state.js';
+
+const { button, details, h2, main, p, small, summary, ul } = elements;
+
+/**
+ * @typedef {import('./output.js').VNode} VNode
+ * @typedef {import('./inspect/logmodel.js').Logs} Logs
+ * @typedef {{ commands: Array<{ typed: string }> }} Task a page on which the reader acts
+ * @typedef {{ name: string, topic?: string, unable?: string }} Offer
+ */
+
+/** The fields of the page's state that tell.js maintains. */
+const reader = /** @type {{ lesson: { logs?: string[] }, step: number, back: number | null, left: number[] }} */ (
+  /** @type {unknown} */ (state));
+
+const pollMillis = 400;
+
+const narrow = matchMedia('(max-width: 860px)');
+narrow.addEventListener('change', () => draw());
+
+/** @type {typeof import('./inspect/logs.js') | undefined} Loaded on demand, because the static site lacks it. */
+let drawing;
+/** @type {WeakMap<object, Logs[]>} The last logs of each page, for Back. Each run has its own reader.left, the key. */
+const pages = new WeakMap();
+let loading = false;
+let failure = '';
+
+/** Loads the logs once. Drawing them calls it again, so polling ends when the picture is no longer shown. */
+async function load() {
+  if (loading) return;
+  loading = true;
+  try {
+    drawing ??= await import('./inspect/logs.js');
+    const logs = await ask('inspect/api/logs');
+    const seen = pages.get(reader.left) ?? [];
+    seen[reader.step] = logs;
+    pages.set(reader.left, seen);
+    failure = '';
+  } catch (error) {
+    failure = `The logs cannot be read: ${error instanceof Error ? error.message : error}`;
+  }
+  draw();
+  setTimeout(() => {
+    loading = false;
+    draw();
+  }, pollMillis);
+}
+
+/** @type {(task: Task) => VNode} The button for a task whose solution is one command, such as `meridian heal A B`. */
+function taskButton({ commands }) {
+  const [, verb, ...at] = commands[0].typed.split(' ');
+  const label = `${verb[0].toUpperCase()}${verb.slice(1)} ${at.join(' – ') || 'all links'}`;
+  return button({ type: 'button', class: 'main', onClick: () => perform({ do: verb, at }) }, label);
+}
+
+/** @returns {boolean} Whether the open lesson shows the Raft logs in place of the map. */
+export const showsLogs = () => Boolean(state.lesson.name && reader.lesson.logs);
+
+/**
+ * Renders the Raft logs of the lesson's Regions.
+ * @param {Task | false} task what the reader is to do now
+ * @returns {VNode}
+ */
+export function logStage(task) {
+  load();
+  const seen = pages.get(reader.left) ?? [];
+  const logs = reader.back === null ? seen.at(-1) : seen[reader.back];
+  const groups = logs?.groups.filter((g) => reader.lesson.logs?.includes(g.region)) ?? [];
+  const absence = reader.back === null ? 'Loading the Raft logs…' : 'This page did not see the logs at that step.';
+  return main({ id: 'stage', key: 'logs', class: 'logs', tabindex: -1, 'aria-label': 'Raft logs' },
+    failure ? p({ class: 'fail', role: 'alert' }, failure) : null,
+    task ? taskButton(task) : null,
+    logs ? drawing?.picture(logs, groups) : p({ class: 'soft' }, absence));
+}
+
+/**
+ * Folds a page's commands where they stand above the picture, and would push it off the screen.
+ * @type {(commands: VNode | null) => VNode | null}
+ */
+export function foldOnPhone(commands) {
+  return commands && narrow.matches ? details({ id: 'commands' }, summary('Commands and responses'), commands) : commands;
+}
+
+/**
+ * Renders the featured lessons, those that can run here first, and then the others by topic.
+ * @type {(offers: Offer[], item: (offer: Offer) => VNode) => VNode[]}
+ */
+export function lessonList(offers, item) {
+  const featured = offers.filter((o) => !o.topic);
+  const topics = [...new Set(offers.flatMap((o) => o.topic ?? []))];
+  return [
+    h2('Lessons'),
+    ul([...featured.filter((o) => !o.unable), ...featured.filter((o) => o.unable)].map(item)),
+    h2('More, by topic'),
+    ...topics.map((topic) => {
+      const members = offers.filter((o) => o.topic === topic);
+      return details({ key: topic }, summary(topic, ' ', small(`(${members.length})`)), ul(members.map(item)));
+    }),
+  ];
+}

@@ -1,0 +1,46 @@
+//go:build browser
+
+package browser
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/console"
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/live"
+)
+
+// TestHistoryListsActionsOnce uses the actions that both the event log and the history of faults record.
+func TestHistoryListsActionsOnce(t *testing.T) {
+	s, err := scenario.Parse("test", `title test
+regions us-east-1 eu-west-1
+in us-east-1 CreateKey MultiRegion=true
+save $k = KeyMetadata.KeyId
+in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1
+wait until converged
+clock advance 1m
+force-promote $k in eu-west-1 by force
+partition us-east-1 eu-west-1`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := live.InProcess(t.Context(), live.Options{Regions: s.Regions, Console: console.New})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = w.Close() })
+	if report := scenario.Run(t.Context(), s, w, t.Output()); report.Verdict != scenario.Passed {
+		t.Fatalf("verdict = %s (%s), want passed", report.Verdict, report.Reason)
+	}
+
+	p := open(t, w.Address()+"/_meridian/#/overview", 1280, 900)
+	p.waitText(".history", "becomes the primary by force")
+	p.waitText(".history", "is partitioned")
+	history := value[string](p, `state.lines.map((l) => l.says).join('\n')`)
+	for _, word := range []string{"force", "clock"} {
+		if n := strings.Count(history, word); n != 1 {
+			t.Errorf("%q occurs %d times, want once:\n%s", word, n, history)
+		}
+	}
+}

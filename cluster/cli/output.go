@@ -109,11 +109,16 @@ func writeReport(name string, write func(io.Writer) error) error {
 	return nil
 }
 
-// noteInstantReplication tells the user who starts a cluster without lag what that hides.
+// noteInstantReplication tells the user who starts a cluster without lag what that hides, unless they
+// chose the profile "instant". The default profile has no name.
 func (a *app) noteInstantReplication(c *cluster.Cluster) {
 	settings, err := c.Client().ReplicationSettings()
-	if err == nil && settings.Lag.Instant() { // startup has already failed if the settings are unreadable
-		a.note("no replication lag: unlike at AWS, a new replica is usable at once; --lag aws-like adds AWS's delays")
+	if err != nil || a.json { // startup has already failed if the settings are unreadable
+		return
+	}
+	if settings.Lag.Instant() && settings.Lag.Name == "" {
+		a.note("no replication lag: unlike at AWS, a new replica is usable at once; " +
+			"--lag aws-like adds AWS's delays, and --eventual-consistency adds stale reads")
 	}
 }
 

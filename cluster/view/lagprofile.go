@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // Profile renders a lag profile (the configured replication delays) for `meridian lag show` and
 // `meridian lag set`.
 func Profile(p *lagprofile.Profile) string {
-	text := escape.Sprintf("%s, seed %d, at most %v\n", cmp.Or(p.Name, "instant"), p.Seed, p.Longest())
+	name := cmp.Or(faultlog.LagName(p.Name), "instant")
+	text := escape.Sprintf("%s, seed %d, at most %v\n", name, p.Seed, p.Longest())
 	if len(p.Classes)+len(p.Links) == 0 && len(p.LocalDelays()) == 0 {
 		return text
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -211,7 +212,7 @@ func (s *Status) writeConditions(b *strings.Builder) {
 	}
 	writeLabeled(b, "fault", s.OtherFaults...)
 	if s.LagProfile != "" {
-		writeLabeled(b, "lag profile", s.LagProfile)
+		writeLabeled(b, "lag profile", faultlog.LagName(s.LagProfile))
 	}
 	if s.Seeding {
 		writeLabeled(b, "seeding", "requests for the keys and aliases of a seed file wait until it is applied")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -161,7 +162,8 @@ func setLag(ctx context.Context, c *cluster.Cluster, p *lagprofile.Profile) erro
 		return err
 	}
 	if !d.Lag.Instant() {
-		c.Note("lag profile %s: messages between Regions are delayed by up to %v", d.Lag.Name, d.Lag.Longest())
+		c.Note("lag profile %s: messages between Regions are delayed by up to %v",
+			faultlog.LagName(d.Lag.Name), d.Lag.Longest())
 	}
 	if len(d.Paused) > 0 {
 		c.Note("replication is paused for %s; resume it with `meridian sync resume`", strings.Join(d.Paused, ", "))

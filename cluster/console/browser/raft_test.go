@@ -166,6 +166,7 @@ func TestFirstLessonUnderServe(t *testing.T) {
 	}
 	p.waitText("#logs .undelivered", "key record")
 	p.waitText(caption(east), "the Regions are partitioned")
+	p.waitText(caption(west), "NATS has not yet brought the key record")
 	const hidden = `Math.ceil(document.querySelector('#logs .sheet').getBoundingClientRect().bottom + scrollY
 		- document.querySelector('.go').getBoundingClientRect().top)`
 	if pixels := value[int](p, hidden); pixels > 0 {
@@ -236,7 +237,7 @@ func TestRaftPageDrawsUnusualLogs(t *testing.T) {
 // TestRaftPicture checks the picture of one ReplicateKey. If MERIDIAN_DIAGRAMS names a directory, it saves the picture
 // there: `make diagrams` generates the README's this way.
 func TestRaftPicture(t *testing.T) {
-	const width = 1004 // fits the whole log, and stays readable at the 830 pixels that GitHub shows
+	const width = 1004 // stays readable at the 830 pixels that GitHub shows
 	address, _ := startBinary(t, "up", []string{east, west}, 3)
 	p := inspector{open(t, address+"/_meridian/#/nodes", width, 900)}
 	p.dark(false)

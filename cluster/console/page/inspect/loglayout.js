@@ -85,6 +85,21 @@ function sweep(bands, arrows) {
 }
 
 /**
+ * Moves each election next to the entry before it. At the far end of that entry's arrows, it would suggest that the old
+ * leader had sent them. The newest entries stay at the right edge, and the lanes of crossing arrows stay open.
+ * @type {(columns: Column[], arrows: Arrow[]) => void}
+ */
+function closeUpElections(columns, arrows) {
+  const lastReceiver = columns.findLastIndex((c) => c.incoming.length > 0);
+  for (let i = 1; i < lastReceiver; i++) {
+    const column = columns[i];
+    const isElection = column.cells.every(({ entry }) => entry.kind === 'election' || entry.kind === 'barrier');
+    const crossed = arrows.some((a) => a.from && (column.band - a.fromBand) * (column.band - a.to.band) < 0);
+    if (isElection && !crossed && !column.skips) column.x = columns[i - 1].x + columns[i - 1].width + gap;
+  }
+}
+
+/**
  * @param {Region[]} regions from top to bottom
  * @param {Message[]} messages
  * @param {(column: Column) => number} widthOf
@@ -96,6 +111,7 @@ export function layOut(regions, messages, widthOf) {
   for (const column of columns) column.width = widthOf(column);
   const arrows = arrowsOf(regions, bands);
   sweep(bands, arrows);
+  for (const band of bands) closeUpElections(band, arrows);
   const width = Math.max(0, ...columns.map((c) => -c.x));
   for (const column of columns) column.x += width;
   return { bands, arrows, width };

@@ -213,8 +213,8 @@ function entryCaption({ rows, commit }) {
   return { text: `${mention(unaware.entry)} is committed, but node ${unaware.node} has not learned that.`, tone: 'wait' };
 }
 
-/** @type {(leader: Row, messages: Message[]) => string} Describes the latest change that a client can observe. */
-function latestChange(leader, messages) {
+/** @type {(leader: Row, logs: Logs) => string} Describes the latest change that a client can observe. */
+function latestChange(leader, { messages, records }) {
   const changes = leader.cells.filter((c) => c.name && c.stage === 'applied' && c.record);
   const latest = changes.at(-1);
   if (!latest) return `Node ${leader.number} leads in term ${leader.term}.`;
@@ -228,24 +228,29 @@ function latestChange(leader, messages) {
   }
   const sentTogether = messages.filter((m) => m.from === cause.from && m.sent?.seq === cause.sent?.seq);
   const arrived = sentTogether.filter((m) => changes.some((cell) => caused(m, cell)));
-  return `NATS brought the ${cargoOf(arrived)} from ${cause.from}.`;
+  const source = records.find((r) => r.region === cause.from && r.seq === cause.sent?.seq);
+  return `NATS brought the ${cargoOf(arrived)} from ${cause.from}${source ? `’s entry ${source.index}` : ''}.`;
 }
 
-/** @type {(region: Region, messages: Message[]) => Caption} Says in one sentence what to notice in a Region. */
-export function captionOf(region, messages) {
+/** @type {(region: Region, logs: Logs) => Caption} Says in one sentence what to notice in a Region. */
+export function captionOf(region, logs) {
   const aboutEntry = entryCaption(region);
   if (aboutEntry) return aboutEntry;
 
   const leader = region.rows.find((row) => row.leads);
   if (!leader) return { text: 'There is no leader: an election needs a majority of the voters.', tone: 'fail' };
 
-  const pending = messages.find((m) => m.from === region.name && m.state === 'pending' && m.reason);
-  if (pending) return { text: `A committed change has not reached ${pending.to}: ${pending.reason}.`, tone: 'wait' };
+  const pending = logs.messages.filter((m) => m.state === 'pending');
+  const unsent = pending.find((m) => m.from === region.name && m.reason);
+  if (unsent) return { text: `A committed change has not reached ${unsent.to}: ${unsent.reason}.`, tone: 'wait' };
+
+  const awaited = pending.find((m) => m.to === region.name);
+  if (awaited) return { text: `NATS has not yet brought the ${cargoOf([awaited])} from ${awaited.from}.`, tone: '' };
 
   const absent = region.rows.find((row) => row.state !== 'running' || row.behind > stragglerCells);
   if (absent) {
     const state = absent.behind ? `${absent.behind.toLocaleString('en')} entries behind` : absent.state;
     return { text: `Node ${absent.number} is ${state}, and node ${leader.number} leads in term ${leader.term}.`, tone: '' };
   }
-  return { text: latestChange(leader, messages), tone: '' };
+  return { text: latestChange(leader, logs), tone: '' };
 }

@@ -244,6 +244,7 @@ function selection(regions) {
 export function picture(logs, groups, controls) {
   const regions = groups.map((group) => regionOf(logs, group));
   const { bands, arrows, width } = layOut(regions, logs.messages, columnWidth);
+  arrows.sort((a, b) => Number(isNamed(a.to)) - Number(isNamed(b.to))); // bookkeeping is drawn underneath
 
   // Heights do not depend on the captions, so that no button moves while a reader aims at it.
   const head = phone.matches ? 78 : 66;
@@ -255,7 +256,7 @@ export function picture(logs, groups, controls) {
   });
 
   const sections = regions.map((region, band) => {
-    const { text, tone } = captionOf(region, logs.messages);
+    const { text, tone } = captionOf(region, logs);
     const crossed = arrows.some((a) => a.from && (a.fromBand < band) !== (a.to.band < band));
     return el('section', { key: region.name, 'data-region': region.name },
       el('div', { class: `caption ${tone} ${crossed && !tone ? 'crossed' : ''}` },

@@ -159,6 +159,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 		if responded && node.State == view.Running {
 			node.Role = reported.Role
 			node.Ready = reported.Ready
+			node.Clocks = reported.Clocks
 			node.Seq = reported.Seq
 			node.Digest = reported.Digest
 			node.Identity = reported.Identity.Digest

@@ -85,6 +85,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 			a.Stops = r.Leader == "" // the problem blocks the Region's writes
 			list = append(list, a)
 		}
+		list = append(list, r.clockAdvice()...)
 		sealed = append(sealed, r.names(func(n NodeStatus) bool { return n.Sealed != "" })...)
 	}
 	list = mergeByVerb(list, "start ", "resume ") // "start a" and "start b" become "start a b"

@@ -157,6 +157,8 @@ type NodeStatus struct {
 	// why a newer file was rejected.
 	Identity      string `json:"identity,omitempty"`
 	IdentityError string `json:"identityError,omitempty"`
+	// Clocks is zero unless the clocks of the Region's nodes disagree.
+	Clocks control.ClockHealth `json:"clocks,omitzero"`
 }
 
 // process returns the PROCESS column: the PID of a local node, or the host of a remote one.

@@ -145,6 +145,9 @@ func (f *forwarding) firstSync(ctx context.Context, a *app, proxy *stack.Proxy) 
 	}
 }
 
+// Client implements [stack.Cluster].
+func (f *forwarding) Client() *client.Client { return f.cluster.Client() }
+
 // CheckDevelopmentKeys implements [stack.Cluster]. It runs for every forwarded request, so it
 // parses the identity file only when the file has changed.
 func (f *forwarding) CheckDevelopmentKeys() error {

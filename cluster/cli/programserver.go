@@ -194,7 +194,8 @@ func (o *programServerFlags) forwardBeside(
 	if err != nil {
 		return "", nil, err
 	}
-	server := &http.Server{Handler: stack.NewRouter(gateway, backend), ReadHeaderTimeout: time.Minute}
+	router := stack.NewRouter(gateway, backend, &forwarding{cluster: c})
+	server := &http.Server{Handler: router, ReadHeaderTimeout: time.Minute}
 	go func() { _ = server.Serve(listener) }() // ends with Close
 	return "http://" + listener.Addr().String(), func() { server.Close() }, nil
 }

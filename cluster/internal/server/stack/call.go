@@ -31,6 +31,9 @@ type call struct {
 
 	hasLargeDecode bool // the call holds Proxy.largeDecode
 
+	// response, if not nil, is sent in place of forwarding the request.
+	response object
+
 	// after holds the steps that inspect or edit the backend's response, in order.
 	after []func(*http.Response) error
 }

@@ -10,8 +10,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	stack.StartCluster = func(t *testing.T, p *stack.Proxy) {
-		bubbletest.New(t, bubbletest.Options{
+	stack.StartCluster = func(t *testing.T, p *stack.Proxy) stack.Nodes {
+		return bubbletest.New(t, bubbletest.Options{
 			Options: cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1},
 			Door:    frontdoor.Config{OtherServices: p},
 		})

@@ -13,7 +13,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/internal/fdlimit"
+	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
@@ -25,6 +27,8 @@ const (
 
 // Cluster is the part of a cluster that a Proxy uses.
 type Cluster interface {
+	// Client returns a new client for the nodes' admin API.
+	Client() *client.Client
 	// CheckDevelopmentKeys returns an error unless the cluster accepts the development keys.
 	CheckDevelopmentKeys() error
 	// EditIdentity replaces the identity file, which may be empty, with the result of edit. It
@@ -125,11 +129,21 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.fail(w, err)
 		return
 	}
+	c.forward(w)
+}
+
+// forward sends a prepared request to the backend, and its response to the client.
+func (c *call) forward(w http.ResponseWriter) {
+	if c.response != nil {
+		w.Header().Set("Content-Type", awsjson.ContentType)
+		_, _ = w.Write(c.response.encode()) // fails only if the client has disconnected
+		return
+	}
 	proxy := &httputil.ReverseProxy{
 		Rewrite:        c.rewrite,
-		Transport:      p.backend.transport,
+		Transport:      c.backend.transport,
 		FlushInterval:  -1, // after every write
-		ErrorLog:       slog.NewLogLogger(p.log.Handler(), slog.LevelDebug),
+		ErrorLog:       slog.NewLogLogger(c.log.Handler(), slog.LevelDebug),
 		ErrorHandler:   func(w http.ResponseWriter, _ *http.Request, err error) { c.fail(w, err) },
 		ModifyResponse: c.runAfter,
 	}
@@ -151,6 +165,9 @@ func (p *Proxy) prepare(c *call) (release func(), err error) {
 		return release, err
 	}
 	if err := c.translateKeys(); err != nil {
+		return release, err
+	}
+	if err := c.prepareTagging(); err != nil {
 		return release, err
 	}
 	if p.EnforceKeys {

@@ -1,10 +1,13 @@
 package stack
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
+
+	"github.com/meridian-kms/meridian/cluster/client"
 )
 
 // missingKey is a well-formed ARN of a key that does not exist.
@@ -12,13 +15,19 @@ const missingKey = keyPrefix + "00000000-0000-4000-8000-000000000000"
 
 // StartCluster starts real nodes in us-east-1 and eu-west-1, and a gateway that calls p.SetKMS. Package
 // stack_test sets it, because the gateway imports this package.
-var StartCluster func(t *testing.T, p *Proxy)
+var StartCluster func(t *testing.T, p *Proxy) Nodes
+
+// Nodes is the cluster that StartCluster starts.
+type Nodes interface {
+	Client() *client.Client
+	Stop(ctx context.Context, names ...string) error
+}
 
 // withRealKMS runs test in virtual time, with a gateway and real nodes in place of fakeKMS.
 func (s *scripted) withRealKMS(test func(t *testing.T)) {
 	synctest.Test(s.t, func(t *testing.T) {
 		s.t = t
-		StartCluster(t, s.proxy)
+		s.proxy.cluster.(*fixture).Nodes = StartCluster(t, s.proxy)
 		s.kms.KMS = s.proxy.kms
 		s.proxy.SetKMS(&s.kms)
 		test(t)

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -13,14 +14,47 @@ import (
 // NewRouter returns one endpoint for a gateway that does not forward other services, and the emulator that has
 // them. Unlike a [Proxy], it runs outside the gateway, so it neither mirrors IAM nor enforces keys, and knows the
 // accounts of the development access keys only.
-func NewRouter(gateway, backend *url.URL) http.Handler {
+func NewRouter(gateway, emulator *url.URL, c Cluster) http.Handler {
+	plain := newPlainRouter(gateway, emulator)
+	tagging := &Proxy{
+		backend:     backend{url: emulator, transport: newTransport()},
+		cluster:     c,
+		log:         slog.New(slog.DiscardHandler),
+		largeDecode: make(chan struct{}, 1),
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if Service(r) != taggingService || routedAccount(r) == "" {
+			plain.ServeHTTP(w, r)
+			return
+		}
+		call := tagging.newCall(r.Clone(r.Context()))
+		defer call.endDecoding()
+		call.account = routedAccount(r)
+		if err := call.prepareTagging(); err != nil {
+			call.fail(w, err)
+			return
+		}
+		call.forward(w)
+	})
+}
+
+// routedAccount returns the account that a request is for, or "" if a router cannot tell.
+func routedAccount(r *http.Request) string {
+	account, ok := sigv4.DevelopmentAccountOf(sigv4.ScopeAccessKey(r))
+	if ok && r.Header.Get(accountHeader) == "" {
+		return account
+	}
+	return r.Header.Get(accountHeader)
+}
+
+// newPlainRouter passes each request to the gateway or the backend, without reading it.
+func newPlainRouter(gateway, backend *url.URL) http.Handler {
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			target := gateway
 			if !isForGateway(r.In) {
 				target = backend
-				account, ok := sigv4.DevelopmentAccountOf(sigv4.ScopeAccessKey(r.In))
-				if ok && r.In.Header.Get(accountHeader) == "" {
+				if account := routedAccount(r.In); account != "" {
 					r.Out.Header.Set(accountHeader, account)
 				}
 			}

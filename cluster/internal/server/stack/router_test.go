@@ -20,7 +20,7 @@ func TestRouter(t *testing.T) {
 		t.Cleanup(s.Close)
 		return &url.URL{Scheme: "http", Host: s.Listener.Addr().String()}
 	}
-	router := httptest.NewServer(NewRouter(server("gateway"), server("backend")))
+	router := httptest.NewServer(NewRouter(server("gateway"), server("backend"), nil))
 	defer router.Close()
 	for _, c := range []struct{ service, path, want string }{
 		{"kms", "/", "gateway signed "},

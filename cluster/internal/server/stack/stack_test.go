@@ -30,6 +30,8 @@ var largePolicy = strings.Replace(allowKMS, `"kms:*"`, `[`+strings.Repeat(`"s3:G
 
 // fixture is a fake cluster and a fake upstream whose IAM state is literal XML.
 type fixture struct {
+	Nodes // nil unless the test runs withRealKMS
+
 	t *testing.T
 
 	mu       sync.Mutex

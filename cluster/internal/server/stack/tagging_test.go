@@ -1,0 +1,164 @@
+package stack
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const (
+	noResources = `{"ResourceTagMappingList":[],"PaginationToken":null}`
+	bucketARN   = "arn:aws:s3:::orders"
+	oneBucket   = `"ResourceTagMappingList":[{"ResourceARN":"` + bucketARN + `","Tags":[{"Key":"a","Value":"b"}]}]`
+)
+
+// tagList converts KEY=VALUE pairs to the Tags of a KMS request.
+func tagList(pairs ...string) (tags []object) {
+	for _, pair := range pairs {
+		key, value, _ := strings.Cut(pair, "=")
+		tags = append(tags, object{"TagKey": key, "TagValue": value})
+	}
+	return tags
+}
+
+func (s *scripted) taggedKey(region string, pairs ...string) string {
+	s.t.Helper()
+	in := object{"MultiRegion": true, "Tags": tagList(pairs...)}
+	return keyMetadata(s.manage(region, "CreateKey", in)).text("Arn")
+}
+
+// resources sends GetResources, and returns the ARNs and the token of its response.
+func (s *scripted) resources(request string) (names []string, token string) {
+	s.t.Helper()
+	w := s.send("tagging GetResources " + request)
+	if w.Code != http.StatusOK {
+		s.t.Fatalf("GetResources %s failed: %s", request, w.Body)
+	}
+	out := decodeObject(w.Body.Bytes())
+	for _, resource := range out.objects("ResourceTagMappingList") {
+		names = append(names, resource.text("ResourceARN"))
+	}
+	return names, out.text("PaginationToken")
+}
+
+func TestGetResourcesFiltersKeys(t *testing.T) {
+	s := newScripted(t, map[string]string{"GetResources": noResources})
+	s.withRealKMS(func(t *testing.T) {
+		s.taggedKey("us-east-1") // without tags
+		locked := s.taggedKey("us-east-1", "team=red", "stage=")
+		s.allowOnly(locked, "kms:PutKeyPolicy")
+		primary := s.taggedKey("eu-west-1", "team=red")
+		s.manage("eu-west-1", "ReplicateKey",
+			object{"KeyId": primary, "ReplicaRegion": "us-east-1", "Tags": tagList("team=blue")})
+		replica := strings.Replace(primary, "eu-west-1", "us-east-1", 1)
+
+		for _, tt := range []struct {
+			request string
+			want    []string
+		}{
+			{`{}`, []string{locked, replica}},
+			{`{"ResourceTypeFilters":["s3","kms"]}`, []string{locked, replica}},
+			{`{"ResourceTypeFilters":["s3","kms:alias"]}`, nil},
+			{`{"ResourceTypeFilters":["kms:key"],"TagFilters":[{"Key":"team","Values":["red"]}]}`, []string{locked}},
+			{`{"TagFilters":[{"Key":"team","Values":["green","blue"]}]}`, []string{replica}},
+			{`{"TagFilters":[{"Key":"team"},{"Key":"stage","Values":[]}]}`, []string{locked}},
+			{`{"TagFilters":[{"Key":"Team"}]}`, nil},
+			{fmt.Sprintf(`{"ResourceARNList":[%q,%q,%q]}`, primary, locked, missingKey), []string{locked}},
+			{`{"IncludeComplianceDetails":true,"ExcludeCompliantResources":true}`, nil},
+		} {
+			got, _ := s.resources(tt.request)
+			slices.Sort(tt.want)
+			if diff := cmp.Diff(tt.want, got); diff != "" {
+				t.Errorf("%s (-want +got):\n%s", tt.request, diff)
+			}
+		}
+	})
+}
+
+func TestGetResourcesPages(t *testing.T) {
+	s := newScripted(t, map[string]string{"GetResources": `{"PaginationToken":"more",` + oneBucket + `}`})
+	s.withRealKMS(func(t *testing.T) {
+		var keys []string
+		for range 3 {
+			keys = append(keys, s.taggedKey("us-east-1", "a=1", "b=2"))
+		}
+		slices.Sort(keys)
+		if got, _ := s.resources(`{}`); !slices.Equal(got, []string{bucketARN}) {
+			t.Errorf("a page before the backend's last has %q, want only its bucket", got)
+		}
+
+		s.replies["GetResources"] = `{` + oneBucket + `}`
+		for limit, want := range map[string][][]string{
+			`"ResourcesPerPage":1`: {{bucketARN}, keys[:1], keys[1:2], keys[2:]},
+			`"ResourcesPerPage":2`: {{bucketARN, keys[0]}, keys[1:]},
+			`"TagsPerPage":5`:      {{bucketARN, keys[0], keys[1]}, keys[2:]},
+		} {
+			var got [][]string
+			for token := "more"; token != "" && len(got) <= len(want); {
+				var page []string
+				page, token = s.resources(fmt.Sprintf(`{%s,"PaginationToken":%q}`, limit, token))
+				got = append(got, page)
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("pages with %s (-want +got):\n%s", limit, diff)
+			}
+		}
+	})
+}
+
+func TestTaggingErrors(t *testing.T) {
+	s := newScripted(t, map[string]string{"GetResources": noResources, "TagResources": `{}`, "UntagResources": `{}`})
+	s.withRealKMS(func(t *testing.T) {
+		wantError := func(request, want string) {
+			t.Helper()
+			w := s.send("tagging " + request)
+			if got := w.Header().Get("X-Amzn-Errortype"); got != want {
+				t.Errorf("%s returned %s, want the error %q", request, w.Body, want)
+			}
+		}
+		ours := fmt.Sprintf(`{"ResourceARNList":[%q,%q]}`, bucketARN, s.taggedKey("us-east-1"))
+		others := fmt.Sprintf(`{"ResourceARNList":[%q,%q]}`, bucketARN, missingKey)
+		wantError("TagResources "+ours, "InvalidParameterException")
+		wantError("UntagResources "+ours, "InvalidParameterException")
+		wantError("TagResources "+others, "")
+		wantError(`GetResources {"PaginationToken":"meridian-x"}`, "InvalidParameterException")
+		wantError(`GetResources {"TagFilters":7}`, "InvalidParameterException")
+
+		if err := s.proxy.cluster.(*fixture).Stop(t.Context(), "us-east-1/1"); err != nil {
+			t.Fatal(err)
+		}
+		wantError(`GetResources {}`, "InternalServiceException")
+		wantError(`GetResources {"ResourceTypeFilters":["s3"]}`, "")
+	})
+}
+
+func TestRouterAddsKeysOfCallersAccount(t *testing.T) {
+	s := newScripted(t, map[string]string{"GetResources": noResources})
+	s.withRealKMS(func(t *testing.T) {
+		key := s.taggedKey("us-east-1", "a=b=c")
+		router := NewRouter(nil, s.proxy.backend.url, s.proxy.cluster)
+		for account, want := range map[string]string{
+			"":             `[{"ResourceARN":"` + key + `","Tags":[{"Key":"a","Value":"b=c"}]}]`,
+			"111122223333": `[]`,
+		} {
+			r := sign(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(`{}`)), taggingService)
+			r.Header.Set("X-Amz-Target", "Service.GetResources")
+			r.Header.Set(accountHeader, account)
+			w := httptest.NewRecorder()
+			router.ServeHTTP(w, r)
+			var out struct{ ResourceTagMappingList json.RawMessage }
+			if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil {
+				t.Fatal(err)
+			}
+			if string(out.ResourceTagMappingList) != want {
+				t.Errorf("account %q got %s, want %s", account, w.Body, want)
+			}
+		}
+	})
+}

@@ -1,7 +1,6 @@
 package faultlog
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,10 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -51,10 +47,10 @@ func stored(dir layout.Dir) (list []Fault, _ error) {
 	return slices.Concat(list, Replication(settings), quotas.Faults()), nil
 }
 
-// Quotas are request quotas in the YAML format of package throttle.
+// Quotas are request quotas as their file lists them.
 type Quotas struct {
-	Profile string             `yaml:"base,omitempty"`
-	Rates   map[string]float64 `yaml:"rates,omitempty"`
+	Profile string
+	Rates   map[string]float64
 }
 
 // ReadQuotas returns the text of the stored request quotas, or nil if there are none.
@@ -66,15 +62,20 @@ func ReadQuotas(dir layout.Dir) ([]byte, error) {
 	return text, err
 }
 
-// ParseQuotas parses request quotas. A missing profile is "off".
-func ParseQuotas(text []byte) (q Quotas, err error) {
-	decoded, err := strictyaml.Decode(text)
-	if err != nil {
-		return q, err
+// ParseQuotas parses request quotas as a node does. An empty text means that there are none.
+func ParseQuotas(text []byte) (Quotas, error) {
+	if len(text) == 0 {
+		return Quotas{Profile: "off"}, nil
 	}
-	err = yaml.Unmarshal([]byte(decoded), &q)
-	q.Profile = cmp.Or(q.Profile, "off")
-	return q, err
+	base, rates, err := throttle.ParseRates(text)
+	if err != nil {
+		return Quotas{}, fmt.Errorf("request quotas: %w", err)
+	}
+	q := Quotas{Profile: base, Rates: map[string]float64{}}
+	for name, rate := range rates {
+		q.Rates[string(name)] = rate
+	}
+	return q, nil
 }
 
 // Off reports whether q limits nothing.

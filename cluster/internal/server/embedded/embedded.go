@@ -13,6 +13,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -22,7 +23,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -106,13 +106,15 @@ func (c *Config) load() (err error) {
 		return fmt.Errorf("%w: --%s and --%s require an in-memory cluster and cannot be used with --data",
 			cluster.ErrUsage, inprocess.FixedClock, inprocess.FixedIDs)
 	}
-	c.Nodes = max(c.Nodes, 1)
 	c.Fleeting = c.Dir == "" // an in-memory cluster ends with this process
 	c.Exclusive = true       // fail if another process is running the cluster
-	c.choosePort()
+	stored := storedCluster(c.Dir)
+	c.chooseLayout(stored)
 	if c.Listen == nil { // listen on loopback, even if an earlier start stored another address
 		c.Listen = new(cluster.DefaultHost)
-		c.formerListen = storedListen(c.Dir) // for a warning that the address changes
+		if stored != nil {
+			c.formerListen = stored.Listen // for a warning that the address changes
+		}
 	}
 	// Door configures the gateway, which reaches the nodes in this process without a socket.
 	c.Door.Near = new(forward.LocalNodes)
@@ -131,26 +133,34 @@ func (c *Config) load() (err error) {
 	return nil
 }
 
-// choosePort gives a new cluster DefaultPort, unless the flags ask for a specific port or for any free one.
-// A port that stays 0 means the stored port of an existing cluster, or any free port for a new one.
-func (c *Config) choosePort() {
-	clusterExists := c.Dir != "" && datadir.Exists(layout.Dir(c.Dir).ClusterFile())
-	if !c.AnyPort && !clusterExists {
-		c.Port = cmp.Or(c.Port, c.DefaultPort)
+// chooseLayout applies the defaults for nodes, Regions and the port. They never contradict an existing cluster, whose
+// layout is stored. A port that stays 0 means its stored port, or any free port for a new cluster.
+func (c *Config) chooseLayout(stored *layout.Cluster) {
+	if stored == nil {
+		c.Nodes = max(c.Nodes, 1)
+		if !c.AnyPort {
+			c.Port = cmp.Or(c.Port, c.DefaultPort)
+		}
+	} else if c.OnDemand && len(c.Regions) > 0 { // the list is only a minimum
+		for _, r := range stored.Regions {
+			if !r.OnDemand && !slices.Contains(c.Regions, r.Name) {
+				c.Regions = append(c.Regions, r.Name)
+			}
+		}
 	}
 	c.AnyPort = c.Port == 0
 }
 
-// storedListen returns the --listen address of the cluster in dir, if that is not the default.
-func storedListen(dir string) string {
+// storedCluster returns the layout of the cluster in dir, or nil if there is none.
+func storedCluster(dir string) *layout.Cluster {
 	if dir == "" {
-		return ""
+		return nil
 	}
 	file, err := layout.ReadCluster(layout.Dir(dir))
-	if err != nil { // Prepare reports it
-		return ""
+	if err != nil { // Prepare reports a file that cannot be read
+		return nil
 	}
-	return file.Listen
+	return file
 }
 
 // Start starts a server and returns when all Regions are ready. It modifies c, which must not be used

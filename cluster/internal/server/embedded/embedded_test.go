@@ -117,3 +117,20 @@ func TestReplacedListenAddressIsReported(t *testing.T) {
 		}
 	})
 }
+
+func TestDefaultsFitExistingCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodetest.PrepareBubble(t)
+		dir := filepath.Join(t.TempDir(), "data")
+		host := memnet.New().Host()
+		s := startServer(t, &Config{Dir: dir, Network: host}, "--regions", east)
+		_, err := s.Add(t.Context(), east+"/2", false)
+		s.must(err)
+		s.must(s.Close())
+
+		again := &Config{Dir: dir, Network: host}
+		again.OnDemand = true // as when a drop-in server takes a Region from the environment
+		s = startServer(t, again, "--regions", "eu-west-2")
+		s.want(len(s.File.Regions[0].Nodes) == 2, "the stored Region with both of its nodes")
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -82,7 +83,22 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	if err := fill(s.contents()); err != nil {
 		return err
 	}
+	if isDefault(d) {
+		const ignoreAll = "# This directory holds root keys. Never commit it.\n*\n"
+		path := filepath.Join(string(s.contents()), ".gitignore")
+		if err := layout.WriteText(path, []byte(ignoreAll), 0o644); err != nil {
+			return err
+		}
+	}
 	return s.install(beforeStep)
+}
+
+// isDefault reports whether d is the default data directory. That appears unasked in the working directory, which is
+// often a Git repository.
+func isDefault(d layout.Dir) bool {
+	parent, _ := os.Stat(filepath.Dir(string(d))) // SameFile is false after an error
+	workDir, _ := os.Stat(".")
+	return filepath.Base(string(d)) == process.DefaultDataDir && os.SameFile(parent, workDir)
 }
 
 // RollBack undoes any Create that was killed before it committed, and erases its temporary files.

@@ -162,3 +162,17 @@ func TestRollBackRemovesOnlyWhatCreateLeft(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyDefaultDirectoryIgnoresItself(t *testing.T) {
+	t.Chdir(t.TempDir())
+	fill := func(d layout.Dir) error { return os.WriteFile(d.ClusterFile(), nil, 0o600) }
+	for name, want := range map[string]bool{".meridian": true, "data": false, "other/.meridian": false} {
+		d, err := client.CanonicalDir(name)
+		must(t, err)
+		must(t, Create(d, fill, nil))
+		text, _ := os.ReadFile(filepath.Join(name, ".gitignore"))
+		if got := strings.HasSuffix(string(text), "\n*\n"); got != want {
+			t.Errorf("%s ignores its files: %t, want %t", name, got, want)
+		}
+	}
+}

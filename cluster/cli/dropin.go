@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
@@ -174,6 +175,10 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 		return err
 	}
 	if ctx.Err() == nil {
+		if dropin.MayReplaceLocalKMS(a.env) { // test fixtures wait for this line, and read the port from it
+			host := cmp.Or(config.Listen, config.Host)
+			a.note("Local KMS started on %s", net.JoinHostPort(host, strconv.Itoa(config.Port)))
+		}
 		if _, terminal := a.terminal(); !terminal && !a.json {
 			fmt.Fprintln(a.out, "Ready.") // for `docker logs | grep`, which sees only standard output
 		}
@@ -189,7 +194,7 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 // printDropInEndpoint tells the user how to reach a server that usually runs in a container. The user's
 // shell then cannot see the data directory, and may not have the meridian binary.
 func (a *app) printDropInEndpoint(c *inprocess.Cluster, endpoint, region string) error {
-	next := "meridian env --endpoint " + endpoint
+	next := "meridian env --endpoint " + shellquote.Join(endpoint)
 	if a.env(inImageVar) != "" && !a.json { // the Regions' own ports are rarely published
 		a.noteInstantReplication(c.Cluster)
 		fmt.Fprintf(a.out, "gateway  %s  (all Regions; on the host, use the published port)\n\n", endpoint)

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 )
 
@@ -48,13 +47,10 @@ var ownSeedFormat = regexp.MustCompile(`(?m)^keys:|"keys"\s*:`)
 
 // isLocalKMS reports whether the container was set up for local-kms.
 func isLocalKMS(env func(string) string, root string) bool {
-	anySet := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return env(name) != "" })
-	}
-	if anySet("KMS_PROVIDER") { // LocalStack once ran local-kms inside, and passed its variables on
+	if anySet(env, "KMS_PROVIDER") { // LocalStack once ran local-kms inside, and passed its variables on
 		return false
 	}
-	if anySet("KMS_REGION", "KMS_ACCOUNT_ID", "KMS_SEED_PATH", "KMS_DATA_PATH") {
+	if anySet(env, "KMS_REGION", "KMS_ACCOUNT_ID", "KMS_SEED_PATH", "KMS_DATA_PATH") {
 		return true
 	}
 	seed, err := os.ReadFile(cmp.Or(env("SEED_PATH"), filepath.Join(root, seedFile)))
@@ -62,9 +58,23 @@ func isLocalKMS(env func(string) string, root string) bool {
 		return true
 	}
 	// The other emulators' set-ups also mount /data, for state or for files that their scripts upload.
-	isLocalStack := anySet("SERVICES", "DATA_DIR", "PERSISTENCE", "GATEWAY_LISTEN", "EDGE_PORT", "LOCALSTACK_HOST") ||
+	return !isOtherEmulator(env, root) && exists(filepath.Join(root, localKMSData))
+}
+
+// MayReplaceLocalKMS reports whether the set-up is for local-kms, or for no emulator in particular. Many test
+// fixtures start local-kms without any setting.
+func MayReplaceLocalKMS(env func(string) string) bool {
+	return isLocalKMS(env, "/") || !isOtherEmulator(env, "/")
+}
+
+// isOtherEmulator reports whether the container has a setting of LocalStack, floci or MiniStack.
+func isOtherEmulator(env func(string) string, root string) bool {
+	isLocalStack := anySet(env, "SERVICES", "DATA_DIR", "PERSISTENCE", "GATEWAY_LISTEN", "EDGE_PORT",
+		"LOCALSTACK_HOST") ||
 		exists(filepath.Join(root, InitDir)) || exists(filepath.Join(root, oldInitDir))
 	isFloci := len(withPrefix(env, "FLOCI_")) > 0 || exists(filepath.Join(root, flociInitDir))
 	isMiniStack := len(miniStackVariables(env)) > 0
-	return !isLocalStack && !isFloci && !isMiniStack && exists(filepath.Join(root, localKMSData))
+	return isLocalStack || isFloci || isMiniStack
 }
+
+func anySet(env func(string) string, names ...string) bool { return firstSet(env, names...) != "" }

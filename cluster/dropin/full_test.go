@@ -246,3 +246,17 @@ func TestListForwarded(t *testing.T) {
 		}
 	}
 }
+
+func TestMayReplaceLocalKMS(t *testing.T) {
+	for variables, want := range map[string]bool{
+		"": true, "PORT": true, "KMS_REGION SERVICES": true, "SERVICES": false, "FLOCI_HOSTNAME": false,
+	} {
+		env := map[string]string{}
+		for name := range strings.FieldsSeq(variables) {
+			env[name] = "1"
+		}
+		if got := MayReplaceLocalKMS(func(name string) string { return env[name] }); got != want {
+			t.Errorf("with %q set: got %t, want %t", variables, got, want)
+		}
+	}
+}

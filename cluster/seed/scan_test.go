@@ -24,21 +24,24 @@ func TestFromGrantPrincipals(t *testing.T) {
 		object{"Name": "service", "GranteePrincipal": service, "RetiringPrincipal": service, "Constraints": object{"SourceArn": table}},
 		object{"Name": "retired-by-service", "GranteePrincipal": ownerRole, "RetiringPrincipal": service},
 		object{"Name": "retired-internally", "GranteePrincipal": ownerRole, "RetiringPrincipal": "AWS Internal"},
-		object{"GranteePrincipal": service},
+		object{"Name": "unconstrained", "GranteePrincipal": service},
 		object{"GranteePrincipal": "AWS Internal"},
 		object{"GranteePrincipal": "AWS Internal"},
 		object{"GranteePrincipal": "AROAEXAMPLE123456789A"},
 	)}), east)
-	wantLines(t, exported.Left, "grant for AROAEXAMPLE123456789A", "(2 times)", "grant for "+service)
+	wantLines(t, exported.Left, "grant for AROAEXAMPLE123456789A", "(2 times)")
 	wantLines(t, exported.Changed, `retiring principal "AWS Internal"`)
 	out, err := serve(t, exported.File, east).In(east).As(owner, "test").ListGrants(t.Context(), &kms.ListGrantsInput{KeyId: new(firstKey)})
 	kmstest.OK(t, err)
 	var names []string
 	for _, g := range out.Grants {
 		names = append(names, *g.Name)
+		if g.GranteeServicePrincipal != nil || g.RetiringServicePrincipal != nil {
+			t.Errorf("the copy of grant %q names its service in another field", *g.Name)
+		}
 	}
 	slices.Sort(names)
-	wantLines(t, names, "retired-by-service", "retired-internally", "role", "service")
+	wantLines(t, names, "retired-by-service", "retired-internally", "role", "service", "unconstrained")
 }
 
 func TestFromManyGrants(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"regexp"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/access/keyscan"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -52,11 +53,12 @@ func (t translator) grant(g *kmsapi.GrantListEntry) *kmsapi.CreateGrantRequest {
 	return in
 }
 
-// principal moves a service from the principal field, where ListGrants may show it, to the service
-// principal field, where CreateGrant expects it.
+// principal keeps a principal in the field in which ListGrants shows it. The exception is a service outside
+// amazonaws.com, which CreateGrant accepts only in the service principal field.
 func (t translator) principal(principal, service *string) (_, _ *string) {
 	name := cmp.Or(text(service), text(principal))
-	if servicePrincipal.MatchString(name) {
+	isPublic := strings.HasSuffix(strings.TrimSuffix(name, ".cn"), ".amazonaws.com")
+	if servicePrincipal.MatchString(name) && (service != nil || !isPublic) {
 		return nil, &name
 	}
 	return optional[string](t.arns(name)), nil

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
@@ -200,4 +201,32 @@ func TestAuditWarnsOfHiddenGaps(t *testing.T) {
 		expect(client.AuditQuery{Key: newer}, "")
 		expect(client.AuditQuery{}, "") // shows the AuditLogInterrupted record itself
 	})
+}
+
+func TestVerifyAfterRecoveryOfOlderCopy(t *testing.T) {
+	for _, ranFromCopy := range []bool{false, true} {
+		withSingleNodes(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+			write := func() {
+				for range 3 {
+					c.KMS(east).Make(false)
+					time.Sleep(time.Minute) // until the other Region has stored the logs' heads
+				}
+			}
+			write()
+			putBack := copyRegion(t, c, east)
+			write()
+			putBack()
+			if ranFromCopy {
+				must(t, runAdvice(t.Context(), c, "start "+east))
+				write()
+				wantVerification(t, c, false, "forked its event log")
+				must(t, runAdvice(t.Context(), c, "stop "+east))
+			}
+			must(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{Force: true})))
+			wantVerification(t, c, true, "when a recovery set it aside")
+
+			truncateFormerLog(t, c)
+			wantVerification(t, c, false, "the log was truncated")
+		})
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/auditend"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
@@ -318,6 +319,11 @@ func writeSeededNodes(
 func (r *recoverer) swap(staged, name string) error {
 	if err := r.crashPoint("move old node directory aside"); err != nil {
 		return err
+	}
+	if log := r.Dir.Node(name).Audit(); datadir.Exists(log) {
+		if err := auditend.Record(log); err != nil { // a failed disk must not stop the recovery
+			r.Note("warning: `meridian verify` may take lost audit records of %s for tampering: %v", name, err)
+		}
 	}
 	aside, err := datadir.MoveAside(string(r.Dir.Node(name)), datadir.LostSuffix, r.stamp)
 	if err != nil {

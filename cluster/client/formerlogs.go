@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/auditend"
 	"github.com/meridian-kms/meridian/region/audit"
 )
 
@@ -56,6 +57,13 @@ func (f *formerLogs) check(dir string, owner logOwner, heads []audit.Head) {
 		heads = slices.DeleteFunc(slices.Clone(heads), func(h audit.Head) bool { return h.Number > owner.last })
 	}
 	checked, err := audit.CheckStopped(dir, heads)
+	if end, recovered := auditend.Read(dir); recovered && len(checked.Problems) > 0 && checked.Last <= end.Number {
+		checked, err = audit.CheckStopped(dir, []audit.Head{end})
+		if len(checked.Problems) == 0 {
+			report(&f.unchecked, "when a recovery set it aside at record %d, it already differed from the hashes "+
+				"that other Regions hold up to record %d, as an older copy does", end.Number, newest)
+		}
+	}
 	for _, p := range checked.Problems {
 		report(&f.problems, "%s", p)
 	}

@@ -26,6 +26,7 @@ type signedHeads struct {
 type receivedHead struct {
 	replication.Head
 	receiver string // the Region that received the head
+	ended    bool   // a recovery has ended the life in which it was signed
 }
 
 // loadSignedHeads reads the signed event log heads (position and chain hash) that each node has
@@ -60,7 +61,7 @@ func (h *signedHeads) read(c *layout.Cluster, path, receiver string) {
 		if !ok || !slices.ContainsFunc(r.SigningKeys(), signedBy) || len(head.Chain) != 32 {
 			continue
 		}
-		h.heads = append(h.heads, receivedHead{head, receiver})
+		h.heads = append(h.heads, receivedHead{Head: head, receiver: receiver, ended: head.Life < r.Life})
 		for _, a := range head.Audits {
 			h.audits[a.Node] = append(h.audits[a.Node], audit.Head{Number: a.Number, Hash: hex.EncodeToString(a.Hash)})
 		}
@@ -82,29 +83,39 @@ func (h *signedHeads) of(region string) (heads []keystore.ChainWitness) {
 // different chain hashes for one log position, or signed a position that none of its nodes has
 // reached.
 func (h *signedHeads) contradictions(nodes []view.NodeVerification) []string {
-	return append(h.forks(), h.truncations(nodes)...)
+	current, _ := h.forks()
+	return append(current, h.truncations(nodes)...)
 }
 
-// forks reports each signed head that disagrees with the first one for the same log position.
-func (h *signedHeads) forks() []string {
+// forks reports each signed head that disagrees with the first one for the same log position. A Region that runs
+// from an older copy forks its log, and a recovery repairs that, so the forks of earlier lives are listed apart.
+func (h *signedHeads) forks() (current, recovered []string) {
 	type position struct {
 		region    string
 		life, seq uint64
 	}
-	found := []string{}
+	current = []string{}
 	first := map[position]receivedHead{}
 	for _, s := range h.heads {
 		at := position{s.Region, s.Life, s.Seq}
-		if other, known := first[at]; !known {
+		other, known := first[at]
+		switch {
+		case !known:
 			first[at] = s
-		} else if string(other.Chain) != string(s.Chain) {
-			found = append(found, fmt.Sprintf(
+		case string(other.Chain) == string(s.Chain):
+		case s.ended:
+			recovered = append(recovered, fmt.Sprintf(
+				"event log of %s before its recovery: it signed two hashes of record %d, as an older copy does",
+				s.Region, s.Seq,
+			))
+		default:
+			current = append(current, fmt.Sprintf(
 				"%s forked its event log: it signed one hash of record %d for %s and a different one for %s",
 				s.Region, s.Seq, other.receiver, s.receiver,
 			))
 		}
 	}
-	return found
+	return current, slices.Compact(recovered)
 }
 
 // truncations reports each Region that signed a log position beyond the end of all its nodes' logs.

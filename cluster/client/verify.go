@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -77,7 +78,8 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	former := c.checkFormerAuditLogs(signed)
 	regionProblems := append(signed.contradictions(nodes), former.problems...)
 	v := view.VerificationOf(nodes, regionProblems) // also compares the nodes of each Region
-	v.Unchecked = append(unchecked, former.unchecked...)
+	_, recoveredForks := signed.forks()
+	v.Unchecked = slices.Concat(unchecked, former.unchecked, recoveredForks)
 	if len(unread) > 0 {
 		v.OK = false
 		return v, fmt.Errorf("%w: %s", ErrUnknown, strings.Join(unread, "; "))

@@ -16,7 +16,7 @@ type Verification struct {
 	// replication.Head), and the problems in the audit logs of former nodes.
 	Histories []string `json:"histories"`
 	// Unchecked lists the audit logs of former nodes, or parts of them, that could not be compared with a
-	// signed log head, and the audit records that a power loss destroyed. OK does not cover them.
+	// signed log head, and the records that a power loss destroyed or a recovery gave up. OK does not cover them.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 

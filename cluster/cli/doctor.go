@@ -45,7 +45,7 @@ func (a *app) diagnose(ctx context.Context) []cluster.Finding {
 	}
 	t, err := a.findTarget(ctx)
 	switch {
-	case err != nil && a.endpoint != "":
+	case err != nil && a.endpoint != "", errors.Is(err, errNoResponse):
 		return failed(err)
 	case err != nil: // check whether a cluster could start
 		return cluster.Diagnose(ctx, a.data, a.env)

@@ -88,6 +88,9 @@ func (a *app) controlAPI(ctx context.Context) (*controlapi.Client, error) {
 // controlClient returns a client for the control API of c's gateway. It checks the cluster ID
 // first, because another cluster may be using the port of a stopped one.
 func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, error) {
+	if p, _ := process.Front(c.Dir).Find(); p.Paused {
+		return nil, fmt.Errorf("the gateway is not responding, because it is suspended: run `kill -CONT %d`", p.PID)
+	}
 	o, err := frontdoor.FetchOverview(ctx, c)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -21,9 +22,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -104,8 +107,15 @@ func (a *app) searchTarget(ctx context.Context) (target, error) {
 		return target{dir: a.data}, nil
 	}
 	var failures []string // of the endpoints that the user named in a variable
+	var noResponse error
 	for _, source := range a.endpointSources() {
 		t, err := a.connect(ctx, source.url)
+		if errors.Is(err, errNoResponse) {
+			if dir := inMemoryDirAt(source.url); dir != "" {
+				return target{dir: dir}, nil
+			}
+			noResponse = cmp.Or(noResponse, err)
+		}
 		if err != nil {
 			if source.variable != "" {
 				failures = append(failures, source.variable+": "+message(err))
@@ -120,12 +130,42 @@ func (a *app) searchTarget(ctx context.Context) (target, error) {
 		}
 		return t, nil
 	}
+	if noResponse != nil {
+		return target{}, noResponse
+	}
 	dir, _ := client.CanonicalDir(a.data)
 	advice := fmt.Sprintf("no cluster in %s: start one with `meridian up` or `meridian serve`, "+
 		"or select one with --data or --endpoint\n"+
 		"If `meridian serve` is running on a port other than %d, run the `next:` line that it printed, "+
 		"or add --endpoint http://127.0.0.1:PORT", dir, cluster.DefaultPort)
 	return target{}, errors.New(strings.Join(append([]string{advice}, failures...), "\n"))
+}
+
+var errNoResponse = errors.New("the server does not respond")
+
+// inMemoryDirAt returns the directory of this user's in-memory server at endpoint, or "", without asking the server.
+func inMemoryDirAt(endpoint string) string {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return ""
+	}
+	addr := strings.Replace(u.Host, "localhost:", cluster.DefaultHost+":", 1)
+	for _, dir := range inprocess.TempDirs() {
+		file, err := layout.ReadCluster(layout.Dir(dir))
+		if err == nil && file.Addr(file.Port) == addr {
+			return dir
+		}
+	}
+	return ""
+}
+
+// noResponseError returns errNoResponse, with the next step for the server at endpoint.
+func noResponseError(endpoint string) error {
+	step := "If its process is suspended or its container is paused, resume it"
+	if dir := inMemoryDirAt(endpoint); dir != "" {
+		step = "For the cause, run `meridian status --data " + shellquote.Join(dir) + "`"
+	}
+	return fmt.Errorf("%w at %s. %s", errNoResponse, endpoint, step)
 }
 
 func (a *app) dataSelectsTarget() bool {
@@ -151,7 +191,8 @@ func (a *app) noteIgnoredServer(ctx context.Context) {
 	defer cancel()
 	other, err := a.connect(ctx, source.url)
 	if err == nil && other.overview.ClusterID != file.ID {
-		a.note("using the cluster in %s; for the server at %s, add --endpoint %[2]s", a.data, other.remote.URL)
+		a.note("using the cluster in %s; for the server at %s, add --endpoint %s",
+			a.data, other.remote.URL, shellquote.Join(other.remote.URL))
 	}
 }
 
@@ -208,6 +249,9 @@ func (a *app) connect(ctx context.Context, endpoint string) (target, error) {
 	// The server could be anything, so fetchOverview omits the access code, the control API's secret.
 	// Only later requests through api send it.
 	o, err := fetchOverview(ctx, api)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return target{}, noResponseError(api.URL)
+	}
 	if err != nil {
 		return target{}, fmt.Errorf("no cluster at %s: %w", api.URL, err)
 	}

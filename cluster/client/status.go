@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
@@ -47,16 +49,12 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		Endpoint:           "http://" + c.File.Addr(c.File.Port),
 		Faults:             append([]fault.Rule{}, faults...),
 		DiskFull:           c.Dir.DiskFull(),
+		InMemory:           c.File.Ephemeral,
 		Seeding:            gate.IsScopeLocked(c.Dir),
 
 		ElectionTimeoutMillis: c.File.ElectionTimeoutMillis,
 	}
-	if p, ok := process.Front(c.Dir).Find(); ok { // the gateway
-		s.FrontPID = p.PID
-	}
-	if p, ok := process.Supervisor(c.Dir).Find(); ok {
-		s.SupervisorPID = p.PID
-	}
+	c.addGatewayStatus(ctx, &s)
 	s.Regions, s.Waiting = c.regionStatuses(ctx)  // Waiting lists the links with pending replication
 	if err := c.addBackupStatus(&s); err != nil { // the rest of the status is needed most when files are damaged
 		s.BackupCatalogError = err.Error()
@@ -249,8 +247,20 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 	}
 	if nodeProcess.Ended() { // it exited and left its pid file behind
 		c.addExitStatus(&s)
+		s.TakenAddress = takenAddress(nodeProcess)
 	}
 	return s
+}
+
+var addressInUse = regexp.MustCompile(`listen tcp (\S+): bind: ` + syscall.EADDRINUSE.Error())
+
+// takenAddress returns the address that an exited process found in use, or "". It reads the log, because binding
+// the port to test it would make a concurrent start fail.
+func takenAddress(r process.Role) string {
+	if match := addressInUse.FindStringSubmatch(r.LogTail()); match != nil {
+		return match[1]
+	}
+	return ""
 }
 
 // addExitStatus completes s, the status of a local node whose process has exited, from the exit code in the

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // sharedMemory is Linux's standard tmpfs mount. Containers often limit it to 64 MiB, too little for
@@ -46,11 +47,17 @@ func roots() []string {
 }
 
 // Detached returns the temporary data directories of this user's in-memory servers that run in the background.
-func Detached() (dirs []string) {
+func Detached() []string {
+	return slices.DeleteFunc(TempDirs(), func(dir string) bool {
+		return !datadir.Exists(layout.Dir(dir).SupervisorLog()) // a server in the foreground logs to its own output
+	})
+}
+
+// TempDirs returns the temporary data directories of all of this user's in-memory servers.
+func TempDirs() (dirs []string) {
 	for _, root := range roots() {
 		for _, dir := range datadir.ListTemp(root, prefix) {
-			_, err := os.Stat(dir.SupervisorLog()) // a server in the foreground logs to its own output
-			if err == nil && process.Supervisor(dir).Alive() {
+			if process.Supervisor(dir).Alive() {
 				dirs = append(dirs, string(dir))
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -19,6 +20,8 @@ type Advice struct {
 	// Next is the command to run next, without the binary's name. It is empty if there is nothing
 	// to run now.
 	Next string `json:"next,omitempty"`
+	// Shell replaces Next if the step is not a meridian command. It is a complete command line.
+	Shell string `json:"shell,omitempty"`
 	// Then is a second command that must follow Next at once, because the status in between does not show the problem.
 	Then string `json:"then,omitempty"`
 	Cost string `json:"cost,omitempty"` // the data that running Next would lose; empty if none
@@ -43,10 +46,32 @@ const notRunning = "not running"
 // Advice returns the cluster's problems and their remedies, in the order in which to apply them. It
 // is a pure function of s.
 func (s *Status) Advice() []Advice {
+	var list []Advice
 	if s.DiskFull { // no other step can succeed before this one
-		return append([]Advice{DiskFull()}, s.clusterAdvice()...)
+		list = append(list, DiskFull())
 	}
-	return s.clusterAdvice()
+	gateway := s.gatewayAdvice()
+	if len(gateway) > 0 && s.singleProcess() { // the nodes' problems are only its symptoms
+		return append(list, gateway...)
+	}
+	return slices.Concat(list, gateway, s.takenPortAdvice(), s.clusterAdvice())
+}
+
+// takenPortAdvice names the ports that must be freed before the steps that start their processes.
+func (s *Status) takenPortAdvice() (list []Advice) {
+	add := func(about, address string) {
+		if address != "" {
+			problem := "could not start, because " + address + " was taken by another program. First stop that program"
+			list = append(list, Advice{About: about, Says: problem})
+		}
+	}
+	add("gateway", s.TakenAddress)
+	for _, r := range s.Regions {
+		for _, n := range r.Nodes {
+			add(n.Name, n.TakenAddress)
+		}
+	}
+	return list
 }
 
 // DiskFull returns the advice for a cluster whose disk is full.
@@ -221,9 +246,9 @@ func (n NodeStatus) inaccessible() bool { return n.Inaccessible != "" }
 // down reports whether the node is not running but can simply be started.
 func (n NodeStatus) down() bool { return n.usable() && !n.alive() }
 
-// crashed reports whether the node exited with an error, as opposed to being killed by a signal.
+// crashed reports whether the node exited with an error of its own, and not for a signal or a taken port.
 func (n NodeStatus) crashed() bool {
-	return n.down() && n.ExitCode != nil && *n.ExitCode > 0 && *n.ExitCode < 128
+	return n.down() && n.TakenAddress == "" && n.ExitCode != nil && *n.ExitCode > 0 && *n.ExitCode < 128
 }
 
 // exitHints returns repair hints for the nodes that exited for a reason that the operator must fix.
@@ -291,8 +316,10 @@ func (r *RegionStatus) advice() (list []Advice) {
 	}
 	if r.any(NodeStatus.down) {
 		start := r.commandAdvice("start", NodeStatus.down, "stopped"+r.exitHints()+"; "+impact)
-		// What to run if a node crashes again when it is started, and the data that this would lose.
-		start.Else, start.ElseCost = r.crashFallback(hasLeader)
+		// A leader has every write, so a replacement loses nothing. A recovery can, and a crash shows no damage.
+		if i := slices.IndexFunc(r.Nodes, NodeStatus.crashed); i >= 0 && hasLeader {
+			start.Else = "replace " + r.Nodes[i].Name
+		}
 		if r.needsAlarmRecovery() {
 			start = copyBeforeStart(start)
 		}
@@ -320,23 +347,6 @@ func (r *RegionStatus) advice() (list []Advice) {
 func (r *RegionStatus) commandAdvice(verb string, match func(NodeStatus) bool, problem string) Advice {
 	targets := strings.Join(r.names(match), " ")
 	return Advice{About: targets, Says: problem, Next: verb + " " + targets}
-}
-
-// crashFallback returns the command to run if a crashed node crashes again when it is started, and the
-// data that the command would lose. The command is empty if there is none. Replacing a node needs a
-// leader. Recovering the Region can lose data, so it is offered only if the other nodes are too few for
-// a quorum.
-func (r *RegionStatus) crashFallback(hasLeader bool) (command, cost string) {
-	first := slices.IndexFunc(r.Nodes, NodeStatus.crashed)
-	switch {
-	case first < 0:
-		return "", ""
-	case hasLeader:
-		return "replace " + r.Nodes[first].Name, ""
-	case r.any(NodeStatus.inaccessible), r.hasQuorum(func(n NodeStatus) bool { return n.usable() && !n.crashed() }):
-		return "", ""
-	}
-	return r.recoveryCommand()
 }
 
 // membershipAdvice returns the advice for a node that must be replaced, and for planned nodes whose
@@ -454,8 +464,8 @@ func (r *RegionStatus) recoveryCommand() (command, cost string) {
 	case r.any(NodeStatus.survives) && !r.BackupAhead:
 		return command, costNewest
 	case r.Backup != nil:
-		keyring := cmp.Or(Quoted(r.Backup.Keyring), "FOLDER")
-		return command + " --backup " + Quoted(r.Backup.File) + " --keyring " + keyring, costBackup
+		keyring := cmp.Or(r.Backup.Keyring, "FOLDER")
+		return command + " " + shellquote.Join("--backup", r.Backup.File, "--keyring", keyring), costBackup
 	}
 	return command + " --empty", costEmpty
 }
@@ -472,6 +482,9 @@ func (a *Advice) Text(program string) string { return a.About + ": " + a.Detail(
 // Detail is like [Advice.Text] without the leading subject (About).
 func (a *Advice) Detail(program string) string {
 	text := a.Says
+	if a.Shell != "" {
+		text += ". Next: `" + a.Shell + "`"
+	}
 	if a.Next != "" {
 		text += ". Next: `" + program + " " + a.Next + "`" + costClause(a.Cost)
 	}
@@ -484,8 +497,11 @@ func (a *Advice) Detail(program string) string {
 	return text
 }
 
-// commandLine returns Next and Then as one line for a shell.
+// commandLine returns Shell, or else Next and Then, as one line for a shell.
 func (a *Advice) commandLine(program string) string {
+	if a.Shell != "" {
+		return a.Shell
+	}
 	line := program + " " + a.Next
 	if a.Then != "" {
 		line += " && " + program + " " + a.Then

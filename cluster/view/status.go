@@ -49,6 +49,14 @@ type Status struct {
 	BackupsLate        bool                 `json:"backupsLate,omitempty"` // scheduled backups are overdue
 	DiskFull           bool                 `json:"diskFull,omitempty"`    // the cluster directory's disk is full
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
+	// InMemory means that the keys are lost when the server stops.
+	InMemory bool `json:"inMemory,omitempty"`
+	// SuspendedPIDs lists those of FrontPID and SupervisorPID that a signal, such as Ctrl-Z's, has stopped.
+	SuspendedPIDs []int `json:"suspendedPids,omitempty"`
+	// GatewayHung means that the gateway does not respond, although its process is not suspended.
+	GatewayHung bool `json:"gatewayHung,omitempty"`
+	// TakenAddress is the address that the gateway found in use, if it has exited for that reason.
+	TakenAddress string `json:"takenAddress,omitempty"`
 	// Seeding is set while requests for the keys of a seed file wait, because it is applied to the running cluster.
 	Seeding bool `json:"seeding,omitempty"`
 	// ElectionTimeoutMillis is the Raft election timeout, or 0 for the default.
@@ -144,6 +152,8 @@ type NodeStatus struct {
 	NeedsKeyRing bool `json:"needsKeyRing,omitempty"`
 	// Inaccessible says why the node's files could not be inspected. They may be intact.
 	Inaccessible string `json:"inaccessible,omitempty"`
+	// TakenAddress is the address that the node found in use, if it has exited for that reason.
+	TakenAddress string `json:"takenAddress,omitempty"`
 	// Lost means that the node cannot start because its files are missing or damaged.
 	Lost     bool   `json:"lost,omitempty"`
 	Sealed   string `json:"sealed,omitempty"` // why the node cannot decrypt its key ring; empty if it is not sealed
@@ -255,7 +265,7 @@ func (s *Status) writeAdvice(b *strings.Builder) {
 	advice := s.Advice()
 	for _, a := range advice {
 		hasSimpleFix := a.Cost == "" && a.Next != "" && a.Then == ""
-		if hasSimpleFix {
+		if hasSimpleFix && a.About != "gateway" {
 			continue // the earlier output already shows the problem
 		}
 		writeLabeled(b, "problem", a.About+": "+a.Says)
@@ -291,12 +301,12 @@ func hostPort(endpoint string) string { return strings.TrimPrefix(endpoint, "htt
 
 func (s *Status) program() string { return cmp.Or(s.Program, "meridian") }
 
-// RepairCommands returns the Next and Then commands of each [Advice], prefixed with the binary's name.
+// RepairCommands returns the commands that each [Advice] says to run now, as lines for a shell.
 func (s *Status) RepairCommands() []string { return s.commands(s.Advice()) }
 
 func (s *Status) commands(advice []Advice) (commands []string) {
 	for _, a := range advice {
-		if a.Next != "" {
+		if a.Next != "" || a.Shell != "" {
 			commands = append(commands, a.commandLine(s.program()))
 		}
 	}

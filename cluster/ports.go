@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/nodenet"
@@ -150,7 +150,7 @@ func howToStopServerAt(nw network.Network, addr string) string {
 	if err != nil || file.ID != o.ClusterID {
 		return "where it runs, probably in a container or as another user"
 	}
-	return fmt.Sprintf("with `meridian down --data %s`", view.Quoted(o.Folder))
+	return fmt.Sprintf("with `meridian down --data %s`", shellquote.Join(o.Folder))
 }
 
 // movePorts shifts all ports in f so that the gateway gets the given port; 0 is a no-op. It rejects

@@ -9,14 +9,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
-	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/fileerr"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -85,15 +84,15 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 				return saved, nil
 			}
 		}
-		command := []string{"meridian recover-region", r.region.Name, "--accept-data-loss"}
+		command := []string{"meridian", "recover-region", r.region.Name, "--accept-data-loss"}
 		if !best.intact { // it may have lost its key ring
 			for _, location := range r.from.Keys {
-				command = append(command, "--keyring", view.Quoted(location))
+				command = append(command, "--keyring", location)
 			}
 		}
 		return best, fmt.Errorf("node %s survives with log record %d of %s: "+
 			"`%s` recovers from that node; use --force to ignore it",
-			best.name, best.meta.Seq, r.region.Name, strings.Join(command, " "))
+			best.name, best.meta.Seq, r.region.Name, shellquote.Join(command...))
 	case r.from.Empty:
 		return r.emptySource()
 	}
@@ -131,7 +130,7 @@ func (r *recoverer) warnOfBackupAhead(ctx context.Context, node candidate) {
 	}
 	r.Note("warning: a backup has more than node %s. To use it instead, before clients write again, run "+
 		"`meridian stop %s` and `meridian recover-region %[2]s --accept-data-loss --force --backup %s --keyring %s`",
-		node.name, r.region.Name, view.Quoted(saved.File), cmp.Or(view.Quoted(saved.Keyring), "DIRECTORY"))
+		node.name, r.region.Name, shellquote.Join(saved.File), shellquote.Join(cmp.Or(saved.Keyring, "DIRECTORY")))
 }
 
 // emptySource returns the state of a Region without keys, with a newly generated key ring.

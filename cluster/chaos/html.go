@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -225,7 +226,7 @@ func (r *Report) rerunCommand() string {
 		command += " --schedule faults.txt"
 	}
 	if r.Lag != "" {
-		command += " --lag " + report.CommandLine(r.Lag)
+		command += " --lag " + shellquote.Join(r.Lag)
 	}
 	if r.Planted {
 		command += " --plant"

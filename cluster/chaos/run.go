@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -134,7 +135,8 @@ func (r *run) perform(ctx context.Context) error {
 	if ctx.Err() != nil {
 		r.report.Stopped = time.Duration(r.report.LoadEnd - r.report.LoadBegin).Round(time.Second).String()
 		r.Note("stopped after %s of %s: healing faults and checking the history; "+
-			"if you exit now, stop the cluster with `meridian down --data %s`", r.report.Stopped, r.For, r.c.Dir)
+			"if you exit now, stop the cluster with `meridian down --data %s`",
+			r.report.Stopped, r.For, shellquote.Join(string(r.c.Dir)))
 	}
 	r.heal(cleanupCtx) // also sets r.settled, the verdict on convergence
 	stopProbing()

@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 func (a *app) backup() *cobra.Command {
@@ -43,7 +44,7 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
 				return fmt.Errorf("%w: --to backs up all Regions, so it takes no REGION or FILE", cluster.ErrUsage)
 			case len(args) == 1:
 				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`, "+
-					"or `meridian backup --to PLACE` for all Regions", cluster.ErrUsage, args[0])
+					"or `meridian backup --to PLACE` for all Regions", cluster.ErrUsage, shellquote.Join(args[0]))
 			case len(args) == 2:
 				if _, err := c.Client().Region(args[0]); err != nil {
 					return err

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
@@ -350,6 +351,6 @@ func (a *app) concludeSimulation(
 	}
 	a.note("shrunk in %s to %s\n%s", time.Since(begun).Round(time.Second), small.Trial,
 		strings.Join(append(slices.Clone(small.Trial.Faults), small.Violation().String()), "\n"))
-	a.note("replay it with `meridian chaos --replay %s`", path)
+	a.note("replay it with `meridian chaos --replay %s`", shellquote.Join(path))
 	return errReported
 }

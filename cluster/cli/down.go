@@ -6,7 +6,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -68,7 +68,7 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 		others = inprocess.Detached() // on ports that no variable names
 	}
 	for _, dir := range others {
-		a.note("another cluster is running in %s: stop it with `meridian down --data %s`", dir, view.Quoted(dir))
+		a.note("another cluster is running in %s: stop it with `meridian down --data %s`", dir, shellquote.Join(dir))
 	}
 	return a.show(map[string]bool{"ran": wasRunning, "purged": purge}, "")
 }

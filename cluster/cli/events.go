@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -92,7 +93,7 @@ func (h *eventsFlags) validate() error {
 	unexpectedFile := h.file != "" && h.export == ""
 	switch {
 	case unexpectedFile && controlapi.CheckKeyName(h.file) == nil:
-		return fmt.Errorf("%w: to show the events of one key, use --key %s", cluster.ErrUsage, h.file)
+		return fmt.Errorf("%w: to show the events of one key, use --key %s", cluster.ErrUsage, shellquote.Join(h.file))
 	case unexpectedFile:
 		return fmt.Errorf("%w: FILE requires --export with one of these formats: %s. To select a key, use --key",
 			cluster.ErrUsage, timeline.Formats)

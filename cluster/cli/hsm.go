@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/hsm"
 )
 
@@ -97,8 +98,8 @@ a kmsuser account. Prints the AWS CLI command that creates a custom key store fo
 			}
 			nextCommand := fmt.Sprintf(
 				"aws kms create-custom-key-store --region %s --custom-key-store-name %s --cloud-hsm-cluster-id %s \\\n"+
-					"  --key-store-password %s --trust-anchor-certificate file://%s\n",
-				created.Region, created.ID, created.ID, password, anchor,
+					"  --key-store-password %s --trust-anchor-certificate %s\n",
+				created.Region, created.ID, created.ID, shellquote.Join(password), shellquote.Join("file://"+anchor),
 			)
 			return a.show(map[string]string{
 				"id":          created.ID,

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -129,7 +130,8 @@ func (a *app) exportSeedFile(ctx context.Context, e endpoint.Endpoint, path stri
 	a.note("wrote %s with %s; %d omitted and %d changed, as listed at the top of the file",
 		path, view.Count(export.Keys, "key"), len(export.Left), len(export.Changed))
 	if export.Keys > 0 {
-		a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(export.Regions, ","), path)
+		a.note("load it with: meridian serve --regions %s --seed-file %s",
+			strings.Join(export.Regions, ","), shellquote.Join(path))
 	}
 	return nil
 }

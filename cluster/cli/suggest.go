@@ -8,19 +8,19 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // commandPrefix returns the shell words that run this binary against this cluster, including
 // --endpoint or --data if needed.
 func (a *app) commandPrefix() string {
 	if a.endpoint != "" {
-		return a.executable() + " --endpoint " + view.Quoted(a.endpoint)
+		return a.executable() + " --endpoint " + shellquote.Join(a.endpoint)
 	}
 	if a.data == process.DefaultDataDir {
 		return a.executable()
 	}
-	return a.executable() + " --data " + view.Quoted(a.data)
+	return a.executable() + " --data " + shellquote.Join(a.data)
 }
 
 // executable returns "meridian" if PATH resolves that name to this binary, and otherwise the
@@ -29,7 +29,7 @@ func (a *app) executable() string {
 	const name = "meridian"
 	self, err := os.Executable()
 	if found, lookErr := exec.LookPath(name); err == nil && (lookErr != nil || !sameFile(found, self)) {
-		return view.Quoted(self)
+		return shellquote.Join(self)
 	}
 	return name
 }

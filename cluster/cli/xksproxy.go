@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
@@ -60,7 +61,7 @@ several proxies.`,
 				return errors.Join(err, l.Close())
 			}
 			a.note("proxy https://%s is listening on %s. To create a key store that uses it, run:", host, l.Addr())
-			a.note("  aws kms create-custom-key-store --cli-input-json file://%s", p.StoreInput())
+			a.note("  aws kms create-custom-key-store --cli-input-json %s", shellquote.Join("file://"+p.StoreInput()))
 			a.note("Ready.")
 			return p.Serve(ctx, l)
 		}),
@@ -180,7 +181,8 @@ func (a *app) changeXKSProxy(cmd *cobra.Command, host string, change *xksChange)
 		)
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("no XKS proxy exists for %s: start one with `meridian xks-proxy --host %s`", host, host)
+		return fmt.Errorf("no XKS proxy exists for %s: start one with `meridian xks-proxy --host %s`",
+			host, shellquote.Join(host))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)

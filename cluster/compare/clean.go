@@ -9,6 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -119,12 +120,12 @@ func (r *runner) addFamily(region, id string, described any) {
 
 // cleanCommand returns the shell command that calls Clean with the same Regions and credentials.
 func cleanCommand(url string, o Options) string {
-	command := "meridian compare " + view.Quoted(url) + " --clean"
+	command := "meridian compare " + shellquote.Join(url) + " --clean"
 	if len(o.Regions) > 0 {
-		command += " --regions " + view.Quoted(strings.Join(o.Regions, ","))
+		command += " --regions " + shellquote.Join(strings.Join(o.Regions, ","))
 	}
 	if o.Profile != "" {
-		command += " --profile " + view.Quoted(o.Profile)
+		command += " --profile " + shellquote.Join(o.Profile)
 	}
 	return command
 }

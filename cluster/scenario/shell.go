@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -124,15 +125,21 @@ func jmesPath(path string) string {
 	return regexp.MustCompile(`\.([0-9]+)`).ReplaceAllString(path, "[$1]")
 }
 
+var shellVariable = regexp.MustCompile(`\$[a-zA-Z][a-zA-Z0-9]*`)
+
 // shellQuote quotes a word for bash if necessary, leaving $variables expandable.
 func shellQuote(word string) string {
-	switch {
-	case regexp.MustCompile(`^[\w@%+=:,./-]+$`).MatchString(word):
-		return word
-	case regexp.MustCompile(`\$[a-zA-Z]`).MatchString(word):
-		return `"` + strings.ReplaceAll(word, `"`, `\"`) + `"`
+	variables := shellVariable.FindAllString(word, -1)
+	var quoted strings.Builder
+	for i, literal := range shellVariable.Split(word, -1) {
+		if literal != "" || word == "" {
+			quoted.WriteString(shellquote.Join(literal))
+		}
+		if i < len(variables) {
+			quoted.WriteString(`"` + variables[i] + `"`)
+		}
 	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	return quoted.String()
 }
 
 func faultCommand(f world.Fault) string {
@@ -189,7 +196,7 @@ func proxyCommand(host string, words []string) string {
 	case "takes":
 		return line + " --latency " + words[1]
 	case "disables":
-		return line + " --disable " + words[1]
+		return line + " --disable " + shellquote.Join(words[1])
 	}
-	return line + " --enable " + words[1]
+	return line + " --enable " + shellquote.Join(words[1])
 }

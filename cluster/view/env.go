@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -45,14 +46,10 @@ func Exports(vars [][2]string) string {
 
 // Quoted quotes word for a POSIX shell, if it contains special characters.
 func Quoted(word string) string {
-	special := func(r rune) bool {
-		alphanumeric := ('0' <= r && r <= '9') || ('A' <= r && r <= 'Z') || ('a' <= r && r <= 'z')
-		return !alphanumeric && !strings.ContainsRune("/._-+,:@%", r)
+	if word == "" {
+		return ""
 	}
-	if strings.ContainsFunc(word, special) {
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	return word
+	return shellquote.Script(word)
 }
 
 // FailureExports returns the shell commands that `meridian env` prints when it finds no cluster.

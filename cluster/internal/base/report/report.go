@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 //go:embed report.html
@@ -167,7 +168,7 @@ func (p *Page) Write(w io.Writer) error {
 	machine := fmt.Sprintf("%s/%s, %d-CPU, %s", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.Version())
 	page := *p
 	page.Facts = append(Facts{
-		{"Command", CommandLine(out.Args...)},
+		{"Command", shellquote.Join(out.Args...)},
 		{"Version", cmp.Or(p.Version, out.Version)},
 		{"Date", date.UTC().Format("2006-01-02 15:04:05 UTC")},
 		{"Machine", machine},
@@ -200,18 +201,4 @@ var regionName = regexp.MustCompile(`\b[a-z]{2,4}(-[a-z]{2,12}){1,2}-\d\b(/\d+)?
 func prose(text string) template.HTML {
 	escaped := template.HTMLEscapeString(escape.Line(text))
 	return template.HTML(regionName.ReplaceAllString(escaped, `<span class="whole">$0</span>`))
-}
-
-var shellSafe = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// CommandLine joins arguments, quoting them for a POSIX shell where needed.
-func CommandLine(args ...string) string {
-	words := make([]string, len(args))
-	for i, arg := range args {
-		words[i] = arg
-		if !shellSafe.MatchString(arg) {
-			words[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
 }

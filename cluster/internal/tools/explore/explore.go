@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // Defaults of [Options].
@@ -86,7 +86,7 @@ type search struct {
 // canceled, the report's Problem says so. An error means that a server or command could not start.
 func Explore(ctx context.Context, o Options) (*Report, error) {
 	s := &search{Options: &o, timeout: o.Timeout, report: &Report{
-		Command: report.CommandLine(o.Command...), Version: o.Version, Date: time.Now().UTC().Truncate(time.Second),
+		Command: shellquote.Script(o.Command...), Version: o.Version, Date: time.Now().UTC().Truncate(time.Second),
 		Machine: fmt.Sprintf("%s/%s, %s", runtime.GOOS, runtime.GOARCH, view.Count(runtime.NumCPU(), "CPU")),
 		Calls:   []Call{}, Runs: []*Run{},
 	}}
@@ -348,7 +348,7 @@ func (s *search) newRun(c candidate, o *observation) *Run {
 		r.readAfter = c.site.lastWrite
 	}
 	argv := slices.Concat([]string{"meridian", "explore"}, s.Flags, []string{"--fault", c.String(), "--"}, s.Command)
-	r.Reproduce = report.CommandLine(argv...)
+	r.Reproduce = shellquote.Script(argv...)
 	if r.Verdict.rank() <= Note.rank() {
 		r.Calls, r.StaleSeconds, r.AlreadySeen = o.calls, o.lag.Round(time.Millisecond).Seconds(), o.seen
 	}

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
@@ -110,7 +110,7 @@ func TestRepeatedStaleReadOutlastsShortPolling(t *testing.T) {
 func TestSetupIsExemptAndOutageMustBeSurvived(t *testing.T) {
 	t.Parallel()
 	o := testOptions(t, program("describe", "alias/release"))
-	o.Setup, o.SurviveOutage = report.CommandLine(program("provision")...), o.Regions
+	o.Setup, o.SurviveOutage = shellquote.Script(program("provision")...), o.Regions
 	o.Exclude = []Kind{SilentRegion}
 	wantVerdicts(t, o, map[string]Verdict{"outage:us-east-1": Failure, "outage:us-east-1,mode=refuse": Failure})
 }

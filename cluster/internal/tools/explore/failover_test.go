@@ -13,8 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 
@@ -75,7 +75,7 @@ func TestServiceInAnOutage(t *testing.T) {
 		t.Run(c.bug, func(t *testing.T) {
 			t.Parallel()
 			o := pairOptions(t, "service", c.bug, Outage)
-			o.Load, o.SurviveOutage = report.CommandLine(program("load")...), []string{east}
+			o.Load, o.SurviveOutage = shellquote.Script(program("load")...), []string{east}
 			second, err := seed.Parse([]byte("keys: [{keyId: mrk-44444444444444448444444444444444, region: us-east-1, "+
 				"aliases: [alias/invoices], replicas: "+c.replicas+"}]"), builtin.Set())
 			must(t, err)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/base/junit"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // WriteJUnit writes the report as JUnit XML, with one test case per fault. An incomplete search has
@@ -38,5 +39,5 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 		problem := &junit.Message{Message: escape.Line(r.Problem), Text: escape.Text(r.Output)}
 		cases = append(cases, junit.Case{Class: "explore", Name: "search", Error: problem})
 	}
-	return junit.Write(w, "meridian explore -- "+escape.Line(r.Command), r.Date, cases)
+	return junit.Write(w, "meridian explore -- "+shellquote.OneLine(r.Command), r.Date, cases)
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
@@ -50,7 +50,7 @@ func TestPairs(t *testing.T) {
 		{"new-aliased-key", "", withFault("lasting-error:CreateAlias"), "lasting-error:CreateAlias", Note, "leaves a new key behind"},
 		{"lock-out", "", withFault("lasting-error:TagResource"), "lasting-error:TagResource", WrongState, "lacks tag a=b"},
 		{"rotate", Lag, func(o *Options) {
-			o.Check = report.CommandLine(program("check-rotated")...)
+			o.Check = shellquote.Script(program("check-rotated")...)
 			if isFixed(o) { // it polls for as long as the lag lasts
 				o.Lag = time.Second
 			}
@@ -68,7 +68,7 @@ func TestPairs(t *testing.T) {
 			o.SurviveOutage = []string{"eu-west-1"}
 		}, "outage:eu-west-1", Failure, "the rotation is not complete"},
 		{"rotate-manually", "", func(o *Options) {
-			o.Setup = report.CommandLine(program("new-aliased-key")...)
+			o.Setup = shellquote.Script(program("new-aliased-key")...)
 			withFault("lasting-error:UpdateAlias")(o)
 		}, "lasting-error:UpdateAlias", WrongState, "lacks alias/new of new key"},
 	} {
@@ -141,7 +141,7 @@ func TestFlawsOfSetupGetNoNote(t *testing.T) {
 	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "round-trip", "fixed", LastingError)
-	o.Setup = report.CommandLine(program("add-replica")...)
+	o.Setup = shellquote.Script(program("add-replica")...)
 	if r := wantVerdicts(t, o, nil); len(r.Notes) > 0 {
 		t.Errorf("the report has %d notes, want none:\n%s", len(r.Notes), r)
 	}
@@ -151,7 +151,7 @@ func TestMovedAliasKeepsReplicasAndGrants(t *testing.T) {
 	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "grantee", "")
-	o.Setup = report.CommandLine(program("add-replica", "fixed")...)
+	o.Setup = shellquote.Script(program("add-replica", "fixed")...)
 	withFault("alias-moved:Encrypt")(&o)
 	wantVerdicts(t, o, nil)
 }

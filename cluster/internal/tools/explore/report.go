@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/mistake"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // A Report is the result of a search.
@@ -295,7 +296,7 @@ func (f *Finding) fields() []field {
 		{"Operator", operator, plain},
 		{"AWS", []string{f.Documentation}, plain},
 		{"Fix", []string{f.Fix}, plain},
-		{"Reproduce", []string{run.Reproduce}, preformatted},
+		{"Reproduce", []string{shellquote.OneLine(run.Reproduce)}, preformatted},
 		{"Also", others, preformatted},
 	}, func(f field) bool { return len(f.Lines) == 0 })
 }

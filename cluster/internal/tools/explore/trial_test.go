@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // shellSearch returns a search of a shell script, as if its baseline had no calls.
@@ -48,7 +48,7 @@ func TestUnmatchedFaultIsTriedAFewTimes(t *testing.T) {
 		{"two-instances", nil, 2},                                         // ruled out at the first try
 	} {
 		counter := filepath.Join(t.TempDir(), "counter")
-		s := shellSearch(t, "echo >> "+report.CommandLine(counter)+"; exit 1")
+		s := shellSearch(t, "echo >> "+shellquote.Script(counter)+"; exit 1")
 		s.report.Calls, s.report.Idempotent = c.baseline, true
 		_, err := s.tryFault(t.Context(), fault(c.id), maxTriesVarying)
 		must(t, err)
@@ -85,7 +85,7 @@ func TestBaselineOfACommandThatKeepsFiles(t *testing.T) {
 	o := replicated(t)
 	o.Env = append(o.Env, "COUNTER="+filepath.Join(t.TempDir(), "counter"))
 	once := func(dir string) []string {
-		return []string{"sh", "-c", "mkdir " + dir + "/once && " + report.CommandLine(program("vary-region")...)}
+		return []string{"sh", "-c", "mkdir " + dir + "/once && " + shellquote.Script(program("vary-region")...)}
 	}
 	o.Command = once(`"${MERIDIAN_EXPLORE_DIR:?}"`) // empty for each server, but not for the rerun
 	s := &search{Options: &o, timeout: o.Timeout, report: new(Report)}
@@ -103,7 +103,7 @@ func TestBaselineOfACommandThatKeepsFiles(t *testing.T) {
 		t.Errorf("timeout = %v, want %v", s.timeout, 3*s.usual+time.Minute)
 	}
 
-	o.Command = once(report.CommandLine(t.TempDir()))
+	o.Command = once(shellquote.Script(t.TempDir()))
 	if err := s.recordBaseline(t.Context()); err == nil || !strings.Contains(err.Error(), "passed once, but then exited") {
 		t.Errorf("recordBaseline returned %v, want an error with %q", err, "passed once, but then exited")
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/access/keyscan"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region/control"
@@ -163,11 +163,7 @@ func (d *diagnosis) probes(t policy.Condition, region string) (values []string) 
 
 // call returns an operation of the AWS CLI for a Region, quoted for a shell.
 func call(operation, region string, args ...string) string {
-	words := []string{operation, "--region", region}
-	for _, arg := range args {
-		words = append(words, view.Quoted(arg))
-	}
-	return strings.Join(words, " ")
+	return shellquote.Join(append([]string{operation, "--region", region}, args...)...)
 }
 
 // command returns calls as a command if there is no risk, and otherwise as a description.
@@ -218,6 +214,9 @@ func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
 		return "this grant names a lost resource: create one in " + d.ReadyIn + " with a grant of its own"
 	}
 	args := append([]string{"--key-id", d.key.ID}, grantArgs(g)...)
+	if g.GranteeServicePrincipal != nil {
+		args[slices.Index(args, "--grantee-principal")] = "--grantee-service-principal"
+	}
 	if text(g.Name) != "" {
 		args = append(args, "--name", *g.Name)
 	}

@@ -143,7 +143,7 @@ func writeTrail(t testing.TB, records []object) string {
 	return writeFile(t, "trail.jsonl", lines.String())
 }
 
-// shellWord matches one word of a command whose arguments view.Quoted has quoted.
+// shellWord matches one word of a command whose arguments shellquote.Join has quoted.
 var shellWord = regexp.MustCompile(`(?:'[^']*'|\\'|[^\s'])+`)
 
 // applyFixes runs the fixes that are commands, as the AWS CLI would, and returns the operations that succeeded.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // timelineSlots is the number of periods into which the timeline groups requests and output.
@@ -55,7 +56,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	}
 	schedule := []report.Block{report.Code(r.Schedule)}
 	details := report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: schedule}
-	p.Add("Rerun", append(rerun, report.Code(r.Reproduce), details)...)
+	p.Add("Rerun", append(rerun, report.Code(shellquote.OneLine(r.Reproduce)), details)...)
 	p.Sections = append(p.Sections, r.checkerSections()...)
 	return p.Write(w)
 }

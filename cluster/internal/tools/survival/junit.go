@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/base/junit"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // WriteJUnit writes the report as JUnit XML, with a test case for the program, for each kind of fault, for
@@ -55,5 +56,5 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 		}
 		cases = append(cases, c)
 	}
-	return junit.Write(w, "meridian chaos -- "+escape.Line(r.Command), r.Date, cases)
+	return junit.Write(w, "meridian chaos -- "+shellquote.OneLine(r.Command), r.Date, cases)
 }

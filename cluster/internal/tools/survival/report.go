@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 const (
@@ -73,7 +74,7 @@ type Report struct {
 
 func newReport(o *Options) *Report {
 	return &Report{
-		Command:  report.CommandLine(o.Command...),
+		Command:  shellquote.Script(o.Command...),
 		Version:  o.Version,
 		Date:     time.Now().UTC().Truncate(time.Second),
 		Seed:     o.Seed,
@@ -168,7 +169,7 @@ func (r *Report) facts() (facts report.Facts) {
 		add("Shrunk", r.Shrunk.text())
 	}
 	if r.Verdict != Passed {
-		add("Reproduce", r.Reproduce)
+		add("Reproduce", shellquote.OneLine(r.Reproduce))
 	}
 	return facts
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -100,7 +100,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 func (o *Options) commandLine(scheduleFlags []string) string {
 	words := append([]string{"meridian", "chaos"}, o.Flags...)
 	words = append(append(words, scheduleFlags...), "--")
-	return report.CommandLine(append(words, o.Command...)...)
+	return shellquote.Script(append(words, o.Command...)...)
 }
 
 func runOnce(ctx context.Context, o Options) (_ *Report, err error) {

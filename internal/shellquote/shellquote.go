@@ -37,7 +37,7 @@ func OneLine(script string) string {
 		switch {
 		case r == '\n':
 			line.WriteString(`'$'\n''`)
-		case r == utf8.RuneError || !unicode.IsPrint(r):
+		case r == utf8.RuneError && size == 1, unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp):
 			line.WriteString(`'$'`)
 			for _, b := range []byte(script[:size]) {
 				fmt.Fprintf(&line, `\%03o`, b)

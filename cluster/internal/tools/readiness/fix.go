@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/access/keyscan"
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
@@ -163,7 +164,14 @@ func (d *diagnosis) probes(t policy.Condition, region string) (values []string) 
 
 // call returns an operation of the AWS CLI for a Region, quoted for a shell.
 func call(operation, region string, args ...string) string {
-	return shellquote.Join(append([]string{operation, "--region", region}, args...)...)
+	words := []string{operation, "--region", region}
+	for _, arg := range args {
+		if escaped := escape.Line(arg); json.Valid([]byte(escaped)) { // JSON's own escapes work in every shell
+			arg = escaped
+		}
+		words = append(words, arg)
+	}
+	return shellquote.Join(words...)
 }
 
 // command returns calls as a command if there is no risk, and otherwise as a description.

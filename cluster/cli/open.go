@@ -89,7 +89,8 @@ func (a *app) controlAPI(ctx context.Context) (*controlapi.Client, error) {
 // first, because another cluster may be using the port of a stopped one.
 func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, error) {
 	if p, _ := process.Front(c.Dir).Find(); p.Paused {
-		return nil, fmt.Errorf("the gateway is not responding, because it is suspended: run `kill -CONT %d`", p.PID)
+		return nil, fmt.Errorf("the gateway is not responding, because process %d is suspended: see `meridian status`",
+			p.PID)
 	}
 	o, err := frontdoor.FetchOverview(ctx, c)
 	switch {

@@ -115,9 +115,7 @@ func (m *monitor) recordStored(
 	}
 	read.End = m.rec.Now()
 	read.Session = result.Session
-	for _, key := range result.Keys {
-		m.rec.AddStored(read, key)
-	}
+	m.rec.AddStored(read, result.Keys)
 	return result, nil
 }
 

@@ -147,7 +147,9 @@ func readStoredKey(view *keyengine.View, f keyengine.Facts, ref keyengine.Ref) (
 	add(grants, nil)
 	add(view.GetKeyPolicy(f, &kmsapi.GetKeyPolicyRequest{KeyId: id}))
 	add(view.ListResourceTags(f, &kmsapi.ListResourceTagsRequest{KeyId: id}))
-	add(view.ListAliases(f, &kmsapi.ListAliasesRequest{KeyId: id}))
+	if len(view.AliasesOf(ref)) > 0 { // even an empty list first prepares the predefined aliases
+		add(view.ListAliases(f, &kmsapi.ListAliasesRequest{KeyId: id}))
+	}
 	if described.KeyMetadata.CustomKeyStoreId == nil {
 		add(view.GetKeyRotationStatus(f, &kmsapi.GetKeyRotationStatusRequest{KeyId: id}))
 		add(view.ListKeyRotations(f, &kmsapi.ListKeyRotationsRequest{KeyId: id, Limit: new(int32(maxStoredItems))}))

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"encoding/json"
 	"errors"
 	"maps"
 	"net/http"
@@ -12,27 +13,45 @@ import (
 // AtStart is the client name of the entries in [History.Stored] that hold a key's starting state.
 const AtStart = "at start"
 
-// AddStored records the stored state of a key. e says who read it, where and when.
-func (r *Recorder) AddStored(e Entry, key storedkey.Key) {
+// AddStored records the stored state of keys. read says who read them, where and when.
+func (r *Recorder) AddStored(read Entry, keys []storedkey.Key) {
+	policies := map[string]string{} // from the text to its recorded value, which is slow to compute
+	for _, key := range keys {
+		e := read
+		e.Account = omitIfEqual(key.Account, DefaultAccount)
+		e.Operation = "DescribeKey"
+		e.Outcome = OK
+		e.Details = &key.Details
+
+		all := mergeResponses(key.Responses)
+		policy := all.text("Policy")
+		delete(all, "Policy")
+		if policies[policy] == "" {
+			policies[policy] = r.digest.ofPolicy(policy)
+		}
+
+		e.Answer = r.digest.response(&e, fields{}, all)
+		e.Answer.Policy = policies[policy]
+		e.Answer.Permissions = permissionsOf(policy, e.Answer.Policy)
+		e.Answer.Tags = all.tags()
+		if all["KeyRotationEnabled"] != nil {
+			e.Answer.Rotation = all.rotation()
+		}
+		r.AddMark(Mark{Text: "stored state", At: e.End, Stored: &e})
+	}
+}
+
+// mergeResponses returns the fields of all responses. The result is truncated if any of them is.
+func mergeResponses(responses []json.RawMessage) fields {
 	all := fields{}
 	truncated := false
-	for _, text := range key.Responses {
+	for _, text := range responses {
 		response := parse(text)
 		truncated = truncated || response.flag("Truncated")
 		maps.Copy(all, response)
 	}
-
-	e.Account = omitIfEqual(key.Account, DefaultAccount)
-	e.Operation = "DescribeKey"
-	e.Outcome = OK
-	e.Details = &key.Details
-	e.Answer = r.digest.response(&e, fields{}, all)
-	e.Answer.More = truncated
-	e.Answer.Tags = all.tags()
-	if all["KeyRotationEnabled"] != nil {
-		e.Answer.Rotation = all.rotation()
-	}
-	r.AddMark(Mark{Text: "stored state", At: e.End, Stored: &e})
+	all["Truncated"] = truncated
+	return all
 }
 
 // addStored adds the stored state on a line of a history file.

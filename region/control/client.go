@@ -420,6 +420,12 @@ func (c *Client) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[Holding
 	return lines[Holding](ctx, c, "/v1/keys?all=1&at="+strconv.FormatInt(atMillis, 10))
 }
 
+// EveryKeyWithTags is like EveryKey for the present, and adds CreatedAt and TagList to the [OwnState] of each key that
+// exists. Nodes before release 1.3.0 add neither.
+func (c *Client) EveryKeyWithTags(ctx context.Context) iter.Seq2[Holding, error] {
+	return lines[Holding](ctx, c, "/v1/keys?all=1&tags=1")
+}
+
 // Serves is a readiness probe. It returns nil if the node could serve an Encrypt request, or the
 // reason why not.
 func (c *Client) Serves(ctx context.Context) error {

@@ -18,6 +18,12 @@ import (
 // leaves behind.
 const stagingPrefix = ".meridian-new-"
 
+// The name and text of the file that keeps the default data directory out of Git.
+const (
+	ignoreFile = ".gitignore"
+	ignoreAll  = "# This directory holds root keys. Never commit it.\n*\n"
+)
+
 // ErrExists means that the directory already holds a cluster, possibly created concurrently.
 var ErrExists = errors.New("the directory already holds a cluster")
 
@@ -59,8 +65,8 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	if err != nil {
 		return err
 	}
-	for _, e := range entries { // d must be empty, except for the set-aside files of nodes that left a cluster
-		if !strings.HasPrefix(e.Name(), asidePrefix) {
+	for _, e := range entries {
+		if !isLeftover(d, e.Name()) {
 			return fmt.Errorf("%w: %s is not empty and holds no cluster: "+
 				"move it aside, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
 		}
@@ -84,13 +90,22 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 		return err
 	}
 	if isDefault(d) {
-		const ignoreAll = "# This directory holds root keys. Never commit it.\n*\n"
-		path := filepath.Join(string(s.contents()), ".gitignore")
+		path := filepath.Join(string(s.contents()), ignoreFile)
 		if err := layout.WriteText(path, []byte(ignoreAll), 0o644); err != nil {
 			return err
 		}
 	}
 	return s.install(beforeStep)
+}
+
+// isLeftover reports whether d counts as empty despite an entry: the set-aside files of a node that left a cluster,
+// or Create's own ignoreFile, which survives `rm -rf .meridian/*`.
+func isLeftover(d layout.Dir, name string) bool {
+	if name != ignoreFile {
+		return strings.HasPrefix(name, asidePrefix)
+	}
+	text, err := os.ReadFile(filepath.Join(string(d), name))
+	return err == nil && string(text) == ignoreAll
 }
 
 // isDefault reports whether d is the default data directory. That appears unasked in the working directory, which is

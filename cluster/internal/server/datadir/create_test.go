@@ -61,6 +61,7 @@ func TestCreateTakesOnlyUnusedDirectories(t *testing.T) {
 		".lost-1/cluster.json": nil,
 		"cluster.json":         ErrExists,
 		"notes/todo.txt":       client.ErrUsage,
+		".gitignore":           client.ErrUsage, // the user's own
 	} {
 		d := layout.Dir(filepath.Join(t.TempDir(), "parent", "data"))
 		writeFiles(t, d, existing)
@@ -175,4 +176,16 @@ func TestOnlyDefaultDirectoryIgnoresItself(t *testing.T) {
 			t.Errorf("%s ignores its files: %t, want %t", name, got, want)
 		}
 	}
+}
+
+func TestCreateReusesEmptiedDefaultDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	fill := func(d layout.Dir) error { return os.WriteFile(d.ClusterFile(), nil, 0o600) }
+	d, err := client.CanonicalDir(".meridian")
+	must(t, err)
+	must(t, Create(d, fill, nil))
+	must(t, os.Remove(d.ClusterFile())) // as `rm -rf .meridian/*` does
+
+	must(t, Create(d, fill, nil))
+	wantFiles(t, d, ".gitignore cluster.json")
 }

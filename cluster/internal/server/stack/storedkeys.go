@@ -59,17 +59,19 @@ func (c *call) visitKeys(wanted func(id string) bool, visit func(storedKey) bool
 		return err
 	}
 
-	const now = 0
-	for line, err := range leader.EveryKey(ctx, now) {
+	for line, err := range leader.EveryKeyWithTags(ctx) {
 		if err != nil {
 			return err
 		}
 		if line.Key == nil || line.Key.Shared.Account != c.account || !wanted(line.Key.KeyID) {
 			continue
 		}
-		state, err := leader.Key(ctx, line.Key.KeyID, control.Point{Account: c.account, Grants: true})
-		if err != nil {
-			return err
+		state := *line.Key
+		if state.Own.CreatedAt == "" && state.Own.State != "Deleted" { // a leader before release 1.3.0 lists no tags
+			state, err = leader.Key(ctx, state.KeyID, control.Point{Account: c.account, Grants: true})
+			if err != nil {
+				return err
+			}
 		}
 		if deleted := state.Own == nil || state.Own.CreatedAt == ""; deleted {
 			continue

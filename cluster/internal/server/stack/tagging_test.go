@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -108,6 +110,30 @@ func TestGetResourcesPages(t *testing.T) {
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("pages with %s (-want +got):\n%s", limit, diff)
 			}
+		}
+	})
+}
+
+func TestGetResourcesSendsNoRequestPerKey(t *testing.T) {
+	s := newScripted(t, map[string]string{"GetResources": noResources})
+	s.withRealKMS(func(t *testing.T) {
+		const keys = 20
+		for range keys {
+			s.taggedKey("us-east-1", "a=b")
+		}
+
+		var requests atomic.Int32
+		trace := &httptrace.ClientTrace{GetConn: func(string) { requests.Add(1) }}
+		r := sign(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(`{}`)), taggingService)
+		r.Header.Set("X-Amz-Target", "Service.GetResources")
+		w := httptest.NewRecorder()
+		s.proxy.ServeHTTP(w, r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+
+		if got := len(decodeObject(w.Body.Bytes()).objects("ResourceTagMappingList")); got != keys {
+			t.Errorf("listed %d keys, want %d: %s", got, keys, w.Body)
+		}
+		if got := requests.Load(); got >= keys {
+			t.Errorf("listing %d keys took %d requests, want fewer than one per key", keys, got)
 		}
 	})
 }

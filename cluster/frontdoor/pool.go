@@ -141,7 +141,7 @@ func (p *pool) endAttempt(t ticket.Ticket, decided bool) {
 func (d *Door) Watch(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	defer d.recorder.apply(recordConfig{}) // stops any recording
+	defer d.recorder.shutDown()
 
 	hasFiles := d.dir != "" // without a data directory, the initial configuration stays
 	clusterFile := cachedClusterFile{content: d.file}

@@ -160,7 +160,7 @@ func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effec
 	r.write(pending, resp, injected)
 	if r.rec != nil && r.rec.Written() >= r.config.MaxBytes {
 		r.status.Full = true
-		r.close(recording.MarkFull)
+		r.close(history.Mark{Text: recording.MarkFull})
 	}
 }
 
@@ -272,13 +272,21 @@ func (r *recorder) apply(cfg recordConfig) {
 	}
 }
 
+// shutDown ends this gateway's part of the recording, if there is one, and waits until its file is complete.
+func (r *recorder) shutDown() {
+	r.mu.Lock()
+	r.close(history.Mark{Text: recording.MarkEnd, Cause: recording.CauseShutdown})
+	r.mu.Unlock()
+	r.apply(recordConfig{})
+}
+
 // continues reports whether cfg names the current recording. If so, it flushes the file and starts a
 // sweep that cfg asks for. Otherwise it closes the recording.
 func (r *recorder) continues(cfg recordConfig) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if cfg.File != r.config.File || cfg.MaxBytes != r.config.MaxBytes {
-		r.close(recording.MarkEnd)
+		r.close(history.Mark{Text: recording.MarkEnd, Cause: recording.CauseStop})
 		return false
 	}
 	if r.rec == nil {
@@ -316,6 +324,9 @@ func (r *recorder) open() (err error) {
 			break
 		}
 		r.status.File = recording.PartName(r.config.File, n)
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s has reached the limit of %d parts", r.config.File, recording.MaxParts)
 	}
 	if err != nil {
 		return err
@@ -366,12 +377,12 @@ func (r *recorder) beginStartingState() {
 	})
 }
 
-// close ends the recording. It records the in-flight requests with an unknown outcome, adds a final annotation
-// with the text mark, and closes the history file. The caller holds r.mu.
+// close ends the recording. It records the in-flight requests with an unknown outcome, adds the final mark
+// end, and closes the history file. The caller holds r.mu.
 //
 // A monitor, which adds the writes that bypassed the gateway, must first read the Regions' logs once more. If
 // there is one, the file is therefore finished in the background, and r.closing waits for that.
-func (r *recorder) close(mark string) {
+func (r *recorder) close(end history.Mark) {
 	if r.rec == nil {
 		return
 	}
@@ -383,7 +394,7 @@ func (r *recorder) close(mark string) {
 	r.rec = nil
 	r.file = nil
 	r.monitor = nil
-	end := history.Mark{Text: mark, At: rec.Now()}
+	end.At = rec.Now()
 	finishFile := func() {
 		rec.AddMark(end)
 		r.status.Bytes = rec.Written()

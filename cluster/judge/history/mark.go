@@ -32,6 +32,7 @@ type Mark struct {
 
 	Scheduled  *ScheduledFault `json:"scheduled,omitempty"`  // set if a fault of a chaos schedule begins or ends
 	Checkpoint *Checkpoint     `json:"checkpoint,omitempty"` // set if a gateway's recording ends
+	Cause      string          `json:"cause,omitempty"`      // why it ends: "stop" or "shutdown"
 
 	Stored *Entry `json:"stored,omitempty"` // [Read] moves it to [History.Stored], and drops the mark
 	Caveat bool   `json:"caveat,omitempty"` // Text says what cannot be judged

@@ -5,7 +5,7 @@
 //
 // The invariant is that every write is either recorded or covered by a mark. A new gateway reads each Region's log
 // from where the previous part stopped, marks the writes that it finds, and then says so. Wherever that evidence is
-// missing, Load adds a gap, after which the state is unknown.
+// missing, Load adds a gap, after which the state is unknown. [Inspect] also says what the recording lacks.
 package recording
 
 import (
@@ -17,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -29,6 +30,12 @@ const (
 	MarkFull = "the record is as long as it may become: later calls are missing"
 	// MarkResumed says that all unrecorded writes since the previous part, in the mark's Region, have been marked.
 	MarkResumed = "the log has been read since the previous part"
+)
+
+// Causes of a [MarkEnd]. Releases before 1.3.0 give none.
+const (
+	CauseStop     = "stop"     // the recording is over
+	CauseShutdown = "shutdown" // the next gateway continues it
 )
 
 // MaxParts is the highest number of a part.
@@ -46,6 +53,20 @@ type File struct {
 	Header history.Header
 }
 
+// base returns the path from which the names of the later parts are derived.
+func (f File) base() string {
+	if f.Header.Continues == nil {
+		return f.Path
+	}
+	return strings.TrimSuffix(f.Path, filepath.Ext(f.Path))
+}
+
+// number returns the number in the name of the part, or 1 if it has none.
+func (f File) number() int {
+	n, _ := strconv.Atoi(strings.TrimPrefix(f.Path, f.base()+"."))
+	return min(max(n, 1), MaxParts)
+}
+
 // Files returns the parts of the recording that begins at path, in order, or nil if that is no recording.
 func Files(path string) []File {
 	header, ok := readHeader(path)
@@ -61,10 +82,7 @@ func Files(path string) []File {
 //
 // A part is identified by its start time, because files can be renamed, or left over from another recording.
 func follow(first File) (parts, unjoined []File) {
-	base := first.Path
-	if first.Header.Continues != nil {
-		base = strings.TrimSuffix(base, filepath.Ext(base))
-	}
+	base := first.base()
 	var candidates []File
 	for n := 2; n <= MaxParts; n++ {
 		path := PartName(base, n)

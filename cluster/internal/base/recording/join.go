@@ -2,36 +2,52 @@ package recording
 
 import (
 	"fmt"
-	"maps"
+	"math"
 	"path/filepath"
-	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
+// maxSpan limits the times in a joined history, so that no sum of two overflows. It is about 146 years.
+const maxSpan = math.MaxInt64 / 2
+
 // Load reads the recording at path and the parts that continue it, as one history. Its Notes say which files
 // it covers, and what they lack.
 func Load(path string) (*history.History, error) {
+	h, _, err := Inspect(path)
+	return h, err
+}
+
+// Inspect is like [Load], but also returns each reason why the recording may lack requests. The recording is
+// complete if and only if there is none. The reasons are among the history's Notes.
+func Inspect(path string) (h *history.History, missing []string, err error) {
 	first, err := read(path)
-	if err != nil || !atGateway(first.Header) {
-		return first, err
+	if err != nil {
+		return nil, nil, err
 	}
+	if !atGateway(first.Header) {
+		j := &joiner{History: *first}
+		j.noteGaps(first.Marks)
+		return &j.History, j.missing, nil
+	}
+
 	files, unjoined := follow(File{path, first.Header})
 	parts := []*part{newPart(path, first)}
 	for _, f := range files[1:] {
 		h, err := read(f.Path)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		parts = append(parts, newPart(f.Path, h))
+		p := newPart(f.Path, h)
+		if err := p.placeAfter(parts[len(parts)-1]); err != nil {
+			return nil, nil, err
+		}
+		parts = append(parts, p)
 	}
 
 	j := join(parts)
-	for _, f := range unjoined {
-		j.note("%s was not checked: its header does not name %s as the previous part",
-			filepath.Base(f.Path), parts[len(parts)-1].name)
-	}
-	return &j.History, nil
+	j.noteLostParts(files, unjoined, parts[len(parts)-1])
+	return &j.History, j.missing, nil
 }
 
 // A part is the content of one file. Its times count from its own start.
@@ -40,7 +56,7 @@ type part struct {
 	name     string
 	offset   int64           // its start in the joined history
 	last     int64           // the latest time in it
-	complete int64           // it has every write that began by this time; 0 if it does not say
+	complete int64           // it has every write that began by this time
 	end      *history.Mark   // nil if it has none
 	resumed  map[string]bool // the Regions with a MarkResumed
 }
@@ -63,14 +79,28 @@ func newPart(path string, h *history.History) *part {
 			p.resumed[m.Place] = true
 		}
 	}
+	if p.complete == 0 { // the lines of earlier releases do not say, and those releases judged them all
+		p.complete = p.last
+	}
 	return p
+}
+
+// placeAfter sets the offset of p, which continues previous.
+func (p *part) placeAfter(previous *part) error {
+	elapsed := p.Header.Began.Sub(previous.Header.Began).Nanoseconds()
+	if max(elapsed, previous.last) >= maxSpan-previous.offset-p.last {
+		return fmt.Errorf("%s or %s is damaged: their times span more than a century", previous.name, p.name)
+	}
+	p.offset = previous.offset + max(elapsed, previous.last+1) // the wall clock may have been set back
+	return nil
 }
 
 // A joiner builds one history from parts.
 type joiner struct {
 	history.History
-	faults map[faultKey]uint64 // the ID of each fault in the joined history
-	ended  map[uint64]bool     // by that ID
+	faults  map[faultKey]uint64 // the ID of each fault in the joined history
+	ended   map[uint64]bool     // by that ID
+	missing []string            // why the history may lack requests
 }
 
 // A faultKey identifies a fault that several parts mark. IDs repeat if a data directory was put back.
@@ -83,13 +113,10 @@ func join(parts []*part) *joiner {
 	j := &joiner{faults: map[faultKey]uint64{}, ended: map[uint64]bool{}}
 	j.Header = parts[0].Header
 	if previous := j.Header.Continues; previous != nil {
-		j.note("%s continues %s, which was not checked", parts[0].name, previous.File)
+		j.noteMissing("%s continues %s, which was not checked", parts[0].name, previous.File)
 	}
 	for i, p := range parts {
 		if i > 0 {
-			previous := parts[i-1]
-			elapsed := p.Header.Began.Sub(previous.Header.Began).Nanoseconds()
-			p.offset = previous.offset + max(elapsed, previous.last+1) // the wall clock may have been set back
 			j.mergeHeader(p.Header)
 			j.note("the recording continues in %s, which was checked with it", p.name)
 		}
@@ -102,6 +129,7 @@ func join(parts []*part) *joiner {
 		j.addMarks(p)
 	}
 	for i, p := range parts {
+		j.noteGaps(p.Marks)
 		j.addMissingEnd(p, parts[i+1:])
 		j.addUnreadLogs(p, parts[i+1:])
 	}
@@ -173,58 +201,5 @@ func (j *joiner) addMarks(p *part) {
 			m.Since += p.offset
 		}
 		j.Marks = append(j.Marks, m)
-	}
-}
-
-// addMissingEnd allows for the requests that a killed gateway had not yet written to p. Recorded reads may
-// have seen them, so the gap can begin before the last line.
-func (j *joiner) addMissingEnd(p *part, later []*part) {
-	if p.end != nil {
-		if p.end.Text == MarkFull {
-			j.note("%s is incomplete: it reached its size limit", p.name)
-		}
-		return
-	}
-
-	j.note("%s has no end, so it may be incomplete: the gateway was killed or is still recording", p.name)
-	gap := history.Mark{Text: p.name + " has no end", Kind: history.KindGap, At: p.offset + p.complete + 1}
-	switch {
-	case len(later) > 0:
-		gap.Until = later[0].offset
-	case p.complete > 0 && p.complete < p.last:
-		gap.Until = p.offset + p.last
-	default:
-		return
-	}
-	j.Marks = append(j.Marks, gap)
-}
-
-// addUnreadLogs adds a gap, up to the end of the next part, for each Region whose log no gateway has read
-// since the end of p.
-func (j *joiner) addUnreadLogs(p *part, later []*part) {
-	if len(later) == 0 {
-		return
-	}
-	unread := map[string]bool{}
-	for i := range j.Entries {
-		unread[j.Entries[i].Region] = true
-	}
-	for _, next := range later {
-		maps.DeleteFunc(unread, func(region string, _ bool) bool { return next.resumed[region] })
-		if next.end == nil { // only an end passes an unread position on
-			break
-		}
-	}
-
-	for _, region := range slices.Sorted(maps.Keys(unread)) {
-		text := fmt.Sprintf("writes in %s after %s may be missing: the gateway did not read its log", region, p.name)
-		j.note("%s", text)
-		j.Marks = append(j.Marks, history.Mark{
-			Text:  text,
-			Kind:  history.KindGap,
-			At:    p.offset + p.complete + 1,
-			Until: later[0].offset + later[0].last,
-			Place: region,
-		})
 	}
 }

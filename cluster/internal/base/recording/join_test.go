@@ -51,6 +51,7 @@ func TestLoad(t *testing.T) {
 	first := unfinished + end
 	lost := enabled + resumed + end
 	duringWrite := strings.Replace(enabled, `"complete":40`, `"complete":25`, 1)
+	earlierRelease := strings.NewReplacer(`,"complete":20`, "", `,"complete":40`, "").Replace(unfinished + enabled)
 	for _, tc := range []struct {
 		name      string
 		parts     []string
@@ -70,6 +71,7 @@ func TestLoad(t *testing.T) {
 		{"killed", []string{unfinished + `{"cli`, header(6, 5) + lost}, "", false, "run has no end"},
 		{"violation before a kill", []string{unfinished + enabled, header(6, 5) + lost}, "", true, "run has no end"},
 		{"violation after a kill", []string{unfinished, header(6, 5) + disable + lost}, "", true, "run has no end"},
+		{"earlier release killed", []string{earlierRelease, header(6, 5) + end}, "", true, "run has no end"},
 		{"write in flight", []string{unfinished + duringWrite}, "", false, "run has no end"},
 		{"no request", []string{header(5, 0) + end}, "", false, "nothing was judged"},
 	} {
@@ -87,6 +89,64 @@ func TestLoad(t *testing.T) {
 				t.Errorf("got the output\n%s\nwant it to contain %q", output, tc.output)
 			}
 		})
+	}
+}
+
+func TestCompleteness(t *testing.T) {
+	endedBy := func(cause string) string { return strings.Replace(end, "}", `,"cause":"`+cause+`"}`, 1) }
+	first := header(5, 0) + disable
+	stopped := first + endedBy(CauseStop)
+	shutDown := first + endedBy(CauseShutdown)
+	second := header(6, 5) + resumed + endedBy(CauseStop)
+	const gap = `{"mark":"skipped records","kind":"gap","at":1}` + "\n"
+	for _, tc := range []struct {
+		name  string
+		parts []string
+		want  string // in the reasons; empty if the recording is complete
+	}{
+		{"stopped", []string{stopped}, ""},
+		{"earlier release", []string{first + end}, ""},
+		{"restarted", []string{shutDown, second}, ""},
+		{"other files after a stop", []string{stopped, "notes", header(7, 0)}, ""},
+		{"absent part", []string{shutDown}, "run ends at a shutdown"},
+		{"empty part", []string{first + end, ""}, "run.2 was not checked"},
+		{"damaged part", []string{shutDown, second[1:]}, "run.2 was not checked"},
+		{"damaged before a restart", []string{shutDown, second[1:], second}, "run.2 was not checked"},
+		{"broken chain", []string{first + end, header(7, 6) + end}, "run.2 was not checked"},
+		{"absent first part", []string{second}, "continues run, which was not checked"},
+		{"full", []string{first + strings.Replace(end, MarkEnd, MarkFull, 1), second}, "size limit"},
+		{"killed", []string{first}, "run has no end"},
+		{"unread log", []string{shutDown, header(6, 5) + end}, "did not read its log"},
+		{"gap", []string{first + gap + end}, "skipped records"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			h, missing, err := Inspect(write(t, tc.parts...))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if tc.want == "" && len(missing) > 0 {
+				t.Errorf("got the reasons %q, want none", missing)
+			}
+			if !strings.Contains(fmt.Sprint(missing), tc.want) {
+				t.Errorf("got the reasons %q, want %q", missing, tc.want)
+			}
+			if !strings.Contains(fmt.Sprint(h.Notes), tc.want) {
+				t.Errorf("got the notes %q, want %q", h.Notes, tc.want)
+			}
+		})
+	}
+}
+
+func TestOverflowingTimesAreRejected(t *testing.T) {
+	endless := strings.Replace(disable, `"end":20`, `"end":9223372036854775807`, 1)
+	for name, parts := range map[string][]string{
+		"distant start":  {header(1, 0), strings.Replace(header(2, 1), "2026", "2926", 1)},
+		"endless first":  {header(1, 0) + endless, header(2, 1)},
+		"endless second": {header(1, 0), header(2, 1) + endless},
+	} {
+		if _, err := Load(write(t, parts...)); err == nil {
+			t.Errorf("%s: Load succeeded, want an error", name)
+		}
 	}
 }
 

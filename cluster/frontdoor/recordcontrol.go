@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -121,7 +122,7 @@ func requestRecording(c *client.Client, cfg recordConfig) error {
 }
 
 // CheckRecording returns an error if file exists, its directory does not, or another recording is
-// active. It changes nothing.
+// active. One that a stopped cluster has left is not active, and can be replaced. It changes nothing.
 func CheckRecording(c *client.Client, file string) error {
 	_, err := os.Lstat(file)
 	if err == nil {
@@ -138,7 +139,7 @@ func CheckRecording(c *client.Client, file string) error {
 	if err != nil && dir != c.Dir { // a new cluster's data directory is created after this check
 		return fmt.Errorf("%w: create the directory of the recording first: %w", client.ErrUsage, err)
 	}
-	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" {
+	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" && process.Front(c.Dir).Alive() {
 		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first",
 			client.ErrUsage, cfg.File)
 	}

@@ -97,10 +97,13 @@ func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
 // and creates the keys of the seed file.
 func (o *Flags) Finish(ctx context.Context, c *cluster.Cluster) error {
 	r, err := frontdoor.AwaitRecording(ctx, c.Client())
-	if err != nil {
+	leftover := o.record == ""
+	switch {
+	case err != nil && leftover && ctx.Err() == nil:
+		c.Note("warning: the earlier recording does not continue: %v", err)
+	case err != nil:
 		return err
-	}
-	if r.File != "" {
+	case r.File != "":
 		c.Note("recording into %s; stop with `meridian record stop`", r.File)
 	}
 	if o.Seeds == nil {

@@ -95,7 +95,7 @@ func TestRejectedFlagsChangeNothing(t *testing.T) {
 		mustUp(t, "")
 	}
 	mustUp(t, "--record first")
-	wantRejected(t, "--record second", "already being recorded")
+	mustUp(t, "--record second") // replaces the first, because the cluster is not running
 }
 
 func TestFlagsAreCheckedTogether(t *testing.T) {

@@ -60,7 +60,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 
 // newPage returns a page with the verdict, the violations and the settings of the run.
 func (r *Report) newPage(requests *checkreport.Requests) *report.Page {
-	p := checkreport.NewPage(fmt.Sprintf("Chaos test, seed %d", r.Seed), r.Verdicts)
+	p := checkreport.NewPage(fmt.Sprintf("Chaos test, seed %d", r.Seed), r.Verdicts, requests.Faults()...)
 	p.Version = r.Version
 	p.Date = r.Began
 	p.Totals = fmt.Sprintf("%s The schedule injected %s in %s.", requests.Summary(), r.faultsText(), r.durationText())

@@ -29,7 +29,7 @@ type query struct {
 
 // checkAccess checks that the key policy or a grant allowed request r, or that they explain its denial.
 func (a *analysis) checkAccess(r *request) {
-	if r.Caller == "" || r.Soft || r.op.keyPolicy == irrelevant || a.mayBeMadeUp(r) {
+	if !a.extended || r.Caller == "" || r.Soft || r.op.keyPolicy == irrelevant || a.mayBeMadeUp(r) {
 		return
 	}
 	if r.key == nil {
@@ -200,7 +200,7 @@ func (q query) explainAllowed() (excuse string, ok bool) {
 func (q query) reportAllowed() {
 	r := q.req
 	policy, _ := q.findPolicy(anyRuling)
-	evidence := []*request{r}
+	var evidence []*request
 	if policy.step != nil {
 		evidence = append(evidence, policy.step.req)
 	}
@@ -215,7 +215,7 @@ func (q query) reportAllowed() {
 		}
 	}
 	text := fmt.Sprintf("%s was authorized for kms:%s on %s, although %s", r.showCaller(), q.action, q.key, reason)
-	q.report(access, text, evidence...)
+	q.report(access, text, append(evidence, r)...)
 }
 
 // checkDenied checks a request that failed with AccessDeniedException. IAM policies and service control policies can
@@ -243,12 +243,12 @@ func (q query) checkDenied() {
 		r.skip("an IAM policy or another resource may explain AccessDeniedException")
 		return
 	default:
-		evidence := []*request{r}
+		var evidence []*request
 		if policy, ok := q.findPolicy(anyRuling); ok && policy.step != nil {
 			evidence = append(evidence, policy.step.req)
 		}
 		const text = "%s was denied kms:%s on %s, although no key policy denied it"
-		q.report(access, fmt.Sprintf(text, r.showCaller(), q.action, q.key), evidence...)
+		q.report(access, fmt.Sprintf(text, r.showCaller(), q.action, q.key), append(evidence, r)...)
 	}
 	r.judged = true
 	q.countOnce(access, r)

@@ -25,6 +25,8 @@ type Verdict struct {
 	Undecided string          `json:"undecided,omitempty"` // why the check was inconclusive, if it was
 	Notes     []string        `json:"notes,omitempty"`     // statistics and other details
 	Example   []history.Entry `json:"example,omitempty"`   // requests that form a counterexample
+	// Wrong is the position in Example, from 1, of the response that contradicts the others, or 0 if unknown.
+	Wrong int `json:"wrong,omitempty"`
 
 	// Coverage describes all checkers of a history together. Only the verdict "linearizable" has it.
 	Coverage *Coverage `json:"coverage,omitempty"`

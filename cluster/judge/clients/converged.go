@@ -87,7 +87,7 @@ func (a *analysis) checkTransientState(f *family, r *request, stable interval) {
 		isCurrent := use.Start >= stable.start && use.End < stable.end && use.strong()
 		showsUsable := use.Answer.State == "Enabled" || use.Operation == "Encrypt" || use.Operation == "Decrypt"
 		if isCurrent && use.ok() && showsUsable {
-			a.report(converged, text+", although "+use.Region+" can use it", r, use)
+			a.report(converged, text+", although "+use.Region+" can use it", use, r)
 			return
 		}
 	}

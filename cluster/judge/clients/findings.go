@@ -114,7 +114,8 @@ func (f *findings) countOnce(checker string, r *request) bool {
 
 func (f *findings) violated(checker string) bool { return f.violations[checker].Violation != "" }
 
-// report notes a violation with the requests that show it, unless the checker already has one.
+// report notes a violation with the requests that show it, unless the checker already has one. The last
+// request is the one whose response contradicts the others.
 func (f *findings) report(checker, text string, requests ...*request) {
 	if f.violated(checker) {
 		return
@@ -138,6 +139,9 @@ func (f *findings) report(checker, text string, requests ...*request) {
 	for _, r := range distinct {
 		r.violates = true
 		v.Example = append(v.Example, *r.Entry)
+		if r == requests[len(requests)-1] {
+			v.Wrong = len(v.Example)
+		}
 	}
 	f.violations[checker] = v
 }

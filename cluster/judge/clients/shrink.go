@@ -59,7 +59,7 @@ func dropReads(steps []*step, fails func([]*step) bool) []*step {
 
 // reportFailure reports a violation that no two requests show on their own.
 func (f *findings) reportFailure(o *object, steps []*step) {
-	last := steps[len(steps)-1]
+	last := lastObservation(steps)
 	text := "no order of them explains why " + o.showStep(last, last.need != 0)
 	if write := lastWriteBefore(steps, last); write != nil {
 		text += " after " + o.showStep(write, last.need != 0)
@@ -68,7 +68,18 @@ func (f *findings) reportFailure(o *object, steps []*step) {
 		text += fmt.Sprintf(" (the last %d of %d calls are shown)", maxExample, len(steps))
 		steps = steps[len(steps)-maxExample:]
 	}
-	f.reportSteps(o.checker(), notLinearizable(o, text), steps...)
+	f.reportSteps(o.checker(), notLinearizable(o, text), append(slices.Clone(steps), last)...)
+}
+
+// lastObservation returns the last step whose response shows something. Scheduled work and gaps, which can follow
+// it, have no response to explain.
+func lastObservation(steps []*step) *step {
+	for _, s := range slices.Backward(steps) {
+		if s.need != 0 || s.read != nil {
+			return s
+		}
+	}
+	return steps[len(steps)-1]
 }
 
 // lastWriteBefore returns the last acknowledged write that ended before read began, and changed what it

@@ -44,6 +44,7 @@ type request struct {
 	number int // in order of start time, from 1
 	result result
 	causes []string // the faults that can explain the failure
+	wrong  bool     // a checker found that the response contradicts others
 }
 
 // errorName returns what a client saw of a request that failed.

@@ -18,7 +18,8 @@ import (
 // results, all requests, and the marks (annotations such as faults). Empty sections are left out.
 func Check(name string, h *history.History, verdicts []clients.Verdict) *report.Page {
 	r := NewRequests(h)
-	p := NewPage("Consistency check", verdicts)
+	r.markWrong(verdicts)
+	p := NewPage("Consistency check", verdicts, r.faults...)
 	p.Totals = r.Summary()
 	if n := len(h.Injected); n > 0 {
 		p.Totals += fmt.Sprintf(" The checkers ignore %s from fault rules.", view.Count(n, "response"))

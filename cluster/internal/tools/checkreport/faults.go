@@ -58,6 +58,9 @@ func faultsOf(h *history.History, end int64) []Fault {
 	return faults
 }
 
+// Faults returns the faults of the recording, in order of start time.
+func (r *Requests) Faults() []Fault { return r.faults }
+
 // withoutImplied removes the marks of nodes that were down exactly while their whole Region was.
 func withoutImplied(spans []history.Mark) []history.Mark {
 	type outage struct {

@@ -1,6 +1,7 @@
 package checkreport
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -102,7 +103,7 @@ func (w Window) rates(requests []request, nameOf func(request) string) (all []re
 // requestLanes draws each request as an interval, in units of that many nanoseconds since origin.
 func requestLanes(requests []request, origin int64, unit time.Duration) (lanes []report.Lane) {
 	for _, r := range requests {
-		name := fmt.Sprintf("%d. %s in %s", r.number, r.Operation, r.Region)
+		name := fmt.Sprintf("%d. %s in %s", r.number, r.Operation, cmp.Or(r.Node, r.Region))
 		if r.result != succeeded {
 			name += ": " + errorName(r.Entry)
 		}
@@ -111,6 +112,10 @@ func requestLanes(requests []request, origin int64, unit time.Duration) (lanes [
 			To:      float64(r.End-origin) / float64(unit),
 			Tooltip: r.String(),
 			Status:  results[r.result].Status,
+		}
+		if r.wrong {
+			name += " (wrong response)"
+			bar.Status = report.Fail
 		}
 		lanes = append(lanes, report.Lane{Name: name, Intervals: []report.Interval{bar}})
 	}

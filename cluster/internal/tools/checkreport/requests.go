@@ -243,7 +243,7 @@ func list(caption string, requests []request) (blocks []report.Block) {
 func requestTable(caption string, requests []request) report.Table {
 	table := report.Table{
 		Caption: caption,
-		Columns: []string{"No.", "Request", "Result", "Region and client", "Start (s)", "Latency (ms)"},
+		Columns: []string{"No.", "Request", "Result", "Node and client", "Start (s)", "Latency (ms)"},
 		Wide:    true,
 	}
 	for _, r := range requests {
@@ -251,7 +251,7 @@ func requestTable(caption string, requests []request) report.Table {
 		if r.Level != "" {
 			operation.Text += " (" + r.Level + ")"
 		}
-		table.Add(r.number, operation, r.resultCell(), report.Cell{Text: r.Region, Note: r.Client},
+		table.Add(r.number, operation, r.resultCell(), report.Cell{Text: cmp.Or(r.Node, r.Region), Note: r.Client},
 			report.Number("%.3f", seconds(r.Start)), report.Number("%.2f", milliseconds(r.End-r.Start)))
 	}
 	return table
@@ -272,6 +272,10 @@ func (r request) resultCell() report.Cell {
 		cell.Text += " (fault rule: " + r.Injected + ")"
 	} else if len(r.causes) > 0 {
 		notes = append(notes, "faults: "+commonest(r.causes, "; "))
+	}
+	if r.wrong {
+		cell.Text = "wrong response: " + cell.Text
+		cell.Status = report.Fail
 	}
 	cell.Note = strings.Join(notes, "; ")
 	return cell

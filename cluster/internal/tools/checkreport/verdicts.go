@@ -3,15 +3,12 @@
 package checkreport
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -28,6 +25,7 @@ var properties = map[string]string{
 	"access":       "The current key policy and grants decide each request.",
 	"decrypt loop": "Decrypt always succeeds in a Region that has a quorum.",
 	"settled":      "The Regions converge within two minutes of the last fault.",
+	"exits":        "No node stops by itself.",
 	"logs":         "Replaying each node's event log reproduces its state, and a Region's nodes agree.",
 	"invariants":   "The event logs satisfy the replication protocol's invariants.",
 	"secrets":      "No file or unauthenticated endpoint exposes key material or plaintext.",
@@ -36,8 +34,8 @@ var properties = map[string]string{
 }
 
 // NewPage returns a page with the overall verdict, and a section for each checker that found a
-// violation or was inconclusive.
-func NewPage(title string, verdicts []clients.Verdict) *report.Page {
+// violation or was inconclusive. A violation's chart shows those of the faults that were active meanwhile.
+func NewPage(title string, verdicts []clients.Verdict, faults ...Fault) *report.Page {
 	p := &report.Page{Title: title}
 	names := map[string][]string{} // of checkers, by result
 	for _, v := range verdicts {
@@ -62,10 +60,13 @@ func NewPage(title string, verdicts []clients.Verdict) *report.Page {
 		p.Summary += fmt.Sprintf(" They judged %d of the %s with a known outcome.",
 			c.Judged, view.Count(c.Answered, "request"))
 	}
+	if n := coverage(verdicts).Bypassed; n > 0 {
+		p.Summary += fmt.Sprintf(" %s bypassed the recording.", view.Count(int(n), "request"))
+	}
 
 	for _, v := range verdicts {
 		if v.Violation != "" {
-			p.Add("Violation: "+v.Judge, violation(v)...)
+			p.Add("Violation: "+v.Judge, violation(v, faults)...)
 		}
 	}
 	for _, v := range verdicts {
@@ -76,40 +77,15 @@ func NewPage(title string, verdicts []clients.Verdict) *report.Page {
 	return p
 }
 
-// violation presents what a checker found, with its counterexample if it has one.
-func violation(v clients.Verdict) []report.Block {
-	facts := report.Facts{{Name: "Expected", Value: properties[v.Judge]}, {Name: "Found", Value: v.Violation}}
-	if len(v.Example) == 0 {
-		return []report.Block{facts}
-	}
-	requests := make([]request, len(v.Example))
-	first := v.Example[0].Start
-	for i := range v.Example {
-		e := &v.Example[i]
-		requests[i] = request{Entry: e, number: cmp.Or(e.Line, i+1), result: rejected}
-		if e.Outcome == history.OK {
-			requests[i].result = succeeded
-		}
-		first = min(first, e.Start)
-	}
-	timeline := report.Plot{
-		Title: truncated("Each request from start to response", maxTimeline, len(requests)),
-		X:     report.Axis{Title: "Time since the first request (ms)"},
-		Lanes: requestLanes(requests[:min(len(requests), maxTimeline)], first, time.Millisecond),
-	}
-	table := requestTable("Conflicting requests", requests)
-	if v.Example[0].Line > 0 {
-		table.Columns[0] = "Line"
-	}
-	return []report.Block{facts, timeline, table}
-}
-
 // Checkers returns a section with the result of each checker, and the reasons why some
 // requests were not judged.
 func Checkers(verdicts []clients.Verdict) report.Section {
 	table := report.Table{Caption: "Result of each checker", Columns: []string{"Checker", "Result", "Details"}}
 	for _, v := range verdicts {
-		details := append([]string{v.Violation, v.Undecided}, v.Notes...)
+		details := []string{v.Violation, v.Undecided}
+		if !notesAreLog(v) {
+			details = append(details, v.Notes...)
+		}
 		details = slices.DeleteFunc(details, func(s string) bool { return s == "" })
 		table.Add(v.Judge, resultOf(v), report.Cell{Text: properties[v.Judge], Note: strings.Join(details, "; ")})
 	}
@@ -121,6 +97,9 @@ func Checkers(verdicts []clients.Verdict) report.Section {
 	}
 	if len(unjudged.Rows) > 0 {
 		section.Blocks = append(section.Blocks, unjudged)
+	}
+	for _, caveat := range coverage(verdicts).Caveats {
+		section.Blocks = append(section.Blocks, report.Text(caveat))
 	}
 	return section
 }

@@ -86,7 +86,7 @@ func linePerFact(facts report.Facts) (rows report.Facts) {
 // inconclusive result, and then an overview of all. They are collapsed unless Meridian failed.
 func (r *Report) checkerSections() []report.Section {
 	const noTitle = "" // only the page's sections are used
-	sections := append(checkreport.NewPage(noTitle, r.Checkers).Sections, checkreport.Checkers(r.Checkers))
+	sections := append(checkreport.NewPage(noTitle, r.Checkers, r.marked...).Sections, checkreport.Checkers(r.Checkers))
 	for i := range sections {
 		sections[i].Title = "Meridian: " + strings.ToLower(sections[i].Title)
 		sections[i].Collapsed = r.Verdict != MeridianFailed

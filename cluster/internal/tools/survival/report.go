@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -63,6 +64,7 @@ type Report struct {
 	survive []string // the Regions in --survive-outage
 	planned chaos.Schedule
 	shape   chaos.Shape
+	marked  []checkreport.Fault // the faults in the gateway's recording, on its clock
 	// left has the Regions to which the program has not returned, and whether it kept sending requests meanwhile.
 	left  map[string]bool
 	trace *trace

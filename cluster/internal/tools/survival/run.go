@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -291,6 +292,7 @@ func (r *run) checkRecording(ctx context.Context) string {
 		r.report.Checkers = append(r.report.Checkers, clients.Verdict{Judge: "recording", Undecided: err.Error()})
 		return ""
 	}
+	r.report.marked = checkreport.NewRequests(h).Faults()
 	r.report.Checkers = append(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
 	return r.recordingFile()
 }

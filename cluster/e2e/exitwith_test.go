@@ -158,7 +158,6 @@ func TestTemporaryClusterEndsWithItsOwner(t *testing.T) {
 
 func TestTemporaryClusterEndsWithItsSupervisor(t *testing.T) {
 	c := startOwnedCluster(t, "--port=0")
-	t.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(string(c.dir))) }) // or the next temporary cluster does
 	ok(t, c.command("pause", "us-east-1/1", "--data", string(c.dir)).Run())
 	supervisor, running := process.Supervisor(c.dir).Find()
 	if !running {
@@ -166,6 +165,7 @@ func TestTemporaryClusterEndsWithItsSupervisor(t *testing.T) {
 	}
 
 	c.awaitExitAfter(func() { ok(t, syscall.Kill(supervisor.PID, syscall.SIGKILL)) })
+	awaitRemoval(t, filepath.Dir(string(c.dir)))
 }
 
 func TestExitWithKeepsTheGivenDirectory(t *testing.T) {

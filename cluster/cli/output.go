@@ -98,7 +98,21 @@ func (a *app) createOutput(name string) (io.Writer, func() error, error) {
 }
 
 func writeReport(name string, write func(io.Writer) error) error {
-	f, err := os.Create(name)
+	return writeReportWithMode(name, 0o666, write)
+}
+
+// writeReportOf is like writeReport for the report of a recording. That repeats the recording's content, and so is
+// no more widely readable.
+func writeReportOf(recording, name string, write func(io.Writer) error) error {
+	mode := os.FileMode(0o600)
+	if info, err := os.Stat(recording); err == nil {
+		mode |= info.Mode() & 0o066
+	}
+	return writeReportWithMode(name, mode, write)
+}
+
+func writeReportWithMode(name string, mode os.FileMode, write func(io.Writer) error) error {
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, mode)
 	if err != nil {
 		return fmt.Errorf("write the report: %w", err)
 	}

@@ -2,10 +2,13 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,83 +16,177 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/process"
 )
 
+// finishFlags holds the flags of `record finish`.
+type finishFlags struct {
+	timeout  time.Duration
+	keep     bool
+	verdicts string
+}
+
 func (a *app) recordFinish() *cobra.Command {
-	var timeout time.Duration
+	var o finishFlags
 	cmd := &cobra.Command{
 		Use:   "finish FILE",
 		Short: "Stop the recording and check it, as a test's last step",
 		Long: `Waits for convergence, stops the recording that was started with FILE, and checks it. The test
-libraries end a consistency check with this command. Unless the check passes, it writes FILE.html.
+libraries end a consistency check with this command. Unless the check passes, it writes FILE.html
+and, if the nodes are separate processes, copies their logs to the directory FILE.logs.
 
-Exit codes: 1 a violation was found; 3 the Regions did not converge, the recording is incomplete, a
-checker timed out, or nothing was judged.`,
+Exit codes: 1 a violation was found, or a node stopped by itself; 3 the Regions did not converge, the
+recording is incomplete, a checker timed out, or nothing was judged.`,
 		Example: `  meridian heal --all && meridian record finish run.jsonl`,
 		Args:    exactly(1),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
-			return a.finishRecording(ctx, c, args[0], timeout)
+			return a.finishRecording(ctx, c, args[0], o)
 		}),
 	}
-	cmd.Flags().DurationVar(&timeout, "timeout", 0, convergeTimeoutUsage)
+	cmd.Flags().DurationVar(&o.timeout, "timeout", 0, convergeTimeoutUsage)
+	cmd.Flags().BoolVar(&o.keep, "keep", false, "write the report and copy the logs even if the check passes")
+	cmd.Flags().StringVar(&o.verdicts, "verdicts", "", "also write the verdicts to this file, as JSON")
 	return cmd
 }
 
 // finishRecording returns nil only on evidence that the cluster was consistent. It also checks a recording that
 // it cannot complete, because a violation may be the cause.
-func (a *app) finishRecording(ctx context.Context, c *client.Client, file string, timeout time.Duration) error {
+func (a *app) finishRecording(ctx context.Context, c *client.Client, file string, o finishFlags) error {
 	file, err := filepath.Abs(file)
 	if err != nil {
 		return err
 	}
 	current, err := frontdoor.CurrentRecording(ctx, c)
-	if err == nil && !isPartOf(current.File, file) {
+	active := err == nil
+	if active && !isPartOf(current.File, file) {
 		return fmt.Errorf("%w: the active recording is %s, not %s", cluster.ErrUsage, current.File, file)
 	}
-	incomplete := err
-	if err == nil {
-		incomplete = completeRecording(ctx, c, timeout)
+	if active {
+		err = completeRecording(ctx, c, o.timeout)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if incomplete != nil {
-		a.note("cannot confirm convergence: %s", message(incomplete))
+	var doubts []string // why the check cannot pass, even without a violation
+	if err != nil {
+		doubts = append(doubts, "cannot confirm convergence: "+message(err))
 	}
 
-	h, err := readHistory(file)
+	h, missing, err := recording.Inspect(file)
+	if err != nil {
+		if active {
+			a.saveLogs(c, file)
+		}
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if len(missing) > 0 {
+		doubts = append(doubts, "the recording lacks requests: "+strings.Join(missing, "; "))
+	}
+	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
+	if active { // otherwise, a crash may be later than the recording
+		verdicts = append(verdicts, checkExits(c, h.Header.Began)...)
+	}
+
+	result := a.printOutcome(verdicts, doubts)
+	if result != nil || o.keep {
+		if err := a.keepEvidence(c, file, checkreport.Check(file, h, verdicts), doubts); err != nil {
+			return err
+		}
+	}
+	if err := writeVerdicts(o.verdicts, verdicts); err != nil {
+		return err
+	}
+	return result
+}
+
+// checkExits returns a verdict for each local node that has stopped by itself since the given time, or whose log
+// cannot be read. Its notes are the end of that log.
+func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict) {
+	for _, node := range c.File.LocalNodes() {
+		v := clients.Verdict{Judge: "exits", Checked: 1, Unit: "node"}
+		crash, err := nodelog.FirstCrash(c.Dir, node, since)
+		switch {
+		case err != nil:
+			v.Undecided = err.Error()
+		case crash != nil:
+			v.Violation = fmt.Sprintf("node %s stopped by itself: %s", node, crash.Cause)
+			for _, line := range crash.Excerpt {
+				v.Notes = append(v.Notes, "| "+strings.ReplaceAll(line, "\t", "    "))
+			}
+		default:
+			continue
+		}
+		verdicts = append(verdicts, v)
+	}
+	return verdicts
+}
+
+// printOutcome prints the doubts and the verdicts, and returns nil if the check has passed.
+func (a *app) printOutcome(verdicts []clients.Verdict, doubts []string) error {
+	informative := slices.ContainsFunc(verdicts, func(v clients.Verdict) bool {
+		return !v.OK() || (v.Coverage != nil && v.Coverage.Judged > 0)
+	})
+	if !informative && len(doubts) == 0 {
+		err := a.show(verdicts, clients.Summary(verdicts)) // the checkers' lines would only bury the reason
+		a.note("nothing was judged: only requests through the gateway are recorded")
+		return errors.Join(err, errInconclusive)
+	}
+
+	for _, doubt := range doubts {
+		a.note("%s", doubt)
+	}
+	err := a.printVerdicts(verdicts)
+	if err == nil && len(doubts) > 0 {
+		return errInconclusive
+	}
+	return err
+}
+
+// keepEvidence puts the logs and the report beside the recording in file, and names all three.
+func (a *app) keepEvidence(c *client.Client, file string, page *report.Page, doubts []string) error {
+	if page.Status == report.Pass && len(doubts) > 0 {
+		page.Status = report.Warn
+		page.Verdict = "Inconclusive"
+	}
+	for _, doubt := range doubts {
+		page.Facts = append(page.Facts, report.Fact{Name: "Problem", Value: doubt})
+	}
+
+	a.saveLogs(c, file)
+	a.note("recording: %s", file)
+	if err := writeReportOf(file, file+".html", page.Write); err != nil {
+		return err
+	}
+	a.note("report: %s.html", file)
+	return nil
+}
+
+// saveLogs copies the logs of the cluster's processes. Under `meridian serve`, the nodes have none of their own.
+func (a *app) saveLogs(c *client.Client, file string) {
+	if supervisor, _ := process.Supervisor(c.Dir).Find(); supervisor.Shared {
+		return
+	}
+	if err := nodelog.Save(c.Dir, c.File.LocalNodes(), file+".logs"); err != nil {
+		a.note("cannot copy every log: %v", err)
+	}
+	a.note("logs: %s.logs", file)
+}
+
+// writeVerdicts writes the file of --verdicts, unless name is empty.
+func writeVerdicts(name string, verdicts []clients.Verdict) error {
+	if name == "" {
+		return nil
+	}
+	text, err := json.Marshal(verdicts)
 	if err != nil {
 		return err
 	}
-	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
-	result := a.printVerdicts(verdicts)
-	judged := slices.ContainsFunc(verdicts, func(v clients.Verdict) bool {
-		return v.Coverage != nil && v.Coverage.Judged > 0
-	})
-	switch {
-	case result != nil:
-	case incomplete != nil:
-		result = errInconclusive
-	case slices.ContainsFunc(h.Marks, func(m history.Mark) bool { return m.Kind == history.KindGap }):
-		result = fmt.Errorf("%w: the recording lacks requests from around a restart of the gateway", cluster.ErrUnknown)
-	case !judged:
-		result = fmt.Errorf("%w: nothing was judged: only requests through the gateway are recorded",
-			cluster.ErrUnknown)
-	default:
-		return nil
-	}
-
-	a.note("recording: %s", file)
-	report := file + ".html"
-	if err := writeReport(report, checkreport.Check(file, h, verdicts).Write); err != nil {
-		return err
-	}
-	a.note("report: %s", report)
-	return result
+	return os.WriteFile(name, text, 0o600)
 }
 
 // isPartOf reports whether the file part belongs to the recording that begins in the file first.
@@ -112,8 +209,6 @@ func completeRecording(ctx context.Context, c *client.Client, timeout time.Durat
 		return errors.Join(convergeErr, stopErr)
 	case last.Error != "":
 		return errors.New(last.Error)
-	case last.Full:
-		return errors.New("it has reached its size limit")
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func TestInterruptedFinishKeepsRecording(t *testing.T) {
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
 	a := &app{out: io.Discard, err: io.Discard, env: os.Getenv}
-	if err := a.finishRecording(interrupted, c, file, 0); !errors.Is(err, context.Canceled) {
+	if err := a.finishRecording(interrupted, c, file, finishFlags{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got the error %v, want the interruption", err)
 	}
 	if _, err := frontdoor.CurrentRecording(t.Context(), c); err != nil {

@@ -61,7 +61,7 @@ func textInputs(t *testing.T) []textInput {
 // users write.
 var notTextInputs = []string{
 	"backup", "keyring", "keys", "root-key", "replay", // files that Meridian wrote
-	"junit", "record", "report", "html", "export", "logs", "trace", // outputs
+	"junit", "record", "report", "html", "export", "logs", "trace", "verdicts", // outputs
 	"cloudtrail", // logs, which package readiness streams and tests
 }
 

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -416,9 +417,6 @@ func (r Role) Release() error {
 	return nil
 }
 
-// startMarker prefixes the log line that separates one run of a process from the next.
-const startMarker = "--- start "
-
 // Start starts the role's process and appends its output to the role's log. The process gets its
 // own session (setsid): in a mere process group, a paused process would get SIGHUP when its parent
 // exits.
@@ -429,7 +427,7 @@ func (r Role) Start(p Program) (*exec.Cmd, error) {
 	}
 	defer log.Close()
 	// Mark the start of this run, so that LogTail omits errors from earlier runs.
-	fmt.Fprintf(log, "%s%s\n", startMarker, time.Now().UTC().Format(time.RFC3339))
+	nodelog.MarkStart(log)
 	// The process inherits the locked pid file, so it counts as alive before it has run any code. As standard
 	// input, the file reads as empty, and the process's own children do not inherit it.
 	locked, err := r.createLocked()
@@ -539,7 +537,7 @@ func (r Role) LogTail() string {
 		return "  (" + err.Error() + ")"
 	}
 	text := "\n" + string(b)
-	if i := strings.LastIndex(text, "\n"+startMarker); i >= 0 {
+	if i := strings.LastIndex(text, "\n"+nodelog.StartMarker); i >= 0 {
 		text = text[i+1:]
 	}
 	_, text, _ = strings.Cut(strings.TrimSuffix(text, "\n"), "\n")

@@ -1,0 +1,176 @@
+// Package nodelog finds crashes in the process logs of nodes, and saves those logs.
+//
+// An exit code reaches only a node's parent, which may be a command that has long ended, and the next start
+// discards it. The log outlasts both: a node that stops by itself writes why, and a killed one writes nothing.
+package nodelog
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// StartMarker prefixes the log line that separates one run of a process from the next.
+const StartMarker = "--- start "
+
+// lastOutput precedes, in that line, the time at which the previous run last wrote. A panic has no timestamp.
+const lastOutput = "; last output "
+
+// The size of an excerpt, around the line that reports the crash. Hundreds of stacks can follow that line.
+const (
+	linesBefore = 5
+	linesAfter  = 15
+)
+
+// MarkStart appends the line that begins a run to a log.
+func MarkStart(log *os.File) {
+	line := StartMarker + time.Now().UTC().Format(time.RFC3339)
+	if info, err := log.Stat(); err == nil && info.Size() > 0 {
+		line += lastOutput + info.ModTime().UTC().Format(time.RFC3339Nano)
+	}
+	fmt.Fprintln(log, line)
+}
+
+// A Crash is a run of a node that ended in a panic, a signal such as SIGABRT, or a failure exit.
+type Crash struct {
+	Cause   string   // such as "SIGABRT: abort"
+	Excerpt []string // the end of the run's log
+}
+
+// FirstCrash returns a node's first crash since the given time, or nil. It also searches the directories that
+// `meridian replace` has moved aside.
+func FirstCrash(dir layout.Dir, node string, since time.Time) (*Crash, error) {
+	replaced, _ := fs.Glob(os.DirFS(string(dir)), "*/*.lost-*") // fails only on a malformed pattern
+	replaced = slices.DeleteFunc(replaced, func(name string) bool { return !strings.HasPrefix(name, node+".") })
+	for _, name := range append(replaced, node) {
+		crash, err := firstCrashIn(dir.Node(name), since)
+		if crash != nil || err != nil {
+			return crash, err
+		}
+	}
+	return nil, nil
+}
+
+func firstCrashIn(dir layout.NodeDir, since time.Time) (*Crash, error) {
+	text, modified, err := read(dir.Log())
+	if err != nil {
+		return nil, err
+	}
+	runs := split(string(text), modified)
+	for _, r := range runs {
+		if r.ended.Before(since) {
+			continue
+		}
+		if i := slices.IndexFunc(r.lines, reportsCrash); i >= 0 {
+			return &Crash{Cause: r.lines[i], Excerpt: r.around(i)}, nil
+		}
+	}
+
+	if cause := failureExit(dir, since); cause != "" {
+		last := runs[len(runs)-1]
+		return &Crash{Cause: cause, Excerpt: last.around(len(last.lines))}, nil
+	}
+	return nil, nil
+}
+
+// A run is what one process wrote.
+type run struct {
+	lines []string
+	ended time.Time // when it last wrote; zero if an earlier release started the next run
+}
+
+// split returns the runs in a log, of which there is at least one.
+func split(text string, modified time.Time) (runs []run) {
+	var lines []string
+	for line := range strings.Lines(text) {
+		line = strings.TrimSuffix(line, "\n")
+		if !strings.HasPrefix(line, StartMarker) {
+			lines = append(lines, line)
+			continue
+		}
+		_, timestamp, _ := strings.Cut(line, lastOutput)
+		ended, _ := time.Parse(time.RFC3339Nano, timestamp)
+		runs = append(runs, run{lines, ended})
+		lines = nil
+	}
+	return append(runs, run{lines, modified})
+}
+
+func (r run) around(line int) []string {
+	return r.lines[max(0, line-linesBefore):min(len(r.lines), line+1+linesAfter)]
+}
+
+// fatalLine matches how the Go runtime and the meridian command begin their last message.
+var fatalLine = regexp.MustCompile(`^(panic|fatal error|SIG[A-Z]+|meridian): `)
+
+func reportsCrash(line string) bool {
+	terminated := strings.HasPrefix(line, "meridian: interrupted") // by SIGTERM, during its start
+	return fatalLine.MatchString(line) && !terminated
+}
+
+// failureExit describes a failure in the node's exit file, for a node that could not write to its log. It returns ""
+// if there is none since the given time.
+func failureExit(dir layout.NodeDir, since time.Time) string {
+	info, err := os.Stat(dir.Exit())
+	if err != nil || info.ModTime().Before(since) {
+		return ""
+	}
+	if info.Size() == 0 {
+		return "its disk is full"
+	}
+	var exit layout.ExitFile
+	text, _ := os.ReadFile(dir.Exit()) // a restart removes it, and the code then stays 0
+	_ = json.Unmarshal(text, &exit)
+	if exit.Code <= 1 || exit.Code > 128 { // an interrupted start exits with 1, and signal n gives 128+n
+		return ""
+	}
+	return fmt.Sprintf("exit code %d", exit.Code)
+}
+
+// read returns a log, including its rotated part, and when it was last written. A missing log is empty.
+func read(path string) (text []byte, modified time.Time, err error) {
+	for _, name := range []string{path + ".old", path} {
+		part, err := os.ReadFile(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, modified, err
+		}
+		info, err := os.Stat(name)
+		if err != nil {
+			return nil, modified, err
+		}
+		text = append(text, part...)
+		modified = info.ModTime()
+	}
+	return text, modified, nil
+}
+
+// Save copies the logs of the nodes, the gateway and the supervisor to the directory target, which it creates.
+func Save(dir layout.Dir, nodes []string, target string) error {
+	if err := os.MkdirAll(target, 0o700); err != nil {
+		return err
+	}
+	save := func(path, name string) error {
+		text, _, err := read(path)
+		if err != nil || len(text) == 0 {
+			return err
+		}
+		return os.WriteFile(filepath.Join(target, name+".log"), text, 0o600)
+	}
+	errs := []error{save(dir.FrontLog(), "gateway"), save(dir.SupervisorLog(), "supervisor")}
+	for _, node := range nodes {
+		errs = append(errs, save(dir.Node(node).Log(), strings.ReplaceAll(node, "/", "_")))
+	}
+	return errors.Join(errs...)
+}

@@ -55,6 +55,7 @@ func (s *Server) routes() []route {
 			exclusively(s, s.removePartitions), "regions"),
 
 		newRoute("GET", "/regions", "listRegions", "List the Regions and their nodes", s.listRegions),
+		newRoute("GET", "/regions/{region}/leader", "getLeader", "Get the leader that a majority confirms", getLeader),
 		newRoute("POST", "/regions/{region}/stop", "stopRegion",
 			"Stop a Region's nodes, so that it neither serves nor replicates",
 			exclusively(s, s.stopRegion)).inGateway().afterSeeding(),

@@ -1,0 +1,83 @@
+package controlapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// verifyLeaderTimeout allows for slow links. A leader without a majority fails sooner, when it steps down.
+const verifyLeaderTimeout = 10 * time.Second
+
+// Leadership names the leader of a Region and its followers.
+type Leadership struct {
+	Leader    string   `json:"leader"`    // empty unless a majority of the voters has just confirmed it
+	Followers []string `json:"followers"` // the other voters that are running and not isolated
+}
+
+func getLeader(r request, _ none) (Leadership, error) {
+	result := Leadership{Followers: []string{}}
+	c := r.cluster.Client()
+	region, err := c.Region(r.PathValue("region"))
+	if err != nil {
+		return result, errorf(http.StatusNotFound, "%v", err)
+	}
+	faults, err := c.Faults()
+	if err != nil {
+		return result, err
+	}
+
+	statuses := c.Statuses(r.Context(), region)
+	leader, _ := client.LeaderOf(statuses)
+	if leader == "" || isIsolated(leader, region, faults) {
+		return result, nil
+	}
+	if confirmed := confirmLeader(r.Context(), c, leader); !confirmed {
+		return result, nil
+	}
+
+	result.Leader = leader
+	for _, n := range region.Voters() {
+		status, responded := statuses[n.Name]
+		running := (responded && !status.Paused) || process.Node(c.Dir, n.Name).Running()
+		if n.Name != leader && running && !isIsolated(n.Name, region, faults) {
+			result.Followers = append(result.Followers, n.Name)
+		}
+	}
+	return result, nil
+}
+
+// confirmLeader has a node ask the voters whether it is their leader. One of an earlier release cannot, so its
+// claim stands.
+func confirmLeader(ctx context.Context, c *client.Client, name string) bool {
+	node, err := control.Connect(c.Network, c.Dir, name)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, verifyLeaderTimeout)
+	defer cancel()
+	err = node.VerifyLeader(ctx)
+	if rejection, ok := errors.AsType[*control.ResponseError](err); ok {
+		return rejection.Status == http.StatusNotFound
+	}
+	return err == nil
+}
+
+// isIsolated reports whether a node has other voters in its Region, and is partitioned from each of them.
+func isIsolated(node string, region *layout.Region, faults []fault.Rule) bool {
+	cutFrom := func(peer string) bool {
+		partition := fault.Rule{Kind: fault.Partition, A: node, B: peer}
+		return slices.ContainsFunc(faults, func(f fault.Rule) bool { return f.ID() == partition.ID() })
+	}
+	reaches := func(n layout.Node) bool { return n.Name != node && !cutFrom(n.Name) && !cutFrom(region.Name) }
+	voters := region.Voters()
+	return len(voters) > 1 && !slices.ContainsFunc(voters, reaches)
+}

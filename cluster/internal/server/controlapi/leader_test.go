@@ -1,0 +1,46 @@
+package controlapi_test
+
+import (
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+)
+
+func TestLeaderNeedsAMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 3}})
+		direct := controlapi.Direct(c.Cluster.Cluster)
+		get := func() (l controlapi.Leadership) {
+			kmstest.OK(t, direct.Do(t.Context(), http.MethodGet, "/regions/"+east+"/leader", nil, &l))
+			return l
+		}
+		old := get()
+		if len(old.Followers) != 2 {
+			t.Fatalf("got %+v, want two followers", old)
+		}
+
+		for _, follower := range old.Followers {
+			_, err := direct.AddFault(t.Context(), controlapi.NetworkFault{Kind: "partition", A: old.Leader, B: follower})
+			kmstest.OK(t, err)
+		}
+		if got := get().Leader; got == old.Leader {
+			t.Errorf("got the leader %s, which is partitioned from both followers", got)
+		}
+		time.Sleep(10 * time.Second)
+		next := get()
+		if len(next.Followers) != 1 {
+			t.Fatalf("got %+v after the election, want one follower", next)
+		}
+
+		kmstest.OK(t, c.Kill(t.Context(), next.Followers[0]))
+		if got := get().Leader; got != "" {
+			t.Errorf("got the leader %s, whose only follower was killed", got)
+		}
+	})
+}

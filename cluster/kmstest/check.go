@@ -1,20 +1,41 @@
 package kmstest
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 )
+
+// A Verdict is the result of one checker.
+type Verdict struct {
+	Judge     string // the checker's name, such as "linearizable"
+	Checked   int    // how many requests it examined
+	Violation string // empty if it found none
+	Undecided string // why it was inconclusive, if it was
+	Notes     []string
+	Coverage  *Coverage // of all checkers together; only the first verdict has it
+}
+
+// Coverage says how many responses the checkers compared with their model.
+type Coverage struct {
+	Answered int // the requests whose outcome is known
+	Judged   int
+	Bypassed int      // the requests that were not recorded, such as those from [KMS.NodeConfig]
+	Caveats  []string // which state of the keys was not judged
+}
 
 // CheckConsistency records the requests that pass through the gateway while block runs. It then ends the faults
 // and settings that were set through k, waits for convergence, and checks the recording as `meridian check` does,
 // even if block has failed the test.
 //
-// A violation fails the test, with the paths of the recording and an HTML report. So does a check that is undecided
-// or judged nothing, or Regions that do not converge. CheckConsistency requires [Init].
+// A violation fails the test. So does a node that stops by itself, a check that is undecided or judged nothing, or
+// Regions that do not converge. If the test has failed for any reason, its output names the recording, an HTML report
+// and the nodes' logs, which are kept. CheckConsistency requires [Init].
 func (k *KMS) CheckConsistency(block func()) {
 	k.t.Helper()
 	server, err := frontdoor.FetchOverviewAt(k.t.Context(), k.URL)
@@ -25,27 +46,58 @@ func (k *KMS) CheckConsistency(block func()) {
 
 	dir, err := os.MkdirTemp("", "meridian-check-") // unlike t.TempDir, it can outlive the test
 	OK(k.t, err)
-	record := func(verb string) error {
-		_, err := runCommand(k.t.Output(), "record", verb, filepath.Join(dir, "run.jsonl"), "--data", server.Folder)
-		return err
-	}
-	if err := record("start"); err != nil {
+	file := filepath.Join(dir, "run.jsonl")
+	if _, err := runCommand(k.t.Output(), "record", "start", file, "--data", server.Folder); err != nil {
 		k.t.Fatal(errors.Join(err, os.RemoveAll(dir)))
 	}
 
+	returned := false
 	defer func() {
 		k.t.Helper()
-		healErr := k.undo(func(fault) bool { return true })
-		if healErr != nil {
-			healErr = fmt.Errorf("cannot end the test's faults: %w", healErr)
-		}
-		err := record("finish")
-		if err == nil {
+		evidence, err := k.finishRecording(server.Folder, file)
+		panicked := !returned && !k.t.Skipped()
+		if err != nil || panicked || k.t.Failed() {
+			fmt.Fprint(k.t.Output(), evidence)
+		} else {
 			err = os.RemoveAll(dir)
 		}
-		if err := errors.Join(healErr, err); err != nil {
+		if err != nil {
 			k.t.Errorf("the consistency check failed: %v", err) // Fatal would swallow a panic in block
 		}
 	}()
 	block()
+	returned = true
+}
+
+// finishRecording ends the test's faults and checks the recording. If it passes, evidence names the files that
+// were written. Otherwise the error does.
+func (k *KMS) finishRecording(dataDir, file string) (evidence string, err error) {
+	healErr := k.undo(func(fault) bool { return true })
+	if healErr != nil {
+		healErr = fmt.Errorf("cannot end the test's faults: %w", healErr)
+	}
+
+	var messages strings.Builder
+	verdictFile := file + ".verdicts"
+	out, err := runCommand(&messages, "record", "finish", file, "--data", dataDir, "--keep", "--verdicts", verdictFile)
+	if i := strings.Index(out, "\njudged "); i >= 0 {
+		fmt.Fprint(k.t.Output(), out[i+1:])
+	}
+
+	verdicts, _ := os.ReadFile(verdictFile) // missing if the checkers did not run, which err explains
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.verdicts = string(verdicts)
+	return messages.String(), errors.Join(healErr, err, os.RemoveAll(verdictFile))
+}
+
+// Verdicts returns the verdicts of the last [KMS.CheckConsistency], whether it passed or not.
+func (k *KMS) Verdicts() (verdicts []Verdict) {
+	k.t.Helper()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.verdicts != "" {
+		OK(k.t, json.Unmarshal([]byte(k.verdicts), &verdicts))
+	}
+	return verdicts
 }

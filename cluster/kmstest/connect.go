@@ -39,8 +39,9 @@ type KMS struct {
 	private bool   // the server runs only for this test and its subtests
 	after   uint64 // sequence number of the last call before the test began
 
-	mu     sync.Mutex
-	faults *[]fault // in the order in which they were set; a pointer, so that KMS stays comparable
+	mu       sync.Mutex
+	faults   *[]fault // in the order in which they were set; a pointer, so that KMS stays comparable
+	verdicts string   // of the last consistency check, as JSON
 }
 
 // Start returns a key service that is ready for requests. By default it runs all Regions in the

@@ -2,12 +2,16 @@ package kmstest
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 	netfault "github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -18,7 +22,7 @@ const (
 	leaderPollInterval = 50 * time.Millisecond
 )
 
-// Leader waits up to 30 seconds until a Region has a leader that is not isolated, and returns its name, such as
+// Leader waits up to 30 seconds until a majority confirms a Region's leader, and returns its name, such as
 // "us-east-1/2".
 func (k *KMS) Leader(region string) string {
 	k.t.Helper()
@@ -40,6 +44,20 @@ func (k *KMS) NodeConfig(node string) aws.Config {
 	k.t.Helper()
 	config := k.Config(layout.RegionOf(node))
 	config.BaseEndpoint = aws.String(k.node(node).Endpoint)
+	return config
+}
+
+// PinnedConfig is like [KMS.Config] for requests that the gateway sends to one node only.
+// [KMS.CheckConsistency] judges them.
+func (k *KMS) PinnedConfig(node string) aws.Config {
+	k.t.Helper()
+	server, err := frontdoor.FetchOverviewAt(k.t.Context(), k.URL)
+	OK(k.t, err)
+	if !server.NodeRoutes {
+		k.t.Fatal("PinnedConfig needs a server of Meridian 1.3.0 or later")
+	}
+	config := k.Config(layout.RegionOf(node))
+	config.BaseEndpoint = aws.String(k.URL + "/_meridian/nodes/" + k.node(node).Name)
 	return config
 }
 
@@ -107,16 +125,32 @@ func (k *KMS) awaitLeader(region string) (leader string, followers []string) {
 	k.t.Helper()
 	deadline := time.Now().Add(leaderTimeout)
 	for time.Now().Before(deadline) {
-		status := k.status()
-		r := k.region(status, region)
-		voters := activeVoters(r, status.Faults) // an isolated leader still claims the role for a moment
-		if i := slices.Index(voters, r.Leader); i >= 0 {
-			return r.Leader, slices.Delete(voters, i, i+1)
+		if l := k.leadership(region); l.Leader != "" {
+			return l.Leader, l.Followers
 		}
 		time.Sleep(leaderPollInterval)
 	}
 	k.t.Fatalf("%s has no leader after %v: a majority must be running and connected", region, leaderTimeout)
 	return "", nil
+}
+
+// leadership asks the server for a Region's leader. For a server before 1.3.0, it infers that from the status.
+func (k *KMS) leadership(region string) (l controlapi.Leadership) {
+	k.t.Helper()
+	err := k.api.Do(k.t.Context(), http.MethodGet, "/regions/"+url.PathEscape(region)+"/leader", nil, &l)
+	if rejection, ok := errors.AsType[*controlapi.Error](err); !ok || rejection.Status != http.StatusNotFound {
+		OK(k.t, err)
+		return l
+	}
+
+	status := k.status()
+	r := k.region(status, region) // an unknown Region is not found either
+	voters := activeVoters(r, status.Faults)
+	if i := slices.Index(voters, r.Leader); i >= 0 {
+		l.Leader = r.Leader
+		l.Followers = slices.Delete(voters, i, i+1)
+	}
+	return l
 }
 
 // activeVoters returns the Region's voters that are running and not partitioned from it.

@@ -3,13 +3,18 @@ package kmstest_test
 import (
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func wantFaults(t *testing.T, service *kmstest.KMS, want ...string) {
@@ -42,6 +47,17 @@ func TestNodes(t *testing.T) {
 		kmstest.OK(t, err)
 		if calls := service.Calls(kmstest.CallFilter{}); len(calls) > 0 {
 			t.Errorf("the gateway received %v, want nothing", calls)
+		}
+	})
+
+	t.Run("pinned requests are judged", func(t *testing.T) {
+		service := cluster.For(t)
+		service.CheckConsistency(func() {
+			_, err := kms.NewFromConfig(service.PinnedConfig(east+"/2")).CreateKey(t.Context(), nil)
+			kmstest.OK(t, err)
+		})
+		if got := service.Verdicts()[0].Coverage; got.Judged == 0 {
+			t.Errorf("got the coverage %+v, want a judged request", got)
 		}
 	})
 
@@ -136,5 +152,47 @@ func TestCheckOfNothingFails(t *testing.T) {
 	wantFailure(t, "nothing was judged", func(t testing.TB) { service.For(t).CheckConsistency(func() {}) })
 	if kept, _ := filepath.Glob(temp + "/meridian-check-*/*"); len(kept) != 2 {
 		t.Errorf("the check kept %q, want the recording and the report", kept)
+	}
+}
+
+func TestFailuresKeepEvidence(t *testing.T) {
+	const node = east + "/1"
+	cluster := kmstest.Start(t, kmstest.Nodes(1), kmstest.Regions(east))
+	server, err := frontdoor.FetchOverviewAt(t.Context(), cluster.URL)
+	kmstest.OK(t, err)
+	crashAndRestart := func() {
+		role := process.Node(layout.Dir(server.Folder), node)
+		p, _ := role.Find()
+		kmstest.OK(t, role.Signal(p, syscall.SIGABRT))
+		role.Await(p, time.Minute)
+		cluster.StartNode(node)
+	}
+	for _, tc := range []struct {
+		want string
+		fail func()
+	}{
+		{"node us-east-1/1 stopped by itself: SIGABRT", crashAndRestart},
+		{"the test's own", func() { panic("the test's own") }}, // the earlier crash does not fail this check
+	} {
+		temp := t.TempDir()
+		t.Setenv("TMPDIR", temp)
+		wantFailure(t, tc.want, func(inner testing.TB) {
+			cluster.For(inner).CheckConsistency(func() {
+				cluster.In(east).Make(false)
+				tc.fail()
+			})
+		})
+
+		for _, name := range []string{"run.jsonl", "run.jsonl.html", "run.jsonl.logs/us-east-1_1.log"} {
+			kept, _ := filepath.Glob(temp + "/meridian-check-*/" + name)
+			if len(kept) != 1 {
+				t.Fatalf("%s: the check kept %q, want one %s", tc.want, kept, name)
+			}
+			info, err := os.Stat(kept[0])
+			kmstest.OK(t, err)
+			if info.Mode() != 0o600 {
+				t.Errorf("%s has the mode %v, want 0600", name, info.Mode())
+			}
+		}
 	}
 }

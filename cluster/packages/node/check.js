@@ -2,53 +2,82 @@
 "use strict";
 
 const { existsSync } = require("node:fs");
-const { mkdtemp, rm } = require("node:fs/promises");
+const { mkdtemp, readFile, rm } = require("node:fs/promises");
 const { tmpdir } = require("node:os");
-const { join } = require("node:path");
+const { dirname, join } = require("node:path");
 const { CommandLine } = require("./command.js");
 
 /**
- * @template T
  * @param {string} folder the server's data directory
  * @param {InstanceType<typeof import("./faults.js").Faults>} faults
- * @param {() => T | Promise<T>} callback
- * @returns {Promise<T>}
+ * @param {(text: string) => void} log writes to the test's log
+ * @returns {Pick<import("./index.js").Meridian, "checkConsistency" | "verdicts">}
  */
-async function checkConsistency(folder, faults, callback) {
-  if (typeof callback !== "function") throw new TypeError("checkConsistency takes the function whose requests it records");
-  if (!existsSync(folder)) throw new Error("checkConsistency needs the server's data directory: use the option nodes: 3");
-  const directory = await mkdtemp(join(tmpdir(), "meridian-check-"));
-  const discard = () => rm(directory, { recursive: true });
-  /** @param {string} verb */
-  const record = (verb) => new CommandLine(folder, "").run(["record", verb, join(directory, "run.jsonl")]);
+function checkMethods(folder, faults, log = (text) => process.stderr.write(`${text}\n`)) {
+  const cli = new CommandLine(folder, "");
+  let verdicts = "[]";
 
-  /** Heals, checks the recording, and describes what failed. It deletes a recording that passes. */
-  async function finish() {
+  /** Starts a recording in a new directory, and resolves to its path. */
+  async function start() {
+    if (!existsSync(folder)) throw new Error("checkConsistency needs the server's data directory: use the option nodes: 3");
+    const recording = join(await mkdtemp(join(tmpdir(), "meridian-check-")), "run.jsonl");
+    try {
+      await cli.run(["record", "start", recording]);
+    } catch (error) {
+      await discard(recording);
+      throw error;
+    }
+    return recording;
+  }
+
+  /**
+   * Heals, checks the recording, and describes what failed.
+   * @type {(recording: string, blockFailed: boolean) => Promise<string>}
+   */
+  async function finish(recording, blockFailed) {
     /** @type {string[]} */
     const failures = [];
     await faults.undo().catch((error) => failures.push(error.message));
-    await record("finish").then(discard, (error) => failures.push(error.stdout + error.stderr || error.message));
+    const keep = blockFailed || failures.length > 0;
+    const file = `${recording}.verdicts`;
+    try {
+      const { stdout, stderr } = await cli.execute(["record", "finish", recording, `--verdicts=${file}`, `--keep=${keep}`]);
+      log(stdout.slice(stdout.indexOf("\njudged ") + 1).trimEnd());
+      if (failures.length > 0) failures.push(stderr);
+      else if (blockFailed) process.stderr.write(stderr);
+    } catch (/** @type {any} */ error) {
+      failures.push(error.stdout + error.stderr || error.message);
+    }
+    verdicts = await readFile(file, "utf8").catch(() => "[]"); // the failure says why there are none
+    await rm(file, { force: true });
     return failures.join("\n");
   }
 
-  try {
-    await record("start");
-  } catch (error) {
-    await discard();
-    throw error;
-  }
+  return {
+    verdicts: () => JSON.parse(verdicts),
 
-  let result;
-  try {
-    result = await callback();
-  } catch (error) {
-    const failure = await finish();
-    if (failure) process.stderr.write(`the consistency check failed too:\n${failure}\n`);
-    throw error;
-  }
-  const failure = await finish();
-  if (failure) throw new Error(`the consistency check failed:\n${failure}`);
-  return result;
+    async checkConsistency(callback) {
+      if (typeof callback !== "function") throw new TypeError("checkConsistency takes the function whose requests it records");
+      const recording = await start();
+      let result;
+      try {
+        result = await callback();
+      } catch (error) {
+        const failure = await finish(recording, true);
+        if (failure) process.stderr.write(`the consistency check failed too:\n${failure}\n`);
+        throw error;
+      }
+      const failure = await finish(recording, false);
+      if (failure) throw new Error(`the consistency check failed:\n${failure}`);
+      await discard(recording);
+      return result;
+    },
+  };
 }
 
-module.exports = { checkConsistency };
+/** @param {string} recording */
+function discard(recording) {
+  return rm(dirname(recording), { recursive: true });
+}
+
+module.exports = { checkMethods };

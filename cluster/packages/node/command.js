@@ -29,8 +29,16 @@ class CommandLine {
    * @param {string[]} command
    */
   async run(command) {
+    return (await this.execute(command)).stdout;
+  }
+
+  /**
+   * Like `run`, but resolves to both outputs.
+   * @param {string[]} command
+   */
+  execute(command) {
     const options = { env: { ...process.env, MERIDIAN_ACCOUNT: this.#account }, maxBuffer: Infinity };
-    return (await promisify(execFile)(program, ["--data", this.#folder, ...command], options)).stdout;
+    return promisify(execFile)(program, ["--data", this.#folder, ...command], options);
   }
 
   /** Resolves to the command lines that would end the cluster's node and network faults. */

@@ -3,7 +3,7 @@
 
 const { isDeepStrictEqual } = require("node:util");
 const { ControlError, checkOptions, duration, markSetup, request } = require("./api.js");
-const { checkConsistency } = require("./check.js");
+const { checkMethods } = require("./check.js");
 const { CommandLine, faultCommands, words } = require("./command.js");
 const { redirect } = require("./environment.js");
 const { Faults, Rule } = require("./faults.js");
@@ -19,9 +19,10 @@ const ruleOptions = [
  * @param {import("./server.js").Server} server
  * @param {string} account
  * @param {boolean} owner whether stop() stops the server
+ * @param {(text: string) => void} [log] writes to the test's log; by default, to standard error
  * @returns {Promise<import("./index.js").Meridian>}
  */
-async function createHandle(server, account, owner) {
+async function createHandle(server, account, owner, log) {
   const { url } = server;
   const cli = new CommandLine(server.folder, account);
   const faults = new Faults();
@@ -131,8 +132,8 @@ async function createHandle(server, account, owner) {
     account,
     config,
     partition,
-    ...nodeMethods(api, faults, { config, partition }),
-    checkConsistency: (callback) => checkConsistency(server.folder, faults, callback),
+    ...nodeMethods(api, faults, { url, config, partition }),
+    ...checkMethods(server.folder, faults, log),
     run,
     stop: () => (stopped ??= stop()),
     setup: (callback) => markSetup(account, callback),

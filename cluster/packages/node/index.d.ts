@@ -123,12 +123,14 @@ export interface Meridian {
   startRegion(region: string): Promise<void>;
   /** Blocks replication between two Regions, or only from a to b. Both keep serving requests. */
   partition(a: string, b: string, options?: { oneWay?: boolean }): Promise<void>;
-  /** Waits up to 30 s for a leader that is not isolated, and resolves to its name, such as "us-east-1/2". */
+  /** Waits up to 30 s for a leader that a majority confirms, and resolves to its name, such as "us-east-1/2". */
   leader(region?: string): Promise<string>;
   /** Waits for a leader, and resolves to the Region's other voters that are running and not isolated. */
   followers(region?: string): Promise<string[]>;
   /** Like `config`, for requests to one node. They bypass the gateway, and so its rules, calls and recordings. */
   nodeConfig(node: string): Promise<ClientConfig>;
+  /** Like `config`, for requests that the gateway sends to one node only. `checkConsistency` judges them. */
+  pinnedConfig(node: string): Promise<ClientConfig>;
   /** Sends SIGKILL to a node, or to all nodes of a Region. */
   kill(node: string): Promise<void>;
   /** Starts a killed node, and resolves when it is ready. */
@@ -142,8 +144,11 @@ export interface Meridian {
   /**
    * Records the callback's requests. Then it heals, waits for convergence, and checks the recording. It rejects after a
    * violation or an inconclusive check. If the callback itself fails, the check's failure goes to standard error.
+   * After either failure, the recording, a report and the nodes' logs are kept.
    */
   checkConsistency<T>(callback: () => T | Promise<T>): Promise<T>;
+  /** Returns the verdicts of the last `checkConsistency`, whether it passed or not. */
+  verdicts(): Verdict[];
   /** Selects a lag profile, or adds a replication delay to the current one, in Region time. */
   setLag(lag: LagOptions): Promise<void>;
   /** Selects request quotas by profile, or by requests per second. */
@@ -196,3 +201,25 @@ export function start(options?: Options): Promise<Meridian>;
 export function forTest(options?: Options): Promise<Meridian>;
 /** Gives a test a new account on a shared server. The test's faults end with it. */
 export function forTest(t: TestContext | VitestContext, options?: Options): Promise<Meridian>;
+
+/** The result of one checker, as `meridian check -o json` prints it. */
+export interface Verdict {
+  /** The checker's name, such as "linearizable". */
+  judge: string;
+  /** How many requests it examined. */
+  checked: number;
+  violation?: string;
+  /** Why it was inconclusive, if it was. */
+  undecided?: string;
+  notes?: string[];
+  /** Of all checkers together. Only the first verdict has it. */
+  coverage?: {
+    answered: number;
+    judged: number;
+    unjudged?: { reason: string; requests: number }[];
+    /** The requests that were not recorded, such as those from `nodeConfig`. */
+    bypassed?: number;
+    /** Which state of the keys was not judged. */
+    caveats?: string[];
+  };
+}

@@ -50,7 +50,7 @@ async function forTest(first, second) {
 
   const account = options.account ?? newAccount(test);
   const starting = isPrivate(options) ? serve(options, false) : sharedServer(options);
-  const handle = starting.then((server) => createHandle(server, account, isPrivate(options)));
+  const handle = starting.then((server) => createHandle(server, account, isPrivate(options), test.log));
   // Register the cleanup before waiting, because the test may time out while the server starts.
   test.after(async () => {
     const meridian = await handle.catch(() => undefined); // the caller gets this error

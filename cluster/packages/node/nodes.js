@@ -2,7 +2,7 @@
 "use strict";
 
 const { setTimeout: sleep } = require("node:timers/promises");
-const { ControlError } = require("./api.js");
+const { ControlError, request } = require("./api.js");
 
 /**
  * @typedef {{name: string, state: string, endpoint: string, readReplica?: boolean}} NodeStatus
@@ -18,21 +18,36 @@ const pollMs = 50;
 /**
  * @param {(method: string, route: string, body?: object) => Promise<any>} api
  * @param {InstanceType<typeof import("./faults.js").Faults>} faults
- * @param {Pick<Meridian, "config" | "partition">} handle
- * @returns {Pick<Meridian, "leader" | "followers" | "nodeConfig" | "kill" | "startNode" | "pause" | "resume" | "isolate">}
+ * @param {Pick<Meridian, "url" | "config" | "partition">} handle
+ * @returns {Pick<Meridian, "leader" | "followers" | "nodeConfig" | "pinnedConfig" |
+ *   "kill" | "startNode" | "pause" | "resume" | "isolate">}
  */
-function nodeMethods(api, faults, { config, partition }) {
+function nodeMethods(api, faults, { url, config, partition }) {
   /** @type {() => Promise<Status>} */
   const fetchStatus = () => api("GET", "/status");
+
+  /**
+   * Asks the server for a Region's leader and followers. For a server before 1.3.0, it infers them from the status.
+   * @type {(region: string) => Promise<{leader: string, followers: string[]}>}
+   */
+  async function fetchLeadership(region) {
+    try {
+      return await api("GET", `/regions/${encodeURIComponent(region)}/leader`);
+    } catch (error) {
+      if (!(error instanceof ControlError) || error.status !== 404) throw error;
+    }
+    const status = await fetchStatus();
+    const { leader } = findRegion(status, region); // an unknown Region is not found either
+    const voters = activeVoters(status, region);
+    return { leader: voters.includes(leader) ? leader : "", followers: voters.filter((name) => name !== leader) };
+  }
 
   /** @param {string} region */
   async function awaitLeader(region) {
     const deadline = AbortSignal.timeout(leaderTimeoutMs); // unlike Date.now, it ignores a test's fake timers
     while (!deadline.aborted) {
-      const status = await fetchStatus();
-      const { leader } = findRegion(status, region);
-      const voters = activeVoters(status, region); // an isolated leader still claims the role for a moment
-      if (voters.includes(leader)) return { leader, followers: voters.filter((name) => name !== leader) };
+      const leadership = await fetchLeadership(region);
+      if (leadership.leader) return leadership;
       await sleep(pollMs);
     }
     throw new ControlError(`${region} has no leader after ${leaderTimeoutMs / 1000}s: a majority must be running and connected`, 0);
@@ -71,6 +86,13 @@ function nodeMethods(api, faults, { config, partition }) {
     kill: (node) => takeDown("kill", node),
     startNode: (node) => bringBack("start", node),
     pause: (node) => takeDown("pause", node),
+
+    async pinnedConfig(node) {
+      const { nodeRoutes } = await request(url, "GET", "/");
+      if (!nodeRoutes) throw new ControlError("pinnedConfig needs a server of Meridian 1.3.0 or later", 0);
+      const { name } = await findNode(node);
+      return { ...config(regionOf(name)), endpoint: `${url}/_meridian/nodes/${name}` };
+    },
 
     async resume(node) {
       requireProcesses(await fetchStatus(), "resume");

@@ -5,7 +5,7 @@ const { currentFile, currentTest } = require("./jest.js");
 
 /**
  * @typedef {import("./index.js").Options} Options
- * @typedef {{file: string, name: string, after: (cleanup: () => Promise<void>) => unknown}} Test
+ * @typedef {{file: string, name: string, after: (cleanup: () => Promise<void>) => unknown, log?: (text: string) => void}} Test
  */
 
 /**
@@ -18,7 +18,7 @@ function resolveTest(first, options = {}) {
   if (typeof first?.after === "function") {
     const file = currentFile() ?? process.argv[1] ?? ".";
     const name = first.fullName ?? first.name ?? "";
-    return { test: { file, name, after: (cleanup) => first.after(cleanup) }, options };
+    return { test: { file, name, after: (cleanup) => first.after(cleanup), log: first.diagnostic?.bind(first) }, options };
   }
 
   if (typeof first?.onTestFinished === "function" && first.task) {

@@ -51,6 +51,22 @@ test("a check of nothing fails, but does not hide the test's own failure", async
   assertNothingJudged(stderr.mock.calls.map((call) => call.arguments[0]).join(""));
 });
 
+test("a check logs its verdict, and a failed callback keeps its evidence", async (t) => {
+  const log = t.mock.method(t, "diagnostic", () => {});
+  const meridian = await forTest(t, { nodes: 1, regions: [us] });
+  const kms = new KMS(await meridian.pinnedConfig(`${us}/leader`));
+  await meridian.checkConsistency(() => kms.createKey({}));
+  const { judged } = meridian.verdicts()[0].coverage;
+  assert.match(log.mock.calls[0].arguments[0], new RegExp(`^judged ${judged} of`));
+
+  const stderr = t.mock.method(process.stderr, "write", () => true);
+  const failing = () => kms.createKey({}).then(() => assert.fail("the test's own"));
+  await assert.rejects(meridian.checkConsistency(failing), { message: "the test's own" });
+  const [, logs] = stderr.mock.calls.map((call) => call.arguments[0]).join("").match(/^logs: (.+)/m);
+  assert.ok(existsSync(`${logs}/${us}_1.log`), "the node's log was not kept");
+  rmSync(dirname(logs), { recursive: true });
+});
+
 test("invalid options of a cluster are rejected", async () => {
   await assert.rejects(start({ nodes: 0 }), /option nodes is 0/);
   await assert.rejects(start({ nodes: 3, flags: ["--fixed-ids=a"] }), /meridian up exited.*it is a flag of .*serve/s);

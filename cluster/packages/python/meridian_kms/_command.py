@@ -30,7 +30,7 @@ class CommandLine:
         self._account = account
 
     def run(self, command: Sequence[str]) -> str:
-        result = self._execute(command)
+        result = self.execute(command)
         if result.returncode != 0:
             raise CommandError(result.returncode, result.args, result.stdout, result.stderr)
         sys.stderr.write(result.stderr)
@@ -42,7 +42,7 @@ class CommandLine:
 
     def repairs(self) -> set[tuple[str, ...]]:
         """Return the commands that would end the cluster's node and network faults."""
-        result = self._execute(["status", "-o", "json"])
+        result = self.execute(["status", "-o", "json"])
         if not result.stdout:  # an unhealthy cluster has a nonzero exit code, but still a status
             raise CommandError(result.returncode, result.args, result.stdout, result.stderr)
         status = json.loads(result.stdout)
@@ -60,7 +60,7 @@ class CommandLine:
         if command in self.repairs():
             self.run(command)
 
-    def _execute(self, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
+    def execute(self, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
         env = {**os.environ, "MERIDIAN_ACCOUNT": self._account}
         return subprocess.run([*self._prefix, *command], capture_output=True, text=True, env=env, check=False)
 

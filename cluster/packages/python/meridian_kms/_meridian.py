@@ -24,6 +24,7 @@ class Meridian(NodeControls):
     _faults: Faults = dataclasses.field(default_factory=Faults, repr=False, compare=False)
     # Restores the environment, and then stops the server or ends the faults.
     _cleanup: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack, repr=False, compare=False)
+    _verdicts: list[dict[str, Any]] = dataclasses.field(default_factory=list, init=False, repr=False, compare=False)
 
     def config(self, region: str = "us-east-1") -> dict[str, Any]:
         """Return the keyword arguments of boto3.client, for "kms" or "sts"."""

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import json
 import os
+import pathlib
+import re
 import shutil
 import sys
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
+from http import HTTPStatus
 from typing import Any
+from urllib.parse import quote
 
 from ._api import ControlError
 from ._command import CommandError, CommandLine
@@ -18,6 +23,7 @@ from ._controls import Controls
 
 _LEADER_TIMEOUT_SECONDS = 30
 _POLL_SECONDS = 0.05
+_COVERAGE = re.compile("^judged .*", re.MULTILINE | re.DOTALL)
 
 
 class ConsistencyError(AssertionError):
@@ -27,16 +33,16 @@ class ConsistencyError(AssertionError):
 class NodeControls(Controls):
     """A node is named as in "us-east-1/2" or "us-east-1/leader"."""
 
+    _verdicts: list[dict[str, Any]]
+
     def leader(self, region: str = "us-east-1") -> str:
-        """Wait up to 30 seconds until a Region has a leader that is not isolated, and return its name."""
-        return str(_region(self._await_leader(region), region)["leader"])
+        """Wait up to 30 seconds until a majority confirms a Region's leader, and return its name."""
+        return str(self._await_leader(region)["leader"])
 
     def followers(self, region: str = "us-east-1") -> list[str]:
         """Wait for a leader, and return the Region's other voters that are running and not isolated."""
-        status = self._await_leader(region)
-        _require_peers(status, region, "followers")
-        leader = _region(status, region)["leader"]
-        return [name for name in _active_voters(status, region) if name != leader]
+        _require_peers(self._request("GET", "/status"), region, "followers")
+        return list(self._await_leader(region)["followers"])
 
     def kill(self, node: str) -> None:
         """Send SIGKILL to a node, or to all nodes of a Region."""
@@ -68,6 +74,7 @@ class NodeControls(Controls):
         """Record a `with` block's requests. Then heal, wait for convergence, and check the recording.
 
         Raise ConsistencyError unless the check passes. If the block itself raises, the check's failure is printed instead.
+        After either failure, the recording, a report and the nodes' logs are kept.
         """
         __tracebackhide__ = True
         if not os.path.isdir(self.folder):
@@ -84,36 +91,65 @@ class NodeControls(Controls):
         try:
             yield
         except BaseException:  # pytest.fail raises no Exception
-            if failure := self._finish_recording(cli, recording):
+            if failure := self._finish_recording(cli, recording, keep=True):
                 print(f"the consistency check failed too:\n{failure}", file=sys.stderr)
             raise
-        if failure := self._finish_recording(cli, recording):
+        if failure := self._finish_recording(cli, recording, keep=False):
             raise ConsistencyError(f"the consistency check failed:\n{failure}")
 
-    def _finish_recording(self, cli: CommandLine, recording: str) -> str:
-        """Heal, check the recording, and describe what failed. Delete a recording that passes."""
-        failures = []
+    def verdicts(self) -> list[dict[str, Any]]:
+        """Return the verdicts of the last `check_consistency`, passed or not, as `meridian check -o json` prints them."""
+        return list(self._verdicts)
+
+    def _finish_recording(self, cli: CommandLine, recording: str, keep: bool) -> str:
+        """Heal, check the recording, and describe what failed. Unless `keep` is set, delete a recording that passes."""
+        failure = ""
         try:
             self.heal()
         except (ControlError, CommandError) as error:
-            failures.append(f"cannot end the test's faults: {error}")
-        try:
-            cli.run(["record", "finish", recording])
-        except CommandError as error:
-            failures.append(error.stdout + error.stderr)
-        else:
+            failure = f"cannot end the test's faults: {error}\n"
+            keep = True
+
+        verdicts = pathlib.Path(f"{recording}.verdicts")
+        result = cli.execute(["record", "finish", recording, f"--verdicts={verdicts}", f"--keep={keep}"])
+        if "unknown flag: --verdicts" in result.stderr:  # PROGRAM is a release before 1.3.0
+            result = cli.execute(["record", "finish", recording])
+        self._verdicts.clear()
+        with contextlib.suppress(OSError, ValueError):  # the command's output says why it wrote none
+            self._verdicts.extend(json.loads(verdicts.read_bytes()))
+            verdicts.unlink()
+
+        if result.returncode != 0:
+            output = (result.stdout + result.stderr).strip()
+            return failure + (output or f"meridian record finish exited with {result.returncode}")
+        sys.stderr.writelines(_COVERAGE.findall(result.stdout))
+        if failure:
+            return (failure + result.stderr).strip()
+        sys.stderr.write(result.stderr)
+        if not keep:
             shutil.rmtree(os.path.dirname(recording))
-        return "\n".join(failures).strip()
+        return ""
 
     def _await_leader(self, region: str) -> Any:
-        """Return the first status in which the Region has a leader. An isolated one still claims the role for a moment."""
         deadline = time.monotonic() + _LEADER_TIMEOUT_SECONDS
         while time.monotonic() < deadline:
-            status = self._request("GET", "/status")
-            if _region(status, region)["leader"] in _active_voters(status, region):
-                return status
+            leadership = self._leadership(region)
+            if leadership["leader"]:
+                return leadership
             time.sleep(_POLL_SECONDS)
         raise ControlError(f"{region} has no leader after {_LEADER_TIMEOUT_SECONDS}s: a majority must be running and connected")
+
+    def _leadership(self, region: str) -> Any:
+        """Ask the server for a Region's leader and followers. For a server before 1.3.0, infer them from the status."""
+        try:
+            return self._request("GET", f"/regions/{quote(region, safe='')}/leader")
+        except ControlError as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
+        status = self._request("GET", "/status")
+        leader = _region(status, region)["leader"]  # an unknown Region is not found either
+        voters = _active_voters(status, region)
+        return {"leader": leader if leader in voters else "", "followers": [name for name in voters if name != leader]}
 
     def _node(self, name: str) -> Any:
         region = region_of(name)

@@ -4,6 +4,8 @@ import json
 import os
 import re
 import shutil
+import subprocess
+import sys
 import tempfile
 
 import boto3
@@ -55,6 +57,27 @@ def test_lost_write_fails_the_check(meridian, tmp_path):
         shutil.move(earlier, disk)
     for label in ("recording", "report"):
         assert os.path.isfile(re.search(f"^{label}: (.+)", str(failure.value), re.MULTILINE)[1])
+    assert "DisableKey left it Disabled" in meridian.verdicts()[0]["violation"]
+
+
+@pytest.mark.meridian(nodes=3, regions=[US])
+def test_failed_block_keeps_its_evidence(meridian, capsys, tmp_path):
+    with pytest.raises(ZeroDivisionError), meridian.check_consistency():
+        boto3.client("kms", **meridian.pinned_config(f"{US}/2")).create_key()
+        raise ZeroDivisionError
+    [kept] = tmp_path.iterdir()
+    assert sorted(os.listdir(kept)) == ["run.jsonl", "run.jsonl.html", "run.jsonl.logs"]
+    output = capsys.readouterr().err
+    assert f"logs: {kept}" in output
+    assert f"judged {meridian.verdicts()[0]['coverage']['judged']} of" in output
+
+
+def test_private_tests_start_no_shared_server(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmeridian_flags = --fails-the-shared-server\n")
+    test = "import pytest\n@pytest.mark.meridian(private=True, flags=[])\ndef test_it(meridian): meridian.now()\n"
+    (tmp_path / "test_private.py").write_text(test)
+    result = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert "1 passed" in result.stdout
 
 
 @pytest.mark.meridian(private=True, regions=[US])

@@ -7,8 +7,20 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** A recording of requests, which is checked when it is closed. Its directory is kept unless the check passes. */
-record ConsistencyCheck(String dataDir, Path directory, Faults faults) implements AutoCloseable {
+/** A recording of requests, which is checked when it is closed. It is kept unless its block and the check pass. */
+final class ConsistencyCheck implements AutoCloseable {
+    private final String dataDir;
+    private final Path directory;
+    private final Faults faults;
+    private boolean blockPassed;
+    private List<Verdict> verdicts = List.of();
+
+    private ConsistencyCheck(String dataDir, Path directory, Faults faults) {
+        this.dataDir = dataDir;
+        this.directory = directory;
+        this.faults = faults;
+    }
+
     static ConsistencyCheck start(String dataDir, Faults faults) {
         if (dataDir.isEmpty() || !Files.isDirectory(Path.of(dataDir))) {
             throw new MeridianException("checkConsistency needs the server's data directory: use the option nodes", 0);
@@ -28,6 +40,14 @@ record ConsistencyCheck(String dataDir, Path directory, Faults faults) implement
         return check;
     }
 
+    void markBlockPassed() {
+        blockPassed = true;
+    }
+
+    List<Verdict> verdicts() {
+        return verdicts;
+    }
+
     @Override
     public void close() {
         boolean interrupted = Thread.interrupted(); // the recording must end even after a test's timeout
@@ -37,9 +57,14 @@ record ConsistencyCheck(String dataDir, Path directory, Faults faults) implement
         } catch (MeridianException e) {
             failures.add("cannot end the test's faults: " + e.getMessage());
         }
+        boolean keep = !blockPassed || !failures.isEmpty();
+        String summary = "";
         try {
-            runRecord("finish");
-            delete();
+            summary = finish(keep);
+            System.err.print(summary);
+            if (!keep) {
+                delete();
+            }
         } catch (MeridianException e) {
             failures.add(e.getMessage());
         }
@@ -48,12 +73,40 @@ record ConsistencyCheck(String dataDir, Path directory, Faults faults) implement
             Thread.currentThread().interrupt();
         }
         if (!failures.isEmpty()) {
+            failures.add(summary);
             throw new AssertionError("the consistency check failed: " + String.join("\n", failures));
+        }
+        if (!blockPassed) { // the block's exception suppresses this one
+            throw new AssertionError("the consistency check passed, and its files were kept:\n" + summary);
         }
     }
 
-    private void runRecord(String verb) {
-        Command.run(List.of("record", verb, directory.resolve("run.jsonl").toString(), "--data", dataDir));
+    /** Checks the recording. Returns how much of it was judged, and the paths of the files that it keeps. */
+    private String finish(boolean keep) {
+        Path file = directory.resolve("run.jsonl.verdicts");
+        try {
+            String output = runRecord("finish", "--verdicts=" + file, "--keep=" + keep);
+            return output.substring(output.indexOf("\njudged ") + 1);
+        } finally {
+            verdicts = takeVerdicts(file);
+        }
+    }
+
+    private static List<Verdict> takeVerdicts(Path file) {
+        try {
+            Json json = Json.parse(Files.readString(file));
+            Files.delete(file);
+            return json.items().stream().map(Verdict::from).toList();
+        } catch (IOException | IllegalArgumentException e) {
+            return List.of(); // the command's output says why it wrote none
+        }
+    }
+
+    private String runRecord(String verb, String... flags) {
+        String recording = directory.resolve("run.jsonl").toString();
+        List<String> command = new ArrayList<>(List.of("record", verb, recording, "--data", dataDir));
+        command.addAll(List.of(flags));
+        return Command.run(command);
     }
 
     private void delete() {

@@ -28,6 +28,7 @@ public final class Meridian implements AutoCloseable {
     private final Faults faults;
     private final long callsAfter; // sequence number of the server's last request before the test
     private volatile boolean closed;
+    private volatile List<Verdict> verdicts = List.of();
 
     Meridian(Server server, boolean ownsServer, String account, Meridian parent) {
         this.server = server;
@@ -69,6 +70,16 @@ public final class Meridian implements AutoCloseable {
     /** Like {@link #configure}, for one node. Requests bypass the gateway, and so its rules, calls and recordings. */
     public <B> B configureNode(B builder, String node) {
         Clients.configure(builder, node(node).get("endpoint").text(), account, Status.regionOf(node));
+        return builder;
+    }
+
+    /** Like {@link #configure}, for requests that the gateway sends to one node only. A check judges them. */
+    public <B> B configurePinned(B builder, String node) {
+        if (!server.fetchOverview().has("nodeRoutes", true)) {
+            throw new MeridianException("configurePinned needs a server of Meridian 1.3.0 or later", 0);
+        }
+        String name = node(node).get("name").text();
+        Clients.configure(builder, endpoint() + "/_meridian/nodes/" + name, account, Status.regionOf(name));
         return builder;
     }
 
@@ -143,14 +154,15 @@ public final class Meridian implements AutoCloseable {
         faults().partition(from, to, true);
     }
 
-    /** Waits up to 30 seconds for a leader that is not isolated, and returns its name, such as "us-east-1/2". */
+    /** Waits up to 30 seconds for a leader that a majority confirms, and returns its name, such as "us-east-1/2". */
     public String leader(String region) {
-        return Status.awaitLeader(api, region).leader(region);
+        return Leadership.await(api, region).leader();
     }
 
     /** Waits for a leader, and returns the Region's other voters that are running and not isolated. */
     public List<String> followers(String region) {
-        return Status.awaitLeader(api, region).followers(region);
+        Status.fetch(api).requirePeers(region, "followers");
+        return Leadership.await(api, region).followers();
     }
 
     /** Sends SIGKILL to a node, or to all nodes of a Region. */
@@ -183,7 +195,7 @@ public final class Meridian implements AutoCloseable {
 
     /**
      * Records a block's requests. Then it heals, waits for convergence, and checks the recording. If the block throws,
-     * a failure of the check is added to that exception as a suppressed one.
+     * a suppressed exception has the check's result, and the paths of the recording, a report and the nodes' logs.
      *
      * @throws AssertionError after a violation or an inconclusive check, with the paths of the recording and a report
      */
@@ -191,7 +203,15 @@ public final class Meridian implements AutoCloseable {
         ConsistencyCheck check = ConsistencyCheck.start(server.fetchDataDir(), faults());
         try (check) {
             block.run();
+            check.markBlockPassed();
+        } finally {
+            verdicts = check.verdicts();
         }
+    }
+
+    /** Returns the verdicts of the last {@link #checkConsistency}, whether it passed or not. */
+    public List<Verdict> verdicts() {
+        return verdicts;
     }
 
     /** Delays all replication by a duration of Region time. */

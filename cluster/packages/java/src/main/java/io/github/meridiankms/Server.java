@@ -144,8 +144,11 @@ record Server(String endpoint, String accessCode, Process process, String cluste
 
     /** Returns the path of the data directory, on the server's machine. */
     String fetchDataDir() {
-        Json overview = new ControlApi(endpoint + "/_meridian", accessCode, process).send("GET", "/");
-        return overview.get("folder").text();
+        return fetchOverview().get("folder").text();
+    }
+
+    Json fetchOverview() {
+        return new ControlApi(endpoint + "/_meridian", accessCode, process).send("GET", "/");
     }
 
     void stop() {

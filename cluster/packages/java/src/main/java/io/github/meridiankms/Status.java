@@ -1,49 +1,24 @@
 package io.github.meridiankms;
 
-import java.time.Duration;
 import java.util.List;
 
 /** The state of a server's Regions and nodes at one moment. */
 record Status(Json json) {
-    private static final Duration LEADER_TIMEOUT = Duration.ofSeconds(30);
-    private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
-
     static Status fetch(ControlApi api) {
         return new Status(api.send("GET", "/status"));
-    }
-
-    /** Returns the first status in which the Region has a leader. An isolated one claims the role for a moment. */
-    static Status awaitLeader(ControlApi api, String region) {
-        long start = System.nanoTime();
-        while (System.nanoTime() - start < LEADER_TIMEOUT.toNanos()) {
-            Status status = fetch(api);
-            if (status.activeVoters(region).contains(status.leader(region))) {
-                return status;
-            }
-            try {
-                Thread.sleep(POLL_INTERVAL.toMillis());
-            } catch (InterruptedException e) {
-                throw new MeridianException("stopped waiting for a leader of " + region, e);
-            }
-        }
-        String message = "%s has no leader after %ds: a majority must be running and connected";
-        throw new MeridianException(message.formatted(region, LEADER_TIMEOUT.toSeconds()), 0);
     }
 
     static String regionOf(String node) {
         return node.split("/", 2)[0];
     }
 
-    String leader(String region) {
-        return region(region).get("leader").text();
-    }
-
-    List<String> followers(String region) {
-        requirePeers(region, "followers");
-        String leader = leader(region);
-        return activeVoters(region).stream()
-                .filter(name -> !name.equals(leader))
-                .toList();
+    /** Goes by the list of faults, because an isolated leader still claims the role for a moment. */
+    Leadership inferLeadership(String region) {
+        String leader = region(region).get("leader").text();
+        List<String> voters = activeVoters(region);
+        return new Leadership(
+                voters.contains(leader) ? leader : "",
+                voters.stream().filter(name -> !name.equals(leader)).toList());
     }
 
     Json node(String name) {

@@ -82,7 +82,27 @@ class NodesTest {
         IOException error = assertThrows(IOException.class, () -> meridian.checkConsistency(block));
         Throwable check = error.getSuppressed()[0];
         assertMentions("nothing was judged", check);
+        assertKeptFiles(check);
+    }
 
+    @Test
+    @MeridianTest(privateServer = true, regions = US)
+    void failedBlockKeepsItsEvidence(Meridian meridian) throws IOException {
+        KmsClient kms = meridian.configurePinned(KmsClient.builder(), US + "/1").build();
+        meridian.checkConsistency(() -> Kms.createKey(kms));
+        assertNotEquals(0, meridian.verdicts().get(0).coverage().orElseThrow().judged());
+
+        TestBlock<IOException> block = () -> {
+            Kms.createKey(kms);
+            throw new IOException("the test's own");
+        };
+        IOException error = assertThrows(IOException.class, () -> meridian.checkConsistency(block));
+        assertMentions("the consistency check passed", error.getSuppressed()[0]);
+        assertKeptFiles(error.getSuppressed()[0]);
+    }
+
+    /** Also deletes the files. */
+    private static void assertKeptFiles(Throwable check) throws IOException {
         Path report = Path.of(check.getMessage().replaceAll("(?s).*\nreport: ([^\n]+).*", "$1"));
         for (Path kept : List.of(report, report.resolveSibling("run.jsonl"), report.getParent())) {
             assertTrue(Files.deleteIfExists(kept), kept + " was not kept");

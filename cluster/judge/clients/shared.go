@@ -173,6 +173,13 @@ func (a *analysis) addHandoffs(f *family) {
 			f.primary.add(stepOf(r).reading(is(r.Region)))
 		}
 		if mayJoin || a.mayAbort(f, r, write.interval) {
+			beforeNext := interval{write.end, never}
+			if hasNext {
+				beforeNext.end = requests[i+1].Start
+			}
+			if f.showsPrimaryIn(r.Region, beforeNext) { // a lost write looks the same
+				r.excuse("UpdatePrimaryRegion did not move the primary, but the handoff may have been aborted")
+			}
 			mayAwait[target] = true
 			write.optional = true
 			write.end = r.End // an optional write can still take effect after its end
@@ -187,6 +194,20 @@ func (a *analysis) addHandoffs(f *family) {
 			f.addPrimaryAfterHandoff(r.Region, over)
 		}
 	}
+}
+
+// showsPrimaryIn reports whether a linearizable response that ended during v shows region acting as the primary.
+func (f *family) showsPrimaryIn(region string, v interval) bool {
+	first := countWhile(f.requests, func(r *request) bool { return r.End < v.start })
+	for _, r := range f.requests[first:] {
+		if r.End > v.end {
+			break
+		}
+		if r.Region == region && r.strong() && f.provesPrimary(r) {
+			return true
+		}
+	}
+	return false
 }
 
 // addPrimaryAfterHandoff exposes a violation in which the old primary still acts as the primary in over,

@@ -230,6 +230,38 @@ func wantSummary(t *testing.T, h *history.History, want string) {
 	}
 }
 
+// Under lag, the checkers cannot tell a lost UpdatePrimaryRegion from an aborted handoff.
+func TestHandoffWithoutEffectIsNotJudged(t *testing.T) {
+	t.Parallel()
+	var lost, moved []byte
+	withServer(t, func(s server) {
+		x := s.prepare("UpdatePrimaryRegion", "primary", "")
+		lost = s.recording(func() {
+			s.lose(east, "UpdatePrimaryRegion", x.write)
+			time.Sleep(time.Millisecond)
+			kmstest.OK(s.t, s.sweep())
+		})
+		moved = s.recording(func() {
+			s.ok(east, "UpdatePrimaryRegion", x.write)
+			s.converge()
+			s.ok(west, "UpdatePrimaryRegion", input{"KeyId": x.key, "PrimaryRegion": east})
+			time.Sleep(time.Millisecond)
+			kmstest.OK(s.t, s.sweep())
+		})
+	})
+	underLag := func(text []byte) *history.History {
+		h := parse(t, text)
+		h.Marks = append(h.Marks, history.Mark{Text: "lag", Kind: history.KindLag, Until: int64(time.Hour)})
+		return h
+	}
+
+	wantSummary(t, underLag(moved), "(100.0%)")
+
+	h := underLag(lost)
+	acknowledgeLost(h)
+	wantSummary(t, h, "1 unjudged: UpdatePrimaryRegion did not move the primary")
+}
+
 func TestStartingReadsAreNotRequests(t *testing.T) {
 	t.Parallel()
 	withServer(t, func(s server) {

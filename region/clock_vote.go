@@ -71,6 +71,9 @@ type clockReading struct {
 	node   string
 	ballot clockvote.Ballot
 	system clockvote.Interval // of Config.SystemTime; zero if unknown
+	// late means that the vote had already ended in agreement. The earlier readings may no longer hold, so this one
+	// does not move Region time. It still counts for the system clock, or a distant node could never outvote that.
+	late bool
 }
 
 func (v *clockVote) quorum() int { return v.voters/2 + 1 }
@@ -78,7 +81,9 @@ func (v *clockVote) quorum() int { return v.voters/2 + 1 }
 func (v *clockVote) result() clockvote.Result {
 	var ballots []clockvote.Ballot
 	for _, reading := range v.readings {
-		ballots = append(ballots, reading.ballot)
+		if !reading.late {
+			ballots = append(ballots, reading.ballot)
+		}
 	}
 	return clockvote.Count(ballots, v.quorum())
 }
@@ -107,8 +112,8 @@ func (r *Region) voteOnTime(ctx context.Context) {
 			v.complete = true
 		case reading := <-responses:
 			pending--
-			late := v.complete && v.result().Agreed // the earlier readings may no longer hold
-			if reading != nil && !late {
+			if reading != nil {
+				reading.late = v.complete && v.result().Agreed
 				v.readings = append(v.readings, *reading)
 			}
 		}

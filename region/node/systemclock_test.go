@@ -1,7 +1,9 @@
 package node_test
 
 import (
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -158,4 +160,28 @@ func TestSleepOnSlowestLinks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The kept time settles each vote before the distant node responds, but only that node can outvote the leader.
+func TestDistantNodeOutvotesSystemClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clocks wallClocks
+		c := nodetest.NewWith(t, clocks.asWall, 3, "us-east-1")
+		c.Ready()
+		wrong := c.Leader("us-east-1")
+		others := slices.DeleteFunc(slices.Sorted(maps.Keys(c.Nodes)), func(name string) bool { return name == wrong })
+		near, distant := others[0], others[1]
+		c.Faults(fault.Rule{Kind: fault.Delay, A: distant, B: "us-east-1", Latency: 300 * time.Millisecond})
+		defer c.Faults()
+		clocks.Store(wrong, time.Hour)
+		time.Sleep(25 * time.Second)
+
+		if c.Nodes[wrong].Status().Ready {
+			t.Error("the node with the wrong clock is ready")
+		}
+		if got := c.Nodes[near].Status().Clocks.Disputed; got != "" {
+			t.Errorf("a right clock is disputed: %s", got)
+		}
+		must(c.Client(near).CreateKey(t.Context(), nil, noRetry))(t)
+	})
 }

@@ -103,7 +103,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		outcome, err := func() (outcome string, err error) {
 			defer d.gate.LeaveOutside(scope)
 			if isWrite {
-				t := p.tickets.Begin()
+				t := p.tickets.Begin(func() bool { return httpserver.Disconnected(r.Context()) })
 				directive.Ticket = t.String()
 				defer func() { p.endAttempt(t, outcome == answered && resp.Status < http.StatusInternalServerError) }()
 			}

@@ -95,16 +95,31 @@ type Issuer struct {
 	decided Ticket // the newest ticket whose write has a known outcome
 	// givenUpAt is the value of last when the gateway most recently gave up an attempt.
 	givenUpAt uint64
+	// clientGone holds the argument of Begin for each awaited attempt.
+	clientGone map[uint64]func() bool
 }
 
+// maxPolled limits how many connected clients Begin polls, because each costs a system call. It takes those that
+// have waited longest, which time out first.
+const maxPolled = 16
+
 // Begin returns the ticket for a new attempt. The caller must pass it to [Issuer.End] once.
-func (is *Issuer) Begin() Ticket {
+//
+// A client that times out may write again before the gateway has ended its attempt. Later calls of Begin therefore
+// poll clientGone, which may be nil and must not block, and give up the attempt if it returns true.
+func (is *Issuer) Begin(clientGone func() bool) Ticket {
 	is.mu.Lock()
 	defer is.mu.Unlock()
 	if is.last == 0 {
 		is.id = rand.Uint64()
+		is.clientGone = map[uint64]func() bool{}
+	}
+	for _, n := range is.disconnectedLocked() {
+		is.removeLocked(n)
+		is.givenUpAt = is.last
 	}
 	is.last++
+	is.clientGone[is.last] = clientGone
 
 	if n := len(is.awaited); n > 0 && is.awaited[n-1].end == is.last {
 		is.awaited[n-1].end++
@@ -114,19 +129,45 @@ func (is *Issuer) Begin() Ticket {
 	return Ticket{issuer: is.id, awaited: slices.Clone(is.awaited)}
 }
 
+// disconnectedLocked returns the awaited attempts whose clients have left.
+func (is *Issuer) disconnectedLocked() (numbers []uint64) {
+	connected := 0
+	for _, s := range is.awaited {
+		for n := s.start; n < s.end && connected < maxPolled; n++ {
+			if gone := is.clientGone[n]; gone != nil && gone() {
+				numbers = append(numbers, n)
+			} else {
+				connected++
+			}
+		}
+	}
+	return numbers
+}
+
+// removeLocked removes attempt n from the awaited ones, and reports whether it was among them.
+func (is *Issuer) removeLocked(n uint64) bool {
+	i, found := find(is.awaited, n)
+	if !found {
+		return false
+	}
+	rest := []span{{is.awaited[i].start, n}, {n + 1, is.awaited[i].end}}
+	rest = slices.DeleteFunc(rest, func(s span) bool { return s.start == s.end })
+	is.awaited = slices.Replace(is.awaited, i, i+1, rest...)
+	delete(is.clientGone, n)
+	return true
+}
+
 // End notes that the gateway no longer waits for the attempt t. decided means that the write succeeded or was
 // rejected. End reports whether t is the first such write to follow the last attempt that was given up.
 func (is *Issuer) End(t Ticket, decided bool) (overtook bool) {
 	is.mu.Lock()
 	defer is.mu.Unlock()
 	n := t.number()
-	i, _ := find(is.awaited, n)
-	rest := []span{{is.awaited[i].start, n}, {n + 1, is.awaited[i].end}}
-	rest = slices.DeleteFunc(rest, func(s span) bool { return s.start == s.end })
-	is.awaited = slices.Replace(is.awaited, i, i+1, rest...)
-
+	wasAwaited := is.removeLocked(n)
 	if !decided {
-		is.givenUpAt = is.last
+		if wasAwaited {
+			is.givenUpAt = is.last
+		}
 		return false
 	}
 	previous := is.decided.number()

@@ -22,7 +22,7 @@ func TestOvertaken(t *testing.T) {
 		var attempts []*attempt
 		for step := 1; step <= 200; step++ {
 			g := random.IntN(2)
-			attempts = append(attempts, &attempt{ticket: gateways[g].Begin(), gateway: g, began: step})
+			attempts = append(attempts, &attempt{ticket: gateways[g].Begin(nil), gateway: g, began: step})
 			if a := attempts[random.IntN(step)]; a.ended == 0 {
 				gateways[a.gateway].End(a.ticket, random.IntN(2) == 0)
 				a.ended = step
@@ -43,13 +43,13 @@ func TestOvertaken(t *testing.T) {
 
 func TestManyFailuresBehindSlowWrite(t *testing.T) {
 	var gateway Issuer
-	slow := gateway.Begin()
-	first := gateway.Begin()
+	slow := gateway.Begin(nil)
+	first := gateway.Begin(nil)
 	gateway.End(first, false)
 	for range 10_000 {
-		gateway.End(gateway.Begin(), false)
+		gateway.End(gateway.Begin(nil), false)
 	}
-	text := gateway.Begin().String()
+	text := gateway.Begin(nil).String()
 	if len(text) > 32 {
 		t.Errorf("the ticket has %d characters, want at most 32", len(text))
 	}
@@ -61,6 +61,29 @@ func TestManyFailuresBehindSlowWrite(t *testing.T) {
 	}
 	if !node.Overtaken(first) {
 		t.Error("the first failed write can still take effect")
+	}
+}
+
+func TestBeginGivesUpDisconnectedClients(t *testing.T) {
+	var gateway Issuer
+	left := false
+	var abandoned []Ticket
+	for range 2 * maxPolled {
+		abandoned = append(abandoned, gateway.Begin(func() bool { return left }))
+	}
+	left = true
+	later := gateway.Begin(nil)
+
+	var node Ledger
+	node.Note(later)
+	for _, a := range abandoned {
+		if !node.Overtaken(a) {
+			t.Errorf("attempt %d can still take effect", a.number())
+		}
+		gateway.End(a, false)
+	}
+	if overtook := gateway.End(later, true); !overtook {
+		t.Error("End does not report that the later write overtook others")
 	}
 }
 
@@ -76,7 +99,7 @@ func TestDecided(t *testing.T) {
 		{decided: true, overtook: true, newest: 4},
 		{decided: true, newest: 5},
 	} {
-		if got := gateway.End(gateway.Begin(), step.decided); got != step.overtook {
+		if got := gateway.End(gateway.Begin(nil), step.decided); got != step.overtook {
 			t.Errorf("attempt %d overtook another: %t, want %t", i+1, got, step.overtook)
 		}
 		if got := gateway.Decided().number(); got != step.newest {

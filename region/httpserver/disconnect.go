@@ -1,0 +1,40 @@
+package httpserver
+
+import (
+	"context"
+	"net"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Disconnected reports whether the client of the request that ctx belongs to has closed its connection. It asks the
+// kernel, because ctx may be canceled only after that client's next request has arrived. It never blocks.
+func Disconnected(ctx context.Context) bool {
+	if ctx.Err() != nil {
+		return true
+	}
+	tc, ok := ctx.Value(connKey{}).(*trackedConn)
+	return ok && closedByPeer(tc.Conn)
+}
+
+// closedByPeer reports whether the socket under c's TLS wrappers, if there is one, has received a FIN or a reset.
+func closedByPeer(c net.Conn) (closed bool) {
+	if wrapper, ok := c.(interface{ NetConn() net.Conn }); ok {
+		return closedByPeer(wrapper.NetConn())
+	}
+	socket, ok := c.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) { // fails only if the server has closed the socket
+		fds := []unix.PollFd{{Fd: int32(fd), Events: pollHangUp}}
+		_, err := unix.Poll(fds, 0)
+		closed = err == nil && fds[0].Revents&pollHangUp != 0
+	})
+	return closed
+}

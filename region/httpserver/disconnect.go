@@ -4,8 +4,6 @@ import (
 	"context"
 	"net"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // Disconnected reports whether the client of the request that ctx belongs to has closed its connection. It asks the
@@ -31,10 +29,6 @@ func closedByPeer(c net.Conn) (closed bool) {
 	if err != nil {
 		return false
 	}
-	_ = raw.Control(func(fd uintptr) { // fails only if the server has closed the socket
-		fds := []unix.PollFd{{Fd: int32(fd), Events: pollHangUp}}
-		_, err := unix.Poll(fds, 0)
-		closed = err == nil && fds[0].Revents&pollHangUp != 0
-	})
+	_ = raw.Control(func(fd uintptr) { closed = hungUp(fd) }) // fails only if the server has closed the socket
 	return closed
 }

@@ -1,8 +1,6 @@
-//go:build !linux
+//go:build !unix
 
 package httpserver
 
-import "golang.org/x/sys/unix"
-
-// pollHangUp is the poll event for a peer that has closed its connection.
-const pollHangUp = unix.POLLHUP
+// hungUp returns false, because WebAssembly has no sockets to poll.
+func hungUp(uintptr) bool { return false }

@@ -1,6 +1,0 @@
-package httpserver
-
-import "golang.org/x/sys/unix"
-
-// pollHangUp is the poll event for a peer that has closed its connection.
-const pollHangUp = unix.POLLRDHUP

@@ -141,10 +141,18 @@ func TestKeyStoreScenariosCleanUp(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			text := s.Text
+			if strings.Contains(text, "ScheduleKeyDeletion") { // the store must be deletable after the waiting period
+				text += "clock advance 8d\nin us-east-1 DeleteCustomKeyStore CustomKeyStoreId=$store\n"
+			}
+			complete, err := scenario.Parse(s.Name, text)
+			if err != nil {
+				t.Fatal(err)
+			}
 			w := simulated(t, s, 1)
 			var out bytes.Buffer
 			checkPassed(t, scenario.Run(t.Context(), abandoned, w, &out), &out)
-			checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
+			checkPassed(t, scenario.Run(t.Context(), complete, w, &out), &out)
 			runOn(t, w, "in us-east-1 DescribeCustomKeyStores\nexpect CustomKeyStores.# = 1")
 		})
 	}

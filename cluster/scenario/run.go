@@ -165,17 +165,22 @@ func (noAudience) Made(_, _ string) {}
 func (noAudience) Ended(Step)       {}
 func (noAudience) Helped() bool     { return true }
 
-// RunInteractive executes a scenario on backend w at the pace set by the Audience. It first removes the
-// backend's lag profile, because a lesson's text and timeouts allow only for the lag that the lesson sets itself.
-// Closing the backend restores the profile.
+// RunInteractive executes a scenario on backend w at the pace set by the Audience. For a built-in scenario, it
+// first removes the backend's lag profile, because a lesson's text and timeouts allow only for the lag that the lesson
+// sets itself. Closing a cluster's backend restores the profile.
 func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience) Report {
-	if w.Can(world.Lags) == nil {
+	if isBuiltIn(s) && w.Can(world.Lags) == nil {
 		if err := w.SetLag(ctx, lagprofile.Profile{}); err != nil {
 			return Report{Scenario: s.Name, World: w.Name(), Verdict: Broken, Reason: "remove the lag: " + err.Error()}
 		}
 	}
 	_, report := run(ctx, s, w, io.Discard, a, Options{Responses: true})
 	return report
+}
+
+func isBuiltIn(s *Scenario) bool {
+	builtIn, err := fromLibrary(s.Name + ".txt")
+	return err == nil && builtIn.Text == s.Text
 }
 
 // run executes scenario s on backend w, unless w cannot support it, and writes a transcript to out.

@@ -20,7 +20,6 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
-	"github.com/meridian-kms/meridian/replication"
 )
 
 // Polling interval, simulated broker outage, and timeouts.
@@ -33,19 +32,20 @@ const (
 
 // World implements world.World on a cluster of real nodes.
 type World struct {
-	c             *cluster.Cluster
-	name          string
-	fencing       bool            // whether scenarios may permanently fence Regions
-	cleanup       func() error    // final cleanup step of Close
-	file          *layout.Cluster // initial layout; safe to read while the cluster is being changed
-	client        *http.Client
-	start         time.Time
-	stoppedNodes  []string                   // killed or paused nodes, which Close restarts
-	shutdown      <-chan struct{}            // see SkipRestartsAfter; may be nil
-	faults        []fault.Rule               // injected faults, which Close removes
-	leaderFaults  map[[2]string][]fault.Rule // those that name REGION/leader, by linkName
-	savedSettings *replication.Settings      // settings for Close to restore; nil if unchanged
-	proxies       xksproxy.Fleet
+	c            *cluster.Cluster
+	name         string
+	fencing      bool            // whether scenarios may permanently fence Regions
+	cleanup      func() error    // final cleanup step of Close
+	file         *layout.Cluster // initial layout; safe to read while the cluster is being changed
+	client       *http.Client
+	start        time.Time
+	stoppedNodes []string                   // killed or paused nodes, which Close restarts
+	shutdown     <-chan struct{}            // see SkipRestartsAfter; may be nil
+	faults       []fault.Rule               // injected faults, which Close removes
+	leaderFaults map[[2]string][]fault.Rule // those that name REGION/leader, by linkName
+	lag          *lagChange                 // nil if the scenario has set no lag profile
+	wasPaused    map[string]bool            // earlier state of the Regions that PauseSync changed
+	proxies      xksproxy.Fleet
 }
 
 var _ world.World = (*World)(nil)
@@ -60,6 +60,7 @@ func Running(c *cluster.Cluster, fencing bool) *World {
 		name:         "cluster",
 		fencing:      fencing,
 		leaderFaults: map[[2]string][]fault.Rule{},
+		wasPaused:    map[string]bool{},
 		cleanup:      func() error { return nil },
 		file:         c.File,
 		client:       &http.Client{Timeout: requestTimeout, Transport: transport},
@@ -301,12 +302,7 @@ func (w *World) Close() error {
 	for _, r := range w.faults { // faults that users injected remain
 		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
 	}
-	if saved := w.savedSettings; saved != nil {
-		err = errors.Join(err, w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) {
-			d.Lag = saved.Lag
-			d.Paused = saved.Paused
-		}))
-	}
+	err = errors.Join(err, w.restoreSettings(ctx))
 	err = errors.Join(err, w.restartNodes(ctx))
 	w.client.CloseIdleConnections()
 	return errors.Join(err, w.cleanup())

@@ -8,38 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/replication"
-	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
-
-// SetLag activates a profile of replication delays. It implements world.World.
-func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
-	if err := w.saveSettings(); err != nil {
-		return err
-	}
-	return w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = p })
-}
-
-// PauseSync pauses or resumes replication to and from a Region. It implements world.World.
-func (w *World) PauseSync(ctx context.Context, region string, paused bool) error {
-	if err := w.saveSettings(); err != nil {
-		return err
-	}
-	return w.c.PauseSync(ctx, region, paused)
-}
-
-// saveSettings records the replication settings before their first change, so that Close can
-// restore them.
-func (w *World) saveSettings() error {
-	if w.savedSettings != nil {
-		return nil
-	}
-	saved, err := w.c.Client().ReplicationSettings()
-	if err == nil {
-		w.savedSettings = &saved
-	}
-	return err
-}
 
 // FenceLost makes the other Regions treat a Region as permanently lost. It implements world.World.
 func (w *World) FenceLost(ctx context.Context, region string, force bool) error {

@@ -1,0 +1,94 @@
+package scenario_test
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+)
+
+// These tests cover what a scenario does to a cluster that others use too.
+
+func TestKeyStoreScenariosKeepOtherKeys(t *testing.T) {
+	for _, s := range library(t) {
+		if !slices.Contains(s.Needs(), world.Proxies) {
+			continue
+		}
+		t.Run(s.Name, func(t *testing.T) {
+			w := simulated(t, s, 1)
+			runOn(t, w, `in us-east-1 CreateKey
+save $mine = KeyMetadata.KeyId
+in us-east-1 CreateAlias AliasName=alias/mine TargetKeyId=$mine
+in us-east-1 ScheduleKeyDeletion KeyId=$mine PendingWindowInDays=7`)
+			var out bytes.Buffer
+			checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
+			runOn(t, w, "in us-east-1 DescribeKey KeyId=alias/mine\nexpect KeyMetadata.KeyState = PendingDeletion")
+		})
+	}
+}
+
+func TestOwnInteractiveScenarioKeepsLag(t *testing.T) {
+	s, err := scenario.Parse("mine", "regions us-east-1 eu-west-1\n"+withKey+`
+in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1
+in eu-west-1 DescribeKey KeyId=$k
+expect KeyMetadata.KeyState = Creating`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := simulated(t, s, 1)
+	runOn(t, w, "lag creation 24h")
+	report := scenario.RunInteractive(t.Context(), s, w, &slowReader{t: t, backend: w, pages: s.Parts()})
+	if report.Verdict != scenario.Passed {
+		t.Errorf("verdict = %s (%s), want passed", report.Verdict, report.Reason)
+	}
+}
+
+func TestCloseUndoesOnlyItsOwnSettings(t *testing.T) {
+	const pause, resume = "sync pause us-east-1", "sync resume us-east-1"
+	tests := []struct {
+		name       string
+		steps      []string // by the scenario and by the user in turn, starting from the profile aws-like
+		wantLag    string
+		wantPaused bool
+	}{
+		{"user does nothing", []string{"lag instant\nlag aliases 1s\n" + pause}, "aws-like", false},
+		{"user sets a profile", []string{"lag instant", "lag slow-replicas"}, "slow-replicas", false},
+		{"scenario replaces it", []string{"lag instant", "lag slow-replicas", "lag instant"}, "slow-replicas", false},
+		{"user removes the scenario's lag", []string{"lag aliases 1s", "lag instant"}, "aws-like", false},
+		{"user sets a profile during a pause", []string{pause, "lag slow-replicas"}, "slow-replicas", false},
+		{"user pauses", []string{"lag instant", pause}, "aws-like", true},
+		{"scenario ends the user's pause", []string{"lag instant", pause, resume}, "aws-like", true},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		user := live.Running(c.Cluster.Cluster, false)
+		for _, test := range tests {
+			runOn(t, user, "lag aws-like\n"+resume)
+			w := live.Running(c.Cluster.Cluster, false)
+			actors := []world.World{w, user}
+			for i, step := range test.steps {
+				runOn(t, actors[i%2], step)
+			}
+			if err := w.Close(); err != nil {
+				t.Fatal(err)
+			}
+
+			got, err := c.Client().ReplicationSettings()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got.Lag.Name != test.wantLag {
+				t.Errorf("%s: lag profile = %q, want %q", test.name, got.Lag.Name, test.wantLag)
+			}
+			if paused := len(got.Paused) > 0; paused != test.wantPaused {
+				t.Errorf("%s: paused = %t, want %t", test.name, paused, test.wantPaused)
+			}
+		}
+	})
+}

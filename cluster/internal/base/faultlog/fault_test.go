@@ -18,3 +18,12 @@ func TestLagNamesWhatIsDelayed(t *testing.T) {
 		t.Errorf("got %q with the span %v, want %q", got.Text, got.Span, want)
 	}
 }
+
+// A fault's text is a field of `meridian faults -o json` and of the control API.
+func TestLagTextHasTheStoredName(t *testing.T) {
+	profile := new(lagprofile.Profile).With(lagprofile.Link{}, true, lagprofile.Status, lagprofile.Fixed(time.Second))
+	const want = "lag profile instant (changed): delays of up to 1s between Regions"
+	if got := Replication(replication.Settings{Lag: profile})[0].Text; got != want {
+		t.Errorf("text = %q, want %q", got, want)
+	}
+}

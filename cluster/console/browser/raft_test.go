@@ -157,6 +157,7 @@ func TestRaftPageByKeyboardOnAPhone(t *testing.T) {
 func TestFirstLessonUnderServe(t *testing.T) {
 	p := open(t, startServer(t, "serve")+"/_meridian/", 390, 844)
 	p.waitText(".shelf", "meridian up --nodes 3")
+	p.waitText(".shelf", "removes your lag profile")
 	p.waitText(".shelf details", "Creating and using replicas")
 	p.screenshot("list")
 	for _, sentence := range []string{"You create", "You encrypt", "Partition them", "Which Raft log", "appended"} {

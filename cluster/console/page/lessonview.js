@@ -1,6 +1,7 @@
 // Parts of the lessons' pages: the Raft picture in place of the map, the list by topic, and commands on a phone.
 import { ask, perform } from './acts.js';
 import { elements } from './output.js';
+import { onSite } from './route.js';
 import { draw, state } from './state.js';
 
 const { button, details, h2, main, p, small, summary, ul } = elements;
@@ -17,6 +18,9 @@ const reader = /** @type {{ lesson: { logs?: string[] }, step: number, back: num
   /** @type {unknown} */ (state));
 
 const pollMillis = 400;
+
+const clusterNotice = 'Lessons act on your cluster. Each removes your lag profile until it ends, which delivers delayed '
+  + 'updates. Some advance the clock, which can delete keys that are pending deletion.';
 
 const narrow = matchMedia('(max-width: 860px)');
 narrow.addEventListener('change', () => draw());
@@ -93,6 +97,7 @@ export function lessonList(offers, item) {
   const topics = [...new Set(offers.flatMap((o) => o.topic ?? []))];
   return [
     h2('Lessons'),
+    ...(onSite() ? [] : [p({ class: 'soft' }, clusterNotice)]),
     ul([...featured.filter((o) => !o.unable), ...featured.filter((o) => o.unable)].map(item)),
     h2('More, by topic'),
     ...topics.map((topic) => {

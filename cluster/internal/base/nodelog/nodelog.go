@@ -136,7 +136,20 @@ func failureExit(dir layout.NodeDir, since time.Time) string {
 	return fmt.Sprintf("exit code %d", exit.Code)
 }
 
-// read returns a log, including its rotated part, and when it was last written. A missing log is empty.
+// Go's crash report shows raw words from memory, which can be fragments of key material.
+var (
+	registerLine   = regexp.MustCompile(`(?m)^\w+ +0x[0-9a-f]+\n`)
+	frameArguments = regexp.MustCompile(`\([{}_., ]*0x[0-9a-fx{}_?., ]*\)\n`)
+)
+
+// withoutMemory removes the registers and the functions' arguments from the crash reports in a log.
+func withoutMemory(text []byte) []byte {
+	text = registerLine.ReplaceAll(text, nil)
+	return frameArguments.ReplaceAll(text, []byte("(...)\n"))
+}
+
+// read returns a log, including its rotated part but without the contents of memory, and when it was last written.
+// A missing log is empty.
 func read(path string) (text []byte, modified time.Time, err error) {
 	for _, name := range []string{path + ".old", path} {
 		part, err := os.ReadFile(name)
@@ -153,7 +166,7 @@ func read(path string) (text []byte, modified time.Time, err error) {
 		text = append(text, part...)
 		modified = info.ModTime()
 	}
-	return text, modified, nil
+	return withoutMemory(text), modified, nil
 }
 
 // Save copies the logs of the nodes, the gateway and the supervisor to the directory target, which it creates.

@@ -29,7 +29,8 @@ import (
 // each loss it follows the manual and `status`. At the end, every surviving key must decrypt everywhere, and allow
 // rotation, replication and a move of its primary.
 //
-// Clients do not write between the start of an older copy and its repair; see the known defects in the manual.
+// Clients do not write between the start of an older copy and its repair, which would void the guarantees; see
+// "Disks must not go back in time" in docs/reliability.md.
 type rollbackSearch struct {
 	*rand.Rand
 	t           *testing.T

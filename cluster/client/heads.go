@@ -69,10 +69,10 @@ func (h *signedHeads) read(c *layout.Cluster, path, receiver string) {
 }
 
 // of returns the event log heads (position and chain hash) that region signed and sent to its
-// peers.
+// peers in its current life.
 func (h *signedHeads) of(region string) (heads []keystore.ChainWitness) {
 	for _, s := range h.heads {
-		if s.Region == region {
+		if s.Region == region && !s.ended {
 			heads = append(heads, keystore.ChainWitness{Life: s.Life, Seq: s.Seq, Chain: [32]byte(s.Chain)})
 		}
 	}
@@ -132,6 +132,9 @@ func (h *signedHeads) truncations(nodes []view.NodeVerification) (found []string
 	}
 	truncated := map[string]bool{}
 	for _, s := range h.heads {
+		if s.ended { // the nodes still report that life until their first leader logs the new one
+			continue
+		}
 		newest := last[s.Region]
 		allRead := read[s.Region] == h.nodes[s.Region]
 		if allRead && newest.Life == s.Life && newest.Seq < s.Seq && !truncated[s.Region] {

@@ -77,4 +77,11 @@ func TestAttackTwoHistories(t *testing.T) {
 	sendHead("ap-southeast-2", "us-east-1", 12, 1)
 	expect("fork and truncation", "us-east-1 forked its event log: it signed one hash of record 9 for eu-west-1 and a different one for ap-southeast-2; "+
 		"us-east-1 truncated its event log: it sent ap-southeast-2 a signed hash of record 12, but its nodes end at record 10")
+
+	c.File.Regions[0].Life = 2
+	expect("a recovery that the nodes have yet to log", "")
+	recovered := c.loadSignedHeads()
+	if heads := recovered.of("us-east-1"); len(heads) > 0 {
+		t.Errorf("the recovered log must match %d heads of its earlier life, want none", len(heads))
+	}
 }

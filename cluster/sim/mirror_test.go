@@ -178,7 +178,7 @@ func (m *mirror) decide(region string, ref keyengine.Ref, at int64, c keyengine.
 	var got []family.Event
 	for _, e := range d.Events {
 		if e, ok := e.(keyengine.FamilyEvent); ok {
-			got = append(got, e.Event)
+			got = append(got, withoutAuditMark(e.Event))
 		}
 		m.apply(region, e)
 	}
@@ -195,6 +195,15 @@ func (m *mirror) decide(region string, ref keyengine.Ref, at int64, c keyengine.
 	case after.Live():
 		m.seen["replica created"]++
 	}
+}
+
+// withoutAuditMark clears the field that the key engine adds to the protocol's event for the audit log.
+func withoutAuditMark(e family.Event) family.Event {
+	if received, ok := e.(family.StatusReceived); ok {
+		received.LocalChange = false
+		return received
+	}
+	return e
 }
 
 func same(got, want []family.Event) bool {

@@ -87,7 +87,7 @@ if modules=$("$root/scripts/tools/install.sh" node); then
   library=node_modules/meridian-kms
   mkdir -p $library/bin/npm $library/cluster/packages/node
   cp "$root/package.json" $library
-  cp "$root"/cluster/packages/node/*.js $library/cluster/packages/node
+  cp "$root"/cluster/packages/node/*.{js,d.ts} $library/cluster/packages/node
   ln -s "$binary" $library/bin/npm/meridian
   cp -r "$packages/node/tests" .
   check Node.js 's/^not ok [0-9]+ - //p' node --test --test-reporter=tap ./*.test.mjs recipes/*.mjs tests/*.mjs

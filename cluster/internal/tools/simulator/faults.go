@@ -60,6 +60,9 @@ func (t *Trial) generateFaults(r *rand.Rand, kinds []chaos.Kind) (schedule chaos
 	}
 	kinds = slices.DeleteFunc(slices.Clone(kinds), func(k chaos.Kind) bool { return samples[k] == nil })
 	end := time.Duration(t.For) - faultMargin
+	if t.Aim == SnapshotInRotation {
+		schedule = append(schedule, t.outageInRotation()...)
+	}
 	largestBurst := pick(r, 2, 3, 4, 5)
 	if t.isQuiet() {
 		largestBurst = pick(r, 1, 1, 2, 3)

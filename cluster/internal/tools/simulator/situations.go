@@ -70,3 +70,16 @@ func (t *Trial) aim(r *rand.Rand) []chaos.Kind {
 		}
 	}
 }
+
+// outageInRotation returns faults that start rotations, and keep one node down until it needs a snapshot. Random
+// bursts seldom do both in that order: most of their power losses are short, or strike a whole Region.
+func (t *Trial) outageInRotation() chaos.Schedule {
+	quarter := (time.Duration(t.For) / 4).Truncate(time.Millisecond)
+	if quarter < faultMargin {
+		return nil
+	}
+	return chaos.Schedule{
+		{Kind: chaos.Rotate, At: quarter},
+		{Kind: powerLoss, Places: []string{t.Regions[0] + "/3"}, At: quarter, For: min(quarter, longestFault)},
+	}
+}

@@ -132,3 +132,13 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestConcurrentWriteOvertakesNothing(t *testing.T) {
+	var is Issuer
+	abandoned := is.Begin(nil)
+	concurrent := is.Begin(nil)
+	is.End(abandoned, false)
+	if overtook := is.End(concurrent, true); overtook {
+		t.Error("a write overtook an attempt that was given up only after it began")
+	}
+}

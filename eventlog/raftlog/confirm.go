@@ -56,6 +56,19 @@ func (c *confirmations) quorumSince(start confirmation, self string, voters []Me
 	return confirmed > len(voters)/2
 }
 
+// lastResponder returns the voter that has confirmed the newest request, if any has confirmed one.
+func (c *confirmations) lastResponder(voters []Member) (last Member, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var newest uint64
+	for _, m := range voters {
+		if request := c.latest[raft.ServerID(m.ID)].request; request > newest {
+			newest, last = request, m
+		}
+	}
+	return last, newest > 0
+}
+
 // confirmTransport records the responses to heartbeats, and to other AppendEntries RPCs outside a pipeline.
 type confirmTransport struct {
 	Transport

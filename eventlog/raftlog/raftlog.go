@@ -51,6 +51,8 @@ type Log struct {
 	committed    wake.Signal              // the commit index may have advanced
 
 	confirmations confirmations // the peers' responses, for VerifyLeader
+	// transferFailed means that the last call of Transfer left the choice of a successor to Raft, and failed.
+	transferFailed atomic.Bool
 	// heartbeatLock is held while a transport goroutine handles a heartbeat; see receiveHeartbeat. It is a
 	// channel because a wait for a mutex would stall virtual time under testing/synctest.
 	heartbeatLock chan struct{}
@@ -267,11 +269,22 @@ func (l *Log) VerifyLeader(ctx context.Context) error {
 }
 
 // Transfer tries to hand leadership to another node. It implements eventlog.Log.
+//
+// hashicorp/raft picks the first voter with the longest log. While nothing is written, that can remain a node that
+// is down. After its choice has failed, the next call therefore picks the voter that has responded last.
 func (l *Log) Transfer(ctx context.Context) error {
 	if l.raft.State() != raft.Leader {
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)
 	}
-	if err := l.await(ctx, func() raft.Future { return l.raft.LeadershipTransfer() }); err != nil {
+	isRetry := l.transferFailed.Load()
+	err := l.await(ctx, func() raft.Future {
+		if to, ok := l.confirmations.lastResponder(l.voters()); ok && isRetry {
+			return l.raft.LeadershipTransferToServer(raft.ServerID(to.ID), raft.ServerAddress(to.Addr))
+		}
+		return l.raft.LeadershipTransfer()
+	})
+	l.transferFailed.Store(err != nil && !isRetry)
+	if err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return nil

@@ -31,6 +31,8 @@ type Clock struct {
 	votes      uint64    // the number of the newest vote
 	obsolete   uint64    // the votes up to this one began before a doubt, or before a vote that has agreed
 	health     ClockHealth
+	// systemConfirmed is the system clock, with its monotonic reading, when a majority last confirmed it.
+	systemConfirmed time.Time
 }
 
 // NewClock returns a Clock that follows the local wall clock, plus offset, until it is corrected.

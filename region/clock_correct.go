@@ -119,7 +119,7 @@ func (c *Clock) correct(v *clockVote) (moved bool) {
 	if v.number <= c.obsolete {
 		return false
 	}
-	c.health.judgeSystemClock(v)
+	c.judgeSystemClockLocked(v)
 
 	hasQuorum := !result.Time.IsZero()
 	if result.Agreed || (hasQuorum && !c.everAgreed) {

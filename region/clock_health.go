@@ -30,26 +30,31 @@ func (st *state) ClockHealth() ClockHealth {
 	return st.clock.health
 }
 
-// judgeSystemClock updates h from a vote. An outvoted clock stays so until a majority confirms it.
-func (h *ClockHealth) judgeSystemClock(v *clockVote) {
-	own := v.readings[0].system
-	if own.Earliest.IsZero() {
+// judgeSystemClockLocked updates c.health from a vote. An outvoted clock stays so until a majority confirms it.
+func (c *Clock) judgeSystemClockLocked(v *clockVote) {
+	if v.system.IsZero() {
 		return
 	}
 	var others []clockvote.Interval
 	for _, reading := range v.readings[1:] {
 		others = append(others, v.systemClock(reading))
 	}
-	switch clockvote.Judge(own, others, v.quorum()) {
+	var kept time.Time
+	if !c.systemConfirmed.IsZero() {
+		kept = c.systemConfirmed.Add(v.system.Sub(c.systemConfirmed)) // Sub uses the monotonic readings
+	}
+
+	switch clockvote.Judge(clockvote.At(v.system), kept, others, v.quorum()) {
 	case clockvote.Confirmed:
-		h.Disputed = ""
-		h.Outvoted = false
+		c.systemConfirmed = v.system
+		c.health.Disputed = ""
+		c.health.Outvoted = false
 	case clockvote.Outvoted:
-		h.Disputed = v.describe(v.systemClock)
-		h.Outvoted = true
+		c.health.Disputed = v.describe(v.systemClock)
+		c.health.Outvoted = true
 	case clockvote.Disputed:
 		if v.complete {
-			h.Disputed = v.describe(v.systemClock)
+			c.health.Disputed = v.describe(v.systemClock)
 		}
 	case clockvote.Unknown:
 	}
@@ -62,7 +67,7 @@ func (v *clockVote) systemClock(reading clockReading) clockvote.Interval {
 		return reading.system
 	}
 	own := v.readings[0]
-	return clockvote.At(own.system.Earliest.Add(reading.ballot.Clock.Latest.Sub(own.ballot.Clock.Latest)))
+	return clockvote.At(v.system.Add(reading.ballot.Clock.Latest.Sub(own.ballot.Clock.Latest)))
 }
 
 // describeClocks lists the clocks from which Region time is taken.

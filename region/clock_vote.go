@@ -61,6 +61,7 @@ func (r *Region) initClock(ctx context.Context) {
 type clockVote struct {
 	number   uint64
 	began    time.Time // the local time, with its monotonic reading
+	system   time.Time // Config.SystemTime at that moment, with its monotonic reading; zero if unknown
 	voters   int
 	readings []clockReading // this node's first
 	complete bool           // every voter has responded, failed, or had its time
@@ -96,7 +97,8 @@ func (r *Region) voteOnTime(ctx context.Context) {
 	neighbours := r.neighbours.Load()
 	v := &clockVote{voters: r.clockVoters(neighbours)}
 	v.number, v.began = r.clock.beginVote()
-	v.readings = []clockReading{r.readOwnClocks(v.began)}
+	v.system = r.readSystemClock()
+	v.readings = []clockReading{{node: r.Node, ballot: r.clock.ballot(v.began), system: clockvote.At(v.system)}}
 	responses := r.readOtherClocks(ctx, neighbours.OtherVoters, v.began)
 
 	var graceEnded <-chan time.Time
@@ -153,23 +155,23 @@ func (r *Region) applyVote(v *clockVote) {
 	r.reportClockHealth(before)
 }
 
-func (r *Region) readOwnClocks(now time.Time) clockReading {
-	reading := clockReading{node: r.Node, ballot: r.clock.ballot(now)}
-	if r.SystemTime != nil {
-		reading.system = clockvote.At(r.SystemTime())
+// readSystemClock returns the time by which this node checks signatures, or zero if that is unknown.
+func (r *Region) readSystemClock() time.Time {
+	if r.SystemTime == nil {
+		return time.Time{}
 	}
-	return reading
+	return r.SystemTime()
 }
 
 // Clocks returns this node's response to another's vote on the time.
 func (r *Region) Clocks() forward.Clocks {
-	own := r.readOwnClocks(r.RegionTime())
+	ballot := r.clock.ballot(r.RegionTime())
 	return forward.Clocks{
-		Node:   own.node,
-		Wall:   own.ballot.Clock.Earliest,
-		Kept:   own.ballot.Kept,
-		Leapt:  own.ballot.Leapt,
-		System: own.system.Earliest,
+		Node:   r.Node,
+		Wall:   ballot.Clock.Earliest,
+		Kept:   ballot.Kept,
+		Leapt:  ballot.Leapt,
+		System: r.readSystemClock().Round(0),
 	}
 }
 

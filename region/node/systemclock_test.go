@@ -162,7 +162,7 @@ func TestSleepOnSlowestLinks(t *testing.T) {
 	}
 }
 
-// The kept time settles each vote before the distant node responds, but only that node can outvote the leader.
+// The kept time settles each vote before the distant node responds, but only that node can confirm the near one.
 func TestDistantNodeOutvotesSystemClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clocks wallClocks
@@ -184,4 +184,31 @@ func TestDistantNodeOutvotesSystemClock(t *testing.T) {
 		}
 		must(c.Client(near).CreateKey(t.Context(), nil, noRetry))(t)
 	})
+}
+
+func TestSystemClockJumpsWithOneNodeDown(t *testing.T) {
+	for i, off := range []time.Duration{time.Hour, -time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			var clocks wallClocks
+			c := nodetest.NewWith(t, clocks.asWall, 3, "us-east-1")
+			c.Ready()
+			wrong := c.Leader("us-east-1")
+			others := slices.DeleteFunc(slices.Sorted(maps.Keys(c.Nodes)), func(n string) bool { return n == wrong })
+			right, down := others[i], others[1-i]
+			c.Stop(down)
+			clocks.Store(wrong, off)
+			time.Sleep(15 * time.Second)
+
+			if c.Nodes[wrong].Status().Ready {
+				t.Error("the node with the wrong clock is ready")
+			}
+			if !c.Nodes[right].Status().Ready {
+				t.Error("the node with the right clock is not ready")
+			}
+			must(c.Client(right).CreateKey(t.Context(), nil, noRetry))(t)
+
+			clocks.Delete(wrong)
+			c.Ready()
+		})
+	}
 }

@@ -147,16 +147,21 @@ const (
 	Unknown   Standing = iota // too few voters have responded
 	Confirmed                 // it is one of a quorum that agree
 	Disputed                  // clocks disagree, and no quorum shows which is wrong
-	Outvoted                  // a quorum of the others agree with each other, but not with it
+	Outvoted                  // a quorum agree with each other, but not with it
 )
 
-// Judge compares the local clock with those of the other voters.
-func Judge(own Interval, others []Interval, quorum int) Standing {
+// Judge compares the local clock with those of the other voters. kept is what the local clock would show if it had
+// not jumped since it was last confirmed, or zero. It counts as one more clock against the local one, but never for
+// it, because a paused machine notices no jump.
+func Judge(own Interval, kept time.Time, others []Interval, quorum int) Standing {
 	backers := len(near(others, own))
+	jumped := !kept.IsZero() && own.distance(At(kept)) > Tolerance
 	switch {
 	case backers+1 >= quorum:
 		return Confirmed
 	case agree(others, quorum, Tolerance):
+		return Outvoted
+	case jumped && len(near(others, At(kept)))+1 >= quorum:
 		return Outvoted
 	case backers < len(others):
 		return Disputed

@@ -91,8 +91,35 @@ func TestJudge(t *testing.T) {
 		for _, off := range tc.others {
 			others = append(others, At(now.Add(off)))
 		}
-		if got := Judge(At(now), others, tc.quorum); got != tc.want {
+		if got := Judge(At(now), time.Time{}, others, tc.quorum); got != tc.want {
 			t.Errorf("beside %v, with a quorum of %d: got standing %d, want %d", tc.others, tc.quorum, got, tc.want)
+		}
+	}
+}
+
+func TestJudgeWithKeptTime(t *testing.T) {
+	for _, tc := range []struct {
+		name   string
+		quorum int
+		kept   time.Duration
+		others []time.Duration
+		want   Standing
+	}{
+		{"a jump away from the only peer", 2, -h, []time.Duration{-h}, Outvoted},
+		{"the peer has jumped", 2, 0, []time.Duration{h}, Disputed},
+		{"a jump of five minutes", 2, 5 * m, []time.Duration{6 * m}, Disputed},
+		{"the kept time backs neither", 2, -h, []time.Duration{h}, Disputed},
+		{"a sleep without peers", 2, -h, nil, Unknown},
+		{"a sleep of the majority", 2, -h, []time.Duration{0, -h}, Confirmed},
+		{"one of five and the kept time", 3, -h, []time.Duration{0, -h}, Disputed},
+		{"two of five and the kept time", 3, -h, []time.Duration{-h, -h}, Outvoted},
+	} {
+		var others []Interval
+		for _, off := range tc.others {
+			others = append(others, At(now.Add(off)))
+		}
+		if got := Judge(At(now), now.Add(tc.kept), others, tc.quorum); got != tc.want {
+			t.Errorf("%s: got standing %d, want %d", tc.name, got, tc.want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/ticket"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/awsjson"
@@ -21,6 +22,9 @@ import (
 
 // retryCutoff is the age after which a request goes to no further node, because its client is about to time out.
 const retryCutoff = 25 * time.Second
+
+// errClientLeft ends a write whose client may since have sent another.
+var errClientLeft = errors.New("the client has disconnected")
 
 // response is a fully buffered response. Buffering lets the gateway retry on another node if one
 // fails partway through its response. The headers are already set on the ResponseWriter. A zero
@@ -103,12 +107,19 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		outcome, err := func() (outcome string, err error) {
 			defer d.gate.LeaveOutside(scope)
 			if isWrite {
-				t := p.tickets.Begin(func() bool { return httpserver.Disconnected(r.Context()) })
+				closed := func() bool { return httpserver.Disconnected(r.Context()) }
+				t := p.tickets.Begin(&ticket.Client{Arrived: x.start, Closed: closed})
 				directive.Ticket = t.String()
+				if directive.Ticket == "" {
+					return unsent, errClientLeft
+				}
 				defer func() { p.endAttempt(t, outcome == answered && resp.Status < http.StatusInternalServerError) }()
 			}
 			return d.attempt(x, b, abandon, directive, &resp)
 		}()
+		if errors.Is(err, errClientLeft) {
+			return response{}
+		}
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
 			return resp.unlessUndecided(w, x.RequestID, unanswered)

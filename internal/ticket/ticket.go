@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
 )
 
 // A Ticket identifies one attempt of a write. The zero value is no ticket.
@@ -95,31 +96,50 @@ type Issuer struct {
 	decided Ticket // the newest ticket whose write has a known outcome
 	// givenUpAt is the value of last when the gateway most recently gave up an attempt.
 	givenUpAt uint64
-	// clientGone holds the argument of Begin for each awaited attempt.
-	clientGone map[uint64]func() bool
+	issuedAt  time.Time          // of the newest ticket
+	clients   map[uint64]*Client // of the awaited attempts
 }
+
+// A Client is the sender of one write.
+type Client struct {
+	Arrived time.Time   // when the gateway read the request
+	Closed  func() bool // reports whether the client has closed its side of the connection; must not block
+}
+
+// halfCloseGrace is the age up to which a request's client may have closed only its sending side, as netcat does,
+// and still wait for the response. TCP shows no difference from a client that has left.
+const halfCloseGrace = 25 * time.Millisecond
+
+func (c *Client) graceLeft() time.Duration { return halfCloseGrace - time.Since(c.Arrived) }
 
 // maxPolled limits how many connected clients Begin polls, because each costs a system call. It takes those that
 // have waited longest, which time out first.
 const maxPolled = 16
 
-// Begin returns the ticket for a new attempt. The caller must pass it to [Issuer.End] once.
+// Begin returns the ticket for a new attempt of c, which may be nil. The caller must pass it to [Issuer.End] once.
 //
 // A client that times out may write again before the gateway has ended its attempt. Later calls of Begin therefore
-// poll clientGone, which may be nil and must not block, and give up the attempt if it returns true.
-func (is *Issuer) Begin(clientGone func() bool) Ticket {
+// poll c, and give up the attempt if c has left. If it has left already, and its next write may have a ticket, Begin
+// returns the zero Ticket, and the caller must drop the write.
+func (is *Issuer) Begin(c *Client) Ticket {
 	is.mu.Lock()
 	defer is.mu.Unlock()
+	mayBeOvertaken := c != nil && c.graceLeft() <= 0 && !is.issuedAt.Before(c.Arrived)
+	if mayBeOvertaken && c.Closed() {
+		return Ticket{}
+	}
+
 	if is.last == 0 {
 		is.id = rand.Uint64()
-		is.clientGone = map[uint64]func() bool{}
+		is.clients = map[uint64]*Client{}
 	}
 	for _, n := range is.disconnectedLocked() {
 		is.removeLocked(n)
 		is.givenUpAt = is.last
 	}
 	is.last++
-	is.clientGone[is.last] = clientGone
+	is.issuedAt = time.Now()
+	is.clients[is.last] = c
 
 	if n := len(is.awaited); n > 0 && is.awaited[n-1].end == is.last {
 		is.awaited[n-1].end++
@@ -134,7 +154,7 @@ func (is *Issuer) disconnectedLocked() (numbers []uint64) {
 	connected := 0
 	for _, s := range is.awaited {
 		for n := s.start; n < s.end && connected < maxPolled; n++ {
-			if gone := is.clientGone[n]; gone != nil && gone() {
+			if c := is.clients[n]; c != nil && c.Closed() {
 				numbers = append(numbers, n)
 			} else {
 				connected++
@@ -153,7 +173,7 @@ func (is *Issuer) removeLocked(n uint64) bool {
 	rest := []span{{is.awaited[i].start, n}, {n + 1, is.awaited[i].end}}
 	rest = slices.DeleteFunc(rest, func(s span) bool { return s.start == s.end })
 	is.awaited = slices.Replace(is.awaited, i, i+1, rest...)
-	delete(is.clientGone, n)
+	delete(is.clients, n)
 	return true
 }
 

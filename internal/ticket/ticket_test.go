@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // Two gateways begin and end attempts at random, and their tickets reach a node in any order. An attempt is
@@ -69,7 +71,7 @@ func TestBeginGivesUpDisconnectedClients(t *testing.T) {
 	left := false
 	var abandoned []Ticket
 	for range 2 * maxPolled {
-		abandoned = append(abandoned, gateway.Begin(func() bool { return left }))
+		abandoned = append(abandoned, gateway.Begin(&Client{Closed: func() bool { return left }}))
 	}
 	left = true
 	later := gateway.Begin(nil)
@@ -84,6 +86,33 @@ func TestBeginGivesUpDisconnectedClients(t *testing.T) {
 	}
 	if overtook := gateway.End(later, true); !overtook {
 		t.Error("End does not report that the later write overtook others")
+	}
+}
+
+func TestBeginDropsOvertakenWrite(t *testing.T) {
+	for _, tc := range []struct {
+		name                        string
+		delay                       time.Duration
+		closed, otherWrite, dropped bool
+	}{
+		{name: "overtaken", delay: time.Second, closed: true, otherWrite: true, dropped: true},
+		{name: "not overtaken", delay: time.Second, closed: true},
+		{name: "still connected", delay: time.Second, otherWrite: true},
+		{name: "half-closed", delay: time.Millisecond, closed: true, otherWrite: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var gateway Issuer
+				c := &Client{Arrived: time.Now(), Closed: func() bool { return tc.closed }}
+				time.Sleep(tc.delay)
+				if tc.otherWrite {
+					gateway.Begin(nil)
+				}
+				if dropped := gateway.Begin(c).number() == 0; dropped != tc.dropped {
+					t.Errorf("the write was dropped: %t, want %t", dropped, tc.dropped)
+				}
+			})
+		})
 	}
 }
 

@@ -107,6 +107,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		outcome, err := func() (outcome string, err error) {
 			defer d.gate.LeaveOutside(scope)
 			if isWrite {
+				httpserver.ReleaseSlot(r.Context()) // Begin may wait
 				closed := func() bool { return httpserver.Disconnected(r.Context()) }
 				t := p.tickets.Begin(&ticket.Client{Arrived: x.start, Closed: closed})
 				directive.Ticket = t.String()

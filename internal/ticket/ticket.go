@@ -97,13 +97,16 @@ type Issuer struct {
 	// givenUpAt is the value of last when the gateway most recently gave up an attempt.
 	givenUpAt uint64
 	issuedAt  time.Time          // of the newest ticket
-	clients   map[uint64]*Client // of the awaited attempts
+	clients   map[uint64]*Client // of the attempts that have not ended
+	closing   []*Client          // given up, but perhaps only half-closed
 }
 
-// A Client is the sender of one write.
+// A Client is the sender of one attempt.
 type Client struct {
 	Arrived time.Time   // when the gateway read the request
 	Closed  func() bool // reports whether the client has closed its side of the connection; must not block
+
+	ended chan struct{} // closed by End
 }
 
 // halfCloseGrace is the age up to which a request's client may have closed only its sending side, as netcat does,
@@ -121,12 +124,27 @@ const maxPolled = 16
 // A client that times out may write again before the gateway has ended its attempt. Later calls of Begin therefore
 // poll c, and give up the attempt if c has left. If it has left already, and its next write may have a ticket, Begin
 // returns the zero Ticket, and the caller must drop the write.
+//
+// The new ticket would also void the write of a client that has only half-closed. Begin therefore first lets such
+// attempts end, for at most halfCloseGrace. The ticket has its number by then, so the wait reorders nothing.
 func (is *Issuer) Begin(c *Client) Ticket {
+	t, closing := is.issue(c)
+	for _, other := range closing {
+		select {
+		case <-other.ended:
+		case <-time.After(other.graceLeft()):
+		}
+	}
+	return t
+}
+
+// issue returns the next ticket, and the clients that it gives up within their halfCloseGrace.
+func (is *Issuer) issue(c *Client) (t Ticket, closing []*Client) {
 	is.mu.Lock()
 	defer is.mu.Unlock()
 	mayBeOvertaken := c != nil && c.graceLeft() <= 0 && !is.issuedAt.Before(c.Arrived)
 	if mayBeOvertaken && c.Closed() {
-		return Ticket{}
+		return Ticket{}, nil
 	}
 
 	if is.last == 0 {
@@ -136,17 +154,23 @@ func (is *Issuer) Begin(c *Client) Ticket {
 	for _, n := range is.disconnectedLocked() {
 		is.removeLocked(n)
 		is.givenUpAt = is.last
+		is.closing = append(is.closing, is.clients[n])
 	}
+	is.closing = slices.DeleteFunc(is.closing, func(c *Client) bool { return c.graceLeft() <= 0 })
+
 	is.last++
 	is.issuedAt = time.Now()
-	is.clients[is.last] = c
+	if c != nil {
+		c.ended = make(chan struct{})
+		is.clients[is.last] = c
+	}
 
 	if n := len(is.awaited); n > 0 && is.awaited[n-1].end == is.last {
 		is.awaited[n-1].end++
 	} else {
 		is.awaited = append(is.awaited, span{is.last, is.last + 1})
 	}
-	return Ticket{issuer: is.id, awaited: slices.Clone(is.awaited)}
+	return Ticket{issuer: is.id, awaited: slices.Clone(is.awaited)}, slices.Clone(is.closing)
 }
 
 // disconnectedLocked returns the awaited attempts whose clients have left.
@@ -173,7 +197,6 @@ func (is *Issuer) removeLocked(n uint64) bool {
 	rest := []span{{is.awaited[i].start, n}, {n + 1, is.awaited[i].end}}
 	rest = slices.DeleteFunc(rest, func(s span) bool { return s.start == s.end })
 	is.awaited = slices.Replace(is.awaited, i, i+1, rest...)
-	delete(is.clients, n)
 	return true
 }
 
@@ -183,6 +206,11 @@ func (is *Issuer) End(t Ticket, decided bool) (overtook bool) {
 	is.mu.Lock()
 	defer is.mu.Unlock()
 	n := t.number()
+	if c := is.clients[n]; c != nil {
+		close(c.ended)
+		delete(is.clients, n)
+	}
+
 	wasAwaited := is.removeLocked(n)
 	if !decided {
 		if wasAwaited {

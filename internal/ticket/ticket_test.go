@@ -116,6 +116,29 @@ func TestBeginDropsOvertakenWrite(t *testing.T) {
 	}
 }
 
+func TestHalfClosedClientMayFinish(t *testing.T) {
+	for _, takes := range []time.Duration{halfCloseGrace / 2, 2 * halfCloseGrace} {
+		synctest.Test(t, func(t *testing.T) {
+			var gateway Issuer
+			var node Ledger
+			first := gateway.Begin(&Client{Arrived: time.Now(), Closed: func() bool { return true }})
+			for range 2 {
+				go func() { node.Note(gateway.Begin(nil)) }()
+			}
+			time.Sleep(takes)
+			if got, want := node.Overtaken(first), takes > halfCloseGrace; got != want {
+				t.Errorf("after %v, the write is overtaken: %t, want %t", takes, got, want)
+			}
+
+			gateway.End(first, true)
+			synctest.Wait()
+			if !node.Overtaken(first) {
+				t.Error("later writes still wait for an attempt that has ended")
+			}
+		})
+	}
+}
+
 func TestDecided(t *testing.T) {
 	var gateway Issuer
 	for i, step := range []struct {

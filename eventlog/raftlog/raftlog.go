@@ -51,7 +51,7 @@ type Log struct {
 	committed    wake.Signal              // the commit index may have advanced
 
 	confirmations confirmations // the peers' responses, for VerifyLeader
-	// transferFailed means that the last call of Transfer left the choice of a successor to Raft, and failed.
+	// transferFailed means that the last transfer left the choice of a successor to Raft, and failed.
 	transferFailed atomic.Bool
 	// heartbeatLock is held while a transport goroutine handles a heartbeat; see receiveHeartbeat. It is a
 	// channel because a wait for a mutex would stall virtual time under testing/synctest.
@@ -283,7 +283,9 @@ func (l *Log) Transfer(ctx context.Context) error {
 		}
 		return l.raft.LeadershipTransfer()
 	})
-	l.transferFailed.Store(err != nil && !isRetry)
+	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) { // an earlier transfer can outlast its call
+		l.transferFailed.Store(err != nil && !isRetry)
+	}
 	if err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}

@@ -212,3 +212,26 @@ func TestSystemClockJumpsWithOneNodeDown(t *testing.T) {
 		})
 	}
 }
+
+// A transfer to a silent node outlasts the call that began it, so Raft rejects the leader's next call.
+func TestOutvotedLeaderYieldsPastSilentNode(t *testing.T) {
+	for _, silence := range []fault.Rule{{Kind: fault.Partition}, {Kind: fault.Delay, Latency: time.Minute}} {
+		synctest.Test(t, func(t *testing.T) {
+			var clocks wallClocks
+			c := nodetest.NewWith(t, clocks.asWall, 3, "us-east-1")
+			c.Ready()
+			time.Sleep(5 * time.Second) // until all logs are equally long
+			wrong := c.Leader("us-east-1")
+			others := slices.DeleteFunc(slices.Sorted(maps.Keys(c.Nodes)), func(n string) bool { return n == wrong })
+			silence.A, silence.B = others[0], "us-east-1"
+			c.Faults(silence)
+			defer c.Faults()
+			clocks.Store(wrong, time.Hour)
+			time.Sleep(30 * time.Second)
+
+			if _, err := c.Client(others[1]).CreateKey(t.Context(), nil, noRetry); err != nil {
+				t.Errorf("during a %s: %v", silence.Kind, err)
+			}
+		})
+	}
+}

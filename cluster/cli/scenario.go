@@ -63,14 +63,24 @@ func (a *app) scenarioList() *cobra.Command {
 				AWS     string `json:"aws"`
 			}
 			entries := []entry{}
+			var unlisted []string
 			for _, s := range all {
+				// Scripts pass this list to `scenario run --world sim`, which exits with 3 if it skips a scenario.
+				if slices.Contains(s.Needs(), world.RaftLogs) {
+					unlisted = append(unlisted, s.Name)
+					continue
+				}
 				entries = append(entries, entry{s.Name, s.Title, s.Teaches, s.AWS})
 			}
-			return a.show(entries, a.fit(view.Table(func(row func(string, ...any)) {
+			err = a.show(entries, a.fit(view.Table(func(row func(string, ...any)) {
 				for _, e := range entries {
 					row("%s\t%s", e.Name, e.Title)
 				}
 			})))
+			if err == nil && !a.json {
+				a.note("these scenarios check Raft logs, so they run only on real nodes:\n%s", strings.Join(unlisted, "\n"))
+			}
+			return err
 		},
 	}
 }

@@ -130,11 +130,16 @@ func (lc *liveCluster) Records(ctx context.Context, follow bool, show func(*audi
 }
 
 func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
-	stage, err := lc.Stage(nil)
+	offers, err := lesson.Offers(lc.World)
 	if err != nil {
 		return nil, err
 	}
-	return lesson.Offers(stage)
+	if _, err := lc.Stage(nil); err != nil {
+		for i := range offers {
+			offers[i].Unable = err.Error()
+		}
+	}
+	return offers, nil
 }
 
 func (lc *liveCluster) Stage([]string) (world.World, error) {

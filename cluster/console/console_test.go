@@ -296,3 +296,24 @@ func TestUnavailableScenarios(t *testing.T) {
 		}
 	}
 }
+
+func TestLessonListWithoutDevelopmentKeys(t *testing.T) {
+	h, c := newConsole(t)
+	if err := layout.WriteText(c.Dir.IdentityFile(), []byte("developmentKeys: false"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	code, err := Code(c.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := serve(h, request("GET", host, Path+"lessons", "", Header, code))
+	var offers []lesson.Offer
+	if err := json.Unmarshal(w.Body.Bytes(), &offers); err != nil || len(offers) == 0 {
+		t.Fatalf("response = %d %s, want a list of lessons", w.Code, w.Body)
+	}
+	for _, o := range offers {
+		if !strings.Contains(o.Unable, "which is disabled") {
+			t.Errorf("lesson %s is unavailable because of %q, want the disabled access key", o.Name, o.Unable)
+		}
+	}
+}

@@ -3,7 +3,9 @@ package console
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -59,5 +61,32 @@ func TestMessagesOfAGroupCommitShareAnArrow(t *testing.T) {
 	}
 	if want := []string{"k3", "k2"}; !slices.Equal(got, want) {
 		t.Errorf("keys of the listed messages = %q, want %q", got, want)
+	}
+}
+
+func TestLogOfStoppedNode(t *testing.T) {
+	_, c := newConsole(t)
+	listed := c.File.Regions[0].Nodes[0]
+	var node raftNode
+	node.Name = listed.Name
+	node.State = view.Stopped
+	seen := nodeLog{RaftTail: control.RaftTail{Commit: 7}, Current: true, raftID: listed.ID}
+	w := logWatcher{picture: raftLogs{Logs: map[string]nodeLog{node.Name: seen}}, confirmed: time.Unix(1000, 0)}
+
+	got := w.readLog(t.Context(), c, node)
+	if got.Commit != seen.Commit {
+		t.Errorf("commit index = %d, want the last one seen, %d", got.Commit, seen.Commit)
+	}
+	if got.Current {
+		t.Error("the log of a stopped node is marked as current")
+	}
+	if !got.LastSeen.Equal(w.confirmed) {
+		t.Errorf("last seen at %v, want %v", got.LastSeen, w.confirmed)
+	}
+
+	seen.raftID = "predecessor"
+	w.picture.Logs[node.Name] = seen
+	if got := w.readLog(t.Context(), c, node); got.Commit != 0 {
+		t.Errorf("a replacement shows the commit index %d of its predecessor", got.Commit)
 	}
 }

@@ -223,6 +223,7 @@ function legend() {
     item('committed', 'named', 'committed'),
     item('applied', 'named', 'applied to Pebble'),
     item('applied', 'minor', 'bookkeeping'),
+    item('committed', 'minor', 'Raft’s own'),
     item('committed', 'minor election', 'new leader'),
     el('li', null, arrow, 'NATS message'),
     el('li', null, 'index above, term inside'));

@@ -1,10 +1,10 @@
 package e2e
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
@@ -16,8 +16,8 @@ func TestScenarios(t *testing.T) {
 	c := start(t, regions(), nodes)
 	names := []string{"the-primary-stands-still"}
 	if sizetest.IsLong(t) {
-		var all []struct{ Name string }
-		ok(t, json.Unmarshal([]byte(c.do(t, "scenario", "list", "-o", "json")), &all))
+		all, err := scenario.Library()
+		ok(t, err)
 		names = nil
 		for _, s := range all {
 			names = append(names, s.Name)
@@ -26,11 +26,6 @@ func TestScenarios(t *testing.T) {
 	var table strings.Builder
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
-			c := c
-			// A custom key store outlives its scenario, and its name and proxy must be unique.
-			if strings.Contains(c.do(t, "scenario", "show", name), "CreateCustomKeyStore") {
-				c = start(t, regions(), nodes)
-			}
 			out, err := c.run("scenario", "run", name, "--world", "cluster", "--fencing")
 			lines := strings.Split(strings.TrimSpace(out), "\n")
 			last := lines[len(lines)-1]

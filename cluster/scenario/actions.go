@@ -234,7 +234,7 @@ func (t *decryptTally) add(r *runner, name, place, failure string) {
 // sleep lets the backend run for at least d of its own, possibly virtual, time.
 func (r *runner) sleep(ctx context.Context, d time.Duration) error {
 	for until := r.backend.Now() + d; r.backend.Now() < until; {
-		if err := r.backend.Pass(ctx); err != nil {
+		if err := r.pass(ctx); err != nil {
 			return err
 		}
 	}

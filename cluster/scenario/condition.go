@@ -242,7 +242,7 @@ type convergedCondition struct{}
 func (convergedCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	for sample := range 2 {
 		if sample > 0 {
-			if err := r.backend.Pass(ctx); err != nil {
+			if err := r.pass(ctx); err != nil {
 				return false, "", err
 			}
 		}
@@ -291,7 +291,7 @@ func (a *pollAction) run(ctx context.Context, r *runner) error {
 		case elapsed >= a.limit:
 			return &mismatchError{want: "the condition to hold within " + a.limit.String(), got: got, timedOut: true}
 		}
-		if err := r.backend.Pass(ctx); err != nil {
+		if err := r.pass(ctx); err != nil {
 			return err
 		}
 	}

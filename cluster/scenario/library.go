@@ -70,3 +70,8 @@ func fromLibrary(file string) (*Scenario, error) {
 	}
 	return Parse(strings.TrimSuffix(file, ".txt"), string(b))
 }
+
+func isBuiltIn(s *Scenario) bool {
+	text, err := libraryFS.ReadFile(path.Join("library", s.Name+".txt"))
+	return err == nil && string(text) == s.Text
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -17,6 +18,34 @@ import (
 // raftBackend is a backend that supports [world.RaftLogs].
 type raftBackend interface {
 	RaftTail(ctx context.Context, node string) (control.RaftTail, error)
+}
+
+// logPollInterval is how often a waiting scenario reads the logs that it checks, and for how long it waits for a node.
+const logPollInterval = 500 * time.Millisecond
+
+// regionLog is what a run has seen of a Region's Raft log. A node reports only its newest entries, and other clients
+// keep appending. But a committed entry is the same on every node and never changes, so it needs to be seen only once.
+type regionLog struct {
+	start     uint64                       // the commit index before the first step
+	committed map[uint64]control.RaftEntry // by index
+}
+
+func (l *regionLog) remember(tail control.RaftTail) {
+	for _, e := range tail.Entries {
+		if e.Index <= tail.Commit && e.Term != 0 {
+			l.committed[e.Index] = e
+		}
+	}
+}
+
+// entry returns the entry at an index of the node that reported tail, if it is known.
+func (l *regionLog) entry(tail control.RaftTail, index uint64) (control.RaftEntry, bool) {
+	i := slices.IndexFunc(tail.Entries, func(e control.RaftEntry) bool { return e.Index == index })
+	if i >= 0 {
+		return tail.Entries[i], true
+	}
+	e, seen := l.committed[index]
+	return e, seen && index <= tail.Commit // beyond its commit index, the node may have a conflicting entry
 }
 
 // How far an operation has come in one node's log, as a condition spells it.
@@ -70,7 +99,7 @@ func (c logCondition) holds(ctx context.Context, r *runner) (bool, string, error
 	var matching, unknown int
 	var got []string
 	for _, node := range nodes {
-		stage, err := c.stageOn(ctx, r, node, r.logStart[region])
+		stage, err := c.stageOn(ctx, r, node, r.logs[region])
 		if err != nil {
 			unknown++
 			got = append(got, fmt.Sprintf("%s: %v", node, err))
@@ -92,18 +121,23 @@ func (c logCondition) holds(ctx context.Context, r *runner) (bool, string, error
 	return ok, strings.Join(got, "; "), ctx.Err()
 }
 
-// stageOn returns the stage of the operation's newest entry after the index start in a node's log.
-func (c logCondition) stageOn(ctx context.Context, r *runner, node string, start uint64) (string, error) {
+// stageOn returns the stage of the operation's newest entry since the run's start in a node's log.
+func (c logCondition) stageOn(ctx context.Context, r *runner, node string, log *regionLog) (string, error) {
 	tail, err := r.backend.(raftBackend).RaftTail(ctx, node) // markLogStart has checked the type
 	if err != nil {
 		return "", err
 	}
-	unread := tail.Snapshot // the newest index that the loop has not seen
-	for _, e := range slices.Backward(tail.Entries) {
-		unread = e.Index - 1
+	log.remember(tail)
+
+	last := tail.Snapshot
+	if n := len(tail.Entries); n > 0 {
+		last = tail.Entries[n-1].Index
+	}
+	for index := last; index > log.start; index-- {
+		e, known := log.entry(tail, index)
 		switch {
-		case e.Index <= start:
-			return stageAbsent, nil
+		case !known:
+			return "", fmt.Errorf("no %s after entry %d, and older entries cannot be checked", c.operation, index)
 		case e.Term == 0:
 			return "", fmt.Errorf("entry %d is corrupt", e.Index)
 		case !slices.Contains(e.Operations, c.operation):
@@ -115,18 +149,15 @@ func (c logCondition) stageOn(ctx context.Context, r *runner, node string, start
 			return stageApplied, nil
 		}
 	}
-	if unread > start {
-		return "", fmt.Errorf("no %s after entry %d, and older entries cannot be checked", c.operation, unread)
-	}
 	return stageAbsent, nil
 }
 
 // markLogStart records the commit index of each Region whose logs the scenario checks.
 func (r *runner) markLogStart(ctx context.Context) error {
-	r.logStart = map[string]uint64{}
+	r.logs = map[string]*regionLog{}
 	for _, c := range r.scenario.logConditions {
 		region, _, _ := strings.Cut(c.place, "/")
-		if _, marked := r.logStart[region]; marked {
+		if _, marked := r.logs[region]; marked {
 			continue
 		}
 		backend, ok := r.backend.(raftBackend)
@@ -137,9 +168,27 @@ func (r *runner) markLogStart(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read the Raft log of %s: %w", region, err)
 		}
-		r.logStart[region] = tail.Commit
+		r.logs[region] = &regionLog{start: tail.Commit, committed: map[uint64]control.RaftEntry{}}
 	}
 	return nil
+}
+
+// followLogs remembers the newly committed entries, at most once in logPollInterval.
+func (r *runner) followLogs(ctx context.Context) {
+	if r.backend.Now()-r.logsRead < logPollInterval {
+		return
+	}
+	for region, log := range r.logs {
+		for _, node := range r.backend.Nodes(region) {
+			ctx, cancel := context.WithTimeout(ctx, logPollInterval)
+			tail, err := r.backend.(raftBackend).RaftTail(ctx, node)
+			cancel()
+			if err == nil { // a condition reports the entries that it lacks
+				log.remember(tail)
+			}
+		}
+	}
+	r.logsRead = r.backend.Now()
 }
 
 // catchesUncommittedEntry reports whether the scenario expects an entry to stay uncommitted. Its request must then

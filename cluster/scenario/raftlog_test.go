@@ -2,7 +2,9 @@ package scenario_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -109,6 +112,77 @@ func TestRaftLessonsInARow(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// TestLogConditionsOutlastTheTail appends more entries than a node reports at once, as other clients do while
+// the reader of a lesson looks at a page.
+func TestLogConditionsOutlastTheTail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		report, transcript := runOnCluster(t, newCluster(t, 3, "us-east-1"), `in us-east-1 CreateKey
+save $k = KeyMetadata.KeyId
+in us-east-1 DisableKey KeyId=$k
+repeat 40
+  in us-east-1 CreateKey
+  hold 50ms us-east-1 answers
+end
+check us-east-1 has applied DisableKey
+check us-east-1 has no EnableKey`)
+		if report.Verdict != scenario.Passed {
+			t.Errorf("verdict = %s, want passed:\n%s", report.Verdict, transcript)
+		}
+	})
+}
+
+// fixedLogs is a backend whose nodes report states that real ones pass through too quickly.
+type fixedLogs struct {
+	world.World
+	tails []control.RaftTail // of the first nodes; the others do not respond
+}
+
+func (fixedLogs) Can(world.Feature) error { return nil }
+
+func (w fixedLogs) RaftTail(_ context.Context, node string) (control.RaftTail, error) {
+	i := slices.Index(w.Nodes("us-east-1"), node)
+	switch {
+	case i < 0: // the leader, before the first step
+		return control.RaftTail{}, nil
+	case i >= len(w.tails):
+		return control.RaftTail{}, context.DeadlineExceeded
+	}
+	return w.tails[i], nil
+}
+
+func TestLogConditionNeedsProof(t *testing.T) {
+	type tails = []control.RaftTail
+	create := []control.RaftEntry{{Index: 1, Term: 2, Operations: []string{"CreateKey"}}}
+	applied := control.RaftTail{Entries: create, Commit: 1, Applied: 1}
+	rejected := control.RaftTail{Entries: slices.Clone(create), Commit: 1, Applied: 1}
+	rejected.Entries[0].Rejected = true
+	diverged := control.RaftTail{Entries: []control.RaftEntry{{Index: 2, Term: 1}}}
+
+	for _, test := range []struct {
+		name, condition string
+		tails           tails
+		want            scenario.Verdict
+	}{
+		{"three of four", "applied CreateKey on a majority", tails{applied, applied, applied}, scenario.Passed},
+		{"two of four", "applied CreateKey on a majority", tails{applied, applied, {}, {}}, scenario.Failed},
+		{"one node", "applied CreateKey on one node", tails{applied, {}, {}, {}}, scenario.Passed},
+		{"silent node", "applied CreateKey on one node", tails{applied, {}, {}}, scenario.Failed},
+		{"only committed", "applied CreateKey on one node", tails{{Entries: create, Commit: 1}, {}, {}, {}}, scenario.Failed},
+		{"rejected", "applied CreateKey on one node", tails{rejected, {}, {}, {}}, scenario.Failed},
+		{"unseen uncommitted entry", "no DisableKey", tails{applied, applied, applied, diverged}, scenario.Failed},
+	} {
+		s, err := scenario.Parse("test", "title t\nregions us-east-1\nnodes 4\ncheck us-east-1 has "+test.condition)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		report := scenario.Run(t.Context(), s, fixedLogs{simulated(t, s, 1), test.tails}, &out)
+		if report.Verdict != test.want {
+			t.Errorf("%s: verdict = %s, want %s:\n%s", test.name, report.Verdict, test.want, &out)
+		}
 	}
 }
 

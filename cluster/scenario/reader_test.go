@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // A slowReader lets the backend run for readingTime on each page, which exceeds every timeout of Raft and of
@@ -60,9 +61,16 @@ func (r *slowReader) Helped() bool {
 func (*slowReader) Made(_, _ string)    {}
 func (*slowReader) Ended(scenario.Step) {}
 
-// readSlowly plays a lesson on a backend that has the lag profile of the README's cluster.
+// awsLike is a backend that reports the lag profile of the README's cluster.
+type awsLike struct{ world.World }
+
+func (awsLike) LagProfile() (lagprofile.Profile, error) { return lagprofile.Preset("aws-like") }
+
+// readSlowly plays a lesson, under the lag profile of the README's cluster if it is offered there.
 func readSlowly(t *testing.T, s *scenario.Scenario, w world.World, skip time.Duration) {
-	runOn(t, w, "lag aws-like")
+	if scenario.SkipReason(s, awsLike{w}) == "" {
+		runOn(t, w, "lag aws-like")
+	}
 	report := scenario.RunInteractive(t.Context(), s, w, &slowReader{t: t, backend: w, pages: s.Parts(), skip: skip})
 	if report.Verdict != scenario.Passed {
 		t.Errorf("verdict = %s (%s), want passed", report.Verdict, report.Reason)

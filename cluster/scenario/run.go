@@ -112,7 +112,9 @@ type runner struct {
 	options  Options
 	start    time.Duration
 	report   *Report
-	logStart map[string]uint64 // by Region, the commit index before the first step; see logCondition
+
+	logs     map[string]*regionLog // by Region, for those whose Raft logs the scenario checks
+	logsRead time.Duration         // when followLogs last read them
 
 	vars       map[string]any
 	ciphers    map[string]savedCiphertext
@@ -165,22 +167,10 @@ func (noAudience) Made(_, _ string) {}
 func (noAudience) Ended(Step)       {}
 func (noAudience) Helped() bool     { return true }
 
-// RunInteractive executes a scenario on backend w at the pace set by the Audience. For a built-in scenario, it
-// first removes the backend's lag profile, because a lesson's text and timeouts allow only for the lag that the lesson
-// sets itself. Closing a cluster's backend restores the profile.
+// RunInteractive executes a scenario on backend w at the pace set by the Audience.
 func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience) Report {
-	if isBuiltIn(s) && w.Can(world.Lags) == nil {
-		if err := w.SetLag(ctx, lagprofile.Profile{}); err != nil {
-			return Report{Scenario: s.Name, World: w.Name(), Verdict: Broken, Reason: "remove the lag: " + err.Error()}
-		}
-	}
 	_, report := run(ctx, s, w, io.Discard, a, Options{Responses: true})
 	return report
-}
-
-func isBuiltIn(s *Scenario) bool {
-	builtIn, err := fromLibrary(s.Name + ".txt")
-	return err == nil && builtIn.Text == s.Text
 }
 
 // run executes scenario s on backend w, unless w cannot support it, and writes a transcript to out.
@@ -212,6 +202,9 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 		return r, *r.report
 	}
 	err := r.markLogStart(ctx)
+	if err == nil {
+		err = r.chooseStoreAccount(ctx)
+	}
 	if err == nil {
 		err = r.runSteps(ctx, s.steps)
 	}
@@ -256,7 +249,7 @@ func SkipReason(s *Scenario, w world.World) string {
 			return err.Error()
 		}
 	}
-	return ""
+	return lagConflict(s, w)
 }
 
 // runSteps executes steps in order, and adds each result to the report and the transcript. At the first failure
@@ -343,11 +336,17 @@ func (r *runner) recordFailure(ctx context.Context, result *Step, err error) err
 // awaitAudience keeps the backend running until the viewer advances to the step at the given line.
 func (r *runner) awaitAudience(ctx context.Context, line int) error {
 	for !r.audience.Turns(line) {
-		if err := r.backend.Pass(ctx); err != nil {
+		if err := r.pass(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// pass lets the backend run for one polling interval.
+func (r *runner) pass(ctx context.Context) error {
+	r.followLogs(ctx)
+	return r.backend.Pass(ctx)
 }
 
 // print writes a step's elapsed time, result and source line to the transcript. Narration steps are

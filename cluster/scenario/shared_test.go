@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // These tests cover what a scenario does to a cluster that others use too.
@@ -33,19 +36,75 @@ in us-east-1 ScheduleKeyDeletion KeyId=$mine PendingWindowInDays=7`)
 	}
 }
 
-func TestOwnInteractiveScenarioKeepsLag(t *testing.T) {
-	s, err := scenario.Parse("mine", "regions us-east-1 eu-west-1\n"+withKey+`
-in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1
-in eu-west-1 DescribeKey KeyId=$k
-expect KeyMetadata.KeyState = Creating`)
+func TestKeyStoreScenariosDoNotUseUpQuota(t *testing.T) {
+	for _, s := range library(t) {
+		if !slices.Contains(s.Needs(), world.Proxies) {
+			continue
+		}
+		t.Run(s.Name, func(t *testing.T) {
+			w := simulated(t, s, 1)
+			for range keyengine.MaxCustomStores + 1 {
+				var out bytes.Buffer
+				checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
+			}
+			runOn(t, w, "in us-east-1 DescribeCustomKeyStores\nexpect CustomKeyStores.1 absent")
+		})
+	}
+}
+
+func builtIn(t *testing.T, name string) *scenario.Scenario {
+	t.Helper()
+	s, err := scenario.Find(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := simulated(t, s, 1)
-	runOn(t, w, "lag creation 24h")
-	report := scenario.RunInteractive(t.Context(), s, w, &slowReader{t: t, backend: w, pages: s.Parts()})
-	if report.Verdict != scenario.Passed {
-		t.Errorf("verdict = %s (%s), want passed", report.Verdict, report.Reason)
+	return s
+}
+
+func TestLessonKeepsLagProfile(t *testing.T) {
+	s := builtIn(t, "one-replicate-key")
+	rotation := builtIn(t, "rotation-while-a-replica-is-away")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, scenario.DefaultRegions()...)
+		w := live.Running(c.Cluster.Cluster, false)
+		defer w.Close()
+		runOn(t, w, "lag aws-like")
+		readSlowly(t, s, w, 0)
+
+		stored, err := c.Client().ReplicationSettings() // before Close, which a killed process never reaches
+		if err != nil {
+			t.Fatal(err)
+		}
+		if stored.Lag.Name != "aws-like" {
+			t.Errorf("lag profile = %q, want aws-like", stored.Lag.Name)
+		}
+		if got := scenario.SkipReason(rotation, w); !strings.Contains(got, "meridian lag set instant") {
+			t.Errorf("skip reason of %s = %q, want the command that removes the profile", rotation.Name, got)
+		}
+		runOn(t, w, "lag gcp-like")
+		if got := scenario.SkipReason(rotation, w); got != "" {
+			t.Errorf("a profile without slow rotations skips %s: %s", rotation.Name, got)
+		}
+	})
+}
+
+// TestSkippedOnlyIfLagBreaksIt checks that exactly those scenarios are skipped under aws-like that fail under it.
+func TestSkippedOnlyIfLagBreaksIt(t *testing.T) {
+	sizetest.Slow(t)
+	for _, s := range library(t) {
+		if checksLogs(s) {
+			continue
+		}
+		t.Run(s.Name, func(t *testing.T) {
+			w := simulated(t, s, 1)
+			runOn(t, w, "lag aws-like")
+			var out bytes.Buffer
+			passed := scenario.Run(t.Context(), s, w, &out).Verdict == scenario.Passed
+			reason := scenario.SkipReason(s, awsLike{w})
+			if passed != (reason == "") {
+				t.Errorf("passed = %t, but the skip reason is %q:\n%s", passed, reason, &out)
+			}
+		})
 	}
 }
 

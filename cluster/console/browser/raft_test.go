@@ -103,6 +103,7 @@ func TestCellsMatchLogsWhileEntryIsOverwritten(t *testing.T) {
 	}
 	p.submit(logRow(old) + " .doomed.named")
 	p.waitText("#logs .selection", "It will be overwritten.")
+	p.waitText("#logs .symbols", "Raft’s own")
 	p.audit("doomed")
 
 	p.click("#next")
@@ -157,7 +158,7 @@ func TestRaftPageByKeyboardOnAPhone(t *testing.T) {
 func TestFirstLessonUnderServe(t *testing.T) {
 	p := open(t, startServer(t, "serve")+"/_meridian/", 390, 844)
 	p.waitText(".shelf", "meridian up --nodes 3")
-	p.waitText(".shelf", "removes your lag profile")
+	p.waitText(".shelf", "Lessons act on your cluster")
 	p.waitText(".shelf details", "Creating and using replicas")
 	p.screenshot("list")
 	for _, sentence := range []string{"You create", "You encrypt", "Partition them", "Which Raft log", "appended"} {
@@ -181,6 +182,15 @@ func TestFirstLessonUnderServe(t *testing.T) {
 	p.waitText("#sentence", "committed twice")
 	p.click("#next")
 	p.until("the lesson passes", `state.lesson.verdict === 'passed'`)
+}
+
+func TestLessonListFollowsLagProfile(t *testing.T) {
+	address, _ := startBinary(t, "serve", []string{east, west, "ap-southeast-2"}, 1, "--lag", "aws-like")
+	p := open(t, address+"/_meridian/", 1366, 768)
+	p.waitText(".shelf", "meridian lag set instant")
+	p.screenshot("list")
+	control(t, address, `PUT /lag {"profile": "instant"}`)
+	p.until("the lessons are available", `!document.querySelector('.shelf').textContent.includes('lag set instant')`)
 }
 
 // TestRaftPageDrawsUnusualLogs gives the page a response with states that take a cluster long to reach.

@@ -55,12 +55,26 @@ function simulatedFaults() {
 
 const faults = () => (onSite() ? simulatedFaults() : listed ?? []);
 
+/** The lag profile that the list of lessons was last loaded for. */
+let lessonsLag = '';
+
+/** Reloads the list of lessons if the lag profile has changed, because a profile makes some of them unavailable. */
+async function refreshLessons() {
+  const lag = JSON.stringify(faults().filter((f) => f.kind === 'lag'));
+  if (lag === lessonsLag || !state.stories.length) return;
+  const stories = await ask('lessons').catch(() => null);
+  if (!stories) return; // the next poll tries again
+  lessonsLag = lag;
+  draw({ stories });
+}
+
 async function refresh() {
   const id = ++generation;
   const result = await ask('inspect/api/faults').catch((error) => ({ error: error.message }));
   if (id !== generation) return;
   const before = JSON.stringify([listed, listError]);
   listed = result.faults ?? listed;
+  refreshLessons();
   listError = result.error ?? '';
   if (JSON.stringify([listed, listError]) !== before) draw();
 }

@@ -19,8 +19,8 @@ const reader = /** @type {{ lesson: { logs?: string[] }, step: number, back: num
 
 const pollMillis = 400;
 
-const clusterNotice = 'Lessons act on your cluster. Each removes your lag profile until it ends, which delivers delayed '
-  + 'updates. Some advance the clock, which can delete keys that are pending deletion.';
+const clusterNotice = 'Lessons act on your cluster. Long lag can make them time out, and those about lag replace your '
+  + 'lag profile until they end. Some advance the clock, which can delete keys that are pending deletion.';
 
 const narrow = matchMedia('(max-width: 860px)');
 narrow.addEventListener('change', () => draw());

@@ -36,6 +36,12 @@ func sameProfile(a, b lagprofile.Profile) bool {
 	return errA == nil && errB == nil && bytes.Equal(storedA, storedB)
 }
 
+// LagProfile returns the cluster's active lag profile.
+func (w *World) LagProfile() (lagprofile.Profile, error) {
+	settings, err := w.c.Client().ReplicationSettings()
+	return settings.Lag, err
+}
+
 // SetLag activates a profile of replication delays. It implements world.World.
 func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	// Record only a profile that will be stored. Otherwise Close would take the previous one for the user's.

@@ -78,7 +78,7 @@ func (a *app) scenarioList() *cobra.Command {
 				}
 			})))
 			if err == nil && !a.json {
-				a.note("these scenarios check Raft logs, so they run only on real nodes:\n%s", strings.Join(unlisted, "\n"))
+				a.note("these scenarios check Raft logs, and need real nodes:\n%s", strings.Join(unlisted, "\n"))
 			}
 			return err
 		},

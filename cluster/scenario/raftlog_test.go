@@ -170,7 +170,7 @@ func TestLogConditionNeedsProof(t *testing.T) {
 		{"two of four", "applied CreateKey on a majority", tails{applied, applied, {}, {}}, scenario.Failed},
 		{"one node", "applied CreateKey on one node", tails{applied, {}, {}, {}}, scenario.Passed},
 		{"silent node", "applied CreateKey on one node", tails{applied, {}, {}}, scenario.Failed},
-		{"only committed", "applied CreateKey on one node", tails{{Entries: create, Commit: 1}, {}, {}, {}}, scenario.Failed},
+		{"unapplied", "applied CreateKey on one node", tails{{Entries: create, Commit: 1}, {}, {}, {}}, scenario.Failed},
 		{"rejected", "applied CreateKey on one node", tails{rejected, {}, {}, {}}, scenario.Failed},
 		{"unseen uncommitted entry", "no DisableKey", tails{applied, applied, applied, diverged}, scenario.Failed},
 	} {

@@ -45,7 +45,7 @@ func (a *analysis) checkConverged(f *family) {
 			if firstDescribe != nil && lists(firstDescribe, r.Region) {
 				text := fmt.Sprintf("%s and %s disagree about key %s after the mark \"quiet\": "+
 					"the first lists a key in the second, which has none", firstDescribe.Region, r.Region, f.id)
-				a.report(converged, text, firstDescribe, r)
+				a.reportConflict(converged, text, firstDescribe, r)
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func (a *analysis) compareRotation(f *family, first, r *request) {
 func (a *analysis) reportDisagreement(f *family, property string, first, second *request) {
 	text := fmt.Sprintf("%s and %s disagree about the %s of key %s after the mark \"quiet\"",
 		first.Region, second.Region, property, f.id)
-	a.report(converged, text, first, second)
+	a.reportConflict(converged, text, first, second)
 }
 
 // checkRole checks that the waiting period for the deletion of a primary key does not begin while it has
@@ -166,7 +166,7 @@ func (a *analysis) checkRole(f *family) {
 			if later := lastShown[region]; region != r.Region && later.Start > r.End {
 				text := fmt.Sprintf("%s%s is %s in %s, and then still exists in %s",
 					guarantee, f.id, cmp.Or(r.Answer.State, "deleted"), r.Region, region)
-				a.report(replicated, text, r, later)
+				a.reportConflict(replicated, text, r, later)
 			}
 		}
 	}

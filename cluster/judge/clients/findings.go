@@ -115,7 +115,7 @@ func (f *findings) countOnce(checker string, r *request) bool {
 func (f *findings) violated(checker string) bool { return f.violations[checker].Violation != "" }
 
 // report notes a violation with the requests that show it, unless the checker already has one. The last
-// request is the one whose response contradicts the others.
+// request is the one whose response contradicts the others, or nil if that is unknown.
 func (f *findings) report(checker, text string, requests ...*request) {
 	if f.violated(checker) {
 		return
@@ -144,6 +144,11 @@ func (f *findings) report(checker, text string, requests ...*request) {
 		}
 	}
 	f.violations[checker] = v
+}
+
+// reportConflict is like report, for responses that cannot all be right, although each can be.
+func (f *findings) reportConflict(checker, text string, requests ...*request) {
+	f.report(checker, text, append(slices.Clone(requests), nil)...)
 }
 
 // retryAmong returns the last deduplicated retry that wrote to the key or alias of one of the requests while they

@@ -116,7 +116,7 @@ func (a *analysis) checkMaterial(f *family) {
 			if forward != nil && backward != nil {
 				text := fmt.Sprintf("a rotation cannot be undone, but key %s went from %.12s to %.12s and back",
 					f.id, earlier.material, later.material)
-				a.report(checker, text, slices.Concat(forward, backward)...)
+				a.reportConflict(checker, text, slices.Concat(forward, backward)...)
 			}
 		}
 		// It takes at least i rotations to reach this material. Zero are always possible, so i-1 is in range.

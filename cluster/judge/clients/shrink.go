@@ -64,11 +64,15 @@ func (f *findings) reportFailure(o *object, steps []*step) {
 	if write := lastWriteBefore(steps, last); write != nil {
 		text += " after " + o.showStep(write, last.need != 0)
 	}
+	wrong := last
+	if slices.ContainsFunc(steps, func(s *step) bool { return s.req != last.req && !s.changes() }) {
+		wrong = nil // the violation needs that other read too, so either may be wrong
+	}
 	if len(steps) > maxExample {
 		text += fmt.Sprintf(" (the last %d of %d calls are shown)", maxExample, len(steps))
 		steps = steps[len(steps)-maxExample:]
 	}
-	f.reportSteps(o.checker(), notLinearizable(o, text), append(slices.Clone(steps), last)...)
+	f.reportSteps(o.checker(), notLinearizable(o, text), append(slices.Clone(steps), last, wrong)...)
 }
 
 // lastObservation returns the last step whose response shows something. Scheduled work and gaps, which can follow

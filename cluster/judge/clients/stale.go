@@ -96,15 +96,14 @@ func (rc *readChecker[V]) check(steps []*step) (notLinearizable bool) {
 	rc.seen = map[string][]progress[V]{}
 	rc.wrong = map[*step]bool{}
 	for _, s := range steps {
-		reads, writes := s.read != nil, s.write != nil
+		reads := s.read != nil
 		if rc.keyState {
 			reads = s.need != 0
-			writes = s.effect != noEffect
 		}
 		if reads && !rc.checkRead(s) && s.strong() {
 			notLinearizable = true
 		}
-		if writes && !s.optional && !s.gap && s.position == "" {
+		if rc.isWrite(s) && !s.optional && !s.gap && s.position == "" {
 			// The timeline has the write's value, so this change only has to say when it started.
 			rc.advance(s, change[V]{interval: interval{s.start, always}, step: s})
 		}
@@ -316,7 +315,7 @@ func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 	}
 	if !rc.violated(checker) {
 		oldWrite := rc.source(s) // the write whose value s showed, or nil
-		rc.reportSteps(checker, text, oldWrite, newer, s)
+		rc.reportSteps(checker, text, oldWrite, newer, s, rc.blame(s))
 	}
 	// A stale read that had to be linearizable violates the freshness guarantee as well.
 	staleStrongRead := checker == linearizable && wasWritten && !s.req.mutating && rc.age(s) > 0
@@ -325,8 +324,31 @@ func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 	}
 	if staleStrongRead && !rc.violated(fresh) {
 		text = fmt.Sprintf("a read of %s at consistency level %q was stale by at least %v", name, level, rc.age(s))
-		rc.reportSteps(fresh, text, newer, s)
+		rc.reportSteps(fresh, text, newer, s, rc.blame(s))
 	}
+}
+
+// blame returns read s if the writes alone rule out its response. It returns nil if only another read does, because
+// either of the two may then be the wrong one.
+func (rc *readChecker[V]) blame(s *step) *step {
+	w := rc.timeline.between(always, s.end)
+	for _, a := range rc.timeline.anchors[1:] {
+		if a.end < s.floor && rc.isWrite(a.latest.step) {
+			w.lastKnown = a.latest
+		}
+	}
+	if _, explained := rc.find(w, s); explained {
+		return nil
+	}
+	return s
+}
+
+// isWrite reports whether s writes what rc checks: the key state or the register.
+func (rc *readChecker[V]) isWrite(s *step) bool {
+	if rc.keyState {
+		return s.effect != noEffect
+	}
+	return s.write != nil
 }
 
 // reportRegress reports a read that is older than what its session had seen.
@@ -343,10 +365,10 @@ func (rc *readChecker[V]) reportRegress(s *step, seen progress[V]) {
 }
 
 func (f *findings) reportSteps(checker, text string, steps ...*step) {
-	var requests []*request
-	for _, s := range steps {
+	requests := make([]*request, len(steps))
+	for i, s := range steps {
 		if s != nil {
-			requests = append(requests, s.req)
+			requests[i] = s.req
 		}
 	}
 	f.report(checker, text, requests...)

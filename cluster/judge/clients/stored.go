@@ -246,7 +246,7 @@ func (f *findings) caveatsOf(h *history.History) []string {
 		}
 	}
 	for _, reason := range sortedKeys(f.unknownStarts) {
-		ids := f.unknownStarts[reason]
+		ids := slices.Compact(slices.Sorted(slices.Values(f.unknownStarts[reason]))) // an ID can return after a reset
 		keys := "key " + ids[0]
 		if len(ids) > 1 {
 			keys += " and " + strconv.Itoa(len(ids)-1) + " more"

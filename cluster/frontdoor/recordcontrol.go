@@ -116,6 +116,10 @@ func requestRecording(c *client.Client, cfg recordConfig) error {
 	if err := CheckRecording(c, file); err != nil {
 		return err
 	}
+	earlier, _ := loadRecordConfig(c.Dir) // a damaged file names no recording
+	if earlier.File != "" && earlier.File != file && c.Note != nil {
+		c.Note("the earlier recording %s does not continue; its files stay as they are", earlier.File)
+	}
 	cfg.Format = recordConfigFormat
 	cfg.File = file
 	return layout.WriteFile(c.Dir.RecordFile(), cfg, 0o644)
@@ -139,11 +143,18 @@ func CheckRecording(c *client.Client, file string) error {
 	if err != nil && dir != c.Dir { // a new cluster's data directory is created after this check
 		return fmt.Errorf("%w: create the directory of the recording first: %w", client.ErrUsage, err)
 	}
-	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" && process.Front(c.Dir).Alive() {
+	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" && hasGateway(c.Dir) {
 		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first",
 			client.ErrUsage, cfg.File)
 	}
 	return nil
+}
+
+// hasGateway reports whether the cluster's gateway runs, or its supervisor is about to start one. `meridian serve` does
+// not count as a supervisor here, because it takes that role before it applies its own --record.
+func hasGateway(d layout.Dir) bool {
+	supervisor, supervised := process.Supervisor(d).Find()
+	return process.Front(d).Alive() || (supervised && !supervisor.Shared)
 }
 
 // StartRecording is like [RequestRecording], but requires a running gateway and waits until

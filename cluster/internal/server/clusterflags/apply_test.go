@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -131,6 +132,19 @@ func TestRulesAtStart(t *testing.T) {
 	wantRules("after a start with other rules", "- {effect: lost-response}")
 	mustUp(t, "")
 	wantRules("after a start without rules", "")
+}
+
+func TestRecordReplacesOnlyAStoppedClustersRecording(t *testing.T) {
+	enterWorkDir(t)
+	mustUp(t, "--record first.jsonl")
+	c, printed := mustUp(t, "--record second.jsonl")
+	if !strings.Contains(fmt.Sprint(printed), "first.jsonl does not continue") {
+		t.Errorf("got the notes %q, want one about the replaced recording", printed)
+	}
+
+	must(t, c.ClaimSupervision()) // as while the supervisor restarts the gateway
+	wantUsageError(t, "a third recording", frontdoor.CheckRecording(c.Client(), "third.jsonl"), "already being recorded")
+	must(t, process.Supervisor(c.Dir).Release())
 }
 
 func TestPersistentSettings(t *testing.T) {

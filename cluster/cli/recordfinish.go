@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
@@ -89,7 +90,10 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	}
 	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
 	if active { // otherwise, a crash may be later than the recording
-		verdicts = append(verdicts, checkExits(c, h.Header.Began)...)
+		exits, caveats := checkExits(c, h.Header.Began)
+		verdicts = append(verdicts, exits...)
+		coverage := verdicts[0].Coverage
+		coverage.Caveats = append(coverage.Caveats, caveats...)
 	}
 
 	result := a.printOutcome(verdicts, doubts)
@@ -104,10 +108,19 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	return result
 }
 
-// checkExits returns a verdict for each local node that has stopped by itself since the given time, or whose log
-// cannot be read. Its notes are the end of that log.
-func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict) {
-	for _, node := range c.File.LocalNodes() {
+// checkExits returns a verdict for each node that has stopped by itself since the given time, or whose log cannot be
+// read. Its notes are the end of that log. The caveats name the nodes that have no log here.
+func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, caveats []string) {
+	faults, err := faultlog.Open(c.Dir, nil).Read()
+	if err != nil {
+		caveats = append(caveats, "not judged: crashes of removed nodes: "+err.Error())
+	}
+	nodes, missing := nodelog.Nodes(c.Dir, c.File, faults, since)
+	for _, node := range missing {
+		caveats = append(caveats, "not judged: crashes of node "+node+": its log was deleted or is on another machine")
+	}
+
+	for _, node := range nodes {
 		v := clients.Verdict{Judge: "exits", Checked: 1, Unit: "node"}
 		crash, err := nodelog.FirstCrash(c.Dir, node, since)
 		switch {
@@ -123,7 +136,7 @@ func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict) 
 		}
 		verdicts = append(verdicts, v)
 	}
-	return verdicts
+	return verdicts, caveats
 }
 
 // printOutcome prints the doubts and the verdicts, and returns nil if the check has passed.

@@ -46,12 +46,15 @@ type Crash struct {
 	Excerpt []string // the end of the run's log
 }
 
-// FirstCrash returns a node's first crash since the given time, or nil. It also searches the directories that
-// `meridian replace` has moved aside.
+// FirstCrash returns a node's first crash since the given time, or nil. It also searches the node's former directories.
 func FirstCrash(dir layout.Dir, node string, since time.Time) (*Crash, error) {
-	replaced, _ := fs.Glob(os.DirFS(string(dir)), "*/*.lost-*") // fails only on a malformed pattern
-	replaced = slices.DeleteFunc(replaced, func(name string) bool { return !strings.HasPrefix(name, node+".") })
-	for _, name := range append(replaced, node) {
+	var names []string
+	for _, former := range formerDirs(dir) {
+		if former.node == node {
+			names = append(names, former.name)
+		}
+	}
+	for _, name := range append(names, node) {
 		crash, err := firstCrashIn(dir.Node(name), since)
 		if crash != nil || err != nil {
 			return crash, err
@@ -138,14 +141,16 @@ func failureExit(dir layout.NodeDir, since time.Time) string {
 
 // Go's crash report shows raw words from memory, which can be fragments of key material.
 var (
-	registerLine   = regexp.MustCompile(`(?m)^\w+ +0x[0-9a-f]+\n`)
-	frameArguments = regexp.MustCompile(`\([{}_., ]*0x[0-9a-fx{}_?., ]*\)\n`)
+	// A register, a line of a hex dump, or a word of a corrupt heap object.
+	memoryLine = regexp.MustCompile(`(?m)^(\w+ +0x[0-9a-f]+|[0-9a-f]{8,16}: .*| \*\(\w+\+\d+\) = 0x.*)\n`)
+	// The stack of a recovered panic is a quoted string, with escaped newlines.
+	frameArguments = regexp.MustCompile(`\([{}_., ]*0x[0-9a-fx{}_?., ]*\)(\n|\\n)`)
 )
 
-// withoutMemory removes the registers and the functions' arguments from the crash reports in a log.
+// withoutMemory removes the registers, memory dumps and functions' arguments from the stack traces in a log.
 func withoutMemory(text []byte) []byte {
-	text = registerLine.ReplaceAll(text, nil)
-	return frameArguments.ReplaceAll(text, []byte("(...)\n"))
+	text = memoryLine.ReplaceAll(text, nil)
+	return frameArguments.ReplaceAll(text, []byte("(...)$1"))
 }
 
 // read returns a log, including its rotated part but without the contents of memory, and when it was last written.
@@ -169,7 +174,8 @@ func read(path string) (text []byte, modified time.Time, err error) {
 	return withoutMemory(text), modified, nil
 }
 
-// Save copies the logs of the nodes, the gateway and the supervisor to the directory target, which it creates.
+// Save copies the logs of the nodes, of replaced and removed ones, and of the gateway and the supervisor to the
+// directory target, which it creates.
 func Save(dir layout.Dir, nodes []string, target string) error {
 	if err := os.MkdirAll(target, 0o700); err != nil {
 		return err
@@ -182,8 +188,12 @@ func Save(dir layout.Dir, nodes []string, target string) error {
 		return os.WriteFile(filepath.Join(target, name+".log"), text, 0o600)
 	}
 	errs := []error{save(dir.FrontLog(), "gateway"), save(dir.SupervisorLog(), "supervisor")}
-	for _, node := range nodes {
-		errs = append(errs, save(dir.Node(node).Log(), strings.ReplaceAll(node, "/", "_")))
+	names := slices.Clone(nodes)
+	for _, former := range formerDirs(dir) {
+		names = append(names, former.name)
+	}
+	for _, name := range names {
+		errs = append(errs, save(dir.Node(name).Log(), strings.ReplaceAll(name, "/", "_")))
 	}
 	return errors.Join(errs...)
 }

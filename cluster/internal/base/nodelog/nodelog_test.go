@@ -79,6 +79,21 @@ func TestCrashOfAReplacedNode(t *testing.T) {
 	wantCrash(t, dir, true)
 }
 
+func TestSaveKeepsTheLogsOfFormerNodes(t *testing.T) {
+	for _, suffix := range []string{".lost-20200101T000001.000Z", ".removed-20200101T000001.000Z"} {
+		dir := withFile(t, "log", "panic: nil map", began)
+		must(t, os.Rename(string(dir.Node(node)), string(dir.Node(node))+suffix))
+		target := t.TempDir()
+		must(t, Save(dir, nil, target))
+
+		text, err := os.ReadFile(target + "/us-east-1_1" + suffix + ".log")
+		must(t, err)
+		if want := "panic: nil map\n"; string(text) != want {
+			t.Errorf("saved %q, want %q", text, want)
+		}
+	}
+}
+
 func FuzzFirstCrash(f *testing.F) {
 	f.Add("a\npanic: b\n--- start 2021-01-01T00:00:01Z; last output 2021-01-01T00:00:00Z\nc")
 	f.Fuzz(func(t *testing.T, text string) {

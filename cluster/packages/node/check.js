@@ -62,9 +62,11 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
       let result;
       try {
         result = await callback();
-      } catch (error) {
-        const failure = await finish(recording, true);
+      } catch (/** @type {any} */ error) {
+        const skipped = error?.code === "VITEST_PENDING"; // Vitest's skip() throws
+        const failure = await finish(recording, !skipped);
         if (failure) process.stderr.write(`the consistency check failed too:\n${failure}\n`);
+        else if (skipped) await discard(recording);
         throw error;
       }
       const failure = await finish(recording, false);

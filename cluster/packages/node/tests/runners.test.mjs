@@ -118,6 +118,19 @@ test("jest: reporters learn of an unmatched rule when its test ends", (t) => {
   assert.equal(readFileSync(join(dir, "status"), "utf8"), "failed");
 });
 
+test("vitest: a check whose callback skips the test leaves nothing", (t) => {
+  const source = `import { mkdirSync, rmdirSync } from "node:fs";
+    import { KMS } from "@aws-sdk/client-kms";
+    test("skips", async (t) => {
+      const meridian = await forTest(t, { regions: ["us-east-1"] });
+      mkdirSync("checks");
+      mocks.stubEnv("TMPDIR", "checks");
+      await meridian.checkConsistency(() => new KMS(meridian.config()).createKey({}).then(() => t.skip()));
+    });
+    test("finds an empty directory", () => rmdirSync("checks"));`;
+  assert.deepEqual(run(t, vitest, source), { passed: 1, failures: [] });
+});
+
 test("jest: forTest outside a test is an error", (t) => {
   const { failures } = run(t, jest30, `beforeAll(() => forTest()); test("any", () => {});`);
   assert.match(failures[0], /elsewhere, use start/);

@@ -12,6 +12,7 @@ import shutil
 import sys
 import tempfile
 import time
+import unittest
 from collections.abc import Iterator, Mapping
 from http import HTTPStatus
 from typing import Any
@@ -90,8 +91,8 @@ class NodeControls(Controls):
 
         try:
             yield
-        except BaseException:  # pytest.fail raises no Exception
-            if failure := self._finish_recording(cli, recording, keep=True):
+        except BaseException as error:  # pytest.fail raises no Exception
+            if failure := self._finish_recording(cli, recording, keep=not _is_skip(error)):
                 print(f"the consistency check failed too:\n{failure}", file=sys.stderr)
             raise
         if failure := self._finish_recording(cli, recording, keep=False):
@@ -175,6 +176,14 @@ class NodeControls(Controls):
 
 def region_of(node: str) -> str:
     return node.partition("/")[0]
+
+
+def _is_skip(error: BaseException) -> bool:
+    """Report whether an exception ends a test without failing it."""
+    pytest = sys.modules.get("pytest")  # it need not be installed
+    if pytest and isinstance(error, (pytest.skip.Exception, pytest.xfail.Exception)):
+        return True
+    return isinstance(error, unittest.SkipTest)
 
 
 def _region(status: Mapping[str, Any], name: str) -> Any:

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import unittest
 
 import boto3
 import meridian_kms
@@ -70,6 +71,15 @@ def test_failed_block_keeps_its_evidence(meridian, capsys, tmp_path):
     output = capsys.readouterr().err
     assert f"logs: {kept}" in output
     assert f"judged {meridian.verdicts()[0]['coverage']['judged']} of" in output
+
+
+@pytest.mark.meridian(private=True, regions=[US])
+def test_skipped_block_leaves_nothing(meridian, tmp_path):
+    for skip in (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest):
+        with pytest.raises(skip), meridian.check_consistency():
+            boto3.client("kms", **meridian.config()).create_key()
+            raise skip("the test's reason")
+        assert list(tmp_path.iterdir()) == []
 
 
 def test_private_tests_start_no_shared_server(tmp_path):

@@ -7,12 +7,15 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** A recording of requests, which is checked when it is closed. It is kept unless its block and the check pass. */
+/** A recording of requests, which is checked when it is closed. It is kept if its block or the check fails. */
 final class ConsistencyCheck implements AutoCloseable {
+    // A failed assumption throws this. It is only a name here, because JUnit is optional.
+    private static final String SKIP_EXCEPTION = "org.opentest4j.TestAbortedException";
+
     private final String dataDir;
     private final Path directory;
     private final Faults faults;
-    private boolean blockPassed;
+    private boolean blockFailed = true; // until it has returned or skipped the test
     private List<Verdict> verdicts = List.of();
 
     private ConsistencyCheck(String dataDir, Path directory, Faults faults) {
@@ -40,8 +43,14 @@ final class ConsistencyCheck implements AutoCloseable {
         return check;
     }
 
-    void markBlockPassed() {
-        blockPassed = true;
+    <E extends Exception> void run(TestBlock<E> block) throws E {
+        try {
+            block.run();
+            blockFailed = false;
+        } catch (RuntimeException e) {
+            blockFailed = !e.getClass().getName().equals(SKIP_EXCEPTION);
+            throw e;
+        }
     }
 
     List<Verdict> verdicts() {
@@ -57,7 +66,7 @@ final class ConsistencyCheck implements AutoCloseable {
         } catch (MeridianException e) {
             failures.add("cannot end the test's faults: " + e.getMessage());
         }
-        boolean keep = !blockPassed || !failures.isEmpty();
+        boolean keep = blockFailed || !failures.isEmpty();
         String summary = "";
         try {
             summary = finish(keep);
@@ -76,7 +85,7 @@ final class ConsistencyCheck implements AutoCloseable {
             failures.add(summary);
             throw new AssertionError("the consistency check failed: " + String.join("\n", failures));
         }
-        if (!blockPassed) { // the block's exception suppresses this one
+        if (blockFailed) { // the block's exception suppresses this one
             throw new AssertionError("the consistency check passed, and its files were kept:\n" + summary);
         }
     }

@@ -202,8 +202,7 @@ public final class Meridian implements AutoCloseable {
     public <E extends Exception> void checkConsistency(TestBlock<E> block) throws E {
         ConsistencyCheck check = ConsistencyCheck.start(server.fetchDataDir(), faults());
         try (check) {
-            block.run();
-            check.markBlockPassed();
+            check.run(block);
         } finally {
             verdicts = check.verdicts();
         }

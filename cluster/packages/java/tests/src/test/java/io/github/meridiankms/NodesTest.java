@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
+import org.opentest4j.TestAbortedException;
 import software.amazon.awssdk.services.kms.KmsClient;
 
 @MeridianTest
@@ -99,6 +100,18 @@ class NodesTest {
         IOException error = assertThrows(IOException.class, () -> meridian.checkConsistency(block));
         assertMentions("the consistency check passed", error.getSuppressed()[0]);
         assertKeptFiles(error.getSuppressed()[0]);
+    }
+
+    @Test
+    @MeridianTest(privateServer = true, regions = US)
+    void abortedBlockKeepsNoEvidence(Meridian meridian) {
+        KmsClient kms = meridian.configure(KmsClient.builder(), US).build();
+        TestBlock<RuntimeException> block = () -> {
+            Kms.createKey(kms);
+            throw new TestAbortedException("an assumption does not hold");
+        };
+        Throwable abort = assertThrows(TestAbortedException.class, () -> meridian.checkConsistency(block));
+        assertEquals(List.of(), List.of(abort.getSuppressed()));
     }
 
     /** Also deletes the files. */

@@ -302,6 +302,33 @@ func TestVerdictNamesUnknownStartingState(t *testing.T) {
 	}
 }
 
+// To trust the starting state in any of these cases would raise false alarms.
+func TestDoubtfulStartingStateIsNotTrusted(t *testing.T) {
+	t.Parallel()
+	var text []byte
+	withServer(t, func(s server) {
+		x := s.prepare("DisableKey", "primary", "")
+		s.converge()
+		text = s.recording(func() { s.ok(east, "DisableKey", x.write) })
+	})
+	if got := clients.Linearizable(parse(t, text), clients.Options{}).Coverage.Caveats; len(got) > 0 {
+		t.Errorf("the unedited recording has the caveats %q, want none", got)
+	}
+
+	for want, edit := range map[string]func(*history.History){
+		"a write was in flight":      func(h *history.History) { h.Entries[0].Start = 0 },
+		"a rotation was in progress": func(h *history.History) { h.Stored[0].Details.Changing = true },
+		"too many grants":            func(h *history.History) { h.Stored[0].Answer.More = true },
+		"an earlier restore": func(h *history.History) {
+			h.Marks = append(h.Marks, history.Mark{Text: "restore", Kind: history.KindRestore, Place: west})
+		},
+	} {
+		h := parse(t, text)
+		edit(h)
+		wantSummary(t, h, want)
+	}
+}
+
 func TestStartingStateKeepsTheNewestKeys(t *testing.T) {
 	t.Parallel()
 	withServer(t, func(s server) {

@@ -62,6 +62,13 @@ func TestCauses(t *testing.T) {
 	}
 }
 
+func TestExitOnAFullDisk(t *testing.T) {
+	dir := withFile(t, "exit.json", "", began)
+	must(t, os.Truncate(dir.Node(node).Exit(), 0))
+	must(t, os.Chtimes(dir.Node(node).Exit(), began, began))
+	wantCrash(t, dir, true)
+}
+
 func TestRestartKeepsTheTimeOfACrash(t *testing.T) {
 	for _, offset := range []time.Duration{-time.Millisecond, time.Millisecond} {
 		dir := withFile(t, "log", "panic: nil map", began.Add(offset))

@@ -146,6 +146,7 @@ func TestScenariosAreAccepted(t *testing.T) {
 	library, err := scenario.Library()
 	kmstest.OK(t, err)
 	for n, script := range library {
+		script.Text += "\n" // unlike a built-in scenario, an edited one is never skipped because of lag
 		var setups []setup
 		switch {
 		case sizetest.IsLong(t):

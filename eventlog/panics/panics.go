@@ -5,13 +5,18 @@ package panics
 import (
 	"fmt"
 	"log/slog"
+	"regexp"
 	"runtime/debug"
 )
+
+// arguments matches a call's arguments in a stack trace. They include the first bytes of a key passed by value.
+var arguments = regexp.MustCompile(`(?m)\([^()\n]+\)$`)
 
 // Details returns a log attribute with the panic value and the goroutine's stack trace. Call it
 // from the deferred function that recovered p.
 func Details(p any) slog.Attr {
-	return slog.Group("", "panic", Text(p), "stack", string(debug.Stack()))
+	stack := arguments.ReplaceAllString(string(debug.Stack()), "(...)")
+	return slog.Group("", "panic", Text(p), "stack", stack)
 }
 
 // Text returns the message of a panic value that is an error or a string. For any other value it

@@ -24,3 +24,24 @@ func TestDetails(t *testing.T) {
 		}
 	}
 }
+
+//go:noinline
+func panicWithKey(key [32]byte) byte {
+	if key[0] != 0 {
+		panic("an invariant is broken")
+	}
+	return key[1]
+}
+
+func TestDetailsOmitArguments(t *testing.T) {
+	defer func() {
+		details := Details(recover()).String()
+		if strings.Contains(details, "0xa1, 0xb2") {
+			t.Errorf("the stack trace shows the key: %s", details)
+		}
+		if !strings.Contains(details, "panics.panicWithKey(") {
+			t.Errorf("the stack trace lacks the function: %s", details)
+		}
+	}()
+	panicWithKey([32]byte{0xa1, 0xb2})
+}

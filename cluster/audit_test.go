@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // TestAuditLogSurvivesNodeRemoval checks that audit queries still return the records of nodes that
@@ -225,8 +227,43 @@ func TestVerifyAfterRecoveryOfOlderCopy(t *testing.T) {
 			must(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{Force: true})))
 			wantVerification(t, c, true, "when a recovery set it aside")
 
-			truncateFormerLog(t, c)
+			dir := truncateFormerLog(t, c)
+			wantVerification(t, c, false, "the log was truncated")
+			moveRecordedEnd(t, dir)
 			wantVerification(t, c, false, "the log was truncated")
 		})
 	}
+}
+
+// moveRecordedEnd edits a recovery's note in dir, so that it names the present end of that audit log.
+func moveRecordedEnd(t *testing.T, dir string) {
+	t.Helper()
+	path := filepath.Join(dir, "recovered-at")
+	text, err := os.ReadFile(path)
+	must(t, err)
+	var note map[string]any
+	must(t, json.Unmarshal(text, &note))
+
+	log, err := audit.CheckStopped(dir, nil)
+	must(t, err)
+	note["number"], note["hash"] = log.Last, log.LastHash
+	must(t, layout.WriteFile(path, note, 0o600))
+}
+
+func TestVerifyFindsCopyFromBeforeRecovery(t *testing.T) {
+	withSingleNodes(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+		putBack := copyRegion(t, c, east)
+		c.KMS(east).Make(false)
+		time.Sleep(time.Minute) // until the other Region has stored the log's head
+		must(t, c.Stop(t.Context(), east+"/1"))
+		must(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{Force: true})))
+		dir := c.Dir.Node(east + "/1")
+		recovered, err := layout.ReadNode(dir)
+		must(t, err)
+
+		putBack()
+		wantVerification(t, c, false, "from before the last recovery")
+		must(t, layout.WriteNode(dir, recovered)) // as if only the stores had been put back
+		wantVerification(t, c, false, "from before the last recovery")
+	})
 }

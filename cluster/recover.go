@@ -243,7 +243,7 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 		names = append(slices.Delete(names, i, i+1), source.name)
 	}
 	for _, name := range names {
-		if err := r.swap(string(staged.Node(name)), name); err != nil {
+		if err := r.swap(string(staged.Node(name)), name, restored.Ring); err != nil {
 			return err
 		}
 		r.result.Nodes = append(r.result.Nodes, name)
@@ -315,13 +315,14 @@ func writeSeededNodes(
 	return nil
 }
 
-// swap moves a node's old directory aside and renames the staged one into its place.
-func (r *recoverer) swap(staged, name string) error {
+// swap moves a node's old directory aside and renames the staged one into its place. ring signs the end of
+// the old audit log.
+func (r *recoverer) swap(staged, name string, ring *keyring.Ring) error {
 	if err := r.crashPoint("move old node directory aside"); err != nil {
 		return err
 	}
-	if log := r.Dir.Node(name).Audit(); datadir.Exists(log) {
-		if err := auditend.Record(log); err != nil { // a failed disk must not stop the recovery
+	if old := r.Dir.Node(name); datadir.Exists(old.Audit()) {
+		if err := auditend.Record(old, ring); err != nil { // a failed disk must not stop the recovery
 			r.Note("warning: `meridian verify` may take lost audit records of %s for tampering: %v", name, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/auditend"
 	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // formerLogs is the result of verifying the audit logs retained from removed, replaced or lost nodes.
@@ -35,7 +36,7 @@ func (c *Client) checkFormerAuditLogs(signed signedHeads) formerLogs {
 		for _, dir := range dirs[len(r.Nodes):] { // skip the current nodes, which verifyNode checks
 			owner := readLogOwner(dir)
 			delete(absent, owner.id)
-			result.check(dir, owner, signed.audits[owner.id])
+			result.check(dir, &r, owner, signed.audits[owner.id])
 		}
 		for _, id := range slices.Sorted(maps.Keys(absent)) {
 			result.unchecked = append(result.unchecked, fmt.Sprintf(
@@ -47,8 +48,8 @@ func (c *Client) checkFormerAuditLogs(signed signedHeads) formerLogs {
 	return result
 }
 
-// check verifies the log in dir against the signed heads of its owner.
-func (f *formerLogs) check(dir string, owner logOwner, heads []audit.Head) {
+// check verifies the log in dir against the signed heads of its owner, a former node of r.
+func (f *formerLogs) check(dir string, r *layout.Region, owner logOwner, heads []audit.Head) {
 	report := func(list *[]string, format string, args ...any) {
 		*list = append(*list, "audit log in "+dir+": "+fmt.Sprintf(format, args...))
 	}
@@ -57,7 +58,8 @@ func (f *formerLogs) check(dir string, owner logOwner, heads []audit.Head) {
 		heads = slices.DeleteFunc(slices.Clone(heads), func(h audit.Head) bool { return h.Number > owner.last })
 	}
 	checked, err := audit.CheckStopped(dir, heads)
-	if end, recovered := auditend.Read(dir); recovered && len(checked.Problems) > 0 && checked.Last <= end.Number {
+	end, recovered := auditend.Read(dir, r, owner.id)
+	if recovered && len(checked.Problems) > 0 && checked.Last <= end.Number {
 		checked, err = audit.CheckStopped(dir, []audit.Head{end})
 		if len(checked.Problems) == 0 {
 			report(&f.unchecked, "when a recovery set it aside at record %d, it already differed from the hashes "+

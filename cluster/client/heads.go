@@ -132,7 +132,7 @@ func (h *signedHeads) truncations(nodes []view.NodeVerification) (found []string
 	}
 	truncated := map[string]bool{}
 	for _, s := range h.heads {
-		if s.ended { // the nodes still report that life until their first leader logs the new one
+		if s.ended { // see verifyLife
 			continue
 		}
 		newest := last[s.Region]

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -55,7 +56,10 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		}
 		start := time.Now()
 		n, err := c.verifyNode(ctx, name, signed)
-		var lost []string
+		var lost, uncompared []string
+		if err == nil {
+			uncompared, err = c.verifyLife(ctx, &n)
+		}
 		if err == nil {
 			lost, err = c.verifyAuditLog(&n, signed)
 		}
@@ -71,7 +75,7 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 			c.Note("%s: %d records replayed in %s", name, n.Seq, took.Round(100*time.Millisecond))
 		}
 		nodes = append(nodes, n)
-		unchecked = append(unchecked, lost...)
+		unchecked = slices.Concat(unchecked, uncompared, lost)
 	}
 	c.noteHaltedKeys(ctx)
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
@@ -140,6 +144,33 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 			fmt.Sprintf("the node's state belongs to a different cluster (%q)", replay.Meta.ClusterID))
 	}
 	return n, c.verifyRing(ctx, &n, path, replay.Meta)
+}
+
+// verifyLife checks a node whose state is of a life that a recovery has ended, so that no signed head applies to it.
+// Either the recovery made the node, which has yet to apply the record of its new life, or older files were put back.
+// A node cannot start from those, because they have its former ID. verifyLife adds that problem to n, and otherwise
+// returns a line on what was not checked.
+func (c *Client) verifyLife(ctx context.Context, n *view.NodeVerification) (unchecked []string, err error) {
+	r, _ := c.File.Region(layout.RegionOf(n.Name))
+	if n.Life >= r.Life {
+		return nil, nil
+	}
+	node, _ := c.File.Node(n.Name)
+	if !node.Remote && !process.Node(c.Dir, n.Name).Alive() {
+		v, err := survivor.Inspect(ctx, c.Dir, c.File, *node)
+		if err != nil {
+			return nil, err
+		}
+		if v.Damage != nil {
+			n.Problems = append(n.Problems, fmt.Sprintf(
+				"its state is from before the last recovery of %s, and it cannot start: %v. %s",
+				r.Name, v.Damage, c.repairAdvice(n.Name),
+			))
+			return nil, nil
+		}
+	}
+	const reason = "it does not show the last recovery yet, so no hash that other Regions hold applies to it"
+	return []string{"event log of " + n.Name + ": " + reason}, nil
 }
 
 // verifyAuditLog checks the audit log of node n against the signed log heads, and adds the result to n. It

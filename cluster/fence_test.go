@@ -99,3 +99,58 @@ func TestFenceWaitsOnlyForUnrecoveredKeys(t *testing.T) {
 		})
 	}
 }
+
+// A recovered Region lacks a key either because it has lost it, or because the replica is new. A new leader does not
+// know whether its predecessor has compared the keys.
+func TestFenceWaitsOnlyForLostReplicas(t *testing.T) {
+	const third = "ap-southeast-2"
+	for name, tt := range map[string]struct{ newReplica, newLeader, newPrimary, lost bool }{
+		"new replica":                   {newReplica: true},
+		"new leader":                    {newLeader: true},
+		"new replica and leader":        {newReplica: true, newLeader: true},
+		"lost replica":                  {lost: true},
+		"lost replica of a new primary": {lost: true, newPrimary: true}, // which has no report from it
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSingleNodes(t, []string{east, west, third}, func(t *testing.T, c *bubbletest.Cluster) {
+				ctx, eu := t.Context(), c.KMS(west)
+				primary := eu
+				if tt.newPrimary {
+					primary = c.KMS(east)
+				}
+				key := primary.Make(true)
+				primary.Replicate(key, c.KMS(third))
+				must(t, awaitConverged(t, c))
+
+				partition := fault.Rule{Kind: fault.Partition, A: west, B: third}
+				if tt.lost {
+					must(t, c.AddFault(ctx, partition))
+				}
+				if tt.newPrimary {
+					primary.Replicate(key, eu)
+					primary.Promote(key, eu)
+				}
+				must(t, c.Stop(ctx, third+"/1"))
+				must(t, second(c.RecoverRegion(ctx, third, cluster.RecoverOptions{Force: true, Empty: true})))
+				if !tt.lost {
+					must(t, awaitConverged(t, c))
+					must(t, c.AddFault(ctx, partition))
+				}
+				if tt.newReplica {
+					in := &kms.ReplicateKeyInput{KeyId: new(eu.Make(true)), ReplicaRegion: new(third)}
+					must(t, second(eu.ReplicateKey(ctx, in)))
+				}
+				if tt.newLeader {
+					must(t, c.Restart(ctx, west+"/1"))
+				}
+				must(t, c.Stop(ctx, east+"/1"))
+
+				start := time.Now()
+				must(t, second(c.FenceLost(ctx, east, false)))
+				if waited := time.Since(start) > 5*time.Second; waited != tt.lost {
+					t.Errorf("the fence took %v of virtual time, want a wait: %t", time.Since(start), tt.lost)
+				}
+			})
+		})
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
@@ -73,4 +74,17 @@ func (n noDNS) Listen(addr string) (net.Listener, error) {
 		return nil, errors.New("no such host")
 	}
 	return n.Network.Listen(addr)
+}
+
+func TestListenOnOneAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := cluster.Options{Regions: []string{east}, Nodes: 1, Port: 4566}
+		o.Listen = new("127.0.0.2")
+		watchdog := time.AfterFunc(time.Minute, func() { panic("the cluster does not become ready") }) // New has no timeout
+		c := bubbletest.New(t, bubbletest.Options{Options: o})
+		watchdog.Stop()
+		for _, addr := range []string{"127.0.0.2:4566", "127.0.0.2:4576", "127.0.0.1:4566", "127.0.0.1:4576"} {
+			kmstest.At(t, c.HTTP, east, addr).Make(false)
+		}
+	})
 }

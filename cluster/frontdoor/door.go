@@ -235,12 +235,14 @@ func (d *Door) openPorts(host string) ([]openPort, error) {
 	memory := new(httpserver.Memory) // one limit for the requests of all ports
 	var ports []openPort
 	addPort := func(port int, region string) error {
-		l, err := d.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
+		listeners, err := d.listen(host, port)
 		if err != nil {
 			return fmt.Errorf("the gateway cannot listen: %w", err)
 		}
-		l = d.trust.Callers(l, externalCert) // accepts TLS as well as plain HTTP
-		ports = append(ports, openPort{listener: l, server: d.newServer(region, memory)})
+		for _, l := range listeners {
+			l = d.trust.Callers(l, externalCert) // accepts TLS as well as plain HTTP
+			ports = append(ports, openPort{listener: l, server: d.newServer(region, memory)})
+		}
 		return nil
 	}
 	err := addPort(d.file.Port, allRegions)
@@ -261,6 +263,25 @@ func (d *Door) openPorts(host string) ([]openPort, error) {
 		}
 	}
 	return ports, nil
+}
+
+// listen opens a port on host. Commands always reach the gateway at the cluster's loopback address, so listen also
+// opens the port there, unless host includes that address.
+func (d *Door) listen(host string, port int) ([]net.Listener, error) {
+	l, err := d.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
+	if err != nil {
+		return nil, err
+	}
+	bound, _, _ := net.SplitHostPort(l.Addr().String()) // host may be a name
+	if host == d.file.Host || bound == d.file.Host || net.ParseIP(bound).IsUnspecified() {
+		return []net.Listener{l}, nil
+	}
+	loopback, err := d.network.Listen(d.file.Addr(port))
+	if err != nil {
+		l.Close()
+		return nil, err
+	}
+	return []net.Listener{l, loopback}, nil
 }
 
 // newServer returns the HTTP server for a Region's port, or for a shared port if region is empty.

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,6 +120,7 @@ type disaster struct {
 	c      *bubbletest.Cluster
 	guests []*bubbletest.Guest          // machines other than the coordinator host
 	gone   []*bubbletest.Guest          // guests that cannot be started
+	wiped  []*bubbletest.Guest          // guests that have lost their disks
 	blobs  map[string]map[string][]byte // ciphertexts that must decrypt at the end, by Region and plaintext
 }
 
@@ -188,6 +190,7 @@ func (d *disaster) injectLosses() {
 			t.Logf("%s loses its disks", g.Addr)
 			g.Off()
 			g.Wipe()
+			d.wiped = append(d.wiped, g)
 		case 2:
 			t.Logf("%s loses its power", g.Addr)
 			g.Off()
@@ -237,7 +240,7 @@ func (d *disaster) followAdvice() {
 		}
 		command := advice[0].Next
 		if command == "" && len(done) > 0 && done[len(done)-1] == "wait" {
-			command = advice[0].Else
+			command = cmp.Or(advice[0].Else, d.recoveryForLostDisks(s))
 		}
 		if strings.HasPrefix(command, "remove ") && d.namesRunningMachine(advice[0]) {
 			// The problem does not persist: the machine is joining, and would join again after a removal.
@@ -273,6 +276,28 @@ func (d *disaster) followAdvice() {
 			d.t.Fatalf("the advice loops: %s", command)
 		}
 	}
+}
+
+// recoveryForLostDisks returns the recovery, if any, that an operator needs who knows which disks are lost.
+// The status shows only that their machines are silent.
+func (d *disaster) recoveryForLostDisks(s view.Status) string {
+	s.Regions = slices.Clone(s.Regions)
+	for i := range s.Regions {
+		nodes := slices.Clone(s.Regions[i].Nodes)
+		for j, n := range nodes {
+			isHost := func(g *bubbletest.Guest) bool { return g.Addr == n.Host }
+			if n.State == view.Silent && slices.ContainsFunc(slices.Concat(d.gone, d.wiped), isHost) {
+				nodes[j].State, nodes[j].Lost = view.Stopped, true
+			}
+		}
+		s.Regions[i].Nodes = nodes
+	}
+	for _, a := range s.Advice() {
+		if command := cmp.Or(a.Next, a.Else); strings.HasPrefix(command, "recover-region ") {
+			return command
+		}
+	}
+	return ""
 }
 
 // namesRunningMachine reports whether a is about a machine that has been started again.

@@ -386,8 +386,8 @@ func (r *RegionStatus) silentHostAdvice(hasLeader bool, impact string) Advice {
 	}
 	a.Else = "" // the usual fallback, removing a node, needs a leader
 	if !r.hasQuorum(NodeStatus.usable) {
-		a.Says += ". Recover the Region only if you know that their disks are lost"
-		a.Else, a.ElseCost = r.recoveryCommand()
+		// However long a host is silent, that shows no damage, so no recovery is advised.
+		a.Says += ". Their data may be intact. If you know that their disks are lost, see docs/region-loss.md"
 	}
 	return a
 }

@@ -89,6 +89,11 @@ func goTest(args []string, out, results io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
+	selectsTests := slices.Contains(args, "-run") && !slices.Contains(args, "-bench")
+	if selectsTests && !r.matched {
+		pattern := args[slices.Index(args, "-run")+1]
+		return fmt.Errorf("no test matches %s: check the name and the package", pattern)
+	}
 	return nil
 }
 

@@ -32,7 +32,7 @@ func TestCrash(t *testing.T) { go panic("in the background"); select {} }`,
 	"broken/broken_test.go": "package broken\nvar _ = missingName",
 }
 
-func TestRecord(t *testing.T) {
+func enterSampleModule(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range sampleModule {
 		path := filepath.Join(dir, name)
@@ -44,6 +44,10 @@ func TestRecord(t *testing.T) {
 		}
 	}
 	t.Chdir(dir)
+}
+
+func TestRecord(t *testing.T) {
+	enterSampleModule(t)
 	t.Setenv("TEST_RERUN", "make test")
 	var out, results strings.Builder
 	if err := goTest([]string{"-vet=off", "./..."}, &out, &results); !errors.Is(err, errTestsFailed) {
@@ -72,6 +76,21 @@ func TestRecord(t *testing.T) {
 	} {
 		if !strings.Contains(results.String(), want) {
 			t.Errorf("the results lack %q:\n%s", want, &results)
+		}
+	}
+}
+
+func TestPatternMustMatchATest(t *testing.T) {
+	enterSampleModule(t)
+	for args, wantError := range map[string]bool{
+		"-run Mistyped ./good":          true,
+		"-run TestSkip/mistyped ./good": true,
+		"-run TestSkip ./good ./bad":    false,
+		"-run ^$ -bench . ./good":       false,
+	} {
+		err := goTest(strings.Fields("-vet=off "+args), io.Discard, io.Discard)
+		if (err != nil) != wantError {
+			t.Errorf("%s: got %v, want an error: %t", args, err, wantError)
 		}
 	}
 }

@@ -48,6 +48,7 @@ type recorder struct {
 	mu          sync.Mutex
 	running     map[string]*packageLog
 	finished    int               // packages
+	matched     bool              // a package has passed in which -run selected a test
 	outcomes    map[string]int    // the number of tests, by action
 	buildOutput map[string]string // by event.ImportPath
 	failures    []failure
@@ -137,6 +138,9 @@ func (r *recorder) finishPackage(log *packageLog, e event) error {
 		} else if e.Action == "fail" {
 			fmt.Fprint(r.out, printed.Output)
 		}
+	}
+	if e.Action == "pass" && !strings.Contains(log.outputOf(""), "[no tests to run]") {
+		r.matched = true
 	}
 	if e.Action != "fail" {
 		return nil

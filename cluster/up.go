@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -253,10 +253,11 @@ func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (exitedVote
 // portConflictHint returns a message suffix if the gateway failed because its port was taken
 // after the initial check.
 func (c *Cluster) portConflictHint() string {
-	if !strings.Contains(process.Front(c.Dir).LogTail(), syscall.EADDRINUSE.Error()) {
+	address := nodelog.TakenAddress(process.Front(c.Dir).LogTail())
+	if address == "" {
 		return ""
 	}
-	return ", because another program has taken " + c.snapshot().Addr(c.snapshot().Port)
+	return ", because another program has taken " + address
 }
 
 // unreadyOf lists the components of a Region that AwaitReady still waits for. lost holds the exited

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/network"
@@ -31,7 +32,7 @@ func (c *Client) addGatewayStatus(ctx context.Context, s *view.Status) {
 		}
 	}
 	if supervised && !running {
-		s.TakenAddress = takenAddress(role)
+		s.TakenAddress = nodelog.TakenAddress(role.LogTail())
 	}
 }
 

@@ -6,13 +6,12 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"regexp"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
+	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
@@ -247,20 +246,9 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 	}
 	if nodeProcess.Ended() { // it exited and left its pid file behind
 		c.addExitStatus(&s)
-		s.TakenAddress = takenAddress(nodeProcess)
+		s.TakenAddress = nodelog.TakenAddress(nodeProcess.LogTail())
 	}
 	return s
-}
-
-var addressInUse = regexp.MustCompile(`listen tcp (\S+): bind: ` + syscall.EADDRINUSE.Error())
-
-// takenAddress returns the address that an exited process found in use, or "". It reads the log, because binding
-// the port to test it would make a concurrent start fail.
-func takenAddress(r process.Role) string {
-	if match := addressInUse.FindStringSubmatch(r.LogTail()); match != nil {
-		return match[1]
-	}
-	return ""
 }
 
 // addExitStatus completes s, the status of a local node whose process has exited, from the exit code in the

@@ -17,9 +17,9 @@ var defects = []defect{{
 	"if err == nil && len(l.voters()) < len(l.raft.GetConfiguration().Configuration().Servers) {\nerr = l.awaitQuorum(",
 }, {
 	"raft", "a read replica confirms a deposed leader",
-	"eventlog/raftlog/confirm.go", "for _, m := range voters {",
+	"eventlog/raftlog/confirm.go", "confirmed := 0\n\tfor _, m := range voters {",
 	"all := []Member{{ID: self}}\nfor id := range c.latest {\nall = append(all, Member{ID: string(id)})\n}\n" +
-		"for _, m := range all {",
+		"confirmed := 0\nfor _, m := range all {",
 }, {
 	"raft", "a vote's term is stored before its candidate",
 	"eventlog/raftlog/guard.go", "switch string(key) {", `switch "" {`,

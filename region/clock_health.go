@@ -141,3 +141,16 @@ func (w *writer) awaitAgreedTime(ctx context.Context, p *proposer) error {
 			"Set the wrong clock, or bring back the missing nodes.",
 		w.Place.Region, cmp.Or(w.ClockHealth().Undecided, "too few nodes have responded"))
 }
+
+// rejectIfOutvoted fails a client's write if this node's system clock is outvoted. The signature has shown that the
+// client's clock agrees with it, so the agreed time may be the wrong one, as after a sleep that stopped a peer's clock.
+func (w *writer) rejectIfOutvoted() error {
+	clocks := w.ClockHealth()
+	if !clocks.Outvoted {
+		return nil
+	}
+	return kmsapi.Errorf(kmsapi.KMSInternalException,
+		"The leader of Region %s accepts no writes, because its clock is over five minutes from the other nodes': %s. "+
+			"Set the wrong clock.",
+		w.Place.Region, clocks.Disputed)
+}

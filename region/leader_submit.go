@@ -93,6 +93,9 @@ func proposeWithSeq[Reply any](
 	if err := w.awaitAgreedTime(ctx, p); err != nil {
 		return nil, 0, err
 	}
+	if err := w.rejectIfOutvoted(); err != nil {
+		return nil, 0, err
+	}
 	o := p.submit(ctx, &proposal{
 		dedup:   dedupKey(call, c.Operation()), // the idempotency key, which identifies a retry
 		ticket:  ticket.Parse(inject.From(ctx).Ticket),

@@ -235,3 +235,37 @@ func TestOutvotedLeaderYieldsPastSilentNode(t *testing.T) {
 		})
 	}
 }
+
+// The leader's machine sleeps, and with it a virtual machine whose clocks both stand still. To the nodes, that looks
+// like a wrong jump of the leader's clock. Only the leader accepts the client's signature, and it must not write.
+func TestSleepBesidePausedMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		names := []string{"us-east-1/1", "us-east-1/2", "us-east-1/3"}
+		var clocks wallClocks
+		for _, name := range names {
+			clocks.Store(name, -30*time.Minute)
+		}
+		c := nodetest.NewWith(t, clocks.asWall, 3, "us-east-1")
+		c.Ready()
+		woken := c.Leader("us-east-1")
+		others := slices.DeleteFunc(names, func(name string) bool { return name == woken })
+		down, paused := others[0], others[1]
+		c.Stop(down)
+		clocks.Delete(woken)
+
+		created, err := c.Client(woken).CreateKey(t.Context(), nil, noRetry)
+		if err == nil {
+			t.Fatalf("CreateKey succeeded, and dated the key %v ago", time.Since(*created.KeyMetadata.CreationDate))
+		}
+		if !strings.Contains(err.Error(), paused+" shows") {
+			t.Errorf("CreateKey returned %v, want an error that names the clocks", err)
+		}
+
+		clocks.Delete(paused)
+		time.Sleep(15 * time.Second)
+		created = must(c.Client(woken).CreateKey(t.Context(), nil, noRetry))(t)
+		if age := time.Since(*created.KeyMetadata.CreationDate); age > time.Minute {
+			t.Errorf("with right clocks, a new key is dated %v ago", age)
+		}
+	})
+}

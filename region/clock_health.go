@@ -142,11 +142,21 @@ func (w *writer) awaitAgreedTime(ctx context.Context, p *proposer) error {
 		w.Place.Region, cmp.Or(w.ClockHealth().Undecided, "too few nodes have responded"))
 }
 
-// rejectIfOutvoted fails a client's write if this node's system clock is outvoted. The signature has shown that the
-// client's clock agrees with it, so the agreed time may be the wrong one, as after a sleep that stopped a peer's clock.
+// lag returns how far the agreed time is behind the local wall clock.
+func (c *Clock) lag() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.wall()
+	return now.Round(0).Sub(c.estimateLocked(now))
+}
+
+// rejectIfOutvoted fails a client's write if this node's system clock is outvoted, or has lost a dispute to an earlier
+// time. The signature has shown that the client's clock agrees with it, so the agreed time may be the wrong one, as
+// after a sleep that stopped a peer's clock.
 func (w *writer) rejectIfOutvoted() error {
 	clocks := w.ClockHealth()
-	if !clocks.Outvoted {
+	lostDispute := clocks.Disputed != "" && w.clock.lag() > clockvote.Tolerance
+	if !clocks.Outvoted && !lostDispute {
 		return nil
 	}
 	return kmsapi.Errorf(kmsapi.KMSInternalException,

@@ -269,3 +269,40 @@ func TestSleepBesidePausedMachine(t *testing.T) {
 		}
 	})
 }
+
+// Neither sleep is long enough to outvote the leader's clock, but the paused machine's falls behind by their sum.
+func TestShortSleepsBesidePausedMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		names := []string{"us-east-1/1", "us-east-1/2", "us-east-1/3"}
+		var clocks wallClocks
+		for _, name := range names {
+			clocks.Store(name, -8*time.Minute)
+		}
+		c := nodetest.NewWith(t, clocks.asWall, 3, "us-east-1")
+		c.Ready()
+		woken := c.Leader("us-east-1")
+		others := slices.DeleteFunc(names, func(name string) bool { return name == woken })
+		down, paused := others[0], others[1]
+		c.Stop(down)
+		clocks.Store(woken, -4*time.Minute)
+		time.Sleep(3 * time.Second)
+		clocks.Delete(woken)
+
+		created, err := c.Client(woken).CreateKey(t.Context(), nil, noRetry)
+		if err == nil {
+			t.Fatalf("CreateKey succeeded, and dated the key %v ago", time.Since(*created.KeyMetadata.CreationDate))
+		}
+		if !strings.Contains(err.Error(), paused+" shows") {
+			t.Errorf("CreateKey returned %v, want an error that names the clocks", err)
+		}
+
+		clocks.Delete(paused)
+		time.Sleep(15 * time.Second)
+		must(c.Client(woken).CreateKey(t.Context(), nil, noRetry))(t)
+
+		// A dispute alone stops no write.
+		clocks.Store(paused, -time.Hour)
+		time.Sleep(15 * time.Second)
+		must(c.Client(woken).CreateKey(t.Context(), nil, noRetry))(t)
+	})
+}

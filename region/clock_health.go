@@ -150,10 +150,10 @@ func (c *Clock) lag() time.Duration {
 	return now.Round(0).Sub(c.estimateLocked(now))
 }
 
-// rejectIfOutvoted fails a client's write if this node's system clock is outvoted, or has lost a dispute to an earlier
+// checkOwnClock fails a client's write if this node's system clock is outvoted, or has lost a dispute to an earlier
 // time. The signature has shown that the client's clock agrees with it, so the agreed time may be the wrong one, as
 // after a sleep that stopped a peer's clock.
-func (w *writer) rejectIfOutvoted() error {
+func (w *writer) checkOwnClock() error {
 	clocks := w.ClockHealth()
 	lostDispute := clocks.Disputed != "" && w.clock.lag() > clockvote.Tolerance
 	if !clocks.Outvoted && !lostDispute {

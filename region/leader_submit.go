@@ -93,7 +93,7 @@ func proposeWithSeq[Reply any](
 	if err := w.awaitAgreedTime(ctx, p); err != nil {
 		return nil, 0, err
 	}
-	if err := w.rejectIfOutvoted(); err != nil {
+	if err := w.checkOwnClock(); err != nil {
 		return nil, 0, err
 	}
 	o := p.submit(ctx, &proposal{

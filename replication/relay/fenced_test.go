@@ -89,3 +89,29 @@ func TestRolledBackReplicaGetsItsMaterial(t *testing.T) {
 		t.Errorf("the replica lacks %d materials, want 0", len(missing))
 	}
 }
+
+// South has its replica before west, which then takes over, has heard of it. Only the deposed primary knows of both.
+func TestDeposedPrimaryInformsUnknownReplica(t *testing.T) {
+	c := newTestCluster(t, 1)
+	east, west, south := c.regions["east"], c.regions["west"], c.regions["south"]
+	ref := keyengine.Ref{Account: "1", KeyID: "k"}
+	record := family.Record{Account: "1", KeyID: "k", Multi: true, Spec: "SYMMETRIC_DEFAULT", Origin: "AWS_KMS"}
+	c.decide(east, ref, family.Create{Record: record, Material: c.material()})
+	c.decide(east, ref, family.Replicate{To: "west"})
+	c.run(5 * time.Second)
+	west.paused = true
+	c.decide(east, ref, family.Replicate{To: "south"})
+	c.run(time.Second)
+
+	c.decide(west, ref, family.ForcePromote{})
+	west.paused = false
+	c.run(15 * time.Second) // ends before the next periodic round of anti-entropy
+
+	replica := south.Family(ref)
+	if got := replica.Shared.Primary; got != "west" {
+		t.Errorf("south takes %s for the primary, want west", got)
+	}
+	if !west.Family(ref).Shared.Lists("south", replica.Inc) {
+		t.Error("the new primary does not list south")
+	}
+}

@@ -116,7 +116,7 @@ func (x *traffic) client(d dice) *requestgen.Generator {
 		response, retry := x.send(ctx, r, headers)
 		if retry && d.chance(0.7) {
 			time.Sleep(oneOf(d, 0, 100*time.Millisecond, 2*time.Second))
-			response, _ = x.send(ctx, r, headers)
+			response, _ = x.send(ctx, r, append(headers, "Amz-Sdk-Request", "attempt=2; max=2"))
 		}
 		return response
 	}

@@ -57,6 +57,11 @@ func (r *Region) eraseLeaves(leaves []uint64) {
 	for _, leaf := range leaves {
 		r.Ring.Destroy(leaf, leaf)
 	}
+	// Destroy has no effect until the first reconciliation has removed the ring's master key. If that is in progress,
+	// it may have read the state before this record, and so keep the leaves.
+	if slices.ContainsFunc(leaves, r.Ring.HasLeaf) {
+		r.requestRingReconcile()
+	}
 	r.rings.erased.Add(1)
 	r.rings.wake()
 }

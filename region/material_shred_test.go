@@ -150,3 +150,38 @@ func TestShreddingPollDoesNotCoverLaterDeletion(t *testing.T) {
 		finishPoll()
 	})
 }
+
+// A ring keeps its master key until its first reconciliation, which may have read the state before the deletion.
+// The node must not rely on that reconciliation.
+func TestShreddingBeforeFirstReconciliation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDisks(t)
+		withMaster := d.load(2)
+		fx := newFixtureWith(t, fixtureConfig{
+			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
+			ring: func(i int) *keyring.Ring { return d.rings[i] }, save: d.save,
+			able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		})
+		fx.lead(0)
+		until(soon(t), func() bool { return fx.nodes[0].Level() >= keyengine.Level12 })
+		doomed := fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+		leaf, _ := fx.leaf(0, doomed)
+		fx.do(0, "ScheduleKeyDeletion", fmt.Sprintf(`{"KeyId":%q,"PendingWindowInDays":7}`, doomed), nil)
+		if err := fx.nodes[0].AdvanceClock(t.Context(), 8*24*time.Hour.Milliseconds()); err != nil {
+			t.Fatal(err)
+		}
+		until(soon(t), func() bool { return !d.rings[2].HasLeaf(leaf) })
+
+		fx.nodes[2].Close()
+		d.rings[2] = withMaster
+		c := fx.nodes[2].Config
+		c.Ring = withMaster
+		node := region.New(c)
+		defer node.Close()
+		node.OnApply(nil, []uint64{leaf}, 0, false)
+		until(soon(t), func() bool { return node.ShreddedSeq() >= node.Store.Seq() })
+		if withMaster.HasLeaf(leaf) {
+			t.Error("the node reports the key as shredded, but its ring still holds the leaf")
+		}
+	})
+}

@@ -194,3 +194,16 @@ func TestConcurrentWriteOvertakesNothing(t *testing.T) {
 		t.Error("a write overtook an attempt that was given up only after it began")
 	}
 }
+
+func TestIssuerForgetsClients(t *testing.T) {
+	var gateway Issuer
+	left := gateway.Begin(&Client{Arrived: time.Now().Add(-time.Hour), Closed: func() bool { return true }})
+	gateway.End(gateway.Begin(nil), true)
+	gateway.End(left, false)
+	if n := len(gateway.clients); n != 0 {
+		t.Errorf("the issuer keeps %d clients of ended attempts", n)
+	}
+	if n := len(gateway.closing); n != 0 {
+		t.Errorf("the issuer keeps %d clients beyond their grace period", n)
+	}
+}

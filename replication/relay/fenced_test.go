@@ -115,3 +115,18 @@ func TestDeposedPrimaryInformsUnknownReplica(t *testing.T) {
 		t.Error("the new primary does not list south")
 	}
 }
+
+// A key record that lists only the predecessor of a re-created replica omits that replica too.
+func TestRecreatedReplicaCountsAsOmitted(t *testing.T) {
+	c := newTestCluster(t, 1)
+	ref := c.create("east", 0)
+	c.run(5 * time.Second)
+	recreated := family.Member{Region: "south", Inc: c.regions["south"].Family(ref).Inc}
+	recreated.Inc.Seq++
+
+	west := c.regions["west"].relay
+	west.informOmittedMembers(ref, []family.Member{recreated})
+	if queued := west.linkTo("south").queue.items[ref]; queued == nil || !queued.forceRecord {
+		t.Error("the key record is not queued for south")
+	}
+}

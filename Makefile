@@ -431,7 +431,7 @@ RELEASE ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
 .PHONY: release
 release: build ## build archives for the systems in RELEASE, with checksums, an SBOM and licence notices
 	rm -rf bin/release && mkdir -p bin/release/common/completions
-	cp -r CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md docs bin/release/common
+	cp -r CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md TESTING.md docs bin/release/common
 	sed 's|](../../|](|g' scripts/release/README.md >bin/release/common/README.md
 	mkdir bin/release/common/cluster && cp -r cluster/examples cluster/deploy cluster/packages bin/release/common/cluster # the manual links to these
 	for shell in bash zsh fish; do bin/meridian completion $$shell >bin/release/common/completions/meridian.$$shell; done

@@ -12,9 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 )
 
-// TestManualListsEveryFault compares the table in docs/chaos.md with the declarations.
+// TestManualListsEveryFault compares the table in docs/faults.md with the declarations.
 func TestManualListsEveryFault(t *testing.T) {
-	const path, begin, end = "../../docs/chaos.md", "<!-- faults -->\n", "<!-- /faults -->"
+	const path, begin, end = "../../docs/faults.md", "<!-- faults -->\n", "<!-- /faults -->"
 	rows := []string{"| Fault | Available in | Effect |\n|---|---|---|\n"}
 	for _, s := range faultspec.All() {
 		var places []string

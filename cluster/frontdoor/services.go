@@ -47,7 +47,7 @@ func isOwnRoute(mux *http.ServeMux, r *http.Request) bool {
 func rejectLocalStackChaos(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusNotImplemented, map[string]string{
 		"message": "Meridian does not implement LocalStack's Chaos API, so no fault was changed. " +
-			"Use fault rules: `meridian rule add`, or POST /_meridian/v1/rules. See docs/faults.md.",
+			"Use fault rules: `meridian rule add`, or POST /_meridian/v1/rules. See docs/faults.md#fault-rules.",
 	})
 }
 

@@ -14,7 +14,8 @@ import (
 func topLevel() []string {
 	return []string{
 		"cmd", "region", "replication", "keyengine", "eventlog", "cluster", "internal", "docs", "scripts",
-		"go.mod", "go.sum", "Makefile", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE",
+		"go.mod", "go.sum", "Makefile", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md",
+		"TESTING.md", "LICENSE",
 		"package.json", // npm installs from a Git URL only if it is in the root
 		".ci", ".github", ".editorconfig", ".gitattributes", ".gitignore", "Dockerfile", ".dockerignore",
 	}

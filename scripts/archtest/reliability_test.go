@@ -8,35 +8,31 @@ import (
 	"testing"
 )
 
-// TestReliabilityTable checks the fault table in docs/reliability.md: each row must state a
-// guarantee and cite evidence, and every cited test and make target must exist.
+// TestReliabilityTable checks that each failure has a guarantee in docs/reliability.md and evidence in TESTING.md,
+// and that every cited test and make target exists.
 func TestReliabilityTable(t *testing.T) {
-	text, err := os.ReadFile("../../docs/reliability.md")
-	if err != nil {
-		t.Fatal(err)
+	guarantees := failureTable(t, "docs/reliability.md")
+	evidence := failureTable(t, "TESTING.md")
+	if len(guarantees) < 20 {
+		t.Errorf("only %d rows", len(guarantees))
 	}
-	_, table, begins := strings.Cut(string(text), "<!-- nemeses -->\n")
-	table, _, ends := strings.Cut(table, "<!-- /nemeses -->")
-	if !begins || !ends {
-		t.Fatal("docs/reliability.md has no table between <!-- nemeses --> and <!-- /nemeses -->")
+	for failure := range guarantees {
+		if evidence[failure] == "" {
+			t.Errorf("TESTING.md has no test for %q", failure)
+		}
 	}
+
 	targets, err := os.ReadFile("../../Makefile")
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := strings.Split(strings.TrimSpace(table), "\n")[2:]
-	if len(rows) < 20 {
-		t.Errorf("only %d rows", len(rows))
-	}
-	for _, row := range rows {
-		cells := strings.Split(row, "|")
-		if len(cells) != 5 || strings.TrimSpace(cells[2]) == "" {
-			t.Errorf("want three cells, with a guarantee in the second: %s", row)
-			continue
+	for failure, tests := range evidence {
+		if guarantees[failure] == "" {
+			t.Errorf("docs/reliability.md has no guarantee for %q", failure)
 		}
-		citations := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cells[3], -1)
+		citations := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(tests, -1)
 		if len(citations) == 0 {
-			t.Errorf("row cites no test, make target or command: %s", row)
+			t.Errorf("TESTING.md cites no test, make target or command for %q", failure)
 		}
 		for _, citation := range citations {
 			if kind, found := exists(t, citation[1], string(targets)); !found {
@@ -44,6 +40,30 @@ func TestReliabilityTable(t *testing.T) {
 			}
 		}
 	}
+}
+
+// failureTable returns the second cell of each row in a page's table of failures, keyed by the first.
+func failureTable(t *testing.T, page string) map[string]string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../..", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, begins := strings.Cut(string(text), "<!-- nemeses -->\n")
+	table, _, ends := strings.Cut(table, "<!-- /nemeses -->")
+	if !begins || !ends {
+		t.Fatalf("%s has no table between <!-- nemeses --> and <!-- /nemeses -->", page)
+	}
+
+	rows := map[string]string{}
+	for _, row := range strings.Split(strings.TrimSpace(table), "\n")[2:] {
+		cells := strings.Split(row, "|")
+		if len(cells) != 4 {
+			t.Fatalf("%s: want two cells: %s", page, row)
+		}
+		rows[strings.TrimSpace(cells[1])] = strings.TrimSpace(cells[2])
+	}
+	return rows
 }
 
 // exists reports whether a cited test ("dir: TestName") or make target ("make name") exists. Any

@@ -10,6 +10,9 @@ import (
 // firstScreen is the number of lines within which a guide must show the output of a command.
 const firstScreen = 40
 
+// background names the pages that the index lists among the guides, but that explain instead of showing a run.
+var background = []string{"choose", "troubleshooting", "words", "upgrade", "reliability", "lag", "raft-page"}
+
 // TestIndex checks that the index lists every page, and that each guide starts with an example.
 func TestIndex(t *testing.T) {
 	text, err := os.ReadFile(root + "/docs/README.md")
@@ -23,6 +26,7 @@ func TestIndex(t *testing.T) {
 		isGuide := p.name() == "README" || strings.Contains(guides, link)
 		switch {
 		case p.path == root+"/docs/README.md":
+		case isGuide && slices.Contains(background, p.name()):
 		case isGuide && !startsWithOutput(p):
 			t.Errorf("%s is a guide, but no example shows output in its first %d lines", p.path, firstScreen)
 		case !isGuide && !strings.Contains(reference, link):

@@ -377,7 +377,7 @@ func TestSeedRepeatsRecording(t *testing.T) {
 	}
 }
 
-// TestBlindEditsAreFound prints the detection rates that docs/reliability.md gives. MERIDIAN_TEST_SIZE is the number of
+// TestBlindEditsAreFound prints the detection rates that TESTING.md gives. MERIDIAN_TEST_SIZE is the number of
 // recordings.
 func TestBlindEditsAreFound(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,7 @@ package primitivetest
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,14 +13,18 @@ import (
 )
 
 // OpenSSL runs openssl in a temporary directory that contains files, and returns its standard
-// output. It skips the test if OpenSSL is not installed.
+// output. It skips the test unless OpenSSL 3 or later is installed.
 func OpenSSL(t *testing.T, files map[string][]byte, args ...string) []byte {
 	t.Helper()
 	binary := sizetest.Needs(t, "openssl")
-	version, _ := exec.Command(binary, "version").Output() // the next command reports a broken installation
-	if bytes.HasPrefix(version, []byte("LibreSSL")) {
-		t.Skip("needs OpenSSL: LibreSSL, which macOS has, lacks some of the algorithms and options")
+	version, err := exec.Command(binary, "version").Output()
+	if err != nil {
+		t.Fatalf("openssl version: %v", err)
 	}
+	if !isOpenSSL3(string(version)) {
+		t.Skipf("needs the algorithms and options of OpenSSL 3, but found %s", bytes.TrimSpace(version))
+	}
+
 	dir := t.TempDir()
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
@@ -35,6 +40,14 @@ func OpenSSL(t *testing.T, files map[string][]byte, args ...string) []byte {
 		t.Fatalf("openssl %s: %v: %s", strings.Join(args, " "), err, stderr.String())
 	}
 	return out
+}
+
+// isOpenSSL3 reports whether the output of `openssl version` names OpenSSL 3 or later. macOS ships LibreSSL
+// under the same command name.
+func isOpenSSL3(version string) bool {
+	var major int
+	_, err := fmt.Sscanf(version, "OpenSSL %d.", &major)
+	return err == nil && major >= 3
 }
 
 // OpenSSLVerifies fails the test unless openssl pkeyutl, with the given options, accepts the

@@ -9,8 +9,9 @@ import (
 )
 
 // TrackSources makes Go's test cache rerun the calling package's tests after any change to the project's
-// code, test data or manual. The cache sees only the files that the test process itself opens, so a test
-// must call this if a child process, such as the go command or a shell, reads them.
+// code or test data. The cache sees only the files that the test process itself opens, so a test must
+// call this if a child process, such as the go command or a shell, reads them. It leaves out the manual:
+// a test opens the pages that it needs, and so is rerun only when one of those changes.
 func TrackSources(t testing.TB) {
 	t.Helper()
 	if err := visitSourcesOnce(); err != nil {
@@ -28,8 +29,8 @@ func visitSources() error {
 		return err
 	}
 	for _, name := range []string{
-		"cluster", "cmd", "docs", "eventlog", "internal", "keyengine", "region", "replication", "scripts",
-		"Makefile", "README.md", "go.mod", "go.sum", "package.json",
+		"cluster", "cmd", "eventlog", "internal", "keyengine", "region", "replication", "scripts",
+		"Makefile", "go.mod", "go.sum", "package.json",
 	} {
 		err := filepath.WalkDir(filepath.Join(root, name), func(_ string, _ fs.DirEntry, err error) error {
 			return err

@@ -68,8 +68,10 @@ func project(t *testing.T) *Tree {
 	}
 	// Go's test cache does not see what git reads, so it would miss a new file.
 	sizetest.TrackSources(t)
-	if _, err := os.ReadDir(root); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{root, filepath.Join(root, "docs")} {
+		if _, err := os.ReadDir(dir); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if _, err := os.Stat(filepath.Join(root, ".git")); err != nil {
 		t.Skipf("needs a Git clone, to tell the project's files from others: %v", err)

@@ -2,7 +2,7 @@
 // slow package silences it for minutes, and without -v it does not mention skipped tests.
 //
 //	testlog test ARGS...  runs `go test ARGS...`, shows its progress, and ends with the failures and the totals
-//	testlog summary       lists what a whole CI run skipped and never ran, and counts the outcomes
+//	testlog summary       lists what a whole CI run skipped and never ran, and fails if a test failed
 //
 // It reads two environment variables, which are optional for test:
 //

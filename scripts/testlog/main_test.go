@@ -60,7 +60,8 @@ func TestRecord(t *testing.T) {
 		"Failed: sample/bad TestFail\n    bad_test.go:4: wrong result\n",
 		"Rerun:  make test TEST_PACKAGE=./sample/bad TEST_NAME=TestFail\n",
 		"Rerun:  make test TEST_PACKAGE=./sample/broken\n",
-		"\n4 passed, 2 failed, 1 skipped\n",
+		"Failed: sample/bad\n    panic: in the background\n",
+		"\n4 passed, 3 failed, 1 skipped\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, &out)
@@ -77,6 +78,40 @@ func TestRecord(t *testing.T) {
 		if !strings.Contains(results.String(), want) {
 			t.Errorf("the results lack %q:\n%s", want, &results)
 		}
+	}
+}
+
+func TestTimeoutIsListedAfterAnotherFailure(t *testing.T) {
+	const events = `{"Action": "run", "Package": "p", "Test": "TestFail"}
+{"Action": "output", "Package": "p", "Test": "TestFail", "Output": "wrong result\n"}
+{"Action": "fail", "Package": "p", "Test": "TestFail"}
+{"Action": "run", "Package": "p", "Test": "TestHang"}
+{"Action": "output", "Package": "p", "Test": "TestHang", "Output": "panic: test timed out after 1s\n"}
+{"Action": "output", "Package": "p", "Test": "TestHang", "Output": "\trunning tests:\n"}
+{"Action": "output", "Package": "p", "Test": "TestHang", "Output": "\t\tTestHang (1s)\n"}
+{"Action": "fail", "Package": "p"}
+`
+	var out strings.Builder
+	r := newRecorder(&out, io.Discard, 1)
+	r.compiling = func() []string { return nil }
+	if err := r.record(strings.NewReader(events)); err != nil {
+		t.Fatal(err)
+	}
+	r.printEnd("")
+
+	const want = `
+Failed: p TestFail
+    wrong result
+
+Failed: p
+    panic: test timed out after 1s
+    running tests:
+    TestHang (1s)
+
+0 passed, 2 failed, 0 skipped
+`
+	if !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got:\n%swant it to end with:%s", &out, want)
 	}
 }
 
@@ -178,10 +213,14 @@ Failed:
 2 passed, 1 failed, 3 skipped
 `
 	var out strings.Builder
-	if err := summarize(strings.NewReader(results), &out); err != nil {
-		t.Fatal(err)
+	if err := summarize(strings.NewReader(results), &out); !errors.Is(err, errTestsFailed) {
+		t.Errorf("got %v, want %v", err, errTestsFailed)
 	}
 	if out.String() != want {
 		t.Errorf("got:\n%swant:\n%s", &out, want)
+	}
+
+	if err := summarize(strings.NewReader("pass\ta: TestOne\t\nskip\ta: TestTwo\tslow\n"), io.Discard); err != nil {
+		t.Errorf("summarizing a run without failures: %v", err)
 	}
 }

@@ -34,7 +34,8 @@ type packageLog struct {
 	output      []event           // without the output of tests that passed or were skipped
 	lastMessage map[string]string // by test; for a skipped test, this is the reason
 	started     time.Time
-	failed      []string // top-level tests
+	failed      []string        // top-level tests
+	unfinished  map[string]bool // tests that have started, and have no outcome yet
 }
 
 // recorder follows one run of `go test -json`.
@@ -104,10 +105,16 @@ func (r *recorder) handle(line []byte) error {
 
 	e.Package = strings.TrimPrefix(e.Package, module)
 	if r.running[e.Package] == nil {
-		r.running[e.Package] = &packageLog{lastMessage: map[string]string{}, started: time.Now()}
+		r.running[e.Package] = &packageLog{
+			lastMessage: map[string]string{},
+			started:     time.Now(),
+			unfinished:  map[string]bool{},
+		}
 	}
 	log := r.running[e.Package]
 	switch e.Action {
+	case "run":
+		log.unfinished[e.Test] = true
 	case "output":
 		log.add(e)
 	case "pass", "fail", "skip":
@@ -121,6 +128,7 @@ func (r *recorder) handle(line []byte) error {
 
 func (r *recorder) finishTest(log *packageLog, e event) error {
 	r.outcomes[e.Action]++
+	delete(log.unfinished, e.Test)
 	if e.Action == "fail" && !strings.Contains(e.Test, "/") {
 		log.failed = append(log.failed, e.Test)
 	}
@@ -147,14 +155,30 @@ func (r *recorder) finishPackage(log *packageLog, e event) error {
 	}
 
 	var err error
-	if len(log.failed) == 0 { // a build error, crash or timeout counts as one failed test, without a name
+	// A build error, crash or timeout counts as one failed test, without a name.
+	if len(log.failed) == 0 || len(log.unfinished) > 0 {
 		err = r.finishTest(log, e)
 	}
 	for _, test := range log.failed {
 		output := r.buildOutput[e.FailedBuild] + log.outputOf(test)
+		if test == "" {
+			output = fromCrash(output)
+		}
 		r.failures = append(r.failures, failure{pkg: e.Package, test: test, output: output})
 	}
 	return err
+}
+
+// crashLine matches the first line that a test binary prints when it crashes or times out.
+var crashLine = regexp.MustCompile(`(?m)^(panic|fatal error): `)
+
+// fromCrash removes the output that precedes a crash, if there is one.
+func fromCrash(output string) string {
+	match := crashLine.FindStringIndex(output)
+	if match == nil {
+		return output
+	}
+	return output[match[0]:]
 }
 
 func (l *packageLog) add(e event) {

@@ -13,7 +13,8 @@ import (
 // that a [recorder] wrote: a test's outcome, name and reason for a skip, separated by tabs.
 //
 // Several steps of a CI job may report the same test. It counts as failed if it ever failed, and as skipped only
-// if it never ran. Of several reasons for a skip, the last is shown.
+// if it never ran. Of several reasons for a skip, the last is shown. If any test failed, summarize returns
+// [errTestsFailed].
 func summarize(results io.Reader, out io.Writer) error {
 	text, err := io.ReadAll(results)
 	if err != nil {
@@ -50,6 +51,9 @@ func summarize(results io.Reader, out io.Writer) error {
 		printList(out, "Failed:", slices.Collect(maps.Keys(failed)))
 	}
 	_, err = fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", len(passed), len(failed), len(skipped))
+	if len(failed) > 0 {
+		return errTestsFailed
+	}
 	return err
 }
 

@@ -34,6 +34,7 @@ FRESH_CHANGES ?= 10000
 FAILOVERS     ?= 50
 REPLICAS      ?= 10000
 KEYS          ?= 1000000
+REPEATS       ?= 5
 # A Terraform filesystem mirror that contains hashicorp/aws, to test another version than the pinned one.
 PLUGINS ?=
 # TERRAFORM_LAG=1 repeats the key lifecycle of `make terraform` with replication delays.
@@ -93,20 +94,23 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 	$(GOTEST) -count=1 ./scripts/archtest
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o /dev/null ./cmd/playground
 
-# FUZZ_TIME=0 skips fuzzing; the tests still run the seed corpora.
 .PHONY: check
-check: lint lint-scripts tidy api ## run everything that must pass before a change is merged
-	$(MAKE) --no-print-directory generated
-	$(MAKE) --no-print-directory test ALL_TESTS=1
-	$(MAKE) --no-print-directory modelcheck
-	$(MAKE) --no-print-directory mutants
-	$(MAKE) --no-print-directory levels
-	$(MAKE) --no-print-directory drills
-	$(MAKE) --no-print-directory race-core
-	$(if $(filter 0,$(FUZZ_TIME)),,$(MAKE) --no-print-directory fuzz)
+check: ## run what must pass before a merge: the steps of .ci/run that need only Go and a C compiler
+	.ci/run --check
+
+# A failure does not stop the other parts, because a run takes hours. FUZZ_TIME=0 skips fuzzing.
+.PHONY: soak
+soak: ## run what must also pass before a release: mutants, the model checker, fuzzing, fresh seeds and repeated tests
+	status=0; \
+	$(MAKE) --no-print-directory --keep-going modelcheck mutants $(if $(filter 0,$(FUZZ_TIME)),,fuzz) \
+		sim search linear || status=1; \
+	for run in $$(seq $(REPEATS)); do \
+		GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test || status=1; \
+	done; \
+	exit $$status
 
 # The targets that `make` lists.
-MAIN_TARGETS := build test format lint check examples browser search chaos bench release clean help-all
+MAIN_TARGETS := build test format lint check soak examples browser search chaos bench release clean help-all
 
 # $(call list_targets,PATTERN) prints the headings and the described targets whose lines match the pattern.
 list_targets = awk -F ':.*\#\# ' '!/$(1)/ {next} /^\#\#@ / {printf "\n%s\n", substr($$0, 5)} \
@@ -125,10 +129,6 @@ clean: ## remove build output (cluster data in .meridian is kept)
 	rm -rf bin coverage
 
 ##@ Parts of make check
-
-.PHONY: lint-scripts
-lint-scripts: ## lint Python, JavaScript and Java (installs the linters in bin/tools)
-	scripts/lint/run.sh
 
 .PHONY: tidy
 tidy: ## check that go.mod and go.sum are tidy
@@ -161,16 +161,6 @@ generated: ## check that the generated files are up to date
 e2e: ## run only the end-to-end tests: real processes on loopback
 	$(GOTEST) -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
 
-.PHONY: mutants
-mutants: ## check that the tests detect every injected defect of the protocol and the server
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease \
-		./eventlog/raftlog ./cluster/judge/clients
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
-
-.PHONY: modelcheck
-modelcheck: ## model check the replication protocol in three Regions and with restores
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/tools/modelcheck
-
 .PHONY: levels
 levels: ## run the feature level tests with a build that supports one more level
 	$(GOTEST) -tags nextlevel -run 'Level' ./eventlog/codec ./replication ./region
@@ -178,7 +168,8 @@ levels: ## run the feature level tests with a build that supports one more level
 .PHONY: drills
 drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes, the manual's slow examples
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^Test(Drill|MixedVersions|Chaos|ChaosProgram|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
-	python=$$($(INSTALL) python boto3 pytest pip hatchling || true); PATH=$${python:+$$(dirname "$$python"):}$$PATH \
+	python=$$($(INSTALL) python boto3 pytest pip hatchling || scripts/skip.sh "the manual's pytest examples" "need pytest" >&2); \
+	PATH=$${python:+$$(dirname "$$python"):}$$PATH \
 		MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestExamples$$//slow' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
@@ -194,9 +185,30 @@ race-core: ## run the tests of the concurrent packages under the race detector (
 	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -timeout 20m -skip '^Test(PowerLoss|Damage$$)' $(RACE_PACKAGES)
 	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -run Concurrent ./cluster
 
-.PHONY: fuzz
-fuzz: ## run every fuzz target for FUZZ_TIME
-	scripts/fuzz.sh $(FUZZ_TIME)
+.PHONY: replay
+replay: ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
+	@reason=$$($(GO) run ./scripts/simgo check); \
+	if [ -n "$$reason" ]; then scripts/skip.sh "make replay" "$$reason"; else $(MAKE) --no-print-directory replay-tests; fi
+
+.PHONY: replay-tests
+replay-tests: build simulator
+	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/base/seeded
+	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/tools/simulator ./scripts/simgo
+	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_TEST_SIZE=long \
+		$(GOTEST) -count=1 -run '^TestExamples$$//simulated' -timeout $(TEST_TIMEOUT) $(E2E)/manual
+
+# The commit of the newest release in cluster/released/testdata. It is empty in a shallow clone.
+LAST_RELEASE := $(firstword $(shell git rev-list --no-walk --ignore-missing $(notdir $(wildcard cluster/released/testdata/*)) -- 2>/dev/null))
+UPGRADE_FROM := $(or $(BEFORE),$(LAST_RELEASE:%=bin/released/%/meridian))
+
+bin/released/%/meridian:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
+	git archive $* | tar -x -C "$$source"; \
+	$(GO) -C "$$source" build -ldflags '-s -w' -o $(abspath $@) ./cmd/meridian
+
+.PHONY: upgrade
+upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE, and run today's commands against it
+	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^Test(Upgrade|CommandsAgainstLastRelease)$$' $(E2E)
 
 ##@ Tests that need other tools
 
@@ -210,6 +222,10 @@ PRIVILEGED_TESTS := AttackMemoryAfterDeletion|DiskFails|RealPowerLoss|TwoMachine
 .PHONY: privileged
 privileged: ## run the tests that trace a node, mount a disk or create namespaces (needs root)
 	scripts/testenv.sh $(GOTEST) -count=1 -v -run '^Test($(PRIVILEGED_TESTS))$$' -timeout $(TEST_TIMEOUT) $(E2E) ./cluster/cli
+
+.PHONY: lint-scripts
+lint-scripts: ## lint Python, JavaScript and Java (installs the linters in bin/tools)
+	scripts/lint/run.sh
 
 .PHONY: examples
 examples: packages ## run the examples, recipes and library tests against the built packages
@@ -234,36 +250,27 @@ softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
 	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GOTEST) -tags softhsm,pkcs11 ./region/hsm ./region/rootlock; \
 	else scripts/skip.sh "make softhsm" "needs SoftHSM 2 and a C compiler"; fi
 
-# The next three targets install their tools from conda-forge. If that fails, their tests report a skip.
+# $(call conda_prefix,NAME) installs tools from conda-forge and prints their prefix. If that fails, it prints
+# nothing, so that the tests look in PATH and otherwise report a skip.
+conda_prefix = $(INSTALL) conda $(1) || scripts/skip.sh "the pinned version of $(1)" "micromamba cannot install it" >&2
+
 .PHONY: stack
 stack: ## test serve --forward-to against moto (needs micromamba)
-	prefix=$$($(INSTALL) conda moto || true); \
+	prefix=$$($(call conda_prefix,moto)); \
 	PATH=$$PATH$${prefix:+:$$prefix/bin} MERIDIAN_MOTO=$${prefix:+$$prefix/bin/moto_server} \
 		$(GOTEST) -count=1 -v -run '^TestStack|^TestExamples$$//moto' $(E2E) $(E2E)/manual
 
 .PHONY: terraform
 terraform: ## run the key lifecycle under Terraform (needs micromamba, or terraform and PLUGINS)
-	prefix=$$($(INSTALL) conda terraform || true); \
+	prefix=$$($(call conda_prefix,terraform)); \
 	PATH=$${prefix:+$$prefix/bin:}$$PATH MERIDIAN_TERRAFORM_PLUGINS=$(or $(abspath $(PLUGINS)),$${prefix:+$$prefix/plugins}) \
 		MERIDIAN_TEST_SIZE=$(if $(TERRAFORM_LAG),long) $(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform|^TestExamples$$//terraform' -timeout 40m \
 		$(E2E) $(E2E)/manual
 
 .PHONY: kubernetes
 kubernetes: ## validate the manifests in cluster/deploy against kube-apiserver (needs micromamba)
-	MERIDIAN_KUBERNETES=$$($(INSTALL) conda kubernetes || true) $(GOTEST) -count=1 -v -run '^TestKubernetes' $(E2E)
-
-# The commit of the newest release in cluster/released/testdata. It is empty in a shallow clone.
-LAST_RELEASE := $(firstword $(shell git rev-list --no-walk --ignore-missing $(notdir $(wildcard cluster/released/testdata/*)) -- 2>/dev/null))
-UPGRADE_FROM := $(or $(BEFORE),$(LAST_RELEASE:%=bin/released/%/meridian))
-
-bin/released/%/meridian:
-	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
-	git archive $* | tar -x -C "$$source"; \
-	$(GO) -C "$$source" build -ldflags '-s -w' -o $(abspath $@) ./cmd/meridian
-
-.PHONY: upgrade
-upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE, and run today's commands against it
-	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^Test(Upgrade|CommandsAgainstLastRelease)$$' $(E2E)
+	prefix=$$($(call conda_prefix,kubernetes)); \
+	MERIDIAN_KUBERNETES=$$prefix $(GOTEST) -count=1 -v -run '^TestKubernetes' $(E2E)
 
 .PHONY: last-release
 last-release: build ## run the last release's examples, recipes and library tests, unchanged, against today's code
@@ -286,6 +293,20 @@ vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability da
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
 
 ##@ Long-running tests
+
+.PHONY: mutants
+mutants: ## check that the tests detect every injected defect of the protocol and the server
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease \
+		./eventlog/raftlog ./cluster/judge/clients
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
+
+.PHONY: modelcheck
+modelcheck: ## model check the replication protocol in three Regions and with restores
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/tools/modelcheck
+
+.PHONY: fuzz
+fuzz: ## run every fuzz target for FUZZ_TIME
+	scripts/fuzz.sh $(FUZZ_TIME)
 
 .PHONY: race
 race: ## run all tests under the race detector (needs a C compiler)
@@ -310,18 +331,6 @@ slowlink: ## hand off a primary over a link with 12 s of latency, on real proces
 # The logs of a failed run's nodes go to bin/nodes.log.
 in_virtual_time = MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo test -vet=off -count=1 -v -timeout 0 \
 	-run '^$(1)$$' ./cluster/chaos | { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
-
-.PHONY: replay
-replay: ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
-	@reason=$$($(GO) run ./scripts/simgo check); \
-	if [ -n "$$reason" ]; then scripts/skip.sh "make replay" "$$reason"; else $(MAKE) --no-print-directory replay-tests; fi
-
-.PHONY: replay-tests
-replay-tests: build simulator
-	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/base/seeded
-	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/tools/simulator ./scripts/simgo
-	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_TEST_SIZE=long \
-		$(GOTEST) -count=1 -run '^TestExamples$$//simulated' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
 .PHONY: search
 search: build simulator ## search simulated chaos runs and the product, each for SEARCH_TIME, from SEARCH_SEED, on GOMAXPROCS cores

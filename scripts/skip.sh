@@ -1,9 +1,19 @@
 #!/bin/sh
-# Reports that a check was skipped. In CI, it also adds the check to the closing list; see scripts/testlog.
+# Reports that a check was skipped because the machine lacks something. In CI, it also adds the check to the
+# closing list; see scripts/testlog.
+#
+# GitHub's runners can install everything, so there a missing tool is a failure. Otherwise a broken
+# installation would leave the workflow green without running the check.
 #
 #   skip.sh WHAT WHY
 set -eu
-echo "--- SKIP: $1: $2"
-if [ -n "${TEST_RESULTS:-}" ]; then
-  printf 'skip\t%s\t%s\n' "$1" "$2" >>"$TEST_RESULTS"
+outcome=skip label=SKIP
+if [ "${GITHUB_ACTIONS:-}" = true ]; then
+  outcome=fail label=FAIL
 fi
+
+echo "--- $label: $1: $2"
+if [ -n "${TEST_RESULTS:-}" ]; then
+  printf '%s\t%s\t%s\n' "$outcome" "$1" "$2" >>"$TEST_RESULTS"
+fi
+[ $outcome = skip ]

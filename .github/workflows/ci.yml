@@ -5,7 +5,13 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 5 * * 1" # weekly, to pick up newly published vulnerabilities
+    - cron: "17 5 * * 1" # weekly, for `make soak` and newly published vulnerabilities
+  workflow_dispatch:
+
+# A push to a pull request cancels its earlier run. Every other run has a group of its own, and finishes.
+concurrency:
+  group: ${{ github.workflow }}-${{ github.event.pull_request.number || github.run_id }}
+  cancel-in-progress: true
 
 permissions:
   contents: read
@@ -33,19 +39,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # `make upgrade` builds the last release from the history
-      - uses: actions/setup-go@v6
+      - uses: ./.github/actions/go
         with:
-          go-version: "1.26"
-          cache: false # its key is the same in every job, so only the first job to finish would save a cache
-      # Each job compiles with its own flags and needs its own tools, so each has its own cache.
-      - uses: actions/cache@v5
-        with:
-          path: |
-            ~/.cache/go-build
-            ~/go/pkg/mod
-            bin/tools/maven
-          key: ${{ matrix.name }}-${{ hashFiles('**/go.sum', '**/pom.xml') }}
-          restore-keys: ${{ matrix.name }}-
+          cache: ${{ matrix.name }}
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -60,7 +56,7 @@ jobs:
       - if: matrix.name != 'tests'
         run: >-
           sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)"
-          CI=true "TEST_RESULTS=$RUNNER_TEMP/${{ matrix.name }}.tsv" .ci/run ${{ matrix.targets }}
+          CI=true GITHUB_ACTIONS=true "TEST_RESULTS=$RUNNER_TEMP/${{ matrix.name }}.tsv" .ci/run ${{ matrix.targets }}
       - if: ${{ !cancelled() }}
         run: sudo chown -R "$USER" "$RUNNER_TEMP" "$GITHUB_WORKSPACE" "$(go env GOCACHE)" "$(go env GOMODCACHE)"
       - if: ${{ !cancelled() }}
@@ -87,6 +83,33 @@ jobs:
       - run: |
           cat "$RUNNER_TEMP"/results/*.tsv >"$RUNNER_TEMP/all.tsv"
           TEST_RESULTS=$RUNNER_TEMP/all.tsv .ci/run --summary
+      # A job that ended before its steps, or timed out, has recorded no failure.
+      - if: needs.test.result != 'success'
+        run: |
+          echo "a test job did not succeed" >&2
+          exit 1
+
+  soak:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/go
+        with:
+          cache: soak
+      - run: make soak TEST_TIMEOUT=20m
+      # A failed search or fuzz target saves the input that reproduces it.
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: soak-failures
+          path: |
+            bin/*.json
+            bin/*.log
+            **/testdata/fuzz
 
   next-go:
     if: github.event_name != 'schedule'
@@ -94,11 +117,13 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
+      - uses: ./.github/actions/go
         with:
-          go-version: "1.27"
-      # `make simulator` fails where `make replay` would skip.
-      - run: make test simulator replay TEST_TIMEOUT=20m
+          version: "1.27"
+          cache: next-go
+      - run: make test replay TEST_TIMEOUT=20m
+        env:
+          GOFLAGS: -count=1 # the restored cache also holds test results
 
   # The README's commands, with the system's bash 3.2, make 3.81 and BSD tools.
   macos:
@@ -107,14 +132,16 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
+      - uses: ./.github/actions/go
         with:
-          go-version: "1.26"
+          cache: macos
       - run: |
           ./scripts/cluster.sh up --detach
           bin/meridian status
           bin/meridian down --purge
       - run: make test TEST_TIMEOUT=20m
+        env:
+          GOFLAGS: -count=1
 
   govulncheck:
     runs-on: ubuntu-24.04

@@ -3,6 +3,7 @@ package archtest
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ func TestCINamesEveryTestTarget(t *testing.T) {
 	}
 	// These targets test nothing, or only what other targets test.
 	named := []string{"build", "format", "check", "help", "help-all", "clean", "generate", "e2e", "tools"}
-	lists := regexp.MustCompile(`(?m)^steps=\(([^)]+)\)|^ +skip_targets ".+" (.+)$`)
+	lists := regexp.MustCompile(`(?m)^\w+_steps=\(([^)]+)\)|^ +skip_targets ".+" (.+)$`)
 	for _, list := range lists.FindAllStringSubmatch(string(script), -1) {
 		named = append(named, strings.Fields(list[1]+list[2])...)
 	}
@@ -57,7 +58,7 @@ func TestWorkflowRunsEveryStep(t *testing.T) {
 		}
 		return slices.Sorted(slices.Values(words))
 	}
-	steps := sortedWords("../../.ci/run", `(?m)^steps=\(([^)]+)\)`)
+	steps := sortedWords("../../.ci/run", `(?m)^\w+_steps=\(([^)]+)\)`)
 	jobs := sortedWords("../../.github/workflows/ci.yml", `(?m)^ +targets: (.+)$`)
 	want := slices.Sorted(slices.Values(append(steps, "modelcheck")))
 	if len(steps) == 0 || !slices.Equal(want, jobs) {
@@ -80,6 +81,31 @@ func TestPrivilegedTestsExist(t *testing.T) {
 		grep := exec.Command("grep", "-rqF", "func Test"+name+"(", "../../cluster/e2e", "../../cluster/cli")
 		if err := grep.Run(); err != nil {
 			t.Errorf("found no Test%s in the packages of `make privileged`: %v", name, err)
+		}
+	}
+}
+
+// TestMissingToolFailsOnlyOnGitHub runs a target whose tools cannot be installed, and that has no tests to run.
+func TestMissingToolFailsOnlyOnGitHub(t *testing.T) {
+	sizetest.TrackSources(t)
+	makeProgram := sizetest.Needs(t, "make")
+	for _, target := range []string{"stack", "terraform", "kubernetes", "drills"} {
+		for onGitHub, wantOutcome := range map[string]string{"": "skip", "true": "fail"} {
+			results := filepath.Join(t.TempDir(), "results")
+			cmd := exec.Command(makeProgram, "-C", "../..", target, "INSTALL=false", "GOTEST=true")
+			cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GITHUB_ACTIONS=" + onGitHub, "TEST_RESULTS=" + results}
+			out, err := cmd.CombinedOutput()
+			if failed := err != nil; failed != (wantOutcome == "fail") {
+				t.Errorf("GITHUB_ACTIONS=%s make %s: got error %v, want a %s:\n%s", onGitHub, target, err, wantOutcome, out)
+			}
+
+			recorded, err := os.ReadFile(results)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if outcome, _, _ := strings.Cut(string(recorded), "\t"); outcome != wantOutcome {
+				t.Errorf("GITHUB_ACTIONS=%s make %s recorded %q, want a %s", onGitHub, target, recorded, wantOutcome)
+			}
 		}
 	}
 }

@@ -47,7 +47,7 @@ Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a ch
 			}
 			verdicts := clients.All(h, o)
 			if page != "" {
-				if err := writeReportOf(args[0], page, checkreport.Check(args[0], h, verdicts).Write); err != nil {
+				if err := writeReport(page, checkreport.Check(args[0], h, verdicts).Write); err != nil {
 					return err
 				}
 				a.note("wrote the report to %s", page)

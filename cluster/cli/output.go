@@ -97,12 +97,13 @@ func (a *app) createOutput(name string) (io.Writer, func() error, error) {
 	return escape.Writer(f), f.Close, nil
 }
 
+// writeReport writes a report that the user has named. The umask decides who may read it.
 func writeReport(name string, write func(io.Writer) error) error {
 	return writeReportWithMode(name, 0o666, write)
 }
 
-// writeReportOf is like writeReport for the report of a recording. That repeats the recording's content, and so is
-// no more widely readable.
+// writeReportOf writes a report of a recording that the user has not asked for. It repeats the recording's content,
+// and so is no more widely readable.
 func writeReportOf(recording, name string, write func(io.Writer) error) error {
 	mode := os.FileMode(0o600)
 	if info, err := os.Stat(recording); err == nil {

@@ -199,7 +199,7 @@ func writeVerdicts(name string, verdicts []clients.Verdict) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(name, text, 0o600)
+	return os.WriteFile(name, text, 0o666)
 }
 
 // isPartOf reports whether the file part belongs to the recording that begins in the file first.

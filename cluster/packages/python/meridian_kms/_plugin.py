@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import functools
-from collections.abc import Callable, Iterator
-from typing import Any, cast
+from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
@@ -23,19 +22,6 @@ _SERVER_OPTIONS = {
 }
 
 _running: dict[str, Faults] = {}  # by test ID
-
-
-class _OnDemand:
-    """Stands in for the shared server if every test has a private one, and starts it only if it is used after all.
-
-    The fixture `meridian` must always request `meridian_process`, or projects could not parametrize their own.
-    """
-
-    def __init__(self, start: Callable[[], Meridian]) -> None:
-        self._start = functools.cache(start)
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._start(), name)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -59,19 +45,10 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 def meridian_process(request: pytest.FixtureRequest) -> Iterator[Meridian]:
     """The server that tests share, with account 000000000000."""
     config = request.config
-    with contextlib.ExitStack() as cleanup:
-
-        def start() -> Meridian:
-            address = _shared_server(config, server_options(config.rootpath, _ini_options(config)))
-            handle = cleanup.enter_context(Meridian(address.url, address.folder))
-            handle._cleanup.callback(handle.heal)
-            return handle
-
-        users = [item for item in request.session.items if "meridian_process" in getattr(item, "fixturenames", ())]
-        if users and all(map(_has_private_server, users)):
-            yield cast("Meridian", _OnDemand(start))
-        else:
-            yield start()
+    address = _shared_server(config, server_options(config.rootpath, _ini_options(config)))
+    with Meridian(address.url, address.folder) as handle:
+        handle._cleanup.callback(handle.heal)
+        yield handle
 
 
 @pytest.fixture
@@ -89,7 +66,7 @@ def meridian(meridian_process: Meridian, request: pytest.FixtureRequest) -> Iter
         else:  # projects may override the meridian_process fixture
             address = Address(meridian_process.url, meridian_process.folder)
         handle = dataclasses.replace(
-            Meridian("", "") if isinstance(meridian_process, _OnDemand) else meridian_process,
+            meridian_process,
             url=address.url,
             folder=address.folder,
             account=marked.get("account") or new_account(test),
@@ -110,10 +87,6 @@ def meridian_env(meridian: Meridian) -> Meridian:
     """The `meridian` fixture, with the environment pointed at it, so that unchanged code uses it instead of AWS."""
     meridian.set_env()
     return meridian
-
-
-def _has_private_server(item: pytest.Item) -> bool:
-    return any(is_private(marker.kwargs) for marker in item.iter_markers("meridian"))
 
 
 def _shared_server(config: pytest.Config, options: ServerOptions) -> Address:

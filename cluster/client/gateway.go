@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// gatewayTimeout is how long a gateway may take to start listening and to respond to a health check.
+// gatewayTimeout is how long a gateway may take to respond to a health check.
 const gatewayTimeout = 10 * time.Second
 
 // addGatewayStatus fills in the fields of s that concern the gateway and its supervisor.
@@ -36,7 +36,8 @@ func (c *Client) addGatewayStatus(ctx context.Context, s *view.Status) {
 	}
 }
 
-// gatewayHangs reports whether the gateway's process pid lives for gatewayTimeout without responding.
+// gatewayHangs reports whether a health check times out while the gateway's process pid lives. Any other failure
+// says nothing about the gateway: it may not listen yet, or listen in another network namespace.
 func (c *Client) gatewayHangs(ctx context.Context, pid int) bool {
 	limited, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
@@ -48,18 +49,12 @@ func (c *Client) gatewayHangs(ctx context.Context, pid int) bool {
 	transport := network.HTTP(c.Network)
 	transport.DisableKeepAlives = true
 
-	backoff := NewBackoff()
-	for {
-		resp, err := transport.RoundTrip(req)
-		if err == nil {
-			resp.Body.Close()
-			return false
-		}
-		if now, _ := process.Front(c.Dir).Find(); now.PID != pid {
-			return false
-		}
-		if err := backoff.Wait(limited); err != nil {
-			return ctx.Err() == nil
-		}
+	resp, err := transport.RoundTrip(req)
+	if err == nil {
+		resp.Body.Close()
+		return false
 	}
+	timedOut := limited.Err() != nil && ctx.Err() == nil
+	gateway, _ := process.Front(c.Dir).Find()
+	return timedOut && gateway.PID == pid
 }

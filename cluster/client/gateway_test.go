@@ -18,6 +18,10 @@ func TestGatewayHangs(t *testing.T) {
 		if err := process.Front(c.Dir).Share(); err != nil {
 			t.Fatal(err)
 		}
+		if c.gatewayHangs(t.Context(), os.Getpid()) {
+			t.Error("a gateway whose port refuses connections counts as hung")
+		}
+
 		listener, err := host.Listen(c.File.Addr(c.File.Port))
 		if err != nil {
 			t.Fatal(err)

@@ -124,6 +124,9 @@ func (n tappedNetwork) DialContext(ctx context.Context, protocol, addr string) (
 			tapped.node = r.Nodes[i].Name
 		}
 	}
+	if err := tapped.awaitDial(ctx); err != nil {
+		return nil, err
+	}
 	return tapped, nil
 }
 

@@ -56,7 +56,7 @@ func (x *exchange) pick(p *pool, tried []*backend, sticky time.Duration) *backen
 	return p.pick(tried, sticky)
 }
 
-// pinnedFailure returns the response to a pinned request whose only attempt failed with the given outcome. unready
+// pinnedFailure returns the response to a pinned request whose last attempt failed with the given outcome. unready
 // is the node's own error, if it sent one.
 func pinnedFailure(w http.ResponseWriter, x *exchange, outcome string, unready response) response {
 	if unready.Status != 0 {

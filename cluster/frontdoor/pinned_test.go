@@ -1,6 +1,7 @@
 package frontdoor_test
 
 import (
+	"net/http"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/network"
 )
 
 func TestPinnedRequests(t *testing.T) {
@@ -52,6 +54,40 @@ func TestPinnedRequests(t *testing.T) {
 		for _, unknown := range []string{"", firstRegion, firstRegion + "/4", "nowhere/1"} {
 			_, err = pinned(unknown).Describe(key)
 			kmstest.Refused(t, err, kmsapi.ValidationException)
+		}
+	})
+}
+
+func TestPinnedRequestWaitsForNewConnection(t *testing.T) {
+	const node, untilSilent = firstRegion + "/1", 3 * time.Second
+	withFailover(t, 1, []string{firstRegion}, func(t *testing.T, f *failover) {
+		addr := f.File.Addr(f.File.Port) + "/_meridian/nodes/" + node
+		pinned := kmstest.At(t, &http.Client{Transport: network.HTTP(f.Network)}, firstRegion, addr).Trying(1)
+		listKeys := func() (took time.Duration, err error) {
+			start := time.Now()
+			_, err = pinned.ListKeys(t.Context(), nil)
+			return time.Since(start), err
+		}
+
+		f.stall(stall{until: time.Now().Add(time.Minute), probes: true, dials: true}, node)
+		time.Sleep(untilSilent)
+		took, err := listKeys()
+		kmstest.Refused(t, err, kmsapi.KMSInternalException)
+		if took.Round(time.Second) != 6*time.Second {
+			t.Errorf("the request to a paused node failed after %v of virtual time, want 6s", took)
+		}
+
+		f.stall(stall{until: time.Now().Add(5500 * time.Millisecond), probes: true, dials: true}, node)
+		if _, err := listKeys(); err != nil {
+			t.Errorf("the node resumed within six seconds, but the request failed: %v", err)
+		}
+
+		f.stall(stall{})
+		f.Kill(node)
+		took, err = listKeys()
+		kmstest.Refused(t, err, kmsapi.KMSInternalException)
+		if took >= time.Second {
+			t.Errorf("the request to a killed node failed after %v of virtual time, want at once", took)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -138,6 +139,8 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		}
 		d.log.Warn("request to node failed", "node", b.name, "err", err, "outcome", outcome)
 		switch {
+		case x.pinned != "" && outcome == unsent && isTimeout(err) && time.Since(start) < d.timeoutOf(x):
+			// A paused node does not complete the handshake of a new connection. Wait as long as on an existing one.
 		case x.pinned != "":
 			return pinnedFailure(w, x, outcome, lastUnready)
 		case outcome == unsent: // the node did not execute the request, so a retry is safe
@@ -222,10 +225,7 @@ func (d *Door) attempt(
 		// A write waits for the Raft log. Meanwhile, let another request have its slot in the concurrency limit.
 		httpserver.ReleaseSlot(ctx)
 	}
-	timeout := d.timing.attemptTimeout
-	if region.MayTakeLong(x.Operation, x.Body) { // such as generating an RSA key
-		timeout = d.timing.keygenTimeout
-	}
+	timeout := d.timeoutOf(x)
 	// A request to a busy node keeps its place in that node's queues. A retry would start again at their end.
 	renewal := forward.Renewal{
 		Until:   time.Now().Add(d.timing.keygenTimeout), // the longest that a node takes
@@ -243,6 +243,19 @@ func (d *Door) attempt(
 	}
 	b.noteResponse()
 	return answered, nil
+}
+
+// timeoutOf returns how long a node may take to respond to a request.
+func (d *Door) timeoutOf(x *exchange) time.Duration {
+	if region.MayTakeLong(x.Operation, x.Body) { // such as generating an RSA key
+		return d.timing.keygenTimeout
+	}
+	return d.timing.attemptTimeout
+}
+
+func isTimeout(err error) bool {
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && netErr.Timeout()
 }
 
 // ask sends the request to the ready nodes of pools, until one responds. The directive must prevent

@@ -1,6 +1,7 @@
 package frontdoor_test
 
 import (
+	"context"
 	"os"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 type stall struct {
 	until  time.Time
 	probes bool // also those to readiness probes, as if the node were paused
+	dials  bool // also new connections, whose handshake a paused node does not complete
 }
 
 func (f *failover) stall(s stall, nodes ...string) {
@@ -45,6 +47,23 @@ func (c *tappedConn) awaitStall() error {
 	}
 	time.Sleep(time.Until(s.until))
 	return nil
+}
+
+// awaitDial waits for the end of a stall of the node's new connections, or fails when ctx is done.
+func (c *tappedConn) awaitDial(ctx context.Context) error {
+	c.f.mu.Lock()
+	s := c.f.stalls[c.node]
+	c.f.mu.Unlock()
+	if !s.dials {
+		return nil
+	}
+	select {
+	case <-time.After(time.Until(s.until)):
+		return nil
+	case <-ctx.Done():
+		c.Close()
+		return ctx.Err()
+	}
 }
 
 func TestSilentNodeIsLeft(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"io"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,6 +55,7 @@ type Section struct {
 	Title     string
 	Blocks    []Block
 	Collapsed bool // show only the heading until the reader expands it
+	Violation bool // it shows what a checker has found; see [Output.Evidence]
 }
 
 // Add appends a section to the page.
@@ -155,6 +157,19 @@ type Output struct {
 	Args    []string // the command line
 	Version string
 	Rerun   []Block // how to repeat the run, if the command knows better than the package
+	// Evidence is what the command has collected about a violation. It follows the page's own sections of that kind.
+	Evidence []Section
+}
+
+// withEvidence inserts evidence after the last section that shows a violation, or else at the start.
+func withEvidence(sections, evidence []Section) []Section {
+	at := 0
+	for i, s := range sections {
+		if s.Violation {
+			at = i + 1
+		}
+	}
+	return slices.Concat(sections[:at], evidence, sections[at:])
 }
 
 // Write renders the page as HTML. It puts the command line, version, date and machine before the page's
@@ -167,6 +182,7 @@ func (p *Page) Write(w io.Writer) error {
 	}
 	machine := fmt.Sprintf("%s/%s, %d-CPU, %s", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.Version())
 	page := *p
+	page.Sections = withEvidence(p.Sections, out.Evidence)
 	page.Facts = append(Facts{
 		{"Command", shellquote.Join(out.Args...)},
 		{"Version", cmp.Or(p.Version, out.Version)},

@@ -2,7 +2,9 @@ package checkreport
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,10 +43,21 @@ var results = [resultCount]report.Cell{
 // A request is an entry of a recording with its result.
 type request struct {
 	*history.Entry
-	number int // in order of start time, from 1
 	result result
 	causes []string // the faults that can explain the failure
 	wrong  bool     // a checker found that the response contradicts others
+}
+
+// line returns the request's number: its line in the recording, as in the checkers' messages. It is empty for an entry
+// that a checker has derived, such as a scheduled deletion.
+func (r request) line() string {
+	switch {
+	case r.Line == 0:
+		return ""
+	case r.File != "":
+		return fmt.Sprintf("%d of %s", r.Line, r.File)
+	}
+	return strconv.Itoa(r.Line)
 }
 
 // errorName returns what a client saw of a request that failed.
@@ -86,7 +99,6 @@ func classify(h *history.History, faults []Fault) []request {
 	}
 	for i := range requests {
 		r := &requests[i]
-		r.number = i + 1
 		r.result, r.causes = c.classify(r.Entry)
 	}
 	return requests
@@ -184,8 +196,9 @@ func (c *classifier) causes(e *history.Entry, region string, since int64, releva
 		if f.End < e.Start {
 			rank += endedPenalty
 		}
-		if !slices.Contains(ranked[rank], f.Text) {
-			ranked[rank] = append(ranked[rank], f.Text)
+		name := cmp.Or(f.source, f.Text)
+		if !slices.Contains(ranked[rank], name) {
+			ranked[rank] = append(ranked[rank], name)
 		}
 	}
 	for _, texts := range ranked {

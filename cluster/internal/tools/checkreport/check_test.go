@@ -37,11 +37,11 @@ func TestCheckShowsEveryRequest(t *testing.T) {
 	created := history.Response{Key: "k", State: "Enabled", Material: strings.Repeat("8f79", 16)}
 	checkPage(t, &history.History{
 		Entries: []history.Entry{
-			{Operation: "CreateKey", Region: "r", Start: 1, End: 2, Outcome: history.OK, Answer: created},
-			{Operation: "ListKeys", Region: "r", Start: 5, End: 2e9, Outcome: history.OK, Level: "strong"},
+			{Operation: "CreateKey", Region: "r", Start: 1, End: 2, Outcome: history.OK, Answer: created, Line: 2},
+			{Operation: "ListKeys", Region: "r", Start: 5, End: 2e9, Outcome: history.OK, Level: "strong", Line: 4},
 		},
 		Injected: []history.Entry{{
-			Operation: "Sign", Region: "r", Start: 3, End: 4,
+			Operation: "Sign", Region: "r", Start: 3, End: 4, Line: 3,
 			Outcome: history.Fault, Code: "ThrottlingException", Injected: "throttle",
 		}},
 	},
@@ -49,7 +49,7 @@ func TestCheckShowsEveryRequest(t *testing.T) {
 		"They judged 1 of the 3 requests with a known outcome.",
 		"3 requests: 1 failed because of a fault, 2 succeeded. The checkers ignore 1 response from fault rules.",
 		"<h2>Failed requests", "ThrottlingException in r", "injected throttle", "fault rule: throttle",
-		"1. CreateKey in r", "&#34;materialId&#34;:&#34;8f79", "2. Sign in r: ThrottlingException", "3. ListKeys in r",
+		"2. CreateKey in r", "&#34;materialId&#34;:&#34;8f79", "3. Sign in r: ThrottlingException", "4. ListKeys in r",
 		"skipped: no request uses a ciphertext",
 		"All requests (3)", `<td class="" data-label="Request"><div>CreateKey`,
 		"&#34;materialId&#34;: &#34;8f798f798f79…&#34;", "ListKeys (strong)", "<dd>run.jsonl</dd>")
@@ -67,10 +67,11 @@ func TestLargeRecordingIsSplitAndTruncated(t *testing.T) {
 	h = reread(t, h)
 	for i := range int64(maxRows + 100) {
 		e := history.Entry{Operation: "ListKeys", Start: i * 1e6, End: i*1e6 + 5e5, Outcome: history.OK}
+		e.Line = int(i) + 2
 		h.Entries = append(h.Entries, e)
 	}
 	page := checkPage(t, h, "kill r/leader (r/1): 1.00 s to 2.00 s", "succeeded (5100)",
-		"the first 5000 of 5100", "No. 1 at 0.00 s to No. 100 at 0.10 s", "No. 4901 at 4.90 s to No. 5000 at 5.00 s",
+		"the first 5000 of 5100", "Line 2 at 0.00 s to line 101 at 0.10 s", "Line 4902 at 4.90 s to line 5001 at 5.00 s",
 		"<h2>Marks</h2>", `ended: kill r/leader</th><td class=" n">2.000<`)
 	if strings.Contains(page, "Failed requests") {
 		t.Error("the page has a section for failures, although there are none")

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
@@ -27,17 +28,29 @@ type Fault struct {
 	Begin, End int64
 	Kind       fault.Kind // as in the server's history of faults, or in a chaos schedule
 	Region     string     // empty if it affects several or all
+
+	source string // the Text of the scheduled fault that made this entry in the server's history, if any
 }
 
 // spec returns the declaration of the fault's kind, which is empty for a kind that only the server's history has.
 func (f Fault) spec() *faultspec.Spec { return faultspec.Lookup(string(f.Kind)) }
 
 // faultsOf returns the faults of a recording that ends at end, in order of start time.
-func faultsOf(h *history.History, end int64) []Fault {
-	faults := scheduledFaults(h.Marks, end)
-	if h.Header.Detail > 0 { // earlier releases did not record the server's history
-		faults = slices.DeleteFunc(faults, func(f Fault) bool { return f.spec().Name != "" && !f.spec().Unlogged })
+//
+// The server's history of faults says most exactly what can have made a request fail, so causes comes from there. But a
+// fault of a chaos schedule can have several entries in it, whose names and times are not those that chaos prints. So
+// these entries know their scheduled fault, and shown has that fault in their place.
+func faultsOf(h *history.History, end int64) (shown, causes []Fault) {
+	scheduled := scheduledFaults(h.Marks, end)
+	for _, s := range scheduled {
+		shown = append(shown, s.Fault)
+		// Earlier releases did not record the server's history.
+		isLogged := h.Header.Detail > 0 && s.spec().Name != "" && !s.spec().Unlogged
+		if !isLogged {
+			causes = append(causes, s.Fault)
+		}
 	}
+
 	for _, m := range withoutImplied(h.Spans()) {
 		if m.ID == 0 { // a gap in the recording
 			continue
@@ -52,10 +65,73 @@ func faultsOf(h *history.History, end int64) []Fault {
 		if m.Kind == history.KindBypass { // a rule whose responses a client cannot tell from real ones
 			f.Kind = faultlog.Request
 		}
-		faults = append(faults, f)
+		if source := sourceOf(f, scheduled); source != nil {
+			f.source = source.Text
+		} else {
+			shown = append(shown, f)
+		}
+		causes = append(causes, f)
 	}
-	slices.SortStableFunc(faults, func(a, b Fault) int { return cmp.Compare(a.Begin, b.Begin) })
-	return faults
+
+	byBegin := func(a, b Fault) int { return cmp.Compare(a.Begin, b.Begin) }
+	slices.SortStableFunc(shown, byBegin)
+	slices.SortStableFunc(causes, byBegin)
+	return shown, causes
+}
+
+// A scheduledFault is a fault of a chaos schedule.
+type scheduledFault struct {
+	Fault
+	places []string // the nodes or Regions that its targets resolved to
+}
+
+// sourceOf returns the scheduled fault that made an entry in the server's history, or nil. Of several that can have,
+// it takes the last to begin.
+func sourceOf(entry Fault, scheduled []scheduledFault) *scheduledFault {
+	for i := len(scheduled) - 1; i >= 0; i-- {
+		s := &scheduled[i]
+		// A virtual clock stands still between the two, while a recording's times keep increasing.
+		const slack = int64(time.Millisecond)
+		isDuring := s.Begin-slack <= entry.Begin && entry.Begin <= s.End
+		if isDuring && s.canLog(entry) {
+			return s
+		}
+	}
+	return nil
+}
+
+// canLog reports whether the fault makes entries of that kind, and about those places, in the server's history.
+func (s *scheduledFault) canLog(entry Fault) bool {
+	spec := s.spec()
+	isNamed := func(place string) bool { return strings.Contains(entry.Text, place) }
+	isMissing := func(place string) bool { return !isNamed(place) }
+	switch {
+	case spec.IsRule:
+		return entry.Kind == faultlog.Request && strings.Contains(entry.Text, spec.Name)
+	case spec.Network != "" || spec.Name == "flap": // of the link between its two places
+		return entry.Kind == cmp.Or(spec.Network, fault.Partition) && !slices.ContainsFunc(s.places, isMissing)
+	}
+	inRegion := func(place string) bool { return isNamed(layout.RegionOf(place)) }
+	concerns := len(s.places) == 0 || slices.ContainsFunc(s.places, inRegion)
+	return concerns && slices.Contains(loggedKinds[spec.Name], entry.Kind)
+}
+
+// loggedKinds holds the kinds of entry that the other scheduled faults make in the server's history.
+var loggedKinds = map[string][]fault.Kind{
+	"kill":        {faultlog.Stopped},
+	"pause":       {faultlog.Paused},
+	"roll":        {faultlog.Stopped},
+	"replace":     {faultlog.Membership, faultlog.Stopped},
+	"add":         {faultlog.Membership, faultlog.Stopped},
+	"remove":      {faultlog.Membership, faultlog.Stopped},
+	"isolate":     {fault.Partition},
+	"swizzle":     {fault.Partition},
+	"divide":      {fault.Partition},
+	"reelect":     {fault.Partition},
+	"wipe-broker": {fault.Drop},
+	"clog":        {fault.Delay},
+	"clock":       {faultlog.Clock},
+	"lag":         {faultlog.Lag},
 }
 
 // Faults returns the faults of the recording, in order of start time.
@@ -82,8 +158,8 @@ func withoutImplied(spans []history.Mark) []history.Mark {
 
 // scheduledFaults pairs the marks that `meridian chaos` records around each fault of its schedule. A
 // fault without a second mark lasts until end.
-func scheduledFaults(marks []history.Mark, end int64) []Fault {
-	var faults []Fault
+func scheduledFaults(marks []history.Mark, end int64) []scheduledFault {
+	var faults []scheduledFault
 	active := map[string][]int{} // indexes into faults, by the text of the fault
 	for _, m := range marks {
 		switch s := m.Scheduled; {
@@ -94,7 +170,11 @@ func scheduledFaults(marks []history.Mark, end int64) []Fault {
 				f.Region = layout.RegionOf(s.Targets[0])
 			}
 			active[s.Text] = append(active[s.Text], len(faults))
-			faults = append(faults, f)
+			places := s.Nodes
+			if len(places) == 0 { // an earlier release omits them if they are the targets
+				places = s.Targets
+			}
+			faults = append(faults, scheduledFault{f, places})
 		case len(active[s.Text]) > 0:
 			faults[active[s.Text][0]].End = m.At
 			active[s.Text] = active[s.Text][1:]

@@ -49,20 +49,64 @@ func TestFaultsComeFromTheServersHistory(t *testing.T) {
 		{Text: "ended: a is killed", At: 9, Ends: 5},
 		{Text: "a write bypassed the gateway", At: 8, Kind: history.KindBypass},
 	}}
+	const kill = "kill us-east-1/leader for 2s (us-east-1/2)"
 	want := []Fault{
-		{"us-east-1/2 is killed", 2, 5, "stopped", "us-east-1"},
-		{"hung-disk eu-west-1/1 for 1s", 3, 4, "hung-disk", "eu-west-1"},
-		{"rule r1: error on 4 operations", 7, 10, "request", ""},
-		{"a/2 is killed", 8, 10, "stopped", "a"},
-		{"a is killed", 8, 9, "stopped", "a"},
+		{"us-east-1/2 is killed", 2, 5, "stopped", "us-east-1", kill},
+		{"hung-disk eu-west-1/1 for 1s", 3, 4, "hung-disk", "eu-west-1", ""},
+		{"rule r1: error on 4 operations", 7, 10, "request", "", ""},
+		{"a/2 is killed", 8, 10, "stopped", "a", ""},
+		{"a is killed", 8, 9, "stopped", "a", ""},
 	}
-	if got := faultsOf(reread(t, h), 10); !slices.Equal(got, want) {
+	if _, got := faultsOf(reread(t, h), 10); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
+func TestScheduledFaultHasOneNameAndTime(t *testing.T) {
+	const second = int64(1e9)
+	h := reread(t, &history.History{Header: history.Header{Detail: history.Detail}, Marks: []history.Mark{
+		{Text: "begun: cut a-1 b-1 for 5s", At: 1 * second},
+		{Text: "begun: flap a-1 c-1 for 2s", At: 1*second + 1},
+		{Text: "begun: kill b-1/leader for 2s (b-1/2)", At: 2 * second},
+		{Text: "ended: flap a-1 c-1 for 2s", At: 3 * second},
+		{Text: "ended: kill b-1/leader for 2s", At: 5 * second},
+		{Text: "ended: cut a-1 b-1 for 5s", At: 6 * second},
+		{Text: "begun: partition a-1 <-> b-1", At: 1*second + 2, Kind: "partition", ID: 1},
+		{Text: "begun: partition a-1 <-> c-1", At: 1*second + 3, Kind: "partition", ID: 2},
+		{Text: "begun: b-1/2 is killed", At: 2*second + 1e8, Kind: "stopped", ID: 3, Place: "b-1"},
+		{Text: "begun: c-1/1 is killed", At: 4 * second, Kind: "stopped", ID: 4, Place: "c-1"}, // by an operator
+		{Text: "ended: partition a-1 <-> c-1", At: 2 * second, Ends: 2},
+		{Text: "ended: b-1/2 is killed", At: 4 * second, Ends: 3},
+		{Text: "ended: c-1/1 is killed", At: 5 * second, Ends: 4},
+		{Text: "ended: partition a-1 <-> b-1", At: 6*second - 1e8, Ends: 1},
+	}})
+	h.Entries = []history.Entry{
+		{Operation: "Decrypt", Region: "b-1", Start: 3 * second, End: 3 * second, Outcome: history.Unknown},
+	}
+	r := NewRequests(h)
+
+	var got []string
+	for _, lane := range r.Lanes() {
+		for _, bar := range lane.Intervals {
+			got = append(got, bar.Tooltip)
+		}
+	}
+	want := []string{
+		"cut a-1 b-1 for 5s: 1.00 s to 6.00 s",
+		"flap a-1 c-1 for 2s: 1.00 s to 3.00 s",
+		"kill b-1/leader for 2s (b-1/2): 2.00 s to 5.00 s",
+		"c-1/1 is killed: 4.00 s to 5.00 s",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the timeline has %q, want %q", got, want)
+	}
+	if got, want := r.all[0].causes, []string{"kill b-1/leader for 2s (b-1/2)"}; !slices.Equal(got, want) {
+		t.Errorf("the failure is attributed to %q, want %q", got, want)
+	}
+}
+
 func TestScheduledFaultsEndAtTheirOwnMarks(t *testing.T) {
-	got := faultsOf(reread(t, &history.History{Marks: []history.Mark{
+	got, _ := faultsOf(reread(t, &history.History{Marks: []history.Mark{
 		{Text: "begun: cut a b", At: 1},
 		{Text: "begun: kill a/leader (a/1)", At: 2},
 		{Text: "ended: kill a/leader", At: 3},

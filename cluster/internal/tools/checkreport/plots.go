@@ -103,7 +103,10 @@ func (w Window) rates(requests []request, nameOf func(request) string) (all []re
 // requestLanes draws each request as an interval, in units of that many nanoseconds since origin.
 func requestLanes(requests []request, origin int64, unit time.Duration) (lanes []report.Lane) {
 	for _, r := range requests {
-		name := fmt.Sprintf("%d. %s in %s", r.number, r.Operation, cmp.Or(r.Node, r.Region))
+		name := r.Operation + " in " + cmp.Or(r.Node, r.Region)
+		if line := r.line(); line != "" {
+			name = line + ". " + name
+		}
 		if r.result != succeeded {
 			name += ": " + errorName(r.Entry)
 		}

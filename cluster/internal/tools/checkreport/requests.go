@@ -43,8 +43,9 @@ func NewRequests(h *history.History) *Requests {
 	for _, m := range h.Marks {
 		r.Window.End = max(r.Window.End, m.At)
 	}
-	r.faults = faultsOf(h, r.Window.End)
-	r.all = classify(h, r.faults)
+	var causes []Fault
+	r.faults, causes = faultsOf(h, r.Window.End)
+	r.all = classify(h, causes)
 	for _, request := range r.all {
 		r.byResult[request.result] = append(r.byResult[request.result], request)
 	}
@@ -232,8 +233,8 @@ func list(caption string, requests []request) (blocks []report.Block) {
 	}
 	for part := range slices.Chunk(requests, pageRows) {
 		first, last := part[0], part[len(part)-1]
-		summary := fmt.Sprintf("No. %d at %.2f s to No. %d at %.2f s",
-			first.number, seconds(first.Start), last.number, seconds(last.Start))
+		summary := fmt.Sprintf("Line %s at %.2f s to line %s at %.2f s",
+			first.line(), seconds(first.Start), last.line(), seconds(last.Start))
 		table := requestTable(caption+": "+summary, part)
 		blocks = append(blocks, report.Details{Summary: summary, Blocks: []report.Block{table}})
 	}
@@ -243,7 +244,7 @@ func list(caption string, requests []request) (blocks []report.Block) {
 func requestTable(caption string, requests []request) report.Table {
 	table := report.Table{
 		Caption: caption,
-		Columns: []string{"No.", "Request", "Result", "Node and client", "Start (s)", "Latency (ms)"},
+		Columns: []string{"Line", "Request", "Result", "Node and client", "Start (s)", "Latency (ms)"},
 		Wide:    true,
 	}
 	for _, r := range requests {
@@ -251,7 +252,8 @@ func requestTable(caption string, requests []request) report.Table {
 		if r.Level != "" {
 			operation.Text += " (" + r.Level + ")"
 		}
-		table.Add(r.number, operation, r.resultCell(), report.Cell{Text: cmp.Or(r.Node, r.Region), Note: r.Client},
+		node := report.Cell{Text: cmp.Or(r.Node, r.Region), Note: r.Client}
+		table.Add(report.Number("%s", r.line()), operation, r.resultCell(), node,
 			report.Number("%.3f", seconds(r.Start)), report.Number("%.2f", milliseconds(r.End-r.Start)))
 	}
 	return table

@@ -31,6 +31,7 @@ var properties = map[string]string{
 	"secrets":      "No file or unauthenticated endpoint exposes key material or plaintext.",
 	"audit":        "Every request that a node responded to has an audit record, unless the log reports a gap.",
 	"shredding":    "After KeyMaterialDestroyed, no stored key ring of the Region can unwrap the material.",
+	"effects":      "Each write in the event log did what it asked, and no scheduled work is early.",
 }
 
 // NewPage returns a page with the overall verdict, and a section for each checker that found a
@@ -66,7 +67,8 @@ func NewPage(title string, verdicts []clients.Verdict, faults ...Fault) *report.
 
 	for _, v := range verdicts {
 		if v.Violation != "" {
-			p.Add("Violation: "+v.Judge, violation(v, faults)...)
+			section := report.Section{Title: "Violation: " + v.Judge, Blocks: violation(v, faults), Violation: true}
+			p.Sections = append(p.Sections, section)
 		}
 	}
 	for _, v := range verdicts {

@@ -1,7 +1,6 @@
 package checkreport
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +23,7 @@ func violation(v clients.Verdict, faults []Fault) []report.Block {
 	window := Window{Begin: v.Example[0].Start}
 	for i := range v.Example {
 		e := &v.Example[i]
-		requests[i] = request{Entry: e, number: cmp.Or(e.Line, i+1), result: rejected, wrong: i+1 == v.Wrong}
+		requests[i] = request{Entry: e, result: rejected, wrong: i+1 == v.Wrong}
 		if e.Outcome == history.OK {
 			requests[i].result = succeeded
 		}
@@ -38,11 +37,7 @@ func violation(v clients.Verdict, faults []Fault) []report.Block {
 		X:     report.Axis{Title: "Time since the first request (ms)"},
 		Lanes: slices.Concat(window.activeLanes(faults), requestLanes(drawn, window.Begin, time.Millisecond)),
 	}
-	table := requestTable("Conflicting requests", requests)
-	if v.Example[0].Line > 0 {
-		table.Columns[0] = "Line"
-	}
-	return []report.Block{facts, timeline, table}
+	return []report.Block{facts, timeline, requestTable("Conflicting requests", requests)}
 }
 
 // notesAreLog reports whether a verdict's notes are the end of a crashed node's log.

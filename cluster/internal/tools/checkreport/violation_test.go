@@ -3,6 +3,7 @@ package checkreport
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,27 @@ func TestViolationShowsFaultNodeAndWrongResponse(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("lanes (-want +got):\n%s", diff)
+	}
+}
+
+func TestRequestHasOneNumber(t *testing.T) {
+	h, err := history.Read(strings.NewReader(staleFollower))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var page strings.Builder
+	if err := Check("run", h, clients.All(h, clients.Options{})).Write(&page); err != nil {
+		t.Fatal(err)
+	}
+	// A number precedes the operation in a lane's name, and in the row of a table.
+	numbers := regexp.MustCompile(`>(\d+)(?:\. |</th><td[^>]*><div>)Encrypt`).FindAllStringSubmatch(page.String(), -1)
+	if len(numbers) < 4 {
+		t.Fatalf("the request is numbered %d times, want two lanes and two tables", len(numbers))
+	}
+	for _, n := range numbers {
+		if n[1] != "6" {
+			t.Errorf("the request has the number %s in %q, want its line, 6", n[1], n[0])
+		}
 	}
 }
 

@@ -128,18 +128,26 @@ func TestRunPrintsItsFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
 		var notes strings.Builder
-		_, err := chaos.Run(t.Context(), c.Cluster.Cluster, chaos.Options{
+		report, err := chaos.Run(t.Context(), c.Cluster.Cluster, chaos.Options{
 			For: 10 * time.Second, Clients: 1, Pace: time.Hour, Schedule: schedule,
 			Note: func(format string, args ...any) { fmt.Fprintf(&notes, format+"\n", args...) },
 		})
 		kmstest.OK(t, err)
-		want := regexp.MustCompile(`1\.0s  begun: roll us-east-1
+		want := regexp.MustCompile(`\ds  the load begins
+.*  begun: roll us-east-1
 .*  failed: roll us-east-1: .*too few.*
- +3\.0s  begun: kill us-east-1/leader us-east-1/1 for 1s \(us-east-1/1\)
+.*  begun: kill us-east-1/leader us-east-1/1 for 1s \(us-east-1/1\)
 .*  ended: kill .*
 .*  the schedule is over; the load runs for another [1-6]s .*--for`)
 		if !want.MatchString(notes.String()) {
 			t.Errorf("the run printed:\n%s", &notes)
+		}
+
+		var page strings.Builder
+		kmstest.OK(t, report.WriteHTML(&page))
+		kill := regexp.MustCompile(`([\d.]+)s  begun: (kill .*)\n *([\d.]+)s  ended`).FindStringSubmatch(notes.String())
+		if bar := fmt.Sprintf("%s: %s s to %s s", kill[2], kill[1], kill[3]); !strings.Contains(page.String(), bar) {
+			t.Errorf("the report lacks %q, which the run printed", bar)
 		}
 	})
 }

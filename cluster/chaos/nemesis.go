@@ -180,13 +180,13 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 	}
 	ended := a.scheduled()
 	ended.Ended = true
-	mark := ended.Mark(n.rec.Now())
+	mark := ended.Mark(a.End)
 	n.rec.AddMark(mark)
 	switch {
 	case a.Error == "":
-		n.progress.print(mark.Text)
+		n.progress.print(a.End, mark.Text)
 	case n.progress != nil:
-		n.progress.print(fmt.Sprintf("failed: %s: %s", a.Text, a.Error))
+		n.progress.print(a.End, fmt.Sprintf("failed: %s: %s", a.Text, a.Error))
 	default:
 		n.note("%s: %s", a.Text, a.Error)
 	}
@@ -217,12 +217,12 @@ func (inj *injector) do(f Fault) error {
 	}
 	places, err := inj.places(f)
 	inj.a.Begin = inj.rec.Now()
-	mark := inj.a.scheduled().Mark(inj.rec.Now())
+	mark := inj.a.scheduled().Mark(inj.a.Begin)
 	inj.rec.AddMark(mark)
 	if err != nil {
 		return err
 	}
-	inj.progress.print(mark.Text)
+	inj.progress.print(inj.a.Begin, mark.Text)
 	return injectFuncOf(f.spec())(inj, f, places)
 }
 

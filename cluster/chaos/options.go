@@ -46,6 +46,12 @@ type Options struct {
 	NodeClients bool
 	// FamiliesOnly leaves a Region of several nodes only those groups too, and gives them more keys instead.
 	FamiliesOnly bool
+	// LifeCycles adds two clients for each Region, which keep creating keys, replicating them, using them in the other
+	// Region and moving their primaries. Operations does not limit them, and a run with Drive has none.
+	LifeCycles bool
+	// Effects adds the checker "effects", which replays each Region's whole event log, so the cluster should be new.
+	// A run with Drive does not have it.
+	Effects bool
 	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
 	Schedule Schedule
 	// Kinds, if not nil, selects the kinds of fault in a generated schedule.
@@ -83,6 +89,7 @@ func (o Options) withDefaults(c *cluster.Cluster) Options {
 	if o.Drive == nil {
 		o.Clients = cmp.Or(o.Clients, DefaultClients)
 	}
+	o.Effects = o.Effects && o.Drive == nil
 	o.Search = cmp.Or(o.Search, 30*time.Second)
 	if o.Note == nil {
 		o.Note = func(string, ...any) {}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/effects"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
@@ -28,6 +29,7 @@ type run struct {
 	report  *Report
 	blobs   [][]byte // ciphertexts for the decrypt loops
 	settled clients.Verdict
+	writes  effects.Recorder // empty without Options.Effects
 }
 
 // Run injects faults into a running cluster under load and checks the results. Violations appear in
@@ -65,7 +67,10 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		report:  newReport(c, o),
 		settled: clients.Verdict{Judge: "settled", Unit: "links"},
 	}
-	r.factory.wrap = o.Transport
+	if r.Effects {
+		r.recordWrites()
+	}
+	r.factory.wrap = r.Transport
 	if o.unloaded() { // no built-in workload, so there is no request history to check
 		if err := errors.Join(r.performUnloaded(ctx), rec.Close()); err != nil {
 			return nil, err
@@ -150,6 +155,9 @@ func (r *run) perform(ctx context.Context) error {
 	r.report.Attempts = r.factory.attempts.list()
 	r.report.Verdicts = append(r.report.Verdicts,
 		checkAudit(cleanupCtx, r.c, r.report.Attempts), shredding.verdict(cleanupCtx))
+	if r.Effects {
+		r.report.Verdicts = append(r.report.Verdicts, r.checkEffects(cleanupCtx))
+	}
 	return nil
 }
 
@@ -197,15 +205,19 @@ func (r *run) load(ctx context.Context) {
 	if r.NodeClients {
 		r.startNodeClients(ctx, &wg)
 	}
+	if r.LifeCycles {
+		r.startLifeCycles(ctx, &wg)
+	}
 	nemesis := newNemesis(r.c, r.rec, r.Note)
 	nemesis.transport = r.Transport
-	nemesis.progress = &progress{origin: time.Now(), note: r.Note}
+	nemesis.progress = &progress{note: r.Note}
+	nemesis.progress.print(r.report.LoadBegin, "the load begins")
 	if r.Hardware != nil {
 		nemesis.simulation = &simulation{breakHardware: r.Hardware, awaitConvergence: r.awaitConvergence}
 	}
 	r.report.Faults = nemesis.play(ctx, r.Schedule)
 	if ctx.Err() == nil {
-		nemesis.progress.scheduleOver(r.For)
+		nemesis.progress.scheduleOver(r.rec.Now(), r.report.LoadBegin+int64(r.For))
 	}
 	<-ctx.Done()
 	r.report.LoadEnd = r.rec.Now()

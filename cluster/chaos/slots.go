@@ -35,6 +35,13 @@ func (s *slot) use() (key *requestgen.Key, renew bool) {
 	return s.key, renew
 }
 
+// currentKey returns the slot's key, or nil if it has none yet.
+func (s *slot) currentKey() *requestgen.Key {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.key
+}
+
 // setKey completes a key renewal. A nil key means that creation failed; the old key stays until
 // a later attempt.
 func (s *slot) setKey(key *requestgen.Key) {
@@ -60,7 +67,7 @@ func (s *slot) markDeleted(key *requestgen.Key) {
 type keyPool struct {
 	regions map[string]map[Class][]*slot
 	shared  map[Class][]*slot
-	planned []*slot // see startFamilyClients; each is empty until a client has created its key
+	planned []*slot // see startFamilyClients and startLifeCycles; each is empty until a client has created its key
 }
 
 func newKeyPool(regions []string) *keyPool {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator/effects"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/effects"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/region/layout"
 )

@@ -77,7 +77,7 @@ func TestIgnoredWrite(t *testing.T) {
 }
 
 func TestDoubledWrite(t *testing.T) {
-	const twice = `DisableKey \S+ was applied twice`
+	const twice = `DisableKey of key \S+ was applied twice`
 	runCases(t, map[string]testCase{
 		"within the window": {violation: twice, edit: func(e *editor) { e.repeat("DisableKey", retryWindow-1) }},
 		"after the window":  {unjudged: lateRetry, edit: func(e *editor) { e.repeat("DisableKey", retryWindow) }},

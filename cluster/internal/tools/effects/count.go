@@ -18,6 +18,7 @@ const (
 	lostRecord   = "a recovery of the Region discarded the write's log record"
 	lateRetry    = "more than 15 minutes of Region time passed before the write's retry"
 	unidentified = "the fault rule lost-response made a node ignore the write's invocation ID"
+	otherClient  = "another client sent the write"
 )
 
 func (a attempt) succeeded() bool { return a.status == http.StatusOK }
@@ -77,6 +78,8 @@ func (r *replay) checkUnidentified(record *Record, c command) {
 	precedesLoad := record.at <= date(r.LoadBegan.UnixMilli())
 	switch {
 	case c.dedupKey == "" || precedesLoad:
+	case r.RealProcesses:
+		r.unjudged[otherClient]++
 	case r.IgnoresInvocations:
 		r.unjudged[unidentified]++
 	default:

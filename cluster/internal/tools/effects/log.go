@@ -28,12 +28,15 @@ type command struct {
 	events    []keyengine.Event
 }
 
-// ReadLog returns a node's event log. The caller must set [Record.Applied], which the log does not store.
+// ReadLog returns a node's event log. A simulation must then set [Record.Applied], which the log does not store.
 func ReadLog(ctx context.Context, node *control.Client) ([]Record, error) {
 	var log []Record
 	for stored, err := range node.Records(ctx, 1) {
 		if err != nil {
 			return nil, err
+		}
+		if next := uint64(len(log) + 1); stored.Seq != next { // a node skips the archives that it cannot read
+			return nil, fmt.Errorf("log record %d is not available", next)
 		}
 		record, err := decodeRecord(stored)
 		if err != nil {

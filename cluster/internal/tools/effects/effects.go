@@ -1,4 +1,4 @@
-// Package effects is the checker "effects", which judges each write of a simulation at its place in the event log.
+// Package effects is the checker "effects", which judges each write of a chaos run at its place in the event log.
 //
 // Under faults, a client cannot tell an ignored write from an overwritten one, or a wrong date from a clock advance.
 // The log has the order and the exact Region time of every write, so this checker needs no knowledge of the faults.
@@ -29,7 +29,7 @@ import (
 // Name is the checker's name in a verdict.
 const Name = "effects"
 
-// A Run is what the checker needs to know about a simulation. Its times are true times, not Region times.
+// A Run is what the checker needs to know about a chaos run. Its times are true times, not Region times.
 type Run struct {
 	Writes []Write
 	Logs   map[string][]Record // by Region, from the first record
@@ -43,6 +43,9 @@ type Run struct {
 	DelaysDeletion bool
 	// IgnoresInvocations is set if the fault rule lost-response may have made a node ignore a write's invocation ID.
 	IgnoresInvocations bool
+	// RealProcesses is set unless the run is simulated. Other clients can then reach the cluster, and nobody has
+	// observed [Record.Applied], so the checker derives it from the record's date.
+	RealProcesses bool
 }
 
 // Check returns the verdict on a run.
@@ -119,6 +122,10 @@ func (c *checker) newReplay(name string) *replay {
 func (r *replay) check() {
 	for i := range r.log {
 		record := &r.log[i]
+		if r.RealProcesses {
+			advanced := keyengine.NewView(&r.state, r.place).ClockOffset()
+			record.Applied = time.UnixMilli(int64(record.at) - advanced)
+		}
 		for _, c := range record.commands {
 			r.applyCommand(record, c)
 		}
@@ -155,7 +162,7 @@ func (r *replay) applyCommand(record *Record, c command) {
 		err = effect.check()
 	}
 	if err != nil {
-		r.report(record.Applied, "after %s in log record %d, %v", w, record.Seq, err)
+		r.report(record.Applied, "after %s in log record %d, %v", w.named(c.reply), record.Seq, err)
 	}
 }
 
@@ -168,7 +175,7 @@ func (r *replay) applyEvents(record *Record, c command) {
 		case keyengine.KeyCreated:
 			key := r.key(keyengine.Ref{Account: e.Account, KeyID: e.KeyID})
 			if err := checkNewReplica(memberIn(key, r.place.Region).Init, e.Key); err != nil {
-				r.report(record.Applied, "log record %d creates a replica of %s, but %v", record.Seq, e.KeyID, err)
+				r.report(record.Applied, "log record %d creates a replica of key %s, but %v", record.Seq, e.KeyID, err)
 			}
 		case keyengine.LifeBegun:
 			r.lives = append(r.lives, region.Session{Life: e.Life, Seq: record.Seq})

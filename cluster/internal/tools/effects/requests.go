@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -78,10 +77,17 @@ func sameResult(logged, received []byte) bool {
 }
 
 // String names the write's operation and key.
-func (w Write) String() string {
+func (w Write) String() string { return w.named(nil) }
+
+// named is like String, and takes the ID of a new key from the write's response.
+func (w Write) named(response []byte) string {
 	var in parameters
-	_ = json.Unmarshal(w.body, &in) // newEffect reports an error
-	return strings.TrimSpace(w.operation + " " + in.KeyID)
+	_ = json.Unmarshal(w.body, &in) // newEffect reports both errors
+	out, _ := parseResult(response)
+	if key := cmp.Or(in.KeyID, out.KeyMetadata.KeyID); key != "" {
+		return w.operation + " of key " + key
+	}
+	return w.operation
 }
 
 // An effect is what one execution of a write did to its key.

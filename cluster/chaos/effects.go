@@ -1,0 +1,79 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/effects"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/internal/storedkey"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// recordWrites makes the clients and the schedule keep the exact parameters of their writes, which a history lacks.
+func (r *run) recordWrites() {
+	wrap := r.Transport
+	r.Transport = func(next http.RoundTripper) http.RoundTripper {
+		if wrap != nil {
+			next = wrap(next)
+		}
+		return r.writes.Wrap(next)
+	}
+}
+
+// checkEffects runs the checker "effects" on the recorded writes and the leaders' event logs. It does not look for
+// overdue work, because nothing bounds the delay of a real process.
+func (r *run) checkEffects(ctx context.Context) clients.Verdict {
+	c, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note) // faults may have replaced nodes
+	if err != nil {
+		return clients.Verdict{Judge: effects.Name, Undecided: err.Error()}
+	}
+	began := time.Now().Add(-time.Duration(r.rec.Now()))
+	run := effects.Run{
+		Writes:         r.writes.Writes(),
+		Logs:           map[string][]effects.Record{},
+		Began:          began,
+		LoadBegan:      began.Add(time.Duration(r.report.LoadBegin)),
+		DelaysDeletion: mayHaveHadLag(c.Dir),
+		RealProcesses:  true,
+	}
+	var unread []string
+	for _, region := range c.File.Regions {
+		log, err := readLog(ctx, c, &region)
+		if err != nil {
+			unread = append(unread, fmt.Sprintf("unjudged: the event log of %s could not be read: %v", region.Name, err))
+			continue
+		}
+		run.Logs[region.Name] = log
+	}
+
+	verdict := effects.Check(run)
+	verdict.Notes = append(verdict.Notes, unread...)
+	return verdict
+}
+
+// mayHaveHadLag reports whether the cluster's history of faults has a lag profile, or is incomplete.
+func mayHaveHadLag(dir layout.Dir) bool {
+	h, err := faultlog.Open(dir, nil).Read()
+	isLag := func(e faultlog.Entry) bool { return e.Kind == faultlog.Lag }
+	return err != nil || !h.CompleteAfter.IsZero() || slices.ContainsFunc(h.Entries, isLag)
+}
+
+// readLog returns the event log of a Region, from a leader that has every acknowledged record.
+func readLog(ctx context.Context, c *cluster.Cluster, region *layout.Region) ([]effects.Record, error) {
+	leader, err := c.Client().Leader(ctx, region)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := leader.WhileReady(ctx, finalReadTimeout)
+	defer cancel()
+	if _, err := leader.StoredKeys(ctx, storedkey.Query{}); err != nil { // an empty query, as a read barrier
+		return nil, err
+	}
+	return effects.ReadLog(ctx, leader)
+}

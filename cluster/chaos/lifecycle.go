@@ -1,0 +1,144 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+)
+
+// This file has the clients that take new keys through CreateKey, ReplicateKey and UpdatePrimaryRegion. The random
+// workload replaces a key only after 150 uses, so in a short run it creates none during a fault.
+//
+// They draw from no random stream, so a seed keeps its faults and the requests of its other clients.
+
+// slowdown is how much longer a creator or a promoter rests after each key than after the previous one. The number
+// of keys therefore grows with the square root of the run's length, whatever the pace: a creator makes at most 1,700
+// in eight hours, which keeps even 20 Regions far below the quota of keys.
+const slowdown = 20 * time.Millisecond
+
+// recentKeys is how many of a creator's keys stay in use. The final reads visit them in every Region.
+const recentKeys = 24
+
+// newKeyClasses take turns as the class of a creator's next key.
+var newKeyClasses = []Class{Mobile, Signing, Mobile, Mobile, Local, Mobile}
+
+// A newKey is the slot of one of a creator's keys.
+type newKey struct {
+	*slot
+	home    string // the Region that creates it
+	replica string // empty for a single-Region key
+}
+
+// startLifeCycles starts a creator and a promoter for each Region. They are separate clients because during a
+// partition, each ReplicateKey and UpdatePrimaryRegion waits a second for the other Region.
+func (r *run) startLifeCycles(ctx context.Context, wg *sync.WaitGroup) {
+	for _, region := range r.report.Shape.Regions {
+		keys := newKeysOf(region, r.report.Shape.Regions)
+		for _, k := range keys {
+			r.keys.planned = append(r.keys.planned, k.slot)
+		}
+		creator := r.newPacedClient(ctx, "creator "+region)
+		wg.Go(func() { creator.createKeys(ctx, keys) })
+
+		replicated := slices.DeleteFunc(slices.Clone(keys), func(k newKey) bool { return k.replica == "" })
+		if len(replicated) > 0 {
+			promoter := r.newPacedClient(ctx, "promoter "+region)
+			wg.Go(func() { promoter.promoteReplicas(ctx, replicated, r.Pace) })
+		}
+	}
+}
+
+// newKeysOf returns the empty slots of the creator in home.
+func newKeysOf(home string, regions []string) []newKey {
+	others := slices.DeleteFunc(slices.Clone(regions), func(name string) bool { return name == home })
+	keys := make([]newKey, recentKeys)
+	for i := range keys {
+		class := newKeyClasses[i%len(newKeyClasses)]
+		keys[i] = newKey{slot: &slot{class: class, account: accountOf(class, i%slotsOf(class))}, home: home}
+		if class.multiRegion() && len(others) > 0 {
+			keys[i].replica = others[i%len(others)]
+		}
+	}
+	return keys
+}
+
+// newPacedClient returns a client of the gateway that pauses for r.Pace after each request. Once load is done, it lets
+// the request in flight complete, and sends no more.
+func (r *run) newPacedClient(load context.Context, name string) *client {
+	const defaultConsistency, throughGateway = "", 0
+	c := r.newLoadClient(name, defaultConsistency, throughGateway)
+	c.generator.Send = func(_ context.Context, request requestgen.Request) requestgen.Response {
+		if load.Err() != nil {
+			return requestgen.Response{}
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(load), c.timeout)
+		defer cancel()
+		response := c.send(ctx, request)
+		sleep(load, r.Pace)
+		return response
+	}
+	return c
+}
+
+// createKeys fills the slots in turn until ctx is done. It replicates each new key, and encrypts or signs with it.
+func (c *client) createKeys(ctx context.Context, keys []newKey) {
+	for i := 0; ctx.Err() == nil; i++ {
+		k := keys[i%len(keys)]
+		text := fmt.Sprintf("new key %d of %s", i+1, k.home)
+		step := requestgen.Step{Region: k.home, Text: text, Plaintext: []byte(text)}
+		spec := requestgen.Spec{Account: k.account, Kind: k.class.kind(), MultiRegion: k.class.multiRegion()}
+		var replicas []string
+		if k.replica != "" {
+			replicas = []string{k.replica}
+		}
+		key := c.generator.Create(ctx, spec, step, replicas...)
+		if key != nil {
+			step.Operation = "Encrypt"
+			c.generator.Do(ctx, key, step)
+			k.setKey(key)
+		}
+		sleep(ctx, time.Duration(i)*slowdown)
+	}
+}
+
+// promoteReplicas moves the primaries of the keys in turn until ctx is done.
+func (c *client) promoteReplicas(ctx context.Context, keys []newKey, pace time.Duration) {
+	moved := 0
+	for ctx.Err() == nil {
+		for _, k := range keys {
+			if c.promoteReplica(ctx, k) {
+				moved++
+				sleep(ctx, time.Duration(moved)*slowdown)
+			}
+		}
+		sleep(ctx, pace) // the slots are empty at first
+	}
+}
+
+// promoteReplica uses a key in the Region of its replica, and then makes that the primary. It reports whether the move
+// was acknowledged. It skips a key whose replica is not yet usable, or whose previous move has not ended.
+func (c *client) promoteReplica(ctx context.Context, k newKey) bool {
+	key := k.currentKey()
+	if key == nil {
+		return false
+	}
+	primary := key.Primary()
+	read := c.generator.Do(ctx, key, requestgen.Step{Operation: "DescribeKey", Region: primary})
+	if read.Text("KeyMetadata.KeyState") != "Enabled" || key.Primary() != primary { // the read updates key.Primary
+		return false
+	}
+
+	target := k.replica
+	if target == primary {
+		target = k.home
+	}
+	use := requestgen.Step{Operation: "Decrypt", Region: target, Plaintext: []byte("in " + target)}
+	if !c.generator.Do(ctx, key, use).OK {
+		return false
+	}
+	return c.generator.Do(ctx, key, requestgen.Step{Operation: "UpdatePrimaryRegion", Region: primary, Other: target}).OK
+}

@@ -1,0 +1,102 @@
+package chaos_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+)
+
+// runLifeCycles runs the life-cycle clients and the checker "effects" in two Regions, beside one client of the random
+// workload that only reads. meanwhile, if not nil, runs once the load has begun.
+func runLifeCycles(
+	t *testing.T, o chaos.Options, faults string, meanwhile func(*bubbletest.Cluster),
+) (report *chaos.Report, h *history.History) {
+	schedule, err := chaos.ParseSchedule(faults)
+	kmstest.OK(t, err)
+	o.Schedule = append(chaos.Schedule{}, schedule...)
+	o.Clients = 1
+	o.Operations = []string{"DescribeKey"}
+	o.LifeCycles = true
+	o.Effects = true
+	o.History = filepath.Join(t.TempDir(), "run.jsonl")
+	synctest.Test(t, func(t *testing.T) {
+		shape := cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1}
+		c := bubbletest.New(t, bubbletest.Options{Options: shape})
+		if meanwhile != nil {
+			time.AfterFunc(o.For/2, func() { meanwhile(c) })
+		}
+		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, o)
+		kmstest.OK(t, err)
+	})
+
+	file, err := os.Open(o.History)
+	kmstest.OK(t, err)
+	defer file.Close()
+	h, err = history.Read(file)
+	kmstest.OK(t, err)
+	for _, v := range report.Verdicts {
+		if !v.OK() && v.Judge != "logs" { // that one needs on-disk state
+			t.Error(v)
+		}
+	}
+	return report, h
+}
+
+func TestLifeCyclesRunThroughPartition(t *testing.T) {
+	t.Parallel()
+	report, h := runLifeCycles(t, chaos.Options{For: 9 * time.Second}, "2s partition us-east-1 eu-west-1 --for 6s", nil)
+	partition := report.Faults[0]
+	acknowledged := map[string]int{}
+	for _, e := range h.Entries {
+		isLifeCycle := strings.HasPrefix(e.Client, "creator ") || strings.HasPrefix(e.Client, "promoter ")
+		if isLifeCycle && e.Outcome == history.OK && partition.Begin < e.Start && e.End < partition.End {
+			acknowledged[e.Operation]++
+		}
+	}
+	for _, operation := range []string{"CreateKey", "ReplicateKey", "Decrypt", "Verify", "UpdatePrimaryRegion"} {
+		if acknowledged[operation] < 2 {
+			t.Errorf("%d %s requests succeeded during the partition, want several", acknowledged[operation], operation)
+		}
+	}
+	if last := report.Verdicts[len(report.Verdicts)-1]; last.Judge != "effects" || last.Checked < report.Writes {
+		t.Errorf("the last verdict is %v, want effects to check all %d writes", last, report.Writes)
+	}
+}
+
+func TestLifeCyclesObeyPace(t *testing.T) {
+	t.Parallel()
+	const pace = 700 * time.Millisecond
+	_, h := runLifeCycles(t, chaos.Options{For: 6 * time.Second, Pace: pace}, "", nil)
+	for _, client := range []string{"creator us-east-1", "promoter eu-west-1"} {
+		requests := slices.DeleteFunc(slices.Clone(h.Entries), func(e history.Entry) bool { return e.Client != client })
+		if len(requests) < 3 {
+			t.Errorf("%s sent %d requests, want at least 3", client, len(requests))
+		}
+		for i := 1; i < len(requests); i++ {
+			if pause := time.Duration(requests[i].Start - requests[i-1].End); pause.Round(time.Millisecond) < pace {
+				t.Errorf("%s paused for %v before %s, want at least %v", client, pause, requests[i].Operation, pace)
+			}
+		}
+	}
+}
+
+func TestOtherClientsWriteIsUnjudged(t *testing.T) {
+	t.Parallel()
+	createKey := func(c *bubbletest.Cluster) { c.KMS("us-east-1").Make(false) }
+	report, _ := runLifeCycles(t, chaos.Options{For: 2 * time.Second, Pace: time.Second}, "", createKey)
+	i := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "effects" })
+	if notes := strings.Join(report.Verdicts[i].Notes, "\n"); !strings.HasPrefix(notes, "1 unjudged: another client") {
+		t.Errorf("effects has the notes %q, want one write of another client", notes)
+	}
+}

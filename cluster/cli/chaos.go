@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -54,6 +55,10 @@ faults and checks that:
   - Decrypt never failed in a Region that had had a quorum for five seconds
   - every request that a node responded to has an audit record
   - no stored key ring can unwrap destroyed key material
+  - each acknowledged write is in the event log exactly once, and did what it asked
+
+Unless the test passes, it keeps the recording, an HTML report, the nodes' logs and the events of the
+violated keys, and prints their paths.
 
 With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
 any clock advance; the network is healed and all nodes are running at the end. A violation that your
@@ -94,6 +99,8 @@ run was interrupted or could not be completed.`,
 			if err := checkFilePaths(o.report, o.History); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
+			o.Effects = !o.running
+			o.LifeCycles = !o.running && !cmd.Flags().Changed("clients")
 			return noVerdict(a.runChaos(cmd.Context(), &o))
 		},
 	}
@@ -217,7 +224,10 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 			return err
 		}
 	}
-	report, err := chaos.Run(ctx, c, o.Options)
+	report, kept, err := runWithEvidence(ctx, c, o.Options, inPlace)
+	if kept != nil {
+		defer a.printEvidence(kept)
+	}
 	err = errors.Join(err, cleanup())
 	if err != nil && len(inPlace) > 0 && !errors.Is(err, cluster.ErrUsage) {
 		return fmt.Errorf("%w: %s; these faults were in place before the run: %s",
@@ -226,21 +236,20 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	if err != nil {
 		return unknownIfInterrupted(ctx, err)
 	}
-	inPlace.Excuse(report.Verdicts)
-	if o.report != "" {
+	switch {
+	case kept != nil:
+		if err := kept.writeReport(o.report, report.WriteHTML); err != nil { // the verdict decides the exit code
+			a.note("%v", err)
+		}
+	case o.report != "":
 		err = writeReport(o.report, report.WriteHTML)
 		if err == nil {
 			a.note("wrote the report to %s", o.report)
-		} else if report.Violated() || report.Undecided() { // the verdict decides the exit code
-			a.note("%v", err)
 		}
 	}
 	err = errors.Join(err, a.show(report, report.String()))
 	switch {
 	case report.Violated():
-		if o.History == "" {
-			a.note("the seed was %d; rerun with --record to save the requests for `meridian check`", o.Seed)
-		}
 		return errors.Join(err, errReported)
 	case report.Undecided():
 		return errors.Join(err, errInconclusive)
@@ -250,6 +259,35 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 		return errors.Join(err, incomplete)
 	}
 	return err
+}
+
+// runWithEvidence runs the chaos test. If a checker does not pass, it collects the evidence while the cluster still
+// runs, because a rerun on real processes may not fail again. Otherwise kept is nil, and only a recording that the
+// user asked for remains.
+func runWithEvidence(
+	ctx context.Context, c *cluster.Cluster, o chaos.Options, inPlace survival.InPlace,
+) (report *chaos.Report, kept *evidence, err error) {
+	if o.History == "" {
+		o.History, err = newRecordingPath()
+		if err != nil {
+			return nil, nil, err
+		}
+		defer func() {
+			if kept == nil {
+				err = errors.Join(err, os.RemoveAll(filepath.Dir(o.History)))
+			}
+		}()
+	}
+
+	report, err = chaos.Run(ctx, c, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	inPlace.Excuse(report.Verdicts)
+	if report.Violated() || report.Undecided() {
+		kept = collectEvidence(ctx, c.Client(), o.History, report.Verdicts)
+	}
+	return report, kept, nil
 }
 
 // noVerdict gives an error that is not a violation exit code 3, unless it is a usage error.

@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/explore"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/survival"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 )
@@ -391,7 +392,14 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 	o.Env = os.Environ()
 	o.Version = buildVersion()
 	o.Note = a.note
+	var kept *evidence
+	o.OnViolation = func(c *cluster.Cluster, recording string, verdicts []clients.Verdict) {
+		kept = a.keepProgramEvidence(ctx, c, recording, o.Record, verdicts)
+	}
 	report, err := survival.Run(ctx, o.Options)
+	if kept != nil {
+		defer a.printEvidence(kept)
+	}
 	if errors.Is(err, cluster.ErrUsage) {
 		return err
 	}
@@ -401,7 +409,9 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 	if o.junit != "" {
 		err = writeReport(o.junit, report.WriteJUnit)
 	}
-	if o.shared.report != "" {
+	if kept != nil {
+		err = errors.Join(err, kept.writeReport(o.shared.report, report.WriteHTML))
+	} else if o.shared.report != "" {
 		err = errors.Join(err, writeReport(o.shared.report, report.WriteHTML))
 	}
 	err = errors.Join(err, a.show(report, report.String()))
@@ -413,4 +423,23 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, cmp.Or(err, errReported))
 	}
 	return nil
+}
+
+// keepProgramEvidence collects the evidence of a violation beside copied, the file of --record. Without one, it first
+// copies the run's own recording, which is about to be deleted. It returns nil if it can keep nothing.
+func (a *app) keepProgramEvidence(
+	ctx context.Context, c *cluster.Cluster, recording, copied string, verdicts []clients.Verdict,
+) *evidence {
+	if copied != "" {
+		return collectEvidence(ctx, c.Client(), copied, verdicts)
+	}
+	copied, err := newRecordingPath()
+	if err != nil {
+		a.note("cannot keep the evidence: %v", err)
+		return nil
+	}
+	if err := survival.CopyRecording(recording, copied); err != nil {
+		a.note("cannot keep the recording: %v", err)
+	}
+	return collectEvidence(ctx, c.Client(), copied, verdicts)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +23,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // finishFlags holds the flags of `record finish`.
@@ -38,8 +40,9 @@ func (a *app) recordFinish() *cobra.Command {
 		Use:   "finish FILE",
 		Short: "Stop the recording and check it, as a test's last step",
 		Long: `Waits for convergence, stops the recording that was started with FILE, and checks it. The test
-libraries end a consistency check with this command. Unless the check passes, it writes FILE.html
-and, if the nodes are separate processes, copies their logs to the directory FILE.logs.
+libraries end a consistency check with this command. Unless the check passes, it first prints why, writes
+FILE.html and, if the nodes are separate processes, copies their logs to the directory FILE.logs.
+After a violation, FILE.events has the Regions' events of the violated keys.
 
 Exit codes: 1 a violation was found, or a node stopped by itself; 3 the Regions did not converge, the
 recording is incomplete, a checker timed out, or nothing was judged.`,
@@ -67,6 +70,8 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	if active && !isPartOf(current.File, file) {
 		return fmt.Errorf("%w: the active recording is %s, not %s", cluster.ErrUsage, current.File, file)
 	}
+	var warnings []string // they must not precede the reason for a failure
+	c.Note = func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if active {
 		err = completeRecording(ctx, c, o.timeout)
 	}
@@ -75,15 +80,19 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	}
 	var doubts []string // why the check cannot pass, even without a violation
 	if err != nil {
-		doubts = append(doubts, "cannot confirm convergence: "+message(err))
+		doubts = append(doubts, "cannot confirm convergence: "+withoutCommands(message(err))+lagAdvice(c, err))
 	}
 
 	h, missing, err := recording.Inspect(file)
 	if err != nil {
-		if active {
-			a.saveLogs(c, file)
+		if !active {
+			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 		}
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		kept := &evidence{recording: file}
+		kept.saveLogs(c)
+		a.note("cannot read the recording: %v", err)
+		a.printEvidence(kept)
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, errReported)
 	}
 	if len(missing) > 0 {
 		doubts = append(doubts, "the recording lacks requests: "+strings.Join(missing, "; "))
@@ -96,9 +105,20 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 		coverage.Caveats = append(coverage.Caveats, caveats...)
 	}
 
-	result := a.printOutcome(verdicts, doubts)
+	for _, v := range verdicts {
+		for i, note := range v.Notes {
+			if strings.HasPrefix(note, "skipped: ") {
+				v.Notes[i] = withoutCommands(note)
+			}
+		}
+	}
+
+	result := a.printOutcome(file, verdicts, doubts)
+	for _, warning := range warnings {
+		a.note("%s", withoutCommands(warning))
+	}
 	if result != nil || o.keep {
-		if err := a.keepEvidence(c, file, checkreport.Check(file, h, verdicts), doubts); err != nil {
+		if err := a.keepEvidence(ctx, c, file, h, verdicts, doubts); err != nil {
 			return err
 		}
 	}
@@ -139,29 +159,75 @@ func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, 
 	return verdicts, caveats
 }
 
-// printOutcome prints the doubts and the verdicts, and returns nil if the check has passed.
-func (a *app) printOutcome(verdicts []clients.Verdict, doubts []string) error {
-	informative := slices.ContainsFunc(verdicts, func(v clients.Verdict) bool {
-		return !v.OK() || (v.Coverage != nil && v.Coverage.Judged > 0)
+// reasonsOf returns why a check does not pass, the most specific reason first. A test shows the first as its failure.
+func reasonsOf(file string, verdicts []clients.Verdict, doubts []string) []string {
+	var violations, undecided []string
+	for _, v := range verdicts {
+		switch {
+		case v.Violation != "":
+			violations = append(violations, fmt.Sprintf("checker %s found a violation: %s", v.Judge, v.Violation))
+		case strings.Contains(v.Undecided, "timed out"):
+			const format = "checker %s was inconclusive: %s; give it more time with: meridian check %s --timeout 10m"
+			undecided = append(undecided, fmt.Sprintf(format, v.Judge, v.Undecided, shellquote.Join(file)))
+		case v.Undecided != "":
+			undecided = append(undecided, fmt.Sprintf("checker %s was inconclusive: %s", v.Judge, v.Undecided))
+		}
+	}
+	return slices.Concat(violations, doubts, undecided)
+}
+
+// printOutcome prints why the check does not pass, and then the verdicts. It returns nil if the check has passed.
+func (a *app) printOutcome(file string, verdicts []clients.Verdict, doubts []string) error {
+	reasons := reasonsOf(file, verdicts, doubts)
+	judged := slices.ContainsFunc(verdicts, func(v clients.Verdict) bool {
+		return v.Coverage != nil && v.Coverage.Judged > 0
 	})
-	if !informative && len(doubts) == 0 {
-		err := a.show(verdicts, clients.Summary(verdicts)) // the checkers' lines would only bury the reason
+	if len(reasons) == 0 && !judged {
 		a.note("nothing was judged: only requests through the gateway are recorded")
+		err := a.show(verdicts, clients.Summary(verdicts)) // the checkers' lines would only bury the reason
 		return errors.Join(err, errInconclusive)
 	}
 
-	for _, doubt := range doubts {
-		a.note("%s", doubt)
+	for _, reason := range reasons {
+		fmt.Fprintln(a.err, indent(reason)) // a.note would add the data directory to a command
 	}
-	err := a.printVerdicts(verdicts)
-	if err == nil && len(doubts) > 0 {
-		return errInconclusive
+	var text strings.Builder
+	for _, v := range verdicts {
+		fmt.Fprintln(&text, v)
+	}
+	err := a.show(verdicts, text.String()+clients.Summary(verdicts))
+	switch {
+	case slices.ContainsFunc(verdicts, func(v clients.Verdict) bool { return v.Violation != "" }):
+		return errors.Join(err, errReported)
+	case len(reasons) > 0:
+		return errors.Join(err, errInconclusive)
 	}
 	return err
 }
 
-// keepEvidence puts the logs and the report beside the recording in file, and names all three.
-func (a *app) keepEvidence(c *client.Client, file string, page *report.Page, doubts []string) error {
+// clusterAdvice matches the last clause of a line, if that recommends a command.
+var clusterAdvice = regexp.MustCompile("(?m)[:;] [^:;`\n]*`meridian [^`]+`.*$")
+
+// withoutCommands removes the advice to run a command from a message. When a person reads a test's failure, the cluster
+// and its data directory are gone.
+func withoutCommands(text string) string { return clusterAdvice.ReplaceAllString(text, "") }
+
+// lagAdvice returns the next step after a wait for convergence has failed under a lag profile, or else "".
+func lagAdvice(c *client.Client, err error) string {
+	h, _ := faultlog.Open(c.Dir, nil).Read() // the message is useful without it
+	isActiveLag := func(e faultlog.Entry) bool { return e.Kind == faultlog.Lag && e.Active() }
+	if !strings.Contains(err.Error(), "not converged") || !slices.ContainsFunc(h.Entries, isActiveLag) {
+		return ""
+	}
+	return "; if that lag profile outlasts the wait, select it in the test with set_lag (setLag, SetLag) instead of " +
+		"--lag, because a check ends only the test's own faults"
+}
+
+// keepEvidence puts the logs, the events and the report beside the recording in file, and names them all.
+func (a *app) keepEvidence(
+	ctx context.Context, c *client.Client, file string, h *history.History, verdicts []clients.Verdict, doubts []string,
+) error {
+	page := checkreport.Check(file, h, verdicts)
 	if page.Status == report.Pass && len(doubts) > 0 {
 		page.Status = report.Warn
 		page.Verdict = "Inconclusive"
@@ -170,24 +236,9 @@ func (a *app) keepEvidence(c *client.Client, file string, page *report.Page, dou
 		page.Facts = append(page.Facts, report.Fact{Name: "Problem", Value: doubt})
 	}
 
-	a.saveLogs(c, file)
-	a.note("recording: %s", file)
-	if err := writeReportOf(file, file+".html", page.Write); err != nil {
-		return err
-	}
-	a.note("report: %s.html", file)
-	return nil
-}
-
-// saveLogs copies the logs of the cluster's processes. Under `meridian serve`, the nodes have none of their own.
-func (a *app) saveLogs(c *client.Client, file string) {
-	if supervisor, _ := process.Supervisor(c.Dir).Find(); supervisor.Shared {
-		return
-	}
-	if err := nodelog.Save(c.Dir, c.File.LocalNodes(), file+".logs"); err != nil {
-		a.note("cannot copy every log: %v", err)
-	}
-	a.note("logs: %s.logs", file)
+	kept := collectEvidence(ctx, c, file, verdicts)
+	defer a.printEvidence(kept)
+	return kept.writeReport("", page.Write)
 }
 
 // writeVerdicts writes the file of --verdicts, unless name is empty.

@@ -6,7 +6,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
@@ -31,5 +35,33 @@ func TestInterruptedFinishKeepsRecording(t *testing.T) {
 	}
 	if _, err := frontdoor.CurrentRecording(t.Context(), c); err != nil {
 		t.Errorf("got %v, want the recording to continue", err)
+	}
+}
+
+func TestFinishNamesSetLag(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "run.jsonl")
+	service := kmstest.Start(t, kmstest.Regions("us-east-1", "eu-west-1"), kmstest.Flags("--lag", "slow-replicas"))
+	server, err := frontdoor.FetchOverviewAt(t.Context(), service.URL)
+	kmstest.OK(t, err)
+	c, err := client.Open(server.Folder, t.Logf)
+	kmstest.OK(t, err)
+	_, err = frontdoor.StartRecording(t.Context(), c, file, 1<<20)
+	kmstest.OK(t, err)
+	east := service.In("us-east-1")
+	key := east.Make(true)
+	_, err = east.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: new("eu-west-1")})
+	kmstest.OK(t, err)
+
+	var output strings.Builder
+	a := &app{out: &output, err: &output, env: os.Getenv}
+	err = a.finishRecording(t.Context(), c, file, finishFlags{timeout: 100 * time.Millisecond})
+	if !errors.Is(err, errInconclusive) {
+		t.Errorf("got the error %v, want an inconclusive check", err)
+	}
+	if first, _, _ := strings.Cut(output.String(), "\n"); !strings.Contains(first, "set_lag") {
+		t.Errorf("the first line is %q, want it to name set_lag", first)
+	}
+	if strings.Contains(output.String(), "`") {
+		t.Errorf("the output recommends a command that needs the cluster:\n%s", &output)
 	}
 }

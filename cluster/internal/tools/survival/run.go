@@ -55,6 +55,8 @@ type Options struct {
 	Clients       int                 // of the built-in load
 	Pace          time.Duration       // of the built-in load
 	Record        string              // file for the recording that the checkers examine; may be empty
+	// OnViolation, if not nil, is called if Meridian has failed, before the cluster and the recording are deleted.
+	OnViolation func(c *cluster.Cluster, recording string, verdicts []clients.Verdict)
 
 	// Janitor is the command line of a process that calls [Janitor]. If it is nil, none is started.
 	Janitor []string
@@ -71,6 +73,7 @@ type run struct {
 	api     *controlapi.Client
 	inPlace InPlace
 	dir     string // holds all temporary files
+	history string // the first file of the recording that the checkers have examined
 	janitor *janitor
 	report  *Report
 }
@@ -88,6 +91,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		r.shrink(&o, func(s chaos.Schedule) (*Report, error) {
 			again := o
 			again.Schedule, again.Record = s, ""
+			again.OnViolation = nil
 			again.Note = func(string, ...any) {}
 			if err := ctx.Err(); err != nil {
 				return nil, err
@@ -126,6 +130,9 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	r.inPlace.Excuse(r.report.Checkers)
 	r.report.conclude(&o)
+	if r.report.Verdict == MeridianFailed && o.OnViolation != nil {
+		o.OnViolation(r.cluster, r.history, r.report.Checkers)
+	}
 	return r.report, nil
 }
 
@@ -222,14 +229,15 @@ func (r *run) test(ctx context.Context) (err error) {
 	if recorded {
 		history = r.checkRecording(context.WithoutCancel(ctx)) // the recording's path, or "" if it is unreadable
 	}
+	r.history = cmp.Or(history, r.recordingFile())
 	if r.Record == "" || history == "" {
 		return nil
 	}
-	return copyRecording(history, r.Record)
+	return CopyRecording(history, r.Record)
 }
 
-// copyRecording copies each part of a recording. It has several if the gateway was restarted.
-func copyRecording(from, to string) error {
+// CopyRecording copies each part of a recording. It has several if the gateway was restarted.
+func CopyRecording(from, to string) error {
 	for _, part := range recording.Files(from) {
 		data, err := os.ReadFile(part.Path)
 		if err != nil {

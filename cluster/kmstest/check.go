@@ -56,13 +56,15 @@ func (k *KMS) CheckConsistency(block func()) {
 		k.t.Helper()
 		evidence, err := k.finishRecording(server.Folder, file)
 		panicked := !returned && !k.t.Skipped()
-		if err != nil || panicked || k.t.Failed() {
-			fmt.Fprint(k.t.Output(), evidence)
-		} else {
+		keep := err != nil || panicked || k.t.Failed()
+		if !keep {
 			err = os.RemoveAll(dir)
 		}
 		if err != nil {
 			k.t.Errorf("the consistency check failed: %v", err) // Fatal would swallow a panic in block
+		}
+		if keep {
+			fmt.Fprint(k.t.Output(), evidence)
 		}
 	}()
 	block()
@@ -80,6 +82,9 @@ func (k *KMS) finishRecording(dataDir, file string) (evidence string, err error)
 	var messages strings.Builder
 	verdictFile := file + ".verdicts"
 	out, err := runCommand(&messages, "record", "finish", file, "--data", dataDir, "--keep", "--verdicts", verdictFile)
+	if failure, ok := errors.AsType[*commandError](err); ok && failure.output != "" {
+		err = errors.New(failure.output) // the reason comes first, not the exit status
+	}
 	if i := strings.Index(out, "\njudged "); i >= 0 {
 		fmt.Fprint(k.t.Output(), out[i+1:])
 	}

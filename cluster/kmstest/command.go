@@ -63,10 +63,21 @@ func runCommand(log io.Writer, args ...string) (string, error) {
 	cmd.Env = append(os.Environ(), commandVar+"=1")
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("meridian %s: %w\n%s%s", args[0], err, &stdout, &stderr)
+		return "", &commandError{name: args[0], err: err, output: stderr.String() + stdout.String()}
 	}
 	_, err = stderr.WriteTo(log)
 	return stdout.String(), err
+}
+
+// A commandError is the failure of a meridian command.
+type commandError struct {
+	name   string
+	err    error
+	output string // standard error, which begins with the reason, and then standard output
+}
+
+func (e *commandError) Error() string {
+	return fmt.Sprintf("meridian %s: %v\n%s", e.name, e.err, e.output)
 }
 
 // startCluster runs `meridian up` on free ports, until the test or this process ends.

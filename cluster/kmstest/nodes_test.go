@@ -149,7 +149,8 @@ func TestCheckOfNothingFails(t *testing.T) {
 	temp := t.TempDir()
 	t.Setenv("TMPDIR", temp)
 	service := kmstest.Start(t, kmstest.Regions(east))
-	wantFailure(t, "nothing was judged", func(t testing.TB) { service.For(t).CheckConsistency(func() {}) })
+	const reasonFirst = "the consistency check failed: nothing was judged"
+	wantFailure(t, reasonFirst, func(t testing.TB) { service.For(t).CheckConsistency(func() {}) })
 	if kept, _ := filepath.Glob(temp + "/meridian-check-*/*"); len(kept) != 2 {
 		t.Errorf("the check kept %q, want the recording and the report", kept)
 	}
@@ -171,7 +172,7 @@ func TestFailuresKeepEvidence(t *testing.T) {
 		want string
 		fail func()
 	}{
-		{"node us-east-1/1 stopped by itself: SIGABRT", crashAndRestart},
+		{"failed: checker exits found a violation: node us-east-1/1 stopped by itself: SIGABRT", crashAndRestart},
 		{"the test's own", func() { panic("the test's own") }}, // the earlier crash does not fail this check
 	} {
 		temp := t.TempDir()

@@ -46,7 +46,7 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
       if (failures.length > 0) failures.push(stderr);
       else if (blockFailed) process.stderr.write(stderr);
     } catch (/** @type {any} */ error) {
-      failures.push(error.stdout + error.stderr || error.message);
+      failures.push(error.stderr + error.stdout || error.message); // standard error begins with the reason
     }
     verdicts = await readFile(file, "utf8").catch(() => "[]"); // the failure says why there are none
     await rm(file, { force: true });
@@ -65,12 +65,12 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
       } catch (/** @type {any} */ error) {
         const skipped = error?.code === "VITEST_PENDING"; // Vitest's skip() throws
         const failure = await finish(recording, !skipped);
-        if (failure) process.stderr.write(`the consistency check failed too:\n${failure}\n`);
+        if (failure) process.stderr.write(`the consistency check failed too: ${failure}\n`);
         else if (skipped) await discard(recording);
         throw error;
       }
       const failure = await finish(recording, false);
-      if (failure) throw new Error(`the consistency check failed:\n${failure}`);
+      if (failure) throw new Error(`the consistency check failed: ${failure}`);
       await discard(recording);
       return result;
     },

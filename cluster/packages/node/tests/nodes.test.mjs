@@ -11,7 +11,7 @@ const faults = async (meridian) => JSON.parse(await meridian.run("faults", "-o",
 
 /** Checks the failure of an empty recording, and deletes the files that it names. */
 function assertNothingJudged(message) {
-  assert.match(message, /nothing was judged/);
+  assert.match(message, /^the consistency check failed( too)?: nothing was judged/);
   const [, report] = message.match(/^report: (.+)/m);
   assert.ok(existsSync(report), `${report} was not kept`);
   rmSync(dirname(report), { recursive: true });

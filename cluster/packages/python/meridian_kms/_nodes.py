@@ -93,10 +93,10 @@ class NodeControls(Controls):
             yield
         except BaseException as error:  # pytest.fail raises no Exception
             if failure := self._finish_recording(cli, recording, keep=not _is_skip(error)):
-                print(f"the consistency check failed too:\n{failure}", file=sys.stderr)
+                print(f"the consistency check failed too: {failure}", file=sys.stderr)
             raise
         if failure := self._finish_recording(cli, recording, keep=False):
-            raise ConsistencyError(f"the consistency check failed:\n{failure}")
+            raise ConsistencyError(f"the consistency check failed: {failure}")
 
     def verdicts(self) -> list[dict[str, Any]]:
         """Return the verdicts of the last `check_consistency`, passed or not, as `meridian check -o json` prints them."""
@@ -121,7 +121,7 @@ class NodeControls(Controls):
             verdicts.unlink()
 
         if result.returncode != 0:
-            output = (result.stdout + result.stderr).strip()
+            output = (result.stderr + result.stdout).strip()  # standard error begins with the reason
             return failure + (output or f"meridian record finish exited with {result.returncode}")
         sys.stderr.writelines(_COVERAGE.findall(result.stdout))
         if failure:

@@ -96,7 +96,7 @@ def test_process_fixture_is_a_meridian_if_every_test_is_private(tmp_path):
 def test_failed_check_does_not_hide_the_tests_failure(meridian, capsys):
     with pytest.raises(pytest.fail.Exception, match="the test's own"), meridian.check_consistency():
         pytest.fail("the test's own")
-    assert "nothing was judged" in capsys.readouterr().err
+    assert capsys.readouterr().err.startswith("the consistency check failed too: nothing was judged")
 
 
 @pytest.mark.meridian(private=True, regions=[US, EU])

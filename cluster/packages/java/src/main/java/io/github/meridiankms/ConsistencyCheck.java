@@ -11,6 +11,7 @@ import java.util.stream.Stream;
 final class ConsistencyCheck implements AutoCloseable {
     // A failed assumption throws this. It is only a name here, because JUnit is optional.
     private static final String SKIP_EXCEPTION = "org.opentest4j.TestAbortedException";
+    private static final String EXIT_STATUS = "^meridian record exited with status \\d+:\n(?=\\S)";
 
     private final String dataDir;
     private final Path directory;
@@ -75,7 +76,7 @@ final class ConsistencyCheck implements AutoCloseable {
                 delete();
             }
         } catch (MeridianException e) {
-            failures.add(e.getMessage());
+            failures.add(e.getMessage().replaceFirst(EXIT_STATUS, "")); // the output begins with the reason
         }
 
         if (interrupted) {

@@ -82,7 +82,7 @@ class NodesTest {
         };
         IOException error = assertThrows(IOException.class, () -> meridian.checkConsistency(block));
         Throwable check = error.getSuppressed()[0];
-        assertMentions("nothing was judged", check);
+        assertMentions("the consistency check failed: nothing was judged", check);
         assertKeptFiles(check);
     }
 

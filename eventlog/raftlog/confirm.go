@@ -93,7 +93,7 @@ func (l *Log) awaitQuorum(ctx context.Context, start confirmation) error {
 	for {
 		changed := l.confirmations.changed.Wait()
 		confirmed := l.confirmations.quorumSince(start, l.cfg.ID, l.voters())
-		if l.raft.State() != raft.Leader || l.raft.CurrentTerm() != start.term {
+		if !l.leads(start.term) {
 			return eventlog.ErrNotLeader
 		}
 		if confirmed {

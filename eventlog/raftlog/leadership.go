@@ -70,15 +70,23 @@ func (l *Log) Barrier(ctx context.Context) error {
 // Term returns the highest Raft term that this node has seen.
 func (l *Log) Term() uint64 { return l.raft.CurrentTerm() }
 
+// leads reports whether Raft has this node as the leader of term.
+func (l *Log) leads(term uint64) bool {
+	return l.raft.State() == raft.Leader && l.raft.CurrentTerm() == term
+}
+
 // Campaign starts an election immediately, for use when there is known to be no leader.
 // hashicorp/raft has no API for this, so Campaign hands it a TimeoutNow RPC, as a leader does during a
 // leadership transfer.
 func (l *Log) Campaign() {
-	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	responses := make(chan raft.RPCResponse, 1)
 	select {
-	case l.rpcs <- raft.RPC{Command: req, RespChan: responses}:
+	case l.rpcs <- raft.RPC{Command: timeoutNowRequest(), RespChan: responses}:
 		<-responses // Raft handles the RPC without blocking
 	case <-l.ctx.Done():
 	}
+}
+
+func timeoutNowRequest() *raft.TimeoutNowRequest {
+	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 }

@@ -51,8 +51,8 @@ type Log struct {
 	committed    wake.Signal              // the commit index may have advanced
 
 	confirmations confirmations // the peers' responses, for VerifyLeader
-	// transferFailed means that the last transfer left the choice of a successor to Raft, and failed.
-	transferFailed atomic.Bool
+	transferring  atomic.Bool   // a transfer is in progress, which can outlast its call; guards transferTerm
+	transferTerm  uint64        // Raft has run no leadership transfer in a later term
 	// heartbeatLock is held while a transport goroutine handles a heartbeat; see receiveHeartbeat. It is a
 	// channel because a wait for a mutex would stall virtual time under testing/synctest.
 	heartbeatLock chan struct{}
@@ -264,30 +264,6 @@ func (l *Log) VerifyLeader(ctx context.Context) error {
 	}
 	if err != nil {
 		return fmt.Errorf("verify leader: %w", leaderError(err))
-	}
-	return nil
-}
-
-// Transfer tries to hand leadership to another node. It implements eventlog.Log.
-//
-// hashicorp/raft picks the first voter with the longest log. While nothing is written, that can remain a node that
-// is down. After its choice has failed, the next call therefore picks the voter that has responded last.
-func (l *Log) Transfer(ctx context.Context) error {
-	if l.raft.State() != raft.Leader {
-		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)
-	}
-	isRetry := l.transferFailed.Load()
-	err := l.await(ctx, func() raft.Future {
-		if to, ok := l.confirmations.lastResponder(l.voters()); ok && isRetry {
-			return l.raft.LeadershipTransferToServer(raft.ServerID(to.ID), raft.ServerAddress(to.Addr))
-		}
-		return l.raft.LeadershipTransfer()
-	})
-	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) { // an earlier transfer can outlast its call
-		l.transferFailed.Store(err != nil && !isRetry)
-	}
-	if err != nil {
-		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return nil
 }

@@ -48,17 +48,18 @@ func emptyRequestAfter(a *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
 func (t *notifyTransport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	if err := t.Transport.AppendEntries(id, to, args, resp); err != nil {
+	err := t.Transport.AppendEntries(id, to, args, resp)
+	if isHeartbeat(args) {
 		return err
 	}
-	next := emptyRequestAfter(args) // after the call, which removes the entries that it did not send
-	isHeartbeat := next.PrevLogEntry == 0
-	if resp.Success && !isHeartbeat {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.accepted[id] = next
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err != nil {
+		delete(t.postponed, id) // the follower may return with a new backlog
+	} else if resp.Success {
+		t.accepted[id] = emptyRequestAfter(args) // after the call, which removes the entries that it did not send
 	}
-	return nil
+	return err
 }
 
 // AppendEntriesPipeline implements raft.Transport.

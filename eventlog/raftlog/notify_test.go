@@ -201,6 +201,22 @@ func TestBacklogPostponesPipelineOnce(t *testing.T) {
 	})
 }
 
+func TestBacklogPostponesPipelineAgainAfterAbsence(t *testing.T) {
+	withNotifyFixture(t, func(t *testing.T, f notifyFixture) {
+		f.commit(2, raftlog.MaxAppendEntries+1)
+		for range 2 {
+			_, err := f.transport.AppendEntriesPipeline("n2", f.follower.to)
+			if want := raft.ErrPipelineReplicationNotSupported; !errors.Is(err, want) {
+				t.Fatalf("opening a pipeline returned %v, want %v", err, want)
+			}
+			err = f.transport.AppendEntries("n2", "nowhere", f.follower.request(2, 0, 1), new(raft.AppendEntriesResponse))
+			if err == nil {
+				t.Fatal("a request to an unknown address succeeded")
+			}
+		}
+	})
+}
+
 // Each successor commits entries of its own, and must notify the followers through its new pipelines.
 func TestNotifyAcrossLeadershipTransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -50,6 +50,8 @@ type Log struct {
 	checkingDisk atomic.Bool              // the write of a CheckDisk is in progress
 	committed    wake.Signal              // the commit index may have advanced
 
+	followersChanged wake.Signal // this node's role has changed, or it has added or removed a follower
+
 	confirmations confirmations // the peers' responses, for VerifyLeader
 	transferring  atomic.Bool   // a transfer is in progress, which can outlast its call; guards transferTerm
 	transferTerm  uint64        // Raft has run no leadership transfer in a later term
@@ -159,7 +161,8 @@ func (l *Log) start(cfg *Config) error {
 	confirming := confirmTransport{heartbeats, &l.confirmations}       // records responses for VerifyLeader
 	stalling := stallTransport{confirming, l.stores.guard.stalls.wait} // silences a leader whose disk is stalled
 	notifying := newNotifyTransport(stalling, l)                       // notifies followers of commits
-	transport := trimTransport{notifying, l.rpcs}                      // drops entries that the snapshot covers
+	retrying := newRetryTransport(notifying, l)                        // replaces Raft's backoff for an absent follower
+	transport := trimTransport{retrying, l.rpcs}                       // drops entries that the snapshot covers
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
@@ -187,11 +190,14 @@ func (l *Log) observe(o *raft.Observation) bool {
 	switch data := o.Data.(type) {
 	case raft.LeaderObservation:
 		return true
+	case raft.PeerObservation:
+		l.followersChanged.Broadcast()
 	case raft.RaftState:
 		if data == raft.Candidate {
 			l.awaitHeartbeat()
 		}
 		l.confirmations.changed.Broadcast()
+		l.followersChanged.Broadcast()
 		return true
 	}
 	return false

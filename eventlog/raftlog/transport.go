@@ -91,10 +91,15 @@ func (n *Network) AppendEntries(
 	to = n.resolver.resolve(id, to)
 	sent, size := nextChunk(args.Entries)
 	args.Entries = args.Entries[:sent]
-	if size <= maxChunkBytes {
-		return n.NetworkTransport.AppendEntries(id, to, args, resp)
+	send := func(t *raft.NetworkTransport) error { return t.AppendEntries(id, to, args, resp) }
+	switch {
+	case isHeartbeat(args):
+		return send(n.NetworkTransport)
+	case size <= maxChunkBytes:
+		return n.retryPooled(func() error { return send(n.NetworkTransport) })
+	default:
+		return n.sendLarge(int64(size), send)
 	}
-	return n.sendLarge(int64(size), func(t *raft.NetworkTransport) error { return t.AppendEntries(id, to, args, resp) })
 }
 
 // RequestVote implements raft.Transport.
@@ -114,8 +119,8 @@ func (n *Network) RequestPreVote(
 }
 
 // retryPooled repeats an idempotent RPC that fails before its timeout, until it has had a new connection. Raft keeps
-// idle connections to a peer that has since restarted, and asks for each vote only once per election. Each failure
-// discards one of them, so that the winner's first entries do not meet them either.
+// idle connections to a peer that has since restarted, and each failure discards one of them. Without this, a failed
+// vote would wait for the next election, and failed entries for the next heartbeat.
 func (n *Network) retryPooled(send func() error) (err error) {
 	start := time.Now()
 	for range maxPooled + 1 {

@@ -134,6 +134,10 @@ func TestVoteAfterRestart(t *testing.T) {
 		"pre-vote": func(n *raftlog.Network, to raft.ServerAddress) error {
 			return n.RequestPreVote("voter", to, new(raft.RequestPreVoteRequest), new(raft.RequestPreVoteResponse))
 		},
+		"the winner's entries": func(n *raftlog.Network, to raft.ServerAddress) error {
+			args := &raft.AppendEntriesRequest{Entries: entries(1, 1)}
+			return n.AppendEntries("voter", to, args, new(raft.AppendEntriesResponse))
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			network := memnet.New()

@@ -1,0 +1,120 @@
+package raftlog
+
+import (
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/meridian-kms/meridian/eventlog/seldom"
+	"github.com/meridian-kms/meridian/eventlog/wake"
+)
+
+// retryTransport paces the retries of a failed request by the follower's heartbeats.
+//
+// hashicorp/raft doubles its wait after each failed request, up to ten seconds, and a successful heartbeat does not
+// end that wait (replicateTo in its replication.go). A follower that was down for long would get no entries for
+// seconds after its return. The wait for the follower therefore happens here, where the library cannot count it.
+type retryTransport struct {
+	Transport
+	log    *Log
+	logger *slog.Logger
+
+	mu         sync.Mutex
+	heartbeats map[raft.ServerID]*wake.Signal // the follower has responded to a heartbeat
+}
+
+func newRetryTransport(inner Transport, l *Log) *retryTransport {
+	return &retryTransport{
+		Transport:  inner,
+		log:        l,
+		logger:     slog.New(seldom.Handler(l.cfg.Logger.Handler())),
+		heartbeats: map[raft.ServerID]*wake.Signal{},
+	}
+}
+
+// isHeartbeat reports whether a comes from Raft's heartbeat loop, and not from its replication of the log.
+func isHeartbeat(a *raft.AppendEntriesRequest) bool {
+	return a.PrevLogEntry == 0 && len(a.Entries) == 0
+}
+
+// AppendEntries implements raft.Transport. It repeats a failed request, other than a heartbeat, after each successful
+// heartbeat. Such a request fails only once Raft no longer replicates to the follower.
+func (t *retryTransport) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
+	err := t.Transport.AppendEntries(id, to, args, resp)
+	if isHeartbeat(args) {
+		if err == nil { // even a rejection: Raft learns of a follower's newer term only from other requests
+			t.heartbeatOf(id).Broadcast()
+		}
+		return err
+	}
+
+	for err != nil {
+		t.logger.Warn("failed to send Raft entries; waiting for the follower to respond", "peer", to, "err", err)
+		responded := t.awaitHeartbeat(id, to, args.Term)
+		if !responded {
+			return err
+		}
+		err = t.Transport.AppendEntries(id, to, args, resp)
+	}
+	return nil
+}
+
+// InstallSnapshot implements raft.Transport. It cannot read data twice, so it leaves the retry to Raft, and only delays
+// the error until a heartbeat has succeeded. An absence of any length then counts as one failure.
+func (t *retryTransport) InstallSnapshot(
+	id raft.ServerID,
+	to raft.ServerAddress,
+	args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
+	err := t.Transport.InstallSnapshot(id, to, args, resp, data)
+	if err != nil && t.replicatesTo(id, to, args.Term) {
+		// Until it has been read, a snapshot of the live state keeps the database from dropping old rows.
+		_, _ = io.Copy(io.Discard, data)
+		t.awaitHeartbeat(id, to, args.Term)
+	}
+	return err
+}
+
+// awaitHeartbeat waits until the follower responds to a heartbeat. It returns false as soon as Raft no longer
+// replicates to it. The end of the heartbeats cannot signal that, because Raft sends them until the request returns.
+func (t *retryTransport) awaitHeartbeat(id raft.ServerID, addr raft.ServerAddress, term uint64) (responded bool) {
+	heartbeat := t.heartbeatOf(id).Wait()
+	for {
+		changed := t.log.followersChanged.Wait()
+		if !t.replicatesTo(id, addr, term) {
+			return false
+		}
+		select {
+		case <-heartbeat:
+			return t.replicatesTo(id, addr, term) // Raft announces no change of an address
+		case <-changed:
+		case <-t.log.ctx.Done():
+		}
+	}
+}
+
+// replicatesTo reports whether the log is open, this node leads term, and the follower is a member at addr.
+func (t *retryTransport) replicatesTo(id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
+	<-t.log.started // t.log.raft is now set
+	if t.log.ctx.Err() != nil || !t.log.leads(term) {
+		return false
+	}
+	isFollower := func(s raft.Server) bool { return s.ID == id && s.Address == addr }
+	return slices.ContainsFunc(t.log.raft.GetConfiguration().Configuration().Servers, isFollower)
+}
+
+func (t *retryTransport) heartbeatOf(id raft.ServerID) *wake.Signal {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.heartbeats[id] == nil {
+		t.heartbeats[id] = new(wake.Signal)
+	}
+	return t.heartbeats[id]
+}

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/hangup"
 	"github.com/meridian-kms/meridian/internal/ticket"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
@@ -109,8 +110,11 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			defer d.gate.LeaveOutside(scope)
 			if isWrite {
 				httpserver.ReleaseSlot(r.Context()) // Begin may wait
-				closed := func() bool { return httpserver.Disconnected(r.Context()) }
-				t := p.tickets.Begin(&ticket.Client{Arrived: x.start, Closed: closed})
+				t := p.tickets.Begin(&ticket.Client{
+					Arrived: x.start,
+					Closed:  func() bool { return r.Context().Err() != nil },
+					Socket:  hangup.FromContext(r.Context()),
+				})
 				directive.Ticket = t.String()
 				if directive.Ticket == "" {
 					return unsent, errClientLeft

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/hangup"
 )
 
 // A Ticket identifies one attempt of a write. The zero value is no ticket.
@@ -103,8 +105,9 @@ type Issuer struct {
 
 // A Client is the sender of one attempt.
 type Client struct {
-	Arrived time.Time   // when the gateway read the request
-	Closed  func() bool // reports whether the client has closed its side of the connection; must not block
+	Arrived time.Time     // when the gateway read the request
+	Closed  func() bool   // reports whether the gateway has noticed that the client closed its side; must not block
+	Socket  hangup.Socket // shows that sooner
 
 	ended chan struct{} // closed by End
 }
@@ -115,8 +118,10 @@ const halfCloseGrace = 25 * time.Millisecond
 
 func (c *Client) graceLeft() time.Duration { return halfCloseGrace - time.Since(c.Arrived) }
 
-// maxPolled limits how many connected clients Begin polls, because each costs a system call. It takes those that
-// have waited longest, which time out first.
+func (c *Client) hasLeft() bool { return c.Closed() || c.Socket.HungUp() }
+
+// maxPolled limits how many connected clients Begin polls, because each adds to the cost of every write. It takes
+// those that have waited longest, which time out first.
 const maxPolled = 16
 
 // Begin returns the ticket for a new attempt of c, which may be nil. The caller must pass it to [Issuer.End] once.
@@ -143,7 +148,7 @@ func (is *Issuer) issue(c *Client) (t Ticket, closing []*Client) {
 	is.mu.Lock()
 	defer is.mu.Unlock()
 	mayBeOvertaken := c != nil && c.graceLeft() <= 0 && !is.issuedAt.Before(c.Arrived)
-	if mayBeOvertaken && c.Closed() {
+	if mayBeOvertaken && c.hasLeft() {
 		return Ticket{}, nil
 	}
 
@@ -173,19 +178,45 @@ func (is *Issuer) issue(c *Client) (t Ticket, closing []*Client) {
 	return Ticket{issuer: is.id, awaited: slices.Clone(is.awaited)}, slices.Clone(is.closing)
 }
 
-// disconnectedLocked returns the awaited attempts whose clients have left.
+// disconnectedLocked returns the awaited attempts whose clients have left. That takes one system call, and another
+// whenever a client has left and more are waiting.
 func (is *Issuer) disconnectedLocked() (numbers []uint64) {
+	attempts := make([]uint64, 0, maxPolled) // the next ones to poll
 	connected := 0
 	for _, s := range is.awaited {
-		for n := s.start; n < s.end && connected < maxPolled; n++ {
-			if c := is.clients[n]; c != nil && c.Closed() {
-				numbers = append(numbers, n)
-			} else {
-				connected++
+		for n := s.start; n < s.end; n++ {
+			attempts = append(attempts, n)
+			if connected+len(attempts) < maxPolled {
+				continue
 			}
+			left := is.pollLocked(attempts)
+			numbers = append(numbers, left...)
+			if len(left) == 0 {
+				return numbers
+			}
+			connected += len(attempts) - len(left)
+			attempts = attempts[:0]
 		}
 	}
-	return numbers
+	return append(numbers, is.pollLocked(attempts)...)
+}
+
+// pollLocked returns those of the attempts whose clients have left.
+func (is *Issuer) pollLocked(attempts []uint64) (left []uint64) {
+	sockets := make([]hangup.Socket, len(attempts), maxPolled)
+	for i, n := range attempts {
+		switch c := is.clients[n]; {
+		case c == nil:
+		case c.Closed():
+			left = append(left, n)
+		default:
+			sockets[i] = c.Socket
+		}
+	}
+	for _, i := range hangup.Poll(sockets) {
+		left = append(left, attempts[i])
+	}
+	return left
 }
 
 // removeLocked removes attempt n from the awaited ones, and reports whether it was among them.

@@ -89,6 +89,35 @@ func TestBeginGivesUpDisconnectedClients(t *testing.T) {
 	}
 }
 
+// Begin gives up exactly the clients that have left and follow fewer than maxPolled connected ones.
+func TestBeginPollsOldestClients(t *testing.T) {
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var gateway Issuer
+		left := make([]bool, random.IntN(4*maxPolled))
+		var tickets []Ticket
+		for i := range left {
+			tickets = append(tickets, gateway.Begin(&Client{Closed: func() bool { return left[i] }}))
+			gateway.End(gateway.Begin(nil), true) // a gap between the spans
+		}
+		for i := range left {
+			left[i] = random.IntN(3) == 0
+		}
+		var node Ledger
+		node.Note(gateway.Begin(nil))
+
+		connected := 0
+		for i, attempt := range tickets {
+			if got, want := node.Overtaken(attempt), left[i] && connected < maxPolled; got != want {
+				t.Errorf("seed %d: client %d, after %d connected ones, is given up: %t, want %t", seed, i, connected, got, want)
+			}
+			if !left[i] {
+				connected++
+			}
+		}
+	}
+}
+
 func TestBeginDropsOvertakenWrite(t *testing.T) {
 	for _, tc := range []struct {
 		name                        string

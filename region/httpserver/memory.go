@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/hangup"
 )
 
 const (
@@ -51,7 +53,7 @@ type usage struct {
 }
 
 // connKey is the context key for a request's trackedConn.
-type connKey struct{}
+type connKey = hangup.ConnKey
 
 // Reserve counts n more bytes toward the memory of the request that ctx belongs to, until its handler
 // returns. It returns [ErrBodyEvicted] if there is no room. It does nothing for any other context.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/hangup"
 )
 
 // maxConns limits open connections. At the limit, a connection can be evicted even during a request
@@ -18,6 +20,8 @@ const (
 // trackedConn is a connection with the state needed to choose a victim for eviction.
 type trackedConn struct {
 	net.Conn
+	socket hangup.Socket
+
 	busy    atomic.Bool  // handling a fully received request, or being closed
 	writing atomic.Bool  // writing a response; blocks only if the client does not read
 	since   atomic.Int64 // Unix nanoseconds of the accept or the latest request
@@ -29,7 +33,7 @@ type trackedConn struct {
 }
 
 func newTrackedConn(c net.Conn, memory *Memory) *trackedConn {
-	tc := &trackedConn{Conn: c}
+	tc := &trackedConn{Conn: c, socket: hangup.SocketOf(c)}
 	tc.usage.memory = memory
 	tc.since.Store(time.Now().UnixNano())
 	return tc

@@ -1,0 +1,6 @@
+//go:build !unix
+
+package hangup
+
+// poll returns nil, because WebAssembly has no sockets.
+func poll([]Socket) []int { return nil }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/meridian-kms/meridian/internal/fileerr"
@@ -83,7 +84,8 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	c.Tracer = o.Tracer
 	c.Hold = o.Hold // starts the helper process for `meridian pause`
 	c.Stop = sync.OnceFunc(func() { close(stopRequested) })
-	c.Fatal = c.exitProcess
+	var running atomic.Bool
+	c.Fatal = func(err error) { c.exitProcess(err, running.Load()) }
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -99,6 +101,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 		recordFailedStart(c.Dir, err)
 		return err
 	}
+	running.Store(true)
 	o.Logger.Info("node started", "node", name, "kms", c.Node.KMS, "internal", c.Node.Internal, "nats", c.Node.NATS)
 
 	select {
@@ -110,12 +113,17 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	return nil
 }
 
-// exitProcess reports a fatal error, in the log, on standard error and in the exit file, and exits.
-func (c *Config) exitProcess(err error) {
+// exitProcess reports a fatal error, in the log, on standard error and in the exit file, and exits. A consistency
+// check takes "is exiting" for a crash, and "cannot start" for a refusal. A divergence is never a mere refusal.
+func (c *Config) exitProcess(err error, running bool) {
 	code, reason, advice := c.classifyFatal(err)
+	outcome := "cannot start"
+	if running || code == ExitDiverged {
+		outcome = "is exiting"
+	}
 	exit(os.Exit, code, func() {
-		c.Logger.Error("node is exiting: "+reason, "node", c.Node.Name, "err", err)
-		fmt.Fprintf(os.Stderr, "meridian: node %s is exiting: %v; %s\n", c.Node.Name, err, advice)
+		c.Logger.Error("node "+outcome+": "+reason, "node", c.Node.Name, "err", err)
+		fmt.Fprintf(os.Stderr, "meridian: node %s %s: %v; %s\n", c.Node.Name, outcome, err, advice)
 		writeExitFile(c.Dir, code)
 	})
 }

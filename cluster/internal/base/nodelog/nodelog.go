@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -40,7 +41,8 @@ func MarkStart(log *os.File) {
 	fmt.Fprintln(log, line)
 }
 
-// A Crash is a run of a node that ended in a panic, a signal such as SIGABRT, or a failure exit.
+// A Crash is a run of a node that ended in a panic, in a signal such as SIGABRT, or in a failure exit after the node
+// had started. A node that refuses to start has not crashed.
 type Crash struct {
 	Cause   string   // such as "SIGABRT: abort"
 	Excerpt []string // the end of the run's log
@@ -73,13 +75,17 @@ func firstCrashIn(dir layout.NodeDir, since time.Time) (*Crash, error) {
 		if r.ended.Before(since) {
 			continue
 		}
-		if i := slices.IndexFunc(r.lines, reportsCrash); i >= 0 {
+		if i := r.crashLine(); i >= 0 {
 			return &Crash{Cause: r.lines[i], Excerpt: r.around(i)}, nil
 		}
 	}
 
+	last := runs[len(runs)-1]
+	refusedToStart := !last.ended.Before(since) && slices.ContainsFunc(last.lines, isCommandError)
+	if refusedToStart { // which explains the exit file
+		return nil, nil
+	}
 	if cause := failureExit(dir, since); cause != "" {
-		last := runs[len(runs)-1]
 		return &Crash{Cause: cause, Excerpt: last.around(len(last.lines))}, nil
 	}
 	return nil, nil
@@ -112,13 +118,30 @@ func (r run) around(line int) []string {
 	return r.lines[max(0, line-linesBefore):min(len(r.lines), line+1+linesAfter)]
 }
 
-// fatalLine matches how the Go runtime and the meridian command begin their last message.
-var fatalLine = regexp.MustCompile(`^(panic|fatal error|SIG[A-Z]+|meridian): `)
+var (
+	// runtimeCrash matches how the Go runtime begins its last message.
+	runtimeCrash = regexp.MustCompile(`^(panic|fatal error|SIG[A-Z]+): `)
+	// wasRunning matches the lines that only a node that has started can write. The log level may hide the first,
+	// so the others are the errors with which such a node exits.
+	wasRunning = regexp.MustCompile(`"node started"|^meridian: (node \S+ is exiting: |.* was removed while the )`)
+)
 
-func reportsCrash(line string) bool {
-	terminated := strings.HasPrefix(line, "meridian: interrupted") // by SIGTERM, during its start
-	return fatalLine.MatchString(line) && !terminated
+// crashLine returns the index of the line that reports a crash, or -1.
+func (r run) crashLine() int {
+	running := false
+	for i, line := range r.lines {
+		running = running || wasRunning.MatchString(line)
+		terminated := strings.HasPrefix(line, "meridian: interrupted") // by SIGTERM
+		failed := running && isCommandError(line) && !terminated
+		if failed || runtimeCrash.MatchString(line) {
+			return i
+		}
+	}
+	return -1
 }
+
+// isCommandError reports whether line begins the message with which the meridian command exits.
+func isCommandError(line string) bool { return strings.HasPrefix(line, "meridian: ") }
 
 // failureExit describes a failure in the node's exit file, for a node that could not write to its log. It returns ""
 // if there is none since the given time.
@@ -133,7 +156,8 @@ func failureExit(dir layout.NodeDir, since time.Time) string {
 	var exit layout.ExitFile
 	text, _ := os.ReadFile(dir.Exit()) // a restart removes it, and the code then stays 0
 	_ = json.Unmarshal(text, &exit)
-	if exit.Code <= 1 || exit.Code > 128 { // an interrupted start exits with 1, and signal n gives 128+n
+	didNotStart := exit.Code == 1 || exit.Code == control.ExitUnusable
+	if exit.Code <= 0 || didNotStart || exit.Code > 128 { // signal n gives 128+n
 		return ""
 	}
 	return fmt.Sprintf("exit code %d", exit.Code)

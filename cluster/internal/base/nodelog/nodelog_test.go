@@ -49,10 +49,17 @@ func TestCauses(t *testing.T) {
 		{"log", "fatal error: concurrent map writes", true},
 		{"log", "SIGABRT: abort", true},
 		{"log", "meridian: node us-east-1/1 is exiting: its state differs", true},
+		{"log", "meridian: data/us-east-1/1 was removed while the node ran", true},
+		{"log", `level=INFO msg="node started"` + "\nmeridian: a failure", true},
+		{"log", `{"level":"INFO","msg":"node started"}` + "\nmeridian: a failure", true},
+		{"log", "meridian: the Raft log is missing", false},
+		{"log", `msg="node started"` + "\n" + StartMarker + lastOutput + "2021-01-01T00:00:00Z\nmeridian: a refusal", false},
+		{"log", "meridian: a refusal\nfatal error: while exiting", true},
 		{"log", "meridian: interrupted before the command finished", false},
 		{"log", `level=WARN msg="panic: a client's text"`, false},
 		{"exit.json", `{"code":3}`, true},
 		{"exit.json", `{"code":0}`, false},
+		{"exit.json", `{"code":6}`, false},
 		{"exit.json", `{"code":137}`, false},
 	} {
 		t.Run(tc.text, func(t *testing.T) {
@@ -67,6 +74,17 @@ func TestExitOnAFullDisk(t *testing.T) {
 	must(t, os.Truncate(dir.Node(node).Exit(), 0))
 	must(t, os.Chtimes(dir.Node(node).Exit(), began, began))
 	wantCrash(t, dir, true)
+}
+
+func TestRefusalExplainsTheExitFile(t *testing.T) {
+	for _, exit := range []string{`{"code":3}`, ""} {
+		for _, offset := range []time.Duration{-time.Second, time.Second} {
+			dir := withFile(t, "log", "meridian: its files are not accessible", began.Add(offset))
+			must(t, os.WriteFile(dir.Node(node).Exit(), []byte(exit), 0o600))
+			must(t, os.Chtimes(dir.Node(node).Exit(), began, began))
+			wantCrash(t, dir, offset < 0) // an older refusal explains nothing
+		}
+	}
 }
 
 func TestRestartKeepsTheTimeOfACrash(t *testing.T) {

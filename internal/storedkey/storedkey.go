@@ -1,6 +1,6 @@
 // Package storedkey defines how a node reports the stored state of keys to a recording, which begins and ends with
-// that state. Unlike KMS requests, these reads need no permission, use no quota, and leave no audit record. They
-// include no key material.
+// that state, and to the Tagging API. Unlike KMS requests, these reads need no permission, use no quota, and leave no
+// audit record. They include no key material.
 package storedkey
 
 import "encoding/json"

@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/meridian-kms/meridian/internal/storedkey"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -80,6 +81,43 @@ func TestHistoricalKeyState(t *testing.T) {
 		}
 		if _, err := clients[east].Key(ctx, *id, control.Point{Seq: 1 << 40}); err == nil || !strings.Contains(err.Error(), "ends with record") {
 			t.Errorf("a record that is not there yet: %v", err)
+		}
+	})
+}
+
+// The node itself applies a range, so that a page costs the same wherever it is in the list.
+func TestKeyRange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.New(t, 1, east)
+		c.Ready()
+		var ids []string
+		for range 4 {
+			ids = append(ids, *create(c, kms.CreateKeyInput{}).KeyId)
+		}
+		slices.Sort(ids)
+		node := must(c.Connect(east))(t)
+		account := must(node.Key(t.Context(), ids[0], control.Point{}))(t).Shared.Account
+
+		for _, tt := range []struct {
+			keys storedkey.Range
+			want []string
+		}{
+			{storedkey.Range{Account: account}, ids},
+			{storedkey.Range{Account: account, From: ids[1], Limit: 2}, ids[1:3]},
+			{storedkey.Range{Account: account, From: ids[1] + "\x00"}, ids[2:]},
+			{storedkey.Range{Account: account, IDs: []string{ids[0], ids[2]}}, []string{ids[0], ids[2]}},
+			{storedkey.Range{Account: "999999999999"}, nil},
+		} {
+			var sent []string
+			for line, err := range node.KeysWithTags(t.Context(), tt.keys) {
+				ok(t, err)
+				if line.Key != nil {
+					sent = append(sent, line.Key.KeyID)
+				}
+			}
+			if diff := cmp.Diff(tt.want, sent); diff != "" {
+				t.Errorf("%+v (-want +got):\n%s", tt.keys, diff)
+			}
 		}
 	})
 }

@@ -9,7 +9,6 @@ package stack
 
 import (
 	"bytes"
-	"io"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -77,9 +76,7 @@ func (c *call) translateRequest() error {
 		}
 	}
 	if edited {
-		body := c.form.Encode()
-		c.r.Body = io.NopCloser(strings.NewReader(body))
-		c.r.ContentLength = int64(len(body))
+		c.replaceRequestBody([]byte(c.form.Encode()))
 	}
 	return nil
 }

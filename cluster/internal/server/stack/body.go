@@ -38,7 +38,7 @@ const (
 )
 
 // readRequest reads the request's body, and reserves the memory to decode it. valueBytes is
-// jsonValueBytes or formValueBytes.
+// jsonValueBytes, cborValueBytes or formValueBytes.
 func (c *call) readRequest(valueBytes func([]byte) int) ([]byte, error) {
 	c.r.Body = io.NopCloser(c.r.Body) // after an error, discardBody reads the rest
 	body, err := peek(c.r.Context(), &c.r.Body)
@@ -49,6 +49,18 @@ func (c *call) readRequest(valueBytes func([]byte) int) ([]byte, error) {
 		return body, err
 	}
 	return nil, &serviceError{http.StatusBadRequest, "ValidationError", "cannot read the request: " + err.Error()}
+}
+
+// readResponse reads the body of a JSON service's response. out is nil if the body is not a JSON object.
+func (c *call) readResponse(resp *http.Response) (body []byte, out object, err error) {
+	body, err = peek(c.r.Context(), &resp.Body)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := c.reserveDecoded(len(body), jsonValueBytes(body)); err != nil {
+		return nil, nil, err
+	}
+	return body, decodeObject(body), nil
 }
 
 // peek reads a body and replaces it with a copy. ctx is that of the client's request.
@@ -133,6 +145,12 @@ func jsonValueBytes(body []byte) (size int) {
 
 // formValueBytes estimates the memory for the parameters of a form.
 func formValueBytes(body []byte) int { return 2 * perValue * bytes.Count(body, []byte("&")) }
+
+// replaceRequestBody replaces the body of a request that has been read.
+func (c *call) replaceRequestBody(body []byte) {
+	c.r.Body = io.NopCloser(bytes.NewReader(body))
+	c.r.ContentLength = int64(len(body))
+}
 
 // replaceBody replaces the body of a response that has been read.
 func replaceBody(resp *http.Response, body []byte) {

@@ -29,6 +29,7 @@ type call struct {
 	form url.Values // the parameters of a Query request, if they were read
 	in   object     // the body of a JSON request, if it was read
 
+	fromCBOR       bool // the request was translated from CBOR to JSON
 	hasLargeDecode bool // the call holds Proxy.largeDecode
 
 	// response, if not nil, is sent in place of forwarding the request.
@@ -105,14 +106,10 @@ func (c *call) onSuccess(step func(out object) (edited bool, err error)) {
 		if resp.StatusCode != http.StatusOK {
 			return nil
 		}
-		body, err := peek(c.r.Context(), &resp.Body)
+		_, out, err := c.readResponse(resp)
 		if err != nil {
 			return err
 		}
-		if err := c.reserveDecoded(len(body), jsonValueBytes(body)); err != nil {
-			return err
-		}
-		out := decodeObject(body)
 		if out == nil { // a step may set fields
 			out = object{}
 		}

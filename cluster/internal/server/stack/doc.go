@@ -6,7 +6,8 @@
 //   - If it may change IAM, the proxy mirrors the backend's users, groups, roles, policies and access
 //     keys into the cluster's identity file, and only then responds (mirror.go).
 //   - If the backend uses its own KMS for it, the proxy translates the key ARNs (backendkeys.go).
-//   - If it lists resources by their tags, the proxy adds Meridian's keys (tagging.go).
+//   - If it lists resources by their tags, the proxy adds Meridian's keys (tagging.go). It translates that
+//     API's requests in CBOR to JSON (cbor.go).
 //   - With [Proxy.EnforceKeys], the proxy makes the KMS requests that the AWS service would make, and
 //     turns a failure into that service's error (enforce.go).
 //

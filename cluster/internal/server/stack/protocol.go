@@ -71,9 +71,12 @@ func writeError(w http.ResponseWriter, r *http.Request, status int, code, messag
 	id, contentType := uuid.NewString(), "text/xml"
 	var body []byte
 	switch service := Service(r); {
-	case r.Header.Get("Smithy-Protocol") == "rpc-v2-cbor":
-		w.Header().Set("Smithy-Protocol", "rpc-v2-cbor")
-		contentType, body = "application/cbor", canonical.Marshal(object)
+	case r.Header.Get(protocolHeader) == cborProtocol:
+		if service == taggingService { // whose model capitalizes the field, and CBOR clients follow the model
+			object["Message"] = object["message"]
+		}
+		w.Header().Set(protocolHeader, cborProtocol)
+		contentType, body = cborContentType, canonical.Marshal(object)
 	case service == "s3" || service == "s3express" || service == "":
 		body = fmt.Appendf(nil, "<Error>%s<RequestId>%s</RequestId></Error>", fields, id)
 	case service == "ec2":

@@ -135,8 +135,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // forward sends a prepared request to the backend, and its response to the client.
 func (c *call) forward(w http.ResponseWriter) {
 	if c.response != nil {
-		w.Header().Set("Content-Type", awsjson.ContentType)
-		_, _ = w.Write(c.response.encode()) // fails only if the client has disconnected
+		c.respond(w)
 		return
 	}
 	proxy := &httputil.ReverseProxy{
@@ -148,6 +147,17 @@ func (c *call) forward(w http.ResponseWriter) {
 		ModifyResponse: c.runAfter,
 	}
 	proxy.ServeHTTP(metadataWriter{w}, c.r) // keeps S3's metadata headers in lower case
+}
+
+// respond sends c.response in the protocol of the request.
+func (c *call) respond(w http.ResponseWriter) {
+	encode := object.encode
+	w.Header().Set("Content-Type", awsjson.ContentType)
+	if c.fromCBOR {
+		encode = object.encodeCBOR
+		setCBORHeaders(w.Header())
+	}
+	_, _ = w.Write(encode(c.response)) // fails only if the client has disconnected
 }
 
 // prepare does everything that precedes forwarding c to the backend. The caller must call release after
@@ -209,7 +219,12 @@ func (c *call) rewrite(r *httputil.ProxyRequest) {
 		r.Out.Host = "" // moto would take this common container name for the service to call
 	}
 	r.Out.Header.Del("Expect") // this server sends the 100 Continue
-	r.Out.Header.Set(accountHeader, c.account)
+	if c.account != "" {       // a router may not know it
+		r.Out.Header.Set(accountHeader, c.account)
+	}
+	if c.fromCBOR {
+		addressAsJSON(r.Out, c.operation)
+	}
 }
 
 // metadataWriter restores the lower case of S3 user metadata headers, which net/http capitalizes.

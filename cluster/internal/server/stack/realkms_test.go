@@ -20,6 +20,7 @@ var StartCluster func(t *testing.T, p *Proxy) Nodes
 // Nodes is the cluster that StartCluster starts.
 type Nodes interface {
 	Client() *client.Client
+	Start(ctx context.Context, names ...string) error
 	Stop(ctx context.Context, names ...string) error
 }
 

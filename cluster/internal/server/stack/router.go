@@ -23,7 +23,8 @@ func NewRouter(gateway, emulator *url.URL, c Cluster) http.Handler {
 		largeDecode: make(chan struct{}, 1),
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if Service(r) != taggingService || routedAccount(r) == "" {
+		needsProxy := routedAccount(r) != "" || cborOperation(r) != ""
+		if Service(r) != taggingService || !needsProxy {
 			plain.ServeHTTP(w, r)
 			return
 		}

@@ -1,11 +1,14 @@
 package stack
 
 // The Resource Groups Tagging API runs in the backend, which does not have Meridian's keys. This file adds them to
-// GetResources. They follow the backend's resources, in the order of their IDs.
+// GetResources, where they follow the backend's resources in the order of their IDs. TagResources and UntagResources
+// report them as failures.
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -39,10 +42,29 @@ type tagFilter struct {
 	Values []string // empty for any value
 }
 
-// prepareTagging makes a request of the Tagging API account for Meridian's keys.
+// prepareTagging prepares a request of the Tagging API, in either of its protocols.
 func (c *call) prepareTagging() error {
+	if c.service != taggingService {
+		return nil
+	}
+	operation := cborOperation(c.r)
+	if operation == "" {
+		return c.includeKeys()
+	}
+	if err := c.translateFromCBOR(operation); err != nil {
+		return err
+	}
+	if err := c.includeKeys(); err != nil {
+		return err
+	}
+	c.onResponse(c.translateToCBOR) // last, because the other steps edit JSON
+	return nil
+}
+
+// includeKeys makes a request in JSON account for Meridian's keys.
+func (c *call) includeKeys() error {
 	namesResources := slices.Contains([]string{"GetResources", "TagResources", "UntagResources"}, c.operation)
-	if c.service != taggingService || !namesResources {
+	if !namesResources || c.account == "" { // a router may not know the account
 		return nil
 	}
 	body, err := c.readRequest(jsonValueBytes)
@@ -54,7 +76,8 @@ func (c *call) prepareTagging() error {
 		return invalidParameter("The request is malformed: %v", err)
 	}
 	if c.operation != "GetResources" {
-		return c.rejectKeyTagging(in.ResourceARNList)
+		c.failKeyTagging(body, in.ResourceARNList)
+		return nil
 	}
 
 	if firstID, ok := strings.CutPrefix(in.PaginationToken, keyTokenPrefix); ok {
@@ -101,11 +124,12 @@ func (c *call) addKeys(page object, in *taggingRequest, firstID string) error {
 	for _, resource := range page.objects("ResourceTagMappingList") {
 		tagCount += max(len(resource.objects("Tags")), 1)
 	}
-	wanted := func(id string) bool {
-		return id >= firstID && emptyOrAny(in.ResourceARNList, func(name string) bool { return name == c.keyARN(id) })
+	ids := keyIDsByOwner(in.ResourceARNList)[keyOwner{c.region, c.account}]
+	if len(ids) == 0 && len(in.ResourceARNList) > 0 {
+		return nil
 	}
 
-	for key, err := range c.storedKeys(wanted) {
+	for key, err := range c.storedKeys(firstID, ids) {
 		if err != nil {
 			return err
 		}
@@ -158,23 +182,81 @@ func (in *taggingRequest) fitsPage(resources, tags int) bool {
 	return resources <= maxResourcesPerPage
 }
 
-// rejectKeyTagging returns an error if one of the resources is a key in Meridian, which the backend cannot change.
-func (c *call) rejectKeyTagging(resources []string) error {
+type keyOwner struct{ region, account string }
+
+// keyIDsByOwner returns the IDs of those resources that could be keys in Meridian.
+func keyIDsByOwner(resources []string) map[keyOwner][]string {
+	ids := map[keyOwner][]string{}
 	for _, name := range resources {
-		owner := c.at(name)
-		keyID, isKey := strings.CutPrefix(name, owner.keyARN(""))
-		if !isKey {
-			continue
-		}
-		for _, err := range owner.storedKeys(func(id string) bool { return id == keyID }) {
-			if err != nil {
-				return err
-			}
-			return invalidParameter("Meridian does not support %s for its KMS key %s, so no resource was changed. "+
-				"Use kms:%s for the key.", c.operation, name, strings.TrimSuffix(c.operation, "s"))
+		if key, err := arn.ParseKey(name); err == nil {
+			owner := keyOwner{key.Region, key.Account}
+			ids[owner] = append(ids[owner], key.ID)
 		}
 	}
-	return nil
+	return ids
+}
+
+// failKeyTagging moves Meridian's keys, which the backend cannot change, from a request of TagResources or
+// UntagResources to the FailedResourcesMap of its response.
+func (c *call) failKeyTagging(body []byte, resources []string) {
+	failures := c.keyFailures(resources)
+	if len(failures) == 0 {
+		return
+	}
+	others := slices.DeleteFunc(resources, func(name string) bool { return failures[name] != nil })
+	if len(others) == 0 {
+		c.response = object{"FailedResourcesMap": failures}
+		return
+	}
+
+	in := decodeObject(body)
+	in["ResourceARNList"] = others
+	c.replaceRequestBody(in.encode())
+	c.onSuccess(func(out object) (bool, error) {
+		backendFailures, _ := out["FailedResourcesMap"].(map[string]any)
+		maps.Copy(failures, backendFailures)
+		out["FailedResourcesMap"] = failures
+		return true, nil
+	})
+}
+
+// keyFailures returns the FailureInfo of each resource that is a key in Meridian, or may be one in a Region that is
+// down.
+func (c *call) keyFailures(resources []string) object {
+	unsupported := &serviceError{http.StatusBadRequest, "InvalidParameterException", fmt.Sprintf(
+		"Meridian does not support %s for its KMS keys. Use kms:%s.", c.operation, strings.TrimSuffix(c.operation, "s"),
+	)}
+	failures := object{}
+	outages := map[string]*serviceError{} // by Region, so that the request waits for each only once
+	for owner, ids := range keyIDsByOwner(resources) {
+		at := *c
+		at.region = owner.region
+		at.account = owner.account
+		var found []string
+		if outages[owner.region] == nil {
+			found, outages[owner.region] = at.existingKeys(ids)
+		}
+		if outages[owner.region] != nil {
+			found = ids
+		}
+
+		e := cmp.Or(outages[owner.region], unsupported)
+		for _, id := range found {
+			failures[at.keyARN(id)] = object{"StatusCode": e.status, "ErrorCode": e.code, "ErrorMessage": e.message}
+		}
+	}
+	return failures
+}
+
+// existingKeys returns those of the IDs that belong to keys in c's Region and account.
+func (c *call) existingKeys(ids []string) (found []string, _ *serviceError) {
+	for key, err := range c.storedKeys("", ids) {
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, key.id)
+	}
+	return found, nil
 }
 
 func invalidParameter(format string, args ...any) error {

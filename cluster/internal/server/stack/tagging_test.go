@@ -3,6 +3,7 @@ package stack
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -139,7 +141,7 @@ func TestGetResourcesSendsNoRequestPerKey(t *testing.T) {
 }
 
 func TestTaggingErrors(t *testing.T) {
-	s := newScripted(t, map[string]string{"GetResources": noResources, "TagResources": `{}`, "UntagResources": `{}`})
+	s := newScripted(t, map[string]string{"GetResources": noResources})
 	s.withRealKMS(func(t *testing.T) {
 		wantError := func(request, want string) {
 			t.Helper()
@@ -148,11 +150,6 @@ func TestTaggingErrors(t *testing.T) {
 				t.Errorf("%s returned %s, want the error %q", request, w.Body, want)
 			}
 		}
-		ours := fmt.Sprintf(`{"ResourceARNList":[%q,%q]}`, bucketARN, s.taggedKey("us-east-1"))
-		others := fmt.Sprintf(`{"ResourceARNList":[%q,%q]}`, bucketARN, missingKey)
-		wantError("TagResources "+ours, "InvalidParameterException")
-		wantError("UntagResources "+ours, "InvalidParameterException")
-		wantError("TagResources "+others, "")
 		wantError(`GetResources {"PaginationToken":"meridian-x"}`, "InvalidParameterException")
 		wantError(`GetResources {"TagFilters":7}`, "InvalidParameterException")
 
@@ -161,6 +158,94 @@ func TestTaggingErrors(t *testing.T) {
 		}
 		wantError(`GetResources {}`, "InternalServiceException")
 		wantError(`GetResources {"ResourceTypeFilters":["s3"]}`, "")
+	})
+}
+
+func TestGetResourcesWaitsForLeader(t *testing.T) {
+	s := newScripted(t, map[string]string{"GetResources": noResources})
+	s.withRealKMS(func(t *testing.T) {
+		key := s.taggedKey("us-east-1", "a=b")
+		nodes := s.proxy.cluster.(*fixture)
+		if err := nodes.Stop(t.Context(), "us-east-1/1"); err != nil {
+			t.Fatal(err)
+		}
+		started := make(chan error)
+		time.AfterFunc(time.Second, func() { started <- nodes.Start(t.Context(), "us-east-1/1") })
+		w := s.send("tagging GetResources {}")
+		if err := <-started; err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(w.Body.String(), key) {
+			t.Errorf("got %s, want the key %s", w.Body, key)
+		}
+	})
+}
+
+func TestGetResourcesReadsBeyondOneBatch(t *testing.T) {
+	s := newScripted(t, map[string]string{"GetResources": noResources})
+	s.withRealKMS(func(t *testing.T) {
+		var keys []string
+		for range maxResourcesPerPage + 3 {
+			keys = append(keys, s.taggedKey("us-east-1", "a=b"))
+		}
+		slices.Sort(keys)
+		rare := keys[maxResourcesPerPage-1:] // the last two keys of the first batch, and the rest
+		for _, key := range rare {
+			s.manage("us-east-1", "TagResource", object{"KeyId": key, "Tags": tagList("rare=")})
+		}
+
+		for _, tt := range []struct {
+			request object
+			want    []string
+		}{
+			{object{"TagFilters": []tagFilter{{Key: "rare"}}}, rare},
+			{object{"ResourceARNList": slices.Concat(keys[2:], keys[:1], keys[:1])}, slices.Concat(keys[:1], keys[2:])},
+		} {
+			got, _ := s.resources(string(tt.request.encode()))
+			if diff := cmp.Diff(tt.want, got); diff != "" {
+				t.Errorf("%.80s (-want +got):\n%s", tt.request.encode(), diff)
+			}
+		}
+	})
+}
+
+func TestTaggingReportsKeysAsFailures(t *testing.T) {
+	const reply = `{"FailedResourcesMap":{"` + missingKey + `":{"ErrorCode":"Backend"}}}`
+	s := newScripted(t, map[string]string{"TagResources": reply, "UntagResources": reply})
+	s.withRealKMS(func(t *testing.T) {
+		east, west := s.taggedKey("us-east-1"), s.taggedKey("eu-west-1")
+		expect := func(operation string, resources []string, forwarded string, want map[string]string) {
+			t.Helper()
+			s.body = ""
+			w := s.send(fmt.Sprintf("tagging %s %s", operation, object{"ResourceARNList": resources, "Tags": 7}.encode()))
+			if s.body != forwarded {
+				t.Errorf("%s reached the backend as %q, want %q", operation, s.body, forwarded)
+			}
+			var out struct {
+				FailedResourcesMap map[string]struct{ ErrorCode, ErrorMessage string }
+			}
+			if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff(slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(out.FailedResourcesMap))); diff != "" {
+				t.Errorf("the failures of %s (-want +got):\n%s", operation, diff)
+			}
+			for name, failure := range out.FailedResourcesMap {
+				if !strings.Contains(failure.ErrorCode+failure.ErrorMessage, want[name]) {
+					t.Errorf("%s of %s failed with %+v, want %q", operation, name, failure, want[name])
+				}
+			}
+		}
+		expect("TagResources", []string{east, bucketARN, west, missingKey},
+			`{"ResourceARNList":["`+bucketARN+`","`+missingKey+`"],"Tags":7}`,
+			map[string]string{east: "kms:TagResource", west: "kms:TagResource", missingKey: "Backend"})
+		expect("UntagResources", []string{east, east}, "", map[string]string{east: "kms:UntagResource"})
+
+		if err := s.proxy.cluster.(*fixture).Stop(t.Context(), "eu-west-1/1"); err != nil {
+			t.Fatal(err)
+		}
+		expect("TagResources", []string{east, west, missingKey}, `{"ResourceARNList":["`+missingKey+`"],"Tags":7}`,
+			map[string]string{east: "InvalidParameterException", west: "InternalServiceException", missingKey: "Backend"})
 	})
 }
 

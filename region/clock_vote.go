@@ -181,7 +181,7 @@ func (r *Region) readOtherClocks(ctx context.Context, addrs []string, began time
 	responses := make(chan *clockReading, len(addrs))
 	for _, addr := range addrs {
 		r.wg.Go(func() {
-			clocks, err := r.fetchClocks(ctx, addr)
+			clocks, err := r.peerClocks.Clocks(ctx, addr)
 			rtt := r.RegionTime().Sub(began)
 			if err != nil || rtt < 0 || rtt > maxRequestTime { // this process may have been paused
 				responses <- nil
@@ -209,19 +209,4 @@ func backdate(t time.Time, rtt time.Duration) clockvote.Interval {
 	}
 	const resolution = time.Millisecond // of Peers.Clock
 	return clockvote.Interval{Earliest: t.Round(0).Add(-rtt), Latest: t.Round(0).Add(resolution)}
-}
-
-// clocksReader is a [Peers] that can read more than a node's wall clock.
-type clocksReader interface {
-	Clocks(ctx context.Context, addr string) (forward.Clocks, error)
-}
-
-var _ clocksReader = (*forward.Client)(nil)
-
-func (r *Region) fetchClocks(ctx context.Context, addr string) (forward.Clocks, error) {
-	if reader, ok := r.Peers.(clocksReader); ok {
-		return reader.Clocks(ctx, addr)
-	}
-	ms, err := r.Peers.Clock(ctx, addr)
-	return forward.Clocks{Node: addr, Wall: time.UnixMilli(ms)}, err
 }

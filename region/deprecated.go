@@ -1,16 +1,15 @@
 package region
 
 import (
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-)
-
-import (
 	"context"
 	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/replication"
 )
 
 // NewStill is the former name of [NewManual].
@@ -112,4 +111,70 @@ func (c *Clock) Sample(readings []int64) {
 	defer c.mu.Unlock()
 	c.base = time.UnixMilli(readings[(len(readings)-1)/2])
 	c.sampled = c.wall()
+}
+
+// adaptRelay returns r as a replicator, or nil if r is nil.
+func adaptRelay(r Relay) replicator {
+	switch r := r.(type) {
+	case nil:
+		return nil
+	case *replication.Relay:
+		return r
+	default:
+		return basicRelay{r}
+	}
+}
+
+// basicRelay adapts any other implementation of [Relay]. It uses the optional methods that the implementation
+// has, and a fallback for the rest.
+type basicRelay struct{ Relay }
+
+// Consent falls back to Precheck, which cannot tell a peer's agreement from its silence.
+func (b basicRelay) Consent(
+	ctx context.Context, dst string, query replication.ConsentRequest,
+) (agreed bool, apiErr *kmsapi.Error) {
+	type agreementReporter interface {
+		Consent(context.Context, string, replication.ConsentRequest) (bool, *kmsapi.Error)
+	}
+	if reporter, ok := b.Relay.(agreementReporter); ok {
+		return reporter.Consent(ctx, dst, query)
+	}
+	return false, b.Precheck(ctx, dst, query)
+}
+
+// AwaitDelivery does not wait.
+func (basicRelay) AwaitDelivery(context.Context, string, keyengine.Ref) {}
+
+// HandoffProgress falls back to reporting no backlog, so that the handoff's time limit is not extended.
+func (b basicRelay) HandoffProgress(ref keyengine.Ref) (at int64, known bool) {
+	type backlogTracker interface {
+		HandoffProgress(keyengine.Ref) (int64, bool)
+	}
+	if tracker, ok := b.Relay.(backlogTracker); ok {
+		return tracker.HandoffProgress(ref)
+	}
+	return 0, true
+}
+
+// LinkTrace calls the method by its former name, if the implementation has it.
+func (b basicRelay) LinkTrace(parent string, keyIDs ...string) {
+	if linker, ok := b.Relay.(interface{ Caused(string, ...string) }); ok {
+		linker.Caused(parent, keyIDs...)
+	}
+}
+
+// adaptPeers returns p as a clocksReader.
+func adaptPeers(p Peers) clocksReader {
+	if reader, ok := p.(clocksReader); ok {
+		return reader
+	}
+	return wallClockReader{p}
+}
+
+// wallClockReader adapts an implementation of [Peers] that can read only a node's wall clock.
+type wallClockReader struct{ peers Peers }
+
+func (w wallClockReader) Clocks(ctx context.Context, addr string) (forward.Clocks, error) {
+	ms, err := w.peers.Clock(ctx, addr)
+	return forward.Clocks{Node: addr, Wall: time.UnixMilli(ms)}, err
 }

@@ -14,8 +14,8 @@
 //     retried under the same deduplication key, or the client gets an error that SDKs retry.
 //   - At the default consistency level, a node never rejects a request because of stale state.
 //   - Cryptographic operations do not wait for key usage to be logged. Usage is reported in the
-//     background, within seconds at first and at least hourly, and is lost if the node crashes
-//     before then.
+//     background, within seconds at first and at least hourly. After a crash, package node
+//     recovers the unreported usage from the audit log.
 //
 // # Terms
 //

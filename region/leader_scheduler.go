@@ -11,7 +11,6 @@ import (
 	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/replication"
 )
 
 // Polling interval and batch size for scheduled work, such as key rotation and deletion.
@@ -124,27 +123,19 @@ func (st *state) handoffTimeout() int64 {
 	return st.Replication.HandoffTimeout(st.HandoffTimeout).Milliseconds()
 }
 
-// backlogTracker is a [Relay] that knows whether a handoff's messages wait behind others.
-type backlogTracker interface {
-	HandoffProgress(ref keyengine.Ref) (at int64, known bool)
-}
-
-var _ backlogTracker = (*replication.Relay)(nil)
-
 // timeoutOfHandoff returns the time limit for the handoff of key ref, counted from its start, in
 // milliseconds. The limit restarts whenever a replication backlog that holds up the handoff advances, so that
 // moving many keys at once aborts none of them.
 func (st *state) timeoutOfHandoff(view *keyengine.View, ref keyengine.Ref) int64 {
 	timeout := st.handoffTimeout()
-	tracker, ok := st.relay.(backlogTracker)
-	if !ok || st.proposer.Load() == nil {
+	if st.relay == nil || st.proposer.Load() == nil {
 		return timeout
 	}
 	key, found := view.Family(ref)
 	if !found || key.Shared.Handoff == nil {
 		return timeout
 	}
-	progressAt, known := tracker.HandoffProgress(ref)
+	progressAt, known := st.relay.HandoffProgress(ref)
 	if !known { // this node has just become the leader, and is about to find out
 		return max(timeout, st.Now()-key.HandoffAt+schedulerInterval.Milliseconds())
 	}

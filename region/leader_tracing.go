@@ -40,10 +40,8 @@ func (b *batch) endAppendSpans(seq uint64, err error) {
 // traceLinker returns the replicator's hook for linking a trace to the keys it changes, or nil if
 // there is none.
 func (st *state) traceLinker() func(parent string, keyIDs ...string) {
-	if relay, ok := st.relay.(interface {
-		Caused(parent string, keyIDs ...string)
-	}); ok {
-		return relay.Caused
+	if st.relay == nil {
+		return nil
 	}
-	return nil
+	return st.relay.LinkTrace
 }

@@ -154,8 +154,7 @@ const deliveryWait = time.Second
 // awaitDelivery waits up to deliveryWait until Region dst has applied a committed command. Programs for AWS
 // address that Region next, and expect its key to be Creating or Updating. The request succeeds either way.
 func (w *writer) awaitDelivery(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string) {
-	sender, ok := w.relay.(*replication.Relay)
-	if !ok || !w.canAwaitReplicas() {
+	if !w.canAwaitReplicas() {
 		return
 	}
 	ref, _, err := w.view().Resolve(w.facts(call), command.Operation(), keyID)
@@ -164,7 +163,7 @@ func (w *writer) awaitDelivery(ctx context.Context, call *kmsapi.Call, command k
 	}
 	ctx, cancel := context.WithTimeout(ctx, deliveryWait)
 	defer cancel()
-	sender.AwaitDelivery(ctx, dst, ref)
+	w.relay.AwaitDelivery(ctx, dst, ref)
 }
 
 // canAwaitReplicas reports whether replication proceeds while a request waits.

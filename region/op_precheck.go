@@ -109,11 +109,7 @@ func (w *writer) sendPrecheck(
 	ctx context.Context, dst string, query replication.ConsentRequest,
 ) (agreed bool, apiErr *kmsapi.Error) {
 	now := w.Now()
-	if c, ok := w.relay.(agreementReporter); ok {
-		agreed, apiErr = c.Consent(ctx, dst, query)
-	} else {
-		apiErr = w.relay.Precheck(ctx, dst, query)
-	}
+	agreed, apiErr = w.relay.Consent(ctx, dst, query)
 	if apiErr == nil {
 		return agreed, nil
 	}
@@ -129,10 +125,3 @@ func (w *writer) sendPrecheck(
 	}
 	return false, apiErr
 }
-
-// agreementReporter is a [Relay] that can tell a peer's agreement from its silence.
-type agreementReporter interface {
-	Consent(ctx context.Context, dst string, query replication.ConsentRequest) (agreed bool, apiErr *kmsapi.Error)
-}
-
-var _ agreementReporter = (*replication.Relay)(nil)

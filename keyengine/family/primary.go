@@ -5,7 +5,6 @@ package family
 
 // mustBeMulti rejects a single-Region key. Callers check the key state first, so that a state error
 // takes precedence over this one and mustBePrimary's.
-
 func (d *decision) mustBeMulti() error {
 	if !d.local.Shared.Multi {
 		return reject(NotMultiRegion)

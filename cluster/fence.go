@@ -144,7 +144,7 @@ func (c *Cluster) requireUnreachable(ctx context.Context, r *layout.Region, forc
 
 // ForcePromote makes the replica of a multi-Region key in region the primary, without the old
 // primary's consent. Unless force is set, it fails with ErrNotLost if a node in the old primary's
-// Region responds.
+// Region responds. It warns through Note of replicas that do not respond, or that the new key record omits.
 func (c *Cluster) ForcePromote(
 	ctx context.Context, key client.KeyName, region string, force bool,
 ) (result region.Declared, err error) {
@@ -170,6 +170,10 @@ func (c *Cluster) ForcePromote(
 			return result, fmt.Errorf("%w (UpdatePrimaryRegion moves the primary without data loss)", err)
 		}
 	}
+	survey, err := c.surveyPromotion(ctx, states[0], force)
+	if err != nil {
+		return result, err
+	}
 	leader, err := c.Client().Leader(ctx, replicaRegion)
 	if err != nil {
 		return result, err
@@ -186,19 +190,8 @@ func (c *Cluster) ForcePromote(
 	case resp.Fault != nil:
 		return result, resp.Fault
 	}
-	c.noteUnreachableReplicas(ctx, states[0].Shared, region)
-	return resp.Declared, nil
-}
-
-// noteUnreachableReplicas warns of each Region that does not respond, and that the key now waits for. before is the
-// key record from before the promotion. Only a primary can fence, so a fence without one did not cover this key.
-func (c *Cluster) noteUnreachableReplicas(ctx context.Context, before *control.SharedState, newPrimary string) {
-	for _, m := range before.Members {
-		r, inCluster := c.snapshot().Region(m.Region)
-		isReplica := !m.Gone && m.Region != before.Primary && m.Region != newPrimary
-		if inCluster && isReplica && len(c.Client().Statuses(ctx, r)) == 0 {
-			c.Note("warning: the key's rotation and deletion wait for %s, which does not respond. If it is lost too, "+
-				"run `meridian fence %[1]s --lost` after the last promotion, even if you already have", m.Region)
-		}
+	for _, warning := range survey.warnings() {
+		c.Note("warning: %s", warning)
 	}
+	return resp.Declared, nil
 }

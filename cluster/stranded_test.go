@@ -1,0 +1,204 @@
+package cluster_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+const fourthRegion = "us-west-2"
+
+// promotion is a key whose primary in east is about to be lost, and whose replica in west is then promoted.
+type promotion struct {
+	t   *testing.T
+	c   *bubbletest.Cluster
+	key string
+}
+
+func withPromotion(t *testing.T, others []string, test func(*promotion)) {
+	withSingleNodes(t, append([]string{east, west}, others...), func(t *testing.T, c *bubbletest.Cluster) {
+		p := &promotion{t: t, c: c, key: c.KMS(east).Make(true)}
+		p.replicate(west)
+		test(p)
+	})
+}
+
+func (p *promotion) replicate(regions ...string) {
+	for _, region := range regions {
+		p.c.KMS(east).Replicate(p.key, p.c.KMS(region))
+	}
+	time.Sleep(time.Second) // every reachable replica gets the last record
+}
+
+func (p *promotion) partition(a, b string) {
+	must(p.t, p.c.AddFault(p.t.Context(), fault.Rule{Kind: fault.Partition, A: a, B: b}))
+}
+
+func (p *promotion) losePrimary() { must(p.t, p.c.Stop(p.t.Context(), east+"/1")) }
+
+// promote promotes a replica, and requires one warning for each of want that ends with it.
+func (p *promotion) promote(region string, force bool, want ...string) {
+	p.t.Helper()
+	var notes []string
+	before := p.c.Note
+	p.c.Note = func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
+	must(p.t, second(p.c.ForcePromote(p.t.Context(), client.KeyName{ID: p.key}, region, force)))
+	p.c.Note = before
+	if len(notes) != len(want) {
+		p.t.Fatalf("got the warnings %q, want %q", notes, want)
+	}
+	for i, note := range notes {
+		if !strings.HasSuffix(note, want[i]) {
+			p.t.Errorf("the warning %q does not end with %q", note, want[i])
+		}
+	}
+}
+
+func (p *promotion) repairedBy(region, first string) string {
+	const format = "in %s, which keeps following %s. To repair it, %s" +
+		"run `meridian force-promote %s --region %[1]s --accept-data-loss`"
+	return fmt.Sprintf(format, region, east, first, p.key)
+}
+
+func rejoinsThrough(region, source string) string {
+	text := fmt.Sprintf("in %s, which rejoins once it gets that record from %s", region, source)
+	if source != west { // a forwarded record can be lost
+		text += ". If a failover there loses the message, promote that replica too"
+	}
+	return text
+}
+
+// wantRejoined requires that west and the given Regions share a primary, and its next key material.
+func (p *promotion) wantRejoined(regions ...string) {
+	p.t.Helper()
+	time.Sleep(20 * time.Second)
+	m, err := p.c.KMS(west).Describe(p.key)
+	must(p.t, err)
+	primary := p.c.KMS(*m.MultiRegionConfiguration.PrimaryKey.Region).Trying(testkit.ElectionAttempts)
+	must(p.t, second(primary.RotateKeyOnDemand(p.t.Context(), &kms.RotateKeyOnDemandInput{KeyId: &p.key})))
+	time.Sleep(5 * time.Second)
+	blob := primary.Seal(p.key, "text")
+	for _, region := range append(regions, west) {
+		p.c.KMS(region).Opens(blob, "text")
+	}
+}
+
+func TestForcePromoteNamesRepairOfStrandedReplicas(t *testing.T) {
+	withPromotion(t, []string{thirdRegion, fourthRegion}, func(p *promotion) {
+		p.partition(east, west)
+		p.replicate(thirdRegion)
+		p.partition(east, thirdRegion)
+		p.replicate(fourthRegion) // whose record is newer, and lists both
+		p.losePrimary()
+		p.promote(west, false, p.repairedBy(fourthRegion, ""), rejoinsThrough(thirdRegion, fourthRegion))
+		p.promote(fourthRegion, false)
+		p.wantRejoined(thirdRegion, fourthRegion)
+	})
+}
+
+func TestForcePromoteNamesRepairOfRecreatedReplica(t *testing.T) {
+	withPromotion(t, []string{thirdRegion}, func(p *promotion) {
+		p.replicate(thirdRegion)
+		destroyKey(p.t, p.c, thirdRegion, p.key)
+		p.partition(east, west)
+		p.replicate(thirdRegion)
+		third := p.c.KMS(thirdRegion)
+		must(p.t, second(third.ScheduleKeyDeletion(p.t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &p.key})))
+		p.losePrimary()
+		p.promote(west, false, p.repairedBy(thirdRegion, "call CancelKeyDeletion there, and then "))
+
+		must(p.t, second(third.CancelKeyDeletion(p.t.Context(), &kms.CancelKeyDeletionInput{KeyId: &p.key})))
+		p.promote(thirdRegion, false)
+		must(p.t, second(third.EnableKey(p.t.Context(), &kms.EnableKeyInput{KeyId: &p.key})))
+		p.wantRejoined(thirdRegion)
+	})
+}
+
+func TestForcePromoteNamesRepairOfIncompleteReplica(t *testing.T) {
+	withPromotion(t, []string{thirdRegion}, func(p *promotion) {
+		ctx := p.t.Context()
+		p.partition(east, west)
+		slow, err := lagprofile.Preset("slow-replicas")
+		must(p.t, err)
+		must(p.t, p.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = slow }))
+		in := &kms.ReplicateKeyInput{KeyId: &p.key, ReplicaRegion: new(thirdRegion)}
+		must(p.t, second(p.c.KMS(east).ReplicateKey(ctx, in)))
+		p.c.KMS(thirdRegion).Await(p.key, types.KeyStateCreating)
+		p.losePrimary()
+		instant, err := lagprofile.Preset("instant")
+		must(p.t, err)
+		must(p.t, p.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = instant }))
+		p.promote(west, false, "`meridian recover-region "+thirdRegion+" --accept-data-loss --force`")
+
+		must(p.t, p.c.Stop(ctx, thirdRegion+"/1"))
+		must(p.t, second(p.c.RecoverRegion(ctx, thirdRegion, cluster.RecoverOptions{Force: true})))
+		p.wantRejoined(thirdRegion)
+	})
+}
+
+func TestForcePromoteNamesNoNeedlessRepair(t *testing.T) {
+	t.Run("a survivor knows the replica", func(t *testing.T) {
+		withPromotion(t, []string{thirdRegion, fourthRegion}, func(p *promotion) {
+			p.replicate(fourthRegion)
+			p.partition(east, west)
+			p.replicate(thirdRegion)
+			p.losePrimary()
+			p.promote(west, false, rejoinsThrough(thirdRegion, fourthRegion))
+			p.wantRejoined(thirdRegion, fourthRegion)
+		})
+	})
+	t.Run("the old primary responds", func(t *testing.T) {
+		withPromotion(t, []string{thirdRegion}, func(p *promotion) {
+			p.partition(east, west)
+			p.replicate(thirdRegion)
+			p.promote(west, true, rejoinsThrough(thirdRegion, east))
+			must(p.t, p.c.Heal(p.t.Context(), "", ""))
+			p.wantRejoined(east, thirdRegion)
+		})
+	})
+	t.Run("the replica was fenced", func(t *testing.T) {
+		withPromotion(t, []string{thirdRegion}, func(p *promotion) {
+			p.replicate(thirdRegion)
+			p.partition(east, thirdRegion)
+			must(p.t, second(p.c.FenceLost(p.t.Context(), thirdRegion, true)))
+			time.Sleep(time.Second)
+			p.losePrimary()
+			p.promote(west, false, rejoinsThrough(thirdRegion, west))
+			p.wantRejoined(thirdRegion)
+		})
+	})
+	t.Run("the record lists a replica that lags", func(t *testing.T) {
+		withPromotion(t, []string{thirdRegion}, func(p *promotion) {
+			p.replicate(thirdRegion)
+			p.partition(east, thirdRegion)
+			must(p.t, second(p.c.KMS(east).EnableKeyRotation(p.t.Context(), &kms.EnableKeyRotationInput{KeyId: &p.key})))
+			time.Sleep(time.Second)
+			p.losePrimary()
+			p.promote(west, false)
+			p.wantRejoined(thirdRegion)
+		})
+	})
+	t.Run("the record lists an earlier incarnation", func(t *testing.T) {
+		withPromotion(t, []string{thirdRegion}, func(p *promotion) {
+			p.replicate(thirdRegion)
+			p.partition(east, west)
+			destroyKey(p.t, p.c, thirdRegion, p.key)
+			p.replicate(thirdRegion)
+			p.losePrimary()
+			p.promote(west, false)
+			p.wantRejoined(thirdRegion)
+		})
+	})
+}

@@ -145,3 +145,29 @@ func TestLastCopyOutranksShreddedMaterial(t *testing.T) {
 		}
 	})
 }
+
+// TestSecondRecoveryFetchesReturnedMaterial follows docs/backup.md: west has resumed without the bytes, because the
+// only Region that has them was declared lost.
+func TestSecondRecoveryFetchesReturnedMaterial(t *testing.T) {
+	withFamily(t, []string{east, west}, func(f *shreddedFamily) {
+		ctx := f.t.Context()
+		f.user(east).Replicate(f.key, f.user(west))
+		old := f.backup(west)
+		f.shred(west)
+		f.user(east).Replicate(f.key, f.user(west))
+		f.converge()
+		must(f.t, f.c.Stop(ctx, east+"/1"))
+		f.recoverRegion(west, cluster.RecoverOptions{Backup: old, Keys: []string{f.rings}})
+		must(f.t, second(f.c.FenceLost(ctx, east, false)))
+		must(f.t, f.c.Start(ctx, east+"/1"))
+		f.converge()
+		if _, err := f.user(west).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: f.blob}); err == nil {
+			f.t.Fatal("west has the material without a second recovery, which docs/backup.md says it needs")
+		}
+
+		must(f.t, f.c.Stop(ctx, west+"/1"))
+		must(f.t, second(f.c.RecoverRegion(ctx, west, cluster.RecoverOptions{Force: true})))
+		f.converge()
+		f.user(west).Opens(f.blob, "text")
+	})
+}

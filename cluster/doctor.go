@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -135,7 +136,8 @@ func (c *Cluster) processFindings(ctx context.Context) (findings []Finding) {
 	}
 	findings = append(findings, statusFindings(&status)...)
 	if settings, err := c.Client().ReplicationSettings(); err == nil && !settings.Lag.Instant() {
-		text := settings.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"
+		text := faultlog.LagName(settings.Lag.Name) +
+			" delays cross-Region replication: `meridian lag set instant` removes the delay"
 		findings = append(findings, Finding{Warning, "lag profile", text})
 	}
 	return findings

@@ -119,7 +119,7 @@ func Replication(settings replication.Settings) (list []Fault) {
 	if longest == 0 {
 		return list
 	}
-	name := cmp.Or(settings.Lag.Name, "without a name")
+	name := cmp.Or(LagName(settings.Lag.Name), "without a name")
 	return append(list, Fault{
 		Rule:    fault.Rule{Kind: Lag},
 		ID:      string(Lag),

@@ -19,10 +19,9 @@ func TestLagNamesWhatIsDelayed(t *testing.T) {
 	}
 }
 
-// A fault's text is a field of `meridian faults -o json` and of the control API.
-func TestLagTextHasTheStoredName(t *testing.T) {
+func TestAddedDelaysAreNotCalledInstant(t *testing.T) {
 	profile := new(lagprofile.Profile).With(lagprofile.Link{}, true, lagprofile.Status, lagprofile.Fixed(time.Second))
-	const want = "lag profile instant (changed): delays of up to 1s between Regions"
+	const want = "lag profile custom: delays of up to 1s between Regions"
 	if got := Replication(replication.Settings{Lag: profile})[0].Text; got != want {
 		t.Errorf("text = %q, want %q", got, want)
 	}

@@ -1,6 +1,8 @@
 package scenario
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -12,17 +14,30 @@ type lagSource interface {
 	LagProfile() (lagprofile.Profile, error)
 }
 
-// No built-in scenario that waits for a rotation or deletion can pass with these delays. Shorter ones may do no harm.
+// The shortest delays that the header "not with slow rotation|deletion" calls slow. Shorter ones may do no harm.
 const (
 	slowRotation = 5 * time.Minute
 	slowDeletion = 48 * time.Hour
 )
 
-// lagConflict explains why a built-in scenario would time out under the backend's lag profile, or returns "".
+// parseLagConflict parses the words after "not with".
+func (p *parser) parseLagConflict(words []string) error {
+	switch {
+	case slices.Equal(words, []string{"slow", "rotation"}):
+		p.s.needsFastRotation = true
+	case slices.Equal(words, []string{"slow", "deletion"}):
+		p.s.needsFastDeletion = true
+	default:
+		return errors.New("usage: not with slow rotation|deletion")
+	}
+	return nil
+}
+
+// lagConflict explains why the scenario's header rules out the backend's lag profile, or returns "".
 // Only the user may remove the profile, because the cluster's other clients depend on it.
 func lagConflict(s *Scenario, w world.World) string {
 	source, ok := w.(lagSource)
-	if !ok || !isBuiltIn(s) {
+	if !ok || (!s.needsFastRotation && !s.needsFastDeletion) {
 		return ""
 	}
 	profile, err := source.LagProfile()
@@ -31,20 +46,12 @@ func lagConflict(s *Scenario, w world.World) string {
 	}
 
 	const advice = ": remove it with `meridian lag set instant`"
-	switch s.Name {
-	case "a-new-primary-without-the-old", "a-region-comes-back-after-another-took-over", "broker-wiped",
-		"decrypt-through-every-fault", "fence-a-lost-replica", "flapping-link", "it-comes-back-with-all-that-it-had",
-		"lossy-links", "one-way-cut", "promoted-by-force-although-it-lives", "replica-of-a-rotated-key",
-		"rolling-restart", "rotation-on-a-replica-is-refused", "rotation-while-a-replica-is-away",
-		"the-new-primary-is-lost-too", "the-primary-stands-still", "the-region-dies-in-a-rotation":
-		const multiRegion, imported = true, false
-		if profile.RotationDuration("", "", multiRegion, imported) >= slowRotation {
-			return "the cluster's lag profile makes a rotation take minutes" + advice
-		}
-	case "it-comes-back-while-the-new-primary-is-deleted", "the-last-copy-goes-first":
-		if profile.DeletionDelay(s.Regions[0]) >= slowDeletion {
-			return "the cluster's lag profile delays the deletion of a primary key by days" + advice
-		}
+	const multiRegion, imported = true, false
+	if s.needsFastRotation && profile.RotationDuration("", "", multiRegion, imported) >= slowRotation {
+		return "the cluster's lag profile makes a rotation take minutes" + advice
+	}
+	if s.needsFastDeletion && profile.DeletionDelay(s.Regions[0]) >= slowDeletion {
+		return "the cluster's lag profile delays the deletion of a primary key by days" + advice
 	}
 	return ""
 }

@@ -38,6 +38,7 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 	}
 	if verb == "say" || verb == "guess" {
 		p.lastNarration = &narration{text: rest}
+		p.s.Narrated = true
 		p.inQuestion = verb == "guess"
 		p.stepCount++
 		p.add(step{n, line, p.lastNarration})

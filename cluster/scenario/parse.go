@@ -212,12 +212,10 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 		if err != nil || p.s.Nodes < 1 || p.s.Nodes > 7 {
 			return true, fmt.Errorf("invalid node count %q: must be 1 to 7", rest)
 		}
-	case "not": // names a backend that must skip the scenario
-		name, reason, ok := strings.Cut(strings.TrimPrefix(rest, "in "), ": ")
-		if !ok || !slices.Contains([]string{"sim", "inprocess", "cluster"}, name) {
-			return true, errors.New("usage: not in sim|inprocess|cluster: REASON")
+	case "not":
+		if err := p.parseSkip(rest); err != nil {
+			return true, err
 		}
-		p.s.Not[name] = reason
 	default:
 		return false, nil
 	}
@@ -225,6 +223,19 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 		return true, fmt.Errorf("%s must appear before the first step", verb)
 	}
 	return true, nil
+}
+
+// parseSkip parses the rest of a "not" header, which names a backend or a lag under which the scenario is skipped.
+func (p *parser) parseSkip(rest string) error {
+	if words := strings.Fields(rest); len(words) > 0 && words[0] == "with" {
+		return p.parseLagConflict(words[1:])
+	}
+	name, reason, ok := strings.Cut(strings.TrimPrefix(rest, "in "), ": ")
+	if !ok || !slices.Contains([]string{"sim", "inprocess", "cluster"}, name) {
+		return errors.New("usage: not in sim|inprocess|cluster: REASON")
+	}
+	p.s.Not[name] = reason
+	return nil
 }
 
 // parseAction parses a step of a scenario, dispatching on verb, its first word. words are the remaining ones.

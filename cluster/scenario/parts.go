@@ -31,10 +31,6 @@ type Command struct {
 // steps without a visible effect, such as checks, and the setup steps before the first narration.
 func (s *Scenario) Parts() []Part {
 	all := flatten(s.steps)
-	narrated := slices.ContainsFunc(all, func(st step) bool {
-		_, ok := st.action.(*narration)
-		return ok
-	})
 	// A narration or a task starts a page, and the steps after it join that page. In a scenario
 	// without narration, each step has its own page.
 	var parts []Part
@@ -46,11 +42,11 @@ func (s *Scenario) Parts() []Part {
 		case isNarration:
 			parts = append(parts, narrationPage(st.line, prose))
 		case label == "": // omitted: no visible effect
-		case narrated && len(parts) == 0: // omitted: setup
+		case s.Narrated && len(parts) == 0: // omitted: setup
 		case isTask:
 			parts = append(parts, taskPage(st.line, task, label))
 		default:
-			if !narrated {
+			if !s.Narrated {
 				sentence := strings.ToUpper(label[:1]) + label[1:] + "."
 				parts = append(parts, Part{Line: st.line, Says: sentence})
 			}

@@ -31,7 +31,12 @@ type Scenario struct {
 	Text    string
 	steps   []step
 
-	logConditions []logCondition // of all steps
+	// Narrated reports whether the scenario has a "say" or "guess" line, which makes it a lesson.
+	Narrated bool
+
+	logConditions     []logCondition // of all steps
+	needsFastRotation bool
+	needsFastDeletion bool
 }
 
 // step is a parsed action with its source line.

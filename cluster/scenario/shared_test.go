@@ -151,3 +151,27 @@ func TestCloseUndoesOnlyItsOwnSettings(t *testing.T) {
 		}
 	})
 }
+
+func TestLagConflictComesFromTheFile(t *testing.T) {
+	for header, want := range map[string]string{
+		"":                       "",
+		"not with slow rotation": "makes a rotation take minutes",
+		"not with slow deletion": "delays the deletion",
+	} {
+		s, err := scenario.Parse("broker-wiped", "title t\n"+header+"\ncheck us-east-1 answers")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := scenario.SkipReason(s, awsLike{simulated(t, s, 1)})
+		if (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("header %q: skip reason = %q, want %q", header, got, want)
+		}
+	}
+
+	for _, header := range []string{"not with", "not with slow", "not with slow grants", "not with slow rotation: why"} {
+		_, err := scenario.Parse("test", "title t\n"+header+"\ncheck us-east-1 answers")
+		if err == nil || !strings.Contains(err.Error(), "usage: not with slow rotation|deletion") {
+			t.Errorf("header %q: error = %v, want the usage", header, err)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,7 +34,13 @@ type Offer struct {
 	Steps  int    `json:"steps"`            // number of pages
 	First  string `json:"first"`            // narration of the first page
 	Unable string `json:"unable,omitempty"` // why this backend cannot run the scenario, if it cannot
+
+	Narrated  bool `json:"narrated,omitempty"`  // false for a plain scenario, whose pages are its steps
+	LagBlocks bool `json:"lagBlocks,omitempty"` // whether removing the lag profile would let it run
 }
+
+// withoutLag hides a backend's lag profile from [scenario.SkipReason].
+type withoutLag struct{ world.World }
 
 // Offers lists the introductory lessons and then the other built-in scenarios by topic. It marks those that
 // backend w cannot run.
@@ -51,14 +58,17 @@ func Offers(w world.World) (all []Offer, err error) {
 			}
 			s := library[i]
 			parts := s.Parts()
+			unable := scenario.SkipReason(s, w)
 			all = append(all, Offer{
-				Name:   s.Name,
-				Title:  s.Title,
-				Lesson: t.title == "",
-				Topic:  t.title,
-				Steps:  len(parts),
-				First:  parts[0].Says,
-				Unable: scenario.SkipReason(s, w),
+				Name:      s.Name,
+				Title:     s.Title,
+				Lesson:    t.title == "",
+				Topic:     t.title,
+				Steps:     len(parts),
+				First:     parts[0].Says,
+				Unable:    unable,
+				Narrated:  s.Narrated,
+				LagBlocks: unable != "" && scenario.SkipReason(s, withoutLag{w}) == "",
 			})
 		}
 	}
@@ -81,14 +91,16 @@ type Lesson struct {
 	Waits   bool              `json:"waits"`   // paused until a viewer advances or completes a task
 	Verdict scenario.Verdict  `json:"verdict"` // empty until the run ends
 	Reason  string            `json:"reason"`
-	// Logs lists the Regions whose Raft logs the console draws in place of the map, if the scenario checks logs.
+	// Logs lists the Regions whose Raft logs the console draws in place of the map.
 	Logs []string `json:"logs,omitempty"`
+	// Running is the source line of the step in progress, such as a request that has no response yet.
+	Running string `json:"running,omitempty"`
 }
 
-// newLesson returns the state of a run before its first step.
-func newLesson(s *scenario.Scenario) Lesson {
+// newLesson returns the state of a run on backend w before its first step.
+func newLesson(s *scenario.Scenario, w world.World) Lesson {
 	var logs []string
-	if slices.Contains(s.Needs(), world.RaftLogs) {
+	if showsLogs(s) && w.Can(world.RaftLogs) == nil {
 		logs = s.Regions
 	}
 	return Lesson{
@@ -174,7 +186,7 @@ func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (wo
 	p.done = make(chan struct{})
 	p.update(func(l *Lesson) {
 		names := l.Names
-		*l = newLesson(s)
+		*l = newLesson(s, w)
 		p.lastPoll = time.Now()
 		p.requested = 0
 		l.Names = names
@@ -206,11 +218,12 @@ func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
 	defer p.backendMu.Unlock()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	r := scenario.RunInteractive(ctx, s, w, &audience{p, ctx, stop})
+	r := scenario.RunInteractive(ctx, s, w, &audience{p, ctx, stop, strings.Split(s.Text, "\n")})
 	err := w.Close()
 	p.update(func(l *Lesson) {
 		l.Playing = false
 		l.Waits = false
+		l.Running = ""
 		l.Verdict = r.Verdict
 		l.Reason = r.Reason
 		if err != nil {
@@ -228,8 +241,9 @@ func (p *Player) update(f func(*Lesson)) {
 // audience adapts a Player to scenario.Audience for one run.
 type audience struct {
 	*Player
-	ctx  context.Context
-	stop context.CancelFunc
+	ctx    context.Context
+	stop   context.CancelFunc
+	source []string // the scenario's lines
 }
 
 var _ scenario.Audience = (*audience)(nil)
@@ -243,6 +257,7 @@ func (a *audience) Turns(line int) (ready bool) {
 		if ready && part >= 0 {
 			l.At = part
 		}
+		l.Running = strings.TrimSpace(a.source[line-1])
 		a.setWaiting(l, !ready)
 	})
 	return ready
@@ -252,6 +267,9 @@ func (a *audience) Turns(line int) (ready bool) {
 // after idleTimeout without a poll.
 func (a *audience) setWaiting(l *Lesson, waiting bool) {
 	l.Waits = waiting
+	if waiting {
+		l.Running = ""
+	}
 	if waiting && time.Since(a.lastPoll) > idleTimeout {
 		a.stop()
 	}

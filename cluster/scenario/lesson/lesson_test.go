@@ -1,6 +1,7 @@
 package lesson_test
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"testing"
@@ -65,6 +66,45 @@ func TestScenarioWithoutPages(t *testing.T) {
 		synctest.Wait()
 		if got := p.State(); got.Verdict != scenario.Passed {
 			t.Errorf("verdict %q (%s), want passed", got.Verdict, got.Reason)
+		}
+	})
+}
+
+// heldBackend responds to a request only once release is closed.
+type heldBackend struct {
+	world.World
+	release chan struct{}
+}
+
+func (b heldBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
+	<-b.release
+	return b.World.Call(ctx, c)
+}
+
+func TestStateNamesTheWaitingRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := scenario.Parse("test", "title t\n# a comment\nrepeat 1\n  in us-east-1 CreateKey\nend")
+		if err != nil {
+			t.Fatal(err)
+		}
+		release := make(chan struct{})
+		p := lesson.NewPlayer(new(sync.Mutex))
+		err = p.Play(t.Context(), s, func() (world.World, error) {
+			w, err := virtual.New(virtual.Options{Regions: s.Regions})
+			return heldBackend{w, release}, err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		synctest.Wait()
+		if got, want := p.State().Running, "in us-east-1 CreateKey"; got != want {
+			t.Errorf("running step = %q, want %q", got, want)
+		}
+		close(release)
+		synctest.Wait()
+		if got := p.State().Running; got != "" {
+			t.Errorf("running step after the response = %q, want none", got)
 		}
 	})
 }

@@ -1,5 +1,12 @@
 package lesson
 
+import (
+	"slices"
+
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+)
+
 // A topic is a heading in the console's list, with the names of its scenarios from the simplest to the hardest.
 type topic struct {
 	title     string
@@ -51,11 +58,7 @@ func topics() []topic {
 			"describe-flaps-between-nodes",
 			"lost-answer-and-retry",
 		}},
-		{"Node failures", []string{
-			"rolling-restart",
-			"quorum-lost",
-			"leader-dies-in-a-hand-off",
-		}},
+		nodeFailures(),
 		{"Slow and broken links", []string{
 			"one-way-cut",
 			"flapping-link",
@@ -83,4 +86,18 @@ func topics() []topic {
 			"an-external-key-store-under-load",
 		}},
 	}
+}
+
+func nodeFailures() topic {
+	return topic{"Node failures", []string{
+		"rolling-restart",
+		"quorum-lost",
+		"leader-dies-in-a-hand-off",
+	}}
+}
+
+// showsLogs reports whether the Raft logs explain a scenario better than the map. Those about node failures do not
+// check the logs, because they must also run in the simulation, which has none.
+func showsLogs(s *scenario.Scenario) bool {
+	return slices.Contains(s.Needs(), world.RaftLogs) || slices.Contains(nodeFailures().scenarios, s.Name)
 }

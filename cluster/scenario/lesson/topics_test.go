@@ -9,6 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 func TestEveryScenarioIsFeaturedOrHasOneTopic(t *testing.T) {
@@ -35,5 +37,39 @@ func TestEveryScenarioIsFeaturedOrHasOneTopic(t *testing.T) {
 	slices.Sort(want)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("list each scenario once, in topics or scenario.Lessons (-library +offered):\n%s", diff)
+	}
+}
+
+// awsLike is a backend that reports the lag profile of the README's cluster.
+type awsLike struct{ world.World }
+
+func (awsLike) LagProfile() (lagprofile.Profile, error) { return lagprofile.Preset("aws-like") }
+
+func TestOffersUnderLag(t *testing.T) {
+	w, err := virtual.New(virtual.Options{Regions: scenario.DefaultRegions(), Nodes: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	offers, err := lesson.Offers(awsLike{w})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	type traits struct{ Runs, Narrated, LagBlocks bool }
+	got := map[string]traits{}
+	for _, o := range offers {
+		got[o.Name] = traits{o.Unable == "", o.Narrated, o.LagBlocks}
+	}
+	for name, want := range map[string]traits{
+		"rolling-restart":           {Runs: true, Narrated: true},
+		"quorum-lost":               {Runs: true, Narrated: true},
+		"leader-dies-in-a-hand-off": {Runs: true, Narrated: true},
+		"aliases-are-regional":      {Runs: true},
+		"broker-wiped":              {LagBlocks: true},
+		"one-replicate-key":         {Narrated: true}, // the simulation has no Raft logs
+	} {
+		if got[name] != want {
+			t.Errorf("%s is %+v, want %+v", name, got[name], want)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -130,7 +131,7 @@ func (lc *liveCluster) Records(ctx context.Context, follow bool, show func(*audi
 }
 
 func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
-	offers, err := lesson.Offers(lc.World)
+	offers, err := lesson.Offers(lessonBackend{lc.World})
 	if err != nil {
 		return nil, err
 	}
@@ -143,5 +144,22 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 }
 
 func (lc *liveCluster) Stage([]string) (world.World, error) {
-	return lc.World, lc.NeedDevelopmentKeys("A scenario")
+	return lessonBackend{lc.World}, lc.NeedDevelopmentKeys("A scenario")
+}
+
+// lessonBackend runs the console's lessons. Its errors address a reader, who cannot pass flags to a scenario.
+type lessonBackend struct{ *live.World }
+
+func (b lessonBackend) Can(f world.Feature) error {
+	err := b.World.Can(f)
+	switch {
+	case err == nil:
+		return nil
+	case f == world.Fencing:
+		return errors.New("fencing a Region permanently affects every key, so it needs a server " +
+			"without a data directory: start one with `meridian serve`")
+	case f == world.Pauses:
+		return errors.New("only a node with its own process can be paused: start a cluster with `meridian up`")
+	}
+	return err
 }

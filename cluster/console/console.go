@@ -30,6 +30,8 @@ type console struct {
 	recent  historyTail
 	keys    keyCache
 	faults  *faultlog.Log
+
+	startLag string // see storedLag; as of the gateway's start
 }
 
 // New returns the console's HTTP handler for the cluster in dir. Background work stops when ctx is
@@ -37,6 +39,7 @@ type console struct {
 func New(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &console{ctx: ctx, cancel: cancel, dir: dir, program: program, faults: faultlog.Open(dir, nil)}
+	c.startLag = storedLag(dir)
 	c.page = page.New(ctx, c.inUse.RLocker(), c.open)
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path, http.StripPrefix(Path, http.FileServerFS(page.Files)))

@@ -14,6 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication"
 )
 
 // regionClock converts wall-clock times since the last reset to Region time.
@@ -70,6 +72,20 @@ func lagAt(h faultlog.History, at time.Time) string {
 	return ""
 }
 
+// storedLag returns the fault log's text for the lag profile in dir, or "" if it has no delays.
+func storedLag(dir layout.Dir) string {
+	settings, err := replication.LoadSettings(dir.DialsFile())
+	if err != nil {
+		return "" // the gateway reports this, and does not start
+	}
+	for _, f := range faultlog.Replication(settings) {
+		if f.Kind == faultlog.Lag {
+			return f.Text
+		}
+	}
+	return ""
+}
+
 // sinceReset returns the entries that concern the cluster's current data.
 func sinceReset(entries []faultlog.Entry) []faultlog.Entry {
 	for i, reset := range slices.Backward(entries) {
@@ -91,6 +107,10 @@ func (lc *liveCluster) RecordFaults(ctx context.Context, history *page.History, 
 		return s // the page dates the faults when it sees them
 	}
 	entries := sinceReset(faults.Entries)
+	// The lag profile that the cluster started with is a setting, which the page shows apart from the faults.
+	entries = slices.DeleteFunc(slices.Clone(entries), func(e faultlog.Entry) bool {
+		return e.Kind == faultlog.Lag && e.Text == lc.console.startLag
+	})
 	lc.console.recent.addFaults(history, entries, lc.Regions(), newRegionClock(lc.Client, faults))
 	return withoutFaults(s, entries)
 }

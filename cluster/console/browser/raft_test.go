@@ -159,7 +159,7 @@ func TestFirstLessonUnderServe(t *testing.T) {
 	p := open(t, startServer(t, "serve")+"/_meridian/", 390, 844)
 	p.waitText(".shelf", "meridian up --nodes 3")
 	p.waitText(".shelf", "Lessons act on your cluster")
-	p.waitText(".shelf details", "Creating and using replicas")
+	p.waitText("#scenarios", "External key stores")
 	p.screenshot("list")
 	for _, sentence := range []string{"You create", "You encrypt", "Partition them", "Which Raft log", "appended"} {
 		p.click("#next")
@@ -182,15 +182,6 @@ func TestFirstLessonUnderServe(t *testing.T) {
 	p.waitText("#sentence", "committed twice")
 	p.click("#next")
 	p.until("the lesson passes", `state.lesson.verdict === 'passed'`)
-}
-
-func TestLessonListFollowsLagProfile(t *testing.T) {
-	address, _ := startBinary(t, "serve", []string{east, west, "ap-southeast-2"}, 1, "--lag", "aws-like")
-	p := open(t, address+"/_meridian/", 1366, 768)
-	p.waitText(".shelf", "meridian lag set instant")
-	p.screenshot("list")
-	control(t, address, `PUT /lag {"profile": "instant"}`)
-	p.until("the lessons are available", `!document.querySelector('.shelf').textContent.includes('lag set instant')`)
 }
 
 // TestRaftPageDrawsUnusualLogs gives the page a response with states that take a cluster long to reach.

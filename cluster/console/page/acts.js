@@ -73,7 +73,7 @@ export function advised({ diagnosis = [] }, does, region = '') {
 // perform does something. What came of it stands below the sentence, and as a bubble at the Region that said it.
 export async function perform(act) {
   if (at()) return; // the past can be looked at, not changed
-  const deed = { act, line: commandLine(act), answer: '…' };
+  const deed = { act, line: commandLine(act), answer: 'Waiting for the response…', pending: true };
   state.deeds.push(deed);
   document.dispatchEvent(new CustomEvent('deed', { detail: deed })); // copy.js keeps what the Regions had before
   draw({ deed });
@@ -83,6 +83,7 @@ export async function perform(act) {
   } catch (e) {
     Object.assign(deed, { error: e.message, answer: e.message });
   }
+  deed.pending = false;
   draw();
 }
 

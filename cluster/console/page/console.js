@@ -4,6 +4,7 @@ import { scenario } from './copy.js';
 import { editing, editor } from './editor.js';
 import { banner, faultList, followFaults, needsStream } from './injected.js';
 import { keyPage, learn as learnKey } from './key.js';
+import { lagSetting } from './lagsetting.js';
 import { logStage, showsLogs } from './lessonview.js';
 import { inspection, learning, navigation, startNavigation } from './navigation.js';
 import { inspecting } from './route.js';
@@ -103,6 +104,7 @@ const page = () => {
   return [
     header(svg({ viewBox: '0 0 22 22', 'aria-hidden': true }, path({ d: 'M1.5 11a9.5 9.5 0 1 0 19 0a9.5 9.5 0 1 0 -19 0M7 11a4 9.5 0 1 0 8 0a4 9.5 0 1 0 -8 0M1.5 11h19' })),
       p(tags.b('Meridian'), ' ', text('an AWS KMS emulator')),
+      editing() || state.lost ? null : lagSetting(),
       navigation(Boolean(part() || state.over), leave),
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),

@@ -1,10 +1,10 @@
 // Everything that is injected into the cluster: as a list with buttons, as marks on the map, and as a headline.
 import { ask, perform } from './acts.js';
-import { elements } from './output.js';
+import { elements, withCode } from './output.js';
 import { onSite, routeName } from './route.js';
 import { draw, state } from './state.js';
 
-const { a, button, code, div, h2, i: swatch, li, p, section, span, ul } = elements;
+const { a, button, code, details, div, h2, i: swatch, li, p, section, span, summary, ul } = elements;
 
 /**
  * @typedef {import('./output.js').VNode} VNode
@@ -16,6 +16,7 @@ const { a, button, code, div, h2, i: swatch, li, p, section, span, ul } = elemen
  * @property {string} [b]
  * @property {string[]} [regions] Absent if all Regions are affected.
  * @property {{effect: string} & Record<string, unknown>} [rule]
+ * @property {boolean} [atStart] Whether the server started with it.
  * @property {string} command The command that removes the fault.
  * @property {{do: string, at: string[]}} [undo] On the static site, the action that removes the fault.
  * @typedef {{says: string, why: string, kind?: string}} Headline
@@ -53,14 +54,20 @@ function simulatedFaults() {
   ];
 }
 
-const faults = () => (onSite() ? simulatedFaults() : listed ?? []);
+/** @returns {Fault | undefined} The active lag profile, if it has delays. */
+export const activeLag = () => listed?.find((f) => f.kind === 'lag');
+
+/** @type {(fault: Fault) => boolean} The lag profile that the cluster started with is not a fault. */
+export const isSetting = ({ kind, atStart }) => kind === 'lag' && Boolean(atStart);
+
+const faults = () => (onSite() ? simulatedFaults() : listed?.filter((f) => !isSetting(f)) ?? []);
 
 /** The lag profile that the list of lessons was last loaded for. */
 let lessonsLag = '';
 
-/** Reloads the list of lessons if the lag profile has changed, because a profile makes some of them unavailable. */
+/** Reloads the list of lessons if the lag profile has changed, because a profile keeps some of them from running. */
 async function refreshLessons() {
-  const lag = JSON.stringify(faults().filter((f) => f.kind === 'lag'));
+  const lag = activeLag()?.text ?? 'none';
   if (lag === lessonsLag || !state.stories.length) return;
   const stories = await ask('lessons').catch(() => null);
   if (!stories) return; // the next poll tries again
@@ -113,6 +120,33 @@ async function remove(fault) {
   draw();
 }
 
+/**
+ * Renders the button that removes a fault or the lag profile.
+ * @param {Fault} fault
+ * @param {string} verb
+ * @returns {VNode}
+ */
+export const removeButton = (fault, verb) => button({
+  type: 'button', class: 'strong', disabled: removing.has(fault.id), 'aria-label': `${verb}: ${fault.text}`, onClick: () => remove(fault),
+}, verb);
+
+/**
+ * Splits the text of a lag profile.
+ * @param {Fault} lag
+ * @returns {{name: string, delays: VNode}}
+ */
+export function describeLag({ text }) {
+  const [, name = text, delays = ''] = text.match(/^lag profile (.*): delays of up to (.*)$/s) ?? [];
+  return { name, delays: ul({ class: 'delays' }, delays.split(', ').map((delay) => li(`up to ${delay}`))) };
+}
+
+/** @type {(fault: Fault) => VNode} Folds the delays of a lag profile, which would take six lines. */
+function faultText(fault) {
+  if (fault.kind !== 'lag') return span(fault.text);
+  const { name, delays } = describeLag(fault);
+  return details(summary(`lag profile ${name}`), delays);
+}
+
 /** @type {Record<string, string>} The button's label, for the kinds that have their own verb. */
 const verbs = { stopped: 'Start', paused: 'Resume', 'sync-paused': 'Resume' };
 
@@ -136,10 +170,8 @@ function faultItem(fault) {
   if (lostFiles(fault)) return li({ key: fault.id }, swatch({ class: 'hatch' }), span(`${fault.text} and needs recovery`));
   return li({ key: fault.id, 'data-kind': fault.kind },
     swatch({ class: 'hatch' }),
-    div(span(fault.text), code(fault.command)),
-    button({
-      type: 'button', class: 'strong', disabled: removing.has(fault.id), 'aria-label': `${verb}: ${fault.text}`, onClick: () => remove(fault),
-    }, verb));
+    div(faultText(fault), code(fault.command)),
+    removeButton(fault, verb));
 }
 
 /** @returns {VNode | null} The list of faults, unless it is empty. */
@@ -148,7 +180,7 @@ export function faultList() {
   return section({ id: 'injected-faults', 'aria-label': 'Injected faults' },
     h2(`Injected faults (${faults().length})`),
     ul(faults().map(faultItem)),
-    removalError ? p({ class: 'fail', role: 'alert' }, removalError) : null);
+    removalError ? p({ class: 'fail', role: 'alert' }, withCode(removalError)) : null);
 }
 
 /**

@@ -55,7 +55,7 @@ const unfold = (title, ...content) => details(summary(title), content);
 
 // call makes a call as a client, and lists it with what was sent, why it was decided so, and its audit record.
 async function call(name, region, input, caller) {
-  const t = { name, region, says: '…' };
+  const t = { name, region, says: 'waiting for the response…' };
   draw({ tries: [...state.tries, t] });
   const answer = await ask('try', { ...caller, region, call: name, input }).catch((e) => ({ status: 0, output: { message: e.message } }));
   t.failed = answer.status !== 200;

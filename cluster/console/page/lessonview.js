@@ -1,16 +1,14 @@
 // Parts of the lessons' pages: the Raft picture in place of the map, the list by topic, and commands on a phone.
 import { ask, perform } from './acts.js';
 import { elements } from './output.js';
-import { onSite } from './route.js';
 import { draw, state } from './state.js';
 
-const { button, details, h2, main, p, small, summary, ul } = elements;
+const { button, details, main, p, summary } = elements;
 
 /**
  * @typedef {import('./output.js').VNode} VNode
  * @typedef {import('./inspect/logmodel.js').Logs} Logs
  * @typedef {{ commands: Array<{ typed: string }> }} Task a page on which the reader acts
- * @typedef {{ name: string, topic?: string, unable?: string }} Offer
  */
 
 /** The fields of the page's state that tell.js maintains. */
@@ -18,9 +16,6 @@ const reader = /** @type {{ lesson: { logs?: string[] }, step: number, back: num
   /** @type {unknown} */ (state));
 
 const pollMillis = 400;
-
-const clusterNotice = 'Lessons act on your cluster. Long lag can make them time out, and those about lag replace your '
-  + 'lag profile until they end. Some advance the clock, which can delete keys that are pending deletion.';
 
 const narrow = matchMedia('(max-width: 860px)');
 narrow.addEventListener('change', () => draw());
@@ -86,23 +81,4 @@ export function logStage(task) {
  */
 export function foldOnPhone(commands) {
   return commands && narrow.matches ? details({ id: 'commands' }, summary('Commands and responses'), commands) : commands;
-}
-
-/**
- * Renders the featured lessons, those that can run here first, and then the others by topic.
- * @type {(offers: Offer[], item: (offer: Offer) => VNode) => VNode[]}
- */
-export function lessonList(offers, item) {
-  const featured = offers.filter((o) => !o.topic);
-  const topics = [...new Set(offers.flatMap((o) => o.topic ?? []))];
-  return [
-    h2('Lessons'),
-    ...(onSite() ? [] : [p({ class: 'soft' }, clusterNotice)]),
-    ul([...featured.filter((o) => !o.unable), ...featured.filter((o) => o.unable)].map(item)),
-    h2('More, by topic'),
-    ...topics.map((topic) => {
-      const members = offers.filter((o) => o.topic === topic);
-      return details({ key: topic }, summary(topic, ' ', small(`(${members.length})`)), ul(members.map(item)));
-    }),
-  ];
 }

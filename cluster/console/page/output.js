@@ -16,6 +16,13 @@ const { code, details, pre, small, summary, wbr } = elements;
 export const meridianOnly = (command) => (command.startsWith('meridian ') ? small({ class: 'only' }, 'Meridian only') : null);
 
 /**
+ * Renders one of Meridian's own messages, which put commands between backticks.
+ * @param {string} message
+ * @returns {Array<string | VNode>}
+ */
+export const withCode = (message) => message.split(/`([^`]+)`/).map((part, i) => (i % 2 ? code(part) : part));
+
+/**
  * Lets names such as PendingReplicaDeletion wrap between their words.
  * @param {string} text
  * @returns {Array<string | VNode>}

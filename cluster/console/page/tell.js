@@ -1,10 +1,12 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, commandLine, copies, perform } from './acts.js';
 import { faultHeadline, faultList, outageHeadline } from './injected.js';
-import { foldOnPhone, lessonList, showsLogs } from './lessonview.js';
+import { lessonList } from './lessonlist.js';
+import { foldOnPhone, showsLogs } from './lessonview.js';
 import { faultText, linksOf } from './links.js';
 import { learning } from './navigation.js';
-import { commandOutput, meridianOnly } from './output.js';
+import { commandOutput, meridianOnly, withCode } from './output.js';
+import { progress } from './progress.js';
 import { at, chosen, clock, count, draw, go, nameOf, now, place, places, said, span, state, tags } from './state.js';
 
 const { a, b, button, code, details, div, form, h1, h2, input, label, li, ol, p, pre, section, small, span: text, summary, ul } = tags;
@@ -146,7 +148,7 @@ const byHand = ({ diagnosis = [] }) => diagnosis.filter((x) => (x.next ? !/^(sta
 // advice says the same as `meridian status`.
 function advice(x) {
   const command = (line, cost) => [ul({ class: 'typed' }, li(code({ class: 'answer' }, `meridian ${line}`), copies(() => `meridian ${line}\n`), ' ', meridianOnly(`meridian ${line}`))), cost ? p(`This loses ${cost}.`) : null];
-  return div({ key: x.about, class: 'advice' }, p(b(x.about), `: ${x.says}.`), x.next ? command(x.next, x.cost) : null, x.then ? command(x.then) : null, x.else ? [p('If the problem persists:'), command(x.else, x.elseCost)] : null);
+  return div({ key: x.about, class: 'advice' }, p(b(x.about), withCode(`: ${x.says}.`)), x.next ? command(x.next, x.cost) : null, x.then ? command(x.then) : null, x.else ? [p('If the problem persists:'), command(x.else, x.elseCost)] : null);
 }
 
 // strange is a problem that the lesson did not make: it takes the sentence back.
@@ -178,7 +180,7 @@ function step(now) {
   const failed = steps.find((s) => !s.ok);
   if (failed || (verdict && verdict !== 'passed')) {
     const why = failed ? `“${failed.text}”: expected ${failed.want || 'success'}, got ${failed.got || reason}.` : `The lesson ended as ${verdict}: ${reason}.`;
-    return { words: [big('This step failed.', 'fail'), p(why)], acts: [main('Restart the lesson', () => play(state.lesson.name))] };
+    return { words: [big('This step failed.', 'fail'), p(withCode(why))], acts: [main('Restart the lesson', () => play(state.lesson.name))] };
   }
   const here = parts.indexOf(now);
   const asked = parts[here - 1];
@@ -248,8 +250,8 @@ const signIn = () => form({ onSubmit: (e) => {
 
 function says(now, line) {
   const odd = lasting(now && state.status && state.back === null && state.lesson.waits ? strange(judge(state.status)) : null);
-  if (state.lost) return { words: [big(state.lost[0], 'fail'), p(state.lost[1])], more: state.lost[2] ? signIn() : null };
-  if (state.trouble) return { words: [big('This scenario cannot run here.', 'fail'), p(state.trouble)], acts: [main('Continue', () => draw({ trouble: null }))] };
+  if (state.lost) return { words: [big(state.lost[0], 'fail'), p(withCode(state.lost[1] ?? ''))], more: state.lost[2] ? signIn() : null };
+  if (state.trouble) return { words: [big('This scenario cannot run here.', 'fail'), p(withCode(state.trouble))], acts: [main('Continue', () => draw({ trouble: null }))] };
   if (state.coming) return { words: [big(state.coming.first), state.loading < 1 ? p(`Loading the simulation: ${Math.round(100 * state.loading)} %.`) : null] };
   if (!state.status) return { words: [big('Loading the Regions.')] };
   if (at() && state.back === null) return moment(line);
@@ -257,6 +259,9 @@ function says(now, line) {
   if (odd) return { words: [big(odd.says, odd.kind), p(`The lesson did not cause this. ${odd.why}`)], acts: [main(odd.fix.name, () => perform(odd.fix.act))] };
   return now ? step(now) : free();
 }
+
+// running is the reader's command or the lesson's step that has not finished, if any.
+const running = () => (state.deed?.pending ? state.deed.line : state.lesson.running ?? '');
 
 // tell is what the page says now; line is the entry of the history that it shows.
 export function tell(line) {
@@ -267,13 +272,14 @@ export function tell(line) {
     now && !state.lost ? div({ class: 'where' },
       ol({ 'aria-label': `Step ${here + 1} of ${state.lesson.parts.length}` }, state.lesson.parts.map((x, i) => li({ key: i, class: i <= here ? 'done' : '' }))),
       button({ type: 'button', class: 'plain', onClick: leave }, 'Leave')) : null,
-    div({ role: 'status', class: 'words' }, words), more, acts?.some(Boolean) ? div({ class: `go ${hands ? 'hands' : ''}` }, acts) : null, after);
+    div({ role: 'status', class: 'words' }, words), more, acts?.some(Boolean) ? div({ class: `go ${hands ? 'hands' : ''}` }, acts) : null,
+    progress(!state.lost && state.back === null && state.lesson.name ? running() : ''), after);
 }
 
 // shelf offers the lessons.
 export function shelf() {
   if (part() || chosen() || state.lost || !state.stories.length) return null;
-  const book = (s) => li({ key: s.name }, button({ type: 'button', disabled: Boolean(s.unable), onClick: () => play(s.name) }, text(s.title), small(s.unable ? 'unavailable' : done.has(s.name) ? 'done' : `${Math.max(1, Math.round(s.steps / 4))} min`)), s.unable ? small(s.unable) : null);
+  const book = (s) => li({ key: s.name }, button({ type: 'button', onClick: () => play(s.name) }, text(s.title), small(done.has(s.name) ? 'done' : `${Math.max(1, Math.round(s.steps / 4))} min`)));
   return section({ class: 'shelf' }, lessonList(state.stories, book));
 }
 

@@ -1,0 +1,24 @@
+package console
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+)
+
+func TestFencingLessonAsksForServe(t *testing.T) {
+	_, c := newConsole(t)
+	lc, err := (&console{ctx: t.Context(), dir: c.Dir}).open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	backend, err := lc.Stage(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = backend.Can(world.Fencing)
+	if err == nil || !strings.Contains(err.Error(), "meridian serve") {
+		t.Errorf("fencing on a persistent cluster: error = %v, want one that names meridian serve", err)
+	}
+}

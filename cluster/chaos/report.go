@@ -92,7 +92,7 @@ func newReport(c *cluster.Cluster, o Options) *Report {
 
 // check runs the history checkers and fills in the report's statistics.
 func (r *Report) check(h *history.History, o clients.Options) {
-	r.Verdicts = append(clients.All(h, o), r.Verdicts...)
+	r.Verdicts = clients.Join(clients.All(h, o), r.Verdicts...)
 	r.Leadless = longestLeaderless(r.Samples)
 	kinds := map[Kind]bool{}
 	for _, a := range r.Faults {

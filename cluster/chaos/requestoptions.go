@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
 // RequestOptions varies how the clients of the load send their requests. Each field is a probability, and the zero
@@ -61,7 +62,10 @@ func (c lossyClient) Do(r *http.Request) (*http.Response, error) {
 		return response, nil
 	}
 	_, err = io.Copy(io.Discard, response.Body) // keeps the connection usable
-	return nil, errors.Join(errors.New("the response was lost"), err, response.Body.Close())
+	// The history keeps the request ID, by which the checker "logged" finds this attempt under any idempotency key.
+	lost := &http.Response{Header: http.Header{}, Body: http.NoBody}
+	lost.Header.Set(awsjson.RequestIDHeader, response.Header.Get(awsjson.RequestIDHeader))
+	return lost, errors.Join(errors.New("the response was lost"), err, response.Body.Close())
 }
 
 func isFirstAttemptOfWrite(r *http.Request) bool {

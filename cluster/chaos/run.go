@@ -158,6 +158,7 @@ func (r *run) perform(ctx context.Context) error {
 	if r.Effects {
 		r.report.Verdicts = append(r.report.Verdicts, r.checkEffects(cleanupCtx))
 	}
+	r.recordLogs(cleanupCtx)
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/access/finallog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultmarks"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
@@ -89,6 +90,15 @@ func (r *run) finalReads(ctx context.Context) {
 	}
 }
 
+// recordLogs adds to the history what the Regions' event logs hold of its writes, for the checker "logged".
+func (r *run) recordLogs(ctx context.Context) {
+	c := r.c.Client()
+	if current, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note); err == nil { // faults may have replaced nodes
+		c = current.Client()
+	}
+	finallog.Record(ctx, c, r.rec, r.rec.TakeWrites(), finallog.Options{Retry: finalReadTimeout, AwaitNodes: true})
+}
+
 // injectLostWrite adds an acknowledged write that never happened to the history, to test the
 // checkers.
 func (r *run) injectLostWrite() {
@@ -102,6 +112,7 @@ func (r *run) injectLostWrite() {
 		Start:     now,
 		End:       now,
 		Outcome:   history.OK,
+		RequestID: "planted",
 		Ask:       history.Request{Key: r.keys.regions[region][Local][0].key.ID, Description: "a write that is lost"},
 	})
 }

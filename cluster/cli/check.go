@@ -31,6 +31,7 @@ func (a *app) check() *cobra.Command {
   - the Regions have converged, in a recording of chaos or after ` + "`record stop --wait-converged`" + `
   - each response fits its request, and no account, Region or reset sees another's keys
   - the current key policy and grants decide each request
+  - an acknowledged write is in its Region's event log exactly once, and a rejected one is absent
 
 Each violation is shown with the conflicting requests and their line numbers. The last lines say how
 many requests were judged, and why the others were not.

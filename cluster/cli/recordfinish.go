@@ -100,7 +100,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
 	if active { // otherwise, a crash may be later than the recording
 		exits, caveats := checkExits(c, h.Header.Began)
-		verdicts = append(verdicts, exits...)
+		verdicts = clients.Join(verdicts, exits...)
 		coverage := verdicts[0].Coverage
 		coverage.Caveats = append(coverage.Caveats, caveats...)
 	}

@@ -38,6 +38,8 @@ type Recording struct {
 	Sweep Sweep  `json:"sweep,omitzero"`  // see [ConvergeRecording]
 	// Starting is set while the gateway reads the state of the existing keys.
 	Starting bool `json:"starting,omitempty"`
+	// Ending is set while the gateway reads the Regions' logs, after the last request.
+	Ending bool `json:"ending,omitempty"`
 }
 
 // recorder writes the requests that pass through the gateway to a history file while recording
@@ -64,6 +66,9 @@ type recorder struct {
 	defaultLevel string   // the cluster's consistency level
 	resetting    bool     // the Regions' logs are being replaced
 	continued    bool     // the file continues an earlier gateway's
+
+	finished chan struct{} // closed when the last recording that ended has read the logs; nil before the first
+
 	// These maps hold the start time of each request with an unknown outcome, by invocation ID. A
 	// retry is backdated to that time, because it may return the first attempt's result. The maps
 	// are two generations of one bounded cache.
@@ -158,7 +163,8 @@ func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effec
 		r.accounts[pending.call.AccessKey] = account
 	}
 	r.write(pending, resp, injected)
-	if r.rec != nil && r.rec.Written() >= r.config.MaxBytes {
+	// The added bytes do not count, so that a recording which fitted under an earlier release still does.
+	if r.rec != nil && r.rec.Written()-r.rec.Added() >= r.config.MaxBytes {
 		r.status.Full = true
 		r.close(history.Mark{Text: recording.MarkFull})
 	}
@@ -180,6 +186,8 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 	call.Answer = resp.Body
 	call.Injected = string(injected)
 	call.DefaultLevel = r.defaultLevel
+	call.RequestID = pending.writeID
+	_, call.InFlight = r.inflight[pending]
 	// In case the response names no account, use the one seen earlier for the access key, or the one it implies.
 	impliedAccount, _ := sigv4.DevelopmentAccountOf(call.AccessKey)
 	call.Account = cmp.Or(r.accounts[call.AccessKey], impliedAccount)
@@ -380,8 +388,8 @@ func (r *recorder) beginStartingState() {
 // close ends the recording. It records the in-flight requests with an unknown outcome, adds the final mark
 // end, and closes the history file. The caller holds r.mu.
 //
-// A monitor, which adds the writes that bypassed the gateway, must first read the Regions' logs once more. If
-// there is one, the file is therefore finished in the background, and r.closing waits for that.
+// The Regions' logs must first be read, for the recorded writes and for those that bypassed the gateway. If there
+// is a monitor, the file is therefore finished in the background, and r.closing waits for that.
 func (r *recorder) close(end history.Mark) {
 	if r.rec == nil {
 		return
@@ -406,31 +414,46 @@ func (r *recorder) close(end history.Mark) {
 		finishFile()
 		return
 	}
-	r.closing.Go(func() { // the monitor queries the nodes, which must not delay requests
+	r.status.Ending = true
+	finished := make(chan struct{})
+	r.finished = finished
+	maxBytes := r.config.MaxBytes
+	hasLogs := !r.resetting // a reset has read them, and may have deleted them
+	r.closing.Go(func() {   // the monitor queries the nodes, which must not delay requests
+		defer close(finished)
 		monitor.finish()
+		if hasLogs {
+			monitor.recordFinalLogs(end.Cause, maxBytes)
+		}
 		end.Checkpoint = monitor.checkpoint()
 		r.mu.Lock()
 		defer r.mu.Unlock()
+		r.status.Ending = false
 		finishFile()
 	})
 }
 
-// BeginReset prepares a recording for the deletion of the Regions' logs, by marking the writes in them
-// that bypassed the gateway. Call end when the new logs are ready for clients.
+// BeginReset prepares a recording for the deletion of the Regions' logs, by reading them for the recorded writes and
+// for those that bypassed the gateway. Call end when the new logs are ready for clients.
 func (d *Door) BeginReset(ctx context.Context) (end func()) {
-	if m := d.recorder.setResetting(true); m != nil {
+	m, finished := d.recorder.setResetting(true)
+	if finished != nil {
+		<-finished
+	}
+	if m != nil {
 		m.poll(ctx)
+		d.recorder.recordLogsBeforeReset(ctx, m)
 		m.forgetLogs()
 	}
 	return func() { d.recorder.setResetting(false) }
 }
 
-// setResetting returns the monitor of the active recording, or nil.
-func (r *recorder) setResetting(resetting bool) *monitor {
+// setResetting returns the monitor of the active recording, or nil, and r.finished.
+func (r *recorder) setResetting(resetting bool) (*monitor, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resetting = resetting
-	return r.monitor
+	return r.monitor, r.finished
 }
 
 // account returns the account of the latest authenticated request with this access key, or "".

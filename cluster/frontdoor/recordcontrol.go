@@ -291,12 +291,19 @@ func StopRecording(ctx context.Context, c *client.Client) (Recording, error) {
 	if err := os.Remove(c.Dir.RecordFile()); err != nil {
 		return last, err
 	}
-	_, err = await(ctx, c, func(r Recording) bool {
+	// The timeout of await applies to each poll, because reading the Regions' logs takes time in proportion to them.
+	stopsOrEnds := func(r Recording) bool {
 		if r.File != "" {
 			last = r
 		}
-		return r.File == ""
-	})
+		return r.File == "" || r.Ending
+	}
+	now, err := await(ctx, c, stopsOrEnds)
+	for err == nil && now.Ending {
+		time.Sleep(controlPollInterval)
+		now, err = await(ctx, c, stopsOrEnds)
+	}
+	last.Ending = false
 	if info, err := os.Stat(last.File); err == nil {
 		last.Bytes = info.Size()
 	}

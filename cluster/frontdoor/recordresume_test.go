@@ -102,6 +102,17 @@ func (f *restartFixture) wantViolation(want bool) {
 	}
 }
 
+// wantJudged checks how many writes were compared with the event log.
+func (f *restartFixture) wantJudged(want int) {
+	f.t.Helper()
+	h, err := recording.Load(f.path)
+	kmstest.OK(f.t, err)
+	verdicts := clients.All(h, clients.Options{})
+	if v := verdicts[len(verdicts)-1]; v.Judge != "logged" || v.Checked != want {
+		f.t.Errorf("the last verdict is\n%v\nwant logged with %d writes", v, want)
+	}
+}
+
 // The node stops first, as it can in `meridian down`, and is still down during the second part. Only the sweep of
 // the third reads the key.
 func TestRestartRevealsLostWrite(t *testing.T) {
@@ -148,6 +159,7 @@ func TestRestartAfterTornPart(t *testing.T) {
 		f.stop()
 
 		f.wantViolation(false)
+		f.wantJudged(1) // the CreateKey of the torn part
 		f.falsify(".2", `"Disabled"`, `"Enabled"`)
 		f.wantViolation(true)
 	})
@@ -166,6 +178,7 @@ func TestRestartAllowsForDeduplicatedRetry(t *testing.T) {
 		}
 		f.stop()
 		f.wantViolation(false)
+		f.wantJudged(3)
 	})
 }
 

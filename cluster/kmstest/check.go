@@ -19,6 +19,16 @@ type Verdict struct {
 	Undecided string // why it was inconclusive, if it was
 	Notes     []string
 	Coverage  *Coverage // of all checkers together; only the first verdict has it
+
+	Writes []WriteCount // for each write operation; only the verdict "logged" has them
+}
+
+// A WriteCount says how many writes of one operation were compared with the event logs.
+type WriteCount struct {
+	Operation    string
+	Acknowledged int
+	DuringFault  int // of the acknowledged ones
+	Judged       int // of the acknowledged ones
 }
 
 // Coverage says how many responses the checkers compared with their model.

@@ -417,7 +417,7 @@ func TestBlindEditsAreFound(t *testing.T) {
 // classify returns "reported", "missed", or the class of a legal edit.
 func classify(e edit, edited *history.History) string {
 	isViolated := func(v clients.Verdict) bool { return v.Violation != "" }
-	if slices.ContainsFunc(clients.All(edited, clients.Options{}), isViolated) {
+	if slices.ContainsFunc(ofResponses(edited), isViolated) {
 		return "reported"
 	}
 	for _, class := range slices.Sorted(maps.Keys(legalEdits)) {

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,6 +31,16 @@ type Verdict struct {
 
 	// Coverage describes all checkers of a history together. Only the verdict "linearizable" has it.
 	Coverage *Coverage `json:"coverage,omitempty"`
+	// Writes has an item for each write operation in the history, by name. Only the verdict "logged" has it.
+	Writes []WriteCount `json:"writes,omitempty"`
+}
+
+// A WriteCount says how many writes of one operation the checker "logged" covered. Retries do not count.
+type WriteCount struct {
+	Operation    string `json:"operation"`
+	Acknowledged int    `json:"acknowledged"`
+	DuringFault  int    `json:"duringFault"` // acknowledged writes that overlapped an injected fault
+	Judged       int    `json:"judged"`      // acknowledged writes that were compared with the log
 }
 
 // Coverage says how many of a history's responses the checkers compared with their model.
@@ -53,6 +64,7 @@ type Unjudged struct {
 func Summary(verdicts []Verdict) string {
 	var b strings.Builder
 	for _, v := range verdicts {
+		summarizeWrites(&b, v.Writes)
 		c := v.Coverage
 		if c == nil {
 			continue
@@ -83,6 +95,29 @@ func Summary(verdicts []Verdict) string {
 		}
 	}
 	return b.String()
+}
+
+// summarizeWrites prints a line for each operation on the life cycle of multi-Region keys, and one for the others.
+func summarizeWrites(b *strings.Builder, counts []WriteCount) {
+	if len(counts) == 0 {
+		return
+	}
+	lines := []WriteCount{
+		{Operation: "CreateKey"}, {Operation: "ReplicateKey"}, {Operation: "UpdatePrimaryRegion"}, {Operation: "other writes"},
+	}
+	for _, count := range counts {
+		i := slices.IndexFunc(lines, func(line WriteCount) bool { return line.Operation == count.Operation })
+		if i < 0 {
+			i = len(lines) - 1
+		}
+		lines[i].Acknowledged += count.Acknowledged
+		lines[i].DuringFault += count.DuringFault
+		lines[i].Judged += count.Judged
+	}
+	for _, line := range lines {
+		escape.Fprintf(b, "%-19s %5d acknowledged, %4d during a fault, %5d judged\n",
+			line.Operation, line.Acknowledged, line.DuringFault, line.Judged)
+	}
 }
 
 // OK reports whether the check was conclusive and found no violation.
@@ -139,7 +174,7 @@ var skipReasons = map[string]string{
 }
 
 // All runs every checker in this package on the history. A checker that had nothing to check gets
-// a note with the reason.
+// a note with the reason. The last verdict is "logged", if the history has writes.
 func All(h *history.History, o Options) []Verdict {
 	found := check(h, o, true)
 	var verdicts []Verdict
@@ -150,7 +185,17 @@ func All(h *history.History, o Options) []Verdict {
 		}
 		verdicts = append(verdicts, v)
 	}
+	if v := checkLogged(h); len(v.Writes) > 0 {
+		verdicts = append(verdicts, v)
+	}
 	return verdicts
+}
+
+// Join returns the result of [All] with other verdicts. They precede "logged", so that their positions do not depend
+// on whether the history has writes.
+func Join(all []Verdict, others ...Verdict) []Verdict {
+	n := min(len(all), len(checkers))
+	return slices.Concat(all[:n], others, all[n:])
 }
 
 // Linearizable checks that, in each Region, the writes and strongly consistent reads of each key's

@@ -35,6 +35,9 @@
 // and ciphertexts against each other (isolation.go, decrypts.go), authorization against the registers of
 // policies and grants (access.go), rotations (material.go, rotation.go) and convergence (converged.go).
 //
+// The checker "logged" is apart from all this. It counts each write's executions in its Region's event log, whose
+// matching commands a recording has at its end (logged.go, logreads.go).
+//
 // # Excuses
 //
 // Some legal responses have a cause that a history does not show. The rule that lets such a response pass

@@ -21,9 +21,10 @@ const (
 	responses    = "responses"
 	isolation    = "isolation"
 	access       = "access"
+	logged       = "logged"
 )
 
-// checkers lists the checkers in the order of their verdicts.
+// checkers lists the checkers of responses, which are all but logged, in the order of their verdicts.
 var checkers = []string{linearizable, sessions, fresh, decrypts, converged, replicated, responses, isolation, access}
 
 // findings collects the results of all checkers.

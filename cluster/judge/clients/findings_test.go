@@ -32,7 +32,7 @@ func TestVerdictNamesWrittenKeyWithoutOrigin(t *testing.T) {
 		h.Marks = []history.Mark{{Text: "reset", Kind: history.KindReset, At: 4, Until: 5}}
 		return h
 	}
-	unread := []string{"not judged: the starting state of key k: it was not read, so a lost write can go unnoticed"}
+	unread := []string{"not judged: the starting state of key k: it was not read, so a write without effect can go unnoticed"}
 	for name, tc := range map[string]struct {
 		history *history.History
 		want    []string

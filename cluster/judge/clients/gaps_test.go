@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -117,7 +116,7 @@ func TestFreshReportsOnlyFormerValues(t *testing.T) {
 		h.Entries[1].Level = level
 		h.Entries[1].Answer.State = "Disabled"
 		var violated []string
-		for _, v := range clients.All(h, clients.Options{}) {
+		for _, v := range ofResponses(h) {
 			if !v.OK() {
 				violated = append(violated, v.Judge)
 			}

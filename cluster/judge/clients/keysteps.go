@@ -312,10 +312,11 @@ func (a *analysis) mayBeSuperseded(r *request, requests []*request, t int64) boo
 }
 
 // mayBeUnanswered reports whether ReplicateKey or UpdatePrimaryRegion may have gone ahead without a
-// response to its precheck. The other Region can then decline later.
+// response to its precheck. The other Region can then decline later. Lag never delays a precheck.
 func (a *analysis) mayBeUnanswered(r *request) bool {
 	const precheckTimeout = 900 * time.Millisecond
-	return !r.ok() || anyOverlaps(a.faults, r.interval()) || time.Duration(r.End-r.Start) > precheckTimeout
+	mayMeetFault := a.unmarked || anyOverlaps(a.faults, r.interval())
+	return !r.ok() || mayMeetFault || time.Duration(r.End-r.Start) > precheckTimeout
 }
 
 // witnessList holds linearizable steps by start, each replaced by the one that ends first among it and

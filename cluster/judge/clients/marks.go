@@ -58,7 +58,10 @@ type conditions struct {
 	// detailed is set if the history has the fields and marks of [history.Detail].
 	detailed bool
 	// extended is set if it also has the kinds of keys, chosen IDs, callers and permissions.
-	extended  bool
+	extended bool
+	// identifiesWrites is set if it also has the request IDs of writes, and the spec and usage that CreateKey asks for.
+	identifiesWrites bool
+
 	atGateway bool      // the gateway made the recording, and so marked what fault rules made up
 	began     time.Time // the wall-clock time of its start, if it is known
 	// unmarked is set for a recording of an earlier release, which says nothing of lag or of the
@@ -76,9 +79,10 @@ type conditions struct {
 	restores  []history.Mark
 	takeovers []history.Mark // force-promote and fence
 	bypasses  []history.Mark
+	blind     []history.Mark // the cluster's history of faults is incomplete, and may lack a restore
 
 	advances []interval // while the clock was being advanced
-	faults   []interval // while lag, an operator action or any fault but a rule was active
+	faults   []interval // while an operator action, or any fault but lag or a rule, was active
 	// disruptions holds the faults that can keep a Region from working: those of nodes and of the network.
 	disruptions []interval
 	rules       []interval // while a fault rule was active
@@ -95,6 +99,7 @@ type conditions struct {
 func newConditions(h *history.History) *conditions {
 	c := &conditions{detailed: h.Header.Detail > 0, began: h.Header.Began, firstLag: never, firstSkew: never}
 	c.extended = h.Header.Detail > history.Detail
+	c.identifiesWrites = h.Header.Detail > history.Detail+1
 	// A recording of an earlier release has a description (About) but no detail level, and lacks most marks.
 	c.unmarked = !c.detailed && h.Header.About != ""
 	c.atGateway = strings.HasPrefix(h.Header.About, "recorded at")
@@ -155,6 +160,8 @@ func (c *conditions) add(m history.Mark) {
 		c.bypasses = append(c.bypasses, m)
 		if m.ID != 0 { // or a fault rule, in a recording that clients made
 			c.rules = append(c.rules, span)
+		} else if m.Kind == history.KindBypass && m.Place == "" {
+			c.blind = append(c.blind, m)
 		}
 		return
 	case "request": // a fault rule acts at the gateway, and cannot disturb the Regions
@@ -176,6 +183,7 @@ func (c *conditions) add(m history.Mark) {
 		if m.Aliases {
 			c.aliasLag = append(c.aliasLag, span)
 		}
+		return // it delays no request and no precheck
 	case "throttle", "consistency": // request quotas and stale reads affect only clients
 	default:
 		c.disruptions = append(c.disruptions, span)

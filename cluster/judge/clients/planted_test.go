@@ -48,7 +48,7 @@ func runPlanted(t *testing.T, o setup, cases map[string]plantedCase) {
 			if tc.edit != nil {
 				tc.edit(h)
 			}
-			verdicts := clients.All(h, clients.Options{})
+			verdicts := ofResponses(h)
 			output := fmt.Sprintln(verdicts) + clients.Summary(verdicts)
 			wantsViolation := !strings.Contains(tc.want, "unjudged")
 			matches := regexp.MustCompile(tc.want).MatchString(output)

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -122,6 +123,9 @@ func (a *analysis) wrongEcho(r *request) string {
 		return fmt.Sprintf("returned the description %q instead of %q", r.Answer.Description, r.Ask.Description)
 	case r.op.effect == create && r.Answer.MultiRegion != r.Ask.MultiRegion:
 		return fmt.Sprintf("with MultiRegion=%t returned MultiRegion=%t", r.Ask.MultiRegion, r.Answer.MultiRegion)
+	case r.op.effect == create && a.identifiesWrites && (r.Answer.Spec != r.Ask.Spec || r.Answer.Usage != r.Ask.Usage):
+		return fmt.Sprintf("of a %s key for %s returned %v",
+			cmp.Or(r.Ask.Spec, "SYMMETRIC_DEFAULT"), cmp.Or(r.Ask.Usage, encryption), new(kindOf(&r.Answer)))
 	case r.op.effect == create && r.Answer.MultiRegion && r.Answer.Primary != r.Region:
 		return fmt.Sprintf("in %s returned a key whose primary is in %s", r.Region, r.Answer.Primary)
 	case r.Operation == "ReplicateKey" && !slices.Contains(r.Answer.Replicas, r.Ask.ToRegion):

@@ -323,7 +323,7 @@ func TestEveryLostWriteIsFound(t *testing.T) {
 				lines = append(lines, edit.Replace(line))
 			}
 		}
-		if violations(t, []byte(strings.Join(lines, ""))) == nil {
+		if !hasViolation(parse(t, []byte(strings.Join(lines, "")))) {
 			t.Errorf("a lost %s is accepted", l.name)
 		}
 	}
@@ -491,7 +491,7 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			unmarked := slices.DeleteFunc(slices.Collect(strings.Lines(string(text))), func(line string) bool {
 				return strings.Contains(line, `"kind":"`+tc.mark+`"`)
 			})
-			if tc.mark != "" && violations(t, []byte(strings.Join(unmarked, ""))) == nil {
+			if tc.mark != "" && !hasViolation(parse(t, []byte(strings.Join(unmarked, "")))) {
 				t.Errorf("the recording passes without its marks of kind %s:\n%s", tc.mark, text)
 			}
 		})

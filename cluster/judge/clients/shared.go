@@ -177,7 +177,7 @@ func (a *analysis) addHandoffs(f *family) {
 			if hasNext {
 				beforeNext.end = requests[i+1].Start
 			}
-			if f.showsPrimaryIn(r.Region, beforeNext) { // a lost write looks the same
+			if f.showsPrimaryIn(r.Region, beforeNext) { // so would a wrong refusal
 				r.excuse("UpdatePrimaryRegion did not move the primary, but the handoff may have been aborted")
 			}
 			mayAwait[target] = true

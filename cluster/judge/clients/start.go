@@ -38,7 +38,7 @@ func (a *analysis) findStart(f *family) bool {
 	if len(reads) == 0 {
 		acknowledged := func(r *request) bool { return r.mayWrite() && r.ok() }
 		if len(f.writes["CreateKey"]) == 0 && slices.ContainsFunc(f.requests, acknowledged) {
-			const reason = "it was not read, so a lost write can go unnoticed"
+			const reason = "it was not read, so a write without effect can go unnoticed"
 			a.unknownStarts[reason] = append(a.unknownStarts[reason], f.id)
 		}
 		return false

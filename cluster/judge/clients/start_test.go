@@ -35,7 +35,7 @@ func parse(t *testing.T, text []byte) *history.History {
 
 func hasViolation(h *history.History) bool {
 	violated := func(v clients.Verdict) bool { return v.Violation != "" }
-	return slices.ContainsFunc(clients.All(h, clients.Options{}), violated)
+	return slices.ContainsFunc(ofResponses(h), violated)
 }
 
 func withServer(t *testing.T, test func(server)) {
@@ -230,8 +230,9 @@ func wantSummary(t *testing.T, h *history.History, want string) {
 	}
 }
 
-// Under lag, the checkers cannot tell a lost UpdatePrimaryRegion from an aborted handoff.
-func TestHandoffWithoutEffectIsNotJudged(t *testing.T) {
+// During a partition, the other Region may decline a handoff after the response. Lag does not delay the precheck, which
+// returns that refusal to the client.
+func TestHandoffWithoutEffect(t *testing.T) {
 	t.Parallel()
 	var lost, moved []byte
 	withServer(t, func(s server) {
@@ -249,17 +250,18 @@ func TestHandoffWithoutEffectIsNotJudged(t *testing.T) {
 			kmstest.OK(s.t, s.sweep())
 		})
 	})
-	underLag := func(text []byte) *history.History {
+	during := func(kind string, text []byte) *history.History {
 		h := parse(t, text)
-		h.Marks = append(h.Marks, history.Mark{Text: "lag", Kind: history.KindLag, Until: int64(time.Hour)})
+		h.Marks = append(h.Marks, history.Mark{Text: kind, Kind: kind, Until: int64(time.Hour)})
+		acknowledgeLost(h)
 		return h
 	}
 
-	wantSummary(t, underLag(moved), "(100.0%)")
-
-	h := underLag(lost)
-	acknowledgeLost(h)
-	wantSummary(t, h, "1 unjudged: UpdatePrimaryRegion did not move the primary")
+	wantSummary(t, during("partition", moved), "(100.0%)")
+	wantSummary(t, during("partition", lost), "1 unjudged: UpdatePrimaryRegion did not move the primary")
+	if !hasViolation(during(history.KindLag, lost)) {
+		t.Error("lag excuses a handoff without effect")
+	}
 }
 
 func TestStartingReadsAreNotRequests(t *testing.T) {

@@ -258,8 +258,12 @@ func (d digest) request(f fields) Request {
 	owners, _ := f["ResourceOwners"].([]any)
 	createsGrant := f["Operations"] != nil
 	req.Filtered = len(owners) > 0 || (req.Grantee != "" && !createsGrant)
-	// Named keeps the identifier as it was sent, if it says more than the key ID or alias, as an ARN does.
 	named := cmp.Or(f.text("KeyId"), f.text("DestinationKeyId"))
+	if named == "" { // in a request that names a key, KeySpec is that of a data key
+		req.Spec = omitIfEqual(cmp.Or(f.text("KeySpec"), f.text("CustomerMasterKeySpec")), "SYMMETRIC_DEFAULT")
+		req.Usage = omitIfEqual(f.text("KeyUsage"), "ENCRYPT_DECRYPT")
+	}
+	// Named keeps the identifier as it was sent, if it says more than the key ID or alias, as an ARN does.
 	req.Key, req.Alias = parseKeyRef(named)
 	req.Named = omitIfEqual(named, cmp.Or(req.Key, req.Alias))
 	if name := f.text("AliasName"); name != "" {

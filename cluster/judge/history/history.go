@@ -20,8 +20,9 @@ const Format = 1
 const Detail = 1
 
 // revision is the value that a [Recorder] writes to [Header.Detail]. Revision 2 adds the callers, the permissions
-// in policies and grants, the kinds of keys, and whether a client chose a key's ID.
-const revision = 2
+// in policies and grants, the kinds of keys, and whether a client chose a key's ID. Revision 3 adds the identifiers of
+// writes, the commands in the logs that match them, and the spec and usage that CreateKey asks for.
+const revision = 3
 
 // Size limits that Read enforces on a history file.
 const (
@@ -101,6 +102,14 @@ type Entry struct {
 	// Invocation is equal for the attempts of one write, if a proxy recorded each attempt.
 	Invocation string `json:"invocation,omitempty"`
 
+	// RequestID is set for a write, unless a client recorded it and got no response to its last attempt.
+	RequestID string `json:"requestId,omitempty"`
+	// EarlierIDs holds the request IDs of the other attempts, if a client recorded them as one entry.
+	EarlierIDs []string `json:"earlierIds,omitempty"`
+	// Idempotency is the start of the key under which a Region logs all attempts of a write. It is set only for a write
+	// with an invocation ID that no fault rule is known to have suspended.
+	Idempotency string `json:"idempotency,omitempty"`
+
 	// Caller is [Root], or the ARN of another principal. It is empty if the response did not name the caller.
 	Caller string `json:"caller,omitempty"`
 	// Soft is set if the node allowed the requests that policies deny.
@@ -164,6 +173,9 @@ type Request struct {
 	Operations  string       `json:"operations,omitempty"`  // of a new grant, separated by commas
 	Constrained bool         `json:"constrained,omitempty"` // the new grant has constraints
 	Chosen      bool         `json:"chosen,omitempty"`      // the client chose the new key's ID or material
+
+	Spec  string `json:"spec,omitempty"`  // of a new key; empty for SYMMETRIC_DEFAULT
+	Usage string `json:"usage,omitempty"` // of a new key; empty for ENCRYPT_DECRYPT
 }
 
 // TagChange holds the tags that a request sets, and the tag keys that it removes.

@@ -3,6 +3,8 @@ package history
 import (
 	"math"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/writelog"
 )
 
 // A Mark is a timestamped annotation in a history, such as the start or end of an injected fault.
@@ -27,12 +29,15 @@ type Mark struct {
 	Aliases   bool          `json:"aliases,omitempty"`   // for KindLag, whether it delays aliases
 	Operation string        `json:"operation,omitempty"` // for KindBypass
 	Position  string        `json:"position,omitempty"`  // for KindBypass, the write's session token
-	// Since is, for [Quiet], when the wait for convergence began. Later writes may not have arrived.
+	// Since is, for [Quiet], when the wait for convergence began. Later writes may not have arrived. Also see Log.
 	Since int64 `json:"since,omitempty"`
 
 	Scheduled  *ScheduledFault `json:"scheduled,omitempty"`  // set if a fault of a chaos schedule begins or ends
 	Checkpoint *Checkpoint     `json:"checkpoint,omitempty"` // set if a gateway's recording ends
 	Cause      string          `json:"cause,omitempty"`      // why it ends: "stop" or "shutdown"
+
+	// Log is what the event log of Place held, after the time At, of the writes that ended between Since and At.
+	Log *writelog.Read `json:"log,omitempty"`
 
 	Stored *Entry `json:"stored,omitempty"` // [Read] moves it to [History.Stored], and drops the mark
 	Caveat bool   `json:"caveat,omitempty"` // Text says what cannot be judged

@@ -49,6 +49,10 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				return err
 			}
 		}
+		var e Entry // the SDK builds a stack for each request
+		if err := stack.Deserialize.Add(identifyAttempts(&e), middleware.After); err != nil {
+			return err
+		}
 		// The Initialize step runs once per request, outside the SDK's retry loop.
 		return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("MeridianHistory",
 			func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (
@@ -56,7 +60,7 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 			) {
 				op := awsmiddleware.GetOperationName(ctx)
 				request := fieldsOf(in.Parameters)
-				e := Entry{
+				e = Entry{
 					Client:    c.Name,
 					Region:    c.Region,
 					Account:   omitIfEqual(c.Account, DefaultAccount),

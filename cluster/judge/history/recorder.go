@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/writelog"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -34,9 +35,11 @@ type Recorder struct {
 	mu      sync.Mutex
 	w       *bufio.Writer
 	written int64
+	added   int64 // see Added
 	err     error // first write error, after which nothing is written
 	keys    map[Key]bool
 	aliases map[Key]bool
+	writes  writelog.Index
 }
 
 // NewRecorder starts a history on w with the given header. Call Close to flush the history; Close
@@ -82,8 +85,9 @@ func (r *Recorder) Add(e Entry) {
 	r.Remember(e)
 }
 
-// Remember adds what a request names to [Recorder.Keys] and [Recorder.Aliases], without recording the request.
+// Remember adds a request to [Recorder.Keys], [Recorder.Aliases] and [Recorder.TakeWrites], without recording it.
 func (r *Recorder) Remember(e Entry) {
+	r.index(&e)
 	key := Key{
 		Account: cmp.Or(e.Answer.Owner, accountOf(e.Ask.Named), e.Account, DefaultAccount),
 		ID:      cmp.Or(e.Answer.Key, e.Ask.Key, e.Ask.Target),
@@ -132,6 +136,7 @@ func (r *Recorder) write(v any) {
 	}
 	if err == nil {
 		r.written += int64(len(text)) + 1
+		r.added += int64(addedBytes(v, len(text)+1))
 		_, err = r.w.Write(append(text, '\n'))
 	}
 	r.err = err
@@ -160,6 +165,8 @@ type Exchange struct {
 	Complete     int64  // see [Entry.Complete]; Observe lowers it to the end of the request
 	Resent       bool   // see [Entry.Resent]
 	Retry        bool   // the SDK has marked the request as a retry
+	RequestID    string // set if the request is a write
+	InFlight     bool   // the recording ends before the response, so Injected is not known
 }
 
 // Observe records s, a KMS request and its response as seen by a proxy, for the consistency checkers. It
@@ -177,6 +184,7 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 		Injected:  s.Injected,                // the effect of the fault rule that applied, if any
 		Ask:       r.digest.request(request), // the request's parameters
 		Resent:    s.Resent,
+		RequestID: s.RequestID,
 	}
 	e.Complete = min(s.Complete, e.End)
 	e.setConsistencyLevel(s.Request.Get("X-Meridian-Consistency"), s.DefaultLevel)
@@ -185,6 +193,11 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 	if id := invocationID(s.Request); id != "" && isWrite(s.Operation) {
 		e.Invocation = r.digest.of(strings.Join([]string{id, s.AccessKey, s.Region, s.Operation, string(s.Body)}, " "))
 		e.Retry = s.Retry
+		// The rule lost-response makes a node ignore the invocation ID, so that the attempt is a write of its own.
+		if s.Injected != "lost-response" && !s.InFlight {
+			account := cmp.Or(e.Account, DefaultAccount)
+			e.Idempotency = writelog.Short(writelog.Key(account, s.AccessKey, s.Operation, id, s.Body))
+		}
 	}
 	switch {
 	case s.Status == http.StatusOK:

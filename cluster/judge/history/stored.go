@@ -15,6 +15,9 @@ const AtStart = "at start"
 
 // AddStored records the stored state of keys. read says who read them, where and when.
 func (r *Recorder) AddStored(read Entry, keys []storedkey.Key) {
+	if read.Client == AtStart {
+		r.indexStart(&read)
+	}
 	policies := map[string]string{} // from the text to its recorded value, which is slow to compute
 	for _, key := range keys {
 		e := read

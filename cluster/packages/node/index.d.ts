@@ -222,4 +222,6 @@ export interface Verdict {
     /** Which state of the keys was not judged. */
     caveats?: string[];
   };
+  /** For each write operation. Only the verdict "logged" has it. */
+  writes?: { operation: string; acknowledged: number; duringFault: number; judged: number }[];
 }

@@ -52,19 +52,20 @@ func Check(name string, h *history.History, verdicts []clients.Verdict) *report.
 	if len(r.all) > 0 {
 		p.AddCollapsed(fmt.Sprintf("All requests (%d)", len(r.all)), list("Requests in order of start time", r.all)...)
 	}
-	if marks := markTable(h.Marks); len(marks.Rows) > 0 {
+	if marks := markTable(slices.DeleteFunc(slices.Clone(h.Marks), isLogRead)); len(marks.Rows) > 0 {
 		p.AddCollapsed("Marks", marks)
 	}
 	return p
 }
 
 // markTable lists the annotations of a recording in order of time.
+func isLogRead(m history.Mark) bool { return m.Log != nil }
+
 func markTable(marks []history.Mark) report.Table {
 	table := report.Table{
 		Caption: truncated("Annotations in the recording", maxRows, len(marks)),
 		Columns: []string{"Mark", "Time (s)"},
 	}
-	marks = slices.Clone(marks)
 	slices.SortStableFunc(marks, func(a, b history.Mark) int { return cmp.Compare(a.At, b.At) })
 	for _, m := range marks[:min(len(marks), maxRows)] {
 		table.Add(abbreviate(m.Text), report.Number("%.3f", seconds(m.At)))

@@ -23,6 +23,7 @@ var properties = map[string]string{
 	"responses":    "Each response fits its request: the key, the state that it leaves, and the error.",
 	"isolation":    "No account, Region or reset sees another's keys, and a ciphertext needs its encryption context.",
 	"access":       "The current key policy and grants decide each request.",
+	"logged":       "An acknowledged write is in its Region's event log exactly once, and a rejected one is absent.",
 	"decrypt loop": "Decrypt always succeeds in a Region that has a quorum.",
 	"settled":      "The Regions converge within two minutes of the last fault.",
 	"exits":        "No node stops by itself.",
@@ -79,7 +80,7 @@ func NewPage(title string, verdicts []clients.Verdict, faults ...Fault) *report.
 	return p
 }
 
-// Checkers returns a section with the result of each checker, and the reasons why some
+// Checkers returns a section with the result of each checker, the writes that were judged, and the reasons why some
 // requests were not judged.
 func Checkers(verdicts []clients.Verdict) report.Section {
 	table := report.Table{Caption: "Result of each checker", Columns: []string{"Checker", "Result", "Details"}}
@@ -93,6 +94,10 @@ func Checkers(verdicts []clients.Verdict) report.Section {
 	}
 	section := report.Section{Title: "Checkers", Blocks: []report.Block{table}}
 
+	if writes := writeTable(verdicts); len(writes.Rows) > 0 {
+		section.Blocks = append(section.Blocks, writes)
+	}
+
 	unjudged := report.Table{Caption: "Requests that were not judged", Columns: []string{"Reason", "Requests"}}
 	for _, u := range coverage(verdicts).Unjudged {
 		unjudged.Add(u.Reason, u.Requests)
@@ -104,6 +109,19 @@ func Checkers(verdicts []clients.Verdict) report.Section {
 		section.Blocks = append(section.Blocks, report.Text(caveat))
 	}
 	return section
+}
+
+func writeTable(verdicts []clients.Verdict) report.Table {
+	table := report.Table{
+		Caption: "Writes that were compared with the event logs",
+		Columns: []string{"Operation", "Acknowledged", "During a fault", "Judged"},
+	}
+	for _, v := range verdicts {
+		for _, n := range v.Writes {
+			table.Add(n.Operation, n.Acknowledged, n.DuringFault, n.Judged)
+		}
+	}
+	return table
 }
 
 func coverage(verdicts []clients.Verdict) clients.Coverage {

@@ -77,7 +77,9 @@ type Result struct {
 
 // specificity ranks the checkers by how closely a violation names its cause. The exit of a node causes whatever the
 // others then find, and nearly any wrong response also leaves no order that explains the requests.
-var specificity = map[string]int{"exits": 3, "invariants": 2, "effects": 2, "responses": 1, "linearizable": -1}
+var specificity = map[string]int{
+	"exits": 3, "invariants": 2, "effects": 2, "logged": 2, "responses": 1, "linearizable": -1,
+}
 
 // Violation returns the verdict with the most specific violation, or an empty one.
 func (r *Result) Violation() (best clients.Verdict) {

@@ -301,7 +301,7 @@ func (r *run) checkRecording(ctx context.Context) string {
 		return ""
 	}
 	r.report.marked = checkreport.NewRequests(h).Faults()
-	r.report.Checkers = append(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
+	r.report.Checkers = clients.Join(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
 	return r.recordingFile()
 }
 

@@ -156,7 +156,7 @@ func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, er
 		return nil, err
 	}
 	for _, m := range h.Marks {
-		if repeatsFault(m) {
+		if repeatsFault(m) || m.Log != nil {
 			continue
 		}
 		text := w.markText(m)

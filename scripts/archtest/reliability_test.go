@@ -9,15 +9,32 @@ import (
 )
 
 // TestReliabilityTable checks that each failure has a guarantee in docs/reliability.md and evidence in TESTING.md,
-// and that every cited test and make target exists.
+// and that every cited test and make target exists. A row of TESTING.md names its failure by quoting a part of it.
 func TestReliabilityTable(t *testing.T) {
 	guarantees := failureTable(t, "docs/reliability.md")
 	evidence := failureTable(t, "TESTING.md")
 	if len(guarantees) < 20 {
 		t.Errorf("only %d rows", len(guarantees))
 	}
-	for failure := range guarantees {
-		if evidence[failure] == "" {
+
+	tested := map[string]bool{}
+	for quote := range evidence {
+		var matches []string
+		for failure := range guarantees {
+			if strings.Contains(strings.ToLower(failure), strings.ToLower(quote)) {
+				matches = append(matches, failure)
+				tested[failure] = true
+			}
+		}
+		if len(matches) != 1 {
+			t.Errorf("%q in TESTING.md must quote one failure of docs/reliability.md, but matches %q", quote, matches)
+		}
+	}
+	for failure, guarantee := range guarantees {
+		if guarantee == "" {
+			t.Errorf("docs/reliability.md has no guarantee for %q", failure)
+		}
+		if !tested[failure] {
 			t.Errorf("TESTING.md has no test for %q", failure)
 		}
 	}
@@ -27,9 +44,6 @@ func TestReliabilityTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for failure, tests := range evidence {
-		if guarantees[failure] == "" {
-			t.Errorf("docs/reliability.md has no guarantee for %q", failure)
-		}
 		citations := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(tests, -1)
 		if len(citations) == 0 {
 			t.Errorf("TESTING.md cites no test, make target or command for %q", failure)

@@ -113,6 +113,23 @@ func TestVerifyTellsPowerLossFromTampering(t *testing.T) {
 	})
 }
 
+func TestVerifyTellsKillFromTruncation(t *testing.T) {
+	const node = east + "/1"
+	withSingleNodes(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+		ctx := t.Context()
+		key := c.KMS(east).Make(true)
+		putBack := copyRegion(t, c, east) // the restart flushes the state
+		c.KMS(east).Replicate(key, c.KMS(west))
+		time.Sleep(40 * time.Second) // until west has a signed hash of the new records
+		must(t, c.Kill(ctx, node))
+		wantVerification(t, c, true, "NOT CHECKED: event log of "+node+" after record")
+
+		must(t, c.Start(ctx, node))
+		putBack()
+		wantVerification(t, c, false, east+" truncated its event log")
+	})
+}
+
 // truncateFormerLog cuts the only retained audit log of us-east-1 to its first record, and returns its directory.
 func truncateFormerLog(t *testing.T, c *bubbletest.Cluster) string {
 	t.Helper()

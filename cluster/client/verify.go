@@ -80,7 +80,13 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	c.noteHaltedKeys(ctx)
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
 	former := c.checkFormerAuditLogs(signed)
-	regionProblems := append(signed.contradictions(nodes), former.problems...)
+	logEnds := nodes
+	if len(signed.truncations(nodes)) > 0 {
+		var unflushed []string
+		logEnds, unflushed = c.addUnflushed(ctx, nodes)
+		unchecked = append(unchecked, unflushed...)
+	}
+	regionProblems := append(signed.contradictions(logEnds), former.problems...)
 	v := view.VerificationOf(nodes, regionProblems) // also compares the nodes of each Region
 	_, recoveredForks := signed.forks()
 	v.Unchecked = slices.Concat(unchecked, former.unchecked, recoveredForks)
@@ -89,6 +95,28 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		return v, fmt.Errorf("%w: %s", ErrUnknown, strings.Join(unread, "; "))
 	}
 	return v, nil
+}
+
+// addUnflushed returns nodes with each Seq raised by the records that only the node's Raft log has, and a line on
+// each such node. A killed node loses the state that it had not flushed, which is no truncation of its event log.
+func (c *Client) addUnflushed(
+	ctx context.Context, nodes []view.NodeVerification,
+) (raised []view.NodeVerification, unchecked []string) {
+	raised = slices.Clone(nodes)
+	for i, n := range nodes {
+		node, _ := c.File.Node(n.Name)
+		if node.Remote || process.Node(c.Dir, n.Name).Alive() {
+			continue
+		}
+		v, err := survivor.Inspect(ctx, c.Dir, c.File, *node)
+		if err != nil || v.Unapplied == 0 {
+			continue
+		}
+		raised[i].Seq += v.Unapplied
+		const format = "event log of %s after record %d: only its Raft log has those records; run `meridian start %[1]s`"
+		unchecked = append(unchecked, fmt.Sprintf(format, n.Name, n.Seq))
+	}
+	return raised, unchecked
 }
 
 // verifyNode verifies one node. It replays the event log, including archived records, and compares the

@@ -30,6 +30,8 @@ type Verdict struct {
 	// Raft log. Position is where it would continue, except that Seq can be too low.
 	Survives bool
 	Position keystore.Meta
+	// Unapplied counts the entries with a log record that follow the stored state, as they do after a kill.
+	Unapplied uint64
 	// NeedsRing means that the node would survive with a copy of its key ring, but none was found.
 	NeedsRing bool
 
@@ -67,7 +69,9 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 	_, startErr := keystore.DryRun(store)
 
 	store.Salvage = true // as in rebirth.Extract
-	store.Precheck = func(state eventlog.StateMachine) error { return raftlog.Replay(dir.Raft(), state) }
+	store.Precheck = func(state eventlog.StateMachine) error {
+		return raftlog.Replay(dir.Raft(), recordCounter{state, &v.Unapplied})
+	}
 	position, replayErr := keystore.DryRun(store)
 
 	for _, err := range []error{fileErr, ringErr, startErr, replayErr} {
@@ -89,6 +93,22 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 		v.NeedsRing = !v.Survives
 	}
 	return v, nil
+}
+
+// recordCounter counts the entries with a log record that a state machine applies.
+type recordCounter struct {
+	eventlog.StateMachine
+	count *uint64
+}
+
+// Apply implements eventlog.StateMachine.
+func (c recordCounter) Apply(entries []eventlog.Entry) []eventlog.Result {
+	for _, e := range entries {
+		if len(e.Data) > 0 {
+			*c.count++
+		}
+	}
+	return c.StateMachine.Apply(entries)
 }
 
 // openRing sets v.Ring or v.Locked from the key ring in dir.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/access/finallog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/effects"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/internal/storedkey"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -41,6 +41,8 @@ func (r *run) checkEffects(ctx context.Context) clients.Verdict {
 		LoadBegan:      began.Add(time.Duration(r.report.LoadBegin)),
 		DelaysDeletion: mayHaveHadLag(c.Dir),
 		RealProcesses:  true,
+
+		IgnoresInvocations: slices.ContainsFunc(r.report.Faults, mayLoseResponseToWrite),
 	}
 	var unread []string
 	for _, region := range c.File.Regions {
@@ -57,6 +59,11 @@ func (r *run) checkEffects(ctx context.Context) clients.Verdict {
 	return verdict
 }
 
+// mayLoseResponseToWrite reports whether a fault is the rule lost-response with flags. By default, it spares writes.
+func mayLoseResponseToWrite(a Applied) bool {
+	return a.Fault.Kind == LostResponse && len(a.Fault.Flags) > 0
+}
+
 // mayHaveHadLag reports whether the cluster's history of faults has a lag profile, or is incomplete.
 func mayHaveHadLag(dir layout.Dir) bool {
 	h, err := faultlog.Open(dir, nil).Read()
@@ -66,14 +73,11 @@ func mayHaveHadLag(dir layout.Dir) bool {
 
 // readLog returns the event log of a Region, from a leader that has every acknowledged record.
 func readLog(ctx context.Context, c *cluster.Cluster, region *layout.Region) ([]effects.Record, error) {
-	leader, err := c.Client().Leader(ctx, region)
+	leader, _, err := finallog.ConfirmedLeader(ctx, c.Client(), region)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := leader.WhileReady(ctx, finalReadTimeout)
 	defer cancel()
-	if _, err := leader.StoredKeys(ctx, storedkey.Query{}); err != nil { // an empty query, as a read barrier
-		return nil, err
-	}
 	return effects.ReadLog(ctx, leader)
 }

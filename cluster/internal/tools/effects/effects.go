@@ -3,9 +3,11 @@
 // Under faults, a client cannot tell an ignored write from an overwritten one, or a wrong date from a clock advance.
 // The log has the order and the exact Region time of every write, so this checker needs no knowledge of the faults.
 // It replays each Region's log, and checks that:
-//   - an acknowledged write is there once or had nothing to change, and a rejected write is absent (count.go);
 //   - right after a write, its key is as the request asked (requests.go);
+//   - a client received the response that the log has (response.go);
 //   - scheduled work is never early, and none is overdue once the Regions have converged (scheduled.go).
+//
+// Whether a write is in the log, and how often, is judged by the checker "logged" of package clients.
 //
 // The expected effects come from the API's documentation. The package never calls Decide, so that it cannot share a
 // wrong decision with the server.
@@ -74,31 +76,28 @@ type replay struct {
 	state rows.Memory
 	lives []region.Session // the first record of each life (recovery epoch) that began with a loss of records
 
-	writes     []*trackedWrite
-	byID       map[string]*trackedWrite   // by idempotency key, and by the request ID of each attempt
-	byPosition map[uint64][]*trackedWrite // by the log position in a successful response
+	writes []*trackedWrite
+	byID   map[string]*trackedWrite // by idempotency key, and by the request ID of each attempt
 }
 
 // A trackedWrite is a write and what the log shows of it.
 type trackedWrite struct {
 	Write
 	executions []execution
-	redundant  bool // without an execution, its key was already as it asked
 }
 
 // An execution is a place in the log at which a write was applied.
 type execution struct {
-	record *Record
-	reply  []byte
+	seq   uint64 // of the log record
+	reply []byte
 }
 
 func (c *checker) newReplay(name string) *replay {
 	r := &replay{
-		checker:    c,
-		place:      keyengine.Place{Partition: arn.PartitionOf(name), Region: name},
-		log:        c.Logs[name],
-		byID:       map[string]*trackedWrite{},
-		byPosition: map[uint64][]*trackedWrite{},
+		checker: c,
+		place:   keyengine.Place{Partition: arn.PartitionOf(name), Region: name},
+		log:     c.Logs[name],
+		byID:    map[string]*trackedWrite{},
 	}
 	for _, write := range c.Writes {
 		if write.region != name {
@@ -110,9 +109,6 @@ func (c *checker) newReplay(name string) *replay {
 		for _, a := range w.attempts {
 			if a.requestID != "" {
 				r.byID[a.requestID] = w
-			}
-			if a.succeeded() {
-				r.byPosition[a.position.Seq] = append(r.byPosition[a.position.Seq], w)
 			}
 		}
 	}
@@ -129,15 +125,10 @@ func (r *replay) check() {
 		for _, c := range record.commands {
 			r.applyCommand(record, c)
 		}
-		for _, w := range r.byPosition[record.Seq] {
-			if len(w.executions) == 0 {
-				w.redundant = r.hasNothingToChange(w, record)
-			}
-		}
 	}
 
 	for _, w := range r.writes {
-		r.checkCount(w)
+		r.checkResponses(w)
 	}
 	if !r.Converged.IsZero() {
 		r.checkOverdueWork()
@@ -153,7 +144,7 @@ func (r *replay) applyCommand(record *Record, c command) {
 		return
 	}
 
-	w.executions = append(w.executions, execution{record, c.reply})
+	w.executions = append(w.executions, execution{record.Seq, c.reply})
 	effect, err := r.newEffect(w, record, c.reply)
 	r.applyEvents(record, c)
 	if err == nil {

@@ -2,7 +2,6 @@ package effects
 
 import (
 	"bytes"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -76,23 +75,26 @@ func TestIgnoredWrite(t *testing.T) {
 	runCases(t, cases)
 }
 
-func TestDoubledWrite(t *testing.T) {
-	const twice = `DisableKey of key \S+ was applied twice`
+func TestResponseDiffersFromLog(t *testing.T) {
+	const differs = `response to CreateKey of key another\S+ differs`
+	changeResponse := func(e *editor) {
+		a := &e.write("CreateKey").attempts[0]
+		a.response = bytes.Replace(a.response, []byte(`"KeyId":"`), []byte(`"KeyId":"another`), 1)
+	}
+	// recovery also begins a life at the given distance from the write's log record.
+	recovery := func(life, distance uint64) func(*editor) {
+		return func(e *editor) {
+			changeResponse(e)
+			record, _ := e.first("CreateKey")
+			begin := &e.Logs[east][record.Seq-1+distance]
+			begin.commands = append(begin.commands, command{events: []keyengine.Event{keyengine.LifeBegun{Life: life}}})
+		}
+	}
 	runCases(t, map[string]testCase{
-		"within the window": {violation: twice, edit: func(e *editor) { e.repeat("DisableKey", retryWindow-1) }},
-		"after the window":  {unjudged: lateRetry, edit: func(e *editor) { e.repeat("DisableKey", retryWindow) }},
-		"without any response": {violation: twice, edit: func(e *editor) {
-			e.write("DisableKey").attempts = []attempt{{}, {}}
-			e.repeat("DisableKey", 0)
-		}},
-		"under another idempotency key": {violation: twice, edit: func(e *editor) {
-			e.write("DisableKey").dedupKey = "another"
-			e.repeat("DisableKey", 0)
-		}},
-		"with another response": {violation: "response to CreateKey differs", edit: func(e *editor) {
-			a := &e.write("CreateKey").attempts[0]
-			a.response = bytes.Replace(a.response, []byte(`"KeyId":"`), []byte(`"KeyId":"another`), 1)
-		}},
+		"without a recovery":             {violation: differs, edit: changeResponse},
+		"that a recovery discarded":      {unjudged: lostRecord, edit: recovery(2, 0)},
+		"before the discarded records":   {violation: differs, edit: recovery(2, 1)},
+		"in the life after the recovery": {violation: differs, edit: recovery(1, 0)},
 	})
 }
 
@@ -108,55 +110,15 @@ func TestUnidentifiedWrite(t *testing.T) {
 			forget(e)
 			e.IgnoresInvocations = true
 		}},
+		"on real processes": {unjudged: otherClient, edit: func(e *editor) {
+			forget(e)
+			e.RealProcesses = true
+		}},
 		"before the load, and applied again by a restore": {edit: func(e *editor) {
 			record, _ := e.first("DisableKey")
 			record.commands = append(record.commands, command{operation: "DisableKey", dedupKey: "unknown"})
 			e.LoadBegan = time.UnixMilli(int64(record.at))
 		}},
-	})
-}
-
-func TestMissingWrite(t *testing.T) {
-	const missing = "was acknowledged .* but is missing from the log"
-	remove := func(operation string) func(*editor) {
-		return func(e *editor) {
-			_, c := e.first(operation)
-			*c = command{}
-		}
-	}
-	// recovery removes a write, and begins a life at the given distance from its log record.
-	recovery := func(life, distance uint64) func(*editor) {
-		return func(e *editor) {
-			record, c := e.first("DisableKey")
-			*c = command{}
-			begin := &e.Logs[east][record.Seq-1+distance]
-			begin.commands = append(begin.commands, command{events: []keyengine.Event{keyengine.LifeBegun{Life: life}}})
-		}
-	}
-	runCases(t, map[string]testCase{
-		"of a key":                       {violation: missing, edit: remove("DisableKey")},
-		"of an alias":                    {violation: missing, edit: remove("CreateAlias")},
-		"that a recovery discarded":      {unjudged: lostRecord, edit: recovery(2, 0)},
-		"before the discarded records":   {violation: missing, edit: recovery(2, 1)},
-		"in the life after the recovery": {violation: missing, edit: recovery(1, 0)},
-		"with nothing to change": {edit: func(e *editor) {
-			_, c := e.find(east, func(c command) bool { return c.operation == "EnableKey" && len(c.events) == 0 })
-			*c = command{}
-		}},
-	})
-}
-
-func TestRejectedWrite(t *testing.T) {
-	rejection := attempt{status: http.StatusBadRequest}
-	lateRejection := attempt{status: http.StatusBadRequest, end: time.Unix(1<<40, 0)} // after the clock advance
-	respond := func(attempts ...attempt) func(*editor) {
-		return func(e *editor) { e.write("DisableKey").attempts = attempts }
-	}
-	runCases(t, map[string]testCase{
-		"in every attempt":     {violation: "was rejected, but it is in log", edit: respond(rejection, rejection)},
-		"after a timeout":      {edit: respond(attempt{}, rejection)},
-		"after a server error": {edit: respond(attempt{status: http.StatusInternalServerError}, rejection)},
-		"after the window":     {unjudged: lateRetry, edit: respond(lateRejection)},
 	})
 }
 

@@ -183,13 +183,6 @@ func (e *editor) write(operation string) *Write {
 	return &e.Writes[slices.IndexFunc(e.Writes, func(w Write) bool { return w.operation == operation })]
 }
 
-// repeat appends the first command of an operation to the log again, dated the given time after the original.
-func (e *editor) repeat(operation string, after date) {
-	record, c := e.first(operation)
-	again := Record{Seq: uint64(len(e.Logs[east]) + 1), at: record.at + after, commands: []command{*c}}
-	e.Logs[east] = append(e.Logs[east], again)
-}
-
 // changeNewKey changes the settings of the key that a command creates.
 func changeNewKey(c *command, change func(*keyengine.Key)) {
 	for i, event := range c.events {

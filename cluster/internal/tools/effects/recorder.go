@@ -2,8 +2,6 @@ package effects
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/writelog"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
@@ -143,22 +142,9 @@ func readWrite(operation string, request *http.Request) (Write, error) {
 	if accountID.MatchString(accessKey) {
 		w.account = accessKey
 	}
-	bodyHash := sha256.Sum256(body)
 	invocation := request.Header.Get("Amz-Sdk-Invocation-Id")
-	w.dedupKey = dedupKey(w.account, accessKey, operation, invocation, string(bodyHash[:]))
+	w.dedupKey = writelog.Key(w.account, accessKey, operation, invocation, body)
 	return w, nil
-}
-
-// dedupKey returns the idempotency key that the log stores with a write. It identifies an attempt that got no
-// response, and whose request ID is therefore unknown.
-func dedupKey(parts ...string) string {
-	var text []byte
-	for _, part := range parts {
-		text = binary.BigEndian.AppendUint32(text, uint32(len(part)))
-		text = append(text, part...)
-	}
-	sum := sha256.Sum256(text)
-	return string(sum[:])
 }
 
 // buffer reads a body, and replaces it with a copy.

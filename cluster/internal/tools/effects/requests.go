@@ -16,7 +16,7 @@ import (
 // This file states what each operation must do to its key. Whether the request should have been accepted is a question
 // for the checkers of the clients' history.
 
-// expectations holds the check of each operation's effect. Other writes are only counted.
+// expectations holds the check of each operation's effect. Of other writes, only the response is checked.
 var expectations = map[string]func(*effect) error{
 	"CreateKey":                 (*effect).createKey,
 	"EnableKey":                 func(e *effect) error { return e.hasState(family.Enabled) },
@@ -76,10 +76,7 @@ func sameResult(logged, received []byte) bool {
 	return loggedErr == nil && receivedErr == nil && got == want
 }
 
-// String names the write's operation and key.
-func (w Write) String() string { return w.named(nil) }
-
-// named is like String, and takes the ID of a new key from the write's response.
+// named returns the write's operation and key. The ID of a new key is in the response.
 func (w Write) named(response []byte) string {
 	var in parameters
 	_ = json.Unmarshal(w.body, &in) // newEffect reports both errors

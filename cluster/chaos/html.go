@@ -76,10 +76,14 @@ func (r *Report) newPage(requests *checkreport.Requests) *report.Page {
 	}
 	regions := strings.Join(r.Shape.Regions, ", ")
 	nodes := view.Count(r.Shape.Nodes, "node")
+	clients := view.Count(r.Clients, "client")
+	if r.lifeCycles {
+		clients += " plus those of new keys"
+	}
 	p.Facts = report.Facts{
 		{Name: "Cluster", Value: fmt.Sprintf("%s: %s, with %s each", r.Cluster, regions, nodes)},
 		{Name: "Workload", Value: fmt.Sprintf("%s, pausing %s on average; %s",
-			view.Count(r.Clients, "client"), r.Pace, view.Count(r.Writes, "acknowledged write"))},
+			clients, r.Pace, view.Count(r.Writes, "acknowledged write"))},
 		{Name: "Lag profile", Value: r.Lag},
 	}
 	return p
@@ -220,8 +224,11 @@ func (r *Report) seedGivesSchedule() bool {
 }
 
 func (r *Report) rerunCommand() string {
-	command := fmt.Sprintf("meridian chaos --seed %d --for %s --clients %d --pace %s --regions %s --nodes %d",
-		r.Seed, r.For, r.Clients, r.Pace, strings.Join(r.Shape.Regions, ","), r.Shape.Nodes)
+	command := fmt.Sprintf("meridian chaos --seed %d --for %s", r.Seed, r.For)
+	if !r.lifeCycles { // the flag turns them off
+		command += fmt.Sprintf(" --clients %d", r.Clients)
+	}
+	command += fmt.Sprintf(" --pace %s --regions %s --nodes %d", r.Pace, strings.Join(r.Shape.Regions, ","), r.Shape.Nodes)
 	if !r.seedGivesSchedule() {
 		command += " --schedule faults.txt"
 	}

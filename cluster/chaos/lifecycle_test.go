@@ -69,9 +69,23 @@ func TestLifeCyclesRunThroughPartition(t *testing.T) {
 			t.Errorf("%d %s requests succeeded during the partition, want several", acknowledged[operation], operation)
 		}
 	}
-	if last := report.Verdicts[len(report.Verdicts)-1]; last.Judge != "effects" || last.Checked < report.Writes {
-		t.Errorf("the last verdict is %v, want effects to check all %d writes", last, report.Writes)
+
+	var page strings.Builder
+	kmstest.OK(t, report.WriteHTML(&page))
+	if strings.Contains(page.String(), "--clients") {
+		t.Error("the report's rerun has --clients, which would leave out the life cycles")
 	}
+	if v := effectsOf(t, report); v.Checked < report.Writes {
+		t.Errorf("effects checked %d writes, want all %d", v.Checked, report.Writes)
+	}
+}
+
+func effectsOf(t *testing.T, report *chaos.Report) clients.Verdict {
+	i := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "effects" })
+	if i < 0 {
+		t.Fatal("the report has no verdict of effects")
+	}
+	return report.Verdicts[i]
 }
 
 func TestLifeCyclesObeyPace(t *testing.T) {
@@ -95,8 +109,8 @@ func TestOtherClientsWriteIsUnjudged(t *testing.T) {
 	t.Parallel()
 	createKey := func(c *bubbletest.Cluster) { c.KMS("us-east-1").Make(false) }
 	report, _ := runLifeCycles(t, chaos.Options{For: 2 * time.Second, Pace: time.Second}, "", createKey)
-	i := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "effects" })
-	if notes := strings.Join(report.Verdicts[i].Notes, "\n"); !strings.HasPrefix(notes, "1 unjudged: another client") {
+	notes := strings.Join(effectsOf(t, report).Notes, "\n")
+	if !strings.HasPrefix(notes, "1 unjudged: another client") {
 		t.Errorf("effects has the notes %q, want one write of another client", notes)
 	}
 }

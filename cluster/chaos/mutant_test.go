@@ -13,6 +13,60 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
 )
 
+// TestMutants injects defects of CreateKey, ReplicateKey and UpdatePrimaryRegion that show only during a partition, and
+// that no response contradicts. The checker "logged" must find each in the writes of the life-cycle clients.
+func TestMutants(t *testing.T) {
+	const commit = "\tisRetry := w.isCommitted(call, command)\n"
+	dropUnanswered := func(operation string) [3]string {
+		return [3]string{"../../region/op_multiregion.go", commit, commit + `
+			if !agreed && !isRetry && command.Operation() == "` + operation + `" && write.target != w.Place.Region {
+				decision, err := keyengine.Decide(w.view(), w.facts(call), command)
+				if err != nil {
+					return nil, err
+				}
+				w.setSession(call, w.Store.Applied().Seq)
+				if reply, ok := decision.Reply.(*Reply); ok {
+					return reply, nil
+				}
+				return new(Reply), nil
+			}
+		`}
+	}
+	const newID = "\tid, err := w.newKeyID(call.Caller.Account, in.MultiRegion)\n"
+	mutants := []struct {
+		defect, symptom string
+		edit            [3]string
+	}{{
+		"ReplicateKey is dropped if the other Region is silent", "ReplicateKey of key .* is missing from the event log",
+		dropUnanswered("ReplicateKey"),
+	}, {
+		"UpdatePrimaryRegion is dropped if the other Region is silent",
+		"UpdatePrimaryRegion of key .* is missing from the event log",
+		dropUnanswered("UpdatePrimaryRegion"),
+	}, {
+		"CreateKey is executed twice while a link is down", "CreateKey of key .* was executed twice",
+		[3]string{"../../region/op_key.go", newID, `
+			for _, link := range w.relay.Lag() {
+				if !link.LinkUp && link.PendingKeys > 0 && call.InvocationID != "again" {
+					again := *call
+					again.InvocationID = "again"
+					_, _ = w.createKey(ctx, &again, in)
+				}
+			}
+		` + newID},
+	}}
+	edits := map[string][][3]string{}
+	for _, m := range mutants {
+		edits[m.defect] = [][3]string{m.edit}
+	}
+	suite := mutanttest.Build(t, edits, ".")
+	for _, m := range mutants {
+		t.Run(m.defect, func(t *testing.T) {
+			t.Log(suite.Kills(t, m.defect, ".", "^TestLifeCyclesRunThroughPartition$", regexp.MustCompile(m.symptom)))
+		})
+	}
+}
+
 // productMutants are defects that a release had, each with a seed for which TestProductSearch finds it.
 var productMutants = []struct {
 	defect  string

@@ -71,7 +71,8 @@ type Report struct {
 
 	Attempts []Attempt `json:"-"` // the workload's HTTP requests, in order of completion
 
-	history *history.History // for the HTML page; nil if the run had no workload
+	history    *history.History // for the HTML page; nil if the run had no workload
+	lifeCycles bool             // see Options.LifeCycles
 }
 
 func newReport(c *cluster.Cluster, o Options) *Report {
@@ -79,7 +80,7 @@ func newReport(c *cluster.Cluster, o Options) *Report {
 		Version: o.Version, Built: runtime.Version() + " " + runtime.GOOS + "/" + runtime.GOARCH,
 		Cluster: c.File.ID, Began: time.Now().UTC().Truncate(time.Second),
 		Seed: o.Seed, Clients: o.Clients, Pace: o.Pace.String(), For: o.For.String(), Shape: ShapeOf(c),
-		Planted: o.Plant, Schedule: o.Schedule.String(),
+		Planted: o.Plant, Schedule: o.Schedule.String(), lifeCycles: o.LifeCycles,
 	}
 	if o.Lag != nil {
 		r.Lag = o.Lag.Name

@@ -57,7 +57,7 @@ faults and checks that:
   - no stored key ring can unwrap destroyed key material
   - each acknowledged write is in the event log exactly once, and did what it asked
 
-Unless the test passes, it keeps the recording, an HTML report, the nodes' logs and the events of the
+Unless every checker passes, it keeps the recording, an HTML report, the nodes' logs and the events of the
 violated keys, and prints their paths.
 
 With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
@@ -107,7 +107,8 @@ run was interrupted or could not be completed.`,
 	f := cmd.Flags()
 	f.Uint64Var(&o.Seed, "seed", 0, "random seed for faults and requests (default: chosen at random and printed)")
 	f.DurationVar(&o.For, "for", chaos.DefaultFor, "duration of the workload and fault injection")
-	f.IntVar(&o.Clients, "clients", chaos.DefaultClients, "number of concurrent clients")
+	f.IntVar(&o.Clients, "clients", chaos.DefaultClients,
+		"number of concurrent clients; setting it leaves out those that keep creating and moving keys")
 	f.DurationVar(&o.Pace, "pace", chaos.DefaultPace, "average pause between a client's requests")
 	presets := strings.Join(lagprofile.Presets(), ", ")
 	f.StringVar(&o.lag, "lag", "",

@@ -200,6 +200,10 @@ func TestRaftTailIsBoundedAndHasNoPayload(t *testing.T) {
 		got := tail.Entries[0]
 		want := control.RaftEntry{
 			Index: got.Index, Term: got.Term, Kind: "record", Operations: []string{"CreateKey"}, Request: "CreateKey", Commands: 1,
+			Keys: 1, Key: got.Key,
+		}
+		if !strings.HasPrefix(got.Key, "mrk-") {
+			t.Errorf("key = %q, want the ID of a multi-Region key", got.Key)
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("entry (-want +got):\n%s", diff)

@@ -7,7 +7,7 @@ import (
 	"net/http"
 )
 
-// RaftTail is the end of one node's Raft log. It names operations, and has none of their data.
+// RaftTail is the end of one node's Raft log. It names operations and keys, and has none of their data.
 type RaftTail struct {
 	Entries []RaftEntry `json:"entries"` // consecutive, and oldest first
 	Commit  uint64      `json:"commit"`  // the node knows that the entries up to this index are committed
@@ -29,6 +29,8 @@ type RaftEntry struct {
 	Operations []string `json:"operations,omitempty"` // without duplicates
 	Request    string   `json:"request,omitempty"`    // the first of them that belongs to the KMS API
 	Commands   int      `json:"commands,omitempty"`   // more than one in a group commit
+	Keys       int      `json:"keys,omitempty"`       // the number of keys that it changes
+	Key        string   `json:"key,omitempty"`        // the key's ID, if Keys is 1
 	Rejected   bool     `json:"rejected,omitempty"`   // it was decided in another term, so no node applies it
 }
 

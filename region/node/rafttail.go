@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -53,7 +54,7 @@ func (a *adminAPI) getRaftTail(w http.ResponseWriter, _ *http.Request) {
 }
 
 // nameOperations describes the log record in data, if this release can decode it. It copies only the names of
-// operations.
+// operations and a key ID.
 func nameOperations(entry *control.RaftEntry, data []byte) {
 	encoded, _, err := codec.SplitEntry(data)
 	if err != nil {
@@ -74,4 +75,25 @@ func nameOperations(entry *control.RaftEntry, data []byte) {
 			entry.Request = command.Operation
 		}
 	}
+
+	keys := changedKeys(record)
+	entry.Keys = len(keys)
+	if len(keys) == 1 {
+		entry.Key = keys[0]
+	}
+}
+
+// changedKeys returns the IDs of the keys that a record's events affect, without duplicates.
+func changedKeys(record *eventlog.Record) (ids []string) {
+	for _, encoded := range record.Events {
+		event, err := codec.Decode(encoded)
+		if err != nil {
+			continue
+		}
+		id := codec.KeyOf(event)
+		if id != "" && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

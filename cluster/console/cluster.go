@@ -143,7 +143,10 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 	return offers, nil
 }
 
-func (lc *liveCluster) Stage([]string) (world.World, error) {
+func (lc *liveCluster) Stage(regions []string) (world.World, error) {
+	if len(regions) > 0 {
+		lc.console.logs.beginLesson(lc.console.ctx, lc.Client)
+	}
 	return lessonBackend{lc.World}, lc.NeedDevelopmentKeys("A scenario")
 }
 

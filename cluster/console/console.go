@@ -29,6 +29,7 @@ type console struct {
 	page    *page.Handler
 	recent  historyTail
 	keys    keyCache
+	logs    logWatcher
 	faults  *faultlog.Log
 
 	startLag string // see storedLag; as of the gateway's start

@@ -57,11 +57,11 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+inspectPath, servePage)
 	mux.HandleFunc("GET "+inspectPath+"/{$}", servePage)
 	events := &eventCache{window: indexedRecords}
-	logs := &logWatcher{events: eventCache{window: pictureRecords}}
+	c.logs.events = eventCache{window: pictureRecords, maxEvents: pictureEvents}
 	for route, serve := range map[string]func(inspectRequest) (any, error){
 		"GET regions":        listRegions,
 		"GET nodes":          listNodes,
-		"GET logs":           logs.getLogs,
+		"GET logs":           c.logs.getLogs,
 		"GET events":         events.listEvents,
 		"GET record":         events.getRecord,
 		"GET messages":       events.listMessages,
@@ -163,16 +163,19 @@ func (p *listPage[T]) add(row T) {
 
 func listRegions(r inspectRequest) (any, error) { return r.cluster.File.Names(), nil }
 
-// raftNode is a node's own view of its Raft state. Only Name and State are set if it does not
-// respond.
+// raftNode is a node's own view of its Raft state. If it does not respond, its role and its progress
+// are zero.
 type raftNode struct {
 	Name    string `json:"name"`
 	State   string `json:"state"`
-	Role    string `json:"role"`
+	Role    string `json:"role"` // as in `meridian status`
 	Term    uint64 `json:"term"`
 	Commit  uint64 `json:"commit"`
 	Applied uint64 `json:"applied"`
 	Seq     uint64 `json:"seq"`
+	// Shared reports that the node shares its process with the others, and so cannot be paused.
+	Shared      bool `json:"shared,omitempty"`
+	ReadReplica bool `json:"readReplica,omitempty"`
 	// CutFrom lists the Region's other nodes from which an injected partition separates this one, in at least one
 	// direction. It comes from the cluster's faults, not from the node.
 	CutFrom []string `json:"cutFrom,omitempty"`
@@ -235,6 +238,17 @@ func (g *raftGroup) markPartitions(faults []fault.Rule) {
 	}
 }
 
+// roleOf returns a node's role as `meridian status` shows it, given the leader with the highest term.
+func roleOf(n layout.Node, reported, leader string) string {
+	switch {
+	case reported == control.Leader && n.Name != leader: // deposed, but it has not seen the newer term yet
+		return control.Follower
+	case reported == control.Nonvoter && n.ReadReplica:
+		return view.ReadReplica
+	}
+	return reported
+}
+
 // raftGroupOf returns the leader of a Region and the state and Raft progress of each node. It does not
 // query paused processes, because waiting for their timeout would hide the election that follows a
 // pause.
@@ -242,8 +256,11 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 	group, toQuery := raftGroup{Region: region.Name}, layout.Region{Name: region.Name}
 	for _, n := range region.Nodes {
 		state := view.Silent // until the node responds
+		shared := false
 		if !n.Remote {
-			if p, ok := process.Node(c.Dir, n.Name).Find(); !ok {
+			p, ok := process.Node(c.Dir, n.Name).Find()
+			shared = p.Shared
+			if !ok {
 				state = view.Stopped
 			} else if p.Paused {
 				state = view.Paused
@@ -252,7 +269,7 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 		if state == view.Silent {
 			toQuery.Nodes = append(toQuery.Nodes, n)
 		}
-		group.Nodes = append(group.Nodes, raftNode{Name: n.Name, State: state})
+		group.Nodes = append(group.Nodes, raftNode{Name: n.Name, State: state, Shared: shared, ReadReplica: n.ReadReplica})
 	}
 	statuses := c.Statuses(ctx, &toQuery)
 	group.Leader, _ = client.LeaderOf(statuses)
@@ -262,17 +279,14 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 		case s.Paused: // a remote node reports this itself
 			group.Nodes[i].State = view.Paused
 		case responded:
-			group.Nodes[i] = raftNode{
-				Name:    n.Name,
-				State:   view.Running,
-				Role:    s.Role,
-				Term:    s.Term,
-				Commit:  s.CommitIndex,
-				Applied: s.AppliedIndex,
-				Seq:     s.Seq,
-
-				progress: nodeProgress{s.StartedAt, s.LastIndex, s.LastTerm, s.Leader},
-			}
+			n.State = view.Running
+			n.Role = roleOf(region.Nodes[i], s.Role, group.Leader)
+			n.Term = s.Term
+			n.Commit = s.CommitIndex
+			n.Applied = s.AppliedIndex
+			n.Seq = s.Seq
+			n.progress = nodeProgress{s.StartedAt, s.LastIndex, s.LastTerm, s.Leader}
+			group.Nodes[i] = n
 		}
 	}
 	return group

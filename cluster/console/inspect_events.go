@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -32,6 +33,8 @@ type eventCache struct {
 	// window is how many of each Region's newest records a new index reads. The index is rebuilt when it has grown
 	// to twice that.
 	window uint64
+	// maxEvents, if positive, limits what one request reads of a Region. A record can hold hundreds of events.
+	maxEvents int
 
 	mu        sync.Mutex
 	index     *eventIndex // nil until first used, and when idle
@@ -53,6 +56,9 @@ type logCursor struct {
 	last   control.Event // last event read; zero if none
 	stale  bool          // the log no longer contains last, or the index is too large
 	err    error         // from the latest read
+
+	// maxEvents, if positive, shortens the first read, and makes the cursor stale if a later one has more events.
+	maxEvents int
 }
 
 // read returns the events after the cursor and advances it. head is the log's newest record; the first
@@ -75,6 +81,9 @@ func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (
 		cur.stale = true
 		return nil
 	}
+	if firstRead && cur.maxEvents > 0 {
+		return cur.readBackward(ctx, node, head)
+	}
 	pastLast := firstRead // whether the stream has passed last, so that the following events are new
 	for e, err := range node.Events(ctx, control.EventQuery{From: max(cur.first, last.Seq), Raft: true}) {
 		if err != nil {
@@ -84,6 +93,10 @@ func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (
 		if pastLast {
 			events = append(events, e)
 			cur.last = e
+			if cur.maxEvents > 0 && len(events) > cur.maxEvents {
+				cur.stale = true
+				return nil
+			}
 			continue
 		}
 		if e.Seq > last.Seq {
@@ -93,6 +106,53 @@ func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (
 	}
 	cur.stale = !pastLast && cur.err == nil
 	return events
+}
+
+// readBackward is the first read of a cursor with maxEvents. A node streams its log only forward, so this reads ever
+// longer ranges of ever older records, and drops the range that exceeds the limit. It always returns the newest record.
+func (cur *logCursor) readBackward(ctx context.Context, node eventSource, head uint64) (events []control.Event) {
+	oldest := cur.first
+	cur.first = head + 1
+	for length := uint64(1); cur.first > oldest; length *= 2 {
+		from := cur.first - min(length, cur.first-oldest)
+		room := cur.maxEvents - len(events)
+		if len(events) == 0 {
+			room = math.MaxInt
+		}
+		older, fits, err := readRange(ctx, node, from, cur.first, room)
+		if err != nil {
+			cur.err = err
+			return nil
+		}
+		if !fits {
+			break
+		}
+		events = append(older, events...)
+		cur.first = from
+	}
+	if len(events) > 0 {
+		cur.last = events[len(events)-1]
+	}
+	return events
+}
+
+// readRange returns the events of the records in [from, end), unless there are more than limit.
+func readRange(
+	ctx context.Context, node eventSource, from, end uint64, limit int,
+) (events []control.Event, fits bool, err error) {
+	for e, err := range node.Events(ctx, control.EventQuery{From: from, Raft: true}) {
+		if err != nil {
+			return nil, false, err
+		}
+		if e.Seq >= end {
+			break
+		}
+		if len(events) >= limit {
+			return nil, false, nil
+		}
+		events = append(events, e)
+	}
+	return events, true, nil
 }
 
 func sameEvent(a, b *control.Event) bool {
@@ -155,7 +215,7 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		ec.merger = timeline.New(regions...)
 		ec.cursors = map[string]*logCursor{}
 		for _, region := range regions {
-			ec.cursors[region] = &logCursor{window: ec.window, limit: 2 * ec.window}
+			ec.cursors[region] = &logCursor{window: ec.window, limit: 2 * ec.window, maxEvents: ec.maxEvents}
 		}
 		ec.pull(ctx, c)
 	}

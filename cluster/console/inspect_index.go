@@ -24,6 +24,13 @@ type eventRef struct {
 	Seq    uint64 `json:"seq"`
 	I      int    `json:"i"`
 	Time   string `json:"time"`
+	raftEntryID
+}
+
+// raftEntryID identifies the Raft entry that holds a log record. It is zero if that is unknown.
+type raftEntryID struct {
+	Index uint64 `json:"index,omitempty"`
+	Term  uint64 `json:"term,omitempty"`
 }
 
 // message is a replication message. Regions do not store their messages, so it is reconstructed
@@ -40,6 +47,9 @@ type message struct {
 	// Partitioned means that a partition blocked the message for some time. It is set only for the effects of a cause.
 	Partitioned bool `json:"partitioned,omitempty"`
 
+	// Sender is the node that sent the message, or is to send it. It is set only in raftLogs, and if it is known.
+	Sender string `json:"sender,omitempty"`
+
 	// The remaining fields are set by withAttempts.
 	Time     string `json:"time,omitempty"`
 	Subject  string `json:"subject,omitempty"`  // empty if no node remembers sending the message
@@ -54,6 +64,8 @@ type indexedEvent struct {
 	timeline.Entry
 	// Says is a sentence with {key} as a placeholder for the key. It is empty for internal events.
 	Says string `json:"says,omitempty"`
+	// FromIndex is the Raft index of the record that From names, if that is known.
+	FromIndex uint64 `json:"fromIndex,omitempty"`
 	// Follows is the previous event on the same key in the same Region, if no request, key record or
 	// status caused this event.
 	Follows *eventRef  `json:"follows,omitempty"`
@@ -78,15 +90,26 @@ type messageStream struct{ from, to, key, kind string }
 type regionKey struct{ region, key string }
 
 // knownRecord describes the last key record that a Region stored.
-type knownRecord struct{ version, primary string }
+type knownRecord struct {
+	version, primary string
+	materials        int
+	seq              uint64           // of the log record that stored it
+	from             *timeline.Origin // nil if the Region wrote it
+}
+
+type regionSeq struct {
+	region string
+	seq    uint64
+}
 
 // eventIndex holds the events of all Regions in causal order, and the messages between them.
 type eventIndex struct {
 	events   []*indexedEvent
 	messages []*message
 	streams  map[messageStream][]*message
+	entries  map[regionSeq]raftEntryID
 	records  map[regionKey]knownRecord
-	awaited  map[regionKey]*message // the key material that a Creating replica lacks
+	awaited  map[regionKey]*message // the key material that a replica lacks
 	previous map[regionKey]*eventRef
 	narrator plain.Narrator
 	commands headings.Grouper
@@ -95,6 +118,7 @@ type eventIndex struct {
 func newEventIndex() *eventIndex {
 	return &eventIndex{
 		streams:  map[messageStream][]*message{},
+		entries:  map[regionSeq]raftEntryID{},
 		records:  map[regionKey]knownRecord{},
 		awaited:  map[regionKey]*message{},
 		previous: map[regionKey]*eventRef{},
@@ -119,7 +143,12 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	}
 	e.Says = x.narrator.Event(&entry) // describes it in English; may change entry.From, but not e's copy
 	keyInRegion := regionKey{e.Region, e.Key}
-	ref := &eventRef{Region: e.Region, Seq: e.Seq, I: e.I, Time: e.Time}
+	id := raftEntryID{e.Index, e.Term}
+	x.entries[regionSeq{e.Region, e.Seq}] = id
+	ref := &eventRef{Region: e.Region, Seq: e.Seq, I: e.I, Time: e.Time, raftEntryID: id}
+	if e.From != nil {
+		e.FromIndex = x.entries[regionSeq{e.From.Region, e.From.Seq}].Index
+	}
 
 	byUpdate := e.From != nil && e.From.Message != logevent.KeyMaterialMessage
 	if byUpdate {
@@ -130,15 +159,27 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	x.previous[keyInRegion] = ref
 	x.trackMaterial(e, &data, ref)
 
-	primary := x.records[keyInRegion].primary
+	before := x.records[keyInRegion]
+	primary := before.primary
 	isReplica := primary != "" && primary != e.Region
 	switch record := data.Record; {
 	case record != nil:
-		x.records[keyInRegion] = knownRecord{record.Version, record.Primary}
+		x.records[keyInRegion] = knownRecord{
+			version:   record.Version,
+			primary:   record.Primary,
+			materials: len(record.Materials),
+			seq:       e.Seq,
+			from:      e.From,
+		}
 		writtenHere := e.From == nil && record.Writer == e.Region
+		addsMaterial := before.materials > 0 && len(record.Materials) > before.materials && replicatesMaterial(record)
 		for _, m := range record.Members {
-			if writtenHere && m.Region != e.Region && !m.Gone {
-				e.Sends = append(e.Sends, x.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
+			if !writtenHere || m.Region == e.Region || m.Gone {
+				continue
+			}
+			e.Sends = append(e.Sends, x.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
+			if addsMaterial {
+				x.sendRotatedMaterial(e, m.Region, ref)
 			}
 		}
 	case data.Type == logevent.StatusAdvanced && isReplica:
@@ -169,6 +210,15 @@ func (x *eventIndex) setCommand(c *headings.Command) {
 	}
 }
 
+// refOf returns the position of the event that sent a message, or nil if that event is not indexed.
+func (x *eventIndex) refOf(from *timeline.Origin) *eventRef {
+	if from.Seq == 0 {
+		return nil
+	}
+	id := x.entries[regionSeq{from.Region, from.Seq}]
+	return &eventRef{Region: from.Region, Seq: from.Seq, I: from.I, Time: from.Time, raftEntryID: id}
+}
+
 func streamOf(from, to, key, name string) messageStream {
 	kind, _, _ := strings.Cut(name, " ")
 	return messageStream{from, to, key, kind}
@@ -197,10 +247,7 @@ func (x *eventIndex) deliver(e *indexedEvent, received *eventRef) {
 		}
 	}
 	if m == nil { // sent before the indexed range, or to a Region that left the key
-		m = x.send(from.Region, e.Region, e.Key, from.Message, nil)
-		if from.Seq > 0 {
-			m.Sent = &eventRef{from.Region, from.Seq, from.I, from.Time}
-		}
+		m = x.send(from.Region, e.Region, e.Key, from.Message, x.refOf(from))
 	}
 	if m.Received == nil {
 		m.State = messageDelivered

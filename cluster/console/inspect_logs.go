@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// pictureRecords is how many of each Region's newest records the Raft page reads for headings and messages.
+	// The Raft page reads at most this many of each Region's newest records and events for headings and messages.
 	pictureRecords = 1000
+	pictureEvents  = 2000
 	// maxDrawnMessages limits raftLogs.Messages.
 	maxDrawnMessages = 200
 
@@ -33,6 +34,8 @@ type raftLogs struct {
 	Logs     map[string]nodeLog `json:"logs"`     // by node name
 	Records  []loggedRecord     `json:"records"`  // of the committed entries in Logs
 	Messages []*message         `json:"messages"` // those that the records applied, and the pending ones
+	// LessonStart has each Region's commit index at the time when the latest lesson began.
+	LessonStart map[string]uint64 `json:"lessonStart,omitempty"`
 }
 
 // nodeLog is the end of a node's Raft log, as the node last reported it.
@@ -62,11 +65,26 @@ type loggedRecord struct {
 type logWatcher struct {
 	events eventCache
 
-	mu        sync.Mutex
-	identity  string    // the logIdentity that picture was read from
-	picture   raftLogs  // its contents are never modified, because responses share them
-	confirmed time.Time // when the nodes' statuses last matched picture
-	expires   time.Time
+	mu          sync.Mutex
+	lessonStart map[string]uint64 // replaced, but never modified
+	identity    string            // the logIdentity that picture was read from
+	picture     raftLogs          // its contents are never modified, because responses share them
+	confirmed   time.Time         // when the nodes' statuses last matched picture
+	expires     time.Time
+}
+
+// beginLesson notes where each Region's log ends, so that the picture can tell a lesson's entries from earlier ones.
+func (w *logWatcher) beginLesson(ctx context.Context, c *client.Client) {
+	start := map[string]uint64{}
+	for _, region := range c.File.Regions {
+		for _, n := range raftGroupOf(ctx, c, region).Nodes {
+			start[region.Name] = max(start[region.Name], n.Commit)
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lessonStart = start
+	w.expires = time.Time{}
 }
 
 // getLogs returns the end of each node's Raft log, and the replication messages between the entries.
@@ -94,6 +112,7 @@ func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
 		return w.picture, nil
 	}
 
+	next.LessonStart = w.lessonStart
 	next.Logs = w.readLogs(ctx, r.cluster, next.Groups)
 	_, err = w.events.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
 		next.addRecords(x)
@@ -103,6 +122,9 @@ func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	next.addSenders(w.picture.Messages, func(node string) []control.Attempt {
+		return readAttempts(ctx, r.cluster, node)
+	})
 	w.picture = next
 	w.confirmed = time.Now()
 	w.expires = w.confirmed.Add(next.maxAge())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func TestOverwritten(t *testing.T) {
@@ -61,6 +62,22 @@ func TestMessagesOfAGroupCommitShareAnArrow(t *testing.T) {
 	}
 	if want := []string{"k3", "k2"}; !slices.Equal(got, want) {
 		t.Errorf("keys of the listed messages = %q, want %q", got, want)
+	}
+}
+
+func TestRoleIsThatOfStatus(t *testing.T) {
+	for _, c := range []struct {
+		node           layout.Node
+		reported, want string
+	}{
+		{layout.Node{Name: "a/1"}, control.Leader, control.Leader},
+		{layout.Node{Name: "a/2"}, control.Leader, control.Follower},
+		{layout.Node{Name: "a/3"}, control.Nonvoter, control.Nonvoter},
+		{layout.Node{Name: "a/4", ReadReplica: true}, control.Nonvoter, view.ReadReplica},
+	} {
+		if got := roleOf(c.node, c.reported, "a/1"); got != c.want {
+			t.Errorf("role of %s = %q, want %q", c.node.Name, got, c.want)
+		}
 	}
 }
 

@@ -4,11 +4,12 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
 // trackMaterial maintains the messages that bring replicas their key material. Such a message is pending from the
-// moment that a replica is Creating. at is the position of e.
+// moment that a replica is Creating, or that the primary rotates the key. at is the position of e.
 func (x *eventIndex) trackMaterial(e *indexedEvent, data *logevent.Data, at *eventRef) {
 	replica := regionKey{e.Region, e.Key}
 	switch data.Type {
@@ -16,21 +17,27 @@ func (x *eventIndex) trackMaterial(e *indexedEvent, data *logevent.Data, at *eve
 		x.stopAwaiting(replica)
 		hasSender := e.From != nil && e.From.Seq > 0
 		if hasSender && replicatesMaterial(data.Record) {
-			x.awaited[replica] = x.sendMaterial(e)
+			x.awaited[replica] = x.sendMaterial(e.From, replica)
 		}
 	case logevent.MaterialImported:
-		if e.From == nil {
+		from := e.From
+		record := x.records[replica]
+		if from == nil && record.seq == e.Seq { // one commit stored the key record and its material
+			from = record.from
+		}
+		if from == nil {
+			x.stopAwaiting(replica)
 			return
 		}
 		m := x.awaited[replica]
-		if m == nil || m.From != e.From.Region {
-			m = x.sendMaterial(e)
+		if m == nil || m.From != from.Region {
+			m = x.sendMaterial(from, replica)
 		}
 		x.stopAwaiting(replica)
 		m.State = messageDelivered
 		m.Reason = ""
 		m.Received = at
-		m.carrier = "record " + x.records[replica].version
+		m.carrier = "record " + record.version
 	case logevent.ReplicaCompleted, logevent.KeyDeleted, logevent.Orphaned:
 		x.stopAwaiting(replica)
 	}
@@ -50,14 +57,24 @@ func (x *eventIndex) stopAwaiting(replica regionKey) {
 	}
 }
 
-// sendMaterial adds a pending message with key material to the event that caused e.
-func (x *eventIndex) sendMaterial(e *indexedEvent) *message {
-	from := e.From
-	m := x.send(from.Region, e.Region, e.Key, logevent.KeyMaterialMessage, nil)
-	if from.Seq == 0 { // the cause is not indexed
+// sendRotatedMaterial adds a pending message with the new key material of e, unless the replica in Region to is
+// still waiting for earlier material. at is the position of e.
+func (x *eventIndex) sendRotatedMaterial(e *indexedEvent, to string, at *eventRef) {
+	replica := regionKey{to, e.Key}
+	if x.awaited[replica] != nil {
+		return
+	}
+	m := x.send(e.Region, to, e.Key, logevent.KeyMaterialMessage, at)
+	x.awaited[replica] = m
+	e.Sends = append(e.Sends, m)
+}
+
+// sendMaterial adds a pending message with key material for a replica to the event from.
+func (x *eventIndex) sendMaterial(from *timeline.Origin, replica regionKey) *message {
+	m := x.send(from.Region, replica.region, replica.key, logevent.KeyMaterialMessage, x.refOf(from))
+	if m.Sent == nil {
 		return m
 	}
-	m.Sent = &eventRef{from.Region, from.Seq, from.I, from.Time}
 	for _, sender := range slices.Backward(x.events) {
 		if sender.Region == from.Region && sender.Seq == from.Seq && sender.I == from.I {
 			sender.Sends = append(sender.Sends, m)

@@ -68,7 +68,7 @@ func (p inspector) checkBriefPicture() {
 	p.Helper()
 	rows := value[[]string](p.page, `[...document.querySelectorAll('.diagram :is(.arrow, .commit)')]
 		.map((row) => [...row.querySelectorAll('text')].map((line) => line.textContent).join(' '))
-		.map((text) => text.replace(/^\+.*? m?s |#\d+ |, (after|delayed) .*/g, ''))`)
+		.map((text) => text.replace(/^\+.*? m?s |(?<=commit) \d+|, (after|delayed) .*/g, ''))`)
 	want := []string{
 		"ReplicateKey",
 		"Raft commit ReplicateKey to eu-west-1",

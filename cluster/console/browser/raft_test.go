@@ -236,6 +236,41 @@ func TestRaftPageDrawsUnusualLogs(t *testing.T) {
 	p.check("unusual", "Entry 20001 is corrupt on node 4")
 }
 
+// TestElectionIsNotALostMajority gives the page responses without a leader, because an election is over too soon.
+func TestElectionIsNotALostMajority(t *testing.T) {
+	p := openInspector(t, 1, east)
+	value[bool](p.page, `(() => {
+		const real = fetch;
+		const respond = () => {
+			const nodes = [1, 2, 3].map((n) => (n > globalThis.running
+				? { name: 'us-east-1/' + n, state: 'stopped', role: '' }
+				: { name: 'us-east-1/' + n, state: 'running', role: 'follower', term: 2 }));
+			const log = { entries: [], commit: 0, applied: 0, current: true, candidate: true };
+			const logs = Object.fromEntries(nodes.map((n) => [n.name, log]));
+			const groups = [{ region: 'us-east-1', leader: '', nodes }];
+			return Response.json({ groups, logs, faults: globalThis.faults ?? [], records: [], messages: [] });
+		};
+		globalThis.fetch = async (url, options) => (url.includes('api/logs') ? respond() : real(url, options));
+		return true;
+	})()`)
+	p.visit("nodes", "Raft nodes")
+	const electing, lost = "are electing a leader", "no node can reach a majority"
+	for _, c := range []struct {
+		running           int
+		partitioned, want string // partitioned from the rest of the Region
+	}{
+		{2, "", electing},
+		{1, "", lost},
+		{3, east + "/1", electing},
+		{2, east + "/1", lost},
+	} {
+		value[bool](p.page, fmt.Sprintf(`globalThis.running = %d; globalThis.faults = [{ kind: 'partition', a: %q, b: %q }]; true`,
+			c.running, c.partitioned, east))
+		p.waitText(caption(east), c.want)
+		p.waitText(nodeLabel(east+"/1"), "follower")
+	}
+}
+
 // TestRaftPicture checks the picture of one ReplicateKey. If MERIDIAN_DIAGRAMS names a directory, it saves the picture
 // there: `make diagrams` generates the README's this way.
 func TestRaftPicture(t *testing.T) {
@@ -250,15 +285,11 @@ func TestRaftPicture(t *testing.T) {
 	p.waitText(caption(west), "NATS brought the key record and key material from "+east)
 	p.until("all is delivered and committed", `!document.querySelector('#logs .sheet :is(.pending, [data-stage=appended])')`)
 
-	// An arrow joins the cells that are directly above its start and below its end.
-	arrows := value[[]string](p.page, `[...document.querySelectorAll('#logs .arrow.named')].map((arrow) => {
-		const { left, top, right, bottom } = arrow.querySelector('.shaft').getBoundingClientRect();
-		const cellAt = (x, y) => document.elementFromPoint(x, y).closest('.entry')?.lastChild.textContent;
-		return [cellAt(left, top - 15), arrow.querySelector('text').textContent, cellAt(right, bottom + 15)].join(' > ');
-	})`)
+	leader := p.drawnLeader()
+	arrows := p.namedArrows()
 	want := []string{
-		"ReplicateKey > NATS: key record > replica is Creating",
-		"ReplicateKey > NATS: key material > replica is Enabled",
+		leader + " ReplicateKey > NATS: key record > replica is Creating",
+		leader + " ReplicateKey > NATS: key material > replica is Enabled",
 	}
 	if !slices.Equal(arrows, want) {
 		t.Errorf("arrows:\n%s\nwant:\n%s", strings.Join(arrows, "\n"), strings.Join(want, "\n"))
@@ -268,7 +299,7 @@ func TestRaftPicture(t *testing.T) {
 	if dir == "" {
 		return
 	}
-	const frame = `document.getElementById('node-table').remove();
+	const frame = `document.querySelectorAll('#node-table, #play').forEach((e) => e.remove());
 		document.getElementById('view').style.cssText = 'margin-inline: -14px; padding: 2px 14px 1px'`
 	var picture []byte
 	p.do("take the picture",

@@ -1,4 +1,4 @@
-// Parts of the lessons' pages: the Raft picture in place of the map, the list by topic, and commands on a phone.
+// Parts of the lessons' pages: the Raft picture in place of the map, and commands on a phone.
 import { ask, perform } from './acts.js';
 import { elements } from './output.js';
 import { draw, state } from './state.js';
@@ -8,12 +8,12 @@ const { button, details, main, p, summary } = elements;
 /**
  * @typedef {import('./output.js').VNode} VNode
  * @typedef {import('./inspect/logmodel.js').Logs} Logs
+ * @typedef {{ lesson: { logs?: string[] }, coming?: object, step: number, back: number | null, left: number[] }} Reader
  * @typedef {{ commands: Array<{ typed: string }> }} Task a page on which the reader acts
  */
 
 /** The fields of the page's state that tell.js maintains. */
-const reader = /** @type {{ lesson: { logs?: string[] }, step: number, back: number | null, left: number[] }} */ (
-  /** @type {unknown} */ (state));
+const reader = /** @type {Reader} */ (/** @type {unknown} */ (state));
 
 const pollMillis = 400;
 
@@ -29,14 +29,15 @@ let failure = '';
 
 /** Loads the logs once. Drawing them calls it again, so polling ends when the picture is no longer shown. */
 async function load() {
-  if (loading) return;
+  if (loading || reader.coming) return; // until the next lesson has begun, the logs would show the last one as current
   loading = true;
   try {
     drawing ??= await import('./inspect/logs.js');
+    const run = reader.left;
     const logs = await ask('inspect/api/logs');
-    const seen = pages.get(reader.left) ?? [];
+    const seen = pages.get(run) ?? [];
     seen[reader.step] = logs;
-    pages.set(reader.left, seen);
+    pages.set(run, seen);
     failure = '';
   } catch (error) {
     failure = `The logs cannot be read: ${error instanceof Error ? error.message : error}`;
@@ -72,7 +73,7 @@ export function logStage(task) {
   return main({ id: 'stage', key: 'logs', class: 'logs', tabindex: -1, 'aria-label': 'Raft logs' },
     failure ? p({ class: 'fail', role: 'alert' }, failure) : null,
     task ? taskButton(task) : null,
-    logs ? drawing?.picture(logs, groups) : p({ class: 'soft' }, absence));
+    logs ? drawing?.lessonPicture(logs, groups) : p({ class: 'soft' }, absence));
 }
 
 /**

@@ -1,5 +1,6 @@
 // The stage: links between the Regions, the Regions, and what each has of the keys. A Region is a line from its links down to its keys.
 import { advised, choose, commandLine, perform } from './acts.js';
+import { electing } from './election.js';
 import { faultMarks } from './injected.js';
 import { faultText, linksOf } from './links.js';
 import { breakable } from './output.js';
@@ -96,7 +97,7 @@ function region(r, i, status) {
       ].filter(Boolean)),
     }, place(r.region))),
     state.status.places[r.region] === r.region ? null : code(state.status.places[r.region]),
-    r.leader ? null : p({ class: 'fail' }, 'unavailable'),
+    r.leader ? null : electing(status, r) ? p({ class: 'wait' }, 'electing a leader') : p({ class: 'fail' }, 'unavailable'),
     down.length && r.leader ? p(`${count(down.length, 'node')} down`) : null,
     at() ? null : faultMarks(r.region),
     mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: () => perform(start) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,

@@ -1,5 +1,6 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, commandLine, copies, perform } from './acts.js';
+import { electing } from './election.js';
 import { faultHeadline, faultList, outageHeadline } from './injected.js';
 import { lessonList } from './lessonlist.js';
 import { foldOnPhone, showsLogs } from './lessonview.js';
@@ -114,11 +115,13 @@ function judge(status) {
   const lost = diagnosis.find((x) => x.next?.startsWith('recover-region'));
   if (lost) return { says: `${place(lost.about)} has lost its disks.`, why: 'Restarting it will not help. Recover it as follows:', kind: 'fail', ends: [lost.about] };
   const fix = (name, act) => act && { name, act, ends: act.at };
-  const dark = status.regions.filter((r) => !r.leader).map((r) => r.region);
+  const dark = status.regions.filter((r) => !r.leader && !electing(status, r)).map((r) => r.region);
   if (dark.length) {
     const mends = fix(`Start ${place(dark[0])}`, advised(status, 'start', dark[0])) ?? fix(`Resume ${place(dark[0])}`, advised(status, 'resume', dark[0])) ?? fix('Heal the links', advised(status, 'heal'));
     return { says: `${places(dark)} ${dark.length === 1 ? 'is' : 'are'} unavailable.`, why: 'Too few nodes can reach each other to form a Raft quorum. Acknowledged writes are safe on disk.', kind: 'fail', ends: dark, fix: mends };
   }
+  const election = status.regions.find((r) => !r.leader);
+  if (election) return { says: `${place(election.region)} is electing a leader.`, why: 'A majority of its nodes is running. Requests wait for the result.', kind: 'wait', ends: [election.region] };
   const links = linksOf(status);
   const late = status.waiting.filter((w) => w.oldestMillis > 1500 || links.some((l) => l.waits.includes(w) && l.faults.length)).sort((x, y) => y.oldestMillis - x.oldestMillis)[0];
   const bad = late ? links.find((l) => l.waits.includes(late)) : links.find((l) => l.faults.length);

@@ -92,7 +92,7 @@ function picture(lines) {
 
 // records are the entry for who wants the details.
 const records = (l) => div({ class: 'records' },
-  l.records.map((e) => code({ key: e.id ?? e.seq + e.record }, `${e.region}${e.seq ? ` ${e.seq}` : ''}  ${e.record}`)),
+  l.records.map((e) => code({ key: e.id ?? e.seq + e.record }, `${e.region}${e.seq ? ` record ${e.seq}` : ''}  ${e.record}`)),
   l.kind === 'refused' && /AccessDenied/.test(l.record) ? button({ type: 'button', class: 'plain', onClick: async () => {
     const [record] = await ask(`calls?${new URLSearchParams({ request: l.request })}`);
     l.why = record && await reasons(null, record).catch((e) => p(e.message));

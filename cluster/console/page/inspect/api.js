@@ -4,7 +4,7 @@
  * @template T
  * @typedef {{ rows: T[], offset: number, total: number, gaps?: string[] }} Page
  */
-/** @typedef {{ region: string, seq: number, time: string }} EventRef */
+/** @typedef {{ region: string, seq: number, time: string, index?: number }} EventRef */
 /**
  * @typedef {object} Message
  * @property {string} from
@@ -15,6 +15,7 @@
  * @property {string} [reason]
  * @property {EventRef} [sent]
  * @property {EventRef} [received]
+ * @property {string} [sender] on the Raft page, the node that sent it, if that is known
  * @property {string} [time]
  * @property {string} [subject] the NATS subject, if a node remembers sending the message
  * @property {number} [failures] the number of failed attempts to send it
@@ -24,7 +25,8 @@
 /**
  * @typedef {EventRef & {
  *   i: number, type: string, text: string, says?: string, key?: string, requestId?: string, term?: number, index?: number, data: unknown,
- *   from?: { region: string, message: string, seq?: number, time?: string }, follows?: EventRef, sends?: Message[],
+ *   from?: { region: string, message: string, seq?: number, time?: string }, fromIndex?: number,
+ *   follows?: EventRef, sends?: Message[],
  *   command?: { i: number, heading: string, key?: string, brief: boolean },
  * }} LogEvent
  */

@@ -1,6 +1,8 @@
 // The event log view, and the view of one log record.
 import { get } from './api.js';
-import { clock, el, fields, filters, input, json, keyLink, link, note, pager, recordLink, select, table } from './ui.js';
+import {
+  clock, commitName, el, fields, filters, input, json, keyLink, link, note, pager, recordLink, select, table,
+} from './ui.js';
 
 /** @typedef {import('./api.js').LogEvent} LogEvent */
 
@@ -13,12 +15,14 @@ function skewNote({ from, time }) {
   return early ? el('small', null, " The cause has a later time, because the Regions' clocks differ.") : null;
 }
 
+/** @type {(e: LogEvent) => unknown} The commit that sent the message which caused e, or else its Region. */
+const sender = ({ from, fromIndex }) => (from?.seq ? recordLink({ ...from, index: fromIndex }) : from?.region);
+
 /** @param {LogEvent} e */
 function cause(e) {
   if (e.from) {
-    const { region, seq, message } = e.from;
-    const sender = seq ? recordLink(e.from) : region;
-    return [messageLink({ from: region, to: e.region, key: e.key, name: message }), ' from ', sender, skewNote(e)];
+    const { region, message } = e.from;
+    return [messageLink({ from: region, to: e.region, key: e.key, name: message }), ' from ', sender(e), skewNote(e)];
   }
   if (e.requestId) return link(`request ${e.requestId.slice(0, 8)}`, 'request', { id: e.requestId });
   if (!e.follows) return null;
@@ -36,7 +40,7 @@ const raftEntry = (e) => (e.index ? `term ${e.term}, index ${e.index}` : null);
 const keyLinks = ({ region, seq }, key) => (key ? [keyLink(key), ' · ', link('state', 'key', { key, region, seq })] : null);
 
 /** @param {LogEvent} e */
-const heading = (e) => `#${e.seq} ${e.command?.heading ?? ''}`;
+const heading = (e) => e.command?.heading ?? '';
 
 /**
  * Groups events by command. The commands keep their order, and the events of each are put in log order.
@@ -64,8 +68,7 @@ export function eventTable(list) {
   ]);
   return table('events', rows, (e) => `${e.region}/${e.seq}/${e.i}/${e.isHeading}`, {
     'Time (UTC)': (e) => (e.isHeading ? clock(e.time) : null),
-    Record: (e) => (e.isHeading ? recordLink(e) : null),
-    'Raft commit': (e) => (e.isHeading ? raftEntry(e) : null),
+    'Raft commit': (e) => (e.isHeading ? recordLink(e) : null),
     Event: (e) => (e.isHeading ? el('b', null, heading(e)) : el('span', { class: 'event' }, e.text)),
     Key(e) {
       if (e.isHeading) return keyLinks(e, e.command?.key);
@@ -79,9 +82,9 @@ export function eventTable(list) {
 /** @param {LogEvent[]} list One event of each command. */
 const briefTable = (list) => table('changes', list, (e) => `${e.region}/${e.seq}/${e.i}`, {
   'Time (UTC)': (e) => clock(e.time),
-  Region: (e) => e.region,
+  'Raft commit': (e) => `${e.region} ${commitName(e)}`,
   Change: (e) => link(el('b', null, heading(e)), 'record', { region: e.region, seq: e.seq }),
-  Cause: (e) => (e.from ? ['← ', e.from.seq ? recordLink(e.from) : e.from.region, skewNote(e)] : cause(e)),
+  Cause: (e) => (e.from ? ['← ', sender(e), skewNote(e)] : cause(e)),
   Key: (e) => keyLinks(e, e.command?.key),
 });
 
@@ -118,12 +121,20 @@ const eventCard = (e) => el('section', { class: 'card', key: e.i },
 /** @type {import('./ui.js').View<{ events: LogEvent[], head: number }>} */
 export const record = {
   tab: 'events',
-  title: ({ region, seq }) => `Record ${seq} of ${region}`,
+  title({ region, seq }, data) {
+    if (!data) return `A commit of ${region}`;
+    const index = data.events[0]?.index;
+    return index ? `Entry ${index} of ${region}` : `Record ${seq} of ${region}`;
+  },
   load: (params) => get('record', params),
   render({ events: list, head }, { params: { region, seq } }) {
     const n = Number(seq);
     return [
-      list.length ? fields([['Region time', list[0].time], ['Raft commit', list[0].index && link(raftEntry(list[0]), 'nodes', { region })]]) : note('This record has no events.'),
+      list.length ? fields([
+        ['Region time', list[0].time],
+        ['Raft commit', list[0].index && link(raftEntry(list[0]), 'nodes', { region })],
+        ['In the terminal', [el('code', null, 'meridian events'), ` counts only log records, and lists this one as #${seq}.`]],
+      ]) : note('This record has no events.'),
       el('div', { class: 'toolbar' },
         n > 1 ? link('Previous record', 'record', { region, seq: n - 1 }) : null,
         n < head ? link('Next record', 'record', { region, seq: n + 1 }) : null,

@@ -14,8 +14,8 @@ import { clock, el, form, href, input, json, link, note, recordLink, select, sho
  * @property {number} seq
  * @property {string} keyId
  * @property {boolean} known
- * @property {{ primary: string, account: string }} shared
- * @property {{ state: string, description?: string, policy?: string, aliases?: string[], grants: number,
+ * @property {{ primary: string, account: string, members: Array<{ region: string, gone?: boolean }> }} shared
+ * @property {{ role: string, state: string, description?: string, policy?: string, aliases?: string[], grants: number,
  *   grantList?: object[] }} own
  */
 /** @typedef {{ name: string, kind: string, values: string[], differ: boolean }} Row see view.Row */

@@ -1,21 +1,24 @@
 // What the nodes' Raft logs mean: the stage and name of each entry, and what to notice in each Region. It has no DOM.
+import { electing } from '../election.js';
 
 /**
  * The types of cluster/console/inspect_logs.go.
  * @typedef {{
  *   index: number, term: number, kind: string,
- *   operations?: string[], request?: string, commands?: number, rejected?: boolean,
- * }} Entry
+ *   operations?: string[], request?: string, commands?: number, keys?: number, key?: string, rejected?: boolean,
+ *   earlier?: boolean,
+ * }} Entry earlier is set by withinLesson
  * @typedef {{
  *   entries: Entry[], commit: number, applied: number, snapshot?: number, candidate?: boolean,
  *   current: boolean, lastSeen?: string, unsupported?: boolean, overwritten?: Entry[],
  * }} NodeLog
  * @typedef {{ region: string, seq: number, index: number, term: number, heading: string, brief: boolean }} LogRecord
- * @typedef {{ kind: string, a: string, b: string }} Fault
+ * @typedef {import('../election.js').Fault & { latencyNanos?: number, owner?: string }} Fault
  * @typedef {import('./nodes.js').RaftGroup} RaftGroup
  * @typedef {import('./api.js').Message} Message
  * @typedef {{
  *   groups: RaftGroup[], faults: Fault[], logs: Record<string, NodeLog>, records: LogRecord[], messages: Message[],
+ *   lessonStart?: Record<string, number>,
  * }} Logs
  */
 /**
@@ -23,6 +26,7 @@
  * @property {Entry} entry
  * @property {'appended' | 'committed' | 'applied' | 'corrupt' | 'truncated'} stage as far as its own node knows
  * @property {string} name empty for bookkeeping
+ * @property {string} subject the key that the entry is about, such as "key 77b5"; empty if it has none
  * @property {LogRecord} [record]
  * @property {boolean} [doomed] a conflicting entry is committed
  * @property {Entry} [replaced] the overwritten entry that was here
@@ -47,6 +51,61 @@ export const operationOf = (entry) => entry.request ?? entry.operations?.[0] ?? 
 export function cargoOf(messages) {
   const kinds = messages.map((m) => m.name.replace(/ [\d.]+$/, '').replace(/^record/, 'key record'));
   return [...new Set(kinds)].sort().reverse().join(' and ');
+}
+
+/** The delay between a Region's nodes in slow motion. It shows the stages, and is too short to cost the leader. */
+export const slowMotionMillis = 200;
+
+/** @type {(fault: Fault) => boolean} */
+export function isSlowMotion({ kind, a, b, latencyNanos }) {
+  return kind === 'delay' && a === b && latencyNanos === slowMotionMillis * 1e6;
+}
+
+/** @type {(logs: Logs) => string[]} The IDs of the keys that the entries name, without duplicates. */
+export function keysOf({ logs }) {
+  const entries = Object.values(logs).flatMap((log) => [...log.overwritten ?? [], ...log.entries]);
+  return [...new Set(entries.flatMap((entry) => entry.key ?? []))];
+}
+
+/**
+ * Names a key by the start of its ID, as the overview does. If another key's ID starts alike, it adds the end.
+ * @type {(id: string, others: string[]) => string}
+ */
+export function keyName(id, others) {
+  const start = (/** @type {string} */ key) => key.replace('mrk-', '').slice(0, 4);
+  const ambiguous = others.some((other) => other !== id && start(other) === start(id));
+  return `key ${start(id)}${ambiguous ? `…${id.slice(-4)}` : ''}`;
+}
+
+/**
+ * Marks the entries that are no part of the lesson as earlier, and drops their messages. Those are the entries from
+ * before it began, and all later ones about their keys, whose replication may still be going on.
+ * @type {(logs: Logs) => Logs}
+ */
+export function withinLesson(logs) {
+  /** @type {(node: string, index?: number) => boolean} The node can also be a Region. */
+  const precedes = (node, index = Infinity) => index <= (logs.lessonStart?.[node.split('/')[0]] ?? 0);
+  const nodes = Object.entries(logs.logs);
+  const earlierKeys = new Set([
+    ...nodes.flatMap(([node, log]) => log.entries.filter((e) => precedes(node, e.index)).flatMap((e) => e.key ?? [])),
+    ...logs.messages.filter((m) => precedes(m.from, m.sent?.index)).map((m) => m.key),
+  ]);
+  /** @type {(node: string, entry: Entry) => boolean} */
+  const isEarlier = (node, { index, key = '' }) => precedes(node, index) || earlierKeys.has(key);
+
+  const marked = nodes.map(([node, log]) => [node, {
+    ...log,
+    entries: log.entries.map((entry) => ({ ...entry, earlier: isEarlier(node, entry) })),
+    overwritten: log.overwritten?.filter((entry) => !isEarlier(node, entry)),
+  }]);
+  const messages = logs.messages.filter((m) => !earlierKeys.has(m.key) && !precedes(m.to, m.received?.index));
+  return { ...logs, logs: Object.fromEntries(marked), messages };
+}
+
+/** @type {(entry: Entry, keys: string[]) => string} */
+function subjectOf({ key, keys: count, earlier }, keys) {
+  if (key) return `${earlier ? 'earlier ' : ''}${keyName(key, keys)}`;
+  return count ? `${count} keys` : '';
 }
 
 /** @type {(entry: Entry, log: NodeLog) => Cell['stage']} */
@@ -74,22 +133,28 @@ function rulesOut(log, { index, term }) {
   return committed.some((e) => (e.index === index && e.term !== term) || (e.index < index && e.term > term));
 }
 
-/** @type {(log: NodeLog, peers: NodeLog[], records: LogRecord[]) => Cell[]} */
-function cellsOf(log, peers, records) {
+/** @type {(log: NodeLog, peers: NodeLog[], records: LogRecord[], keys: string[]) => Cell[]} */
+function cellsOf(log, peers, records, keys) {
   /** @type {Cell[]} */
   const cells = log.entries.map((entry) => {
     const record = records.find((r) => r.index === entry.index && r.term === entry.term);
     const stage = stageOf(entry, log);
     const doomed = stage === 'appended' && peers.some((peer) => rulesOut(peer, entry));
-    return { entry, stage, record, doomed, name: nameOf(entry, record) };
+    return { entry, stage, record, doomed, name: nameOf(entry, record), subject: subjectOf(entry, keys) };
   });
   for (const entry of log.overwritten ?? []) {
     const successor = cells.find((c) => c.entry.index === entry.index);
-    if (successor) successor.replaced = entry;
-    else cells.push({ entry, stage: 'truncated', name: '', replaced: entry });
+    const subject = subjectOf(entry, keys);
+    if (!successor) {
+      cells.push({ entry, stage: 'truncated', name: '', subject, replaced: entry });
+      continue;
+    }
+    successor.replaced = entry;
+    if (!successor.name) successor.subject = subject; // the cell shows the name of the lost entry
   }
   if (log.snapshot) {
-    cells.unshift({ entry: { index: log.snapshot, term: 0, kind: 'snapshot' }, stage: 'applied', name: 'snapshot' });
+    const entry = { index: log.snapshot, term: 0, kind: 'snapshot', earlier: log.entries[0]?.earlier };
+    cells.unshift({ entry, stage: 'applied', name: 'snapshot', subject: '' });
   }
   return cells;
 }
@@ -97,19 +162,20 @@ function cellsOf(log, peers, records) {
 /** @type {(faults: Fault[], region: string, node: string) => Fault[]} The faults inside a Region that name the node. */
 function faultsOf(faults, region, node) {
   const inside = faults.filter((f) => [f.a, f.b].every((end) => end.split('/')[0] === region));
-  return inside.filter((f) => f.a === node || f.b === node || f.a === f.b);
+  return inside.filter((f) => !isSlowMotion(f) && (f.a === node || f.b === node || f.a === f.b));
 }
 
 /** @type {(logs: Logs, group: RaftGroup) => Region} */
 export function regionOf(logs, { region, leader, nodes }) {
   const peers = nodes.map((n) => logs.logs[n.name]);
   const records = logs.records.filter((r) => r.region === region);
+  const keys = keysOf(logs);
   const commit = Math.max(...peers.map((log) => log.commit));
   // The rows begin together, so that a blank never stands for an entry that a node merely did not report.
   const first = Math.max(0, ...peers.map((log) => (log.snapshot ? 0 : log.entries[0]?.index ?? 0)));
   const rows = nodes.map((node, i) => {
     const log = peers[i];
-    const cells = cellsOf(log, peers, records);
+    const cells = cellsOf(log, peers, records, keys);
     const recent = cells.filter((c) => c.entry.index >= first);
     return {
       ...node,
@@ -124,12 +190,10 @@ export function regionOf(logs, { region, leader, nodes }) {
   return { name: region, rows, commit };
 }
 
-/** @type {(row: Row) => string} The node's Raft role, or why it has none. */
-export function roleOf({ state, role, leads, term, log }) {
+/** @type {(row: Row) => string} The node's role as in `meridian status`, or why it has none. */
+export function roleOf({ state, role, leads, term }) {
   if (state !== 'running') return state;
-  if (leads) return `leader, term ${term}`;
-  if (role === 'leader') return 'deposed leader';
-  return log.current && log.candidate ? 'candidate' : role;
+  return leads ? `leader, term ${term}` : role;
 }
 
 /** @type {Record<string, string>} */
@@ -142,6 +206,7 @@ export function remarkOf({ log, isolated, faults, behind }) {
   if (!log.current) return 'log not seen';
   if (isolated) return 'isolated';
   if (faults.length) return faultWords[faults[0].kind] ?? faults[0].kind;
+  if (log.candidate) return 'seeks votes';
   return behind > stragglerCells ? `${behind.toLocaleString('en')} behind` : '';
 }
 
@@ -168,6 +233,7 @@ export function describe(row, { entry, stage, record, doomed, replaced }) {
   const content = record?.heading ?? kindTexts[entry.kind] ?? entry.operations?.join(', ') ?? 'a log record';
   return [
     `Entry ${entry.index} of ${row.name}, term ${entry.term}: ${content}.`,
+    entry.key && `It is about the key ${entry.key}.`,
     stageTexts[stage],
     doomed && 'It will be overwritten.',
     entry.rejected && 'It was decided in another term, so every node rejects it.',
@@ -183,7 +249,7 @@ const mention = (entry) => `${operationOf(entry)} (entry ${entry.index})`;
 function entryCaption({ rows, commit }) {
   const cells = rows.flatMap((row) => row.cells.map((cell) => ({ ...cell, node: row.number })));
   cells.sort((a, b) => b.entry.index - a.entry.index);
-  const requests = cells.filter((c) => c.entry.request && c.stage !== 'truncated');
+  const requests = cells.filter((c) => c.entry.request && !c.entry.earlier && c.stage !== 'truncated');
 
   const corrupt = cells.find((c) => c.stage === 'corrupt');
   if (corrupt) return { text: `Entry ${corrupt.entry.index} is corrupt on node ${corrupt.node}’s disk.`, tone: 'fail' };
@@ -208,6 +274,10 @@ function entryCaption({ rows, commit }) {
     return { text: `${mention(lost)} was never committed, and a new leader overwrote it.`, tone: 'fail' };
   }
 
+  const leader = rows.find((row) => row.leads);
+  const unapplied = requests.find((c) => c.node === leader?.number && c.stage === 'committed' && !c.entry.rejected);
+  if (unapplied) return { text: `${mention(unapplied.entry)} is committed, because a majority has it.`, tone: 'wait' };
+
   const unaware = requests.find((c) => c.stage === 'appended' && c.record);
   if (!unaware) return undefined;
   return { text: `${mention(unaware.entry)} is committed, but node ${unaware.node} has not learned that.`, tone: 'wait' };
@@ -215,7 +285,7 @@ function entryCaption({ rows, commit }) {
 
 /** @type {(leader: Row, logs: Logs) => string} Describes the latest change that a client can observe. */
 function latestChange(leader, { messages, records }) {
-  const changes = leader.cells.filter((c) => c.name && c.stage === 'applied' && c.record);
+  const changes = leader.cells.filter((c) => c.name && !c.entry.earlier && c.stage === 'applied' && c.record);
   const latest = changes.at(-1);
   if (!latest) return `Node ${leader.number} leads in term ${leader.term}.`;
 
@@ -232,13 +302,19 @@ function latestChange(leader, { messages, records }) {
   return `NATS brought the ${cargoOf(arrived)} from ${cause.from}${source ? `’s entry ${source.index}` : ''}.`;
 }
 
+/** @type {(logs: Logs, group: Pick<RaftGroup, 'nodes'>) => Caption} Says why a Region has no leader. */
+export function leaderlessCaption(logs, group) {
+  if (electing(logs, group)) return { text: 'The nodes are electing a leader.', tone: 'wait' };
+  return { text: 'There is no leader, because no node can reach a majority of the voters.', tone: 'fail' };
+}
+
 /** @type {(region: Region, logs: Logs) => Caption} Says in one sentence what to notice in a Region. */
 export function captionOf(region, logs) {
   const aboutEntry = entryCaption(region);
   if (aboutEntry) return aboutEntry;
 
   const leader = region.rows.find((row) => row.leads);
-  if (!leader) return { text: 'There is no leader: an election needs a majority of the voters.', tone: 'fail' };
+  if (!leader) return leaderlessCaption(logs, { nodes: region.rows });
 
   const pending = logs.messages.filter((m) => m.state === 'pending');
   const unsent = pending.find((m) => m.from === region.name && m.reason);

@@ -1,29 +1,32 @@
 // Draws each node's Raft log as a row of cells, and NATS messages as arrows between the Regions' entries.
-import { breakable } from '../output.js';
 import { draw } from '../state.js';
-import { laneWidth, layOut } from './loglayout.js';
-import { captionOf, cargoOf, describe, operationOf, regionOf, remarkOf, roleOf } from './logmodel.js';
+import { exitOf, hasRecord, layOut } from './loglayout.js';
+import { captionOf, cargoOf, describe, operationOf, regionOf, remarkOf, roleOf, withinLesson } from './logmodel.js';
 import { button, el, href } from './ui.js';
 
 /**
  * @typedef {import('./logmodel.js').Cell} Cell
+ * @typedef {import('./logmodel.js').Message} Message
  * @typedef {import('./logmodel.js').Row} Row
  * @typedef {import('./logmodel.js').Region} Region
  * @typedef {import('./loglayout.js').Column} Column
  * @typedef {import('./loglayout.js').Arrow} Arrow
  * @typedef {(row: Row) => unknown} Controls renders the buttons of a node
- * @typedef {{ top: number, bottom: number }} Extent the vertical extent of a Region's cells
+ * @typedef {{ top: number, bottom: number, rows: Row[] }} Extent the vertical extent of a Region's cells
  */
 
-// Sizes in pixels. logs.css gets them as variables.
-const rowHeight = 34;
-const cellHeight = 30;
-const footHeight = 18;
-const minCellWidth = 24;
-const maxNameWidth = 190;
-
 const phone = matchMedia('(max-width: 600px)');
-phone.addEventListener('change', () => draw());
+
+// Sizes in pixels. logs.css gets the heights as variables.
+const cellHeight = () => (phone.matches ? 40 : 34);
+const rowHeight = () => cellHeight() + 3;
+/** The strips above and below a Region's cells hold its labels. Arrows bend only in the channel between two strips. */
+const stripHeight = 20;
+const channelHeight = () => (phone.matches ? 28 : 40);
+const minCellWidth = 24;
+const fadeWidth = 10; // of the mask at the left edge
+
+addEventListener('resize', () => draw());
 document.fonts.addEventListener('loadingdone', () => draw());
 const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement('canvas').getContext('2d'));
 
@@ -38,16 +41,16 @@ const idOf = (row, cell) => `${row.name} ${cell.entry.index}`;
 /** @type {(box: Record<string, number>) => Record<string, string>} */
 const pixels = (box) => Object.fromEntries(Object.entries(box).map(([name, value]) => [name, `${value}px`]));
 
-/** @type {(text: string) => number} */
-function textWidth(text) {
-  ruler.font = `600 ${phone.matches ? 11.5 : 13.5}px Atkinson, system-ui, sans-serif`;
+/** @type {(text: string, font?: string) => number} */
+function textWidth(text, font = `600 ${phone.matches ? 11.5 : 13.5}px`) {
+  ruler.font = `${font} Atkinson, system-ui, sans-serif`;
   return Math.ceil(ruler.measureText(text).width);
 }
 
-/** @type {(name: string) => number} On a phone, a name takes two lines. */
+/** @type {(name: string) => number} On a phone, a name of several words takes two lines. */
 function nameWidth(name) {
   if (!phone.matches) return textWidth(name);
-  const words = name.split(/ |(?<=[a-z])(?=[A-Z])/);
+  const words = name.split(' ');
   const brokenAt = (/** @type {number} */ i) => [words.slice(0, i), words.slice(i)].map((line) => textWidth(line.join(' ')));
   return Math.min(...words.map((_, i) => Math.max(...brokenAt(i))));
 }
@@ -55,7 +58,7 @@ function nameWidth(name) {
 /** @type {(column: Column) => boolean} Whether the column shows more than bookkeeping. */
 const isNamed = (column) => column.cells.some((c) => c.name || c.replaced);
 
-/** @type {(cell: Cell) => string} The second line of a cell. */
+/** @type {(cell: Cell) => string} What becomes of the cell's entry, if that is unusual. */
 function fateOf({ entry, name, doomed, replaced }) {
   if (replaced) return name ? `overwrote ${operationOf(replaced)}` : 'overwritten';
   if (!name) return '';
@@ -63,22 +66,34 @@ function fateOf({ entry, name, doomed, replaced }) {
   return entry.rejected ? 'rejected' : '';
 }
 
+/** @type {(cell: Cell) => string[]} The lines below a cell's name. */
+function notesOf(cell) {
+  const notes = [cell.subject, fateOf(cell)].filter(Boolean);
+  return phone.matches || !notes.length ? notes : [notes.join(' · ')];
+}
+
 /** @type {(cell: Cell) => number} */
 function cellWidth(cell) {
   const termWidth = Math.max(minCellWidth, 10 + 7 * String(cell.entry.term).length);
   const name = cell.name || (cell.replaced && operationOf(cell.replaced));
   if (!name) return termWidth;
-  const fate = fateOf(cell);
-  const text = fate ? Math.max(textWidth(name), textWidth(fate)) : nameWidth(name);
-  return termWidth + Math.min(maxNameWidth, text) + (phone.matches ? 4 : 12);
+  const notes = notesOf(cell);
+  const widths = [notes.length > 1 ? textWidth(name) : nameWidth(name), ...notes.map((n) => textWidth(n, '11.5px'))];
+  return termWidth + Math.max(...widths) + (phone.matches ? 4 : 12);
 }
 
+/** @type {(column: Column) => boolean} Whether its arrows carried more than bookkeeping. */
+const isLabeled = (column) => isNamed(column) || column.incoming.some((m) => m.name === 'key material');
+
 /** @type {(column: Column) => number} How far from a column's left edge arrows end, which is beside its index. */
-const landing = (column) => (isNamed(column) ? 18 + 7 * String(column.index).length : 8);
+function landing(column) {
+  if (!column.cells.length) return 40;
+  return isLabeled(column) ? 18 + 7 * String(column.index).length : 12;
+}
 
 /** @type {(column: Column) => string} Names what the arrows to a column carried, unless that was bookkeeping. */
 function arrowLabel(column) {
-  if (!isNamed(column) || !column.incoming.length) return '';
+  if (!column.cells.length || !column.incoming.length || !isLabeled(column)) return '';
   const cargo = cargoOf(column.incoming);
   return phone.matches ? cargo.replaceAll('key ', '') : `NATS: ${cargo}`;
 }
@@ -87,16 +102,15 @@ function arrowLabel(column) {
 function columnWidth(column) {
   if (!column.cells.length) return phone.matches ? 124 : 200;
   const label = arrowLabel(column);
-  const labelWidth = label ? landing(column) + textWidth(label) + laneWidth : 0;
+  const labelWidth = label ? landing(column) + textWidth(label) + 8 : 0;
   return Math.max(labelWidth, ...column.cells.map(cellWidth));
 }
 
 /** @type {(cell: Cell, column: Column) => unknown} */
 function cellText(cell, column) {
   const { entry, name, replaced } = cell;
-  const fate = fateOf(cell);
-  if (fate) return el('span', null, name || el('s', null, operationOf(replaced ?? entry)), el('small', null, fate));
-  if (name) return el('span', null, phone.matches ? breakable(name) : name);
+  const title = name || (replaced && el('s', null, operationOf(replaced)));
+  if (title) return el('span', null, title, notesOf(cell).map((note) => el('small', null, note)));
   return isNamed(column) && entry.kind === 'election' ? el('span', null, 'new leader') : null;
 }
 
@@ -113,7 +127,14 @@ function cellView(row, cell, column) {
   const opens = record
     ? { href: href('record', { region: record.region, seq: record.seq }) }
     : { type: 'button', 'aria-expanded': selected === id, onClick: () => select(id) };
-  const classes = ['entry', entry.kind, cell.name ? 'named' : 'minor', cell.doomed && 'doomed', cell.replaced && 'replaced'];
+  const classes = [
+    'entry',
+    entry.kind,
+    cell.name ? 'named' : 'minor',
+    cell.doomed && 'doomed',
+    cell.replaced && 'replaced',
+    entry.earlier && 'earlier',
+  ];
   return el(record ? 'a' : 'button', {
     ...opens,
     key: entry.index,
@@ -164,38 +185,105 @@ function columnLabel(column, { top, bottom }) {
   return el('span', { key: digits, class: `index ${column.skips ? 'skips' : ''}`, style: pixels({ left, top }) }, text);
 }
 
-/** @type {(region: Region, columns: Column[], extent: Extent, width: number) => unknown} */
-function bandView({ name, rows }, columns, extent, width) {
-  const last = columns.at(-1);
-  const farLeft = last && last.x + last.width < width - 200; // it may be scrolled out of view
-  return el('div', { key: name },
+/** @type {(columns: Column[], extent: Extent) => unknown} */
+function bandView(columns, extent) {
+  return [
     columns.map((column) => columnLabel(column, extent)),
-    rows.map((row, i) => rowView(row, columns, extent.top + i * rowHeight)),
-    farLeft ? el('small', { class: 'earlier', style: pixels({ top: extent.top }) }, `← ends at entry ${last.index}`) : null);
+    extent.rows.map((row, i) => rowView(row, columns, extent.top + i * rowHeight())),
+  ];
+}
+
+/**
+ * Says where a Region's log ends, if that is so far to the left that it may be scrolled out of view.
+ * @type {(last: Column | undefined, extent: Extent, arrows: Arrow[], width: number) => unknown}
+ */
+function endNote(last, { top }, arrows, width) {
+  const free = width - 200;
+  if (!last || last.x + last.width >= free) return null;
+  const crosses = (/** @type {Arrow} */ a) => (last.band - a.fromBand) * (last.band - a.to.band) < 0;
+  if (arrows.some((a) => a.from && crosses(a) && exitOf(a.from) > free)) return null;
+  return el('small', { class: 'end', style: pixels({ top }) }, `← ends at entry ${last.index}`);
+}
+
+/**
+ * Returns the middle of the sender's row, unless the sender is unknown or is not drawn with the committed entry.
+ * @type {(message: Message, extent: Extent) => number | undefined}
+ */
+function senderY({ sender, sent }, { top, rows }) {
+  const i = rows.findIndex((row) => row.name === sender);
+  const committed = rows[i]?.cells.filter((cell) => cell.stage !== 'appended') ?? [];
+  return hasRecord(committed, sent) ? top + i * rowHeight() + cellHeight() / 2 : undefined;
+}
+
+/** @type {(to: Column, extent: Extent, down: boolean) => number} Where an arrow's head ends. */
+function tipY(to, { top, bottom, rows }, down) {
+  const aboveIndex = to.cells.length > 0 && !isLabeled(to);
+  if (down) return top - (aboveIndex ? 16 : 3);
+  const lowest = rows.findLastIndex((row) => row.cells.some((cell) => to.cells.includes(cell)));
+  return (lowest < 0 ? bottom : top + lowest * rowHeight() + cellHeight()) + 3;
 }
 
 /** @type {(arrow: Arrow, extents: Extent[]) => unknown} */
 function arrowView({ from, fromBand, to, messages }, extents) {
   const down = fromBand < to.band;
   const sign = down ? 1 : -1;
-  /** @type {(column: Column) => number} Above a narrow column, an arrow must clear the index. */
-  const above = (column) => extents[column.band].top - (isNamed(column) || !column.cells.length ? 3 : 18);
-  /** @type {(column: Column) => number} */
-  const below = (column) => extents[column.band].bottom + 3;
+  const target = extents[to.band];
+  const x2 = to.x + landing(to);
+  const y2 = tipY(to, target, down);
+  const bendEnd = down ? target.top - stripHeight - 2 : target.bottom + stripHeight;
+  const bendStart = bendEnd - sign * (channelHeight() - 2);
 
-  const x2 = to.x + (to.cells.length ? landing(to) : 40);
-  const y2 = down ? above(to) : below(to);
-  const x1 = from ? from.x + from.width - (isNamed(from) ? laneWidth / 2 : 6) : x2;
-  const start = down ? below : above;
-  const y1 = from ? start(from) : y2 - sign * 14;
-  const bend = sign * Math.min(76, Math.abs(y2 - y1)); // it runs straight through any Region in between
-  const titles = messages.map((m) => `NATS message from ${m.from} to ${m.to}: ${m.name}, ${m.reason ?? m.state}`);
-  return el('g', { class: `arrow ${messages[0].state} ${isNamed(to) ? 'named' : 'minor'}` },
+  let shaft = `M${x2} ${bendEnd - sign * 8}`; // the entry that sent it is not drawn
+  let dot = null;
+  if (from) {
+    const x1 = exitOf(from);
+    const source = extents[fromBand];
+    const y1 = senderY(messages[0], source);
+    const border = down ? source.bottom + stripHeight : source.top - stripHeight;
+    const start = y1 === undefined ? `M${x1} ${border}` : `M${from.x + from.width} ${y1}H${x1}`;
+    const middle = (bendStart + bendEnd) / 2;
+    shaft = `${start}V${bendStart}C${x1} ${middle} ${x2} ${middle} ${x2} ${bendEnd}`;
+    dot = y1 === undefined ? null : el('circle', { cx: x1, cy: y1, r: isLabeled(to) ? 3.5 : 2.5 });
+  }
+
+  const titles = messages.map((m) => {
+    return `NATS message from ${m.sender ?? m.from} to ${m.to}: ${m.name}, ${m.reason ?? m.state}`;
+  });
+  return el('g', { class: `arrow ${messages[0].state} ${to.cells.length && isLabeled(to) ? 'named' : 'minor'}` },
     el('title', null, titles.join('\n')),
-    from ? el('circle', { cx: x1, cy: y1, r: 2.5 }) : null,
-    el('path', { class: 'shaft', d: `M${x1} ${y1}V${y2 - bend}C${x1} ${y2 - bend * 0.35} ${x2} ${y2 - bend * 0.75} ${x2} ${y2}` }),
+    dot,
+    el('path', { class: 'shaft', d: `${shaft}V${y2}` }),
     el('path', { d: `M${x2 - 4.5} ${y2 - sign * 6}L${x2} ${y2}l4.5 ${-sign * 6}` }),
-    el('text', { x: x2 + 8, y: y2 + (down ? -3 : 12) }, arrowLabel(to)));
+    el('text', { x: x2 + 8, y: down ? target.top - 6 : target.bottom + 15 }, arrowLabel(to)));
+}
+
+/**
+ * Hides each label that is partly scrolled out of view, so that none is cut in mid-word.
+ * @param {HTMLElement} scroller
+ */
+function hideCutLabels(scroller) {
+  const view = scroller.getBoundingClientRect();
+  const labels = [...scroller.querySelectorAll('.entry > *, .index, .undelivered, text')];
+  const boxes = labels.map((label) => label.getBoundingClientRect());
+  labels.forEach((label, i) => {
+    label.toggleAttribute('data-cut', boxes[i].left < view.left + fadeWidth || boxes[i].right > view.right + 1);
+  });
+  for (const note of scroller.querySelectorAll('.end')) {
+    const endIsVisible = note.parentElement?.querySelector('.index:last-of-type:not([data-cut])');
+    note.toggleAttribute('data-cut', Boolean(endIsVisible) || note.getBoundingClientRect().right > view.right + 1);
+  }
+}
+
+/**
+ * Scrolls as far to the right as keeps a column in view. The reader's own scrolling lasts until the layout changes.
+ * @type {(scroller: HTMLElement, column: Column, width: number) => void}
+ */
+function reveal(scroller, column, width) {
+  const layout = [column.x, width, scroller.clientWidth].join();
+  if (scroller.dataset.layout === layout) return;
+  scroller.dataset.layout = layout;
+  const padding = fadeWidth + 12;
+  scroller.scrollLeft = Math.min(0, scroller.clientWidth - padding - (width - column.x)); // the row is reversed
 }
 
 /** @type {(row: Row, controls?: Controls) => unknown} */
@@ -214,19 +302,29 @@ function nodeView(row, controls) {
     controls && el('div', { class: 'actions' }, controls(row)));
 }
 
-function legend() {
-  /** @type {(stage: string, classes: string, text: string) => unknown} */
-  const item = (stage, classes, text) => el('li', null, el('span', { class: `entry ${classes}`, 'data-stage': stage }), text);
-  const arrow = el('svg', { width: 22, height: 12, class: 'arrow', 'aria-hidden': true }, el('path', { d: 'M1 6H20M15 1l5 5l-5 5' }));
+/** @param {boolean} hasEarlier Whether the picture has entries from before a lesson. */
+function legend(hasEarlier) {
+  /** @type {(stage: string, classes: string, text: string, sample?: string) => unknown} */
+  const item = (stage, classes, text, sample) => el('li', null,
+    el('span', { class: `entry ${classes}`, 'data-stage': stage, 'aria-hidden': true }, sample), text);
+  const arrow = el('svg', { width: 28, height: 12, class: 'arrow', 'aria-hidden': true },
+    el('circle', { cx: 4, cy: 6, r: 3.5 }), el('path', { d: 'M4 6H26M21 1l5 5l-5 5' }));
   return el('ul', { class: 'symbols', 'aria-label': 'Symbols' },
     item('appended', 'named', 'appended'),
     item('committed', 'named', 'committed'),
     item('applied', 'named', 'applied to Pebble'),
     item('applied', 'minor', 'bookkeeping'),
-    item('committed', 'minor', 'Raft’s own'),
-    item('committed', 'minor election', 'new leader'),
-    el('li', null, arrow, 'NATS message'),
+    item('committed', 'minor election', 'Raft’s own'),
+    hasEarlier ? item('applied', 'named earlier', 'before the lesson', 'faded') : null,
+    el('li', null, arrow, 'NATS message from a leader'),
     el('li', null, 'index above, term inside'));
+}
+
+/** @type {(region: Region, logs: import('./logmodel.js').Logs) => unknown} */
+function sentence(region, logs) {
+  const { text, tone } = captionOf(region, logs);
+  return el('li', { key: region.name, 'data-region': region.name },
+    el('b', null, region.name), ' ', el('span', { class: `caption ${tone}` }, text));
 }
 
 /** @type {(regions: Region[]) => unknown} */
@@ -244,34 +342,56 @@ function selection(regions) {
  */
 export function picture(logs, groups, controls) {
   const regions = groups.map((group) => regionOf(logs, group));
-  const { bands, arrows, width } = layOut(regions, logs.messages, columnWidth);
-  arrows.sort((a, b) => Number(isNamed(a.to)) - Number(isNamed(b.to))); // bookkeeping is drawn underneath
+  const { bands, arrows, width } = layOut(regions, logs.messages, columnWidth, phone.matches ? 48 : 0);
+  arrows.sort((a, b) => Number(isLabeled(a.to)) - Number(isLabeled(b.to))); // bookkeeping is drawn underneath
 
-  // Heights do not depend on the captions, so that no button moves while a reader aims at it.
-  const head = phone.matches ? 78 : 66;
   let height = 0;
-  const extents = regions.map(({ rows }) => {
-    const top = height + head;
-    height = top + rows.length * rowHeight + footHeight;
-    return { top, bottom: top + (rows.length - 1) * rowHeight + cellHeight };
+  const extents = regions.map(({ rows }, band) => {
+    const top = height + (band ? channelHeight() : 8) + stripHeight;
+    const bottom = top + (rows.length - 1) * rowHeight() + cellHeight();
+    height = bottom + stripHeight;
+    return { top, bottom, rows };
   });
 
-  const sections = regions.map((region, band) => {
-    const { text, tone } = captionOf(region, logs);
-    const crossed = arrows.some((a) => a.from && (a.fromBand < band) !== (a.to.band < band));
-    return el('section', { key: region.name, 'data-region': region.name },
-      el('div', { class: `caption ${tone} ${crossed && !tone ? 'crossed' : ''}` },
-        el('h2', null, region.name), ' ', el('span', null, text)),
-      region.rows.map((row) => nodeView(row, controls)));
+  const sections = regions.map((region, band) => el('section', {
+    key: region.name,
+    style: pixels({ top: extents[band].top }),
+    'data-region': region.name,
+  }, el('h2', null, region.name), region.rows.map((row) => nodeView(row, controls))));
+  // A lesson is about its latest request, which its effects must not push off a phone's screen.
+  const requests = bands.flat().filter((column) => column.cells.some(({ entry }) => entry.request && !entry.earlier));
+  const subject = controls ? undefined : requests.sort((a, b) => a.x - b.x).at(-1);
+  const scrolling = {
+    class: 'scroll',
+    ref(/** @type {HTMLElement | null} */ scroller) { // a new function runs after each render
+      if (!scroller) return;
+      if (subject) reveal(scroller, subject, width);
+      hideCutLabels(scroller);
+    },
+    onScroll: (/** @type {Event} */ event) => hideCutLabels(/** @type {HTMLElement} */ (event.currentTarget)),
+  };
+  const sizes = pixels({
+    '--row': rowHeight(),
+    '--cell': cellHeight(),
+    '--between': stripHeight + channelHeight() / 2,
   });
-  const sizes = pixels({ '--head': head, '--row': rowHeight, '--cell': cellHeight, '--foot': footHeight });
   return el('div', { id: 'logs', class: controls ? 'controlled' : '', style: sizes },
-    legend(),
+    legend(bands.flat().some((column) => column.cells.some((cell) => cell.entry.earlier))),
     el('div', { class: 'sheet' },
-      el('div', null, sections),
-      el('div', { class: 'scroll' },
+      el('ul', { class: 'sentences' }, regions.map((region) => sentence(region, logs))),
+      el('div', { class: 'labels' }, sections),
+      el('div', scrolling,
         el('div', { class: 'canvas', style: pixels({ width, height }) },
           el('svg', { width, height, role: 'img', 'aria-label': 'NATS messages' }, arrows.map((a) => arrowView(a, extents))),
-          regions.map((region, band) => bandView(region, bands[band], extents[band], width))))),
+          regions.map(({ name }, band) => el('div', { key: name },
+            bandView(bands[band], extents[band]),
+            endNote(bands[band].at(-1), extents[band], arrows, width)))))),
     selection(regions));
 }
+
+/**
+ * Draws the picture of a lesson, in which earlier entries are faded and have no arrows or sentences.
+ * @param {import('./logmodel.js').Logs} logs
+ * @param {import('./nodes.js').RaftGroup[]} groups the Regions to draw
+ */
+export const lessonPicture = (logs, groups) => picture(withinLesson(logs), groups);

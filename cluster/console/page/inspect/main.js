@@ -13,6 +13,7 @@ import { button, el, note } from './ui.js';
 /** @type {Map<string, import('./ui.js').View<any>>} */
 const views = new Map(Object.entries({ nodes, events, record, messages, keys, key, requests, request }));
 const minPollMillis = 700;
+const urgentPollMillis = 80;
 
 /** Parses the URL into the state of a view that has not loaded yet. */
 function route() {
@@ -96,7 +97,10 @@ async function load() {
   if (id !== generation) return;
   current = { ...current, data, error };
   draw();
-  if (live && !document.hidden) timer = window.setTimeout(load, Math.max(minPollMillis, 2 * (performance.now() - start)));
+  const elapsed = performance.now() - start;
+  const urgent = !error && view.urgent?.(data);
+  const wait = urgent ? Math.max(urgentPollMillis, elapsed / 2) : Math.max(minPollMillis, 2 * elapsed);
+  if (live && !document.hidden) timer = window.setTimeout(load, wait);
 }
 
 /** Shows the view that the URL selects, or stops polling if it is not one of the inspector's. */

@@ -69,12 +69,15 @@ function undelivered(m) {
  */
 function arrival(e, messages) {
   if (!e.from) return [];
-  const { sent, partitioned } = messages.find(({ received: at }) => at?.region === e.region && at.seq === e.seq) ?? {};
+  const applied = messages.filter(({ received: at }) => at?.region === e.region && at.seq === e.seq);
+  const { sent, partitioned } = applied[0] ?? {};
+  const withMaterial = e.from.message.startsWith('record') && applied.some(isMaterial);
+  const label = `NATS: ${messageName(e.from.message)}${withMaterial ? ' and key material' : ''}`;
   const millis = sent ? Date.parse(e.time) - Date.parse(sent.time) : 0;
   const fate = millis >= delayedMillis ? 'delayed' : 'delivered';
   const skew = millis < 0 ? "the Regions' clocks differ" : '';
   const note = fate === 'delayed' ? `delayed ${duration(millis)}${partitioned ? ' by a partition' : ''}` : skew;
-  return [{ kind: 'message', from: e.from.region, region: e.region, label: `NATS: ${messageName(e.from.message)}`, fate, note }];
+  return [{ kind: 'message', from: e.from.region, region: e.region, label, fate, note }];
 }
 
 /** @type {(region: string, call: Call | undefined, record: import('./requests.js').AuditRecord | undefined) => Row} */
@@ -191,8 +194,8 @@ export async function loadSequence(id, call, record, effects, brief, previous) {
       rows.push(...shown.flatMap((e) => arrival(e, messages)), {
         kind: 'commit',
         region: first.region,
-        label: first.index && !brief ? `Raft commit ${first.index}` : 'Raft commit',
-        headings: [...new Set(shown.flatMap((e) => (e.command ? [`#${e.seq} ${e.command.heading}`] : [])))],
+        label: first.index ? `Raft commit ${first.index}` : 'Raft commit',
+        headings: [...new Set(shown.flatMap((e) => (e.command ? [e.command.heading] : [])))],
         events: brief ? [] : commit.map((e) => e.text),
         time: duration(Date.parse(first.time) - arrived),
         state: await stateAt(first.region, { seq: String(first.seq) }),

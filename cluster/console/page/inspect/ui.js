@@ -6,7 +6,7 @@ import { element } from '../element.js';
  * @typedef {object} Context
  * @property {Params} params
  * @property {string[]} regions
- * @property {(label: string, action: () => Promise<string | void>) => void} run performs an action, reports its outcome and reloads the view
+ * @property {(label: string, action: () => Promise<string | void>) => Promise<void>} run performs an action, reports its outcome and reloads the view
  */
 /**
  * @template T
@@ -14,6 +14,7 @@ import { element } from '../element.js';
  * @property {string} tab route of the navigation tab that the view belongs to
  * @property {(params: Params, data?: T) => string} title
  * @property {(params: Params, previous?: T) => Promise<T>} load called repeatedly while the view is open
+ * @property {(data: T) => boolean} [urgent] whether to load again as soon as possible
  * @property {(context: Context) => unknown} [controls] shown even if load fails, so that a bad filter can be corrected
  * @property {(data: T, context: Context) => unknown} render
  */
@@ -33,8 +34,14 @@ export function href(route, params = {}) {
 /** @type {(text: unknown, route: string, params?: Record<string, string | number | undefined>) => unknown} */
 export const link = (text, route, params) => el('a', { href: href(route, params) }, text);
 
-/** @type {(ref: { region: string, seq?: number }) => unknown} */
-export const recordLink = ({ region, seq }) => link(`${region} #${seq}`, 'record', { region, seq });
+/**
+ * Names a commit by its Raft index, as the Raft page does. Only if that is unknown, it gives the log record's number.
+ * @type {(ref: { seq?: number, index?: number }) => string}
+ */
+export const commitName = ({ seq, index }) => (index ? `entry ${index}` : `record ${seq}`);
+
+/** @type {(ref: { region: string, seq?: number, index?: number }) => unknown} */
+export const recordLink = (ref) => link(`${ref.region} ${commitName(ref)}`, 'record', { region: ref.region, seq: ref.seq });
 
 /** @type {(id: string) => string} */
 export const shortKey = (id) => id.slice(0, id.startsWith('mrk-') ? 12 : 8);

@@ -1,0 +1,167 @@
+//go:build browser
+
+package browser
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+	"github.com/google/go-cmp/cmp"
+)
+
+func playButton(label string) string { return fmt.Sprintf(`#play [aria-label=%q] button`, label) }
+
+// namedArrows describes each labeled arrow by the cell that is drawn left of its dot, and the one that it points at.
+func (p inspector) namedArrows() []string {
+	p.Helper()
+	return value[[]string](p.page, `[...document.querySelectorAll('#logs .canvas .arrow.named')].map((arrow) => {
+		const shaft = arrow.querySelector('.shaft');
+		const at = (length) => shaft.getPointAtLength(length).matrixTransform(shaft.getScreenCTM());
+		const cellAt = (x, y) => [...document.querySelectorAll('#logs .log .entry')].find((cell) => {
+			const box = cell.getBoundingClientRect();
+			return box.left < x && x < box.right && box.top < y && y < box.bottom;
+		});
+		const start = at(0), end = at(shaft.getTotalLength());
+		const from = cellAt(start.x - 5, start.y), to = cellAt(end.x, end.y + 15 * Math.sign(end.y - start.y));
+		const name = (cell) => cell?.lastChild.firstChild.textContent;
+		return [from?.parentElement.dataset.node + ' ' + name(from), arrow.querySelector('text').textContent, name(to)].join(' > ');
+	})`)
+}
+
+func (p inspector) waitForArrow(want string) {
+	p.Helper()
+	p.until("all messages are delivered", `!document.querySelector('#logs .sheet .pending')`)
+	if arrows := p.namedArrows(); !slices.Contains(arrows, want) {
+		p.Errorf("arrows:\n%s\nwant among them:\n%s", strings.Join(arrows, "\n"), want)
+	}
+}
+
+func TestPlayOnRaftPage(t *testing.T) {
+	// The long timeout keeps a busy machine from causing elections of its own.
+	address, _ := startBinary(t, "up", []string{east, west}, 3, "--election-timeout", "3s")
+	p := inspector{open(t, address+"/_meridian/#/nodes", 1366, 900)}
+	p.click(playButton("Replicate"))
+	p.waitText("#notice", "create a key first")
+
+	p.playOneKey(p.click)
+	byKeyboard := func(selector string) {
+		p.tab(selector)
+		p.press(kb.Enter)
+	}
+	p.playOneKey(byKeyboard)
+	p.audit("played")
+	p.commitInSlowMotion(address)
+}
+
+// playOneKey creates and replicates a key, kills the leader, moves the primary, and starts the killed node.
+func (p inspector) playOneKey(press func(selector string)) {
+	press(playButton("Create key"))
+	p.waitText("#notice", "created key")
+	p.until("the key is only in "+east, fmt.Sprintf(
+		`document.querySelector('#play .key > span').textContent === 'primary in %s'`, east,
+	))
+	key := value[string](p.page, `document.querySelector('#play .key select').selectedOptions[0].text`)
+	old := p.drawnLeader()
+	p.waitText(logRow(old), "CreateKey"+key)
+
+	press(playButton("Replicate"))
+	p.waitText("#notice", "Replicate to "+west+": done")
+	p.waitText(logRow(west+"/1"), "replica is Enabled"+key)
+	p.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
+
+	press(fmt.Sprintf(`#logs [aria-label="Kill %s"]`, old))
+	p.waitText(nodeLabel(old), "stopped")
+	successor := p.drawnLeader()
+	p.waitText(caption(east), "leads in term")
+	p.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
+
+	press(playButton("Move primary"))
+	p.waitText("#notice", "Move primary to "+west+": done")
+	p.waitText(logRow(successor), "is no longer Updating"+key)
+	p.waitText("#play .key", "replica in "+east+", primary in "+west)
+	p.waitForArrow(successor + " UpdatePrimaryRegion > NATS: key record > replica is Updating")
+
+	press(fmt.Sprintf(`#logs [aria-label="Start %s"]`, old))
+	p.waitText(logRow(old), "is no longer Updating"+key)
+}
+
+// commitInSlowMotion checks the stages of a new entry. A busy machine may miss the first, in which it is appended.
+func (p inspector) commitInSlowMotion(address string) {
+	p.tab("#play .slow input")
+	p.press(" ")
+	p.waitText("#notice", "Slow motion: on")
+	p.waitText("#banner", fmt.Sprintf("delay %s <-> %[1]s latency 200ms", east))
+	leader := p.drawnLeader()
+	p.waitText(nodeLabel(leader), "Isolate")
+
+	value[bool](p.page, fmt.Sprintf(`(() => {
+		const row = document.querySelector(%q), end = Number(row.lastChild.dataset.index);
+		globalThis.stages = new Set();
+		new MutationObserver(() => {
+			const cell = [...row.querySelectorAll('.named')].find((e) => e.dataset.index > end);
+			if (cell && cell.dataset.stage !== 'appended') stages.add(cell.dataset.stage);
+		}).observe(row, { subtree: true, childList: true, attributes: true });
+		return true;
+	})()`, logRow(leader)))
+	p.click(playButton("Create key"))
+	p.until("the entry is applied", `stages.has('applied')`)
+	if diff := cmp.Diff([]string{"committed", "applied"}, value[[]string](p.page, `[...stages]`)); diff != "" {
+		p.Errorf("stages of the entry (-want +got):\n%s", diff)
+	}
+
+	p.click("#play .slow input")
+	p.waitText("#notice", "Slow motion: off")
+	if faults := string(control(p.T, address, "GET /faults")); strings.Contains(faults, "delay") {
+		p.Errorf("a delay remains: %s", faults)
+	}
+}
+
+// cutLabels evaluates to the visible labels that are partly scrolled out of view, or overflow their cell.
+const cutLabels = `[...document.querySelectorAll('#logs .canvas :is(.entry > span, .index, text)')].filter((label) => {
+	const box = label.getBoundingClientRect();
+	const inside = (other) => other.left <= box.left && box.right <= other.right + 1 && box.bottom <= other.bottom + 1;
+	const frames = [label.closest('.scroll'), label.closest('.entry')].filter(Boolean);
+	const visible = label.textContent && getComputedStyle(label).opacity !== '0';
+	return visible && !frames.every((frame) => inside(frame.getBoundingClientRect()));
+}).map((label) => label.textContent)`
+
+func TestPictureOfRotatedKeyAndLaterLesson(t *testing.T) {
+	address := startServer(t, "serve")
+	p := inspector{open(t, address+"/_meridian/#/nodes", 1366, 768)}
+	key := p.createKey()
+	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
+	control(t, address, "POST /converge")
+	p.kms("RotateKeyOnDemand", map[string]any{"KeyId": key}, nil)
+	control(t, address, "POST /converge")
+	p.waitText("#logs .canvas svg", "NATS: key record and key material")
+	if value[bool](p.page, `document.getElementById('view').textContent.includes('Pause')`) {
+		t.Error("Pause is offered, although the nodes share a process")
+	}
+	for _, width := range []int64{390, 700, 1366} {
+		p.do("resize", chromedp.EmulateViewport(width, 768))
+		p.until(fmt.Sprintf("no label is cut at %d pixels", width), cutLabels+".length === 0")
+	}
+
+	const replicate = `[...document.querySelectorAll('#logs .entry')].find((e) => e.textContent.includes('ReplicateKey'))`
+	entry := "entry " + value[string](p.page, replicate+".dataset.index")
+	p.follow("#logs", "ReplicateKey", strings.Replace(entry, "e", "E", 1)+" of "+east)
+	for _, view := range [][2]string{{"Event log", "Event log"}, {"Replication", "Replication messages"}} {
+		p.follow("nav", view[0], view[1])
+		p.waitText("#view", east+" "+entry)
+	}
+
+	p.load(address + "/_meridian/?story=one-replicate-key")
+	p.waitText(caption(east), "has applied CreateKey")
+	p.waitText(logRow(west+"/1"), "replica is Enabledearlier key "+key[len("mrk-"):][:4])
+	p.waitText(caption(west), "Node 1 leads in term")
+	const current = `[...document.querySelectorAll('#logs .canvas :is(.arrow, .named:not(.earlier) > span)')]
+		.map((e) => e.firstChild.textContent)`
+	if diff := cmp.Diff([]string{"CreateKey"}, value[[]string](p.page, current)); diff != "" {
+		t.Errorf("arrows and cells that are not faded (-want +got):\n%s", diff)
+	}
+	p.audit("faded")
+}

@@ -1,0 +1,76 @@
+// The Raft view's slow motion: a delay between the nodes of each Region, which spreads a commit over a second.
+import { send } from './api.js';
+import { isSlowMotion, slowMotionMillis } from './logmodel.js';
+import { el } from './ui.js';
+
+/**
+ * @typedef {import('./logmodel.js').Logs} Logs
+ * @typedef {import('./nodes.js').RaftGroup} RaftGroup
+ */
+
+/** For how long an entry is drawn as committed before it is drawn as applied. */
+const committedMillis = 400;
+
+/** @type {Array<{ time: number, logs: Logs }>} The recent samples, oldest first. */
+let samples = [];
+/** @type {boolean | undefined} The position of the switch while the faults are being changed. */
+let requested;
+
+/** @type {(logs: Logs) => boolean} */
+export const inSlowMotion = (logs) => logs.faults.some(isSlowMotion);
+
+/**
+ * In slow motion, returns the logs with each applied index as far back as the node's commit index of a moment ago.
+ * A node applies an entry within milliseconds of the commit, whatever the network does, so no sample would show it.
+ * @type {(logs: Logs) => Logs}
+ */
+export function showCommits(logs) {
+  const time = performance.now();
+  samples.push({ time, logs });
+  samples = samples.slice(Math.max(0, samples.findLastIndex((s) => s.time <= time - committedMillis)));
+  if (!inSlowMotion(logs)) return logs;
+
+  const before = samples[0].logs.logs;
+  const delayed = Object.entries(logs.logs).map(([node, log]) => {
+    const watched = log.current && before[node]?.current;
+    return [node, watched ? { ...log, applied: Math.min(log.applied, before[node].commit) } : log];
+  });
+  return { ...logs, logs: Object.fromEntries(delayed) };
+}
+
+/** @type {(regions: string[]) => Promise<void>} */
+async function slowDown(regions) {
+  for (const region of regions) {
+    await send('POST', 'act', { do: 'delay', at: [region, region], latency: `${slowMotionMillis}ms` });
+  }
+}
+
+/** @type {(logs: Logs) => Promise<void>} Removes each delay by its ID, because healing would also end a partition. */
+async function speedUp(logs) {
+  for (const { a, b, oneWay, owner } of logs.faults.filter(isSlowMotion)) {
+    const id = `delay:${a},${b}${oneWay ? ':one-way' : ''}${owner ? `@${owner}` : ''}`;
+    await send('DELETE', `inspect/api/faults/${encodeURIComponent(id)}`);
+  }
+}
+
+/**
+ * Renders the switch, unless no Region has several nodes to delay.
+ * @param {Logs} logs
+ * @param {RaftGroup[]} groups
+ * @param {import('./ui.js').Context['run']} run
+ */
+export function slowMotionSwitch(logs, groups, run) {
+  const regions = groups.filter((g) => g.nodes.length > 1).map((g) => g.region);
+  if (!regions.length) return null;
+  const on = requested ?? inSlowMotion(logs);
+  const onChange = async () => {
+    if (requested !== undefined) return;
+    requested = !on;
+    await run('Slow motion', async () => {
+      await (on ? speedUp(logs) : slowDown(regions));
+      return on ? 'off' : `on, with a delay of ${slowMotionMillis} ms between each Region’s nodes`;
+    });
+    requested = undefined;
+  };
+  return el('label', { class: 'slow' }, el('input', { type: 'checkbox', checked: on, onChange }), ' Slow motion');
+}

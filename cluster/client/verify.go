@@ -113,7 +113,7 @@ func (c *Client) addUnflushed(
 			continue
 		}
 		raised[i].Seq += v.Unapplied
-		const format = "event log of %s after record %d: only its Raft log has those records; run `meridian start %[1]s`"
+		const format = "event log of %s after record %d: only the Raft log has the rest; run `meridian start %[1]s`"
 		unchecked = append(unchecked, fmt.Sprintf(format, n.Name, n.Seq))
 	}
 	return raised, unchecked

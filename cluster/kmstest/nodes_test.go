@@ -3,6 +3,7 @@ package kmstest_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -58,6 +59,11 @@ func TestNodes(t *testing.T) {
 		})
 		if got := service.Verdicts()[0].Coverage; got.Judged == 0 {
 			t.Errorf("got the coverage %+v, want a judged request", got)
+		}
+		verdicts := service.Verdicts()
+		want := []kmstest.WriteCount{{Operation: "CreateKey", Acknowledged: 1, Judged: 1}}
+		if got := verdicts[len(verdicts)-1].Writes; !slices.Equal(got, want) {
+			t.Errorf("the last verdict has the writes %+v, want %+v", got, want)
 		}
 	})
 

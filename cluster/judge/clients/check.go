@@ -191,11 +191,13 @@ func All(h *history.History, o Options) []Verdict {
 	return verdicts
 }
 
-// Join returns the result of [All] with other verdicts. They precede "logged", so that their positions do not depend
-// on whether the history has writes.
-func Join(all []Verdict, others ...Verdict) []Verdict {
-	n := min(len(all), len(checkers))
-	return slices.Concat(all[:n], others, all[n:])
+// Join appends others to verdicts, but keeps "logged" last, so that no position depends on whether there were writes.
+func Join(verdicts []Verdict, others ...Verdict) []Verdict {
+	n := len(verdicts)
+	if n > 0 && verdicts[n-1].Judge == logged {
+		n--
+	}
+	return slices.Concat(verdicts[:n], others, verdicts[n:])
 }
 
 // Linearizable checks that, in each Region, the writes and strongly consistent reads of each key's

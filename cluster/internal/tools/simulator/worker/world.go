@@ -133,7 +133,7 @@ func (w *world) play() *simulator.Result {
 		report.Verdicts = slices.DeleteFunc(report.Verdicts, isLoop)
 	}
 	w.checkMaterials(report.Verdicts)
-	report.Verdicts = append(report.Verdicts, w.checkEffects(report))
+	report.Verdicts = clients.Join(report.Verdicts, w.checkEffects(report))
 	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
 	// cluster may be unable to serve them, which is then no further error.
 	if err := w.readEvents(); err != nil && !report.Violated() {
@@ -142,7 +142,7 @@ func (w *world) play() *simulator.Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.countOverlaps(report.Faults) // adds to w.situations
-	report.Verdicts = append(report.Verdicts, checkRegionTime(w.events, report.Faults, w.began), w.exits)
+	report.Verdicts = clients.Join(report.Verdicts, checkRegionTime(w.events, report.Faults, w.began), w.exits)
 	return &simulator.Result{Report: report, Situations: w.situations, ExitedAt: w.exitedAt}
 }
 

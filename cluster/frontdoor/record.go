@@ -418,12 +418,13 @@ func (r *recorder) close(end history.Mark) {
 	finished := make(chan struct{})
 	r.finished = finished
 	maxBytes := r.config.MaxBytes
-	hasLogs := !r.resetting // a reset has read them, and may have deleted them
+	// At a shutdown, the nodes are stopping too, and the last part will read their logs. A reset has already read them.
+	readsLogs := end.Cause != recording.CauseShutdown && !r.resetting
 	r.closing.Go(func() {   // the monitor queries the nodes, which must not delay requests
 		defer close(finished)
 		monitor.finish()
-		if hasLogs {
-			monitor.recordFinalLogs(end.Cause, maxBytes)
+		if readsLogs {
+			monitor.recordFinalLogs(maxBytes)
 		}
 		end.Checkpoint = monitor.checkpoint()
 		r.mu.Lock()

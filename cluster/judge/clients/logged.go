@@ -20,7 +20,7 @@ import (
 const (
 	noIdentifiers = "the recording has no request ID, as before release 1.4.0"
 	sharedID      = "under --fixed-ids, another write in the event log may have the same request ID"
-	logUnread     = "the Region's event log was not read after the write"
+	logUnread     = "the Region's event log was not read after the write, as `meridian record stop` does"
 	logTruncated  = "the write may be in a part of the event log that is no longer available"
 	logReset      = "a reset may have deleted the write before the event log was read"
 	logRestored   = "a restore or recovery may have discarded the write"

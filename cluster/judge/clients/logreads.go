@@ -9,7 +9,7 @@ import (
 )
 
 // This file decides which read of an event log judges a write, and what the write's absence from it proves. A
-// Region's log is read before each reset, and at the end of each part of a recording.
+// Region's log is read before each reset, and when a recording is stopped.
 
 // A logRead is one read of a Region's log.
 type logRead struct {

@@ -88,7 +88,7 @@ func TestHistoricalKeyState(t *testing.T) {
 // The node itself applies a range, so that a page costs the same wherever it is in the list.
 func TestKeyRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := nodetest.New(t, 1, east)
+		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
 		var ids []string
 		for range 4 {

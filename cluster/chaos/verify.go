@@ -93,7 +93,8 @@ func (r *run) finalReads(ctx context.Context) {
 // recordLogs adds to the history what the Regions' event logs hold of its writes, for the checker "logged".
 func (r *run) recordLogs(ctx context.Context) {
 	c := r.c.Client()
-	if current, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note); err == nil { // faults may have replaced nodes
+	current, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note) // faults may have replaced nodes
+	if err == nil {
 		c = current.Client()
 	}
 	finallog.Record(ctx, c, r.rec, r.rec.TakeWrites(), finallog.Options{Retry: finalReadTimeout, AwaitNodes: true})

@@ -103,7 +103,10 @@ func summarizeWrites(b *strings.Builder, counts []WriteCount) {
 		return
 	}
 	lines := []WriteCount{
-		{Operation: "CreateKey"}, {Operation: "ReplicateKey"}, {Operation: "UpdatePrimaryRegion"}, {Operation: "other writes"},
+		{Operation: "CreateKey"},
+		{Operation: "ReplicateKey"},
+		{Operation: "UpdatePrimaryRegion"},
+		{Operation: "other writes"},
 	}
 	for _, count := range counts {
 		i := slices.IndexFunc(lines, func(line WriteCount) bool { return line.Operation == count.Operation })

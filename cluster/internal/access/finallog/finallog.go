@@ -68,7 +68,8 @@ func Record(ctx context.Context, c *client.Client, rec *history.Recorder, index 
 		if err != nil {
 			read = writelog.Read{Error: err.Error()}
 		}
-		addMarks(rec, history.Mark{Text: "event log of " + name, At: index.Until, Since: index.Since, Place: name}, read)
+		mark := history.Mark{Text: "event log of " + name, At: index.Until, Since: index.Since, Place: name}
+		addMarks(rec, mark, read)
 	}
 }
 
@@ -181,8 +182,12 @@ func search(
 		}
 		for _, c := range record.Commands {
 			if idempotency, matches := writes.Match(c.Operation, c.RequestID, c.Dedup); matches {
-				command := writelog.Command{Seq: stored.Seq, Date: record.At, RequestID: c.RequestID, Idempotency: idempotency}
-				read.Commands = append(read.Commands, command)
+				read.Commands = append(read.Commands, writelog.Command{
+					Seq:         stored.Seq,
+					Date:        record.At,
+					RequestID:   c.RequestID,
+					Idempotency: idempotency,
+				})
 			}
 		}
 		if stored.Seq >= last {

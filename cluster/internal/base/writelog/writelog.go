@@ -5,7 +5,7 @@
 // shares only the key with its execution, and a write that a defect has doubled may share only the request ID.
 //
 // An [Index] collects these identifiers during a recording. Package finallog then reads the logs, and stores the
-// matching commands in the recording as a [Read], for the checker "logged" in package clients. This package does no I/O.
+// matching commands in the recording as a [Read], for the checker "logged". This package does no I/O.
 package writelog
 
 import (
@@ -30,8 +30,8 @@ type Command struct {
 	Seq       uint64 `json:"seq"`
 	Date      int64  `json:"date"` // Region time in Unix milliseconds
 	RequestID string `json:"requestId"`
-	// Idempotency is set only if a recorded write has the same value. Without an invocation ID, the key is a hash of the
-	// request ID and the body, and would let a reader test guesses of the body, such as a key store's password.
+	// Idempotency is set only if a recorded write has the same value. Without an invocation ID, the key is a hash of
+	// the request ID and the body, and would let a reader test guesses of the body, such as a key store's password.
 	Idempotency string `json:"idempotency,omitempty"`
 }
 
@@ -47,7 +47,7 @@ func Key(account, accessKey, operation, invocation string, body []byte) string {
 	return string(sum[:])
 }
 
-// Short returns the form in which an idempotency key is recorded. It is not an HMAC, as other hashes in a recording are,
+// Short returns the form in which an idempotency key is recorded. Unlike a recording's other hashes, it is no HMAC,
 // because a retry can be in a later part of the recording, which has another HMAC key.
 func Short(key string) string {
 	const size = 10

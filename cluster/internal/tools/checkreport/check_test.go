@@ -46,12 +46,12 @@ func TestCheckShowsEveryRequest(t *testing.T) {
 		}},
 	},
 		"No violations", "Skipped: sessions, fresh, decrypts, converged, replicated, isolation, access, logged.",
-		"Writes that were compared with the event logs",
 		"They judged 1 of the 3 requests with a known outcome.",
 		"3 requests: 1 failed because of a fault, 2 succeeded. The checkers ignore 1 response from fault rules.",
 		"<h2>Failed requests", "ThrottlingException in r", "injected throttle", "fault rule: throttle",
 		"2. CreateKey in r", "&#34;materialId&#34;:&#34;8f79", "3. Sign in r: ThrottlingException", "4. ListKeys in r",
 		"skipped: no request uses a ciphertext",
+		"Writes that were compared with the event logs",
 		"All requests (3)", `<td class="" data-label="Request"><div>CreateKey`,
 		"&#34;materialId&#34;: &#34;8f798f798f79…&#34;", "ListKeys (strong)", "<dd>run.jsonl</dd>")
 }

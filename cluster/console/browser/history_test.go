@@ -44,3 +44,21 @@ partition us-east-1 eu-west-1`)
 		}
 	}
 }
+
+// TestTimelineEndsAtItsEdge shows a key whose last event is long before a fault.
+func TestTimelineEndsAtItsEdge(t *testing.T) {
+	address := startServer(t, "serve")
+	p := inspector{open(t, address+"/_meridian/#/overview", 1280, 900)}
+	p.createKey()
+	control(t, address, `POST /clock/advance {"by": "1m"}`)
+	control(t, address, `POST /faults {"kind": "partition", "a": "us-east-1", "b": "eu-west-1"}`)
+	control(t, address, `POST /heal {}`)
+	p.waitText(".history", "is healed")
+	p.waitText("#sentence", "All Regions are in sync.")
+
+	p.click(".keys .name a")
+	p.waitText("#key-says", "in sync")
+	if width := value[int](p.page, "document.documentElement.scrollWidth"); width > 1280 {
+		t.Errorf("the page is %d pixels wide, want at most 1280", width)
+	}
+}

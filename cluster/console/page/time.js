@@ -53,9 +53,9 @@ function picture(lines) {
   const open = state.status?.faults.length || state.status?.waiting.length;
   const end = open || at() ? now() : Math.min(now(), lines.at(-1).t + 2000 + 0.4 * (lines.at(-1).t - lines[0].t)); // what is over needs no room
   const from = lines[0].t - Math.max(500, (end - lines[0].t) * 0.03);
-  const x = (t) => (100 * (Math.max(from, t) - from)) / Math.max(1000, end - from);
+  const x = (t) => (100 * (Math.min(Math.max(from, t), end) - from)) / Math.max(1000, end - from);
   const y = (region) => 11 + 22 * regions.indexOf(region);
-  const broken = state.lines.filter((l) => l.kind === 'broken').map((l) => [l, state.lines.find((m) => m.kind === 'mended' && m.what === l.what && m.t >= l.t)?.t ?? end]).filter(([l, until]) => until > from && l.ends.length);
+  const broken = state.lines.filter((l) => l.kind === 'broken').map((l) => [l, state.lines.find((m) => m.kind === 'mended' && m.what === l.what && m.t >= l.t)?.t ?? end]).filter(([l, until]) => until > from && l.t <= end && l.ends.length);
   const waiting = at() ? [] : (state.status?.waiting ?? []).filter((w) => w.oldestMillis > 1500);
   const here = present() ?? lines.at(-1);
   return div({ class: 'picture', role: 'group', 'aria-label': 'Timeline', onKeyDown: (e) => {

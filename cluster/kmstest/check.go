@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
@@ -81,12 +82,16 @@ func (k *KMS) CheckConsistency(block func()) {
 	returned = true
 }
 
+// clusterAdvice matches the rest of a line from a command on the data directory, which is gone when a person reads the
+// test's failure.
+var clusterAdvice = regexp.MustCompile("[:;] [^:;`\n]*`[^`]* --data .*")
+
 // finishRecording ends the test's faults and checks the recording. If it passes, evidence names the files that
 // were written. Otherwise the error does.
 func (k *KMS) finishRecording(dataDir, file string) (evidence string, err error) {
 	healErr := k.undo(func(fault) bool { return true })
 	if healErr != nil {
-		healErr = fmt.Errorf("cannot end the test's faults: %w", healErr)
+		healErr = fmt.Errorf("cannot end the test's faults: %s", clusterAdvice.ReplaceAllString(healErr.Error(), ""))
 	}
 
 	var messages strings.Builder

@@ -7,6 +7,9 @@ const { tmpdir } = require("node:os");
 const { dirname, join } = require("node:path");
 const { CommandLine } = require("./command.js");
 
+// The rest of a line from a command on the data directory, which is gone when a person reads the failure.
+const clusterAdvice = /[:;] [^:;`\n]*`[^`]* --data .*/g;
+
 /**
  * @param {string} folder the server's data directory
  * @param {InstanceType<typeof import("./faults.js").Faults>} faults
@@ -37,7 +40,7 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
   async function finish(recording, blockFailed) {
     /** @type {string[]} */
     const failures = [];
-    await faults.undo().catch((error) => failures.push(error.message));
+    await faults.undo().catch((error) => failures.push(error.message.replace(clusterAdvice, "")));
     const keep = blockFailed || failures.length > 0;
     const file = `${recording}.verdicts`;
     try {

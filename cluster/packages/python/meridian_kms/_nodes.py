@@ -25,6 +25,8 @@ from ._controls import Controls
 _LEADER_TIMEOUT_SECONDS = 30
 _POLL_SECONDS = 0.05
 _COVERAGE = re.compile("^judged .*", re.MULTILINE | re.DOTALL)
+# The rest of a line from a command on the data directory, which is gone when a person reads the failure.
+_CLUSTER_ADVICE = re.compile(r"[:;] [^:;`\n]*`[^`]* --data .*")
 
 
 class ConsistencyError(AssertionError):
@@ -108,7 +110,7 @@ class NodeControls(Controls):
         try:
             self.heal()
         except (ControlError, CommandError) as error:
-            failure = f"cannot end the test's faults: {error}\n"
+            failure = f"cannot end the test's faults: {_CLUSTER_ADVICE.sub('', str(error))}\n"
             keep = True
 
         verdicts = pathlib.Path(f"{recording}.verdicts")

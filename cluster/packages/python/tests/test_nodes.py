@@ -152,3 +152,14 @@ def test_timed_partition_does_not_become_permanent(meridian):
     meridian.partition(EU, US)
     meridian.heal()
     assert meridian.run("faults") == before
+
+
+@pytest.mark.meridian(nodes=1, regions=[US])
+def test_failure_recommends_no_command_on_the_data_directory(meridian, tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    with pytest.raises(ConsistencyError, match="exited during startup") as failure, meridian.check_consistency():
+        meridian.run("record", "stop")  # spares the check its wait for convergence
+        meridian.kill(f"{US}/1")
+        with open(f"{meridian.folder}/{US}/1/keystore", "w") as key_ring:
+            key_ring.write("damaged")
+    assert "`" not in str(failure.value)

@@ -12,6 +12,8 @@ final class ConsistencyCheck implements AutoCloseable {
     // A failed assumption throws this. It is only a name here, because JUnit is optional.
     private static final String SKIP_EXCEPTION = "org.opentest4j.TestAbortedException";
     private static final String EXIT_STATUS = "^meridian record exited with status \\d+:\n(?=\\S)";
+    // The rest of a line from a command on the data directory, which is gone when a person reads the failure.
+    private static final String CLUSTER_ADVICE = "[:;] [^:;`\n]*`[^`]* --data .*";
 
     private final String dataDir;
     private final Path directory;
@@ -65,7 +67,7 @@ final class ConsistencyCheck implements AutoCloseable {
         try {
             faults.undo();
         } catch (MeridianException e) {
-            failures.add("cannot end the test's faults: " + e.getMessage());
+            failures.add("cannot end the test's faults: " + e.getMessage().replaceAll(CLUSTER_ADVICE, ""));
         }
         boolean keep = blockFailed || !failures.isEmpty();
         String summary = "";

@@ -17,6 +17,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/meridian-kms/meridian/internal/fileerr"
 )
 
 // snapshotBytes is the amount of log data that triggers a snapshot. When the bbolt file is rebuilt,
@@ -57,7 +59,7 @@ func verifyBolt(path string) (exists bool, err error) {
 	}()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {
-		return false, explainTimeout(err)
+		return false, explainOpenError(path, err)
 	}
 	defer db.Close() // read-only, so the error is irrelevant
 	if err := checkMetaPages(path, db.Info().PageSize); err != nil {
@@ -71,12 +73,33 @@ func verifyBolt(path string) (exists bool, err error) {
 	return exists, err
 }
 
-// explainTimeout replaces bbolt's error for a locked file, which would count as damage, with its cause.
-func explainTimeout(err error) error {
+// explainOpenError adds the cause to those of bbolt's errors that would otherwise be taken for damage to the file at
+// path.
+func explainOpenError(path string, err error) error {
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return fmt.Errorf("timeout while another process holds its lock: %w", syscall.EWOULDBLOCK)
 	}
+	mayBeMmap := errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENODEV)
+	if mayBeMmap && cannotMap(path) {
+		return fmt.Errorf("%w: %w", fileerr.ErrNoMmap, err)
+	}
 	return err
+}
+
+// cannotMap reports whether mapping the first page of a file fails. Unlike bbolt's arguments, these do not depend on
+// the file's contents.
+func cannotMap(path string) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	page, err := syscall.Mmap(int(file.Fd()), 0, os.Getpagesize(), syscall.PROT_READ, syscall.MAP_SHARED)
+	if err != nil {
+		return true
+	}
+	_ = syscall.Munmap(page) // fails only for an invalid mapping
+	return false
 }
 
 // openingSentinel returns the path of a file that exists only while bbolt opens the database.
@@ -220,7 +243,7 @@ func openBolt(path string, o *bbolt.Options, noSync bool) (*raftboltdb.BoltStore
 	o.NoFreelistSync = true // otherwise every commit writes the ever-growing freelist
 	o.FreelistType = bbolt.FreelistMapType
 	store, err := raftboltdb.New(raftboltdb.Options{Path: path, NoSync: noSync, BoltOptions: o})
-	return store, explainTimeout(err)
+	return store, explainOpenError(path, err)
 }
 
 // checkMetaPages verifies that both bbolt meta pages are valid and belong to consecutive

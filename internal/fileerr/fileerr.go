@@ -13,6 +13,9 @@ import (
 // ErrInaccessible marks an error that says nothing about the contents of the files.
 var ErrInaccessible = errors.New("its files are not accessible")
 
+// ErrNoMmap means that a file cannot be mapped into memory, whatever it contains.
+var ErrNoMmap = errors.New("the file system cannot map files into memory")
+
 // causes lists the common obstacles, each with the way to remove it.
 var causes = []struct {
 	errs   []error
@@ -20,7 +23,7 @@ var causes = []struct {
 }{
 	{[]error{syscall.ENOSPC, syscall.EDQUOT}, "the disk is full: make room"},
 	{[]error{syscall.EMFILE, syscall.ENFILE}, "raise the limit on open files (`ulimit -n`)"},
-	{[]error{ErrNoModes}, "put the data directory on another file system, as with `--data ~/meridian-data`"},
+	{[]error{ErrNoModes, ErrNoMmap}, "put the data directory on another file system, as with `--data ~/meridian-data`"},
 	{
 		[]error{fs.ErrPermission, syscall.EPERM},
 		"check the data directory's owner, and repair its modes with `chmod -R u+rwX,go-rwx`",

@@ -147,7 +147,14 @@ func (o *Flags) LoadAddress() error {
 		if _, err := strconv.Atoi(o.listen); err == nil { // a bare port number
 			return invalid
 		}
-		o.Listen = &o.listen
+		host = o.listen
+		if strings.ContainsAny(host, "[]") { // an IPv6 address, as in a URL
+			host, _, err = net.SplitHostPort(host + ":0")
+			if err != nil || host == "" {
+				return invalid
+			}
+		}
+		o.Listen = &host
 		return nil
 	}
 	port, err := strconv.Atoi(text)

@@ -108,6 +108,7 @@ func TestFlagsBecomeOptions(t *testing.T) {
 		"--port 5000":                       {Port: 5000},
 		"--port 0":                          {AnyPort: true},
 		"--listen ::1":                      {Access: listen("::1")},
+		"--listen [::1]":                    {Access: listen("::1")},
 		"--listen [::1]:0":                  {Access: listen("::1"), AnyPort: true},
 		"--listen :5000":                    {Access: listen("0.0.0.0"), Port: 5000},
 		"--listen localhost:80 --port 80":   {Access: listen("localhost"), Port: 80},
@@ -164,6 +165,8 @@ func TestInvalidFlags(t *testing.T) {
 	enterWorkDir(t)
 	for args, want := range map[string]string{
 		"--listen 4566":                   "must be HOST or HOST:PORT",
+		"--listen [::1":                   "must be HOST or HOST:PORT",
+		"--listen []":                     "must be HOST or HOST:PORT",
 		"--listen localhost:http":         "must be HOST or HOST:PORT",
 		"--listen localhost:80 --port 81": "different ports",
 		"--regions=":                      "--regions must list at least one Region",

@@ -81,6 +81,11 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 	if leader := c.lastingLeader(ctx, region); leader != "" {
 		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s) and needs no recovery", name, leader), name)
 	}
+	for _, node := range region.LocalNodes() {
+		if err := datadir.CheckMovable(c.Dir.Node(node)); err != nil {
+			return r.result, err
+		}
+	}
 	end := c.faultHistory().During(faultlog.Action(faultlog.Recover, name, name+" is recovered"))
 	err = r.run(ctx)
 	end(err)

@@ -42,6 +42,9 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w: choose a writable directory with --data", err)
 	}
+	if target, err := os.Readlink(string(d)); err == nil && !Exists(string(d)) {
+		return fmt.Errorf("%s is a symbolic link to %s, which does not exist: create or mount that directory", d, target)
+	}
 	if created {
 		_ = SyncDir(filepath.Dir(string(d))) // the user may have no permission to read it
 	}
@@ -67,8 +70,8 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	}
 	for _, e := range entries {
 		if !isLeftover(d, e.Name()) {
-			return fmt.Errorf("%w: %s is not empty and holds no cluster: "+
-				"move it aside, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
+			return fmt.Errorf("%w: %s is not empty and holds no cluster: move %q out of it, "+
+				"or choose another directory with --data; nothing was changed", client.ErrUsage, d, e.Name())
 		}
 	}
 	// Let fill write to a staging directory inside d, and then move its entries into place.
@@ -98,11 +101,11 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	return s.install(beforeStep)
 }
 
-// isLeftover reports whether d counts as empty despite an entry: the set-aside files of a node that left a cluster,
-// or Create's own ignoreFile, which survives `rm -rf .meridian/*`.
+// isLeftover reports whether d counts as empty despite an entry: a placeholder, the set-aside files of a node that
+// left a cluster, or Create's own ignoreFile, which survives `rm -rf .meridian/*`.
 func isLeftover(d layout.Dir, name string) bool {
 	if name != ignoreFile {
-		return strings.HasPrefix(name, asidePrefix)
+		return isPlaceholder(name) || strings.HasPrefix(name, asidePrefix)
 	}
 	text, err := os.ReadFile(filepath.Join(string(d), name))
 	return err == nil && string(text) == ignoreAll

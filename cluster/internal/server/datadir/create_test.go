@@ -57,11 +57,13 @@ func create(t *testing.T, d layout.Dir, beforeStep func(string) error) error {
 
 func TestCreateTakesOnlyUnusedDirectories(t *testing.T) {
 	for existing, want := range map[string]error{
-		"":                     nil,
-		".lost-1/cluster.json": nil,
-		"cluster.json":         ErrExists,
-		"notes/todo.txt":       client.ErrUsage,
-		".gitignore":           client.ErrUsage, // the user's own
+		"":                                  nil,
+		".lost-1/cluster.json":              nil,
+		"lost+found/#12 .gitkeep .DS_Store": nil,
+		".gitkeep notes.txt":                client.ErrUsage,
+		"cluster.json":                      ErrExists,
+		"notes/todo.txt":                    client.ErrUsage,
+		".gitignore":                        client.ErrUsage, // the user's own
 	} {
 		d := layout.Dir(filepath.Join(t.TempDir(), "parent", "data"))
 		writeFiles(t, d, existing)

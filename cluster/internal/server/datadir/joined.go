@@ -61,6 +61,9 @@ func FinishMoveAside(d layout.Dir) error {
 		if strings.HasPrefix(e.Name(), asidePrefix) || strings.HasPrefix(e.Name(), stagingPrefix) {
 			continue // not the node's: the destination of a move, or a temporary directory of Create
 		}
+		if outlastsCluster(e.Name()) {
+			continue
+		}
 		if err := os.Rename(filepath.Join(string(d), e.Name()), filepath.Join(aside, e.Name())); err != nil {
 			return err
 		}

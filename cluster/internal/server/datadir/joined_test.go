@@ -20,6 +20,10 @@ func TestFinishMoveAside(t *testing.T) {
 			".lost-1/JOINED .lost-1/cluster.json r/1/node.json",
 			".lost-1/JOINED .lost-1/cluster.json .lost-1/r/1/node.json",
 		},
+		"on a volume": {
+			".gitkeep .lost-1/JOINED cluster.json lost+found/#12",
+			".gitkeep .lost-1/JOINED .lost-1/cluster.json lost+found/#12",
+		},
 		"joined again":            {before: ".lost-1/JOINED JOINED cluster.json r/1/node.json"},
 		"never joined":            {before: "cluster.json r/1/node.json"},
 		"now has its own cluster": {before: ".lost-1/JOINED .lost-1/cluster.json cluster.json r/1/node.json"},

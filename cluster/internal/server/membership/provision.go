@@ -62,6 +62,9 @@ func (m *Manager) provisionNew(
 func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.Node, aside string, err error) {
 	old := n
 	n.ID = uuid.NewString()
+	if err := datadir.CheckMovable(m.Dir.Node(n.Name)); err != nil {
+		return n, "", err
+	}
 	if err := m.checkBootstrapped(ctx, n); err != nil {
 		return n, "", err
 	}

@@ -38,6 +38,14 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (resu
 		return result, fmt.Errorf("cannot remove node %s: it is the only voter of %s, and 0 voters would be left",
 			name, region.Name)
 	}
+	if err := datadir.CheckMovable(m.Dir.Node(name)); err != nil {
+		return result, err
+	}
+	if deleteDir {
+		if err := datadir.CheckRemovable(string(m.Dir.Node(name))); err != nil {
+			return result, err
+		}
+	}
 	result = Removal{Name: name, ID: n.ID}
 	if err := m.evict(ctx, n); err != nil {
 		return result, err

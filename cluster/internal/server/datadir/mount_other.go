@@ -1,0 +1,5 @@
+//go:build !linux
+
+package datadir
+
+func isMountRoot(string) (mounted, known bool) { return false, false }

@@ -1,0 +1,75 @@
+package datadir
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// Entries that a new volume or a checked-out directory has without a user's doing.
+const (
+	lostAndFound = "lost+found" // fsck's, in the root of an ext4 file system
+	gitKeep      = ".gitkeep"
+	finderFile   = ".DS_Store" // macOS writes it when a directory is viewed
+)
+
+// isPlaceholder reports whether a directory counts as empty despite an entry of this name.
+func isPlaceholder(name string) bool { return outlastsCluster(name) || name == finderFile }
+
+// outlastsCluster reports whether an entry of a data directory must stay where it is.
+func outlastsCluster(name string) bool { return name == lostAndFound || name == gitKeep }
+
+// IsUnused reports whether d can be read, and holds no file of a cluster or a user.
+func IsUnused(d layout.Dir) bool {
+	entries, err := os.ReadDir(string(d))
+	return err == nil && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !isPlaceholder(e.Name()) })
+}
+
+// CheckPurgeable returns an error if a mount inside d would make [Purge] fail. d itself may be a mount point.
+func CheckPurgeable(d layout.Dir) error {
+	paths, err := purgedPaths(d)
+	if err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if err := CheckRemovable(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Purge deletes the contents of the data directory d, except lost+found and .gitkeep.
+func Purge(d layout.Dir) error {
+	if err := CheckPurgeable(d); err != nil {
+		return err
+	}
+	paths, err := purgedPaths(d)
+	if err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if err := os.RemoveAll(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// purgedPaths lists the entries that Purge deletes. cluster.json comes last, so that an interrupted purge can be
+// retried.
+func purgedPaths(d layout.Dir) (paths []string, err error) {
+	entries, err := os.ReadDir(string(d))
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		path := filepath.Join(string(d), e.Name())
+		if !outlastsCluster(e.Name()) && path != d.ClusterFile() {
+			paths = append(paths, path)
+		}
+	}
+	return append(paths, d.ClusterFile()), nil
+}

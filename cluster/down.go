@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -14,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // supervisorStopTimeout limits how long the supervisor may take to shut the cluster down.
@@ -21,7 +23,7 @@ const supervisorStopTimeout = 40 * time.Second
 
 // Down stops every process of the cluster in dir and reports whether any was running. It is
 // idempotent, needs neither a supervisor nor a readable cluster.json, and succeeds if dir holds no
-// cluster.
+// cluster. A process that it cannot stop keeps its PID file.
 func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool, err error) {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {
@@ -42,14 +44,43 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 		ran = true
 		note("stopping the supervisor (process %d)", p.PID)
 		if !s.Terminate(p, supervisorStopTimeout) {
-			s.Kill(p)
+			if err := kill(s, p, "the supervisor"); err != nil { // it would restart the gateway, so stop nothing
+				return ran, err
+			}
 		}
 	}
 	for _, r := range process.ChildRoles(c.Dir) {
 		_, ok := r.Find()
 		ran = ran || ok
 	}
-	return ran, c.stopAll()
+	return ran, errors.Join(c.stopAll(), checkPIDFilesReadable(d))
+}
+
+// checkPIDFilesReadable returns an error if this user cannot tell whether one of the cluster's nodes runs.
+func checkPIDFilesReadable(d layout.Dir) error {
+	file, err := layout.ReadCluster(d)
+	if err != nil {
+		return nil // a damaged cluster must still stop
+	}
+	for _, name := range file.LocalNodes() {
+		if _, err := os.Stat(d.Node(name).PID()); errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("cannot tell whether node %s is running: %w; %s", name, err, useSudo)
+		}
+	}
+	return nil
+}
+
+const useSudo = "run the command again as its owner, or with sudo"
+
+// kill sends SIGKILL to p, and returns an error unless it has exited. name describes its role.
+func kill(r process.Role, p process.Process, name string) error {
+	if err := r.Signal(p, 0); errors.Is(err, syscall.EPERM) {
+		return fmt.Errorf("no permission to stop %s (process %d), which runs as another user: %s", name, p.PID, useSudo)
+	}
+	if !r.Kill(p) {
+		return fmt.Errorf("%w: %s (process %d) is still running after SIGKILL", ErrUnknown, name, p.PID)
+	}
+	return nil
 }
 
 // stopAll stops the gateway and all nodes concurrently, since no node remains to take over
@@ -59,8 +90,10 @@ func (c *Cluster) stopAll() error {
 	for _, r := range process.ChildRoles(c.Dir) {
 		g.Go(func() error {
 			p, ok := r.Find()
-			if ok && !r.Terminate(p, termTimeout) && !r.Kill(p) {
-				return fmt.Errorf("%w: process %d is still running after SIGKILL", ErrUnknown, p.PID)
+			if ok && !r.Terminate(p, termTimeout) {
+				if err := kill(r, p, "a part of the cluster"); err != nil {
+					return err
+				}
 			}
 			return r.Release()
 		})
@@ -68,14 +101,15 @@ func (c *Cluster) stopAll() error {
 	return errors.Join(g.Wait(), process.Supervisor(c.Dir).Release())
 }
 
-// Purge deletes the data directory of a stopped cluster. It rejects a directory without
-// cluster.json, and succeeds if dir does not exist.
+// Purge deletes the data directory of a stopped cluster. It only empties one that is a mount point or
+// the target of the link dir, and it keeps lost+found and .gitkeep. It rejects a directory that has other
+// files but no cluster.json, and succeeds if dir does not exist.
 func Purge(dir string) error {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {
 		return err
 	}
-	if !datadir.Exists(string(d)) {
+	if !datadir.Exists(string(d)) || datadir.IsUnused(d) {
 		return nil
 	}
 	if !datadir.Exists(d.ClusterFile()) {
@@ -90,21 +124,11 @@ func Purge(dir string) error {
 	if err := datadir.CheckUnlocked(d); err != nil {
 		return err
 	}
-	// Delete cluster.json last, so that an interrupted Purge can be retried.
-	entries, err := os.ReadDir(string(d))
-	if err != nil {
+	if err := datadir.Purge(d); err != nil {
 		return err
 	}
-	for _, e := range entries {
-		if path := filepath.Join(string(d), e.Name()); path != d.ClusterFile() {
-			if err := os.RemoveAll(path); err != nil {
-				return err
-			}
-		}
+	if path, err := filepath.Abs(dir); err == nil {
+		_ = syscall.Rmdir(path) // fails for a link, a mount point or a directory that is not empty, which all stay
 	}
-	if err := os.Remove(d.ClusterFile()); err != nil {
-		return err
-	}
-	_ = os.Remove(string(d)) // best effort: a mount point cannot be removed
 	return nil
 }

@@ -386,8 +386,12 @@ func (c *Cluster) terminate(ctx context.Context, name string, graceful func(proc
 	if p.Shared {
 		return c.Program.Keeper.EndNode(ctx, name, graceful == nil)
 	}
-	if ok && (graceful == nil || !graceful(r, p)) && !r.Kill(p) {
-		return fmt.Errorf("%w: node %s (process %d) is still running after SIGKILL", ErrUnknown, name, p.PID)
+	stopped := !ok || (graceful != nil && graceful(r, p))
+	if !stopped {
+		if err := kill(r, p, "node "+name); err != nil {
+			c.recordStarted([]string{name}) // the fault history already lists it as stopped
+			return err
+		}
 	}
 	return c.release(r)
 }

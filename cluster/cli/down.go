@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
+	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -15,7 +16,8 @@ func (a *app) down() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "down",
 		Short: "Stop the cluster",
-		Long: `Stops every process of the cluster. The data is kept unless you add --purge.
+		Long: `Stops every process of the cluster. The data is kept unless you add --purge. If the data directory
+is a symbolic link or a mount point, --purge only empties it. It keeps lost+found and .gitkeep.
 
 If the default data directory holds no cluster and --data is not given, stops the ` + "`meridian serve`" + ` that
 ` + "`meridian status`" + ` would show, provided that it was started from this directory or that a variable such
@@ -45,6 +47,11 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 		stopDir = foundDir
 	}
 	foundNothing := foundDir == a.data && !cmd.Flags().Changed("data") && !a.dataSelectsTarget()
+	if dir := layout.Dir(a.data); purge && datadir.Exists(dir.ClusterFile()) {
+		if err := datadir.CheckPurgeable(dir); err != nil { // before anything is stopped
+			return err
+		}
+	}
 	wasRunning, err := cluster.Down(cmd.Context(), stopDir, a.note)
 	if err == nil && purge {
 		err = cluster.Purge(a.data) // never the directory of a server that was only found
@@ -55,6 +62,8 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	switch {
 	case stopDir != a.data:
 		a.note("stopped the server in %s", stopDir)
+	case purge && datadir.Exists(a.data):
+		a.note("emptied %s", a.data)
 	case purge:
 		a.note("deleted %s", a.data)
 	case !wasRunning:

@@ -1,0 +1,60 @@
+package cluster_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func TestPurgeKeepsWhatIsNotTheClusters(t *testing.T) {
+	o := options(t)
+	for name, tc := range map[string]struct {
+		suffix       string // of the link's path
+		before, want []string
+	}{
+		"link":            {},
+		"link with slash": {suffix: "/"},
+		"new volume":      {"", []string{".DS_Store", ".gitkeep", "lost+found"}, []string{".gitkeep", "lost+found"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := t.TempDir()
+			for _, entry := range tc.before {
+				must(t, os.Mkdir(filepath.Join(disk, entry), 0o700))
+			}
+			link := filepath.Join(t.TempDir(), "data")
+			must(t, os.Symlink(disk, link))
+
+			for range 2 {
+				_, err := cluster.Prepare(link+tc.suffix, o, program(t), t.Logf)
+				must(t, err)
+				must(t, cluster.Purge(link+tc.suffix))
+			}
+			must(t, cluster.Purge(link+tc.suffix)) // there is nothing left to delete
+
+			entries, err := os.ReadDir(link)
+			must(t, err)
+			var left []string
+			for _, e := range entries {
+				left = append(left, e.Name())
+			}
+			if !slices.Equal(left, tc.want) {
+				t.Errorf("the purge left %q, want %q", left, tc.want)
+			}
+		})
+	}
+}
+
+func TestUnusableDirectoryIsExplained(t *testing.T) {
+	o := options(t)
+	dir := t.TempDir()
+	link := filepath.Join(dir, "data")
+	must(t, os.Symlink("unmounted", link))
+
+	_, err := cluster.Prepare(link, o, program(t), t.Logf)
+	wantError(t, err, nil, "symbolic link to unmounted")
+	_, err = cluster.Prepare(dir, o, program(t), t.Logf)
+	wantError(t, err, cluster.ErrUsage, `move "data" out of it`)
+}

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strconv"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/meridian-kms/meridian/cluster/inprocess"
+	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -26,6 +29,14 @@ type processFlags struct {
 	detach   bool
 	exitWith int32
 	readyFD  int // see app.detach; 0 unless this is the detached process
+
+	inherited []int // the caller's descriptors, which the detached process holds until it is ready
+}
+
+// beginDetached prepares the detached process, before it opens any file or starts another process.
+func (o *processFlags) beginDetached() {
+	syscall.CloseOnExec(o.readyFD) // or an init script's child could keep the pipe open
+	o.inherited = inherit.Descriptors()
 }
 
 // register adds the flags to f. Their help calls what the command starts subject.
@@ -43,7 +54,8 @@ func (s childStatus) Error() string { return fmt.Sprintf("exit status %d", int(s
 
 // detach runs the same command line in a new session, and returns when that process is ready or
 // has exited. Until then the process writes to this one's output, so its messages, errors and exit
-// code are those of the command in the foreground. dataDir is empty for a temporary cluster.
+// code are those of the command in the foreground. It also has this one's other descriptors, which a
+// flag may name, as in --seed-file <(...). dataDir is empty for a temporary cluster.
 func (a *app) detach(cmd *cobra.Command, dataDir, rootKey string) error {
 	p, err := process.ThisProgram()
 	if err != nil {
@@ -59,16 +71,24 @@ func (a *app) detach(cmd *cobra.Command, dataDir, rootKey string) error {
 		return err
 	}
 	defer readyReader.Close()
+	// The server inherits a duplicate. ExtraFiles would overwrite the caller's descriptor 3.
+	readyFD, err := syscall.Dup(int(readyWriter.Fd()))
+	readyWriter.Close()
+	if err != nil {
+		return err
+	}
 	server := &exec.Cmd{
 		Path:        p.Path,
-		Args:        append(append([]string{p.Name}, os.Args[1:]...), "--"+readyFlag+"=3"),
+		Args:        append(append([]string{p.Name}, os.Args[1:]...), "--"+readyFlag+"="+strconv.Itoa(readyFD)),
 		Stdout:      os.Stdout,
 		Stderr:      os.Stderr,
-		ExtraFiles:  []*os.File{readyWriter}, // descriptor 3
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
+	if !term.IsTerminal(unix.Stdin) {
+		server.Stdin = os.Stdin
+	}
 	err = server.Start()
-	readyWriter.Close() // the server has its own copy
+	syscall.Close(readyFD) // the server has its own copy
 	if err != nil {
 		return fmt.Errorf("start the server: %w", err)
 	}
@@ -92,11 +112,11 @@ func (a *app) detach(cmd *cobra.Command, dataDir, rootKey string) error {
 // awaitShutdown blocks until ctx is canceled or the server fails. A detached server first reports on
 // readyFD that it is ready. It also stops if its data directory is deleted, because no command could stop
 // it after that.
-func awaitShutdown(ctx context.Context, c *inprocess.Cluster, readyFD int) error {
-	if readyFD == 0 || ctx.Err() != nil {
+func (o *processFlags) awaitShutdown(ctx context.Context, c *inprocess.Cluster) error {
+	if o.readyFD == 0 || ctx.Err() != nil {
 		return c.Wait(ctx)
 	}
-	if err := reportReady(c.Dir, readyFD); err != nil {
+	if err := o.reportReady(c.Dir); err != nil {
 		return err
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)
@@ -104,18 +124,33 @@ func awaitShutdown(ctx context.Context, c *inprocess.Cluster, readyFD int) error
 	return errors.Join(c.Wait(ctx), process.Removed(ctx))
 }
 
-// reportReady moves a detached server's output to the supervisor's log, and lets the command that started
-// it return.
-func reportReady(dir layout.Dir, readyFD int) error {
-	log, err := os.OpenFile(dir.SupervisorLog(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
+// reportReady gives up the descriptors that a detached server has from its caller, and lets the command that
+// started it return. The server's output goes to the supervisor's log from then on.
+func (o *processFlags) reportReady(dir layout.Dir) error {
+	err := errors.Join(
+		reopen(os.DevNull, os.O_RDONLY, unix.Stdin),
+		reopen(dir.SupervisorLog(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, unix.Stdout, unix.Stderr),
+	)
 	if err != nil {
 		return err
 	}
-	err = errors.Join(unix.Dup2(int(log.Fd()), unix.Stdout), unix.Dup2(int(log.Fd()), unix.Stderr), log.Close())
-	if err != nil {
-		return err
+	for _, fd := range o.inherited {
+		syscall.Close(fd)
 	}
-	report := os.NewFile(uintptr(readyFD), readyFlag)
+
+	report := os.NewFile(uintptr(o.readyFD), readyFlag)
 	_, err = report.Write([]byte{0})
 	return errors.Join(err, report.Close())
+}
+
+// reopen makes the descriptors fds refer to the file at path.
+func reopen(path string, flag int, fds ...int) error {
+	file, err := os.OpenFile(path, flag, 0o640)
+	if err != nil {
+		return err
+	}
+	for _, fd := range fds {
+		err = errors.Join(err, unix.Dup2(int(file.Fd()), fd))
+	}
+	return errors.Join(err, file.Close())
 }

@@ -184,7 +184,7 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 		}
 		a.note("Ready.")
 	}
-	err := awaitShutdown(ctx, c, o.readyFD) // first reports readiness to the parent process of --detach
+	err := o.awaitShutdown(ctx, c) // first reports readiness to the parent process of --detach
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
 	defer cancel()
 	stages.Run(shutdownCtx, dropin.Shutdown, env)

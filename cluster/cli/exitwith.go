@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
 	"syscall"
 	"time"
@@ -36,10 +35,6 @@ func exitWith(ctx context.Context, pid int32) (context.Context, context.CancelFu
 	if !running() {
 		return nil, nil, fmt.Errorf("%w: invalid --exit-with: no running process has the ID %d", cluster.ErrUsage, pid)
 	}
-
-	// The owner usually reads this process's output. Once it has ended, a log line would raise SIGPIPE
-	// and kill the server before it has removed its temporary directory.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {

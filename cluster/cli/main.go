@@ -20,7 +20,6 @@ import (
 	"os"
 	"os/signal"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -92,12 +91,16 @@ const signalDebounce = 500 * time.Millisecond
 // main runs a command line and returns the exit code. The first signal starts a graceful shutdown;
 // a second one kills the process.
 func (a *app) main(args []string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(context.Background(), shutdownSignals()...)
 	defer stop()
 	// stop restores the default handlers. The delay keeps a duplicate of the first signal from being fatal.
 	context.AfterFunc(ctx, func() { time.AfterFunc(signalDebounce, stop) })
 	a.escapeOutput() // from here on, a.out and a.err escape control characters
 	root := a.root()
+	found, _, _ := root.Find(args) // execute reports the error
+	if runsServer(found) {
+		a.outliveReaders()
+	}
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	cmd, err := a.execute(ctx, root, args)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -89,7 +88,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 		return a.detach(cmd, a.serveDataDir(cmd, o), o.RootKey)
 	}
 	if isDetachedChild {
-		syscall.CloseOnExec(o.readyFD) // or an init script's child could inherit the pipe and keep it open
+		o.beginDetached()
 	}
 	o.dropIn = o.dropIn || o.fullDropIn
 	if o.dropIn || o.healthCheck { // LocalStack's and local-kms's variables can set the address and more
@@ -128,7 +127,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if o.dropIn {
 		return errors.Join(a.serveDropIn(ctx, c, o, stages), c.Close())
 	}
-	return errors.Join(a.serveUntilDone(ctx, c, o.readyFD), c.Close())
+	return errors.Join(a.serveUntilDone(ctx, c, o), c.Close())
 }
 
 // serveDataDir returns the server's data directory, or "" if it keeps its data in memory.
@@ -173,10 +172,10 @@ func (a *app) boolVar(name string) (bool, error) {
 }
 
 // serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled.
-func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, readyFD int) error {
+func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, o *serveFlags) error {
 	if err := a.printEndpoints(c.Cluster, a.commandPrefix()+" env"); err != nil {
 		return err
 	}
 	a.note("Ready.")
-	return awaitShutdown(ctx, c, readyFD)
+	return o.awaitShutdown(ctx, c)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +42,7 @@ func (a *app) runUpOwned(cmd *cobra.Command, o *upFlags) error {
 	}
 
 	if o.readyFD != 0 {
-		syscall.CloseOnExec(o.readyFD) // or the nodes would keep the pipe open
+		o.beginDetached()
 	} else if o.detach {
 		return a.detach(cmd, userDir, o.RootKey)
 	}
@@ -114,7 +113,7 @@ func (a *app) superviseOwned(ctx context.Context, o *upFlags) error {
 		err = a.printEndpoints(c, a.commandPrefix()+" env")
 	}
 	if err == nil && o.readyFD != 0 {
-		err = reportReady(c.Dir, o.readyFD)
+		err = o.reportReady(c.Dir)
 	}
 	if err == nil || ctx.Err() != nil { // after a cancellation, err is only its symptom
 		return <-supervised

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"syscall"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 )
 
 // startWatchdog starts a shell that stops the cluster in dir and deletes it, if this process dies before it calls
@@ -23,6 +25,7 @@ func startWatchdog(dir string) (dismiss func(), err error) {
 	if _, err := shell.StdinPipe(); err != nil {           // open until Wait
 		return nil, err
 	}
+	inherit.Withhold(shell)
 	if err := shell.Start(); err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region/forward"
@@ -419,7 +420,7 @@ func (r Role) Release() error {
 
 // Start starts the role's process and appends its output to the role's log. The process gets its
 // own session (setsid): in a mere process group, a paused process would get SIGHUP when its parent
-// exits.
+// exits. It inherits none of this process's descriptors.
 func (r Role) Start(p Program) (*exec.Cmd, error) {
 	log, err := os.OpenFile(r.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
@@ -441,6 +442,7 @@ func (r Role) Start(p Program) (*exec.Cmd, error) {
 		Stdin: locked, Stdout: log, Stderr: log,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
+	inherit.Withhold(cmd)
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", strings.Join(r.args, " "), err)
 	}
@@ -496,6 +498,7 @@ func (r Role) Hold(port *os.File) error {
 		ExtraFiles:  []*os.File{port},
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
+	inherit.Withhold(cmd)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

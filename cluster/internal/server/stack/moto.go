@@ -15,6 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 )
 
 const (
@@ -110,6 +112,7 @@ func (m *moto) run() error {
 	cmd.Stdout = output
 	cmd.Stderr = output
 	cmd.WaitDelay = time.Second
+	inherit.Withhold(cmd)
 	if err := cmd.Start(); err != nil {
 		return errors.Join(err, os.RemoveAll(dir))
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -55,6 +56,7 @@ func startJanitor(argv []string, l leftovers) (j *janitor, err error) {
 	if err != nil {
 		return nil, err
 	}
+	inherit.Withhold(j.process)
 	if err := j.process.Start(); err != nil {
 		return nil, fmt.Errorf("start the cleanup process: %w", err)
 	}

@@ -11,6 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/console"
 )
 
+// consolePath is where the gateway serves the console.
+const consolePath = "/_meridian/"
+
 func (a *app) console() *cobra.Command {
 	return &cobra.Command{
 		Use:   "console",
@@ -36,19 +39,18 @@ The code is in the data directory, so over HTTP the command prints the URL witho
 }
 
 func (a *app) consoleURL(ctx context.Context) (string, error) {
-	const path = "/_meridian/"
 	t, err := a.findTarget(ctx)
 	if err != nil {
 		return "", err
 	}
 	if t.remote != nil {
-		return t.remote.URL + path, nil
+		return t.remote.URL + consolePath, nil
 	}
 	c, err := a.client()
 	if err != nil {
 		return "", err
 	}
-	address := "http://" + c.File.Addr(c.File.Port) + path
+	address := "http://" + c.File.Addr(c.File.Port) + consolePath
 	// Scripts take the code from the URL whenever there is an identity file, even if nothing asks for it.
 	_, err = os.Stat(c.Dir.IdentityFile())
 	if errors.Is(err, fs.ErrNotExist) && console.AllowsAnonymous(c) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -164,5 +165,9 @@ func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
 			row("%s\t%s", r.Region, r.Endpoint)
 		}
 	})
-	return a.show(result, table+"\nnext: eval \"$("+env+")\"\n")
+	consoleLine := "console: " + frontURL + consolePath
+	if !console.AllowsAnonymous(c.Client()) { // the code is a secret, and this output often goes to a log
+		consoleLine += " (`" + a.commandPrefix() + " console` adds the access code)"
+	}
+	return a.show(result, table+"\n"+consoleLine+"\nnext: eval \"$("+env+")\"\n")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -53,12 +54,13 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 		return append(findings, Finding{Bad, "folder", err.Error()})
 	}
 	c := &Cluster{Dir: d, File: file, Note: func(string, ...any) {}}
-	findings = append(findings, c.portFindings())
+	ports := c.portFindings()
+	findings = append(findings, ports)
 	if datadir.Exists(d.ClusterFile()) {
 		if text := c.upgradeWarning(ctx); text != "" {
 			findings = append(findings, Finding{Warning, "upgrade", text})
 		}
-		findings = append(findings, c.processFindings(ctx)...)
+		findings = append(findings, c.processFindings(ctx, ports.Grade == Good)...)
 	}
 	findings = append(findings, environmentFindings("http://"+file.Addr(file.Port), env)...)
 	return append(findings, c.clockFinding())
@@ -106,14 +108,21 @@ func (c *Cluster) portFindings() Finding {
 
 // processFindings diagnoses the cluster's processes. It reports unresponsive local nodes, missing mutual
 // TLS, problems in the cluster's status and configured replication delays. For a stopped cluster, it
-// reports only that it is stopped and whether the disk is full.
-func (c *Cluster) processFindings(ctx context.Context) (findings []Finding) {
+// reports only that it is stopped and what would prevent its start.
+func (c *Cluster) processFindings(ctx context.Context, portsFree bool) (findings []Finding) {
 	if !c.anyRunning() {
 		if c.Dir.DiskFull() {
 			full := view.DiskFull()
 			findings = append(findings, Finding{Bad, full.About, full.Says})
 		}
-		return append(findings, Finding{Warning, "cluster", "not running: start it with `meridian up --detach`"})
+		if failure := startfail.Read(c.Dir); failure.Count >= startfail.Persistent {
+			status := view.Status{FailedProcess: failure.Process, StartError: failure.Cause}
+			findings = append(findings, statusFindings(&status)...)
+		}
+		if len(findings) > 0 || !portsFree {
+			return append(findings, Finding{Warning, "cluster", "not running"})
+		}
+		return []Finding{{Warning, "cluster", "not running: start it with `meridian up --detach`"}}
 	}
 	for _, name := range c.snapshot().LocalNodes() {
 		p, ok := c.node(name).Find()

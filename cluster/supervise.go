@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"os/exec"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region/nodenet"
@@ -39,6 +42,9 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	s.startNodes()
 	s.children.Go(func() { c.Maintain(ctx) })
 	s.runFrontDoor(ctx)
+	if s.binaryGone() { // that cause of failures ends with this supervisor
+		startfail.Clear(c.Dir)
+	}
 	c.Note("stopping the cluster")
 	stopped := c.stopAll()
 	s.children.Wait()
@@ -125,7 +131,7 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 	var lastStart time.Time
 	for {
 		poll := wake.Tick(watchInterval) // a gateway that an earlier supervisor started must be polled
-		var exited chan struct{}
+		var exited chan string           // receives how the process ended
 		if !gateway.Alive() && time.Since(lastStart) >= restartInterval {
 			if !lastStart.IsZero() {
 				s.c.Note("the gateway exited; restarting it")
@@ -133,13 +139,13 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 			lastStart = time.Now()
 			cmd, err := gateway.Start(s.c.Program)
 			if err != nil {
-				s.c.Note("cannot start the gateway: %v", err)
+				s.reportUnstartedGateway(err)
 			} else {
 				poll = nil // this gateway is a child process, so Wait reports its exit
-				exited = make(chan struct{})
+				exited = make(chan string, 1)
 				s.children.Go(func() {
 					_ = cmd.Wait()
-					close(exited)
+					exited <- cmd.ProcessState.String()
 				})
 			}
 		}
@@ -147,7 +153,24 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-poll:
-		case <-exited:
+		case state := <-exited:
+			startfail.Record(s.c.Dir, startfail.Gateway, cmp.Or(startfail.LastError(s.c.Dir.FrontLog()), state))
 		}
 	}
+}
+
+// binaryGone reports whether the binary from which the supervisor starts processes has been deleted.
+func (s *supervisor) binaryGone() bool {
+	_, err := os.Stat(s.c.Program.Path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// reportUnstartedGateway reports that the gateway's process could not be created.
+func (s *supervisor) reportUnstartedGateway(err error) {
+	if s.binaryGone() {
+		err = fmt.Errorf("%w; the supervisor's binary is gone, so stop the cluster and start it again", err)
+	}
+	s.c.Note("cannot start the gateway: %v", err)
+	startfail.LogGatewayError(s.c.Dir, err)
+	startfail.Record(s.c.Dir, startfail.Gateway, err.Error())
 }

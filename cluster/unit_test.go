@@ -154,15 +154,3 @@ func TestProxyExemptionInBothSpellings(t *testing.T) {
 		t.Errorf("got %+v, want no warning", found)
 	}
 }
-
-// The gateway has several ports, on up to two addresses.
-func TestPortConflictHintNamesTakenAddress(t *testing.T) {
-	c := &Cluster{Dir: layout.Dir(t.TempDir()), File: &layout.Cluster{Host: DefaultHost, Port: DefaultPort}}
-	const log = "the gateway cannot listen: listen tcp 127.0.0.2:4576: bind: address already in use\n"
-	if err := os.WriteFile(c.Dir.FrontLog(), []byte(log), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.portConflictHint(); !strings.HasSuffix(got, "127.0.0.2:4576") {
-		t.Errorf("the hint is %q, want the address from the log", got)
-	}
-}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -83,7 +83,8 @@ var ErrIncomplete = errors.New("some Regions are unavailable")
 //
 // A node that exits is reported and no longer waited for, except during a cluster's first start,
 // which fails immediately. If exited nodes cost a Region its quorum, AwaitReady waits for the other
-// Regions and returns ErrIncomplete with repair advice.
+// Regions and returns ErrIncomplete with repair advice. It fails as soon as the supervisor has exited, or
+// the gateway keeps exiting.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
 	if c.Program.Keeper != nil { // one process holds the ports from now on, and may outlive many clusters
 		defer c.claim.release()
@@ -91,9 +92,10 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 	lastMessage := ""
 	lost := map[string]bool{} // exited nodes that were already reported
 	start, backoff := time.Now(), client.NewBackoff()
+	earlier := startfail.Read(c.Dir) // its cause may have been removed since
 	for {
-		if !process.Supervisor(c.Dir).Alive() {
-			return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LogTail())
+		if err := c.checkSupervision(earlier); err != nil {
+			return err
 		}
 		missing, noQuorum, err := c.readiness(ctx, lost) // also reports newly exited nodes and adds them to lost
 		if err != nil {
@@ -118,9 +120,35 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 	}
 }
 
+// checkSupervision returns an error if the supervisor has exited, or has failed repeatedly to start the gateway since
+// the failure earlier was read.
+func (c *Cluster) checkSupervision(earlier startfail.Failure) error {
+	supervisor := process.Supervisor(c.Dir)
+	if !supervisor.Alive() {
+		cause := startfail.LastError(c.Dir.SupervisorLog())
+		if supervisor.Ended() && cause != "" { // it was neither stopped nor killed
+			startfail.RecordFinal(c.Dir, startfail.Supervisor, cause)
+		}
+		return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), supervisor.LogTail())
+	}
+	if c.Program.Keeper != nil { // a single process reports its gateway's error itself
+		return nil
+	}
+
+	now := startfail.Read(c.Dir)
+	if now.Process == earlier.Process {
+		now.Count -= earlier.Count
+	}
+	if now.Process == startfail.Gateway && now.Count >= startfail.Persistent {
+		return fmt.Errorf("the gateway keeps exiting: %s. See `meridian logs gateway`", now.Cause)
+	}
+	return nil
+}
+
 // finishStart records that the cluster has started, and synchronizes the clocks of the Regions that
 // have a quorum.
 func (c *Cluster) finishStart(ctx context.Context, lost map[string]bool, noQuorum []string) error {
+	startfail.Clear(c.Dir) // a gateway that has outlived a failed supervisor does not clear it
 	if err := c.markBootstrapped(lost); err != nil {
 		return err
 	}
@@ -222,7 +250,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 		missing = append(missing, c.unreadyOf(ctx, r, lost)...)
 	}
 	if len(missing) == 0 && !c.probe(ctx, c.snapshot().Addr(c.snapshot().Port), gatewayProbe) {
-		missing = append(missing, "the gateway"+c.portConflictHint())
+		missing = append(missing, "the gateway")
 	}
 	return missing, noQuorum, nil
 }
@@ -248,16 +276,6 @@ func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (exitedVote
 		c.Note("%v", exitErr)
 	}
 	return exitedVoters, nil
-}
-
-// portConflictHint returns a message suffix if the gateway failed because its port was taken
-// after the initial check.
-func (c *Cluster) portConflictHint() string {
-	address := nodelog.TakenAddress(process.Front(c.Dir).LogTail())
-	if address == "" {
-		return ""
-	}
-	return ", because another program has taken " + address
 }
 
 // unreadyOf lists the components of a Region that AwaitReady still waits for. lost holds the exited

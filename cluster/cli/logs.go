@@ -3,10 +3,12 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 )
 
 func (a *app) logs() *cobra.Command {
@@ -14,31 +16,24 @@ func (a *app) logs() *cobra.Command {
 	var last int
 	cmd := &cobra.Command{
 		Use:   "logs [NODE]",
-		Short: "Show the nodes' process logs",
-		Long: `Shows process logs, merged by time, for all nodes, one node (us-east-1/2) or one Region. With
---follow and -o json, prints one object per line.`,
+		Short: "Show the logs of the cluster's processes",
+		Long: `Shows process logs, merged by time, for the whole cluster, one node (us-east-1/2), one Region,
+"gateway" or "supervisor". With --follow and -o json, prints one object per line.`,
 		Example: `  meridian logs us-east-1/2
+  meridian logs gateway
   meridian logs -f --last 10`,
 		Args:              between(0, 1),
 		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
-			targets := args
-			if len(args) == 0 {
-				targets = c.File.Names()
-			}
-			var names []string
-			for _, t := range targets {
-				n, err := c.Resolve(ctx, t)
-				if err != nil {
-					return err
-				}
-				names = append(names, n...)
+			names, err := logNames(ctx, c, args)
+			if err != nil {
+				return err
 			}
 			if !a.json || follow {
 				return c.Logs(ctx, names, last, follow, a.printLog)
 			}
 			all := []client.Line{}
-			err := c.Logs(ctx, names, last, false, func(l client.Line) error {
+			err = c.Logs(ctx, names, last, false, func(l client.Line) error {
 				all = append(all, l)
 				return nil
 			})
@@ -51,6 +46,18 @@ func (a *app) logs() *cobra.Command {
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new log lines")
 	cmd.Flags().IntVarP(&last, "last", "n", 0, "show only this many recent lines per node (default all)")
 	return cmd
+}
+
+// logNames returns the processes whose logs the command's argument, if any, selects.
+func logNames(ctx context.Context, c *client.Client, args []string) ([]string, error) {
+	others := []string{startfail.Gateway, startfail.Supervisor}
+	switch {
+	case len(args) == 0:
+		return append(c.File.Nodes(), others...), nil
+	case slices.Contains(others, args[0]):
+		return args, nil
+	}
+	return c.Resolve(ctx, args[0])
 }
 
 func (a *app) printLog(l client.Line) error {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
@@ -27,7 +28,7 @@ type Line struct {
 
 // Logs passes the process logs of the named nodes to show, merged by time. If last is positive, it
 // shows only that many trailing lines per node. With follow it then polls for new lines until ctx
-// is done.
+// is done. The names "gateway" and "supervisor" select the logs of those processes.
 func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool, show func(Line) error) error {
 	// The logs of nodes on other hosts are read from local copies.
 	if err := c.downloadProcessLogs(ctx, names); err != nil {
@@ -73,12 +74,23 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 
 // logReaders returns a reader for each node's log, and for the shared log of a single-process cluster.
 func (c *Client) logReaders(names []string) (readers []*logReader) {
-	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
+	supervisor, _ := process.Supervisor(c.Dir).Find()
+	if supervisor.Shared {
 		c.Note("all nodes share the log of `meridian serve`, which is its standard error unless it has --detach")
 		readers = append(readers, &logReader{node: "serve", path: c.Dir.SupervisorLog()})
 	}
 	for _, name := range names {
-		readers = append(readers, &logReader{node: name, path: c.Dir.Node(name).Log()})
+		path := c.Dir.Node(name).Log()
+		switch name {
+		case startfail.Gateway:
+			path = c.Dir.FrontLog()
+		case startfail.Supervisor:
+			if supervisor.Shared { // already listed
+				continue
+			}
+			path = c.Dir.SupervisorLog()
+		}
+		readers = append(readers, &logReader{node: name, path: path})
 	}
 	return readers
 }

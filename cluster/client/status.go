@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
@@ -54,6 +55,9 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		ElectionTimeoutMillis: c.File.ElectionTimeoutMillis,
 	}
 	c.addGatewayStatus(ctx, &s)
+	if failure := startfail.Read(c.Dir); failure.Count >= startfail.Persistent {
+		s.FailedProcess, s.StartError = failure.Process, failure.Cause
+	}
 	s.Regions, s.Waiting = c.regionStatuses(ctx)  // Waiting lists the links with pending replication
 	if err := c.addBackupStatus(&s); err != nil { // the rest of the status is needed most when files are damaged
 		s.BackupCatalogError = err.Error()

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/google/uuid"
@@ -23,6 +24,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
 	"github.com/meridian-kms/meridian/eventlog/seldom"
 	"github.com/meridian-kms/meridian/region/awsjson"
@@ -194,6 +196,9 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if d.dir != "" {
+		startfail.Clear(d.dir)
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { d.Watch(ctx); return nil }) // probes the nodes and reloads the configuration
 	for _, p := range ports {
@@ -236,6 +241,9 @@ func (d *Door) openPorts(host string) ([]openPort, error) {
 	var ports []openPort
 	addPort := func(port int, region string) error {
 		listeners, err := d.listen(host, port)
+		if errors.Is(err, syscall.EADDRNOTAVAIL) {
+			err = fmt.Errorf("%w; this machine does not have that address, so choose another with --listen", err)
+		}
 		if err != nil {
 			return fmt.Errorf("the gateway cannot listen: %w", err)
 		}
@@ -247,8 +255,8 @@ func (d *Door) openPorts(host string) ([]openPort, error) {
 	}
 	err := addPort(d.file.Port, allRegions)
 	for _, r := range d.file.Regions {
-		if !r.OnDemand {
-			err = errors.Join(err, addPort(r.Port, r.Name))
+		if err == nil && !r.OnDemand {
+			err = addPort(r.Port, r.Name)
 		}
 	}
 	if err != nil {

@@ -32,6 +32,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -255,14 +256,25 @@ func (c *Cluster) startDoor(door frontdoor.Config) (err error) {
 	}
 	server, api, err := controlapi.NewDoor(door, c.Program, c.owner, c.resetOnRequest)
 	if err != nil {
+		c.recordGatewayFailure(err)
 		return err
 	}
 	c.door, c.api = server, api
 	c.releaseClients = server.Gate().Hold()
 	return c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
 		context.AfterFunc(ctx, stopConsole)
-		return server.Run(ctx)
+		err := server.Run(ctx)
+		if err != nil && ctx.Err() == nil {
+			c.recordGatewayFailure(err)
+		}
+		return err
 	})
+}
+
+// recordGatewayFailure keeps the error that ends the cluster, for `meridian status` and `meridian logs`.
+func (c *Cluster) recordGatewayFailure(err error) {
+	startfail.LogGatewayError(c.Dir, err)
+	startfail.RecordFinal(c.Dir, startfail.Gateway, err.Error())
 }
 
 // fill seeds a ready cluster with Options.Fill.

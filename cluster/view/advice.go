@@ -54,7 +54,19 @@ func (s *Status) Advice() []Advice {
 	if len(gateway) > 0 && s.singleProcess() { // the nodes' problems are only its symptoms
 		return append(list, gateway...)
 	}
-	return slices.Concat(list, gateway, s.takenPortAdvice(), s.clusterAdvice())
+	return slices.Concat(list, gateway, s.takenPortAdvice(), s.failedStartAdvice(), s.clusterAdvice())
+}
+
+// failedStartAdvice returns the advice for a gateway or supervisor that another start would not bring back.
+func (s *Status) failedStartAdvice() []Advice {
+	if s.FailedProcess == "" || s.TakenAddress != "" { // takenPortAdvice is more specific
+		return nil
+	}
+	problem := "could not start: " + s.StartError
+	if s.SupervisorPID == 0 {
+		problem += ". Remove the cause before you start the cluster again"
+	}
+	return []Advice{{About: s.FailedProcess, Says: problem, Next: "logs " + s.FailedProcess, Stops: true}}
 }
 
 // takenPortAdvice names the ports that must be freed before the steps that start their processes.
@@ -97,7 +109,8 @@ func (s *Status) clusterAdvice() (list []Advice) {
 				}
 			}
 		}
-		if needsFiles || slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" }) {
+		needsRecovery := slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" })
+		if needsFiles || needsRecovery || s.FailedProcess != "" {
 			return list
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}

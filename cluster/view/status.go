@@ -57,6 +57,10 @@ type Status struct {
 	GatewayHung bool `json:"gatewayHung,omitempty"`
 	// TakenAddress is the address that the gateway found in use, if it has exited for that reason.
 	TakenAddress string `json:"takenAddress,omitempty"`
+	// FailedProcess is "gateway" or "supervisor" if that process has failed to start, and StartError says why. They
+	// stay set until a start succeeds.
+	FailedProcess string `json:"failedProcess,omitempty"`
+	StartError    string `json:"startError,omitempty"`
 	// Seeding is set while requests for the keys of a seed file wait, because it is applied to the running cluster.
 	Seeding bool `json:"seeding,omitempty"`
 	// ElectionTimeoutMillis is the Raft election timeout, or 0 for the default.
@@ -265,7 +269,7 @@ func (s *Status) writeAdvice(b *strings.Builder) {
 	advice := s.Advice()
 	for _, a := range advice {
 		hasSimpleFix := a.Cost == "" && a.Next != "" && a.Then == ""
-		if hasSimpleFix && a.About != "gateway" {
+		if hasSimpleFix && a.About != "gateway" && a.About != "supervisor" {
 			continue // the earlier output already shows the problem
 		}
 		writeLabeled(b, "problem", a.About+": "+a.Says)

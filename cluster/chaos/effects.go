@@ -48,7 +48,8 @@ func (r *run) checkEffects(ctx context.Context) clients.Verdict {
 	for _, region := range c.File.Regions {
 		log, err := readLog(ctx, c, &region)
 		if err != nil {
-			unread = append(unread, fmt.Sprintf("unjudged: the event log of %s could not be read: %v", region.Name, err))
+			note := fmt.Sprintf("unjudged: the event log of %s could not be read: %v", region.Name, err)
+			unread = append(unread, note)
 			continue
 		}
 		run.Logs[region.Name] = log

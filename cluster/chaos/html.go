@@ -228,7 +228,8 @@ func (r *Report) rerunCommand() string {
 	if !r.lifeCycles { // the flag turns them off
 		command += fmt.Sprintf(" --clients %d", r.Clients)
 	}
-	command += fmt.Sprintf(" --pace %s --regions %s --nodes %d", r.Pace, strings.Join(r.Shape.Regions, ","), r.Shape.Nodes)
+	regions := strings.Join(r.Shape.Regions, ",")
+	command += fmt.Sprintf(" --pace %s --regions %s --nodes %d", r.Pace, regions, r.Shape.Nodes)
 	if !r.seedGivesSchedule() {
 		command += " --schedule faults.txt"
 	}

@@ -140,5 +140,6 @@ func (c *client) promoteReplica(ctx context.Context, k newKey) bool {
 	if !c.generator.Do(ctx, key, use).OK {
 		return false
 	}
-	return c.generator.Do(ctx, key, requestgen.Step{Operation: "UpdatePrimaryRegion", Region: primary, Other: target}).OK
+	move := requestgen.Step{Operation: "UpdatePrimaryRegion", Region: primary, Other: target}
+	return c.generator.Do(ctx, key, move).OK
 }

@@ -269,7 +269,8 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 		if state == view.Silent {
 			toQuery.Nodes = append(toQuery.Nodes, n)
 		}
-		group.Nodes = append(group.Nodes, raftNode{Name: n.Name, State: state, Shared: shared, ReadReplica: n.ReadReplica})
+		node := raftNode{Name: n.Name, State: state, Shared: shared, ReadReplica: n.ReadReplica}
+		group.Nodes = append(group.Nodes, node)
 	}
 	statuses := c.Statuses(ctx, &toQuery)
 	group.Leader, _ = client.LeaderOf(statuses)

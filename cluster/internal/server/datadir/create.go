@@ -43,7 +43,8 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 		return fmt.Errorf("%w: choose a writable directory with --data", err)
 	}
 	if target, err := os.Readlink(string(d)); err == nil && !Exists(string(d)) {
-		return fmt.Errorf("%s is a symbolic link to %s, which does not exist: create or mount that directory", d, target)
+		return fmt.Errorf("%s is a symbolic link to %s, which does not exist: "+
+			"create or mount that directory", d, target)
 	}
 	if created {
 		_ = SyncDir(filepath.Dir(string(d))) // the user may have no permission to read it

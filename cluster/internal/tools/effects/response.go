@@ -30,7 +30,8 @@ func (r *replay) checkResponses(w *trackedWrite) {
 			r.unjudged[lostRecord]++
 			return
 		}
-		r.report(a.end, "the response to %s differs from that in log record %d", w.named(a.response), w.executions[0].seq)
+		seq := w.executions[0].seq
+		r.report(a.end, "the response to %s differs from that in log record %d", w.named(a.response), seq)
 	}
 	r.verdict.Checked++
 }

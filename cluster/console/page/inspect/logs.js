@@ -24,7 +24,7 @@ const rowHeight = () => cellHeight() + 3;
 const stripHeight = 20;
 const channelHeight = () => (phone.matches ? 28 : 40);
 const minCellWidth = 24;
-const fadeWidth = 10; // of the mask at the left edge
+const fadeWidth = 4; // the part of the left edge in which the mask leaves text illegible
 
 addEventListener('resize', () => draw());
 document.fonts.addEventListener('loadingdone', () => draw());
@@ -282,7 +282,7 @@ function reveal(scroller, column, width) {
   const layout = [column.x, width, scroller.clientWidth].join();
   if (scroller.dataset.layout === layout) return;
   scroller.dataset.layout = layout;
-  const padding = fadeWidth + 12;
+  const padding = fadeWidth + 18;
   scroller.scrollLeft = Math.min(0, scroller.clientWidth - padding - (width - column.x)); // the row is reversed
 }
 
@@ -316,7 +316,7 @@ function legend(hasEarlier) {
     item('applied', 'minor', 'bookkeeping'),
     item('committed', 'minor election', 'Raft’s own'),
     hasEarlier ? item('applied', 'named earlier', 'before the lesson', 'faded') : null,
-    el('li', null, arrow, 'NATS message from a leader'),
+    el('li', null, arrow, 'NATS message'),
     el('li', null, 'index above, term inside'));
 }
 

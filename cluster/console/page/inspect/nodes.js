@@ -80,10 +80,10 @@ function controls(node, groups, run) {
 export const nodes = {
   tab: 'nodes',
   title: ({ region }) => (region ? `Raft nodes of ${region}` : 'Raft nodes'),
-  async load(params) {
+  async load(params, previous) {
     const logs = await get('logs', params);
     followKey(logs);
-    return showCommits(logs);
+    return showCommits(logs, previous);
   },
   urgent: inSlowMotion,
   render(logs, context) {

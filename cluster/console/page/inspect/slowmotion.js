@@ -11,8 +11,8 @@ import { el } from './ui.js';
 /** For how long an entry is drawn as committed before it is drawn as applied. */
 const committedMillis = 400;
 
-/** @type {Array<{ time: number, logs: Logs }>} The recent samples, oldest first. */
-let samples = [];
+/** @type {WeakMap<Logs, Array<{ time: number, logs: Logs }>>} The recent samples behind each picture, oldest first. */
+const histories = new WeakMap();
 /** @type {boolean | undefined} The position of the switch while the faults are being changed. */
 let requested;
 
@@ -22,15 +22,21 @@ export const inSlowMotion = (logs) => logs.faults.some(isSlowMotion);
 /**
  * In slow motion, returns the logs with each applied index as far back as the node's commit index of a moment ago.
  * A node applies an entry within milliseconds of the commit, whatever the network does, so no sample would show it.
- * @type {(logs: Logs) => Logs}
+ * @param {Logs} logs
+ * @param {Logs} [drawn] the result that is on the screen; a sample that was never drawn must not count
+ * @returns {Logs}
  */
-export function showCommits(logs) {
+export function showCommits(logs, drawn) {
   const time = performance.now();
-  samples.push({ time, logs });
-  samples = samples.slice(Math.max(0, samples.findLastIndex((s) => s.time <= time - committedMillis)));
-  if (!inSlowMotion(logs)) return logs;
+  const all = [...(drawn && histories.get(drawn)) ?? [], { time, logs }];
+  const samples = all.slice(Math.max(0, all.findLastIndex((s) => s.time <= time - committedMillis)));
+  const result = inSlowMotion(logs) ? withDelayedApply(logs, samples[0].logs) : logs;
+  histories.set(result, samples);
+  return result;
+}
 
-  const before = samples[0].logs.logs;
+/** @type {(logs: Logs, earlier: Logs) => Logs} */
+function withDelayedApply(logs, { logs: before }) {
   const delayed = Object.entries(logs.logs).map(([node, log]) => {
     const watched = log.current && before[node]?.current;
     return [node, watched ? { ...log, applied: Math.min(log.applied, before[node].commit) } : log];

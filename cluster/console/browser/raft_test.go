@@ -109,7 +109,8 @@ func TestCellsMatchLogsWhileEntryIsOverwritten(t *testing.T) {
 	p.click("#next")
 	p.click("#stage .main")
 	p.waitText("#sentence", "The entry is overwritten.")
-	p.waitText(logRow(old), "ReplicateKeyoverwritten")
+	p.waitText(logRow(old)+" .replaced s", "ReplicateKey")
+	p.waitText(logRow(old)+" .replaced small", "overwritten")
 	p.compareLogs(data)
 
 	p.click(".go button") // Back

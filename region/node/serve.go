@@ -218,6 +218,8 @@ func acceptUnknown(lookup credentialLookup, account string) credentialLookup {
 		if unknown || otherAccount {
 			c, err = lookup(root, "", now)
 			c.Unverified = true
+			// The idempotency key covers the access key, and a recording derives it from the one in the request.
+			c.Principal.AccessKeyID = accessKeyID
 		} else if _, development := sigv4.DevelopmentAccountOf(accessKeyID); development {
 			c.Unverified = true
 		}

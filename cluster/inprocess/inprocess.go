@@ -26,6 +26,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -568,6 +569,9 @@ func (c *Cluster) shutDown() error {
 	c.owner.Close()
 	c.stopMaintenance()
 	defer control.Disconnect(c.Dir)
+	if c.options.Folder == "" && c.door != nil {
+		c.recordLogs()
+	}
 	return errors.Join(
 		c.stopNodes(),
 		c.stop(frontDoor),
@@ -575,4 +579,14 @@ func (c *Cluster) shutDown() error {
 		process.Supervisor(c.Dir).Release(),
 		c.removeTemp(),
 	)
+}
+
+// recordLogs lets an active recording read the Regions' logs before a shutdown discards them, as it does before a
+// reset. A cluster with a data directory keeps its logs for the part that continues the recording.
+func (c *Cluster) recordLogs() {
+	const timeout = 5 * time.Second // Docker kills a container ten seconds after SIGTERM
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	end := c.door.BeginReset(ctx)
+	end()
 }

@@ -47,6 +47,16 @@ func TestDropInRetryIsFoundInTheLog(t *testing.T) {
 	}
 }
 
+func TestLogsAreReadBeforeAShutdownDiscardsThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "run.jsonl")
+		s := startServer(t, dropInConfig(t), "--regions", east, "--record", file)
+		s.attemptCreateKey("test", uuid.NewString())
+		s.must(s.Close())
+		s.wantLoggedKeys(file, 1)
+	})
+}
+
 // dropInConfig configures an in-memory server that verifies no signatures. Call it in a synctest bubble.
 func dropInConfig(t *testing.T) *Config {
 	nodetest.PrepareBubble(t)

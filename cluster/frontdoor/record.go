@@ -420,7 +420,7 @@ func (r *recorder) close(end history.Mark) {
 	maxBytes := r.config.MaxBytes
 	// At a shutdown, the nodes are stopping too, and the last part will read their logs. A reset has already read them.
 	readsLogs := end.Cause != recording.CauseShutdown && !r.resetting
-	r.closing.Go(func() {   // the monitor queries the nodes, which must not delay requests
+	r.closing.Go(func() { // the monitor queries the nodes, which must not delay requests
 		defer close(finished)
 		monitor.finish()
 		if readsLogs {

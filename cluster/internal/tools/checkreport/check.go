@@ -58,9 +58,9 @@ func Check(name string, h *history.History, verdicts []clients.Verdict) *report.
 	return p
 }
 
-// markTable lists the annotations of a recording in order of time.
 func isLogRead(m history.Mark) bool { return m.Log != nil }
 
+// markTable lists the annotations of a recording in order of time.
 func markTable(marks []history.Mark) report.Table {
 	table := report.Table{
 		Caption: truncated("Annotations in the recording", maxRows, len(marks)),

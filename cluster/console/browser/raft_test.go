@@ -109,8 +109,9 @@ func TestCellsMatchLogsWhileEntryIsOverwritten(t *testing.T) {
 	p.click("#next")
 	p.click("#stage .main")
 	p.waitText("#sentence", "The entry is overwritten.")
-	p.waitText(logRow(old)+" .replaced s", "ReplicateKey")
-	p.waitText(logRow(old)+" .replaced small", "overwritten")
+	p.waitText(logRow(old)+" .replaced.election", "new leader")
+	p.waitText(logRow(old)+" .replaced small", "overwrote")
+	p.waitText(logRow(old)+" .replaced s", "ReplicateKey of term")
 	p.compareLogs(data)
 
 	p.click(".go button") // Back

@@ -129,6 +129,14 @@ const cutLabels = `[...document.querySelectorAll('#logs .canvas :is(.entry > spa
 	return visible && !frames.every((frame) => inside(frame.getBoundingClientRect()));
 }).map((label) => label.textContent)`
 
+// blankCells evaluates to the indexes of the cells that have more than a sliver in view, but no visible text.
+const blankCells = `[...document.querySelectorAll('#logs .canvas .entry')].filter((cell) => {
+	const box = cell.getBoundingClientRect(), view = cell.closest('.scroll').getBoundingClientRect();
+	const inView = Math.min(box.right, view.right) - Math.max(box.left, view.left);
+	const labeled = [...cell.children].some((label) => getComputedStyle(label).opacity !== '0');
+	return inView > 30 && !labeled && !cell.dataset.short;
+}).map((cell) => cell.dataset.index)`
+
 func TestPictureOfRotatedKeyAndLaterLesson(t *testing.T) {
 	address := startServer(t, "serve")
 	p := inspector{open(t, address+"/_meridian/#/nodes", 1366, 768)}
@@ -144,6 +152,7 @@ func TestPictureOfRotatedKeyAndLaterLesson(t *testing.T) {
 	for _, width := range []int64{390, 700, 1366} {
 		p.do("resize", chromedp.EmulateViewport(width, 768))
 		p.until(fmt.Sprintf("no label is cut at %d pixels", width), cutLabels+".length === 0")
+		p.until(fmt.Sprintf("no cell is blank at %d pixels", width), blankCells+".length === 0")
 	}
 
 	const replicate = `[...document.querySelectorAll('#logs .entry')].find((e) => e.textContent.includes('ReplicateKey'))`

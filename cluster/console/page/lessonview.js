@@ -49,10 +49,21 @@ async function load() {
   }, pollMillis);
 }
 
-/** @type {(task: Task) => VNode} The button for a task whose solution is one command, such as `meridian heal A B`. */
-function taskButton({ commands }) {
+/** @type {(verb: string, at: string[], groups: Logs['groups']) => string} Names what a command acts on. */
+function targetOf(verb, at, groups) {
+  const group = groups.find((g) => g.region === at[0]);
+  if (verb !== 'start' || !group) return at.join(' – ') || 'all links';
+  const stopped = group.nodes.filter((node) => node.state !== 'running');
+  return stopped.length > 1 ? 'the stopped nodes' : 'the stopped node';
+}
+
+/**
+ * Renders the button for a task whose solution is one command, such as `meridian heal A B`.
+ * @type {(task: Task, groups: Logs['groups']) => VNode}
+ */
+function taskButton({ commands }, groups) {
   const [, verb, ...at] = commands[0].typed.split(' ');
-  const label = `${verb[0].toUpperCase()}${verb.slice(1)} ${at.join(' – ') || 'all links'}`;
+  const label = `${verb[0].toUpperCase()}${verb.slice(1)} ${targetOf(verb, at, groups)}`;
   return button({ type: 'button', class: 'main', onClick: () => perform({ do: verb, at }) }, label);
 }
 
@@ -72,7 +83,7 @@ export function logStage(task) {
   const absence = reader.back === null ? 'Loading the Raft logs…' : 'This page did not see the logs at that step.';
   return main({ id: 'stage', key: 'logs', class: 'logs', tabindex: -1, 'aria-label': 'Raft logs' },
     failure ? p({ class: 'fail', role: 'alert' }, failure) : null,
-    task ? taskButton(task) : null,
+    task ? taskButton(task, groups) : null,
     logs ? drawing?.lessonPicture(logs, groups) : p({ class: 'soft' }, absence));
 }
 

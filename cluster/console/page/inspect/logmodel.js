@@ -144,13 +144,8 @@ function cellsOf(log, peers, records, keys) {
   });
   for (const entry of log.overwritten ?? []) {
     const successor = cells.find((c) => c.entry.index === entry.index);
-    const subject = subjectOf(entry, keys);
-    if (!successor) {
-      cells.push({ entry, stage: 'truncated', name: '', subject, replaced: entry });
-      continue;
-    }
-    successor.replaced = entry;
-    if (!successor.name) successor.subject = subject; // the cell shows the name of the lost entry
+    if (successor) successor.replaced = entry;
+    else cells.push({ entry, stage: 'truncated', name: '', subject: subjectOf(entry, keys), replaced: entry });
   }
   if (log.snapshot) {
     const entry = { index: log.snapshot, term: 0, kind: 'snapshot', earlier: log.entries[0]?.earlier };

@@ -59,25 +59,37 @@ function nameWidth(name) {
 const isNamed = (column) => column.cells.some((c) => c.name || c.replaced);
 
 /** @type {(cell: Cell) => string} What becomes of the cell's entry, if that is unusual. */
-function fateOf({ entry, name, doomed, replaced }) {
-  if (replaced) return name ? `overwrote ${operationOf(replaced)}` : 'overwritten';
+function fateOf({ entry, name, stage, doomed, replaced }) {
+  if (stage === 'truncated') return 'overwritten';
+  if (replaced) return 'overwrote ';
   if (!name) return '';
   if (doomed) return 'will be lost';
   return entry.rejected ? 'rejected' : '';
 }
 
-/** @type {(cell: Cell) => string[]} The lines below a cell's name. */
+/** @type {(cell: Cell) => string} The entry that this one overwrote. It is struck out at the end of the last note. */
+function lostOf({ stage, replaced }) {
+  return replaced && stage !== 'truncated' ? `${operationOf(replaced)} of term ${replaced.term}` : '';
+}
+
+/** @type {(cell: Cell) => string} The first line of a cell in a named column. */
+function titleOf({ entry, name, stage }) {
+  if (stage === 'truncated') return operationOf(entry);
+  return entry.kind === 'election' ? 'new leader' : name;
+}
+
+/** @type {(cell: Cell) => string[]} The lines below a cell's title. */
 function notesOf(cell) {
-  const notes = [cell.subject, fateOf(cell)].filter(Boolean);
+  const notes = [cell.name || cell.stage === 'truncated' ? cell.subject : '', fateOf(cell)].filter(Boolean);
   return phone.matches || !notes.length ? notes : [notes.join(' · ')];
 }
 
 /** @type {(cell: Cell) => number} */
 function cellWidth(cell) {
   const termWidth = Math.max(minCellWidth, 10 + 7 * String(cell.entry.term).length);
-  const name = cell.name || (cell.replaced && operationOf(cell.replaced));
-  if (!name) return termWidth;
-  const notes = notesOf(cell);
+  if (!cell.name && !cell.replaced) return termWidth;
+  const name = titleOf(cell);
+  const notes = notesOf(cell).map((note, i, all) => (i === all.length - 1 ? note + lostOf(cell) : note));
   const widths = [notes.length > 1 ? textWidth(name) : nameWidth(name), ...notes.map((n) => textWidth(n, '11.5px'))];
   return termWidth + Math.max(...widths) + (phone.matches ? 4 : 12);
 }
@@ -108,10 +120,13 @@ function columnWidth(column) {
 
 /** @type {(cell: Cell, column: Column) => unknown} */
 function cellText(cell, column) {
-  const { entry, name, replaced } = cell;
-  const title = name || (replaced && el('s', null, operationOf(replaced)));
-  if (title) return el('span', null, title, notesOf(cell).map((note) => el('small', null, note)));
-  return isNamed(column) && entry.kind === 'election' ? el('span', null, 'new leader') : null;
+  const title = titleOf(cell);
+  const lost = lostOf(cell);
+  if (!isNamed(column) || (!title && !lost)) return null;
+  const notes = notesOf(cell).map((note, i, all) => {
+    return el('small', null, note, lost && i === all.length - 1 ? el('s', null, lost) : null);
+  });
+  return el('span', null, cell.stage === 'truncated' ? el('s', null, title) : title, notes);
 }
 
 /** @param {string} id */
@@ -177,8 +192,9 @@ function rowView(row, columns, top) {
 function columnLabel(column, { top, bottom }) {
   const { x: left, width } = column;
   if (!column.cells.length) {
+    const paused = column.incoming.every((m) => m.reason === 'replication is paused');
     return el('div', { key: 'pending', class: 'undelivered', style: pixels({ left, top, width, height: bottom - top }) },
-      el('b', null, 'NATS: not delivered'), cargoOf(column.incoming));
+      el('b', null, paused ? 'NATS: not sent yet' : 'NATS: not delivered'), cargoOf(column.incoming));
   }
   const digits = String(column.index);
   const text = isNamed(column) || digits.length <= 3 ? digits : `’${digits.slice(-2)}`;
@@ -257,6 +273,34 @@ function arrowView({ from, fromBand, to, messages }, extents) {
     el('text', { x: x2 + 8, y: down ? target.top - 6 : target.bottom + 15 }, arrowLabel(to)));
 }
 
+/** @type {(title: string, room: number) => string} As many whole words as fit, and an ellipsis. */
+function abbreviate(title, room) {
+  const words = title.split(' ');
+  const candidates = [...words.map((_, i) => `${words.slice(0, words.length - i).join(' ')}…`), '…'];
+  return candidates.find((text) => textWidth(text) <= room) ?? '';
+}
+
+/**
+ * Abbreviates the title of each cell whose label is hidden, in the part of the cell that is still in view.
+ * @type {(scroller: HTMLElement, view: DOMRect) => void}
+ */
+function abbreviateCutCells(scroller, view) {
+  const cells = [.../** @type {NodeListOf<HTMLElement>} */ (scroller.querySelectorAll('.entry'))];
+  const boxes = cells.map((cell) => cell.getBoundingClientRect());
+  cells.forEach((cell, i) => {
+    const termIsCut = cell.firstElementChild?.hasAttribute('data-cut');
+    const left = Math.max(view.left + fadeWidth + 4, boxes[i].left + (termIsCut ? 0 : minCellWidth));
+    const room = Math.min(view.right, boxes[i].right) - left - 4;
+    if (room <= 0 || !cell.lastElementChild?.hasAttribute('data-cut')) {
+      cell.removeAttribute('data-short');
+      return;
+    }
+    const title = cell.querySelector('span')?.firstChild;
+    cell.dataset.short = abbreviate(title instanceof Text ? title.data : '', room);
+    cell.style.setProperty('--short-left', `${left - boxes[i].left}px`);
+  });
+}
+
 /**
  * Hides each label that is partly scrolled out of view, so that none is cut in mid-word.
  * @param {HTMLElement} scroller
@@ -268,6 +312,7 @@ function hideCutLabels(scroller) {
   labels.forEach((label, i) => {
     label.toggleAttribute('data-cut', boxes[i].left < view.left + fadeWidth || boxes[i].right > view.right + 1);
   });
+  abbreviateCutCells(scroller, view);
   for (const note of scroller.querySelectorAll('.end')) {
     const endIsVisible = note.parentElement?.querySelector('.index:last-of-type:not([data-cut])');
     note.toggleAttribute('data-cut', Boolean(endIsVisible) || note.getBoundingClientRect().right > view.right + 1);
@@ -359,7 +404,8 @@ export function picture(logs, groups, controls) {
     'data-region': region.name,
   }, el('h2', null, region.name), region.rows.map((row) => nodeView(row, controls))));
   // A lesson is about its latest request, which its effects must not push off a phone's screen.
-  const requests = bands.flat().filter((column) => column.cells.some(({ entry }) => entry.request && !entry.earlier));
+  const isRequest = (/** @type {Cell} */ { entry, replaced }) => (entry.request && !entry.earlier) || replaced?.request;
+  const requests = bands.flat().filter((column) => column.cells.some(isRequest));
   const subject = controls ? undefined : requests.sort((a, b) => a.x - b.x).at(-1);
   const scrolling = {
     class: 'scroll',

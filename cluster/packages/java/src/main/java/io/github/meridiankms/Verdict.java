@@ -6,7 +6,6 @@ import java.util.Optional;
 /**
  * The result of the checker {@code judge}, which examined {@code checked} requests. If it passed, {@code violation} and
  * {@code undecided} are empty. Only the first verdict has the {@code coverage}, which is that of all checkers together.
- * Only the verdict {@code logged} has {@code writes}.
  */
 public record Verdict(
         String judge,
@@ -14,30 +13,7 @@ public record Verdict(
         String violation,
         String undecided,
         List<String> notes,
-        Optional<Coverage> coverage,
-        List<WriteCount> writes) {
-
-    /** Creates a verdict without {@code writes}. */
-    public Verdict(
-            String judge,
-            int checked,
-            String violation,
-            String undecided,
-            List<String> notes,
-            Optional<Coverage> coverage) {
-        this(judge, checked, violation, undecided, notes, coverage, List.of());
-    }
-
-    /** How many writes of an operation were acknowledged, and how many of those during a fault, and were judged. */
-    public record WriteCount(String operation, int acknowledged, int duringFault, int judged) {
-        static WriteCount from(Json count) {
-            return new WriteCount(
-                    count.get("operation").text(),
-                    count.get("acknowledged").number().intValue(),
-                    count.get("duringFault").number().intValue(),
-                    count.get("judged").number().intValue());
-        }
-    }
+        Optional<Coverage> coverage) {
 
     /**
      * How many requests have a known outcome, how many of those were judged, and how many were not recorded. The
@@ -61,7 +37,6 @@ public record Verdict(
                 verdict.get("violation").text(),
                 verdict.get("undecided").text(),
                 verdict.get("notes").items().stream().map(Json::text).toList(),
-                coverage.value() == null ? Optional.empty() : Optional.of(Coverage.from(coverage)),
-                verdict.get("writes").items().stream().map(WriteCount::from).toList());
+                coverage.value() == null ? Optional.empty() : Optional.of(Coverage.from(coverage)));
     }
 }

@@ -98,16 +98,21 @@ type supervisor struct {
 // startNodes starts all stopped local nodes and leaves running ones alone. A node that fails to
 // start does not block the others.
 func (s *supervisor) startNodes() {
+	failed := map[string]string{}
 	for _, name := range s.c.snapshot().LocalNodes() {
 		cmd, err := s.c.spawn(name)
 		if err != nil {
 			s.c.Note("cannot start node %s: %v", name, err)
+			failed[name] = err.Error()
 		}
 		if cmd != nil {
 			s.c.recordEnd(faultlog.Stopped, name)
 			s.c.recordEnd(faultlog.Paused, name)
 			s.children.Go(func() { s.reap(name, cmd) })
 		}
+	}
+	if len(failed) > 0 {
+		startfail.RecordNodes(s.c.Dir, failed)
 	}
 }
 

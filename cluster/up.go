@@ -48,8 +48,10 @@ func (c *Cluster) startSupervisor() (existing process.Process, err error) {
 	return existing, cmd.Process.Release()
 }
 
-// releaseDead removes the stale PID files of processes that have exited.
+// releaseDead removes the stale PID files of processes that have exited, and the record of those that could not be
+// created.
 func (c *Cluster) releaseDead() error {
+	startfail.ClearNodes(c.Dir)
 	for _, r := range process.ChildRoles(c.Dir) {
 		if !r.Alive() {
 			if err := r.Release(); err != nil {
@@ -81,8 +83,8 @@ var ErrIncomplete = errors.New("some Regions are unavailable")
 // AwaitReady waits until every Region has a leader, every unpaused node is ready, and the
 // gateway reaches all Regions.
 //
-// A node that exits is reported and no longer waited for, except during a cluster's first start,
-// which fails immediately. If exited nodes cost a Region its quorum, AwaitReady waits for the other
+// A node that exits or cannot start is reported and no longer waited for, except during a cluster's first
+// start, which fails immediately. If exited nodes cost a Region its quorum, AwaitReady waits for the other
 // Regions and returns ErrIncomplete with repair advice. It fails as soon as the supervisor has exited, or
 // the gateway keeps exiting.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
@@ -255,11 +257,33 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 	return missing, noQuorum, nil
 }
 
-// reportExits counts a Region's local voters that have exited. It logs each exited node once, and
+// nodeFailed reports whether a local node has exited, or the supervisor could not create its process.
+func (c *Cluster) nodeFailed(name string) bool {
+	return c.node(name).Ended() || c.spawnFailure(name) != ""
+}
+
+// spawnFailure returns why the supervisor could not create a node's process, or "" if it could, or if a command has
+// started the node since.
+func (c *Cluster) spawnFailure(name string) string {
+	if c.Program.Keeper != nil || c.node(name).Holder() != 0 {
+		return ""
+	}
+	return startfail.NodeCause(c.Dir, name)
+}
+
+// nodeFailure returns the error of a node for which nodeFailed is true.
+func (c *Cluster) nodeFailure(name string) error {
+	if cause := c.spawnFailure(name); cause != "" {
+		return fmt.Errorf("node %s could not start%s: %s", name, c.diskHint(), cause)
+	}
+	return fmt.Errorf("node %s exited during startup%s:\n%s", name, c.diskHint(), c.node(name).LogTail())
+}
+
+// reportExits counts a Region's local voters that have failed. It logs each failed node once, and
 // records it in lost. During the cluster's first start, it returns the exit as an error instead.
 func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (exitedVoters int, err error) {
 	for _, n := range r.Nodes {
-		if n.Remote || !c.node(n.Name).Ended() {
+		if n.Remote || !c.nodeFailed(n.Name) {
 			continue
 		}
 		if !n.ReadReplica {
@@ -269,7 +293,7 @@ func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (exitedVote
 			continue
 		}
 		lost[n.Name] = true
-		exitErr := fmt.Errorf("node %s exited during startup%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LogTail())
+		exitErr := c.nodeFailure(n.Name)
 		if !c.everBootstrapped() {
 			return 0, exitErr
 		}
@@ -292,7 +316,7 @@ func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[strin
 		case n.Remote && (r.Bootstrapped || statuses[n.Name].Ready): // do not wait: its machine may be off
 		case n.Remote:
 			missing = append(missing, n.Name+" on "+n.Host())
-		case c.node(n.Name).Ended():
+		case c.nodeFailed(n.Name):
 			if !lost[n.Name] { // just exited; the next poll reports why
 				missing = append(missing, n.Name)
 			}

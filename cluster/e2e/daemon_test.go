@@ -180,6 +180,25 @@ func TestDeletedBinaryIsReported(t *testing.T) {
 	}
 }
 
+// The node's directory is a link to a disk that is not mounted, so the supervisor cannot create its process.
+func TestUnstartedNodeIsReported(t *testing.T) {
+	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
+		args = append(args, "--detach")
+		c.do(t, args...)
+		c.do(t, "down")
+		dir := string(layout.Dir(c.data).Node(east + "/1"))
+		disk := filepath.Join(t.TempDir(), "disk")
+		ok(t, os.Rename(dir, disk+".unmounted"))
+		ok(t, os.Symlink(disk, dir))
+
+		c.wantFailure(t, dir, args...)
+		c.do(t, "down")
+
+		ok(t, os.Rename(disk+".unmounted", disk))
+		c.do(t, args...)
+	})
+}
+
 // wantFailedGateway requires that the diagnosing commands name the cause, and do not advise another start.
 func (c *cluster) wantFailedGateway(t *testing.T, cause string) {
 	t.Helper()

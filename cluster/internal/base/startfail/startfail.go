@@ -1,7 +1,8 @@
-// Package startfail records why a cluster's gateway or supervisor cannot start.
+// Package startfail records why a cluster's gateway, supervisor or nodes cannot start.
 //
 // The process that sees a failure writes it to a file in the data directory, which stays until the gateway next
 // listens. `meridian up` reads it to stop waiting, and `meridian status` to advise something other than that command.
+// Nodes have a second file, which stays until the next supervisor starts.
 //
 // The record only improves messages, so a failure to write or remove it is ignored.
 package startfail

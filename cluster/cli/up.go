@@ -50,7 +50,7 @@ Without it, only the access key "test" and 12-digit account IDs are accepted.
 
 Exit codes:
   0  the cluster is ready (--detach) or was shut down on request
-  1  a Region cannot start (--detach, --exit-with), or nothing could be started
+  1  a Region cannot start (--detach, --exit-with), the gateway cannot, or nothing could be started
   2  usage error; retrying will not help
   3  the cluster was not ready within --timeout (--detach, --exit-with)`,
 		Example: `  meridian up

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"path/filepath"
+
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -52,6 +54,10 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 			return err
 		}
 	}
+	absData, err := filepath.Abs(a.data) // now, because a purge may delete the working directory
+	if err != nil {
+		return err
+	}
 	wasRunning, err := cluster.Down(cmd.Context(), stopDir, a.note)
 	if err == nil && purge {
 		err = cluster.Purge(a.data) // never the directory of a server that was only found
@@ -62,7 +68,7 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	switch {
 	case stopDir != a.data:
 		a.note("stopped the server in %s", stopDir)
-	case purge && datadir.Exists(a.data):
+	case purge && datadir.Exists(absData):
 		a.note("emptied %s", a.data)
 	case purge:
 		a.note("deleted %s", a.data)

@@ -31,9 +31,36 @@ func (c *Client) addGatewayStatus(ctx context.Context, s *view.Status) {
 			s.SuspendedPIDs = append(s.SuspendedPIDs, p.PID)
 		}
 	}
-	if supervised && !running {
+	switch {
+	case running:
+	case supervised:
 		s.TakenAddress = nodelog.TakenAddress(role.LogTail())
+	default:
+		s.TakenAddress = c.takenGatewayAddress(ctx)
 	}
+}
+
+// takenGatewayAddress returns an address of the stopped gateway on which another program listens, or "". It connects,
+// because binding a port would make a concurrent start fail.
+func (c *Client) takenGatewayAddress(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	addresses := []string{c.File.Addr(c.File.Port)}
+	for _, r := range c.File.Regions {
+		addresses = append(addresses, c.File.RegionAddr(&r))
+	}
+
+	for _, address := range addresses {
+		conn, err := network.Or(c.Network).DialContext(ctx, "tcp", address)
+		if err != nil {
+			continue
+		}
+		conn.Close()
+		if !process.Front(c.Dir).Alive() { // it may have started meanwhile
+			return address
+		}
+	}
+	return ""
 }
 
 // gatewayHangs reports whether a health check times out while the gateway's process pid lives. Any other failure

@@ -77,7 +77,13 @@ func (s *Status) takenPortAdvice() (list []Advice) {
 			list = append(list, Advice{About: about, Says: problem})
 		}
 	}
-	add("gateway", s.TakenAddress)
+	if s.TakenAddress != "" && s.SupervisorPID == 0 {
+		problem := "cannot start while another program listens on " + s.TakenAddress +
+			". Stop that program, or choose another port with --port"
+		list = append(list, Advice{About: "gateway", Says: problem, Stops: true})
+	} else {
+		add("gateway", s.TakenAddress)
+	}
 	for _, r := range s.Regions {
 		for _, n := range r.Nodes {
 			add(n.Name, n.TakenAddress)
@@ -110,7 +116,8 @@ func (s *Status) clusterAdvice() (list []Advice) {
 			}
 		}
 		needsRecovery := slices.ContainsFunc(list, func(a Advice) bool { return a.Next != "" })
-		if needsFiles || needsRecovery || s.FailedProcess != "" {
+		startWouldFail := s.FailedProcess != "" || s.TakenAddress != ""
+		if needsFiles || needsRecovery || startWouldFail {
 			return list
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}

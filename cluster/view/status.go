@@ -55,7 +55,7 @@ type Status struct {
 	SuspendedPIDs []int `json:"suspendedPids,omitempty"`
 	// GatewayHung means that the gateway does not respond, although its process is not suspended.
 	GatewayHung bool `json:"gatewayHung,omitempty"`
-	// TakenAddress is the address that the gateway found in use, if it has exited for that reason.
+	// TakenAddress is an address of the gateway that another program uses, if the gateway is not running.
 	TakenAddress string `json:"takenAddress,omitempty"`
 	// FailedProcess is "gateway" or "supervisor" if that process has failed to start, and StartError says why. They
 	// stay set until a start succeeds.

@@ -247,11 +247,15 @@ func TestMountedNodeIsLeftAlone(t *testing.T) {
 
 func TestStopWithoutPermission(t *testing.T) {
 	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
-		if os.Geteuid() != 0 {
-			t.Skip("only root may change its user")
-		}
-		// The user owns the data directory, and may therefore delete root's PID files.
 		const nobody = 65534
+		asNobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		probe := exec.Command("true")
+		probe.SysProcAttr = asNobody
+		if err := probe.Run(); err != nil {
+			t.Skipf("needs root's privileges to run a process as another user: %v", err)
+		}
+
+		// The user owns the data directory, and may therefore delete root's PID files.
 		home, err := os.MkdirTemp("", "meridian-user-")
 		ok(t, err)
 		defer os.RemoveAll(home)
@@ -267,7 +271,7 @@ func TestStopWithoutPermission(t *testing.T) {
 			cmd := exec.Command(binary, append(args, "--data", c.data)...)
 			cmd.Dir = home
 			cmd.Env = cleanEnv()
-			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+			cmd.SysProcAttr = asNobody
 			if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 				t.Errorf("meridian %s: got %v, want %q:\n%s", args[0], err, want, out)
 			}

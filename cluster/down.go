@@ -103,7 +103,7 @@ func (c *Cluster) stopAll() error {
 
 // Purge deletes the data directory of a stopped cluster. It only empties one that is a mount point or
 // the target of the link dir, and it keeps lost+found and .gitkeep. It rejects a directory that has other
-// files but no cluster.json, and succeeds if dir does not exist.
+// files but no cluster, and succeeds if dir does not exist.
 func Purge(dir string) error {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {

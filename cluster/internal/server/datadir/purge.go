@@ -1,6 +1,8 @@
 package datadir
 
 import (
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,10 +29,27 @@ func IsUnused(d layout.Dir) bool {
 	return err == nil && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !isPlaceholder(e.Name()) })
 }
 
-// CheckPurgeable returns an error if a mount inside d would make [Purge] fail. d itself may be a mount point.
+// checkIsCluster returns an error if d's cluster.json may be another program's. A cluster whose file is damaged, or
+// from a newer release, is recognized by its nodes.
+func checkIsCluster(d layout.Dir) error {
+	nodes, _ := fs.Glob(os.DirFS(string(d)), "*/[1-9]*/node.json") // fails only on a malformed pattern
+	if len(nodes) > 0 {
+		return nil
+	}
+	if _, err := layout.ReadCluster(d); err != nil {
+		return fmt.Errorf("%s may not be Meridian's, because it holds no node and no valid cluster.json: not removed", d)
+	}
+	return nil
+}
+
+// CheckPurgeable returns an error if d is not a cluster's directory, or if a mount inside it would make [Purge] fail.
+// d itself may be a mount point.
 func CheckPurgeable(d layout.Dir) error {
 	paths, err := purgedPaths(d)
 	if err != nil {
+		return err
+	}
+	if err := checkIsCluster(d); err != nil {
 		return err
 	}
 	for _, path := range paths {

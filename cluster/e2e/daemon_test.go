@@ -203,7 +203,7 @@ func TestUnstartedNodeIsReported(t *testing.T) {
 func (c *cluster) wantFailedGateway(t *testing.T, cause string) {
 	t.Helper()
 	for _, command := range []string{"status", "doctor", "logs", "logs gateway"} {
-		out, _ := c.run(strings.Fields(command)...) // doctor exits with 1
+		out, _ := c.run(strings.Fields(command)...) // doctor may exit with 1
 		if !strings.Contains(out, cause) {
 			t.Errorf("%s does not report %q:\n%s", command, cause, out)
 		}

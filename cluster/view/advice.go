@@ -63,10 +63,11 @@ func (s *Status) failedStartAdvice() []Advice {
 		return nil
 	}
 	problem := "could not start: " + s.StartError
-	if s.SupervisorPID == 0 {
+	stillFails := s.SupervisorPID != 0 // without a supervisor, only the next start shows whether the cause is gone
+	if !stillFails {
 		problem += ". Remove the cause before you start the cluster again"
 	}
-	return []Advice{{About: s.FailedProcess, Says: problem, Next: "logs " + s.FailedProcess, Stops: true}}
+	return []Advice{{About: s.FailedProcess, Says: problem, Next: "logs " + s.FailedProcess, Stops: stillFails}}
 }
 
 // takenPortAdvice names the ports that must be freed before the steps that start their processes.

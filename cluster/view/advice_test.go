@@ -141,3 +141,15 @@ func TestAdvice(t *testing.T) {
 		}
 	}
 }
+
+// doctor fails for advice that has Stops, so a script that runs it before `up` could never start the cluster again.
+func TestFailedStartIsSeriousOnlyWhileItRepeats(t *testing.T) {
+	s := Status{FailedProcess: "gateway", StartError: "a cause", SupervisorPID: 1}
+	if !s.Advice()[0].Stops {
+		t.Error("a gateway that the supervisor cannot start is not a serious problem")
+	}
+	s.SupervisorPID = 0
+	if s.Advice()[0].Stops {
+		t.Error("a stopped cluster's last failure is a serious problem, although its cause may be gone")
+	}
+}

@@ -25,7 +25,7 @@ func (a *app) controlPlane(ctx context.Context) (*controlapi.Client, error) {
 	}
 	if c.Program.Keeper != nil {
 		api, err := a.controlAPI(ctx)
-		if !errors.Is(err, errNoGateway) {
+		if !errors.Is(err, errNoGateway) && !errors.Is(err, errGatewayUnreachable) {
 			return api, err
 		}
 	}

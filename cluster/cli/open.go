@@ -66,7 +66,12 @@ func (a *app) client() (*client.Client, error) {
 // cluster, which holds only one node.
 func (a *app) openPartial() (*client.Client, error) { return client.OpenAny(a.dataDir(), a.note) }
 
-var errNoGateway = errors.New("the cluster's gateway is not running: start it with `meridian up --detach`")
+var (
+	errNoGateway = errors.New("the cluster's gateway is not running: start it with `meridian up --detach`")
+
+	errGatewayUnreachable = errors.New("the cluster's gateway is running, but cannot be reached from here: " +
+		"it is starting or stopping, or listens in another network namespace, such as a container's")
+)
 
 // controlAPI returns a client for the target's control API. It returns errNoGateway if the target
 // is a data directory whose gateway is down.
@@ -95,6 +100,9 @@ func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, e
 	o, err := frontdoor.FetchOverview(ctx, c)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
+		if process.Front(c.Dir).Alive() {
+			return nil, errGatewayUnreachable
+		}
 		return nil, errNoGateway
 	case err != nil:
 		return nil, err

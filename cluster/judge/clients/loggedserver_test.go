@@ -194,6 +194,26 @@ accounts:
 	}
 }
 
+// The rule lost-response turns deduplication off for the attempt that it hits, and for no other.
+func TestRetriesAroundLostResponse(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startOneNode(t, cluster.Retention{})
+		text := s.recording(func() {
+			i := newInvocation()
+			i.send(s, "")
+			i.loseResponse(s)
+			i.send(s, "")
+		})
+
+		for _, v := range clients.All(parse(t, text), clients.Options{}) {
+			if !v.OK() {
+				t.Error(v)
+			}
+		}
+	})
+}
+
 func startOneNode(t *testing.T, retention cluster.Retention) server {
 	return server{t: t, Cluster: bubbletest.New(t, bubbletest.Options{
 		Options: cluster.Options{Regions: []string{east}, Nodes: 1, Retention: retention},

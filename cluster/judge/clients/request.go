@@ -211,7 +211,8 @@ const retryWindow = 15 * time.Minute
 func (a *analysis) mergeRetries(requests []*request) []*request {
 	attempts := map[string][]*request{}
 	for _, r := range requests {
-		if r.Invocation != "" {
+		// The fault rule lost-response makes the attempt that it hits a write of its own.
+		if r.Invocation != "" && r.Injected != "lost-response" {
 			attempts[r.Invocation] = append(attempts[r.Invocation], r)
 		}
 	}
@@ -267,15 +268,12 @@ func (a *analysis) repetition(r *request) *request {
 // mergeAttempts merges the attempts of one write into the first successful one. It backdates that one's
 // start, because the response may be the cached result of an earlier attempt.
 //
-// Nothing is merged if no attempt succeeded, or if a fault rule turned deduplication off. Otherwise, rejected
-// attempts stay as they are, and each other one gets an entry in replaced: nil if the Region must have
-// deduplicated it, or else a copy with an unknown outcome. A deduplicated attempt that returned a different
-// result is reported as a violation.
+// Nothing is merged if no attempt succeeded. Otherwise, rejected attempts stay as they are, and each other one
+// gets an entry in replaced: nil if the Region must have deduplicated it, or else a copy with an unknown outcome.
+// A deduplicated attempt that returned a different result is reported as a violation.
 func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*request) {
 	firstOK := slices.IndexFunc(group, (*request).ok)
-	// The fault rule lost-response makes the Region execute a retry again.
-	deduplicationOff := slices.ContainsFunc(group, func(r *request) bool { return r.Injected == "lost-response" })
-	if firstOK < 0 || deduplicationOff {
+	if firstOK < 0 {
 		return
 	}
 	applied := group[firstOK]

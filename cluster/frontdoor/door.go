@@ -382,15 +382,15 @@ func (d *Door) serveInstrumented(w http.ResponseWriter, r *http.Request, portReg
 // serveAPI routes, forwards and records one API request. It returns the target Region, or "" if the
 // request was rejected before routing, and the response.
 func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (string, response) {
-	id := d.newRequestID()
 	body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
 	if apiErr != nil {
-		return "", errorResponse(w, id, apiErr) // the same error that a node would return
+		return "", errorResponse(w, d.newRequestID(), apiErr) // the same error that a node would return
 	}
 	if apiErr := d.awaitGate(r.Context(), nil); apiErr != nil {
-		return "", errorResponse(w, id, apiErr)
+		return "", errorResponse(w, d.newRequestID(), apiErr)
 	}
-	x := newExchange(w, r, id, body)
+	// A reset restarts the sequence of --fixed-ids, so an ID from before the wait would be given out again.
+	x := newExchange(w, r, d.newRequestID(), body)
 	if resp, ok := d.startMissingRegions(x, region); !ok {
 		return "", resp
 	}

@@ -10,11 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -102,6 +104,37 @@ func TestFixedIDsContinueAfterRestart(t *testing.T) {
 			if got := []string{first, user.Make(false)}; !slices.Equal(got, want) {
 				t.Errorf("with a restart, %s created the keys %v, want %v", region, got, want)
 			}
+		}
+	})
+}
+
+// Without an invocation ID, a Region would take a write with a repeated request ID for a retry, and not execute it.
+func TestRequestHeldByResetHasUniqueFixedID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{}, "--regions", east, "--fixed-ids", "orders")
+		createKey := func() (requestID string) {
+			out, err := c.KMS(east).Trying(1).CreateKey(t.Context(), nil)
+			if err != nil {
+				t.Error(err)
+				return ""
+			}
+			requestID, _ = awsmiddleware.GetRequestIDMetadata(out.ResultMetadata)
+			return requestID
+		}
+
+		release, err := gate.Lock(c.Dir)
+		kmstest.OK(t, err)
+		time.Sleep(time.Second) // the gateway polls the lock
+		held := make(chan string, 1)
+		go func() { held <- createKey() }()
+		synctest.Wait()
+		kmstest.OK(t, c.Reset(t.Context(), c.File.Fixed))
+		release()
+
+		first := <-held
+		second := createKey()
+		if first == second {
+			t.Errorf("two requests after the reset have the ID %s", first)
 		}
 	})
 }

@@ -131,7 +131,7 @@ func (lc *liveCluster) Records(ctx context.Context, follow bool, show func(*audi
 }
 
 func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
-	offers, err := lesson.Offers(lessonBackend{lc.World})
+	offers, err := lesson.Offers(lessonBackend{lc.World, lc})
 	if err != nil {
 		return nil, err
 	}
@@ -147,11 +147,22 @@ func (lc *liveCluster) Stage(regions []string) (world.World, error) {
 	if len(regions) > 0 {
 		lc.console.logs.beginLesson(lc.console.ctx, lc.Client)
 	}
-	return lessonBackend{lc.World}, lc.NeedDevelopmentKeys("A scenario")
+	return lessonBackend{lc.World, lc}, lc.NeedDevelopmentKeys("A scenario")
 }
 
 // lessonBackend runs the console's lessons. Its errors address a reader, who cannot pass flags to a scenario.
-type lessonBackend struct{ *live.World }
+type lessonBackend struct {
+	*live.World
+	cluster *liveCluster
+}
+
+// Act reads the Raft logs before it stops a node, because the page may not have polled since the previous step.
+func (b lessonBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
+	if act == world.Kill || act == world.Pause {
+		b.cluster.console.logs.rereadLogs(ctx, b.cluster.Client)
+	}
+	return b.World.Act(ctx, act, targets...)
+}
 
 func (b lessonBackend) Can(f world.Feature) error {
 	err := b.World.Can(f)

@@ -87,6 +87,23 @@ func (w *logWatcher) beginLesson(ctx context.Context, c *client.Client) {
 	w.expires = time.Time{}
 }
 
+// rereadLogs updates the logs that the next picture shows as last seen. It does nothing unless a viewer is watching.
+func (w *logWatcher) rereadLogs(ctx context.Context, c *client.Client) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.confirmed) > steadyPictureAge {
+		return
+	}
+
+	var groups []raftGroup
+	for _, region := range c.File.Regions {
+		groups = append(groups, raftGroupOf(ctx, c, region))
+	}
+	w.picture.Logs = w.readLogs(ctx, c, groups)
+	w.confirmed = time.Now()
+	w.expires = time.Time{}
+}
+
 // getLogs returns the end of each node's Raft log, and the replication messages between the entries.
 func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
 	// Other viewers share the picture, so a closed tab must not make the nodes look silent.

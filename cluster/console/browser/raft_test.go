@@ -125,6 +125,19 @@ func TestCellsMatchLogsWhileEntryIsOverwritten(t *testing.T) {
 	p.audit("overwritten")
 }
 
+// The lesson kills the leader right after a request, which is sooner than the page polls.
+func TestKilledLeaderIsDrawnWithItsLastEntry(t *testing.T) {
+	address, _ := startBinary(t, "up", []string{east, west}, 3)
+	p := inspector{open(t, address+"/_meridian/?story=leader-dies-in-a-hand-off", 1366, 768)}
+	p.until("the first page is played", `state.lesson.waits && !state.coming`)
+	p.drawnLeader()
+	p.click("#next")
+	p.waitText("#sentence", "A partition")
+	p.click("#next")
+	p.click("#guesses button")
+	p.waitText("#logs .log.unseen", "UpdatePrimaryRegion")
+}
+
 func TestRaftPageByKeyboardOnAPhone(t *testing.T) {
 	address, _ := startBinary(t, "up", []string{east}, 3)
 	p := inspector{open(t, address+"/_meridian/#/nodes", 390, 844)}

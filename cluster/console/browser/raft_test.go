@@ -270,17 +270,24 @@ func TestElectionIsNotALostMajority(t *testing.T) {
 	})()`)
 	p.visit("nodes", "Raft nodes")
 	const electing, lost = "are electing a leader", "no node can reach a majority"
+	// The results alternate, so that no case passes on the previous one's caption.
 	for _, c := range []struct {
-		running           int
-		partitioned, want string // partitioned from the rest of the Region
+		running     int
+		fault, want string // the fault's ends default to the Region
 	}{
-		{2, "", electing},
-		{1, "", lost},
-		{3, east + "/1", electing},
-		{2, east + "/1", lost},
+		{2, `kind: 'partition', b: 'eu-west-1'`, electing},
+		{1, `kind: 'partition', b: 'eu-west-1'`, lost},
+		{3, `kind: 'partition', a: 'us-east-1/1'`, electing},
+		{2, `kind: 'partition', a: 'us-east-1/1'`, lost},
+		{2, `kind: 'drop', p: 0.01`, electing},
+		{3, `kind: 'drop', p: 1`, lost},
+		{2, `kind: 'delay', latencyNanos: 2e8`, electing},
+		{3, `kind: 'delay', latencyNanos: 2e9`, lost},
+		{2, `kind: 'partition', a: 'us-east-1/1', oneWay: true`, electing},
+		{2, `kind: 'delay', latencyNanos: 2e9, a: 'us-east-1/1', oneWay: true`, lost},
 	} {
-		value[bool](p.page, fmt.Sprintf(`globalThis.running = %d; globalThis.faults = [{ kind: 'partition', a: %q, b: %q }]; true`,
-			c.running, c.partitioned, east))
+		const inject = `globalThis.running = %d; globalThis.faults = [{ a: %q, b: %q, %s }]; true`
+		value[bool](p.page, fmt.Sprintf(inject, c.running, east, east, c.fault))
 		p.waitText(caption(east), c.want)
 		p.waitText(nodeLabel(east+"/1"), "follower")
 	}

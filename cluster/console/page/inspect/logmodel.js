@@ -13,7 +13,7 @@ import { electing } from '../election.js';
  *   current: boolean, lastSeen?: string, unsupported?: boolean, overwritten?: Entry[],
  * }} NodeLog
  * @typedef {{ region: string, seq: number, index: number, term: number, heading: string, brief: boolean }} LogRecord
- * @typedef {import('../election.js').Fault & { latencyNanos?: number, owner?: string }} Fault
+ * @typedef {import('../election.js').Fault & { owner?: string }} Fault
  * @typedef {import('./nodes.js').RaftGroup} RaftGroup
  * @typedef {import('./api.js').Message} Message
  * @typedef {{

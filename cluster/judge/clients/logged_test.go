@@ -133,6 +133,7 @@ func TestLoggedRule(t *testing.T) {
 		"unread before a reset": {one, marks{span("reset", 40, 60), logMark(90)}, logUnread},
 		"during a reset":        {one, marks{span("reset", 5, 60), logMark(90)}, logReset},
 		"lost after a reset":    {one, marks{span("reset", 1, 5), logMark(90)}, missing},
+		"overlapping resets":    {one, marks{span("reset", 5, 60), span("reset", 50, 95), logMark(55)}, logReset},
 
 		"before a recovery":      {two, marks{span("recover", 40, 60), logMark(90, a)}, logRestored},
 		"after a recovery":       {one, marks{span("recover", 1, 5), logMark(90)}, missing},

@@ -133,7 +133,12 @@ func (l *logRead) covers(w *write) bool {
 func (l *logRead) followsReset(e *history.Entry) bool {
 	resets := l.conditions.resets
 	next := countWhile(resets, func(reset interval) bool { return reset.end < e.Start })
-	return next < len(resets) && resets[next].end < l.at // the read before a reset is during its mark
+	if next == len(resets) {
+		return false
+	}
+	// A read during a reset's mark precedes the reset only if it is that reset's own. An attempt that ends during
+	// the mark can miss that read, and get the next one, such as that of an overlapping reset.
+	return resets[next].start <= e.End || resets[next].end < l.at
 }
 
 // mayHaveDiscarded reports whether a restore or recovery may have removed acknowledged attempt e from the log. It

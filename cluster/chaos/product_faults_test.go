@@ -209,12 +209,15 @@ func (w *world) checkFaultsApply(x *exchange) {
 	if x.ok() && w.listed.hasID("stopped:"+x.region) {
 		w.violate(reported, "%s is listed as stopped, but served %v", x.region, x)
 	}
+	decided := false // an older rule has decided the outcome, so newer ones can only delay it
 	for _, r := range w.listed.rulesFor(x.account, x.region, x.operation) {
 		always := r.Skip == 0 && r.Count == 0 && r.Probability == 0 && r.Key+r.Caller+r.For == ""
 		switch {
-		case !always || r.Effect == rules.StaleRead || r.Effect == rules.ShortPage:
+		case r.Effect == rules.ShortPage:
+			decided = x.injected() == rules.ShortPage
+		case !always || r.Effect == rules.StaleRead:
 		case r.Effect == rules.Latency && x.took > 0:
-		case r.Effect == rules.Latency || x.ok():
+		case r.Effect == rules.Latency || (x.ok() && !decided):
 			w.violate(reported, "the rule %q did not affect %v", r, x)
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -63,5 +64,32 @@ func TestAdvanceClock(t *testing.T) {
 				t.Errorf("%s is %d s ahead; silent: %v", r.Region, r.OffsetSeconds, silent)
 			}
 		}
+	})
+}
+
+// A new leader to which no other node can connect keeps its role, but cannot write, because it cannot tell whether the
+// read leases of its predecessor have ended.
+func TestAdvanceClockGivesUpOnLeaderThatCannotWrite(t *testing.T) {
+	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+		ctx, us := t.Context(), c.KMS(east)
+		key := us.Make(true)
+		us.Replicate(key, c.KMS(west))
+		c.Verify()
+
+		old := c.Leader(west)
+		followers := []string{west + "/1", west + "/2", west + "/3"}
+		followers = slices.DeleteFunc(followers, func(name string) bool { return name == old })
+		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: followers[0], B: followers[1], OneWay: true}))
+		must(t, c.Kill(ctx, old))
+		c.Leader(west)
+		must(t, second(us.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key})))
+
+		limited, cancel := context.WithTimeout(ctx, 2*time.Minute)
+		defer cancel()
+		err := c.AdvanceClock(limited, time.Hour, func(view.DueEvent) error { return nil })
+		if limited.Err() != nil {
+			t.Fatalf("the advance did not end by itself: %v", err)
+		}
+		wantError(t, err, cluster.ErrUnknown, west+" could not be reached")
 	})
 }

@@ -74,6 +74,9 @@ func (r *Region) StepClock(ctx context.Context, offset, target int64) error {
 		return err
 	}
 	if offset < 0 || offset > r.view().ClockOffset() {
+		// The caller waits as long as this node is ready, which a leader can be without being able to write.
+		ctx, cancel := context.WithTimeout(ctx, maxRequestTime)
+		defer cancel()
 		step := keyengine.AdvanceClock{Offset: offset, Target: target}
 		if err := r.proposeInternal(ctx, p, step, nil); err != nil {
 			return err

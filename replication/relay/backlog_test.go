@@ -31,3 +31,21 @@ func TestReceivedIsCompleteOrSaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestBacklogAwaitsLogUntilAnUpdateIsApplied(t *testing.T) {
+	r := &Relay{}
+	since := r.BeginBacklog(0).Mark
+	if r.BeginBacklog(since).AwaitingLog {
+		t.Error("AwaitingLog is set without any update")
+	}
+
+	r.applying = map[keyengine.Ref]*applyState{{KeyID: "waiting"}: {}}
+	if !r.BeginBacklog(since).AwaitingLog {
+		t.Error("AwaitingLog is not set while the only update waits")
+	}
+
+	r.noteReceipt(keyengine.Ref{KeyID: "applied"})
+	if r.BeginBacklog(since).AwaitingLog {
+		t.Error("AwaitingLog is set after another update was applied")
+	}
+}

@@ -25,6 +25,10 @@ func TestOnlyRelevantUpdatesRenewWait(t *testing.T) {
 		{name: "the awaited key", change: func(_, b *relay.Backlog) { b.Received = []keyengine.Ref{awaited} }, want: pendingFor},
 		{name: "another key", change: func(_, b *relay.Backlog) { b.Received = []keyengine.Ref{other} }, want: stallTimeout},
 		{name: "too many to list", change: func(_, b *relay.Backlog) { b.ReceivedAll = false }, want: MaxWait},
+		{name: "the update waits for the log", want: stallTimeout, change: func(_, b *relay.Backlog) {
+			b.Received = []keyengine.Ref{awaited}
+			b.AwaitingLog = true
+		}},
 		{name: "a link is down", notReady: true, want: stallTimeout, change: func(a, b *relay.Backlog) {
 			a.Links[0].LinkUp = false
 			b.Received = []keyengine.Ref{awaited}

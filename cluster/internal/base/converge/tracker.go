@@ -93,6 +93,9 @@ func (t *tracker) showsUpdates(round, previous Round, ready bool) bool {
 	}
 	isUnsettled := func(ref keyengine.Ref) bool { return t.unsettled == nil || t.unsettled[ref] != nil }
 	for region, report := range round {
+		if report.AwaitingLog { // a leader that cannot write lists the same updates in every round
+			continue
+		}
 		tooManyToList := previous[region] != nil && !report.ReceivedAll
 		if tooManyToList || slices.ContainsFunc(report.Received, isUnsettled) {
 			return true

@@ -37,7 +37,8 @@ func checkIsCluster(d layout.Dir) error {
 		return nil
 	}
 	if _, err := layout.ReadCluster(d); err != nil {
-		return fmt.Errorf("%s may not be Meridian's, because it holds no node and no valid cluster.json: not removed", d)
+		const format = "%s may not be Meridian's, because it holds no node and no valid cluster.json: not removed"
+		return fmt.Errorf(format, d)
 	}
 	return nil
 }

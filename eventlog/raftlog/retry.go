@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -12,11 +13,15 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
-// retryTransport paces the retries of a failed request by the follower's heartbeats.
+// heartbeatsPerTimeout is the highest rate at which Raft sends heartbeats of its own accord.
+const heartbeatsPerTimeout = 10
+
+// retryTransport replaces hashicorp/raft's backoff for a follower that does not respond.
 //
-// hashicorp/raft doubles its wait after each failed request, up to ten seconds, and a successful heartbeat does not
-// end that wait (replicateTo in its replication.go). A follower that was down for long would get no entries for
-// seconds after its return. The wait for the follower therefore happens here, where the library cannot count it.
+// The library doubles its wait after each failed request: up to half an election timeout for heartbeats, and up to ten
+// seconds for entries, even if heartbeats succeed again (heartbeat and replicateTo in its replication.go). A follower
+// that was down for long would get no entries for seconds after its return. The wait for the follower therefore
+// happens here, where the library cannot count it.
 type retryTransport struct {
 	Transport
 	log    *Log
@@ -40,26 +45,31 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.PrevLogEntry == 0 && len(a.Entries) == 0
 }
 
-// AppendEntries implements raft.Transport. It repeats a failed request, other than a heartbeat, after each successful
-// heartbeat. Such a request fails only once Raft no longer replicates to the follower.
+// AppendEntries implements raft.Transport. It repeats a failed heartbeat at Raft's usual interval, and any other failed
+// request after each successful heartbeat. A request fails only once Raft no longer replicates to the follower.
 func (t *retryTransport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	err := t.Transport.AppendEntries(id, to, args, resp)
-	if isHeartbeat(args) {
-		if err == nil { // even a rejection: Raft learns of a follower's newer term only from other requests
-			t.heartbeatOf(id).Broadcast()
+	for {
+		err := t.Transport.AppendEntries(id, to, args, resp)
+		if err == nil {
+			break
 		}
-		return err
-	}
-
-	for err != nil {
-		t.logger.Warn("failed to send Raft entries; waiting for the follower to respond", "peer", to, "err", err)
-		responded := t.awaitHeartbeat(id, to, args.Term)
-		if !responded {
+		var retry bool
+		if isHeartbeat(args) {
+			t.logger.Warn("failed to send a Raft heartbeat; retrying", "peer", to, "err", err)
+			retry = awaitRetry(t, time.After(t.log.cfg.Timeouts.Heartbeat/heartbeatsPerTimeout), id, to, args.Term)
+		} else {
+			t.logger.Warn("failed to send Raft entries; waiting for the follower to respond", "peer", to, "err", err)
+			retry = awaitRetry(t, t.heartbeatOf(id).Wait(), id, to, args.Term)
+		}
+		if !retry {
 			return err
 		}
-		err = t.Transport.AppendEntries(id, to, args, resp)
+	}
+
+	if isHeartbeat(args) { // even if it was rejected: Raft learns of a follower's newer term only from other requests
+		t.heartbeatOf(id).Broadcast()
 	}
 	return nil
 }
@@ -77,22 +87,22 @@ func (t *retryTransport) InstallSnapshot(
 	if err != nil && t.replicatesTo(id, to, args.Term) {
 		// Until it has been read, a snapshot of the live state keeps the database from dropping old rows.
 		_, _ = io.Copy(io.Discard, data)
-		t.awaitHeartbeat(id, to, args.Term)
+		awaitRetry(t, t.heartbeatOf(id).Wait(), id, to, args.Term)
 	}
 	return err
 }
 
-// awaitHeartbeat waits until the follower responds to a heartbeat. It returns false as soon as Raft no longer
-// replicates to it. The end of the heartbeats cannot signal that, because Raft sends them until the request returns.
-func (t *retryTransport) awaitHeartbeat(id raft.ServerID, addr raft.ServerAddress, term uint64) (responded bool) {
-	heartbeat := t.heartbeatOf(id).Wait()
+// awaitRetry waits for due, and reports whether to repeat a request. It returns false as soon as Raft no longer
+// replicates to the follower. The end of the heartbeats cannot signal that, because Raft sends them until the request
+// returns.
+func awaitRetry[T any](t *retryTransport, due <-chan T, id raft.ServerID, addr raft.ServerAddress, term uint64) bool {
 	for {
 		changed := t.log.followersChanged.Wait()
 		if !t.replicatesTo(id, addr, term) {
 			return false
 		}
 		select {
-		case <-heartbeat:
+		case <-due:
 			return t.replicatesTo(id, addr, term) // Raft announces no change of an address
 		case <-changed:
 		case <-t.log.ctx.Done():

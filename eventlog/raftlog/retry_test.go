@@ -15,15 +15,16 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 )
 
-// heartbeatGap is the longest time between two heartbeats to a follower that is down: Raft's backoff of half a
-// timeout, and its interval of up to a fifth.
-const heartbeatGap = raftlog.DefaultElection/2 + raftlog.DefaultElection/5
+// heartbeatGap is the longest time between two heartbeats to a follower that is down.
+const heartbeatGap = raftlog.DefaultElection / 10
 
 // outage makes requests to n3 fail, in addition to the network's partitions.
 type outage struct {
 	entries   atomic.Bool // all but heartbeats, as when its disk is stalled
 	snapshots atomic.Bool // snapshots, and from the first of them all requests, as when it crashes meanwhile
 	crashed   atomic.Bool
+
+	heartbeats atomic.Int64 // those that were let through
 }
 
 var errOutage = errors.New("injected outage")
@@ -40,6 +41,9 @@ func (o outageTransport) AppendEntries(
 	fails := stalled || o.outage.crashed.Load()
 	if id == "n3" && fails {
 		return errOutage
+	}
+	if id == "n3" && args.PrevLogEntry == 0 {
+		o.outage.heartbeats.Add(1)
 	}
 	return o.Transport.AppendEntries(id, to, args, resp)
 }
@@ -134,6 +138,24 @@ func TestReturningFollowerCatchesUpAtOnce(t *testing.T) {
 	}
 }
 
+// Each absence ends at another point between two heartbeats.
+func TestAbsentFollowerGetsHeartbeatsWithoutBackoff(t *testing.T) {
+	withAbsence(t, func(t *testing.T, a *absence) {
+		for away := 3 * time.Second; away < 3400*time.Millisecond; away += 37 * time.Millisecond {
+			a.crashed.Store(true)
+			time.Sleep(away)
+
+			before := a.heartbeats.Load()
+			a.crashed.Store(false)
+			time.Sleep(heartbeatGap)
+			synctest.Wait()
+			if a.heartbeats.Load() == before {
+				t.Fatalf("after an absence of %v, the follower got no heartbeat within %v", away, heartbeatGap)
+			}
+		}
+	})
+}
+
 // The follower rejects the heartbeats, which Raft ignores. Only a request with entries makes the leader step down.
 func TestFollowerReturnsWithNewerTerm(t *testing.T) {
 	withAbsence(t, func(t *testing.T, a *absence) {
@@ -149,12 +171,12 @@ func TestFollowerReturnsWithNewerTerm(t *testing.T) {
 	})
 }
 
-// waitingRequests counts the goroutines that wait for a follower's heartbeat.
+// waitingRequests counts the goroutines that wait to repeat a request.
 func waitingRequests() int {
 	synctest.Wait()
 	stacks := make([]byte, 4<<20)
 	n := runtime.Stack(stacks, true)
-	return strings.Count(string(stacks[:n]), "(*retryTransport).awaitHeartbeat(")
+	return strings.Count(string(stacks[:n]), "raftlog.awaitRetry[")
 }
 
 func TestNoRequestOutlivesReplication(t *testing.T) {
@@ -172,8 +194,8 @@ func TestNoRequestOutlivesReplication(t *testing.T) {
 			withAbsence(t, func(t *testing.T, a *absence) {
 				a.Isolate(2)
 				time.Sleep(time.Second)
-				if n := waitingRequests(); n != 1 {
-					t.Fatalf("%d requests wait for the follower, want 1", n)
+				if n := waitingRequests(); n != 2 {
+					t.Fatalf("%d requests wait for the follower, want a heartbeat and one other", n)
 				}
 				if err := end(t, a); err != nil {
 					t.Fatal(err)

@@ -16,6 +16,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/meridian-kms/meridian/region/network"
 )
 
 // A Kind is a benchmark workload: one KMS operation and the setup that it needs.
@@ -187,7 +189,11 @@ func request(ctx context.Context, s Server, operation string, body []byte) (*htt
 }
 
 // httpClient keeps enough idle connections for all background load goroutines to reuse.
-var httpClient = http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
+var httpClient = func() *http.Client {
+	transport := network.HTTP(nil)
+	transport.MaxIdleConnsPerHost = 256
+	return &http.Client{Transport: transport}
+}()
 
 // call sends one KMS request and, if out is non-nil, decodes the JSON response into it.
 func call(ctx context.Context, s Server, operation string, body []byte, out any) error {

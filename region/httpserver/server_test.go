@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/network"
 )
 
 const small = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}"
@@ -109,6 +110,31 @@ func inVirtualTime(t *testing.T, config httpserver.Config, do func(t *testing.T,
 			t.Errorf("Serve ended with %v", err)
 		}
 		time.Sleep(time.Second) // net/http lingers before it closes a connection with an unread body
+	})
+}
+
+// A POST that crosses the server's close of an idle connection fails, so Meridian's own clients must close first.
+func TestClientClosesIdleConnectionFirst(t *testing.T) {
+	config := httpserver.Config{Handler: http.NotFoundHandler()}
+	inVirtualTime(t, config, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+		defer s.Close()
+		var conn net.Conn
+		transport := network.HTTP(nil)
+		transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+			conn = dial().Conn
+			return conn, nil
+		}
+		resp, err := (&http.Client{Transport: transport}).Post("http://a/", "", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+
+		time.Sleep(time.Minute) // half of the server's timeout
+		if err := conn.SetDeadline(time.Time{}); !errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("using the idle connection returned %v, want it closed", err)
+		}
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"syscall"
+	"time"
 )
 
 // Network creates listeners and connections. Implementations must be safe for concurrent use.
@@ -30,8 +31,14 @@ func (*TCP) Listen(addr string) (net.Listener, error) { return net.Listen("tcp",
 // Or returns n, or a TCP network if n is nil.
 func Or(n Network) Network { return cmp.Or[Network](n, new(TCP)) }
 
+// idleConnTimeout is well below the time after which a Meridian server closes an idle connection. A client must close
+// it first: a POST that crosses the server's close fails, and net/http does not repeat it.
+const idleConnTimeout = 30 * time.Second
+
 // HTTP returns an http.Transport that dials through n, or through TCP if n is nil.
-func HTTP(n Network) *http.Transport { return &http.Transport{DialContext: Or(n).DialContext} }
+func HTTP(n Network) *http.Transport {
+	return &http.Transport{DialContext: Or(n).DialContext, IdleConnTimeout: idleConnTimeout}
+}
 
 // Closed reports whether conn was closed locally. known is false if conn's type does not expose
 // that state.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/region/network"
 )
 
 // A lockstep alternates the KMS requests of two instances of the command: request N of the first,
@@ -87,7 +88,8 @@ func executeTwice(
 	if err != nil {
 		return Exit{}, false, err
 	}
-	transport := &http.Transport{DisableCompression: true}
+	transport := network.HTTP(nil)
+	transport.DisableCompression = true
 	defer transport.CloseIdleConnections()
 	l := &lockstep{timeout: timeout, transport: transport}
 	var (

@@ -53,6 +53,9 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 		_, ok := r.Find()
 		ran = ran || ok
 	}
+	if !ran && datadir.CheckIsCluster(d) != nil { // files with the names of PID files may be another program's too
+		return false, nil
+	}
 	return ran, errors.Join(c.stopAll(), checkPIDFilesReadable(d))
 }
 

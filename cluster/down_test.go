@@ -47,6 +47,23 @@ func TestPurgeKeepsWhatIsNotTheClusters(t *testing.T) {
 	}
 }
 
+func TestDownKeepsAnotherProgramsFiles(t *testing.T) {
+	dir := t.TempDir()
+	names := []string{"cluster.json", "front.pid", "supervisor.json"}
+	for _, name := range names {
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte(`{"name": "staging"}`), 0o600))
+	}
+
+	if ran, err := cluster.Down(t.Context(), dir, t.Logf); ran || err != nil {
+		t.Errorf("Down returned %t, %v; want false and no error", ran, err)
+	}
+	for _, name := range names {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			t.Errorf("Down deleted a file: %v", err)
+		}
+	}
+}
+
 func TestUnusableDirectoryIsExplained(t *testing.T) {
 	o := options(t)
 	dir := t.TempDir()

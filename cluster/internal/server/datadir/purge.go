@@ -29,9 +29,9 @@ func IsUnused(d layout.Dir) bool {
 	return err == nil && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !isPlaceholder(e.Name()) })
 }
 
-// checkIsCluster returns an error if d's cluster.json may be another program's. A cluster whose file is damaged, or
+// CheckIsCluster returns an error if d's cluster.json may be another program's. A cluster whose file is damaged, or
 // from a newer release, is recognized by its nodes.
-func checkIsCluster(d layout.Dir) error {
+func CheckIsCluster(d layout.Dir) error {
 	nodes, _ := fs.Glob(os.DirFS(string(d)), "*/[1-9]*/node.json") // fails only on a malformed pattern
 	if len(nodes) > 0 {
 		return nil
@@ -50,7 +50,7 @@ func CheckPurgeable(d layout.Dir) error {
 	if err != nil {
 		return err
 	}
-	if err := checkIsCluster(d); err != nil {
+	if err := CheckIsCluster(d); err != nil {
 		return err
 	}
 	for _, path := range paths {

@@ -1,11 +1,13 @@
 package datadir
 
 import (
+	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -33,7 +35,7 @@ func IsUnused(d layout.Dir) bool {
 // from a newer release, is recognized by its nodes.
 func CheckIsCluster(d layout.Dir) error {
 	nodes, _ := fs.Glob(os.DirFS(string(d)), "*/[1-9]*/node.json") // fails only on a malformed pattern
-	if len(nodes) > 0 {
+	if slices.ContainsFunc(nodes, func(path string) bool { return isNodeFile(d, path) }) {
 		return nil
 	}
 	if _, err := layout.ReadCluster(d); err != nil {
@@ -41,6 +43,21 @@ func CheckIsCluster(d layout.Dir) error {
 		return fmt.Errorf(format, d)
 	}
 	return nil
+}
+
+// isNodeFile reports whether the node.json at path, relative to d, names a cluster and the Region that it is in. Unlike
+// [layout.ReadNode], it accepts every format.
+func isNodeFile(d layout.Dir, path string) bool {
+	text, err := os.ReadFile(filepath.Join(string(d), path))
+	if err != nil {
+		return false
+	}
+	var node layout.NodeFile
+	if err := json.Unmarshal(text, &node); err != nil {
+		return false
+	}
+	region, _, _ := strings.Cut(path, "/")
+	return node.ClusterID != "" && node.Region == region
 }
 
 // CheckPurgeable returns an error if d is not a cluster's directory, or if a mount inside it would make [Purge] fail.

@@ -9,20 +9,23 @@ import (
 )
 
 func TestPurgeWithInvalidClusterFile(t *testing.T) {
+	const node = `{"format": 9, "clusterId": "c", "region": "us-east-1"}`
 	for _, tc := range []struct {
-		name, clusterFile, otherFile string
-		purged                       bool
+		name, clusterFile, otherFile, otherText string
+		purged                                  bool
 	}{
-		{"another program's file", `{"name": "staging"}`, "roles/web/node.json", false},
-		{"not JSON", "{{ template }}", "notes.txt", false},
-		{"damaged cluster", "", "us-east-1/1/node.json", true},
-		{"newer release", `{"format": 9}`, "us-east-1/12/node.json", true},
+		{"another program's file", `{"name": "staging"}`, "roles/web/node.json", node, false},
+		{"another program's nodes", `{"name": "staging"}`, "nodes/1/node.json", node, false},
+		{"its nodes by Region", `{"name": "staging"}`, "us-east-1/1/node.json", `{"region": "us-east-1"}`, false},
+		{"not JSON", "{{ template }}", "notes.txt", "", false},
+		{"damaged cluster", "", "us-east-1/1/node.json", node, true},
+		{"newer release", `{"format": 9}`, "us-east-1/12/node.json", node, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d := layout.Dir(t.TempDir())
 			other := filepath.Join(string(d), tc.otherFile)
 			must(t, os.MkdirAll(filepath.Dir(other), 0o700))
-			must(t, os.WriteFile(other, nil, 0o600))
+			must(t, os.WriteFile(other, []byte(tc.otherText), 0o600))
 			must(t, os.WriteFile(d.ClusterFile(), []byte(tc.clusterFile), 0o600))
 
 			if err := Purge(d); (err == nil) != tc.purged {

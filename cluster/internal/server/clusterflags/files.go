@@ -36,10 +36,29 @@ func readCertificate(file, key string) (*layout.Certificate, error) {
 		return nil, fmt.Errorf("%w: --tls-certificate %s: %w", cluster.ErrUsage, file, err)
 	}
 	c := &layout.Certificate{Names: pair.Leaf.DNSNames}
-	if c.File, err = filepath.Abs(file); err == nil {
-		c.Key, err = filepath.Abs(key)
+	if c.File, err = gatewayPath(file); err != nil {
+		return nil, fmt.Errorf("%w: --tls-certificate: %w", cluster.ErrUsage, err)
 	}
-	return c, err
+	if c.Key, err = gatewayPath(key); err != nil {
+		return nil, fmt.Errorf("%w: --tls-key: %w", cluster.ErrUsage, err)
+	}
+	return c, nil
+}
+
+// gatewayPath returns the path by which the gateway can read a file again. The gateway inherits no descriptors, so
+// the name of one is resolved. Other symbolic links are kept, because a renewal may change their targets.
+func gatewayPath(name string) (string, error) {
+	path, err := filepath.Abs(name)
+	if err != nil {
+		return "", err
+	}
+	if dir := filepath.Dir(path); dir == "/dev/fd" || dir == "/proc/self/fd" || path == "/dev/stdin" {
+		path, _ = filepath.EvalSymlinks(path) // empty for a pipe, which is rejected below
+	}
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return "", fmt.Errorf("the gateway cannot read %s again: save it in a file", name)
+	}
+	return path, nil
 }
 
 // readRoots reads and validates the --attestation-roots file: the root certificates trusted to sign

@@ -19,7 +19,7 @@ import (
 func dedupKey(call *kmsapi.Call, operation string) []byte {
 	id := call.InvocationID
 	if id == "" {
-		id = call.RequestID // stable across forwarding retries
+		id = call.RequestID + call.Nonce // stable across forwarding retries
 	}
 	h := sha256.New()
 	parts := []string{call.Caller.Account, call.Caller.AccessKeyID, operation, id, string(call.BodyHash[:])}

@@ -81,6 +81,7 @@ type Door struct {
 	tracer       *trace.Tracer
 	console      http.Handler
 	newRequestID func() string   // generates request IDs
+	fixedIDs     atomic.Bool     // they follow a seed, and so can repeat
 	trust        *trust.Identity // nil if the cluster has no certificate authority
 	timing       timing
 	regions      map[string]*pool        // read-only; excludes on-demand Regions

@@ -208,6 +208,7 @@ func (d *Door) applyCluster(ctx context.Context, file *layout.Cluster, probes *s
 	d.followLock() // delay requests while `meridian up` holds a file lock to create the initial keys
 	// If the user chose a read consistency level, use another node for each request, so that stale reads show.
 	d.rotateNodes.Store(file.Consistency != "")
+	d.fixedIDs.Store(file.Fixed.IDs != "")
 	for _, r := range file.Regions {
 		p := d.pool(r.Name)
 		if p == nil { // the Region is still starting, or the gateway must be restarted to serve it

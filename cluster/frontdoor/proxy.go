@@ -3,6 +3,7 @@ package frontdoor
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"maps"
 	"math"
@@ -98,6 +99,11 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			p = cmp.Or(d.pool(p.region), p) // the reset may have replaced the pool
 			start, tried = time.Now(), nil
 			continue
+		}
+
+		// A reset repeats fixed request IDs, and a Region takes a repeated ID for a retry.
+		if isWrite && directive.Nonce == "" && d.fixedIDs.Load() {
+			directive.Nonce = rand.Text()
 		}
 
 		tried = append(tried, b)

@@ -15,8 +15,10 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
+	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -108,7 +110,50 @@ func TestFixedIDsContinueAfterRestart(t *testing.T) {
 	})
 }
 
-// Without an invocation ID, a Region would take a write with a repeated request ID for a retry, and not execute it.
+// A write without an invocation ID is no retry, even if it has the body and the request ID of an earlier one.
+func TestWritesWithOneFixedIDAreBothExecuted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := bubbletest.Options{Options: cluster.Options{Nodes: 3}}
+		o.Door.Rules = new(rules.Set)
+		c := bubbletest.Serve(t, o, "--regions", east, "--fixed-ids", "orders")
+		createKey := func(node string) (requestID string) {
+			pinned := c.File.Addr(c.File.Port) + "/_meridian/nodes/" + node
+			r, err := client.NewSignedRequest(t.Context(), pinned, east, "CreateKey", []byte("{}"), client.DevelopmentKey(""))
+			if err != nil {
+				t.Error(err)
+				return ""
+			}
+			resp, err := c.HTTP.Do(r)
+			if err != nil {
+				t.Error(err)
+				return ""
+			}
+			resp.Body.Close()
+			return resp.Header.Get("X-Amzn-Requestid")
+		}
+
+		for _, node := range c.File.Nodes() { // a follower forwards the writes
+			kmstest.OK(t, c.Reset(t.Context(), c.File.Fixed))
+			_, err := o.Door.Rules.Add(rules.Rule{Effect: rules.Latency, Latency: "10s", Count: 1})
+			kmstest.OK(t, err)
+			delayed := make(chan string, 1)
+			go func() { delayed <- createKey(node) }()
+			synctest.Wait()
+			kmstest.OK(t, c.Reset(t.Context(), c.File.Fixed))
+
+			first := <-delayed
+			if second := createKey(node); second != first {
+				t.Fatalf("the writes have the request IDs %s and %s, want one", first, second)
+			}
+			list, err := c.KMS(east).ListKeys(t.Context(), nil)
+			kmstest.OK(t, err)
+			if len(list.Keys) != 2 {
+				t.Errorf("two writes at %s created %d keys", node, len(list.Keys))
+			}
+		}
+	})
+}
+
 func TestRequestHeldByResetHasUniqueFixedID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.Serve(t, bubbletest.Options{}, "--regions", east, "--fixed-ids", "orders")

@@ -24,6 +24,8 @@ type Identity interface{ Principal() Principal }
 type Call struct {
 	// RequestID identifies the request in the response, in logs and in events.
 	RequestID string
+	// Nonce distinguishes writes that share a RequestID. It is empty if request IDs are random.
+	Nonce string
 	// Caller is the principal that signed the request.
 	Caller Principal
 	// Identity is the caller with its IAM policies, or nil if the request was not authenticated by

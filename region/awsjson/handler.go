@@ -141,6 +141,7 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	op, known := kmsapi.Lookup(operationName(q.Raw.Header))
 	directive := inject.From(ctx)    // the gateway's instructions for fault injection, if any
 	call.Injected = directive.Effect // the name of the injected fault, for the audit log
+	call.Nonce = directive.Nonce
 	if !known {
 		return h.rejectUnknownOperation(call, q.Answer, start)
 	}

@@ -59,6 +59,8 @@ type Directive struct {
 	Via          Via  `json:"-"`
 	// Ticket lets the leader refuse a write that the gateway has given up, once a later one has overtaken it.
 	Ticket string `json:"-"`
+	// Nonce is set if request IDs can repeat. It is the same in all of the gateway's attempts of one write.
+	Nonce string `json:"-"`
 
 	// At most one of the remaining fields is set. If the selected state is out of reach or does not
 	// change the response, the node serves the request normally.
@@ -84,7 +86,7 @@ const stalePrefix = "stale-query="
 // request.
 func (d Directive) Header(requestID string) []string {
 	values := []string{requestID}
-	if d.Effect != "" || d.DryRun || d.Authenticate || d.Via.Service != "" || d.Ticket != "" {
+	if d.Effect != "" || d.DryRun || d.Authenticate || d.Via.Service != "" || d.Ticket != "" || d.Nonce != "" {
 		v := url.Values{"effect": {d.Effect}} // the fault's name, for the audit log
 		// In a dry run, the node does not execute the request, and audits it as failed with this error, if any.
 		// The presence of "code" signals a dry run, even if it is empty.
@@ -104,6 +106,9 @@ func (d Directive) Header(requestID string) []string {
 		}
 		if d.Ticket != "" {
 			v.Set("ticket", d.Ticket)
+		}
+		if d.Nonce != "" {
+			v.Set("nonce", d.Nonce)
 		}
 		values = append(values, v.Encode())
 	}
@@ -137,6 +142,7 @@ func Accept(r *http.Request, header []string) *http.Request {
 		d.Authenticate = v.Has("authenticate")
 		d.Via = Via{Service: v.Get("via"), AsService: v.Get("as-service") == "true"}
 		d.Ticket = v.Get("ticket")
+		d.Nonce = v.Get("nonce")
 	}
 	r = r.WithContext(context.WithValue(r.Context(), contextKey{}, d))
 	if d.DryRun && r.URL.Path == DryRunPath {

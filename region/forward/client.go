@@ -110,7 +110,12 @@ func (c *Client) Close() {
 // the request may or may not have been executed.
 func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Response, error) {
 	received := inject.From(ctx)
-	directive := inject.Directive{Effect: call.Injected, Via: received.Via, Ticket: received.Ticket, Nonce: received.Nonce}
+	directive := inject.Directive{
+		Effect: call.Injected,
+		Via:    received.Via,
+		Ticket: received.Ticket,
+		Nonce:  received.Nonce,
+	}
 	extra := http.Header{RequestIDHeader: directive.Header(call.RequestID)}
 	trace.Inject(ctx, extra)
 	r := &http.Request{

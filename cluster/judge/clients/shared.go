@@ -112,6 +112,7 @@ func (f *family) readStep(r *request, atPrimary bool) step {
 
 func (a *analysis) addPrimarySteps(f *family) {
 	f.primary = a.sharedObject(f, "the primary", "the primary")
+	f.addEarlierHandoff()
 	a.addHandoffs(f)
 	for _, r := range f.requests {
 		switch {
@@ -125,6 +126,34 @@ func (a *analysis) addPrimarySteps(f *family) {
 			s.monotonicInRegion = s.monotonicInRegion && !f.mayBeHandingOff(r)
 			f.primary.add(s.reading(is(r.Answer.Primary)))
 		}
+	}
+}
+
+// addEarlierHandoff lets the primary move without a request, if a response may show a handoff that began before the
+// history. The old primary acts in its role until it gives that up, and no response is sure to name the target.
+func (f *family) addEarlierHandoff() {
+	if f.origin() != nil {
+		return
+	}
+	over := never
+	for _, quiet := range f.quiets {
+		over = min(over, quiet.At-1)
+	}
+	for _, r := range f.writes["UpdatePrimaryRegion"] {
+		if r.ok() && r.Ask.ToRegion != r.Region { // it follows that handoff, or joins it and so stands for it
+			over = min(over, r.End)
+		}
+	}
+
+	i := slices.IndexFunc(f.requests, func(r *request) bool { return r.End <= over && f.mayBeHandingOff(r) })
+	if i < 0 {
+		return
+	}
+	for _, region := range sortedKeys(f.members) {
+		write := stepOf(f.requests[i]).writing(region).asOptional()
+		write.start = min(write.start, 0)
+		write.expires = over
+		f.primary.add(write)
 	}
 }
 

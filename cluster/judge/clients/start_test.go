@@ -369,6 +369,30 @@ func TestChangesAroundTheStartAreAccepted(t *testing.T) {
 	})
 }
 
+// The old primary accepts EnableKeyRotation until it gives up its role.
+func TestHandoffFromBeforeTheRecording(t *testing.T) {
+	t.Parallel()
+	var text []byte
+	withServer(t, func(s server) {
+		x := s.prepare("UpdatePrimaryRegion", "primary", "")
+		kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		s.ok(east, "UpdatePrimaryRegion", x.write)
+		text = s.recording(func() {
+			s.ok(east, "EnableKeyRotation", input{"KeyId": x.key})
+			s.healAndSweep()
+		})
+	})
+	mustAccept(t, text)
+
+	h := parse(t, text)
+	for i := range h.Stored {
+		h.Stored[i].Answer.State = "Enabled"
+	}
+	if !hasViolation(h) {
+		t.Error("the checkers let the primary move, although no response shows a handoff")
+	}
+}
+
 // TestRandomBlocksAreAccepted makes five short recordings of one server, each of which starts with the keys, faults
 // and requests in flight that random clients have left. MERIDIAN_TEST_SIZE is the number of seeds.
 func TestRandomBlocksAreAccepted(t *testing.T) {

@@ -211,7 +211,9 @@ func overwritten(before nodeLog, now []control.RaftEntry) (lost []control.RaftEn
 			}
 			return e.Index < old.Index && e.Term > old.Term
 		})
-		if replaced && old.Commands > 0 {
+		// Raft deletes conflicting entries and stores their successors in two writes, and a poll can fall between them.
+		truncated := len(now) > 0 && now[len(now)-1].Index < old.Index
+		if (replaced || truncated) && old.Commands > 0 {
 			lost = append(lost, old)
 		}
 	}

@@ -25,6 +25,8 @@ func TestOverwritten(t *testing.T) {
 	}{
 		{name: "log grew", before: records(1, 2, 2), now: records(1, 2, 2, 3)},
 		{name: "replaced and truncated", before: records(1, 2, 2, 2), now: records(1, 2, 3), want: []uint64{2, 3}},
+		{name: "truncated but not yet replaced", before: records(1, 2, 2), now: records(1, 2), want: []uint64{2}},
+		{name: "only a snapshot is left", before: records(1, 2, 2)},
 		{name: "replaced by a lower term", before: records(1, 2, 4), now: records(1, 2, 3), want: []uint64{2}},
 		{name: "too old to tell", before: records(1, 2, 2), now: records(50, 3, 3)},
 		{name: "became corrupt", before: records(1, 2, 2), now: records(1, 2, 0)},

@@ -249,6 +249,63 @@ func TestViewsOfSharedProperties(t *testing.T) {
 	}
 }
 
+// A handoff from before the recording explains one move, until a Region shows itself as the primary, and Enabled.
+func TestEarlierHandoffExplainsOneMove(t *testing.T) {
+	const us, eu = "us-east-1", "eu-west-1"
+	key := history.Request{Key: "mrk-1"}
+	shows := func(region, state, primary string) history.Entry {
+		replica := map[string]string{us: eu, eu: us}[primary]
+		response := history.Response{Key: key.Key, State: state, MultiRegion: true, Primary: primary}
+		response.Replicas = []string{replica}
+		return call("c", region, "", "DescribeKey", 0, 0, key, response)
+	}
+	actsAsPrimary := func(region string) history.Entry {
+		return call("c", region, "", "EnableKeyRotation", 0, 0, key, history.Response{})
+	}
+	handingOff := shows(us, "Updating", eu)
+	movesBack := call("c", eu, "", "UpdatePrimaryRegion", 0, 0, history.Request{Key: key.Key, ToRegion: us}, history.Response{})
+	movesBack.Outcome = history.Unknown
+
+	for name, tt := range map[string]struct {
+		entries      []history.Entry
+		wantViolated bool
+	}{
+		"move": {
+			entries: []history.Entry{handingOff, actsAsPrimary(us), shows(eu, stateEnabled, eu), actsAsPrimary(eu)},
+		},
+		"move that no read follows": {
+			entries: []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu)},
+		},
+		"aborted handoff": {
+			entries: []history.Entry{handingOff, actsAsPrimary(us), shows(us, stateEnabled, us)},
+		},
+		"move, and then a request without a response": {
+			entries: []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu), movesBack, shows(us, stateEnabled, us)},
+		},
+		"two moves": {
+			entries:      []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu), actsAsPrimary(us)},
+			wantViolated: true,
+		},
+		"move after the handoff": {
+			entries:      []history.Entry{handingOff, shows(eu, stateEnabled, eu), actsAsPrimary(us)},
+			wantViolated: true,
+		},
+		"handoff that began during the recording": {
+			entries:      []history.Entry{shows(us, stateEnabled, us), handingOff, actsAsPrimary(eu)},
+			wantViolated: true,
+		},
+	} {
+		for i := range tt.entries {
+			tt.entries[i].Start = int64(10*i + 1)
+			tt.entries[i].End = int64(10*i + 2)
+		}
+		got := check(historyOf(tt.entries...), Options{}, true).verdict(replicated).Violation
+		if (got != "") != tt.wantViolated {
+			t.Errorf("%s: got the violation %q, want one: %v", name, got, tt.wantViolated)
+		}
+	}
+}
+
 // The primary lists a replica and then drops it. A later read of the replica is explained only by a second request.
 func TestDeclinedReplicaIsCreatedAgain(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"

@@ -129,13 +129,13 @@ func (a *analysis) addPrimarySteps(f *family) {
 	}
 }
 
-// addEarlierHandoff lets the primary move without a request, if a response may show a handoff that began before the
-// history. The old primary acts in its role until it gives that up, and no response is sure to name the target.
+// addEarlierHandoff lets the primary move once without a request, if a response may show a handoff that began before
+// the history. The old primary acts in its role until it gives that up, and no response is sure to name the target.
 func (f *family) addEarlierHandoff() {
-	if f.origin() != nil {
+	if f.origin() != nil || len(f.requests) == 0 {
 		return
 	}
-	over := never
+	over := f.requests[len(f.requests)-1].End // a later move cannot be observed
 	for _, quiet := range f.quiets {
 		over = min(over, quiet.At-1)
 	}
@@ -144,17 +144,30 @@ func (f *family) addEarlierHandoff() {
 			over = min(over, r.End)
 		}
 	}
+	target := anyValue // the next read decides
+	if i := slices.IndexFunc(f.requests, showsIdlePrimary); i >= 0 && f.requests[i].End <= over {
+		idle := f.requests[i]
+		over = idle.End
+		if f.firstHandoff > over && len(f.gaps) == 0 { // nothing else can have moved it there
+			target = idle.Region
+		}
+	}
 
 	i := slices.IndexFunc(f.requests, func(r *request) bool { return r.End <= over && f.mayBeHandingOff(r) })
 	if i < 0 {
 		return
 	}
-	for _, region := range sortedKeys(f.members) {
-		write := stepOf(f.requests[i]).writing(region).asOptional()
-		write.start = min(write.start, 0)
-		write.expires = over
-		f.primary.add(write)
-	}
+	// An optional write could explain a later move, so this one always happens, and bypasses add. It has no effect
+	// if it precedes all reads.
+	r := f.requests[i]
+	start := min(r.Start, 0)
+	move := step{req: r, interval: interval{start, over}, floor: start}.writing(target)
+	f.primary.steps = append(f.primary.steps, &move)
+}
+
+// showsIdlePrimary reports whether r proves that its Region was the primary, and was not handing that role off.
+func showsIdlePrimary(r *request) bool {
+	return r.strong() && r.Answer.Primary == r.Region && r.Answer.State == "Enabled"
 }
 
 // addHandoffs models each UpdatePrimaryRegion as a write to f.primary, the register that holds the key's
@@ -258,11 +271,8 @@ func (f *family) mayJoinUnseen(r *request) bool {
 		return false
 	}
 	hasGaps := len(f.gaps)+len(r.key.gaps)+len(f.members[r.Ask.ToRegion].gaps) > 0
-	showsIdlePrimary := func(read *request) bool {
-		isEarlier := read.key == r.key && read.strong() && read.End < r.Start
-		return isEarlier && read.Answer.Primary == r.Region && read.Answer.State == "Enabled"
-	}
-	return hasGaps || f.mayImport || !slices.ContainsFunc(f.requests, showsIdlePrimary)
+	wasIdle := func(read *request) bool { return read.key == r.key && read.End < r.Start && showsIdlePrimary(read) }
+	return hasGaps || f.mayImport || !slices.ContainsFunc(f.requests, wasIdle)
 }
 
 // handoffEnd returns a time by which the handoff that r began has been completed or aborted.

@@ -212,7 +212,8 @@ func overwritten(before nodeLog, now []control.RaftEntry) (lost []control.RaftEn
 			return e.Index < old.Index && e.Term > old.Term
 		})
 		// Raft deletes conflicting entries and stores their successors in two writes, and a poll can fall between them.
-		truncated := len(now) > 0 && now[len(now)-1].Index < old.Index
+		// It never deletes a committed entry.
+		truncated := len(now) > 0 && now[len(now)-1].Index < old.Index && old.Index > before.Commit
 		if (replaced || truncated) && old.Commands > 0 {
 			lost = append(lost, old)
 		}

@@ -43,6 +43,18 @@ func TestOverwritten(t *testing.T) {
 	}
 }
 
+// A node whose disk was put back to an earlier copy lacks committed records, and receives them again.
+func TestCommittedRecordIsNotOverwritten(t *testing.T) {
+	entries := []control.RaftEntry{
+		{Index: 1, Term: 2, Commands: 1}, {Index: 2, Term: 2, Commands: 1}, {Index: 3, Term: 2, Commands: 1},
+	}
+	before := nodeLog{RaftTail: control.RaftTail{Entries: entries, Commit: 2}}
+	got := overwritten(before, entries[:1])
+	if len(got) != 1 || got[0].Index != 3 {
+		t.Errorf("overwritten entries = %+v, want only the uncommitted entry 3", got)
+	}
+}
+
 func TestMessagesOfAGroupCommitShareAnArrow(t *testing.T) {
 	x := newEventIndex()
 	deliver := func(key string, receivedSeq uint64) {

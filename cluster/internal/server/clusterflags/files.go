@@ -24,7 +24,8 @@ import (
 
 // readCertificate validates the files of --tls-certificate and --tls-key and returns their absolute
 // paths. The gateway loads the files itself and reloads them when they change.
-func readCertificate(file, key string) (*layout.Certificate, error) {
+func (o *Flags) readCertificate() (*layout.Certificate, error) {
+	file, key := o.certificate, o.key
 	if file == "" && key == "" {
 		return new(layout.Certificate), nil
 	}
@@ -36,24 +37,28 @@ func readCertificate(file, key string) (*layout.Certificate, error) {
 		return nil, fmt.Errorf("%w: --tls-certificate %s: %w", cluster.ErrUsage, file, err)
 	}
 	c := &layout.Certificate{Names: pair.Leaf.DNSNames}
-	if c.File, err = gatewayPath(file); err != nil {
+	if c.File, err = o.gatewayPath(file); err != nil {
 		return nil, fmt.Errorf("%w: --tls-certificate: %w", cluster.ErrUsage, err)
 	}
-	if c.Key, err = gatewayPath(key); err != nil {
+	if c.Key, err = o.gatewayPath(key); err != nil {
 		return nil, fmt.Errorf("%w: --tls-key: %w", cluster.ErrUsage, err)
 	}
 	return c, nil
 }
 
-// gatewayPath returns the path by which the gateway can read a file again. The gateway inherits no descriptors, so
-// the name of one is resolved. Other symbolic links are kept, because a renewal may change their targets.
-func gatewayPath(name string) (string, error) {
+// gatewayPath returns the path by which the gateway can read a file again. The name of a descriptor is resolved if
+// possible, because it is valid only in this process. Other symbolic links are kept, because a renewal may change
+// their targets.
+func (o *Flags) gatewayPath(name string) (string, error) {
 	path, err := filepath.Abs(name)
 	if err != nil {
 		return "", err
 	}
 	if dir := filepath.Dir(path); dir == "/dev/fd" || dir == "/proc/self/fd" || path == "/dev/stdin" {
-		path, _ = filepath.EvalSymlinks(path) // empty for a pipe, which is rejected below
+		target, _ := filepath.EvalSymlinks(path) // empty for a pipe or a deleted file
+		if target != "" || !o.Exclusive {
+			path = target
+		}
 	}
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return "", fmt.Errorf("the gateway cannot read %s again: save it in a file", name)

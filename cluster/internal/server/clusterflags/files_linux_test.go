@@ -27,6 +27,26 @@ func TestCertificateFromDescriptor(t *testing.T) {
 	}
 }
 
+// Only a gateway in this process can still read a file that was opened and then deleted.
+func TestKeyFromDescriptorOfDeletedFile(t *testing.T) {
+	enterWorkDir(t)
+	file, err := os.Open("key.pem")
+	must(t, err)
+	defer file.Close()
+	must(t, os.Remove("key.pem"))
+	name := fmt.Sprintf("/dev/fd/%d", file.Fd())
+	args := "--tls-certificate cert.pem --tls-key " + name
+
+	wantUsageError(t, args, load(new(clusterflags.Flags), args), "save it in a file")
+
+	var oneProcess clusterflags.Flags
+	oneProcess.Exclusive = true
+	must(t, load(&oneProcess, args))
+	if got := oneProcess.Certificate.Key; got != name {
+		t.Errorf("the gateway is to read %s, want %s", got, name)
+	}
+}
+
 func TestCertificateFromPipeIsRejected(t *testing.T) {
 	enterWorkDir(t)
 	for file, format := range map[string]string{

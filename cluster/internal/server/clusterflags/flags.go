@@ -185,7 +185,7 @@ func (o *Flags) Load() (err error) {
 		o.PublicCredentials = &o.public
 	}
 	if o.changed("tls-certificate") || o.changed("tls-key") {
-		if o.Certificate, err = readCertificate(o.certificate, o.key); err != nil {
+		if o.Certificate, err = o.readCertificate(); err != nil {
 			return err
 		}
 	}

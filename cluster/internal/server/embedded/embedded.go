@@ -95,6 +95,8 @@ func (c *Config) Parse(args []string) error {
 func (c *Config) load() (err error) {
 	// Without a list of Regions, start any Region when a request first needs it.
 	c.OnDemand = c.OnDemand || len(c.Regions) == 0
+	c.Exclusive = true // this process runs the whole cluster, and fails if another one does
+
 	if err := c.Load(); err != nil { // the flags shared with `meridian up`
 		return err
 	}
@@ -107,7 +109,6 @@ func (c *Config) load() (err error) {
 			cluster.ErrUsage, inprocess.FixedClock, inprocess.FixedIDs)
 	}
 	c.Fleeting = c.Dir == "" // an in-memory cluster ends with this process
-	c.Exclusive = true       // fail if another process is running the cluster
 	stored := storedCluster(c.Dir)
 	c.chooseLayout(stored)
 	if c.Listen == nil { // listen on loopback, even if an earlier start stored another address

@@ -39,7 +39,8 @@ func CheckIsCluster(d layout.Dir) error {
 		return nil
 	}
 	if _, err := layout.ReadCluster(d); err != nil {
-		const format = "%s may not be Meridian's, because it holds no node and no valid cluster.json: not removed"
+		const format = "%s may not be Meridian's, because it has no valid cluster.json or node.json: " +
+			"not removed; check --data, or delete the directory yourself"
 		return fmt.Errorf(format, d)
 	}
 	return nil

@@ -38,6 +38,7 @@ func playSchedule(t *testing.T, regions, nodes int, text string) *Result {
 }
 
 func TestLostRegionReturns(t *testing.T) {
+	t.Parallel()
 	for mode, want := range map[string]string{
 		"promote":  "PrimaryForced",
 		"fence":    "MemberFenced",
@@ -58,6 +59,7 @@ func TestLostRegionReturns(t *testing.T) {
 
 // Half of the fault passes between the backup and the loss, so that the backup is out of date.
 func TestLossFromBackupTakesItsTime(t *testing.T) {
+	t.Parallel()
 	loss := playSchedule(t, 2, 1, "1s lose-region us-east-1 mode backup for 4s").Faults[0]
 	if took := time.Duration(loss.End - loss.Begin); took < loss.Fault.For {
 		t.Errorf("the fault took %v of virtual time, want at least %v", took, loss.Fault.For)
@@ -66,6 +68,7 @@ func TestLossFromBackupTakesItsTime(t *testing.T) {
 
 // TestFencedRegionIsRebuilt leaves a Region without the keys in which it was fenced.
 func TestFencedRegionIsRebuilt(t *testing.T) {
+	t.Parallel()
 	playSchedule(t, 2, 1, `
 1s isolate eu-west-1 for 8s
 2s lose-region eu-west-1 mode fence for 1s
@@ -73,6 +76,7 @@ func TestFencedRegionIsRebuilt(t *testing.T) {
 }
 
 func TestClogAndDivideDeposeTheLeader(t *testing.T) {
+	t.Parallel()
 	for _, fault := range []string{"clog us-east-1/leader for 8s", "divide us-east-1/leader for 4s"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()
@@ -87,6 +91,7 @@ func TestClogAndDivideDeposeTheLeader(t *testing.T) {
 }
 
 func TestTuningReachesTheServer(t *testing.T) {
+	t.Parallel()
 	trial := Settings{Regions: cluster.DefaultRegions()[:2], Nodes: 1, Clients: 8, Schedule: chaos.Schedule{}}.Trial(1)
 	trial.Tuning = Tuning{ReadReplica: true, Straggler: milliseconds(2000), Disk: milliseconds(50)}
 	trial.Tuning.Limits.QueuedCommands = 1
@@ -106,6 +111,7 @@ func TestTuningReachesTheServer(t *testing.T) {
 }
 
 func TestConvergeEndsActiveFaultsAndDelaysLaterOnes(t *testing.T) {
+	t.Parallel()
 	result := playSchedule(t, 2, 1, `
 1s     kill us-east-1 for 5s
 1s     lag by 1m for 5s
@@ -128,6 +134,7 @@ func TestConvergeEndsActiveFaultsAndDelaysLaterOnes(t *testing.T) {
 }
 
 func TestWholeRegionSlowsDown(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"starve", "slow-disk"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -141,6 +148,7 @@ func TestWholeRegionSlowsDown(t *testing.T) {
 }
 
 func TestSkewOverlapsOtherNodeFaults(t *testing.T) {
+	t.Parallel()
 	result := playSchedule(t, 1, 3, `
 1s skew us-east-1/leader by 960h for 4s
 2s isolate us-east-1/leader for 2s`)

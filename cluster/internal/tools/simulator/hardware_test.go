@@ -19,6 +19,7 @@ import (
 // TestNodesExitOnBadDisks plays the faults that end a node in the middle of a write. They need the worker,
 // because in an ordinary bubble, time stops while a goroutine waits for the dead node's locks.
 func TestNodesExitOnBadDisks(t *testing.T) {
+	t.Parallel()
 	schedule, err := chaos.ParseSchedule(`
 1s  power-loss us-east-1/leader for 1s
 4s  full-disk us-east-1/leader for 3s
@@ -55,6 +56,7 @@ func TestNodesExitOnBadDisks(t *testing.T) {
 
 // TestPowerLossDropsUnsyncedWrites also fails if the server omits a sync that it needs in order to restart.
 func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("syncs are observed only on Linux")
 	}
@@ -80,6 +82,7 @@ func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 }
 
 func TestImpossibleInputIsRejected(t *testing.T) {
+	t.Parallel()
 	corrupt := chaos.Schedule{{Kind: "corrupt", Places: []string{"us-east-1/1"}}}
 	for want, settings := range map[string]Settings{
 		"use --nodes 3":  {Regions: []string{"us-east-1"}, Nodes: 1, Schedule: corrupt},
@@ -94,6 +97,7 @@ func TestImpossibleInputIsRejected(t *testing.T) {
 }
 
 func TestWorkerEndsWithItsParent(t *testing.T) {
+	t.Parallel()
 	path, dir := builtWorker(t).Worker, t.TempDir()
 	job, err := json.Marshal(Job{Trial: Settings{For: time.Hour}.Trial(1), Attached: true})
 	if err != nil {

@@ -176,6 +176,7 @@ func TestOnlyTheWorkerIsPatched(t *testing.T) {
 }
 
 func TestSeedsReplay(t *testing.T) {
+	t.Parallel()
 	fingerprint, fingerprints := regexp.MustCompile(`fingerprint \w+`), map[string]bool{}
 	search := Search{
 		Runner: builtWorker(t), Settings: Settings{For: 15 * time.Second}, First: 7, Seeds: 3, Recheck: 1, Workers: 2,

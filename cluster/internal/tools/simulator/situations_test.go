@@ -43,6 +43,7 @@ func TestSchedulesRespectTheSettings(t *testing.T) {
 // TestAimedSeedsReachTheirSituations uses the smallest cluster that each situation needs. It allows as many seeds as
 // a search does before it calls itself too weak.
 func TestAimedSeedsReachTheirSituations(t *testing.T) {
+	t.Parallel()
 	runner := builtWorker(t)
 	for _, s := range situations {
 		t.Run(s.name, func(t *testing.T) {

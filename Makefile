@@ -142,7 +142,7 @@ apicheck = $(GO) -C scripts/apicheck run . $(1) ../.. released/meridian.txt \
 
 .PHONY: api
 api: ## check that the exported Go API is compatible with the last release
-	$(GO) -C scripts/apicheck test ./...
+	$(GO) -C scripts/apicheck test -count=1 ./...
 	$(call apicheck)
 
 .PHONY: generate
@@ -328,9 +328,9 @@ slowlink: ## hand off a primary over a link with 12 s of latency, on real proces
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$/^a-hand-off-over-a-slow-link$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 # $(call in_virtual_time,TEST) runs a whole-cluster test on the patched runtime, so that its seeds replay.
-# The logs of a failed run's nodes go to bin/nodes.log.
+# The logs of a failed run's nodes go to bin/nodes-TARGET.log.
 in_virtual_time = MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo test -vet=off -count=1 -v -timeout 0 \
-	-run '^$(1)$$' ./cluster/chaos | { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
+	-run '^$(1)$$' ./cluster/chaos | { mkdir -p bin; tee bin/nodes-$@.log; } | grep -v '^=== \| nodetest.go:'
 
 .PHONY: search
 search: build simulator ## search simulated chaos runs and the product, each for SEARCH_TIME, from SEARCH_SEED, on GOMAXPROCS cores

@@ -24,7 +24,7 @@ trap 'rm -rf "$dir"' EXIT
 echo "==> a Go test of a cluster, in a module of its own"
 mkdir "$dir/go" && cp gotest/cluster_test.go "$dir/go"
 # Unlike a replace directive, a workspace shares the checkout's compiled packages.
-(cd "$dir/go" && go mod init example.com/orders && go work init . "$root" && go test)
+(cd "$dir/go" && go mod init example.com/orders && go work init . "$root" && go test -count=1)
 
 if wc -l python/recipes/*.py node/recipes/*.mjs | awk '$1 > 20 && $2 != "total"' | grep .; then
   fail "a recipe is longer than 20 lines"

@@ -85,6 +85,31 @@ func TestPrivilegedTestsExist(t *testing.T) {
 	}
 }
 
+// A step can fail without any failed test, and TEST_RESULTS may be a file that keeps nothing.
+func TestFailedStepFailsTheGate(t *testing.T) {
+	// The go command is asked for its version, and for `build -o DIR/ ./scripts/testlog`.
+	const goStub = `[ "$1" != build ] || { echo '#!/bin/sh' >"$3testlog"; chmod +x "$3testlog"; }`
+	const makeStub = `[ "$1" != "$FAILING_STEP" ]`
+	bin := t.TempDir()
+	for name, script := range map[string]string{"go": goStub, "make": makeStub} {
+		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := os.Stat("../../.ci/run"); err != nil { // so that the test cache notices a change
+		t.Fatal(err)
+	}
+
+	for step, wantPass := range map[string]bool{"none": true, "tidy": false} {
+		gate := exec.CommandContext(t.Context(), "../../.ci/run", "--check")
+		gate.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "TEST_RESULTS=" + os.DevNull, "FAILING_STEP=" + step}
+		out, err := gate.CombinedOutput()
+		if passed := err == nil; passed != wantPass {
+			t.Errorf("with the failing step %s, the gate passed: %v, want %v\n%s", step, passed, wantPass, out)
+		}
+	}
+}
+
 // TestMissingToolFailsOnlyOnGitHub runs a target whose tools cannot be installed, and that has no tests to run.
 func TestMissingToolFailsOnlyOnGitHub(t *testing.T) {
 	sizetest.TrackSources(t)

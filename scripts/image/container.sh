@@ -53,6 +53,8 @@ $podman podman image prune --force --filter until=24h >/dev/null
 go -C cluster/testcontainers mod download
 if npm install --prefix bin/testcontainers --no-audit --no-fund --silent @testcontainers/localstack@11.14.0; then
   export NODE_PATH=$PWD/bin/testcontainers/node_modules
+else
+  scripts/skip.sh "the test of Testcontainers for Node.js" "npm cannot install it"
 fi
 read -ra go_test <<<"${GOTEST:-go test}"
 $podman --isolated "${go_test[@]}" -count=1 -v -timeout 20m -run '^TestContainer' "$@" ./scripts/image

@@ -63,6 +63,9 @@ E2E          := ./cluster/e2e
 TEST_PACKAGE := ./...
 TEST_NAME    :=
 
+# $(call unless_in_gate,STEP,COMMAND) omits a command if this run of .ci/run has a step that includes it.
+unless_in_gate = $(if $(filter $(1),$(GATE_STEPS)),,$(2))
+
 ##@ Everyday
 
 .PHONY: build
@@ -91,7 +94,7 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 	$(GO) -C scripts/apicheck vet ./...
 	$(TOOL) staticcheck ./...
 	$(GO) fix -diff ./...
-	$(GOTEST) -count=1 ./scripts/archtest
+	$(call unless_in_gate,test,$(GOTEST) -count=1 ./scripts/archtest)
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o /dev/null ./cmd/playground
 
 .PHONY: check
@@ -229,6 +232,7 @@ lint-scripts: ## lint Python, JavaScript and Java (installs the linters in bin/t
 
 .PHONY: examples
 examples: packages ## run the examples, recipes and library tests against the built packages
+	$(call unless_in_gate,test,$(GOTEST) -count=1 ./cluster/examples/gotest)
 	cluster/examples/run.sh
 
 # The accessibility checker. Its checks are skipped if npm cannot install it.

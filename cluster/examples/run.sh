@@ -15,7 +15,6 @@ fail() {
 }
 
 read -ra go_test <<<"${GOTEST:-go test}"
-"${go_test[@]}" -count=1 ./gotest
 (cd ../testcontainers && "${go_test[@]}" -count=1 ./...) # only compiles here; `make container` runs its tests
 
 dir=$(mktemp -d)

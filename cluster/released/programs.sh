@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs the programs of a release, unchanged, against today's binary and libraries: its examples and recipes
 # in all four languages, the tests in its README, and the tests of its Python, Node.js and Java packages.
-# A test may fail only if corrected.txt lists it for that release.
+# A test may fail only if corrected.txt lists it for that release. If the gate also runs `make examples`, the test
+# files that are the same today are left to that step; see select-tests.sh.
 #
 #   programs.sh BINARY COMMIT
 set -euo pipefail
@@ -27,6 +28,12 @@ export AWS_ENDPOINT_URL=http://127.0.0.1:1 # a program that fails to redirect it
 mkdir "$dir/bin"
 ln -s "$binary" "$dir/bin/meridian"
 export PATH=$dir/bin:$PATH
+
+# tests_in SUITE prints the release's test files to run, relative to the directory SUITE.
+tests_in() { (cd "$root" && cluster/released/select-tests.sh "$release" "$1"); }
+
+# repeated LANGUAGE reports that no test is left to run.
+repeated() { echo "the $1 programs of ${release:0:8} are today's, which \`make examples\` runs"; }
 
 # corrected LANGUAGE prints the tests of the release that expect a wrong result.
 corrected() {
@@ -57,7 +64,12 @@ check() {
 }
 
 cd "$in_module/cluster/examples/gotest"
-check Go 's/^--- FAIL: ([^ ]+) .*/\1/p' go test -vet=off -count=1 .
+files=$(tests_in cluster/examples/gotest)
+if [ -n "$files" ]; then
+  check Go 's/^--- FAIL: ([^ ]+) .*/\1/p' go test -vet=off -count=1 .
+else
+  repeated Go
+fi
 
 if python=$("$root/scripts/tools/install.sh" python boto3 pytest); then
   # Install the library as pip would, without building the binary again.
@@ -73,8 +85,10 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest); then
   cd "$examples/python"
   cp -r "$packages/python/tests" .
   sed -n '/^```python$/,/^```$/{/^```/!p}' "$dir/README.md" >test_readme.py
+  files=$(tests_in cluster/examples/python)
+  files+=" $(tests_in cluster/packages/python/tests | sed '/^test_standalone.py$/d; s,^,tests/,')"
   check Python 's/^(FAILED|ERROR) ([^ ]+).*/\2/p' \
-    "$dir/venv/bin/python" -m pytest -q -rfE --tb=short --ignore tests/test_standalone.py
+    "$dir/venv/bin/python" -m pytest -q -rfE --tb=short test_readme.py $files
   check unittest 's/^(FAIL|ERROR): ([^ ]+).*/\2/p' \
     "$dir/venv/bin/python" -m unittest discover --start-directory tests --pattern test_standalone.py
 else
@@ -90,7 +104,13 @@ if modules=$("$root/scripts/tools/install.sh" node); then
   cp "$root"/cluster/packages/node/*.{js,d.ts} $library/cluster/packages/node
   ln -s "$binary" $library/bin/npm/meridian
   cp -r "$packages/node/tests" .
-  check Node.js 's/^not ok [0-9]+ - //p' node --test --test-reporter=tap ./*.test.mjs recipes/*.mjs tests/*.mjs
+  files=$(tests_in cluster/examples/node)
+  files+=$(tests_in cluster/packages/node/tests | sed 's,^, tests/,')
+  if [ -n "$files" ]; then
+    check Node.js 's/^not ok [0-9]+ - //p' node --test --test-reporter=tap $files
+  else
+    repeated Node.js
+  fi
 else
   "$root/scripts/skip.sh" "the last release's Node.js programs" "needs npm, and the AWS SDK from its registry"
 fi
@@ -102,7 +122,23 @@ mvn=("$root/scripts/tools/mvn.sh" -Dmeridian.cache="$dir/cache")
 # It then runs the tests without a network.
 maven_test() {
   "${mvn[@]}" --quiet test -Dgroups=nothing "$@" &&
-    "$loopback" "${mvn[@]}" --offline surefire:test -DfailIfNoTests "$@"
+    "$loopback" "${mvn[@]}" --offline surefire:test "$@"
+}
+
+# check_java LANGUAGE SUITE ARGUMENT... runs the tests of the release's Maven project SUITE.
+check_java() {
+  local failures='s/^.*ERROR.* ([^ (]+)(\(.*)? -- Time elapsed.*<<< (FAILURE|ERROR)!.*/\1/p' files all selection
+  files=$(tests_in "$2")
+  if [ -z "$files" ]; then
+    repeated "$1"
+    return
+  fi
+  all=$(GATE_STEPS='' tests_in "$2")
+  selection=-DfailIfNoTests
+  if [ "$files" != "$all" ]; then # a profile may exclude all of these
+    selection=-Dsurefire.includes=$(sed 's,^src/test/java/,,' <<<"$files" | paste -sd, -)
+  fi
+  check "$1" "$failures" maven_test "$selection" "${@:3}"
 }
 
 if "$root/scripts/tools/install.sh" java && "$loopback" true; then
@@ -120,10 +156,9 @@ if "$root/scripts/tools/install.sh" java && "$loopback" true; then
   version=$("$root/scripts/version.sh")
   sed -i "/<artifactId>meridian-kms</{n;s/>.*</>$version</;}" "$examples/java/pom.xml" tests/pom.xml
   cp -r tests old-tests # each profile needs its own build directory
-  failures='s/^.*ERROR.* ([^ (]+)(\(.*)? -- Time elapsed.*<<< (FAILURE|ERROR)!.*/\1/p'
-  check "Java example" "$failures" maven_test --file "$examples/java"
-  check Java "$failures" maven_test --file tests
-  check "Java (old SDKs)" "$failures" maven_test --file old-tests --activate-profiles old
+  check_java "Java example" cluster/examples/java --file "$examples/java"
+  check_java Java cluster/packages/java/tests --file tests
+  check_java "Java (old SDKs)" cluster/packages/java/tests --file old-tests --activate-profiles old
 else
   "$root/scripts/skip.sh" "the last release's Java programs" "needs JDK 17, Maven, iproute2 and network namespaces"
 fi

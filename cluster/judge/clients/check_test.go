@@ -249,7 +249,7 @@ func TestViewsOfSharedProperties(t *testing.T) {
 	}
 }
 
-// A handoff from before the recording explains one move, until a Region shows itself as the primary, and Enabled.
+// A handoff from before the recording explains one move, until a Region shows itself as the primary, and not Updating.
 func TestEarlierHandoffExplainsOneMove(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"
 	key := history.Request{Key: "mrk-1"}
@@ -281,6 +281,17 @@ func TestEarlierHandoffExplainsOneMove(t *testing.T) {
 		},
 		"move, and then a request without a response": {
 			entries: []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu), movesBack, shows(us, stateEnabled, us)},
+		},
+		"old primary that is still Updating after the move": {
+			entries: []history.Entry{actsAsPrimary(us), shows(eu, stateEnabled, eu), handingOff},
+		},
+		"move after the handoff, of a disabled key": {
+			entries:      []history.Entry{handingOff, shows(eu, "Disabled", eu), shows(us, stateEnabled, us)},
+			wantViolated: true,
+		},
+		"handoff that a request explains": {
+			entries:      []history.Entry{actsAsPrimary(eu), movesBack, shows(eu, "Updating", us), actsAsPrimary("sa-east-1")},
+			wantViolated: true,
 		},
 		"two moves": {
 			entries:      []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu), actsAsPrimary(us)},

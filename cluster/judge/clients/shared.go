@@ -144,8 +144,14 @@ func (f *family) addEarlierHandoff() {
 			over = min(over, r.End)
 		}
 	}
+	i := slices.IndexFunc(f.requests, func(r *request) bool { return r.End <= over && f.mayShowEarlierHandoff(r) })
+	if i < 0 {
+		return
+	}
+	shown := f.requests[i]
+
 	target := anyValue // the next read decides
-	if i := slices.IndexFunc(f.requests, showsIdlePrimary); i >= 0 && f.requests[i].End <= over {
+	if i := slices.IndexFunc(f.requests, f.showsIdlePrimary); i >= 0 && f.requests[i].End <= over {
 		idle := f.requests[i]
 		over = idle.End
 		if f.firstHandoff > over && len(f.gaps) == 0 { // nothing else can have moved it there
@@ -153,21 +159,22 @@ func (f *family) addEarlierHandoff() {
 		}
 	}
 
-	i := slices.IndexFunc(f.requests, func(r *request) bool { return r.End <= over && f.mayBeHandingOff(r) })
-	if i < 0 {
-		return
-	}
 	// An optional write could explain a later move, so this one always happens, and bypasses add. It has no effect
 	// if it precedes all reads.
-	r := f.requests[i]
-	start := min(r.Start, 0)
-	move := step{req: r, interval: interval{start, over}, floor: start}.writing(target)
+	start := min(f.requests[0].Start, 0)
+	move := step{req: shown, interval: interval{start, over}, floor: start}.writing(target)
 	f.primary.steps = append(f.primary.steps, &move)
 }
 
+// mayShowEarlierHandoff reports whether r may show a handoff that no request of the history explains.
+func (f *family) mayShowEarlierHandoff(r *request) bool {
+	explains := func(w *request) bool { return w.Start <= r.End && w.Ask.ToRegion == r.Answer.Primary }
+	return f.mayBeHandingOff(r) && !slices.ContainsFunc(f.writes["UpdatePrimaryRegion"], explains)
+}
+
 // showsIdlePrimary reports whether r proves that its Region was the primary, and was not handing that role off.
-func showsIdlePrimary(r *request) bool {
-	return r.strong() && r.Answer.Primary == r.Region && r.Answer.State == "Enabled"
+func (f *family) showsIdlePrimary(r *request) bool {
+	return r.Operation == "DescribeKey" && r.strong() && f.provesPrimary(r)
 }
 
 // addHandoffs models each UpdatePrimaryRegion as a write to f.primary, the register that holds the key's
@@ -271,8 +278,11 @@ func (f *family) mayJoinUnseen(r *request) bool {
 		return false
 	}
 	hasGaps := len(f.gaps)+len(r.key.gaps)+len(f.members[r.Ask.ToRegion].gaps) > 0
-	wasIdle := func(read *request) bool { return read.key == r.key && read.End < r.Start && showsIdlePrimary(read) }
-	return hasGaps || f.mayImport || !slices.ContainsFunc(f.requests, wasIdle)
+	showsIdlePrimary := func(read *request) bool {
+		isEarlier := read.key == r.key && read.strong() && read.End < r.Start
+		return isEarlier && read.Answer.Primary == r.Region && read.Answer.State == "Enabled"
+	}
+	return hasGaps || f.mayImport || !slices.ContainsFunc(f.requests, showsIdlePrimary)
 }
 
 // handoffEnd returns a time by which the handoff that r began has been completed or aborted.

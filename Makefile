@@ -232,7 +232,7 @@ lint-scripts: ## lint Python, JavaScript and Java (installs the linters in bin/t
 
 .PHONY: examples
 examples: packages ## run the examples, recipes and library tests against the built packages
-	$(call unless_in_gate,test,$(GOTEST) -count=1 ./cluster/examples/gotest)
+	$(call unless_in_gate,test,AWS_ENDPOINT_URL=http://127.0.0.1:1 MERIDIAN_ENDPOINT= $(GOTEST) -count=1 ./cluster/examples/gotest)
 	cluster/examples/run.sh
 
 # The accessibility checker. Its checks are skipped if npm cannot install it.

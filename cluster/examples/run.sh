@@ -70,8 +70,8 @@ pip_install() {
   "$python" -m venv --without-pip --system-site-packages venv
   venv/bin/python -m pip install --quiet --no-index --no-build-isolation "$2"
   check_installed venv/bin/meridian venv/lib/*/site-packages/meridian_kms-*.dist-info/licenses "$2"
-  cp "$examples/python/test_orders.py" .
-  venv/bin/python -m pytest -q test_orders.py
+  cp "$examples"/python/test_*.py .
+  venv/bin/python -m pytest -q test_*.py
 }
 
 # npm_install NAME SOURCE installs the package and runs the first example and the tests on the package's page.
@@ -82,8 +82,8 @@ npm_install() {
   echo '{"private": true}' >package.json
   npm install --no-audit --no-fund --loglevel error "$2"
   check_installed node_modules/.bin/meridian node_modules/meridian-kms/bin/npm "$2"
-  cp "$examples/node/orders.test.mjs" .
-  node --test --test-reporter=spec orders.test.mjs
+  cp "$examples"/node/*.test.mjs .
+  node --test --test-reporter=spec ./*.test.mjs
   page_test node:test kms.test.mjs node --test
   page_test Jest kms.test.js node "$modules/jest/bin/jest.js"
   page_test Vitest kms.test.mjs node "$modules/vitest/vitest.mjs" run

@@ -118,10 +118,10 @@ fi
 loopback=$root/scripts/tools/loopback.sh
 mvn=("$root/scripts/tools/mvn.sh" -Dmeridian.cache="$dir/cache")
 
-# maven_test ARGUMENT... compiles a project and downloads what it needs, by selecting a tag that no test has.
-# It then runs the tests without a network.
+# maven_test SELECTION ARGUMENT... compiles a project and downloads what it needs, by selecting a tag that no test
+# has. It then runs the tests without a network, with the further argument SELECTION.
 maven_test() {
-  "${mvn[@]}" --quiet test -Dgroups=nothing "$@" &&
+  "${mvn[@]}" --quiet test -Dgroups=nothing "${@:2}" &&
     "$loopback" "${mvn[@]}" --offline surefire:test "$@"
 }
 
@@ -159,6 +159,10 @@ if "$root/scripts/tools/install.sh" java && "$loopback" true; then
   check_java "Java example" cluster/examples/java --file "$examples/java"
   check_java Java cluster/packages/java/tests --file tests
   check_java "Java (old SDKs)" cluster/packages/java/tests --file old-tests --activate-profiles old
+  if [ -e "$dir/Java.log" ] && ! grep -q 'Tests run: [1-9]' "$dir/Java.log" "$dir/Java (old SDKs).log"; then
+    echo "--- FAIL: neither profile ran a test of the Java library of ${release:0:8}"
+    status=1
+  fi
 else
   "$root/scripts/skip.sh" "the last release's Java programs" "needs JDK 17, Maven, iproute2 and network namespaces"
 fi

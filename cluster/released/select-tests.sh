@@ -30,8 +30,9 @@ is_unchanged() {
 }
 
 is_mentioned() {
-  local name=${1##*/}
-  git grep --quiet --word-regexp --fixed-strings "${name%.*}" "$release" -- "$suite" ":(exclude)$suite/$1"
+  local name=${1##*/} code=0
+  git grep --quiet --word-regexp --fixed-strings "${name%.*}" "$release" -- "$suite" ":(exclude)$suite/$1" || code=$?
+  [ $code != 1 ] # an error rules nothing out
 }
 
 current=$(git ls-files --cached --others --exclude-standard -- "$suite" | sed "s,^$suite/,,")

@@ -276,6 +276,11 @@ func TestEarlierHandoffExplainsOneMove(t *testing.T) {
 		"move that no read follows": {
 			entries: []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu)},
 		},
+		"key that is only listed": {
+			entries: []history.Entry{
+				call("c", us, "", "ListKeys", 0, 0, history.Request{}, history.Response{Keys: []string{key.Key}}),
+			},
+		},
 		"aborted handoff": {
 			entries: []history.Entry{handingOff, actsAsPrimary(us), shows(us, stateEnabled, us)},
 		},

@@ -112,7 +112,7 @@ func (f *family) readStep(r *request, atPrimary bool) step {
 
 func (a *analysis) addPrimarySteps(f *family) {
 	f.primary = a.sharedObject(f, "the primary", "the primary")
-	f.addEarlierHandoff()
+	a.addEarlierHandoff(f)
 	a.addHandoffs(f)
 	for _, r := range f.requests {
 		switch {
@@ -131,8 +131,9 @@ func (a *analysis) addPrimarySteps(f *family) {
 
 // addEarlierHandoff lets the primary move once without a request, if a response may show a handoff that began before
 // the history. The old primary acts in its role until it gives that up, and no response is sure to name the target.
-func (f *family) addEarlierHandoff() {
-	if f.origin() != nil || len(f.requests) == 0 {
+// A replica that has left Updating rules nothing out, because the proposal of the next handoff may be in flight.
+func (a *analysis) addEarlierHandoff(f *family) {
+	if f.origin() != nil || len(f.requests) == 0 { // a key that is only listed has no requests
 		return
 	}
 	over := f.requests[len(f.requests)-1].End // a later move cannot be observed
@@ -149,6 +150,7 @@ func (f *family) addEarlierHandoff() {
 		return
 	}
 	shown := f.requests[i]
+	a.noteUnknownStart(f, "a handoff may have been in progress, so one wrong move of the primary can go unnoticed")
 
 	target := anyValue // the next read decides
 	if i := slices.IndexFunc(f.requests, f.showsIdlePrimary); i >= 0 && f.requests[i].End <= over {

@@ -38,15 +38,12 @@ func (a *analysis) findStart(f *family) bool {
 	if len(reads) == 0 {
 		acknowledged := func(r *request) bool { return r.mayWrite() && r.ok() }
 		if len(f.writes["CreateKey"]) == 0 && slices.ContainsFunc(f.requests, acknowledged) {
-			const reason = "it was not read, so a write without effect can go unnoticed"
-			a.unknownStarts[reason] = append(a.unknownStarts[reason], f.id)
+			a.noteUnknownStart(f, "it was not read, so a write without effect can go unnoticed")
 		}
 		return false
 	}
 	if reason := a.whyStartIsUnknown(f, reads); reason != "" {
-		if slices.ContainsFunc(f.requests, func(r *request) bool { return r.stored == nil }) {
-			a.unknownStarts[reason] = append(a.unknownStarts[reason], f.id)
-		}
+		a.noteUnknownStart(f, reason)
 		return true
 	}
 
@@ -57,6 +54,13 @@ func (a *analysis) findStart(f *family) bool {
 		}
 	}
 	return true
+}
+
+// noteUnknownStart adds a caveat about the key's starting state to the verdict, unless no client used the key.
+func (a *analysis) noteUnknownStart(f *family, reason string) {
+	if slices.ContainsFunc(f.requests, func(r *request) bool { return r.stored == nil }) {
+		a.unknownStarts[reason] = append(a.unknownStarts[reason], f.id)
+	}
 }
 
 // whyStartIsUnknown returns why reads, the key's starting state in each Region, may not explain its later changes.

@@ -393,6 +393,49 @@ func TestHandoffFromBeforeTheRecording(t *testing.T) {
 	}
 }
 
+// Over a slow link, the new primary can begin to hand its role back before the old one has left Updating. A Region
+// that shows Updating and then Enabled as a replica can therefore still become the primary without a recorded request.
+func TestHandoffBackFromBeforeTheRecording(t *testing.T) {
+	t.Parallel()
+	var text []byte
+	var key string
+	withServer(t, func(s server) {
+		x := s.prepare("UpdatePrimaryRegion", "primary", "")
+		key = x.key
+		await := func(region, state, primary string) {
+			for range 200 {
+				out := s.ok(region, "DescribeKey", input{"KeyId": key})
+				gotPrimary := out("KeyMetadata.MultiRegionConfiguration.PrimaryKey.Region")
+				if out("KeyMetadata.KeyState") == state && gotPrimary == primary {
+					return
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			s.t.Fatalf("%s never showed %s with the primary in %s", region, state, primary)
+		}
+
+		slowLink := fault.Rule{Kind: fault.Delay, A: west, B: east, OneWay: true, Latency: 3 * time.Second}
+		kmstest.OK(s.t, s.AddFault(s.t.Context(), slowLink))
+		s.ok(east, "UpdatePrimaryRegion", x.write)
+		await(west, "Enabled", west)
+		s.ok(west, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": east})
+
+		text = s.recording(func() {
+			await(east, "Updating", west)
+			await(east, "Enabled", west)
+			await(east, "Enabled", east)
+		})
+	})
+	mustAccept(t, text)
+
+	got := clients.Linearizable(parse(t, text), clients.Options{}).Coverage.Caveats
+	want := "not judged: the starting state of key " + key +
+		": a handoff may have been in progress, so one wrong move of the primary can go unnoticed"
+	if !slices.Contains(got, want) {
+		t.Errorf("got the caveats %q, want %q among them", got, want)
+	}
+}
+
 // TestRandomBlocksAreAccepted makes five short recordings of one server, each of which starts with the keys, faults
 // and requests in flight that random clients have left. MERIDIAN_TEST_SIZE is the number of seeds.
 func TestRandomBlocksAreAccepted(t *testing.T) {

@@ -150,7 +150,6 @@ func (a *analysis) addEarlierHandoff(f *family) {
 		return
 	}
 	shown := f.requests[i]
-	a.noteUnknownStart(f, "a handoff may have been in progress, so one wrong move of the primary can go unnoticed")
 
 	target := anyValue // the next read decides
 	if i := slices.IndexFunc(f.requests, f.showsIdlePrimary); i >= 0 && f.requests[i].End <= over {
@@ -159,6 +158,9 @@ func (a *analysis) addEarlierHandoff(f *family) {
 		if f.firstHandoff > over && len(f.gaps) == 0 { // nothing else can have moved it there
 			target = idle.Region
 		}
+	}
+	if over > a.started { // otherwise the starting state shows an idle primary
+		a.noteUnknownStart(f, "a handoff may have been in progress, so one wrong move of the primary can go unnoticed")
 	}
 
 	// An optional write could explain a later move, so this one always happens, and bypasses add. It has no effect

@@ -414,7 +414,8 @@ func TestHandoffBackFromBeforeTheRecording(t *testing.T) {
 			s.t.Fatalf("%s never showed %s with the primary in %s", region, state, primary)
 		}
 
-		slowLink := fault.Rule{Kind: fault.Delay, A: west, B: east, OneWay: true, Latency: 3 * time.Second}
+		// The precheck must time out, but no update may: its retry would skip to the newest key record.
+		slowLink := fault.Rule{Kind: fault.Delay, A: west, B: east, OneWay: true, Latency: 2 * time.Second}
 		kmstest.OK(s.t, s.AddFault(s.t.Context(), slowLink))
 		s.ok(east, "UpdatePrimaryRegion", x.write)
 		await(west, "Enabled", west)
@@ -433,6 +434,16 @@ func TestHandoffBackFromBeforeTheRecording(t *testing.T) {
 		": a handoff may have been in progress, so one wrong move of the primary can go unnoticed"
 	if !slices.Contains(got, want) {
 		t.Errorf("got the caveats %q, want %q among them", got, want)
+	}
+
+	// An idle primary in the starting state rules a move out, whatever the Region that was read before it shows.
+	h := parse(t, text)
+	last := &h.Stored[len(h.Stored)-1]
+	last.End = max(last.End, h.Stored[0].End)
+	last.Answer.State = "Enabled"
+	last.Answer.Primary = last.Region
+	if got := clients.Linearizable(h, clients.Options{}).Coverage.Caveats; slices.Contains(got, want) {
+		t.Errorf("with an idle primary at the start, got the caveat %q", want)
 	}
 }
 

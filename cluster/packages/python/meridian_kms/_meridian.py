@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-from typing import Any
+import functools
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 from . import _environment
 from ._api import ControlError, mark_setup, request
 from ._faults import Faults
 from ._nodes import NodeControls, region_of
+from ._server import Address
 
 DEFAULT_ACCOUNT = "000000000000"
 
@@ -25,6 +28,22 @@ class Meridian(NodeControls):
     # Restores the environment, and then stops the server or ends the faults.
     _cleanup: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack, repr=False, compare=False)
     _verdicts: list[dict[str, Any]] = dataclasses.field(default_factory=list, init=False, repr=False, compare=False)
+
+    @classmethod
+    def _on_demand(cls, start: Callable[[], Address]) -> Meridian:
+        """Return a handle that calls `start` when its `url` or `folder` is first read."""
+        handle = cls("", "")
+        fields = vars(handle)  # the class is frozen
+        del fields["url"], fields["folder"]
+        fields["_start"] = functools.cache(start)
+        return handle
+
+    if not TYPE_CHECKING:  # or type checkers would accept any attribute
+
+        def __getattr__(self, name: str) -> Any:
+            if name in ("url", "folder"):
+                return getattr(self._start(), name)
+            return object.__getattribute__(self, name)  # raises the usual AttributeError
 
     def config(self, region: str = "us-east-1") -> dict[str, Any]:
         """Return the keyword arguments of boto3.client, for "kms" or "sts"."""

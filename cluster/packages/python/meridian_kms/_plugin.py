@@ -45,9 +45,20 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 def meridian_process(request: pytest.FixtureRequest) -> Iterator[Meridian]:
     """The server that tests share, with account 000000000000."""
     config = request.config
-    address = _shared_server(config, server_options(config.rootpath, _ini_options(config)))
-    with Meridian(address.url, address.folder) as handle:
+
+    def start() -> Address:
+        address = _shared_server(config, server_options(config.rootpath, _ini_options(config)))
         handle._cleanup.callback(handle.heal)
+        return address
+
+    handle = Meridian._on_demand(start)
+
+    # The fixture `meridian` must always request this one, or projects could not parametrize their own. But if every
+    # test has a private server, the project's flags may not suit a shared one: they can be those of `meridian up`.
+    users = [item for item in request.session.items if "meridian_process" in getattr(item, "fixturenames", ())]
+    if not users or not all(map(_has_private_server, users)):
+        handle = dataclasses.replace(handle)  # reads the address, and so starts the server now
+    with handle:
         yield handle
 
 
@@ -87,6 +98,10 @@ def meridian_env(meridian: Meridian) -> Meridian:
     """The `meridian` fixture, with the environment pointed at it, so that unchanged code uses it instead of AWS."""
     meridian.set_env()
     return meridian
+
+
+def _has_private_server(item: pytest.Item) -> bool:
+    return any(is_private(marker.kwargs) for marker in item.iter_markers("meridian"))
 
 
 def _shared_server(config: pytest.Config, options: ServerOptions) -> Address:

@@ -82,11 +82,25 @@ def test_skipped_block_leaves_nothing(meridian, tmp_path):
         assert list(tmp_path.iterdir()) == []
 
 
+def test_private_tests_start_no_shared_server(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmeridian_flags = --fails-the-shared-server\n")
+    test = "import pytest\n@pytest.mark.meridian(private=True, flags=[])\ndef test_it(meridian): meridian.now()\n"
+    (tmp_path / "test_private.py").write_text(test)
+    result = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert "1 passed" in result.stdout
+
+
 def test_process_fixture_is_a_meridian_if_every_test_is_private(tmp_path):
     (tmp_path / "test_private.py").write_text(
-        "import meridian_kms, pytest\n"
+        "import dataclasses, meridian_kms, pytest\n"
         f"@pytest.mark.meridian(private=True, regions=[{US!r}])\n"
-        "def test_it(meridian, meridian_process): assert type(meridian_process) is meridian_kms.Meridian\n"
+        "def test_it(meridian, meridian_process):\n"
+        "    assert type(meridian_process) is meridian_kms.Meridian\n"
+        "    assert not hasattr(meridian_process, 'uri')\n"
+        "    derived = dataclasses.replace(meridian_process)\n"
+        "    assert derived == meridian_process\n"
+        "    assert derived.url != meridian.url\n"
+        "    assert derived.now()\n"
     )
     result = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "1 passed" in result.stdout

@@ -30,6 +30,9 @@ func (i *Identity) Callers(l net.Listener, given *ExternalCert) net.Listener {
 	if i == nil && given == nil {
 		return l
 	}
+	if given != nil {
+		given.newest() // the files may be gone by the first handshake, as a detached server's descriptors are
+	}
 	return &callers{l, &tls.Config{
 		MinVersion: tls.VersionTLS12, // for older clients
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -78,9 +81,14 @@ func (g *ExternalCert) newest() *tls.Certificate {
 	defer g.mu.Unlock()
 	var now [2]time.Time
 	for i, path := range []string{g.Certificate, g.Key} {
-		if info, err := os.Stat(path); err == nil {
-			now[i] = info.ModTime()
+		info, err := os.Stat(path)
+		if err != nil {
+			continue
 		}
+		if !info.Mode().IsRegular() { // a path such as /dev/fd/7 may now name a pipe, whose read would block
+			return g.current
+		}
+		now[i] = info.ModTime()
 	}
 	if now == g.seen {
 		return g.current

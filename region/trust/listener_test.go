@@ -8,13 +8,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 )
 
 // TestExternalCertificate checks that an external certificate is served for its host name, reloaded
-// on renewal and kept if its files become corrupt. Other names get a certificate from the cluster
-// CA.
+// on renewal and kept if its files are deleted or become unusable. Other names get a certificate from
+// the cluster CA.
 func TestExternalCertificate(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
 	dir := t.TempDir()
@@ -47,6 +48,7 @@ func TestExternalCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+	renew()
 	callers := ours.identity(t, Name{Role: Front}).Callers(l, given)
 	go func() {
 		for {
@@ -73,6 +75,15 @@ func TestExternalCertificate(t *testing.T) {
 		defer conn.Close()
 		return conn.ConnectionState().PeerCertificates[0].Raw
 	}
+	removeKey := func() {
+		t.Helper()
+		if err := os.Remove(given.Key); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	removeKey() // before the first connection
+	served("kms.example.com", theirs)
 	for range 2 {
 		if issued := renew(); string(served("kms.example.com", theirs)) != string(issued) {
 			t.Error("another certificate than the newest was shown")
@@ -81,5 +92,11 @@ func TestExternalCertificate(t *testing.T) {
 		served("127.0.0.1", ours)
 	}
 	write(given.Key, &pem.Block{Type: "HALF A KEY"})
+	served("kms.example.com", theirs)
+
+	removeKey()
+	if err := syscall.Mkfifo(given.Key, 0o600); err != nil { // opening it would block
+		t.Fatal(err)
+	}
 	served("kms.example.com", theirs)
 }

@@ -45,6 +45,11 @@ class Meridian(NodeControls):
                 return getattr(self._start(), name)
             return object.__getattribute__(self, name)  # raises the usual AttributeError
 
+    def __repr__(self) -> str:
+        # pytest prints the arguments of a failed fixture, which must not start a server.
+        address = "<on demand>" if "_start" in vars(self) else f"url={self.url!r}, folder={self.folder!r}"
+        return f"{type(self).__qualname__}({address}, account={self.account!r})"
+
     def config(self, region: str = "us-east-1") -> dict[str, Any]:
         """Return the keyword arguments of boto3.client, for "kms" or "sts"."""
         return {

@@ -84,8 +84,14 @@ def test_skipped_block_leaves_nothing(meridian, tmp_path):
 
 def test_private_tests_start_no_shared_server(tmp_path):
     (tmp_path / "pytest.ini").write_text("[pytest]\nmeridian_flags = --fails-the-shared-server\n")
-    test = "import pytest\n@pytest.mark.meridian(private=True, flags=[])\ndef test_it(meridian): meridian.now()\n"
-    (tmp_path / "test_private.py").write_text(test)
+    (tmp_path / "test_private.py").write_text(
+        "import pytest\n"
+        "@pytest.mark.meridian(private=True, flags=[])\n"
+        "def test_it(meridian, meridian_process):\n"
+        "    assert meridian.now()\n"
+        "    assert meridian.url in repr(meridian)\n"
+        "    assert 'on demand' in repr(meridian_process)\n"
+    )
     result = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "1 passed" in result.stdout
 

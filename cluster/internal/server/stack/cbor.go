@@ -50,7 +50,7 @@ func cborOperation(r *http.Request) string {
 // translateFromCBOR replaces the body of a request in CBOR with JSON. The headers stay until [call.rewrite], because
 // they select the protocol of an error.
 func (c *call) translateFromCBOR(operation string) error {
-	body, err := c.readRequest(cborValueBytes)
+	body, err := c.readTaggingRequest(cborValueBytes)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,6 +58,8 @@ func TestTaggingInCBOR(t *testing.T) {
 			},
 			{"GetResources", "\xa1", "", `400 {"Message":"The request is malformed`},
 			{"GetResources", "\x9f" + strings.Repeat("\xa0", 1<<20), "", "too many values"},
+			{"GetTagKeys", encode(object{"X": strings.Repeat("\x00", maxTaggingBody)}), "", "larger than 2 MiB"},
+			{"TagResources", encode(object{"X": strings.Repeat("<", maxTaggingBody/2)}), "", "larger than 2 MiB"}, // as JSON
 		} {
 			s.body = ""
 			if got := sendCBOR(t, s.proxy, tt.operation, tt.request); !strings.Contains(got, tt.want) {
@@ -67,6 +70,18 @@ func TestTaggingInCBOR(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLargestTaggingRequestOfAWS(t *testing.T) {
+	const letter = "\U00020000" // four bytes
+	values := slices.Repeat([]string{strings.Repeat(letter, 256)}, 20)
+	filters := slices.Repeat([]object{{"Key": strings.Repeat(letter, 128), "Values": values}}, 50)
+	request := canonical.Marshal(object{"TagFilters": filters, "ResourceTypeFilters": []string{"s3"}})
+
+	s := newScripted(t, map[string]string{"GetResources": `{` + oneBucket + `}`})
+	if got, want := sendCBOR(t, s.proxy, "GetResources", string(request)), `200 {`+oneBucket+`}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }
 
 func TestBackendErrorsInCBOR(t *testing.T) {

@@ -61,13 +61,27 @@ func (c *call) prepareTagging() error {
 	return nil
 }
 
+// maxTaggingBody limits a request that may be encoded again, because JSON's escapes can make a text six times as long.
+// AWS's largest request, GetResources with 50 filters of 20 values, has about 256,000 characters.
+const maxTaggingBody = 2 << 20
+
+// readTaggingRequest is [call.readRequest] with the limit of the Tagging API.
+func (c *call) readTaggingRequest(valueBytes func([]byte) int) ([]byte, error) {
+	body, err := c.readRequest(valueBytes)
+	if len(body) > maxTaggingBody {
+		const format = "The request is larger than %d MiB: send fewer resources, tags or filters."
+		return nil, invalidParameter(format, maxTaggingBody>>20)
+	}
+	return body, err
+}
+
 // includeKeys makes a request in JSON account for Meridian's keys.
 func (c *call) includeKeys() error {
 	namesResources := slices.Contains([]string{"GetResources", "TagResources", "UntagResources"}, c.operation)
 	if !namesResources || c.account == "" { // a router may not know the account
 		return nil
 	}
-	body, err := c.readRequest(jsonValueBytes)
+	body, err := c.readTaggingRequest(jsonValueBytes)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	}
 	foundNothing := foundDir == a.data && !cmd.Flags().Changed("data") && !a.dataSelectsTarget()
 	if dir := layout.Dir(a.data); purge && datadir.Exists(dir.ClusterFile()) {
-		if err := datadir.CheckPurgeable(dir); err != nil { // before anything is stopped
+		if err := datadir.CheckIsCluster(dir); err != nil { // before anything is stopped
 			return err
 		}
 	}

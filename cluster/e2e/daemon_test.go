@@ -232,12 +232,14 @@ func TestMountedNodeIsLeftAlone(t *testing.T) {
 	c.wantFailure(t, refusal, "replace", name, "--force")
 	c.wantFailure(t, refusal, "remove", name)
 	c.wantFailure(t, refusal, "remove", name, "--purge")
-	c.wantFailure(t, refusal, "down", "--purge")
 	if after := c.nodeOf(t, name); after.PID != before.PID {
 		t.Errorf("the node runs as process %d, want %d", after.PID, before.PID)
 	}
 
-	c.do(t, "down")
+	c.wantFailure(t, refusal, "down", "--purge")
+	if n := process.CountAlive(layout.Dir(c.data)); n != 0 {
+		t.Errorf("%d processes run after a refused purge, want none, so that the disk can be unmounted", n)
+	}
 	c.wantFailure(t, refusal, "recover-region", east, "--accept-data-loss", "--force")
 	c.do(t, "up", "--detach")
 	if after := c.nodeOf(t, name); after.ID != before.ID || !after.Ready {

@@ -61,9 +61,9 @@ func isNodeFile(d layout.Dir, path string) bool {
 	return node.ClusterID != "" && node.Region == region
 }
 
-// CheckPurgeable returns an error if d is not a cluster's directory, or if a mount inside it would make [Purge] fail.
-// d itself may be a mount point.
-func CheckPurgeable(d layout.Dir) error {
+// Purge deletes the contents of the data directory d, except lost+found and .gitkeep. It deletes nothing if d is not a
+// cluster's directory, or if something is mounted inside it. d itself may be a mount point.
+func Purge(d layout.Dir) error {
 	paths, err := purgedPaths(d)
 	if err != nil {
 		return err
@@ -76,18 +76,7 @@ func CheckPurgeable(d layout.Dir) error {
 			return err
 		}
 	}
-	return nil
-}
 
-// Purge deletes the contents of the data directory d, except lost+found and .gitkeep.
-func Purge(d layout.Dir) error {
-	if err := CheckPurgeable(d); err != nil {
-		return err
-	}
-	paths, err := purgedPaths(d)
-	if err != nil {
-		return err
-	}
 	for _, path := range paths {
 		if err := os.RemoveAll(path); err != nil {
 			return err

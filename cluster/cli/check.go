@@ -85,6 +85,16 @@ func (a *app) printVerdicts(verdicts []clients.Verdict) error {
 				cluster.ErrUnknown, v.Judge, v.Undecided)
 		}
 	}
-	text.WriteString(clients.Summary(verdicts))
+	text.WriteString(closingLines(verdicts))
 	return errors.Join(a.show(verdicts, text.String()), result)
+}
+
+// closingLines formats the counts of writes, and then the coverage, which scripts read from the end of the output.
+func closingLines(verdicts []clients.Verdict) string {
+	var writes, coverage []clients.Verdict
+	for _, v := range verdicts {
+		writes = append(writes, clients.Verdict{Writes: v.Writes})
+		coverage = append(coverage, clients.Verdict{Coverage: v.Coverage})
+	}
+	return clients.Summary(writes) + clients.Summary(coverage)
 }

@@ -100,15 +100,24 @@ func (k *KMS) finishRecording(dataDir, file string) (evidence string, err error)
 	if failure, ok := errors.AsType[*commandError](err); ok && failure.output != "" {
 		err = errors.New(failure.output) // the reason comes first, not the exit status
 	}
-	if i := strings.Index(out, "\njudged "); i >= 0 {
-		fmt.Fprint(k.t.Output(), out[i+1:])
-	}
+	fmt.Fprint(k.t.Output(), summarize(out))
 
 	verdicts, _ := os.ReadFile(verdictFile) // missing if the checkers did not run, which err explains
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.verdicts = string(verdicts)
 	return messages.String(), errors.Join(healErr, err, os.RemoveAll(verdictFile))
+}
+
+var writeCount = regexp.MustCompile(`(?m)^\S.* \d+ acknowledged, .* \d+ judged\n`)
+
+// summarize returns the coverage in the output of `record finish`, followed by the counts of writes.
+func summarize(output string) string {
+	start := strings.Index(output, "\njudged ") + 1
+	if start == 0 {
+		return ""
+	}
+	return output[start:] + strings.Join(writeCount.FindAllString(output[:start], -1), "")
 }
 
 // Verdicts returns the verdicts of the last [KMS.CheckConsistency], whether it passed or not.

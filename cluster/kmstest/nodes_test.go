@@ -1,9 +1,12 @@
 package kmstest_test
 
 import (
+	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -52,13 +55,18 @@ func TestNodes(t *testing.T) {
 	})
 
 	t.Run("pinned requests are judged", func(t *testing.T) {
-		service := cluster.For(t)
+		log := &outputRecorder{TB: t}
+		service := cluster.For(log)
 		service.CheckConsistency(func() {
 			_, err := kms.NewFromConfig(service.PinnedConfig(east+"/2")).CreateKey(t.Context(), nil)
 			kmstest.OK(t, err)
 		})
 		if got := service.Verdicts()[0].Coverage; got.Judged == 0 {
 			t.Errorf("got the coverage %+v, want a judged request", got)
+		}
+		summary := regexp.MustCompile(`(?m)^judged .*\nCreateKey +1 acknowledged(.*\n){4}\z`)
+		if got := log.output.String(); !summary.MatchString(got) {
+			t.Errorf("logged %q, want the coverage and then the counts of writes", got)
 		}
 		verdicts := service.Verdicts()
 		want := []kmstest.WriteCount{{Operation: "CreateKey", Acknowledged: 1, Judged: 1}}
@@ -203,3 +211,11 @@ func TestFailuresKeepEvidence(t *testing.T) {
 		}
 	}
 }
+
+// outputRecorder keeps what is written to a test's output.
+type outputRecorder struct {
+	testing.TB
+	output strings.Builder
+}
+
+func (r *outputRecorder) Output() io.Writer { return &r.output }

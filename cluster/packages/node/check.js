@@ -45,7 +45,7 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
     const file = `${recording}.verdicts`;
     try {
       const { stdout, stderr } = await cli.execute(["record", "finish", recording, `--verdicts=${file}`, `--keep=${keep}`]);
-      log(stdout.slice(stdout.indexOf("\njudged ") + 1).trimEnd());
+      log(summarize(stdout));
       if (failures.length > 0) failures.push(stderr);
       else if (blockFailed) process.stderr.write(stderr);
     } catch (/** @type {any} */ error) {
@@ -78,6 +78,16 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
       return result;
     },
   };
+}
+
+/**
+ * Returns the coverage in the output of `record finish`, followed by the counts of writes.
+ * @param {string} output
+ */
+function summarize(output) {
+  const start = output.indexOf("\njudged ") + 1;
+  const counts = output.slice(0, start).match(/^\S.* \d+ acknowledged, .* \d+ judged$/gm) ?? [];
+  return [output.slice(start).trimEnd(), ...counts].join("\n");
 }
 
 /** @param {string} recording */

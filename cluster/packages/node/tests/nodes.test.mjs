@@ -58,6 +58,7 @@ test("a check logs its verdict, and a failed callback keeps its evidence", async
   await meridian.checkConsistency(() => kms.createKey({}));
   const { judged } = meridian.verdicts()[0].coverage;
   assert.match(log.mock.calls[0].arguments[0], new RegExp(`^judged ${judged} of`));
+  assert.match(log.mock.calls[0].arguments[0], /\nCreateKey +1 acknowledged(.*\n){3}other writes .*$/);
 
   const stderr = t.mock.method(process.stderr, "write", () => true);
   const failing = () => kms.createKey({}).then(() => assert.fail("the test's own"));

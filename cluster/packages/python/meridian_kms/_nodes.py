@@ -25,6 +25,7 @@ from ._controls import Controls
 _LEADER_TIMEOUT_SECONDS = 30
 _POLL_SECONDS = 0.05
 _COVERAGE = re.compile("^judged .*", re.MULTILINE | re.DOTALL)
+_WRITE_COUNT = re.compile(r"^\S.* \d+ acknowledged, .* \d+ judged\n", re.MULTILINE)
 # The rest of a line from a command on the data directory, which is gone when a person reads the failure.
 _CLUSTER_ADVICE = re.compile(r"[:;] [^:;`\n]*`[^`]* --data .*")
 
@@ -125,7 +126,9 @@ class NodeControls(Controls):
         if result.returncode != 0:
             output = (result.stderr + result.stdout).strip()  # standard error begins with the reason
             return failure + (output or f"meridian record finish exited with {result.returncode}")
-        sys.stderr.writelines(_COVERAGE.findall(result.stdout))
+        # Release 1.4.0 prints the counts after the coverage, and later releases before it.
+        sys.stderr.writelines(_COVERAGE.findall(_WRITE_COUNT.sub("", result.stdout)))
+        sys.stderr.writelines(_WRITE_COUNT.findall(result.stdout))
         if failure:
             return (failure + result.stderr).strip()
         sys.stderr.write(result.stderr)

@@ -12,6 +12,7 @@ final class ConsistencyCheck implements AutoCloseable {
     // A failed assumption throws this. It is only a name here, because JUnit is optional.
     private static final String SKIP_EXCEPTION = "org.opentest4j.TestAbortedException";
     private static final String EXIT_STATUS = "^meridian record exited with status \\d+:\n(?=\\S)";
+    private static final String WRITE_COUNT = "\\S.* \\d+ acknowledged, .* \\d+ judged";
     // The rest of a line from a command on the data directory, which is gone when a person reads the failure.
     private static final String CLUSTER_ADVICE = "[:;] [^:;`\n]*`[^`]* --data .*";
 
@@ -97,11 +98,22 @@ final class ConsistencyCheck implements AutoCloseable {
     private String finish(boolean keep) {
         Path file = directory.resolve("run.jsonl.verdicts");
         try {
-            String output = runRecord("finish", "--verdicts=" + file, "--keep=" + keep);
-            return output.substring(output.indexOf("\njudged ") + 1);
+            return summarize(runRecord("finish", "--verdicts=" + file, "--keep=" + keep));
         } finally {
             verdicts = takeVerdicts(file);
         }
+    }
+
+    /** Returns the output from the coverage on, followed by the counts of writes that precede it. */
+    private static String summarize(String output) {
+        int start = output.indexOf("\njudged ") + 1;
+        StringBuilder summary = new StringBuilder(output.substring(start));
+        for (String line : output.substring(0, start).split("\n")) {
+            if (line.matches(WRITE_COUNT)) {
+                summary.append(line).append('\n');
+            }
+        }
+        return summary.toString();
     }
 
     private static List<Verdict> takeVerdicts(Path file) {

@@ -98,7 +98,8 @@ class NodesTest {
             throw new IOException("the test's own");
         };
         IOException error = assertThrows(IOException.class, () -> meridian.checkConsistency(block));
-        assertMentions("the consistency check passed", error.getSuppressed()[0]);
+        assertMentions("the consistency check passed, and its files were kept:\njudged ", error.getSuppressed()[0]);
+        assertMentions(" 1 acknowledged, ", error.getSuppressed()[0]);
         assertKeptFiles(error.getSuppressed()[0]);
     }
 

@@ -38,6 +38,8 @@ const (
 	Level18 = 18
 	// Level19 stores the field in which a grant named a service, and marks the statuses that report a local change.
 	Level19 = 19
+	// Level20 lets a primary announce a forced promotion to the Regions that its key record omits.
+	Level20 = 20
 )
 
 // Feature gates. The features of one release share a level, so code tests the gate of its own feature instead of a
@@ -63,7 +65,7 @@ const (
 )
 
 // FeatureLevel is the highest feature level that this binary supports.
-const FeatureLevel = Level19 + testLevels
+const FeatureLevel = Level20 + testLevels
 
 // RaiseLevel is the command that irreversibly raises the Region's feature level. Every node in the
 // Region must already support the level. Raising to the current level or a lower one is a no-op.

@@ -52,13 +52,6 @@ func (c *Cluster) removeFaults(ctx context.Context, match func(fault.Rule) bool)
 	})
 }
 
-// isolated reports whether a user has partitioned a node from its own Region.
-func (c *Cluster) isolated(name string) bool {
-	active, _ := c.Client().Faults() // the node reports an unreadable table
-	isolation := fault.Rule{Kind: fault.Partition, A: name, B: layout.RegionOf(name)}
-	return slices.ContainsFunc(active, func(r fault.Rule) bool { return r.ID() == isolation.ID() })
-}
-
 // changeFaults updates the fault table and pushes it to the nodes. It persists the table first, so
 // that a node that starts concurrently also gets it.
 func (c *Cluster) changeFaults(ctx context.Context, change func(fault.Table) fault.Table) error {

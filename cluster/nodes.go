@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -268,13 +269,14 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 				return nil
 			}
 			if backoff.Wait(ctx) != nil {
-				return fmt.Errorf("%w: node %s is not ready: start it on its machine, %s, "+
-					"with `meridian join` or `meridian node --name %s`", ErrUnknown, name, n.Host(), name)
+				return fmt.Errorf("%w: node %s is not ready%s: start it on its machine, %s, "+
+					"with `meridian join` or `meridian node --name %s`",
+					ErrUnknown, name, c.faultHint(layout.RegionOf(name)), n.Host(), name)
 			}
 			continue
 		}
 		path := "/_meridian/ready"
-		if !c.hasQuorum(layout.RegionOf(name)) || c.markedJoining(name) || c.isolated(name) {
+		if c.markedJoining(name) || !c.canReachLeader(ctx, name) {
 			// Readiness requires a leader and Raft membership, so check only liveness.
 			path = "/_meridian/health"
 		}
@@ -288,33 +290,57 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 			return fmt.Errorf("%w: node %s is running but sealed: run `meridian unseal`", ErrUnknown, name)
 		}
 		if backoff.Wait(ctx) != nil {
-			return fmt.Errorf("%w: node %s is running but does not respond; see `meridian logs %s`",
-				ErrUnknown, name, name)
+			return fmt.Errorf("%w: node %s is running but does not respond%s; see `meridian logs %s`",
+				ErrUnknown, name, c.faultHint(layout.RegionOf(name)), name)
 		}
 	}
 }
 
-// hasQuorum reports whether a majority of a Region's voters is running, and neither paused nor isolated.
-// Remote nodes are assumed to be running.
-func (c *Cluster) hasQuorum(region string) bool {
-	r, ok := c.snapshot().Region(region)
-	if !ok {
+// faultHint returns a message suffix that names the injected faults inside the Regions, if there are any.
+func (c *Cluster) faultHint(regions ...string) string {
+	return linkfault.Inside(c.Dir, regions...).Hint()
+}
+
+// canReachLeader reports whether a node's Region can have a leader from which the user's faults do not separate it.
+func (c *Cluster) canReachLeader(ctx context.Context, name string) bool {
+	region := layout.RegionOf(name)
+	faults := linkfault.Inside(c.Dir, region).Unowned()
+	candidates := c.electable(region, faults)
+	reachable := slices.DeleteFunc(slices.Clone(candidates), func(n string) bool { return faults.Separate(name, n) })
+	if len(reachable) == 0 {
 		return false
 	}
-	n, voters := 0, 0
+	r, ok := c.snapshot().Region(region)
+	if !ok || len(reachable) == len(candidates) {
+		return true
+	}
+	leader, _ := client.LeaderOf(c.Client().Statuses(ctx, r))
+	return leader == "" || !faults.Separate(name, leader)
+}
+
+// hasQuorum reports whether a Region can elect a leader, given its running nodes and the user's faults.
+func (c *Cluster) hasQuorum(region string) bool {
+	return len(c.electable(region, linkfault.Inside(c.Dir, region).Unowned())) > 0
+}
+
+// electable returns the nodes that can win an election in a Region. Remote nodes are assumed to be running.
+func (c *Cluster) electable(region string, faults linkfault.Faults) []string {
+	r, ok := c.snapshot().Region(region)
+	if !ok {
+		return nil
+	}
+	var running []string
+	voters := 0
 	for _, node := range r.Voters() {
 		if c.markedJoining(node.Name) {
 			continue
 		}
 		voters++
-		if len(r.Voters()) > 1 && c.isolated(node.Name) {
-			continue
-		}
-		if p, ok := c.node(node.Name).Find(); node.Remote || ok && !p.Paused {
-			n++
+		if node.Remote || c.node(node.Name).Running() {
+			running = append(running, node.Name)
 		}
 	}
-	return n > voters/2
+	return faults.Electable(running, voters)
 }
 
 // markedJoining reports whether a node's node.json says that it has not yet joined its Raft group.

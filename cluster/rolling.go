@@ -81,8 +81,8 @@ func (c *Cluster) awaitAllReady(ctx context.Context, r layout.Region) (leader st
 			return leader, nil
 		}
 		if client.Wait(ctx, 100*time.Millisecond) != nil {
-			return "", fmt.Errorf("%w: not all nodes of %s are ready (waiting for %v): "+
-				"the rolling restart was aborted", ErrUnknown, r.Name, missing)
+			return "", fmt.Errorf("%w: not all nodes of %s are ready (waiting for %v)%s: "+
+				"the rolling restart was aborted", ErrUnknown, r.Name, missing, c.faultHint(r.Name))
 		}
 	}
 }

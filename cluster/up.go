@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -81,12 +82,12 @@ func (c *Cluster) startMissing(ctx context.Context) error {
 var ErrIncomplete = errors.New("some Regions are unavailable")
 
 // AwaitReady waits until every Region has a leader, every unpaused node is ready, and the
-// gateway reaches all Regions.
+// gateway reaches all Regions. It does not wait for a node that injected faults separate from its leader.
 //
 // A node that exits or cannot start is reported and no longer waited for, except during a cluster's first
-// start, which fails immediately. If exited nodes cost a Region its quorum, AwaitReady waits for the other
-// Regions and returns ErrIncomplete with repair advice. It fails as soon as the supervisor has exited, or
-// the gateway keeps exiting.
+// start, which fails immediately. If exited nodes or permanent faults cost a Region its quorum, AwaitReady waits
+// for the other Regions and returns ErrIncomplete with repair advice. It fails as soon as the supervisor has
+// exited, or the gateway keeps exiting.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
 	if c.Program.Keeper != nil { // one process holds the ports from now on, and may outlive many clusters
 		defer c.claim.release()
@@ -180,9 +181,28 @@ func (c *Cluster) incompleteError(ctx context.Context, noQuorum []string) error 
 	}
 	var text []string
 	for _, name := range noQuorum {
+		if c.lacksOnlyLinks(name) {
+			text = append(text, name+" cannot elect a leader"+c.faultHint(name))
+			continue
+		}
 		text = append(text, cmp.Or(c.advice(ctx, name), name+" has too few running nodes: see `meridian status`"))
 	}
 	return fmt.Errorf("%w: %s", ErrIncomplete, strings.Join(text, "; "))
+}
+
+// lacksOnlyLinks reports whether a Region without a quorum would have one if its injected faults were healed.
+func (c *Cluster) lacksOnlyLinks(region string) bool {
+	r, ok := c.snapshot().Region(region)
+	if !ok || len(linkfault.Inside(c.Dir, region)) == 0 {
+		return false
+	}
+	remaining := 0
+	for _, n := range r.Voters() {
+		if n.Remote || !c.nodeFailed(n.Name) {
+			remaining++
+		}
+	}
+	return remaining > len(r.Voters())/2
 }
 
 // featureLevelTimeout limits the wait at startup for Regions to raise their feature level (stored
@@ -239,17 +259,19 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 			gatewayProbe = gatewayAlive
 			continue
 		}
-		exitedVoters, err := c.reportExits(r, lost)
+		remaining, err := c.reportExits(r, lost)
 		if err != nil {
 			return nil, nil, err
 		}
-		voters := len(r.Voters())
-		if remaining := voters - exitedVoters; remaining <= voters/2 { // no majority is left
+		faults := linkfault.Inside(c.Dir, r.Name)
+		if len(faults.Permanent().Electable(remaining, len(r.Voters()))) == 0 {
 			noQuorum = append(noQuorum, r.Name)
 			gatewayProbe = gatewayAlive
 			continue
 		}
-		missing = append(missing, c.unreadyOf(ctx, r, lost)...)
+		if unready := c.unreadyOf(ctx, r, lost, faults); len(unready) > 0 {
+			missing = append(missing, strings.Join(unready, ", ")+faults.Hint())
+		}
 	}
 	if len(missing) == 0 && !c.probe(ctx, c.snapshot().Addr(c.snapshot().Port), gatewayProbe) {
 		missing = append(missing, "the gateway")
@@ -279,15 +301,15 @@ func (c *Cluster) nodeFailure(name string) error {
 	return fmt.Errorf("node %s exited during startup%s:\n%s", name, c.diskHint(), c.node(name).LogTail())
 }
 
-// reportExits counts a Region's local voters that have failed. It logs each failed node once, and
+// reportExits returns a Region's voters that have not failed. It logs each failed node once, and
 // records it in lost. During the cluster's first start, it returns the exit as an error instead.
-func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (exitedVoters int, err error) {
+func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (remaining []string, err error) {
 	for _, n := range r.Nodes {
 		if n.Remote || !c.nodeFailed(n.Name) {
+			if !n.ReadReplica {
+				remaining = append(remaining, n.Name)
+			}
 			continue
-		}
-		if !n.ReadReplica {
-			exitedVoters++
 		}
 		if lost[n.Name] {
 			continue
@@ -295,16 +317,18 @@ func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (exitedVote
 		lost[n.Name] = true
 		exitErr := c.nodeFailure(n.Name)
 		if !c.everBootstrapped() {
-			return 0, exitErr
+			return nil, exitErr
 		}
 		c.Note("%v", exitErr)
 	}
-	return exitedVoters, nil
+	return remaining, nil
 }
 
 // unreadyOf lists the components of a Region that AwaitReady still waits for. lost holds the exited
 // nodes that were already reported.
-func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[string]bool) (missing []string) {
+func (c *Cluster) unreadyOf(
+	ctx context.Context, r layout.Region, lost map[string]bool, faults linkfault.Faults,
+) (missing []string) {
 	statuses := c.Client().Statuses(ctx, &r)
 	leader, _ := client.LeaderOf(statuses)
 	if leader == "" {
@@ -312,6 +336,7 @@ func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[strin
 	}
 	for _, n := range r.Nodes {
 		p, ok := c.node(n.Name).Find()
+		_, responds := statuses[n.Name]
 		switch {
 		case n.Remote && (r.Bootstrapped || statuses[n.Name].Ready): // do not wait: its machine may be off
 		case n.Remote:
@@ -323,6 +348,7 @@ func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[strin
 		case ok && c.markedJoining(n.Name): // do not wait: the supervisor admits it in the background
 		case c.sealed(n.Name):
 			missing = append(missing, n.Name+", which is sealed: `meridian unseal`")
+		case responds && faults.Separate(n.Name, leader): // do not wait: it cannot become ready
 		case leader != "" && !p.Paused && !statuses[n.Name].Ready:
 			missing = append(missing, n.Name)
 		}

@@ -23,6 +23,7 @@ type ClusterOptions struct {
 	Nodes   int      // nodes per Region; 0 selects the default
 	Port    int      // gateway port; 0 picks a free port
 	Dir     string   // parent of the cluster's temporary directory; empty selects the system's
+	TempDir string   // if set, an existing directory to use as the temporary one, and so to delete
 	Program process.Program
 	Note    func(format string, args ...any)
 
@@ -32,9 +33,12 @@ type ClusterOptions struct {
 // StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
 // the cluster and deletes the directory.
 func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, end func() error, err error) {
-	tmpDir, err := os.MkdirTemp(p.Dir, "meridian-chaos-")
-	if err != nil {
-		return nil, nil, err
+	tmpDir := p.TempDir
+	if tmpDir == "" {
+		tmpDir, err = os.MkdirTemp(p.Dir, "meridian-chaos-")
+		if err != nil {
+			return nil, nil, err
+		}
 	}
 	dir := filepath.Join(tmpDir, "cluster")
 	silent := func(string, ...any) {}

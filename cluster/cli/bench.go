@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bench"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/access/portowner"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
@@ -228,6 +229,9 @@ func localProcessesAt(addr string) []int {
 func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s bench.Server, err error) {
 	c, err := client.Open(dir, a.note)
 	if err != nil {
+		return s, err
+	}
+	if err := portowner.Check(ctx, c); err != nil {
 		return s, err
 	}
 	status, err := c.Status(ctx)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/access/portowner"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/survival"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -57,8 +58,8 @@ faults and checks that:
   - no stored key ring can unwrap destroyed key material
   - each acknowledged write is in the event log exactly once, and did what it asked
 
-Unless every checker passes, it keeps the recording, an HTML report, the nodes' logs and the events of the
-violated keys, and prints their paths.
+Unless every checker passes, it keeps the recording, an HTML report, the nodes' logs and the events
+of the violated keys, and prints their paths.
 
 With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
 any clock advance; the network is healed and all nodes are running at the end. A violation that your
@@ -68,6 +69,9 @@ A seed fixes the fault schedule and each client's operations, but not their timi
 the schedule, which you can edit and run with --schedule. Ctrl-C stops the workload, heals the
 faults and checks the requests recorded so far.
 
+A run is held in memory. To test for hours, use --seeds: each seed gets a new cluster, and the first
+failure ends the search.
+
 With --simulate, real nodes run in virtual time on simulated networks and disks, and a seed replays
 exactly. The seed then also chooses whatever of the cluster and workload the flags leave open.
 
@@ -75,6 +79,7 @@ Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker tim
 run was interrupted or could not be completed.`,
 		Example: `  meridian chaos --for 1m --report chaos.html
   meridian chaos --for 10m --lag adversarial
+  meridian chaos --for 10m --seeds 48     # overnight
   meridian chaos --seed 7 --print
   meridian chaos --simulate --seeds 100 --shrink
   meridian chaos --running --schedule faults.txt --for 30s
@@ -101,6 +106,10 @@ run was interrupted or could not be completed.`,
 			}
 			o.Effects = !o.running
 			o.LifeCycles = !o.running && !cmd.Flags().Changed("clients")
+			a.suggestSeeds(&o)
+			if o.simulation.seeds > 0 {
+				return noVerdict(a.searchRealSeeds(cmd.Context(), &o, a.playSeed))
+			}
 			return noVerdict(a.runChaos(cmd.Context(), &o))
 		},
 	}
@@ -144,6 +153,9 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("--for %s is too short: the minimum is 1s", o.For)
 	case changed("faults") && changed("schedule"):
 		return errors.New("--faults cannot be used with --schedule")
+	}
+	if err := checkSearchFlags(cmd, &o.simulation); err != nil {
+		return err
 	}
 	kinds, err := chaos.ParseKinds(o.faults)
 	if err != nil {
@@ -212,37 +224,15 @@ func (a *app) printSchedule(o *chaosFlags) error {
 // runChaos runs the chaos test, writes the HTML report if requested, and prints the verdicts. Its error
 // gives exit code 1 for a violation, and 3 (ErrUnknown) if a checker was undecided or the run was
 // interrupted.
-func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
-	o.Note, o.Version = a.note, buildVersion()
-	c, cleanup, err := a.chaosTarget(ctx, o)
-	if err != nil {
-		return unknownIfInterrupted(ctx, err)
-	}
-	var inPlace survival.InPlace
-	if o.running {
-		inPlace, err = survival.FaultsInPlace(ctx, c)
-		if err != nil {
-			return err
-		}
-	}
-	report, kept, err := runWithEvidence(ctx, c, o.Options, inPlace)
+func (a *app) runChaos(ctx context.Context, o *chaosFlags) error {
+	report, kept, err := a.playSeed(ctx, o)
 	if kept != nil {
 		defer a.printEvidence(kept)
 	}
-	err = errors.Join(err, cleanup())
-	if err != nil && len(inPlace) > 0 && !errors.Is(err, cluster.ErrUsage) {
-		return fmt.Errorf("%w: %s; these faults were in place before the run: %s",
-			cluster.ErrUnknown, message(err), inPlace)
-	}
 	if err != nil {
-		return unknownIfInterrupted(ctx, err)
+		return err
 	}
-	switch {
-	case kept != nil:
-		if err := kept.writeReport(o.report, report.WriteHTML); err != nil { // the verdict decides the exit code
-			a.note("%v", err)
-		}
-	case o.report != "":
+	if kept == nil && o.report != "" {
 		err = writeReport(o.report, report.WriteHTML)
 		if err == nil {
 			a.note("wrote the report to %s", o.report)
@@ -262,22 +252,60 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	return err
 }
 
+// playSeed runs one chaos test, and cleans up after it. It returns either a report or an error, and the evidence if
+// a checker did not pass.
+func (a *app) playSeed(ctx context.Context, o *chaosFlags) (report *chaos.Report, kept *evidence, err error) {
+	o.Note, o.Version = a.note, buildVersion()
+	o.tempCluster.Note = a.note
+	o.tempCluster.Program, err = process.ThisProgram()
+	if err != nil {
+		return nil, nil, err
+	}
+	c, inPlace, err := a.runningTarget(ctx, o)
+	if err != nil {
+		return nil, nil, unknownIfInterrupted(ctx, err)
+	}
+	guard, err := survival.StartGuard(ctx, janitorCommand(o.tempCluster.Program), c)
+	if err != nil {
+		return nil, nil, unknownIfInterrupted(ctx, err)
+	}
+
+	if c == nil {
+		o.tempCluster.TempDir = guard.Dir()
+		c, _, err = chaos.StartCluster(ctx, o.tempCluster) // the guard stops it
+	}
+	if err == nil {
+		report, kept, err = runWithEvidence(ctx, c, o.Options, inPlace, guard)
+	}
+	err = errors.Join(err, guard.Finish(ctx))
+	if err != nil && len(inPlace) > 0 && !errors.Is(err, cluster.ErrUsage) {
+		return nil, kept, fmt.Errorf("%w: %s; these faults were in place before the run: %s",
+			cluster.ErrUnknown, message(err), inPlace)
+	}
+	if err != nil {
+		return nil, kept, unknownIfInterrupted(ctx, err)
+	}
+
+	if kept != nil {
+		if err := kept.writeReport(o.report, report.WriteHTML); err != nil { // the verdict decides the exit code
+			a.note("%v", err)
+		}
+	}
+	return report, kept, nil
+}
+
 // runWithEvidence runs the chaos test. If a checker does not pass, it collects the evidence while the cluster still
-// runs, because a rerun on real processes may not fail again. Otherwise kept is nil, and only a recording that the
-// user asked for remains.
+// runs, because a rerun on real processes may not fail again. Otherwise kept is nil, and the guard deletes a recording
+// that the user did not ask for.
 func runWithEvidence(
-	ctx context.Context, c *cluster.Cluster, o chaos.Options, inPlace survival.InPlace,
+	ctx context.Context, c *cluster.Cluster, o chaos.Options, inPlace survival.InPlace, guard *survival.Guard,
 ) (report *chaos.Report, kept *evidence, err error) {
 	if o.History == "" {
 		o.History, err = newRecordingPath()
 		if err != nil {
 			return nil, nil, err
 		}
-		defer func() {
-			if kept == nil {
-				err = errors.Join(err, os.RemoveAll(filepath.Dir(o.History)))
-			}
-		}()
+		guard.DiscardRecording(filepath.Dir(o.History))
 	}
 
 	report, err = chaos.Run(ctx, c, o)
@@ -286,6 +314,7 @@ func runWithEvidence(
 	}
 	inPlace.Excuse(report.Verdicts)
 	if report.Violated() || report.Undecided() {
+		guard.KeepRecording()
 		kept = collectEvidence(ctx, c.Client(), o.History, report.Verdicts)
 	}
 	return report, kept, nil
@@ -309,23 +338,36 @@ func unknownIfInterrupted(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: the run has no result: %s", cluster.ErrUnknown, message(err))
 }
 
-// chaosTarget returns the cluster to test: the one in --data with --running, otherwise a temporary
-// cluster that cleanup removes.
-func (a *app) chaosTarget(ctx context.Context, o *chaosFlags) (c *cluster.Cluster, cleanup func() error, err error) {
-	if o.running {
-		c, err := a.open()
-		if err != nil {
-			return nil, nil, err
-		}
-		if err := c.Client().NeedDevelopmentKeys("chaos"); err != nil {
-			return nil, nil, err
-		}
-		return c, func() error { return nil }, nil
+// runningTarget returns the cluster of --running and its active faults, or nil without that flag.
+func (a *app) runningTarget(ctx context.Context, o *chaosFlags) (*cluster.Cluster, survival.InPlace, error) {
+	if !o.running {
+		return nil, nil, nil
 	}
-	o.tempCluster.Note = a.note
-	o.tempCluster.Program, err = process.ThisProgram()
+	c, err := a.openForChaos()
 	if err != nil {
 		return nil, nil, err
 	}
-	return chaos.StartCluster(ctx, o.tempCluster)
+	if err := checkServing(ctx, c); err != nil {
+		return nil, nil, err
+	}
+	inPlace, err := survival.FaultsInPlace(ctx, c)
+	return c, inPlace, err
+}
+
+// openForChaos opens the cluster in --data, which must accept the access keys of the workload.
+func (a *app) openForChaos() (*cluster.Cluster, error) {
+	c, err := a.open()
+	if err != nil {
+		return nil, err
+	}
+	return c, c.Client().NeedDevelopmentKeys("chaos")
+}
+
+// checkServing returns an error unless c's own gateway responds, and no other cluster has one of its ports.
+func checkServing(ctx context.Context, c *cluster.Cluster) error {
+	if err := portowner.Check(ctx, c.Client()); err != nil {
+		return err
+	}
+	_, err := controlClient(ctx, c.Client())
+	return err
 }

@@ -29,16 +29,23 @@ import (
 // janitorFlag is the hidden flag that makes `meridian chaos` the cleanup process of another one.
 const janitorFlag = "janitor"
 
-const programHelp = `With a COMMAND, chaos tests your program instead. It points the command at the cluster,
-throttles its first KMS request and fails the second. It then injects faults that a correct AWS client
-survives: leader changes, lost nodes, partitions between Regions, latency, and throttling and errors
-at a request's first attempt. With --survive-outage, each named Region first goes through every form
-of outage, even if that exceeds --for. Each lasts until the command has completed the operation in
-another Region, or until --hang-limit. The faults end early if the command exits. The command, --load
-and --check must succeed. The verdict lists the kinds of fault that were survived, those that were not
-tested, and the calls that were given up. There is no built-in load unless you set --clients.
+// janitorCommand returns the command line of the process that cleans up if this one is killed.
+func janitorCommand(self process.Program) []string {
+	return []string{self.Path, "chaos", "--" + janitorFlag}
+}
 
-This is a soak test. To learn whether a program survives the loss of a Region, use "meridian explore".
+const programHelp = `With a COMMAND, chaos tests your program instead. It points the command at the cluster,
+throttles its first KMS request and fails the second. It then injects faults that a correct AWS
+client survives: leader changes, lost nodes, partitions between Regions, latency, and throttling
+and errors at a request's first attempt. With --survive-outage, each named Region first goes
+through every form of outage, even if that exceeds --for. Each lasts until the command has
+completed the operation in another Region, or until --hang-limit. The faults end early if the
+command exits. The command, --load and --check must succeed. The verdict lists the kinds of fault
+that were survived, those that were not tested, and the calls that were given up. There is no
+built-in load unless you set --clients.
+
+This is a soak test. To learn whether a program survives the loss of a Region, use
+"meridian explore".
 
 Exit codes with a COMMAND: 1 your program failed or, if the output says so, Meridian did; 3 no
 request met a fault that could fail it, none succeeded, the machine was too busy, a fault could not
@@ -111,6 +118,10 @@ func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
 		}
 		name := cmp.Or(firstChanged(cmd, "seed-file", "setup", "check", "survive-outage", "timeout", "service", "load",
 			"max-outage", "hang-limit", "fault", "junit", "verbose"), firstChanged(cmd, programServerFlagNames...))
+		if name == "fault" {
+			return fmt.Errorf("%w: --fault needs a command, as in `meridian chaos -- ./app`; "+
+				"to test Meridian itself, write the faults to a file and pass it to --schedule", cluster.ErrUsage)
+		}
 		if name != "" {
 			return fmt.Errorf("%w: --%s needs a command, as in `meridian chaos -- ./app`", cluster.ErrUsage, name)
 		}
@@ -143,7 +154,7 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 	// temporary one or, with --running, the one in --data.
 	shape := o.temporaryShape()
 	if o.shared.running {
-		o.Running, _, err = a.chaosTarget(cmd.Context(), o.shared) // an existing cluster needs no cleanup
+		o.Running, err = a.openForChaos()
 		if err != nil {
 			return err
 		}
@@ -170,6 +181,11 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 	if _, err := exec.LookPath(o.Command[0]); err != nil {
 		return fmt.Errorf("%w: the command cannot start: %w", cluster.ErrUnknown, err)
 	}
+	if o.Running != nil {
+		if err := checkServing(cmd.Context(), o.Running); err != nil {
+			return noVerdict(err)
+		}
+	}
 	o.setReproductionFlags(cmd, shape) // so that the report can show how to repeat this run
 	return a.runProgram(cmd.Context(), o)
 }
@@ -178,7 +194,8 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 // before a cluster starts. It also completes o from o.shared, the flags that chaos has without a command too.
 func (o *programFlags) validate(cmd *cobra.Command) error {
 	changed, shared := cmd.Flags().Changed, o.shared
-	unsupported := firstChanged(cmd, append([]string{"plant", "simulate"}, simulationFlags...)...)
+	onlyWithoutCommand := slices.Concat([]string{"plant", "simulate", "seeds"}, simulationFlags, searchFlags)
+	unsupported := firstChanged(cmd, onlyWithoutCommand...)
 	if unsupported != "" {
 		return fmt.Errorf("--%s cannot be used with a command", unsupported)
 	}
@@ -387,7 +404,7 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 			a.note("seed: %s", n)
 		}
 	}
-	o.Janitor = []string{o.Cluster.Program.Path, "chaos", "--" + janitorFlag} // cleans up if this process is killed
+	o.Janitor = janitorCommand(o.Cluster.Program)
 	o.KeysIgnored = o.server.forwardTo != "" && !o.server.enforceKeys
 	o.Env = os.Environ()
 	o.Version = buildVersion()

@@ -22,7 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// simulateFlags holds the flags of `meridian chaos --simulate`.
+// simulateFlags holds the flags of `meridian chaos --simulate`, and those of a search of many seeds.
 type simulateFlags struct {
 	on             bool
 	seeds, recheck int
@@ -37,11 +37,11 @@ type simulateFlags struct {
 func (s *simulateFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&s.on, "simulate", false, "run in virtual time, so that the seed replays exactly")
-	f.IntVar(&s.seeds, "seeds", 0, "simulate this many consecutive seeds, until one fails")
-	f.IntVar(&s.jobs, "jobs", 0, "with --seeds, simulate this many seeds at once (default: one per core)")
+	f.IntVar(&s.seeds, "seeds", 0, "run this many consecutive seeds, each on a new cluster, until one fails")
+	f.IntVar(&s.jobs, "jobs", 0, "with --simulate, run this many seeds at once (default: one per core)")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "with --seeds, continue after a seed has failed")
 	f.DurationVar(&s.stopAfter, "stop-after", 0, "with --seeds, start no further seed after this much real time")
-	f.IntVar(&s.recheck, "recheck", 10, "with --seeds, run every Nth seed twice to check the simulator")
+	f.IntVar(&s.recheck, "recheck", 10, "with --simulate, run every Nth seed twice to check the simulator")
 	f.StringVar(&s.replay, "replay", "", "simulate the run in this file, which --shrink saved")
 	f.StringVar(&s.logs, "logs", "", "write the simulated nodes' logs to this file")
 	f.StringVar(&s.trace, "trace", "",
@@ -55,9 +55,7 @@ func (s *simulateFlags) register(cmd *cobra.Command) {
 var searchFlags = []string{"jobs", "keep-going", "stop-after", "recheck"}
 
 // simulationFlags lists the flags that only a simulation takes.
-var simulationFlags = slices.Concat(
-	[]string{"seeds", "replay", "logs", "trace", "trace-from", "trace-to", "trace-key"}, searchFlags,
-)
+var simulationFlags = []string{"jobs", "recheck", "replay", "logs", "trace", "trace-from", "trace-to", "trace-key"}
 
 // wanted reports whether any flag of a simulation is set.
 func (s *simulateFlags) wanted(cmd *cobra.Command) bool {
@@ -69,16 +67,14 @@ func (s *simulateFlags) wanted(cmd *cobra.Command) bool {
 func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
 	changed := cmd.Flags().Changed
 	switch {
-	case !changed("seeds") && slices.ContainsFunc(searchFlags, changed):
-		return errors.New("--jobs, --keep-going, --stop-after and --recheck require --simulate and --seeds")
 	case !s.on && s.replay == "": // neither --simulate nor --replay, which implies it
-		return errors.New("--seeds, --logs and --trace require --simulate")
+		return fmt.Errorf("--%s requires --simulate", firstChanged(cmd, simulationFlags...))
 	case cmd.Flags().NArg() > 0:
 		return errors.New("--simulate cannot run a command, which would need real time")
-	case changed("seeds") && s.seeds < 1, changed("jobs") && s.jobs < 1:
-		return errors.New("--seeds and --jobs must be at least 1")
-	case s.recheck < 0 || s.stopAfter < 0:
-		return errors.New("--recheck and --stop-after must not be negative")
+	case changed("jobs") && s.jobs < 1:
+		return errors.New("--jobs must be at least 1")
+	case s.recheck < 0:
+		return errors.New("--recheck must not be negative")
 	case s.trace == "" && s.filter != simulator.Filter{}:
 		return errors.New("--trace-from, --trace-to and --trace-key require --trace")
 	}
@@ -87,7 +83,6 @@ func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
 		others []string
 	}{
 		{"simulate", []string{"running", "port"}},
-		{"seeds", []string{"print", "record", "report", "logs", "trace"}},
 		{"replay", []string{
 			"running", "port", "seed", "seeds", "for", "clients", "pace", "lag", "schedule", "faults", "regions",
 			"nodes", "plant",

@@ -10,7 +10,7 @@ import (
 )
 
 // helpWidth is the column at which the description of a grouped flag wraps.
-const helpWidth = 120
+const helpWidth = 100
 
 // A flagGroup is a heading in a command's help, with the names of the flags below it.
 type flagGroup struct {
@@ -65,7 +65,7 @@ func chaosFlagGroups() []flagGroup {
 		}},
 		{"Built-in load", []string{"clients", "pace", "plant"}},
 		{"Simulation", []string{"simulate", "replay", "trace", "trace-from", "trace-to", "trace-key", "logs"}},
-		{"Simulating many seeds", []string{"seeds", "jobs", "keep-going", "stop-after", "recheck"}},
+		{"Many seeds", []string{"seeds", "jobs", "keep-going", "stop-after", "recheck"}},
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,11 +15,14 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/access/portowner"
 	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -30,10 +32,12 @@ const cleanupTimeout = 2 * time.Minute
 // leftovers lists what a run must clean up.
 type leftovers struct {
 	Dir       string             // the run's temporary directory, which contains its temporary cluster
+	Recording string             // the temporary directory of a recording that is not evidence
 	Groups    []int              // the process groups of the running commands
 	Running   string             // data directory of the user's cluster, if the run uses it
 	Lag       lagprofile.Profile // of that cluster before the run
 	KeptRules []string           // the IDs of its fault rules before the run
+	Nodes     []layout.Node      // its nodes before the run
 	Healed    bool               // that cluster has no faults of the run
 }
 
@@ -69,6 +73,35 @@ func (j *janitor) update(change func(*leftovers)) {
 	if j.process != nil {
 		_ = json.NewEncoder(j.pipe).Encode(j.leftovers) // if that process is gone, finish still cleans up
 	}
+}
+
+// register records the state to which the user's cluster must return. It does nothing if c is nil.
+func (j *janitor) register(ctx context.Context, c *cluster.Cluster) error {
+	if c == nil {
+		return nil
+	}
+	settings, err := c.Client().ReplicationSettings()
+	if err != nil {
+		return err
+	}
+	api, err := controlapi.ForCluster(c.Client())
+	if err != nil {
+		return err
+	}
+	kept, err := api.Rules(ctx)
+	if err != nil {
+		return err
+	}
+	j.update(func(l *leftovers) {
+		l.Running, l.Lag = string(c.Dir), settings.Lag
+		for _, rule := range kept {
+			l.KeptRules = append(l.KeptRules, rule.ID)
+		}
+		for _, region := range c.File.Regions {
+			l.Nodes = append(l.Nodes, region.Nodes...)
+		}
+	})
+	return nil
 }
 
 // finish cleans up, and ends the second process.
@@ -113,20 +146,20 @@ func (l *leftovers) remove(ctx context.Context) error {
 	if l.Running != "" {
 		restoreErr = l.restore(ctx)
 	}
-	clusters, _ := fs.Glob(os.DirFS(l.Dir), "meridian-chaos-*/cluster") // the pattern is valid
-	for _, dir := range clusters {
-		dir = filepath.Join(l.Dir, dir)
-		if _, err := cluster.Down(ctx, dir, func(string, ...any) {}); err != nil {
-			// Its processes also exit when their directory disappears.
-			restoreErr = errors.Join(restoreErr, fmt.Errorf("stop the cluster in %s: %w", dir, err))
-		}
+	dir := filepath.Join(l.Dir, "cluster")
+	if _, err := cluster.Down(ctx, dir, func(string, ...any) {}); err != nil {
+		// Its processes also exit when their directory disappears.
+		restoreErr = errors.Join(restoreErr, fmt.Errorf("stop the cluster in %s: %w", dir, err))
+	}
+	if strings.HasPrefix(filepath.Base(l.Recording), "meridian-check-") {
+		restoreErr = errors.Join(restoreErr, os.RemoveAll(l.Recording))
 	}
 	return errors.Join(restoreErr, os.RemoveAll(l.Dir))
 }
 
 // restore undoes what a chaos run did to the user's own cluster, whose data directory is l.Running. It
 // stops the run's recording. Unless the run has already healed the cluster, it also removes the run's rules,
-// heals the network, starts all nodes and restores the earlier replication lag.
+// heals the network, restores the earlier replication lag and set of nodes, and starts them all.
 func (l *leftovers) restore(ctx context.Context) error {
 	program, err := process.ThisProgram()
 	if err != nil {
@@ -145,6 +178,13 @@ func (l *leftovers) restore(ctx context.Context) error {
 	if l.Healed {
 		return errors.Join(errs...)
 	}
+	const anywhere = ""
+	errs = append(errs, c.Heal(ctx, anywhere, anywhere))
+	errs = append(errs, c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = l.Lag }))
+
+	if err := portowner.Check(ctx, c.Client()); err != nil {
+		return errors.Join(append(errs, err)...)
+	}
 	api, err := controlapi.ForCluster(c.Client())
 	if err != nil {
 		return err
@@ -157,10 +197,35 @@ func (l *leftovers) restore(ctx context.Context) error {
 			errs = append(errs, err)
 		}
 	}
-	const anywhere = ""
-	errs = append(errs, c.Heal(ctx, anywhere, anywhere))
 	_, err = api.OnNodes(ctx, "start", c.File.Names()...) // also resumes paused nodes
 	errs = append(errs, err)
-	errs = append(errs, c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = l.Lag }))
+	return errors.Join(append(errs, l.restoreNodes(ctx, c))...)
+}
+
+// restoreNodes undoes the faults add and remove. A removed node's directory is only moved aside.
+func (l *leftovers) restoreNodes(ctx context.Context, c *cluster.Cluster) error {
+	supervisor, running := process.Supervisor(c.Dir).Find()
+	if !running {
+		return nil
+	}
+	if supervisor.Shared {
+		c.Program.Keeper = console.NodeRunner(c.Client())
+	}
+	var errs []error
+	for _, n := range l.Nodes {
+		if _, exists := c.File.Node(n.Name); !exists && !n.Remote {
+			_, err := c.Add(ctx, n.Name, n.ReadReplica)
+			errs = append(errs, err)
+		}
+	}
+	for _, name := range c.File.LocalNodes() {
+		sameNode := func(n layout.Node) bool { return n.Name == name }
+		sameRegion := func(n layout.Node) bool { return layout.RegionOf(n.Name) == layout.RegionOf(name) }
+		if slices.ContainsFunc(l.Nodes, sameRegion) && !slices.ContainsFunc(l.Nodes, sameNode) {
+			const deleteDir = false
+			_, err := c.Remove(ctx, name, deleteDir)
+			errs = append(errs, err)
+		}
+	}
 	return errors.Join(errs...)
 }

@@ -148,7 +148,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	}
 	if r.cluster == nil {
 		place := r.Cluster
-		place.Dir, place.Note = r.dir, r.Note
+		place.TempDir, place.Note = r.dir, r.Note
 		r.cluster, _, err = chaos.StartCluster(ctx, place) // the janitor stops it, even if this process is killed
 		if err != nil {
 			return err
@@ -197,7 +197,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 // load's own history is checked instead.
 func (r *run) test(ctx context.Context) (err error) {
 	// If the cluster is the user's own, the janitor undoes the faults in it, even if this process is killed.
-	if err := r.registerWithJanitor(ctx); err != nil {
+	if err := r.janitor.register(ctx, r.Running); err != nil {
 		return err
 	}
 	history := filepath.Join(r.dir, "load.jsonl")
@@ -248,28 +248,6 @@ func CopyRecording(from, to string) error {
 			return err
 		}
 	}
-	return nil
-}
-
-// registerWithJanitor registers the user's cluster, its lag profile and its rules with the janitor.
-func (r *run) registerWithJanitor(ctx context.Context) error {
-	if r.Running == nil {
-		return nil
-	}
-	settings, err := r.cluster.Client().ReplicationSettings()
-	if err != nil {
-		return err
-	}
-	kept, err := r.api.Rules(ctx)
-	if err != nil {
-		return err
-	}
-	r.janitor.update(func(l *leftovers) {
-		l.Running, l.Lag = string(r.cluster.Dir), settings.Lag
-		for _, rule := range kept {
-			l.KeptRules = append(l.KeptRules, rule.ID)
-		}
-	})
 	return nil
 }
 

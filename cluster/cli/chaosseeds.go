@@ -1,0 +1,171 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// A run that is longer than longRun is better split into seeds of suggestedRun each.
+const (
+	longRun      = 30 * time.Minute
+	suggestedRun = 10 * time.Minute
+)
+
+// suggestSeeds tells the user of a long run how to bound its memory.
+func (a *app) suggestSeeds(o *chaosFlags) {
+	if o.For <= longRun || a.json {
+		return
+	}
+	seeds := int(o.For.Round(suggestedRun)/suggestedRun) * max(o.simulation.seeds, 1)
+	a.note("a run is held in memory, and checked only at its end; `meridian chaos --for %.0fm --seeds %d` "+
+		"tests as long on new clusters, and stops at the first failure", suggestedRun.Minutes(), seeds)
+}
+
+// checkSearchFlags validates --seeds and the flags that go with it, for real processes and simulations alike.
+func checkSearchFlags(cmd *cobra.Command, s *simulateFlags) error {
+	if !cmd.Flags().Changed("seeds") {
+		if name := firstChanged(cmd, searchFlags...); name != "" {
+			return fmt.Errorf("--%s requires --seeds", name)
+		}
+		return nil
+	}
+	switch {
+	case s.seeds < 1:
+		return errors.New("--seeds must be at least 1")
+	case s.stopAfter < 0:
+		return errors.New("--stop-after must not be negative")
+	case cmd.Flags().Changed("running"):
+		return errors.New("--seeds cannot be used with --running: each seed gets a new cluster")
+	}
+	if name := firstChanged(cmd, "print", "record", "report", "logs", "trace"); name != "" {
+		return fmt.Errorf("--seeds cannot be used with --%s, which is for a single run", name)
+	}
+	return nil
+}
+
+// A seedSearch plays consecutive seeds on real processes, one at a time. Its JSON fields mean the same as those of a
+// simulated search.
+type seedSearch struct {
+	Seeds    int               `json:"seeds"`
+	Next     uint64            `json:"nextSeed"` // the lowest seed that was not played
+	Calls    int               `json:"calls"`
+	Faults   int               `json:"faults"`
+	Problems map[uint64]string `json:"problems,omitempty"` // why seeds did not pass
+	Failure  *chaos.Report     `json:"failure,omitempty"`  // the lowest seed that a checker did not pass
+	Evidence map[uint64]string `json:"evidence,omitempty"` // each such seed's recording; the rest is beside it
+
+	violated bool
+}
+
+// searchRealSeeds implements --seeds without --simulate. play runs the seed o.Seed. The summary is printed even if the
+// search is interrupted.
+func (a *app) searchRealSeeds(
+	ctx context.Context, o *chaosFlags, play func(context.Context, *chaosFlags) (*chaos.Report, *evidence, error),
+) error {
+	s := &seedSearch{Next: o.Seed, Problems: map[uint64]string{}, Evidence: map[uint64]string{}}
+	flags, began := &o.simulation, time.Now()
+	for n := range flags.seeds {
+		o.Seed = s.Next
+		report, kept, err := play(ctx, o)
+		if errors.Is(err, cluster.ErrUsage) {
+			return err
+		}
+		if kept != nil {
+			a.printEvidence(kept)
+			s.Evidence[o.Seed] = kept.recording
+		}
+		unfinished := report == nil || (report.Stopped != "" && !report.Violated())
+		if ctx.Err() != nil && unfinished {
+			break
+		}
+		outcome := s.add(report, err)
+		a.note("%d/%d seed %d %s", n+1, flags.seeds, o.Seed, outcome)
+
+		late := flags.stopAfter > 0 && time.Since(began) >= flags.stopAfter
+		failed := len(s.Problems) > 0 && !flags.keepGoing
+		if late || failed || ctx.Err() != nil {
+			break
+		}
+	}
+
+	err := a.show(s, s.String())
+	switch {
+	case s.violated:
+		return errors.Join(err, errReported)
+	case len(s.Problems) > 0:
+		return errors.Join(err, errInconclusive)
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: stopped after %d of %s", cluster.ErrUnknown, s.Seeds, view.Count(flags.seeds, "seed"))
+	}
+	return err
+}
+
+// add counts the next seed, which has a report or else an error, and returns its outcome for the progress line.
+func (s *seedSearch) add(report *chaos.Report, err error) (outcome string) {
+	seed := s.Next
+	s.Next++
+	if report == nil {
+		s.Problems[seed] = message(err)
+		return "has no result"
+	}
+	s.Seeds++
+	s.Calls += report.Calls
+	s.Faults += report.Worked
+
+	problem := firstProblem(report)
+	if problem == "" {
+		return "ok"
+	}
+	s.Problems[seed] = problem
+	if s.Failure == nil {
+		s.Failure = report
+	}
+	if !report.Violated() {
+		return "undecided"
+	}
+	s.violated = true
+	return "VIOLATED"
+}
+
+// firstProblem returns why a run did not pass, or "" if it did.
+func firstProblem(r *chaos.Report) string {
+	for _, v := range r.Verdicts {
+		if v.Violation != "" {
+			return v.Judge + ": " + v.Violation
+		}
+	}
+	for _, v := range r.Verdicts {
+		if v.Undecided != "" {
+			return v.Judge + " is undecided: " + v.Undecided
+		}
+	}
+	return ""
+}
+
+func (s *seedSearch) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s: %s and %s\n",
+		view.Count(s.Seeds, "seed"), view.Count(s.Calls, "call"), view.Count(s.Faults, "fault"))
+	for _, seed := range slices.Sorted(maps.Keys(s.Problems)) {
+		fmt.Fprintf(&b, "seed %d: %s\n", seed, s.Problems[seed])
+		if recording := s.Evidence[seed]; recording != "" {
+			fmt.Fprintf(&b, "  evidence: %s*\n", recording)
+		}
+	}
+	fmt.Fprintf(&b, "to continue the search, use --seed %d\n", s.Next)
+	if s.Failure != nil {
+		fmt.Fprintf(&b, "\n%s", s.Failure)
+	}
+	return b.String()
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -29,6 +30,7 @@ type confirmations struct {
 type confirmation struct {
 	term    uint64
 	request uint64
+	at      time.Time // of the response
 }
 
 func (c *confirmations) record(peer raft.ServerID, next confirmation) {
@@ -69,6 +71,20 @@ func (c *confirmations) lastResponder(voters []Member) (last Member, ok bool) {
 	return last, newest > 0
 }
 
+// RespondingVoters returns the IDs of the other voters that have responded to this leader within an election timeout.
+func (l *Log) RespondingVoters() (ids []string) {
+	voters, term := l.voters(), l.Term()
+	l.confirmations.mu.Lock()
+	defer l.confirmations.mu.Unlock()
+	for _, m := range voters {
+		latest := l.confirmations.latest[raft.ServerID(m.ID)]
+		if latest.term == term && time.Since(latest.at) < l.cfg.Timeouts.Election {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
 // confirmTransport records the responses to heartbeats, and to other AppendEntries RPCs outside a pipeline.
 type confirmTransport struct {
 	Transport
@@ -82,7 +98,7 @@ func (t confirmTransport) AppendEntries(
 	request := t.confirmations.sent.Add(1)
 	err := t.Transport.AppendEntries(id, to, args, resp)
 	if err == nil && resp.Term == args.Term {
-		t.confirmations.record(id, confirmation{term: args.Term, request: request})
+		t.confirmations.record(id, confirmation{term: args.Term, request: request, at: time.Now()})
 	}
 	return err
 }

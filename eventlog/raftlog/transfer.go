@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,7 +14,20 @@ import (
 
 // Transfer tries to hand leadership to another node. It implements eventlog.Log.
 func (l *Log) Transfer(ctx context.Context) error {
-	if err := l.await(ctx, func() raft.Future { return resolvedFuture{l.transfer()} }); err != nil {
+	return l.transferAmong(ctx, slices.DeleteFunc(l.voters(), func(m Member) bool { return m.ID == l.cfg.ID }))
+}
+
+// TransferTo tries to hand leadership to the voter with the given ID.
+func (l *Log) TransferTo(ctx context.Context, id string) error {
+	candidates := slices.DeleteFunc(l.voters(), func(m Member) bool { return m.ID != id })
+	if len(candidates) == 0 || id == l.cfg.ID {
+		return fmt.Errorf("transfer leadership: %s is not one of the other voters", id)
+	}
+	return l.transferAmong(ctx, candidates)
+}
+
+func (l *Log) transferAmong(ctx context.Context, candidates []Member) error {
+	if err := l.await(ctx, func() raft.Future { return resolvedFuture{l.transfer(candidates)} }); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return nil
@@ -31,7 +45,7 @@ func (f resolvedFuture) Error() error { return f.err }
 // library's raft.go). The next transfer blocks on that queue, and forever if the term ends first. The library then
 // rejects this node's appends in all later terms, because a transfer is still in progress. Each term has new
 // queues, so its first transfer cannot block.
-func (l *Log) transfer() error {
+func (l *Log) transfer(candidates []Member) error {
 	term := l.raft.CurrentTerm()
 	if l.raft.State() != raft.Leader {
 		return eventlog.ErrNotLeader
@@ -43,17 +57,78 @@ func (l *Log) transfer() error {
 	defer l.transferring.Store(false)
 
 	if term <= l.transferTerm {
-		return l.forceElection(term)
+		return l.forceElection(term, candidates)
 	}
-	err := l.raft.LeadershipTransfer().Error()
+	l.transferTerm = term
+	to, err := l.pickSuccessor(candidates)
+	if err != nil {
+		return err
+	}
+	if !l.leads(term) {
+		return eventlog.ErrNotLeader
+	}
+	err = l.raft.LeadershipTransferToServer(raft.ServerID(to.ID), raft.ServerAddress(to.Addr)).Error()
 	l.transferTerm = l.raft.CurrentTerm() // Raft may have served the request in a later term than term
 	return err
 }
 
-// forceElection ends term by making the voter that has responded last start an election. Raft's own choice is the
-// first voter with the longest log, even if that node is down. A voter that lags loses the election, but still
-// ends the term.
-func (l *Log) forceElection(term uint64) error {
+var errNoSuccessor = errors.New("no other voter has responded")
+
+// pickSuccessor returns the first candidate to report that its log reaches the commit index. Failing that, it returns
+// the one with the longest log among those that respond within an election timeout. Raft's own choice is the first
+// voter with the longest log, even if that node is silent.
+func (l *Log) pickSuccessor(candidates []Member) (Member, error) {
+	if len(candidates) == 1 {
+		return candidates[0], nil
+	}
+	type report struct {
+		from Member
+		last uint64
+	}
+	committed := l.raft.CommitIndex()
+	reports := make(chan report, len(candidates))
+	for _, m := range candidates {
+		go func() { reports <- report{m, l.lastIndexOf(m)} }()
+	}
+
+	ctx, cancel := context.WithTimeout(l.ctx, l.cfg.Timeouts.Election)
+	defer cancel()
+	var best report
+	for range candidates {
+		select {
+		case r := <-reports:
+			if r.last > best.last {
+				best = r
+			}
+		case <-ctx.Done():
+		}
+		if best.last > 0 && best.last >= committed {
+			break
+		}
+	}
+	if best.last == 0 {
+		return Member{}, errNoSuccessor
+	}
+	return best.from, nil
+}
+
+// lastIndexOf asks a peer where its log ends, and returns 0 if that fails. It sends an AppendEntries request of
+// term 0, which Raft rejects without any effect (appendEntries in the library's raft.go).
+func (l *Log) lastIndexOf(m Member) uint64 {
+	req := &raft.AppendEntriesRequest{
+		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+		PrevLogEntry: 1, // not a heartbeat, so the transport retries it on a stale connection
+	}
+	var resp raft.AppendEntriesResponse
+	if err := l.cfg.Transport.AppendEntries(raft.ServerID(m.ID), raft.ServerAddress(m.Addr), req, &resp); err != nil {
+		return 0
+	}
+	return resp.LastLog
+}
+
+// forceElection ends term by making the candidate that has responded last start an election. A voter that lags loses
+// the election, but still ends the term.
+func (l *Log) forceElection(term uint64, candidates []Member) error {
 	voters := l.voters()
 	if len(voters) == 1 && voters[0].ID == l.cfg.ID {
 		// The others were removed since the first transfer, which may have failed a commit. The caller then
@@ -62,9 +137,9 @@ func (l *Log) forceElection(term uint64) error {
 		return l.awaitTermEnd(term)
 	}
 
-	to, ok := l.confirmations.lastResponder(voters)
+	to, ok := l.confirmations.lastResponder(candidates)
 	if !ok {
-		return errors.New("no other voter has responded")
+		return errNoSuccessor
 	}
 	id, addr := raft.ServerID(to.ID), raft.ServerAddress(to.Addr)
 	if err := l.cfg.Transport.TimeoutNow(id, addr, timeoutNowRequest(), new(raft.TimeoutNowResponse)); err != nil {

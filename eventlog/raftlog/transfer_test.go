@@ -18,7 +18,7 @@ func followersOf(leader *server, servers []*server) []*server {
 	return slices.DeleteFunc(slices.Clone(servers), func(s *server) bool { return s == leader })
 }
 
-// All logs are equally long, so Raft's own choice is the same at every call.
+// All logs are equally long, so Raft's own choice would be the first voter.
 func TestTransferPastUnreachableVoter(t *testing.T) {
 	for i := range 2 {
 		synctest.Test(t, func(t *testing.T) {
@@ -30,12 +30,37 @@ func TestTransferPastUnreachableVoter(t *testing.T) {
 			unreachable, reachable := followers[i], followers[1-i]
 			c.net.Cut(unreachable.addr)
 
-			for calls := 0; calls < 2 && leader.log.Leadership().Leader; calls++ {
-				t.Logf("Transfer returned %v", leader.log.Transfer(t.Context()))
-				time.Sleep(time.Second)
+			if err := leader.log.Transfer(t.Context()); err != nil {
+				t.Error(err)
 			}
+			time.Sleep(time.Second)
 			if got := leaderOf(t, c.servers); got != reachable {
 				t.Errorf("%s leads, want %s", got.addr, reachable.addr)
+			}
+		})
+	}
+}
+
+func TestTransferTo(t *testing.T) {
+	for i := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, options{})
+			defer c.Close()
+			time.Sleep(5 * time.Second)
+			leader := leaderOf(t, c.servers)
+			for _, id := range []string{leader.addr, "unknown"} {
+				if err := leader.log.TransferTo(t.Context(), id); err == nil {
+					t.Errorf("the transfer to %s succeeded, want an error", id)
+				}
+			}
+
+			want := followersOf(leader, c.servers)[i]
+			if err := leader.log.TransferTo(t.Context(), want.addr); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Second)
+			if got := leaderOf(t, c.servers); got != want {
+				t.Errorf("%s leads, want %s", got.addr, want.addr)
 			}
 		})
 	}

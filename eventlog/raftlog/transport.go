@@ -59,15 +59,17 @@ func NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.L
 // NewTransport is like the function [NewTransport], with an RPC timeout that grows with t.Election.
 func (t Timeouts) NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
 	timeout := t.scale(rpcTimeout)
+	ctx, cancel := context.WithCancel(context.Background())
+	stream = closingStream{stream, ctx}
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: maxPooled, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: timeout, Logger: Logger(log),
 	})
 	n := &Network{stream: stream, resolver: resolver, timeout: timeout, log: log, NetworkTransport: inner}
-	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.ctx, n.cancel = ctx, cancel
 	return n
 }
 
-// Close implements raft.WithClose.
+// Close implements raft.WithClose. It fails the outgoing RPCs that are in flight.
 func (n *Network) Close() error {
 	n.cancel()
 	return n.NetworkTransport.Close()

@@ -281,18 +281,23 @@ func (internalAddr) Network() string { return "tcp" }
 // String implements net.Addr.
 func (a internalAddr) String() string { return string(a) }
 
-// Dial implements raft.StreamLayer. It takes a Raft server ID in place of an address.
+// Dial implements raft.StreamLayer.
+func (s raftStream) Dial(server raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return s.DialContext(ctx, server)
+}
+
+// DialContext lets the transport cancel its dials when it closes. It takes a Raft server ID in place of an address.
 //
 // Raft's RPCs do not name their receiver, and a replacement has the address of its predecessor. Dialing an
 // address would let it vote and acknowledge entries for that predecessor, without the predecessor's log.
-func (s raftStream) Dial(server raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s raftStream) DialContext(ctx context.Context, server raft.ServerAddress) (net.Conn, error) {
 	id := string(server)
 	addr := s.addrOf(id)
 	if addr == "" {
 		return nil, fmt.Errorf("cluster.json does not list Raft server %s", id)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
 	conn, err := s.port.DialRaft(ctx, addr)
 	if err != nil {
 		return nil, err

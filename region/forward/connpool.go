@@ -53,7 +53,9 @@ type ConnPool struct {
 	dial        func(ctx context.Context, multiplex bool) (net.Conn, error)
 	dialTimeout time.Duration
 
-	opening singleflight.Group
+	opening  singleflight.Group
+	lifetime context.Context // canceled by Close
+	cancel   context.CancelFunc
 
 	mu      sync.Mutex
 	session *mux.Session           // nil until first needed
@@ -65,7 +67,9 @@ type ConnPool struct {
 // NewConnPool returns a pool that opens connections with dial. If multiplex is true, dial must
 // return a connection for a mux session, or [ErrMuxUnsupported].
 func NewConnPool(dial func(ctx context.Context, multiplex bool) (net.Conn, error)) *ConnPool {
-	return &ConnPool{dial: dial, dialTimeout: dialTimeout, idle: map[bool][]*pooledConn{}}
+	p := &ConnPool{dial: dial, dialTimeout: dialTimeout, idle: map[bool][]*pooledConn{}}
+	p.lifetime, p.cancel = context.WithCancel(context.Background())
+	return p
 }
 
 // ErrMuxUnsupported means that the node did not accept a multiplexed session.
@@ -220,10 +224,15 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 	if err != nil {
 		return nil, err
 	}
-	c := &pooledConn{Conn: conn, pool: p, remote: conn.RemoteAddr().String(), stream: stream}
-	c.in = bufio.NewReader(c)
+	c := p.newConn(conn, stream)
 	c.begin(ctx, deadline)
 	return c, nil
+}
+
+func (p *ConnPool) newConn(conn net.Conn, stream bool) *pooledConn {
+	c := &pooledConn{Conn: conn, pool: p, remote: conn.RemoteAddr().String(), stream: stream}
+	c.in = bufio.NewReader(c)
+	return c
 }
 
 // open dials a dedicated connection or, if stream is true, opens a stream on the mux session. It
@@ -232,10 +241,7 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	if !stream {
 		httpserver.ReleaseSlot(ctx)
-		ctx, cancel := context.WithTimeout(ctx, p.dialTimeout)
-		defer cancel()
-		const multiplex = false
-		return p.connect(ctx, multiplex)
+		return p.openDedicated(ctx)
 	}
 	p.mu.Lock()
 	session := p.session
@@ -255,6 +261,43 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 		}
 		return o.Val.(*mux.Session).Open()
 	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// openDedicated dials a connection for one request. If ctx ends first, the dial continues until the pool closes, and
+// leaves its connection for the next request. On a slow link, a request whose limit allows for one round trip could
+// otherwise never succeed.
+func (p *ConnPool) openDedicated(ctx context.Context) (net.Conn, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	const multiplex = false
+	dialed := make(chan result)
+	abandoned := ctx.Done()
+	dialing, cancel := context.WithTimeout(context.Background(), p.dialTimeout)
+	go func() {
+		defer cancel()
+		conn, err := p.connect(dialing, multiplex)
+		select {
+		case dialed <- result{conn, err}:
+		case <-abandoned:
+			if err == nil {
+				p.put(p.newConn(conn, multiplex))
+			}
+		}
+	}()
+
+	select {
+	case r := <-dialed:
+		return r.conn, r.err
+	case <-abandoned:
+		unregister := context.AfterFunc(p.lifetime, cancel)
+		context.AfterFunc(dialing, func() { unregister() })
 		return nil, ctx.Err()
 	}
 }
@@ -341,6 +384,7 @@ func (p *ConnPool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
+	p.cancel()
 	p.retireLocked()
 }
 

@@ -197,3 +197,36 @@ func TestTimedOutConnectionIsNotReused(t *testing.T) {
 		}
 	}
 }
+
+// On a slow link, a request's limit may allow for its own round trip, but not for those of a dial.
+func TestDialOutlastsItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewConnPool(func(ctx context.Context, _ bool) (net.Conn, error) {
+			select {
+			case <-time.After(dialTimeout / 2):
+				conn, _ := net.Pipe()
+				return conn, nil
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		})
+		defer pool.Close()
+		get := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), dialTimeout/4)
+			defer cancel()
+			_, err := pool.get(ctx, time.Now().Add(time.Minute), false)
+			return err
+		}
+
+		if err := get(); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("the first request got %v, want a timeout", err)
+		}
+		time.Sleep(dialTimeout)
+		if err := get(); err != nil {
+			t.Errorf("the second request got no connection: %v", err)
+		}
+		if err := get(); err == nil { // Close must end this dial, or synctest reports its goroutine
+			t.Error("the third request got the connection that is in use")
+		}
+	})
+}

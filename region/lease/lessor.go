@@ -35,6 +35,7 @@ type node struct {
 	acked         time.Duration // latest Stamp that it has acknowledged
 	expiry        time.Duration // upper bound on its lease expiry
 	unackedExpiry time.Duration // expiry as of the last announcement; 0 once acknowledged
+	pace          pace
 }
 
 // Stream identifies an ordered connection between a node and its leader.
@@ -97,6 +98,7 @@ func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (grant Lead
 		return grant, false
 	}
 	l.updateNode(n, s, a, now)
+	l.updatePace(&n.pace, a, now)
 	if a.Sent == 0 { // only a renewal carries its send time
 		return grant, false
 	}
@@ -135,7 +137,7 @@ func (l *Lessor) updateNode(n *node, s Stream, a NodeMessage, now time.Duration)
 // grantDuration returns the longest lease that can safely be granted to a node now.
 func (l *Lessor) grantDuration(id string, now time.Duration) time.Duration {
 	isMember := slices.ContainsFunc(l.members, func(m Member) bool { return m.ID == id })
-	if !isMember || l.nodes[id].leaving {
+	if !isMember || l.nodes[id].leaving || l.nodes[id].pace.slow {
 		return 0
 	}
 	confirmed := l.sortedByVoter(func(n *node) time.Duration { return n.acked })

@@ -60,6 +60,9 @@ var mutants = []struct {
 	{"GoneBefore", "TestStaleGoneKeepsNewLease", [][3]string{ // a stale report of a dead process revokes a newer lease
 		{"lessor.go", "n.stream == s.opened {\n		n.expiry", "n != nil {\n		n.expiry"},
 	}},
+	{"SlowRevoked", "TestWriteWaitsForLastLeaseOfSlowNode", [][3]string{ // a write ignores a slow node's last lease
+		{"lessor.go", "n.unackedExpiry = n.expiry\n", "if !n.pace.slow {\nn.unackedExpiry = n.expiry\n}\n"},
+	}},
 	{"Strangers", "TestNonMemberGetsNoLease", [][3]string{ // non-members are granted leases
 		{"lessor.go", "!isMember || ", "!isMember && false || "},
 	}},
@@ -67,7 +70,7 @@ var mutants = []struct {
 
 // TestMutants checks that the tests detect each deliberately introduced protocol bug.
 func TestMutants(t *testing.T) {
-	found := regexp.MustCompile(`(seed|lessor_test.go:)\W*\d+: .*`)
+	found := regexp.MustCompile(`(seed|lessor_test.go:|pace_test.go:)\W*\d+: .*`)
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
 			mutanttest.Finds(t, m.test, m.edits, found, "MERIDIAN_TEST_SIZE=2000")

@@ -93,7 +93,8 @@ func (w *simulation) sendToNode(l *leaseConn, msg LeaderMessage) {
 			return // the node has opened a newer connection
 		}
 		opens := p.holder.echo == 0
-		if isNew := p.holder.Receive(msg, w.clock(p)); isNew || opens {
+		refused := msg.Sent != 0 && msg.Left == 0
+		if isNew := p.holder.Receive(msg, w.clock(p)); isNew || opens || refused {
 			w.sendToLeader(l, p.holder.Message(opens, w.clock(p)))
 		}
 	})

@@ -1,0 +1,75 @@
+package lease
+
+import (
+	"testing"
+	"time"
+)
+
+// write announces n records. Nodes a, b and c acknowledge each after their round-trip times, which must not
+// descend. A negative one means that the node is silent.
+func (l *leader) write(n int, rtts ...time.Duration) {
+	for range n {
+		l.now += time.Millisecond
+		msg := l.Announce(l.seq+1, Change{All: true}, l.now)
+		for i, rtt := range rtts {
+			if rtt >= 0 {
+				l.now = msg.Stamp + rtt
+				l.Receive(l.streams["abc"[i:i+1]], NodeMessage{Echo: msg.Stamp, Known: msg.Seq}, l.now)
+			}
+		}
+	}
+}
+
+// grants reports whether a node's renewal succeeds. Like any renewal, it echoes a message that is not new.
+func (l *leader) grants(id string) bool {
+	return l.renew(id, LeaderMessage{Stamp: l.stamp, Seq: l.seq}) > 0
+}
+
+func TestSlowNodeGetsNoLease(t *testing.T) {
+	const ms = time.Millisecond
+	for name, tc := range map[string]struct {
+		writes int
+		b, c   time.Duration
+		want   bool
+	}{
+		"slow":                  {slowScore, 0, 100 * ms, false},
+		"briefly slow":          {slowScore - 1, 0, 100 * ms, true},
+		"within the margin":     {10, 0, lateMargin, true},
+		"beside a slow node":    {10, 100 * ms, 240 * ms, true},
+		"needed for a majority": {20, -1, 100 * ms, true},
+	} {
+		l := newLeader()
+		l.write(tc.writes, 0, tc.b, tc.c)
+		if got := l.grants("c"); got != tc.want {
+			t.Errorf("%s: c gets a lease: %t, want %t", name, got, tc.want)
+		}
+	}
+}
+
+func TestSlowNodeRecovers(t *testing.T) {
+	l := newLeader()
+	l.write(10, 0, 0, 100*time.Millisecond)
+	for i := range slowScore {
+		if l.grants("c") {
+			t.Fatalf("c got a lease after %d prompt acknowledgments, want %d", i, slowScore)
+		}
+		l.write(1, 0, 0, 0)
+	}
+	if !l.grants("c") {
+		t.Error("c got no lease after it recovered")
+	}
+}
+
+// Rule 6 holds for the lease that a node got before it became slow.
+func TestWriteWaitsForLastLeaseOfSlowNode(t *testing.T) {
+	l := newLeader()
+	expiry := l.now + l.Remaining(l.streams["c"], l.now)
+	l.write(slowScore, 0, 0, 100*time.Millisecond)
+	if l.grants("c") {
+		t.Fatal("the slow node got a lease")
+	}
+	l.write(1, 0, 0, -1)
+	if got, want := l.AnnounceWait(l.now), expiry-l.now; got != want {
+		t.Errorf("the write waits for %v, want %v", got, want)
+	}
+}

@@ -15,13 +15,15 @@ import (
 // lessor is the leader's side of read leases for one term. It grants leases and announces each log
 // record to the lease holders before the record is appended. See package lease.
 type lessor struct {
-	r    *Region
-	term uint64
-	ctx  context.Context // canceled when the term ends
+	r       *Region
+	term    uint64
+	ctx     context.Context // canceled when the term ends
+	started time.Duration   // see state.ticks
 
 	mu        sync.Mutex // guards the fields below and own.holder
 	lease     *lease.Lessor
 	conns     []*forward.LeaseConn
+	heard     map[string]bool                   // the nodes that have sent a message since takeHeard
 	own       *ownLease                         // the leader's own lease, or nil
 	remaining func(time.Duration) time.Duration // time left in announce's current wait; nil if not waiting
 	wake      chan struct{}                     // signaled when announce can stop waiting
@@ -40,9 +42,30 @@ func (r *Region) newLessor(ctx context.Context, term uint64) *lessor {
 		members, _ = r.Leases.Members()
 	}
 	return &lessor{
-		r: r, term: term, ctx: ctx, wake: make(chan struct{}, 1),
-		lease: lease.NewLessor(r.Store.Applied().Seq, members, !r.leasesEnabled()),
+		r:       r,
+		term:    term,
+		ctx:     ctx,
+		started: r.ticks(),
+		heard:   map[string]bool{},
+		wake:    make(chan struct{}, 1),
+		lease:   lease.NewLessor(r.Store.Applied().Seq, members, !r.leasesEnabled()),
 	}
+}
+
+// awaitsPriorLeases reports whether writes must still wait for the read leases of earlier terms to end.
+func (l *lessor) awaitsPriorLeases() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lease.PriorLeaseWait(l.r.ticks()) > 0
+}
+
+// takeHeard returns the IDs of the other nodes that have sent a message since the last call.
+func (l *lessor) takeHeard() map[string]bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	heard := l.heard
+	l.heard = map[string]bool{}
+	return heard
 }
 
 // expireExitedNode unblocks writes sooner after a failover. If all nodes but one have connected to
@@ -160,7 +183,7 @@ func (l *lessor) serve(conn *forward.LeaseConn, id string) {
 	l.mu.Unlock()
 	err := conn.Send(forward.Frame(msg))
 	for err == nil {
-		err = l.serveMessage(conn, stream)
+		err = l.serveMessage(conn, id, stream)
 	}
 	l.mu.Lock()
 	l.conns = slices.DeleteFunc(l.conns, func(other *forward.LeaseConn) bool { return other == conn })
@@ -169,13 +192,14 @@ func (l *lessor) serve(conn *forward.LeaseConn, id string) {
 }
 
 // serveMessage waits for a node's next lease request or acknowledgment, and responds if needed.
-func (l *lessor) serveMessage(conn *forward.LeaseConn, stream lease.Stream) error {
+func (l *lessor) serveMessage(conn *forward.LeaseConn, id string, stream lease.Stream) error {
 	var req lease.NodeMessage
 	if err := conn.Receive(&req, time.Now().Add(2*lease.Length)); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	now := l.r.ticks()
+	l.heard[id] = true
 	msg, respond := l.lease.Receive(stream, req, now)
 	l.wakeIfDone(now)
 	l.mu.Unlock()

@@ -129,7 +129,7 @@ func (f *follower) fetchReadIndex(ctx context.Context) (uint64, error) {
 	defer stop()
 	switch {
 	case l.Leader:
-		pos, err := f.Position(ctx)
+		pos, err := f.position(ctx)
 		return pos.Seq, err
 	case l.Addr == "":
 		return 0, errNoLeader
@@ -138,9 +138,15 @@ func (f *follower) fetchReadIndex(ctx context.Context) (uint64, error) {
 	return pos.Seq, err
 }
 
-// Position implements forward.Peer. It is the leader's side of ReadIndex: it returns an upper bound
+// Position implements forward.Peer. It returns a read index, or an error if this node is not the leader.
+func (st *state) Position(ctx context.Context) (forward.Position, error) {
+	st.noteContact()
+	return st.position(ctx)
+}
+
+// position is the leader's side of ReadIndex: it returns an upper bound
 // on the log records that any client can have seen, or an error if this node is not the leader. A
-// node that applies up to that position sees every write that completed before it called Position.
+// node that applies up to that position sees every write that completed before the call.
 //
 // The position may be ahead of the leader's own state, because followers can learn that a record is
 // committed, and serve it, before the leader has applied it.
@@ -148,7 +154,7 @@ func (f *follower) fetchReadIndex(ctx context.Context) (uint64, error) {
 // The position is read before leadership is verified, so that a pause between the two cannot make it
 // stale. The term is checked afterwards, because a node that lost and regained leadership in between
 // may have read the position while it was behind.
-func (st *state) Position(ctx context.Context) (forward.Position, error) {
+func (st *state) position(ctx context.Context) (forward.Position, error) {
 	l := st.Log.Leadership()
 	if !l.Leader {
 		return forward.Position{}, eventlog.ErrNotLeader

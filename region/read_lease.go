@@ -29,7 +29,12 @@ type Leases struct {
 }
 
 const (
-	handshakeTimeout = time.Second            // to dial, and to receive the handshake
+	// maxRoundTrip is the round-trip time between nodes up to which a Region is sure to serve.
+	maxRoundTrip = time.Second
+	// handshakeTimeout limits a dial, and the wait for its handshake. A new leader hears from a node after four round
+	// trips: two for TCP and TLS, and two to announce the leader and exchange the first messages. One is to spare.
+	handshakeTimeout = 5 * maxRoundTrip
+
 	minRenewDelay    = 5 * time.Millisecond   // initial backoff between lease requests
 	exitPollInterval = 5 * time.Millisecond   // between checks whether a node's process has exited
 	maxExitPolls     = 10                     // exit checks after the connection to the leader breaks
@@ -39,6 +44,18 @@ const (
 // leasesEnabled reports whether read leases are configured and, by the feature level, supported by
 // every node.
 func (st *state) leasesEnabled() bool { return st.Leases != nil && st.Level() >= levelReadLeases }
+
+// hasLease reports whether this node holds a valid read lease.
+func (f *follower) hasLease() bool {
+	_, leased := f.holder.Load().Known(f.ticks)
+	return leased
+}
+
+// Degraded reports whether this node is a follower without a read lease, which means that its link to the leader is
+// slow or broken.
+func (r *Region) Degraded() bool {
+	return !r.hasLease() && r.leasesEnabled() && !r.Log.Leadership().Leader
+}
 
 // ticks returns the monotonic time since this Region object was created.
 func (st *state) ticks() time.Duration { return time.Since(st.started) }
@@ -84,9 +101,7 @@ func (r *Region) holdLease(ctx context.Context, lessee *lease.Lessee) (held bool
 // leaseFrom acquires and renews a read lease from the leader of term, until the connection breaks
 // or the term changes. It reports whether a lease was ever granted.
 func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr string, term uint64) (granted bool) {
-	dialing, cancel := context.WithTimeout(ctx, handshakeTimeout)
-	conn, err := r.Leases.Dial(dialing, addr)
-	cancel()
+	conn, err := r.dialLeader(ctx, addr, term)
 	if err != nil { // any existing lease stays valid until a new connection opens
 		return false
 	}
@@ -100,6 +115,27 @@ func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr strin
 		return false
 	}
 	return r.renewLease(ctx, leaseConn, holder, term)
+}
+
+// dialLeader opens a lease connection to the leader of term at addr. It gives up as soon as that leader is
+// deposed, because the writes of its successor wait for this node to connect.
+func (r *Region) dialLeader(ctx context.Context, addr string, term uint64) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	r.wg.Go(func() {
+		defer cancel()
+		for ctx.Err() == nil {
+			roleChanged := r.roleChanged.Wait()
+			if r.Log.Term() != term || r.Log.Leadership().Addr != addr {
+				return
+			}
+			select {
+			case <-roleChanged:
+			case <-ctx.Done():
+			}
+		}
+	})
+	return r.Leases.Dial(ctx, addr)
 }
 
 // renewLease keeps this node's read lease alive over conn, its connection to the leader, until the Raft
@@ -124,7 +160,10 @@ func (r *Region) renewLease(
 			_ = conn.Send(forward.Frame(holder.End(now)))
 			return granted
 		case err == nil:
-			needsAck = holder.Receive(msg, now)
+			isNew := holder.Receive(msg, now)
+			// The leader refuses a slow node. Without writes, only this response shows it that the node has recovered.
+			refused := msg.Sent != 0 && msg.Left == 0
+			needsAck = isNew || refused
 		case !errors.Is(err, os.ErrDeadlineExceeded): // the deadline only means that it is time to renew
 			return granted
 		}

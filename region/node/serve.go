@@ -88,7 +88,10 @@ func (n *Node) serve() error {
 // countDirect counts the KMS requests that bypass the gateway, and so its recordings.
 func (n *Node) countDirect(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fromGateway := r.Header.Get(forward.RequestIDHeader) != "" // in a cluster without certificates
+		fromGateway := r.Header[forward.RequestIDHeader] != nil // in a cluster without certificates
+		if fromGateway && n.config.Trust == nil {
+			n.region.NoteGatewayContact()
+		}
 		if r.Header.Get("X-Amz-Target") != "" && !fromGateway {
 			n.directRequests.Add(1)
 		}
@@ -156,6 +159,7 @@ func (n *Node) publicHandler(kms, tokens http.Handler) http.Handler {
 // on another node.
 func (n *Node) fromFront(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n.region.NoteGatewayContact()
 		r.RemoteAddr = r.Header.Get(forward.SourceHeader)
 		r.Header.Del(forward.SourceHeader)
 		if id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader)); err == nil {
@@ -288,6 +292,9 @@ type readiness struct {
 // getReady serves the readiness probe: 200 if the node is ready, or 503 with the reason.
 func (n *Node) getReady(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
+	if n.region.Degraded() {
+		w.Header().Set(region.HeaderDegraded, "1")
+	}
 	reason := n.notReadyReason()
 	if reason != "" {
 		w.WriteHeader(http.StatusServiceUnavailable)

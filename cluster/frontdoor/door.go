@@ -101,6 +101,7 @@ type Door struct {
 	queue        *httpserver.FairQueue
 	gate         gate.Gate
 	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
+	allowsStale  atomic.Bool // the cluster's consistency level allows stale reads
 
 	otherServices http.Handler // nil rejects services other than KMS and STS
 

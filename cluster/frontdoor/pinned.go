@@ -49,9 +49,12 @@ func (p *pool) node(name string) *backend {
 
 // pick returns the node of p for the request's next attempt, or nil. A pinned request goes to its node even if that
 // is not ready, because a test wants to see what such a node responds.
-func (x *exchange) pick(p *pool, tried []*backend, sticky time.Duration) *backend {
+func (x *exchange) pick(p *pool, tried []*backend, sticky time.Duration, avoidDegraded bool) *backend {
 	if x.pinned != "" {
 		return p.node(x.pinned)
+	}
+	if avoidDegraded {
+		return p.pickPreferred(tried, sticky)
 	}
 	return p.pick(tried, sticky)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/internal/ticket"
+	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/inject"
@@ -41,6 +42,7 @@ type backend struct {
 	conns       *forward.ConnPool
 	tickets     *ticket.Issuer // the pool's
 	ready       atomic.Bool
+	degraded    atomic.Bool               // it is a follower without a read lease; see avoidsDegraded
 	respondedAt atomic.Pointer[time.Time] // when the node last responded to a request or a probe; nil if never
 	stopProbes  context.CancelFunc        // stops the readiness probes; nil until they have started
 }
@@ -208,6 +210,7 @@ func (d *Door) applyCluster(ctx context.Context, file *layout.Cluster, probes *s
 	d.followLock() // delay requests while `meridian up` holds a file lock to create the initial keys
 	// If the user chose a read consistency level, use another node for each request, so that stale reads show.
 	d.rotateNodes.Store(file.Consistency != "")
+	d.allowsStale.Store(!isLinearizable(file.Consistency))
 	d.fixedIDs.Store(file.Fixed.IDs != "")
 	for _, r := range file.Regions {
 		p := d.pool(r.Name)
@@ -308,5 +311,6 @@ func (d *Door) isReady(ctx context.Context, b *backend) bool {
 		return busy && b.ready.Load()
 	}
 	b.noteResponse()
+	b.degraded.Store(resp.Header[region.HeaderDegraded] != nil)
 	return resp.Status == http.StatusOK
 }

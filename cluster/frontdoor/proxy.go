@@ -70,7 +70,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 	var unanswered *backend  // a node that has received this write, and may yet execute it
 	for {
 		becameReady := p.nodeReady.Wait() // subscribe before pick, to avoid a lost wakeup
-		b := x.pick(p, tried, sticky)
+		b := x.pick(p, tried, sticky, d.avoidsDegraded(x))
 		if b == nil {
 			// Wait for a ready node. Meanwhile, let another request have this one's slot in the concurrency limit.
 			httpserver.ReleaseSlot(r.Context())
@@ -183,10 +183,14 @@ func (r response) unlessUndecided(w http.ResponseWriter, requestID string, unans
 // abandonIfSilent returns the condition on which a retryable request, which began at start, stops waiting for
 // node b: the node is silent, and another can take the request. A silent node has failed its readiness probe and
 // responds to nothing, whereas a busy one still responds to probes or to other requests.
+//
+// A node that is cut off from its leader counts as silent once the request has outlasted an election. As long as the
+// leader's heartbeats reach that node, it would wait for the response to a forwarded write.
 func (d *Door) abandonIfSilent(p *pool, b *backend, tried []*backend, start time.Time) func() bool {
 	return func() bool {
 		silent := !b.ready.Load() && !b.respondedWithin(d.timing.probeTimeout)
-		return silent && time.Since(start) < retryCutoff && p.hasAlternative(tried, d.timing.probeTimeout)
+		cutOff := !b.ready.Load() && b.degraded.Load() && time.Since(start) >= d.timing.readyWait
+		return (silent || cutOff) && time.Since(start) < retryCutoff && p.hasAlternative(tried, d.timing.probeTimeout)
 	}
 }
 

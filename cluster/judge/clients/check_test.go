@@ -249,8 +249,7 @@ func TestViewsOfSharedProperties(t *testing.T) {
 	}
 }
 
-// A handoff from before the recording explains one move, until a Region shows itself as the primary, and not Updating.
-func TestEarlierHandoffExplainsOneMove(t *testing.T) {
+func TestUnknownPrimaryIsJudgedAfterConvergence(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"
 	key := history.Request{Key: "mrk-1"}
 	shows := func(region, state, primary string) history.Entry {
@@ -266,56 +265,26 @@ func TestEarlierHandoffExplainsOneMove(t *testing.T) {
 	movesBack := call("c", eu, "", "UpdatePrimaryRegion", 0, 0, history.Request{Key: key.Key, ToRegion: us}, history.Response{})
 	movesBack.Outcome = history.Unknown
 
+	type entries = []history.Entry
+	listed := call("c", us, "", "ListKeys", 0, 0, history.Request{}, history.Response{Keys: []string{key.Key}})
 	for name, tt := range map[string]struct {
-		entries      []history.Entry
+		entries      entries
+		converged    int64 // after this many of them
 		wantViolated bool
 	}{
-		"move": {
-			entries: []history.Entry{handingOff, actsAsPrimary(us), shows(eu, stateEnabled, eu), actsAsPrimary(eu)},
-		},
-		"move that no read follows": {
-			entries: []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu)},
-		},
-		"key that is only listed": {
-			entries: []history.Entry{
-				call("c", us, "", "ListKeys", 0, 0, history.Request{}, history.Response{Keys: []string{key.Key}}),
-			},
-		},
-		"aborted handoff": {
-			entries: []history.Entry{handingOff, actsAsPrimary(us), shows(us, stateEnabled, us)},
-		},
-		"move, and then a request without a response": {
-			entries: []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu), movesBack, shows(us, stateEnabled, us)},
-		},
-		"old primary that is still Updating after the move": {
-			entries: []history.Entry{actsAsPrimary(us), shows(eu, stateEnabled, eu), handingOff},
-		},
-		"move after the handoff, of a disabled key": {
-			entries:      []history.Entry{handingOff, shows(eu, "Disabled", eu), shows(us, stateEnabled, us)},
-			wantViolated: true,
-		},
-		"handoff that a request explains": {
-			entries:      []history.Entry{actsAsPrimary(eu), movesBack, shows(eu, "Updating", us), actsAsPrimary("sa-east-1")},
-			wantViolated: true,
-		},
-		"two moves": {
-			entries:      []history.Entry{handingOff, actsAsPrimary(us), actsAsPrimary(eu), actsAsPrimary(us)},
-			wantViolated: true,
-		},
-		"move after the handoff": {
-			entries:      []history.Entry{handingOff, shows(eu, stateEnabled, eu), actsAsPrimary(us)},
-			wantViolated: true,
-		},
-		"handoff that began during the recording": {
-			entries:      []history.Entry{shows(us, stateEnabled, us), handingOff, actsAsPrimary(eu)},
-			wantViolated: true,
-		},
+		"move that a response announces": {entries{handingOff, actsAsPrimary(us), shows(eu, stateEnabled, eu)}, 2, false},
+		"moves that none announces":      {entries{actsAsPrimary(us), actsAsPrimary(eu), actsAsPrimary(us)}, 3, false},
+		"key that is only listed":        {entries{listed}, 1, false},
+		"late write without a response":  {entries{movesBack, actsAsPrimary(eu), actsAsPrimary(us)}, 1, false},
+		"move after convergence":         {entries{handingOff, actsAsPrimary(us), actsAsPrimary(eu)}, 1, true},
 	} {
 		for i := range tt.entries {
 			tt.entries[i].Start = int64(10*i + 1)
 			tt.entries[i].End = int64(10*i + 2)
 		}
-		got := check(historyOf(tt.entries...), Options{}, true).verdict(replicated).Violation
+		h := historyOf(tt.entries...)
+		h.Marks = []history.Mark{{Text: history.Quiet, At: 10 * tt.converged}}
+		got := check(h, Options{}, true).verdict(replicated).Violation
 		if (got != "") != tt.wantViolated {
 			t.Errorf("%s: got the violation %q, want one: %v", name, got, tt.wantViolated)
 		}

@@ -225,8 +225,6 @@ func (o *object) showStep(s *step, keyState bool) string {
 		return fmt.Sprintf("%s left it %v", who, o.key.resultOf(s))
 	case keyState:
 		return o.showState(s)
-	case s.write != nil && *s.write == anyValue:
-		return who + " showed a handoff from before the history"
 	case s.write != nil:
 		return who + " caused " + o.showValue(*s.write)
 	}

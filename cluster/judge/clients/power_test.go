@@ -212,7 +212,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			key, _ := create(s, true)
 			s.lose(west, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": east})
 		}, acknowledgeLost, "UpdatePrimaryRegion in " + west},
-		"a handoff of a key that is older than the recording": {func(s server) {
+		"a handoff of an older key that has converged": {func(s server) {
 			key, in := create(s, true)
 			s.ok(east, "DescribeKey", in)
 			s.ok(west, "DescribeKey", in)
@@ -220,6 +220,7 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			s.ok(east, "DescribeKey", in)
 		}, func(h *history.History) {
 			h.Entries = h.Entries[2:] // without CreateKey and ReplicateKey
+			h.Marks = append(h.Marks, history.Mark{Text: history.Quiet, At: h.Entries[0].Start - 1})
 			acknowledgeLost(h)
 		}, "the primary of key"},
 		"a primary that is deleted before its replica": {func(s server) {

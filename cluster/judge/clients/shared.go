@@ -112,7 +112,6 @@ func (f *family) readStep(r *request, atPrimary bool) step {
 
 func (a *analysis) addPrimarySteps(f *family) {
 	f.primary = a.sharedObject(f, "the primary", "the primary")
-	a.addEarlierHandoff(f)
 	a.addHandoffs(f)
 	for _, r := range f.requests {
 		switch {
@@ -127,58 +126,37 @@ func (a *analysis) addPrimarySteps(f *family) {
 			f.primary.add(s.reading(is(r.Answer.Primary)))
 		}
 	}
+	if f.origin() == nil {
+		a.ignorePrimaryUntilConverged(f)
+	}
 }
 
-// addEarlierHandoff lets the primary move once without a request, if a response may show a handoff that began before
-// the history. The old primary acts in its role until it gives that up, and no response is sure to name the target.
-// A replica that has left Updating rules nothing out, because the proposal of the next handoff may be in flight.
-func (a *analysis) addEarlierHandoff(f *family) {
-	if f.origin() != nil || len(f.requests) == 0 { // a key that is only listed has no requests
-		return
+// ignorePrimaryUntilConverged leaves the primary of a key with an unknown starting state unjudged until the Regions
+// first converge. Before that, requests from before the history can move it, and no response needs to show them.
+func (a *analysis) ignorePrimaryUntilConverged(f *family) {
+	converged := never
+	if len(f.quiets) > 0 {
+		converged = f.quiets[0].At
 	}
-	over := f.requests[len(f.requests)-1].End // a later move cannot be observed
-	for _, quiet := range f.quiets {
-		over = min(over, quiet.At-1)
-	}
-	for _, r := range f.writes["UpdatePrimaryRegion"] {
-		if r.ok() && r.Ask.ToRegion != r.Region { // it follows that handoff, or joins it and so stands for it
-			over = min(over, r.End)
+
+	var judged []*step
+	shown := map[string]bool{} // the Regions that were, or were to become, the primary
+	for _, s := range f.primary.steps {
+		if s.read != nil {
+			shown[s.read.value] = true
+		}
+		switch {
+		case s.gap || s.start >= converged || !s.req.ok(): // a write without a response can take effect later
+			judged = append(judged, s)
+		case s.write != nil:
+			shown[*s.write] = true
+			s.req.excuse("the key's primary is unknown until the Regions converge")
 		}
 	}
-	i := slices.IndexFunc(f.requests, func(r *request) bool { return r.End <= over && f.mayShowEarlierHandoff(r) })
-	if i < 0 {
-		return
+	if len(shown) > 1 && len(judged) < len(f.primary.steps) {
+		a.noteUnknownStart(f, "which Region is its primary is unknown until the Regions converge")
 	}
-	shown := f.requests[i]
-
-	target := anyValue // the next read decides
-	if i := slices.IndexFunc(f.requests, f.showsIdlePrimary); i >= 0 && f.requests[i].End <= over {
-		idle := f.requests[i]
-		over = idle.End
-		if f.firstHandoff > over && len(f.gaps) == 0 { // nothing else can have moved it there
-			target = idle.Region
-		}
-	}
-	if over > a.started { // otherwise the starting state shows an idle primary
-		a.noteUnknownStart(f, "a handoff may have been in progress, so one wrong move of the primary can go unnoticed")
-	}
-
-	// An optional write could explain a later move, so this one always happens, and bypasses add. It has no effect
-	// if it precedes all reads.
-	start := min(f.requests[0].Start, 0)
-	move := step{req: shown, interval: interval{start, over}, floor: start}.writing(target)
-	f.primary.steps = append(f.primary.steps, &move)
-}
-
-// mayShowEarlierHandoff reports whether r may show a handoff that no request of the history explains.
-func (f *family) mayShowEarlierHandoff(r *request) bool {
-	explains := func(w *request) bool { return w.Start <= r.End && w.Ask.ToRegion == r.Answer.Primary }
-	return f.mayBeHandingOff(r) && !slices.ContainsFunc(f.writes["UpdatePrimaryRegion"], explains)
-}
-
-// showsIdlePrimary reports whether r proves that its Region was the primary, and was not handing that role off.
-func (f *family) showsIdlePrimary(r *request) bool {
-	return r.Operation == "DescribeKey" && r.strong() && f.provesPrimary(r)
+	f.primary.steps = judged
 }
 
 // addHandoffs models each UpdatePrimaryRegion as a write to f.primary, the register that holds the key's

@@ -385,11 +385,9 @@ func TestHandoffFromBeforeTheRecording(t *testing.T) {
 	mustAccept(t, text)
 
 	h := parse(t, text)
-	for i := range h.Stored {
-		h.Stored[i].Answer.State = "Enabled"
-	}
-	if !hasViolation(h) {
-		t.Error("the checkers let the primary move, although no response shows a handoff")
+	h.Stored = nil // as if the Regions had had no leader
+	if hasViolation(h) {
+		t.Error("without a starting state, the checkers blame the earlier handoff")
 	}
 }
 
@@ -431,19 +429,9 @@ func TestHandoffBackFromBeforeTheRecording(t *testing.T) {
 
 	got := clients.Linearizable(parse(t, text), clients.Options{}).Coverage.Caveats
 	want := "not judged: the starting state of key " + key +
-		": a handoff may have been in progress, so one wrong move of the primary can go unnoticed"
+		": which Region is its primary is unknown until the Regions converge"
 	if !slices.Contains(got, want) {
 		t.Errorf("got the caveats %q, want %q among them", got, want)
-	}
-
-	// An idle primary in the starting state rules a move out, whatever the Region that was read before it shows.
-	h := parse(t, text)
-	last := &h.Stored[len(h.Stored)-1]
-	last.End = max(last.End, h.Stored[0].End)
-	last.Answer.State = "Enabled"
-	last.Answer.Primary = last.Region
-	if got := clients.Linearizable(h, clients.Options{}).Coverage.Caveats; slices.Contains(got, want) {
-		t.Errorf("with an idle primary at the start, got the caveat %q", want)
 	}
 }
 

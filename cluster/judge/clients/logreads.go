@@ -148,7 +148,7 @@ func (l *logRead) mayHaveDiscarded(e *history.Entry) bool {
 		isHere := cmp.Or(m.Place, l.region) == l.region
 		return isHere && m.Until >= e.Start && l.lastSurvivor(m.At) <= e.End
 	}
-	return slices.ContainsFunc(l.conditions.restores, mayDiscard) || slices.ContainsFunc(l.conditions.blind, mayDiscard)
+	return slices.ContainsFunc(l.conditions.restores, mayDiscard)
 }
 
 // lastSurvivor returns the start of the last attempt that was acknowledged before time t, and is in the log.

@@ -79,7 +79,6 @@ type conditions struct {
 	restores  []history.Mark
 	takeovers []history.Mark // force-promote and fence
 	bypasses  []history.Mark
-	blind     []history.Mark // the cluster's history of faults is incomplete, and may lack a restore
 
 	advances []interval // while the clock was being advanced
 	faults   []interval // while an operator action, or any fault but lag or a rule, was active
@@ -115,6 +114,9 @@ func newConditions(h *history.History) *conditions {
 	}
 	for _, m := range h.Spans() { // the faults and operator actions, each with its start and end
 		c.add(m)
+		if m.Kind == history.KindBypass && m.ID == 0 && m.Place == "" { // the history of faults is incomplete
+			c.assumeEveryFault(intervalOf(m), h.Entries)
+		}
 	}
 	if c.unmarked { // infer resets and recoveries, and assume that replication and aliases always lag
 		for _, m := range inferredMarks(h.Entries) {
@@ -135,6 +137,29 @@ func newConditions(h *history.History) *conditions {
 		c.firstShare = never
 	}
 	return c
+}
+
+// assumeEveryFault adds each kind of fault and operator action for a period of which they are unknown.
+func (c *conditions) assumeEveryFault(v interval, entries []history.Entry) {
+	const anyAdvance = 100 * 365 * day
+	for _, m := range []history.Mark{
+		{Kind: history.KindClock, By: anyAdvance, Failed: true}, // so that no work must have been done
+		{Kind: history.KindLag, Aliases: true},
+		{Kind: history.KindRecover},
+		{Kind: history.KindForcePromote},
+		{Kind: "identity"},
+		{Kind: "request"},
+		{Kind: "partition"},
+	} {
+		m.At, m.Until = v.start, v.end
+		c.add(m)
+	}
+	// No key may survive a reset, so that needs evidence.
+	for _, m := range inferredMarks(entries) {
+		if m.Kind == history.KindReset && v.overlaps(intervalOf(m)) {
+			c.add(m)
+		}
+	}
 }
 
 // sortByTime sorts the lists that are searched by time, and merges the overlapping intervals in each.
@@ -160,8 +185,6 @@ func (c *conditions) add(m history.Mark) {
 		c.bypasses = append(c.bypasses, m)
 		if m.ID != 0 { // or a fault rule, in a recording that clients made
 			c.rules = append(c.rules, span)
-		} else if m.Kind == history.KindBypass && m.Place == "" {
-			c.blind = append(c.blind, m)
 		}
 		return
 	case "request": // a fault rule acts at the gateway, and cannot disturb the Regions

@@ -28,6 +28,9 @@ func TestMarksExcuse(t *testing.T) {
 	notFound.Outcome = history.Fault
 	notFound.Code = "NotFoundException"
 	deletedAt100 := []history.Entry{create, pendingAt100[1], notFound}
+	dated := []history.Entry{create, call("c", region, "", "ScheduleKeyDeletion", 50, 51, named, shown(statePending))}
+	dated[0].Answer.Created = 1e9
+	dated[1].Answer.Deletion = 1e9 + int64((40 * day).Seconds())
 	slowWithoutMajority := []history.Mark{
 		history.ScheduledFault{Kind: "skew", Parameters: map[string]string{"by": "-960h"}}.Mark(1),
 		{Kind: "partition", At: 2, Until: 12},
@@ -43,6 +46,10 @@ func TestMarksExcuse(t *testing.T) {
 			pendingAt100, twoAdvances, append([]history.Mark{history.ScheduledFault{Kind: "skew"}.Mark(5)}, twoAdvances...),
 		},
 		"an advance, but not a slow clock": {deletedAt100, slowWithoutMajority, twoAdvances},
+		"an advance among missing faults":  {dated, nil, []history.Mark{{Kind: history.KindBypass, At: 10, Until: 20}}},
+		"a rule among missing faults": {
+			[]history.Entry{create, undeclared}, nil, []history.Mark{{Kind: history.KindBypass, At: 3, Until: 20}},
+		},
 		"a rule that clients cannot see": {
 			[]history.Entry{create, undeclared}, nil, []history.Mark{{Kind: history.KindBypass, ID: 1, At: 3}},
 		},

@@ -194,13 +194,18 @@ func All(h *history.History, o Options) []Verdict {
 	return verdicts
 }
 
-// Join appends others to verdicts, but keeps "logged" last, so that no position depends on whether there were writes.
+// Join appends others to verdicts, but keeps "logged" after them, so that no position depends on whether there were
+// writes. Only "progress" and the verdicts after it, which later releases added to chaos runs, follow "logged".
 func Join(verdicts []Verdict, others ...Verdict) []Verdict {
-	n := len(verdicts)
-	if n > 0 && verdicts[n-1].Judge == logged {
-		n--
+	tail := func(list []Verdict) int {
+		i := slices.IndexFunc(list, func(v Verdict) bool { return v.Judge == logged || v.Judge == "progress" })
+		if i < 0 {
+			return len(list)
+		}
+		return i
 	}
-	return slices.Concat(verdicts[:n], others, verdicts[n:])
+	n, m := tail(verdicts), tail(others)
+	return slices.Concat(verdicts[:n], others[:m], verdicts[n:], others[m:])
 }
 
 // Linearizable checks that, in each Region, the writes and strongly consistent reads of each key's

@@ -240,9 +240,8 @@ func checkAtMostOnce(executions []*writelog.Command) (found finding) {
 // checkRejections checks that no rejected attempt was itself executed. Another attempt of the same write may have been.
 func (c *conditions) checkRejections(w *write) (found finding) {
 	for _, e := range w.attempts {
-		rejected := e.Outcome == history.Fault || e.Code == kmsapi.ThrottlingException
-		own := w.log.commands[e.RequestID]
-		if !rejected || len(own) == 0 {
+		own, code := w.log.executedRejection(e)
+		if own == nil {
 			continue
 		}
 		// The gateway and the nodes retry too, so one attempt can be executed, forgotten and then rejected.
@@ -250,10 +249,25 @@ func (c *conditions) checkRejections(w *write) (found finding) {
 			found.unjudged = lateRetry
 			continue
 		}
-		text := fmt.Sprintf("was rejected with %s, but request %s is in log record %d", e.Code, e.RequestID, own[0].Seq)
+		text := fmt.Sprintf("was rejected with %s, but request %s is in log record %d", code, own.RequestID, own.Seq)
 		return finding{violation: text, wrong: e}
 	}
 	return found
+}
+
+// executedRejection returns a command with the request ID of a rejected attempt of e, and that attempt's error code.
+// It returns nil if the log has none.
+func (l *logRead) executedRejection(e *history.Entry) (*writelog.Command, string) {
+	for _, id := range e.ThrottledIDs {
+		if own := l.commands[id]; len(own) > 0 {
+			return own[0], kmsapi.ThrottlingException
+		}
+	}
+	rejected := e.Outcome == history.Fault || e.Code == kmsapi.ThrottlingException
+	if own := l.commands[e.RequestID]; rejected && len(own) > 0 {
+		return own[0], e.Code
+	}
+	return nil, ""
 }
 
 // checkAbsence checks a write of which the log has no execution.

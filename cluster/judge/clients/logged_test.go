@@ -75,6 +75,8 @@ func TestLoggedRule(t *testing.T) {
 	lateRetried.Retry = true
 	sentByClient := attempt(10, "b", "K", "")
 	sentByClient.EarlierIDs = []string{"a"}
+	throttledFirst := sentByClient
+	throttledFirst.ThrottledIDs = []string{"a"}
 
 	for name, tc := range map[string]struct {
 		entries entries
@@ -102,6 +104,8 @@ func TestLoggedRule(t *testing.T) {
 		"rejected and absent":    {refused, marks{logMark(90)}, passed},
 		"rejected but executed":  {refused, marks{logMark(90, a)}, present},
 		"throttled but executed": {entries{attempt(10, "a", "K", kmsapi.ThrottlingException)}, marks{logMark(90, a)}, present},
+		"throttled, then stored": {entries{throttledFirst}, marks{logMark(90, a)}, present},
+		"throttled, then run":    {entries{throttledFirst}, marks{logMark(90, executed(0, "b", "K"))}, passed},
 		"rejected retry":         {entries{retried[0], attempt(20, "b", "K", rejected)}, marks{logMark(90, a)}, passed},
 		"rejected after an hour": {refused, marks{advance(10, time.Hour), logMark(90, a)}, lateRetry},
 		"rejected after a minute": {
@@ -242,5 +246,15 @@ func BenchmarkLogged(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestProgressFollowsLogged(t *testing.T) {
+	var got []string
+	for _, v := range Join([]Verdict{{Judge: "fresh"}, {Judge: logged}}, Verdict{Judge: "logs"}, Verdict{Judge: "progress"}) {
+		got = append(got, v.Judge)
+	}
+	if got, want := strings.Join(got, " "), "fresh logs logged progress"; got != want {
+		t.Errorf("got the verdicts %q, want %q", got, want)
 	}
 }

@@ -106,6 +106,8 @@ type Entry struct {
 	RequestID string `json:"requestId,omitempty"`
 	// EarlierIDs holds the request IDs of the other attempts, if a client recorded them as one entry.
 	EarlierIDs []string `json:"earlierIds,omitempty"`
+	// ThrottledIDs holds those of EarlierIDs that got a ThrottlingException.
+	ThrottledIDs []string `json:"throttledIds,omitempty"`
 	// Idempotency is the start of the key under which a Region logs all attempts of a write. It is set only for a write
 	// with an invocation ID that no fault rule is known to have suspended.
 	Idempotency string `json:"idempotency,omitempty"`
@@ -272,6 +274,9 @@ func (h *History) add(text []byte, number int) error {
 	case l.Mark != nil:
 		if l.Scheduled == nil {
 			l.Scheduled = parseScheduled(l.Mark)
+		}
+		if l.Subject == (Subject{}) {
+			l.Subject = parseSubject(l.Mark)
 		}
 		h.Marks = append(h.Marks, *l.Mark)
 		return nil

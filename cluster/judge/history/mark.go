@@ -32,6 +32,8 @@ type Mark struct {
 	// Since is, for [Quiet], when the wait for convergence began. Later writes may not have arrived. Also see Log.
 	Since int64 `json:"since,omitempty"`
 
+	Subject Subject `json:"subject,omitzero"` // set if an entry of the server's history of faults begins
+
 	Scheduled  *ScheduledFault `json:"scheduled,omitempty"`  // set if a fault of a chaos schedule begins or ends
 	Checkpoint *Checkpoint     `json:"checkpoint,omitempty"` // set if a gateway's recording ends
 	Cause      string          `json:"cause,omitempty"`      // why it ends: "stop" or "shutdown"

@@ -15,6 +15,8 @@ import (
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // Client identifies a recorded caller. Use one per goroutine, because the checkers assume that a
@@ -75,6 +77,7 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
 				r.setOutcome(&e, request, out.Result, meta, err)
+				e.noteThrottledAttempts(meta)
 				if c.Direct && e.Outcome == Fault && leftAttempt(op, meta) {
 					e.Outcome = Unknown
 				}
@@ -121,6 +124,18 @@ func leftAttempt(op string, meta middleware.Metadata) bool {
 		result, _ := outcomeOfError(op, attempt.Err)
 		return result == Unknown
 	})
+}
+
+// noteThrottledAttempts sets e.ThrottledIDs from the attempts of an SDK call.
+func (e *Entry) noteThrottledAttempts(meta middleware.Metadata) {
+	attempts, _ := retry.GetAttemptResults(meta)
+	for _, attempt := range attempts.Results {
+		id, _ := awsmiddleware.GetRequestIDMetadata(attempt.ResponseMetadata)
+		_, code := outcomeOfError(e.Operation, attempt.Err)
+		if code == kmsapi.ThrottlingException && slices.Contains(e.EarlierIDs, id) {
+			e.ThrottledIDs = append(e.ThrottledIDs, id)
+		}
+	}
 }
 
 // setResponseHeaders copies the node, session token, caller and staleness from the response headers.

@@ -110,6 +110,10 @@ func (w *Writer) beginning(e *faultlog.Entry) history.Mark {
 		ID:      e.Seq,
 		Key:     e.Key,
 		Aliases: e.Aliases,
+		Subject: history.Subject{A: e.A, B: e.B, OneWay: e.OneWay, Delay: e.Latency + e.Jitter},
+	}
+	if e.Request != nil {
+		m.Subject.Effect = string(e.Request.Effect)
 	}
 	if len(e.Regions) == 1 {
 		m.Place = e.Regions[0]

@@ -5,6 +5,7 @@
 // It replays each Region's log, and checks that:
 //   - right after a write, its key is as the request asked (requests.go);
 //   - a client received the response that the log has (response.go);
+//   - a Region does what another asks of it, unless it has a cause to refuse (crossregion.go);
 //   - scheduled work is never early, and none is overdue once the Regions have converged (scheduled.go).
 //
 // Whether a write is in the log, and how often, is judged by the checker "logged" of package clients.
@@ -53,9 +54,11 @@ type Run struct {
 // Check returns the verdict on a run.
 func Check(run Run) clients.Verdict {
 	c := &checker{Run: run, verdict: clients.Verdict{Judge: Name, Unit: "writes"}, unjudged: map[string]int{}}
+	c.exchanges = newExchanges()
 	for _, name := range slices.Sorted(maps.Keys(run.Logs)) {
 		c.newReplay(name).check()
 	}
+	c.checkOutcomes()
 	for _, reason := range slices.Sorted(maps.Keys(c.unjudged)) {
 		c.verdict.Notes = append(c.verdict.Notes, fmt.Sprintf("%d unjudged: %s", c.unjudged[reason], reason))
 	}
@@ -66,6 +69,7 @@ type checker struct {
 	Run
 	verdict  clients.Verdict
 	unjudged map[string]int // writes, by reason
+	exchanges
 }
 
 // A replay checks the log of one Region.
@@ -165,10 +169,11 @@ func (r *replay) applyEvents(record *Record, c command) {
 			continue
 		case keyengine.KeyCreated:
 			key := r.key(keyengine.Ref{Account: e.Account, KeyID: e.KeyID})
-			if err := checkNewReplica(memberIn(key, r.place.Region).Init, e.Key); err != nil {
-				r.report(record.Applied, "log record %d creates a replica of key %s, but %v", record.Seq, e.KeyID, err)
-			}
+			r.noteNewKey(record, e, memberIn(key, r.place.Region))
+		case keyengine.PolicyPut:
+			r.noteObstacle(record, keyengine.Ref{Account: e.Account, KeyID: e.KeyID})
 		case keyengine.LifeBegun:
+			r.recovered[r.place.Region] = true
 			r.lives = append(r.lives, region.Session{Life: e.Life, Seq: record.Seq})
 		}
 		keyengine.Evolve(&r.state, r.place, event)
@@ -177,8 +182,10 @@ func (r *replay) applyEvents(record *Record, c command) {
 
 func (r *replay) applyKeyEvent(record *Record, operation string, e keyengine.FamilyEvent) {
 	t := transition{region: r.place.Region, operation: operation, now: record.at, before: r.key(e.Ref)}
+	r.noteObstacle(record, e.Ref)
 	keyengine.Evolve(&r.state, r.place, e)
 	t.after = r.key(e.Ref)
+	r.noteExchange(record, t, e)
 	if err := t.checkSchedule(e.Event, r.DelaysDeletion); err != nil {
 		r.report(record.Applied, "log record %d has %s for key %s, but %v",
 			record.Seq, family.EventName(e.Event), e.Ref.KeyID, err)

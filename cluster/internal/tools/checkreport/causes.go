@@ -28,6 +28,7 @@ type result int
 const (
 	unexplained result = iota // the server failed, and no fault explains that
 	faulted                   // a fault made the request fail
+	early                     // the replica that it needed had not arrived
 	rejected                  // the request or the key's state ruled it out
 	succeeded
 	resultCount
@@ -36,6 +37,7 @@ const (
 var results = [resultCount]report.Cell{
 	unexplained: {Text: "failed without a fault", Status: report.Warn},
 	faulted:     {Text: "failed because of a fault", Status: report.Fail},
+	early:       {Text: "came before the replica had arrived", Status: report.Muted},
 	rejected:    {Text: "rejected", Status: report.Muted},
 	succeeded:   {Text: "succeeded", Status: report.Pass},
 }
@@ -105,7 +107,7 @@ func classify(h *history.History, faults []Fault) []request {
 }
 
 // classify decides whether a request succeeded, failed because of a fault, failed without explanation,
-// or was rightly rejected. In the second case it also returns the descriptions of the faults. It must
+// came before its replica, or was rightly rejected. It also returns the descriptions of the faults. It must
 // get the requests in order of start time, because it learns from the successful ones which key each
 // ciphertext has and which replicas are still being created.
 func (c *classifier) classify(e *history.Entry) (result, []string) {
@@ -130,17 +132,21 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 		}
 		return faulted, causes
 	}
-	// A rejection is also due to a fault if that delayed the creation of the replica that the request needed.
 	replicatedAt, creating := c.underway[target]
-	if creating && c.lacksKey(e, target.key) {
-		// Without a fault, the replica exists within replicationTime, so a later fault is not the cause.
-		delays := func(f Fault) bool { return f.Begin <= replicatedAt+replicationTime && f.canDelay(e.Region) }
-		const betweenRegions = "" // prefers the faults on links, which are the likeliest to delay a replica
-		if causes := c.causes(e, betweenRegions, replicatedAt, delays); len(causes) > 0 {
-			return faulted, causes
-		}
+	if !creating || !c.lacksKey(e, target.key) {
+		return rejected, nil
 	}
-	return rejected, nil
+
+	// Without a fault, the replica exists within replicationTime, so a later fault is not the cause.
+	expected := replicatedAt + replicationTime
+	delays := func(f Fault) bool { return f.Begin <= expected && f.canDelay(e.Region) }
+	const betweenRegions = ""
+	if e.Start > expected && len(c.causes(e, betweenRegions, replicatedAt, delays)) == 0 {
+		return rejected, nil
+	}
+	// A fault of one node rarely delays a replica, so it gets no blame.
+	delaysLink := func(f Fault) bool { return delays(f) && (f.Region == betweenRegions || f.subject.A == f.Region) }
+	return early, c.causes(e, betweenRegions, replicatedAt, delaysLink)
 }
 
 // lacksKey reports whether a request's error is one that a missing or incomplete replica causes.
@@ -235,7 +241,7 @@ func (f Fault) canDelay(region string) bool {
 		return false
 	}
 	if f.spec().Network != "" {
-		return f.Region != "" || strings.Contains(f.Text, region)
+		return f.Region != "" || f.touches(region)
 	}
 	return !f.spec().Harmless
 }

@@ -29,7 +29,13 @@ type Fault struct {
 	Kind       fault.Kind // as in the server's history of faults, or in a chaos schedule
 	Region     string     // empty if it affects several or all
 
-	source string // the Text of the scheduled fault that made this entry in the server's history, if any
+	source  string // the Text of the scheduled fault that made this entry in the server's history, if any
+	subject history.Subject
+}
+
+// touches reports whether the fault applies to a Region, or to one of its nodes.
+func (f Fault) touches(region string) bool {
+	return f.Region == region || layout.RegionOf(f.subject.A) == region || layout.RegionOf(f.subject.B) == region
 }
 
 // spec returns the declaration of the fault's kind, which is empty for a kind that only the server's history has.
@@ -61,6 +67,8 @@ func faultsOf(h *history.History, end int64) (shown, causes []Fault) {
 			End:    max(m.At, min(m.Until, end)),
 			Kind:   fault.Kind(m.Kind),
 			Region: m.Place,
+
+			subject: m.Subject,
 		}
 		if m.Kind == history.KindBypass { // a rule whose responses a client cannot tell from real ones
 			f.Kind = faultlog.Request
@@ -103,15 +111,14 @@ func sourceOf(entry Fault, scheduled []scheduledFault) *scheduledFault {
 // canLog reports whether the fault makes entries of that kind, and about those places, in the server's history.
 func (s *scheduledFault) canLog(entry Fault) bool {
 	spec := s.spec()
-	isNamed := func(place string) bool { return strings.Contains(entry.Text, place) }
-	isMissing := func(place string) bool { return !isNamed(place) }
+	isMissing := func(place string) bool { return place != entry.subject.A && place != entry.subject.B }
 	switch {
 	case spec.IsRule:
-		return entry.Kind == faultlog.Request && strings.Contains(entry.Text, spec.Name)
+		return entry.Kind == faultlog.Request && entry.subject.Effect == spec.Name
 	case spec.Network != "" || spec.Name == "flap": // of the link between its two places
 		return entry.Kind == cmp.Or(spec.Network, fault.Partition) && !slices.ContainsFunc(s.places, isMissing)
 	}
-	inRegion := func(place string) bool { return isNamed(layout.RegionOf(place)) }
+	inRegion := func(place string) bool { return entry.touches(layout.RegionOf(place)) }
 	concerns := len(s.places) == 0 || slices.ContainsFunc(s.places, inRegion)
 	return concerns && slices.Contains(loggedKinds[spec.Name], entry.Kind)
 }
@@ -143,16 +150,15 @@ func withoutImplied(spans []history.Mark) []history.Mark {
 		kind, region string
 		at           int64
 	}
-	names := func(m history.Mark, suffix string) bool { return strings.HasPrefix(m.Text, begun+m.Place+suffix) }
 	ends := map[outage]int64{}
 	for _, m := range spans {
-		if names(m, " is ") {
+		if m.Place != "" && m.Subject == (history.Subject{A: m.Place}) {
 			ends[outage{m.Kind, m.Place, m.At}] = m.Until
 		}
 	}
 	return slices.DeleteFunc(spans, func(m history.Mark) bool {
 		until, ok := ends[outage{m.Kind, m.Place, m.At}]
-		return ok && names(m, "/") && m.Until <= until
+		return ok && m.Subject.A != m.Place && m.Until <= until
 	})
 }
 

@@ -51,11 +51,11 @@ func TestFaultsComeFromTheServersHistory(t *testing.T) {
 	}}
 	const kill = "kill us-east-1/leader for 2s (us-east-1/2)"
 	want := []Fault{
-		{"us-east-1/2 is killed", 2, 5, "stopped", "us-east-1", kill},
-		{"hung-disk eu-west-1/1 for 1s", 3, 4, "hung-disk", "eu-west-1", ""},
-		{"rule r1: error on 4 operations", 7, 10, "request", "", ""},
-		{"a/2 is killed", 8, 10, "stopped", "a", ""},
-		{"a is killed", 8, 9, "stopped", "a", ""},
+		{"us-east-1/2 is killed", 2, 5, "stopped", "us-east-1", kill, history.Subject{A: "us-east-1/2"}},
+		{"hung-disk eu-west-1/1 for 1s", 3, 4, "hung-disk", "eu-west-1", "", history.Subject{}},
+		{"rule r1: error on 4 operations", 7, 10, "request", "", "", history.Subject{Effect: "error"}},
+		{"a/2 is killed", 8, 10, "stopped", "a", "", history.Subject{A: "a/2"}},
+		{"a is killed", 8, 9, "stopped", "a", "", history.Subject{A: "a"}},
 	}
 	if _, got := faultsOf(reread(t, h), 10); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
@@ -150,7 +150,7 @@ func TestCauses(t *testing.T) {
 		invalid  = "KMSInvalidStateException"
 	)
 	killed := Fault{Text: "a/1 is killed", Kind: "stopped", Region: "a"}
-	partition := Fault{Text: "partition a <-> b", Kind: "partition"}
+	partition := Fault{Text: "a partition", Kind: "partition", subject: history.Subject{A: "a", B: "b"}}
 	rule := Fault{Text: "rule", Kind: "request", Region: "a"}
 	lag := Fault{Text: "lag", Kind: "lag"}
 	quotas := Fault{Text: "quotas", Kind: "throttle"}
@@ -175,10 +175,12 @@ func TestCauses(t *testing.T) {
 		{"quotas throttle", quotas, 15, "Decrypt", "a", "ThrottlingException", faulted},
 		{"quotas only throttle", quotas, 15, "Decrypt", "a", internal, unexplained},
 		{"a disabled key", killed, 15, "Decrypt", "a", "DisabledException", rejected},
-		{"a replica that a partition delays", partition, 15, "Decrypt", "b", notFound, faulted},
-		{"a ciphertext of that replica", partition, 15, "Decrypt", "b", "AccessDeniedException", faulted},
+		{"a replica that a partition delays", partition, 15, "Decrypt", "b", notFound, early},
+		{"a replica during a node's fault", killed, 15, "Decrypt", "b", notFound, early},
+		{"a replica that is just being created", rule, 10, "Decrypt", "b", notFound, early},
+		{"a ciphertext of that replica", partition, 15, "Decrypt", "b", "AccessDeniedException", early},
 		{"a denial for a named key", partition, 15, "Encrypt", "b", "AccessDeniedException", rejected},
-		{"a replica that lag delays", lag, 15, "Decrypt", "b", invalid, faulted},
+		{"a replica that lag delays", lag, 15, "Decrypt", "b", invalid, early},
 		{"a replica that the fault cannot delay", rule, 15, "Decrypt", "b", notFound, rejected},
 		{"a replica behind another link", partition, 15, "Decrypt", "d", notFound, rejected},
 		{"a replica without its imported material", lag, 15, "GenerateDataKey", "b", invalid, rejected},
@@ -215,7 +217,8 @@ func TestCauses(t *testing.T) {
 			Outcome: history.Fault, Code: c.code, Ask: key,
 		})
 		got := classify(h, []Fault{c.fault})[len(h.Entries)-1]
-		if got.result != c.want || slices.Contains(got.causes, c.fault.Text) != (c.want == faulted) {
+		wantBlame := c.want == faulted || (c.want == early && c.fault.Region == "")
+		if got.result != c.want || slices.Contains(got.causes, c.fault.Text) != wantBlame {
 			t.Errorf("%s: %s %q, want %s", c.name, results[got.result].Text, got.causes, results[c.want].Text)
 		}
 	}

@@ -41,7 +41,9 @@ func NewRequests(h *history.History) *Requests {
 		}
 	}
 	for _, m := range h.Marks {
-		r.Window.End = max(r.Window.End, m.At)
+		if !isLogRead(m) { // the idle time before it would look like an outage
+			r.Window.End = max(r.Window.End, m.At)
+		}
 	}
 	var causes []Fault
 	r.faults, causes = faultsOf(h, r.Window.End)
@@ -76,7 +78,7 @@ func (r *Requests) Summary() string {
 	return text
 }
 
-// Failures returns the tables of the requests that failed without a fault and because of one.
+// Failures returns the tables of the requests that failed without a fault, because of one, and for lack of a replica.
 func (r *Requests) Failures() (blocks []report.Block) {
 	for _, result := range []result{unexplained, faulted} {
 		if requests := r.byResult[result]; len(requests) > 0 {
@@ -87,6 +89,11 @@ func (r *Requests) Failures() (blocks []report.Block) {
 	if len(blocks) > 0 {
 		blocks = append(blocks, report.Text(fmt.Sprintf("A failure is attributed to a fault that can cause it, "+
 			"and that was active during the request or up to %.0f s before.", seconds(recoveryTime))))
+	}
+	if requests := r.byResult[early]; len(requests) > 0 {
+		caption := view.Count(len(requests), "request") + " failed because a replica had not arrived"
+		blocks = append(blocks, errorTable(caption, requests),
+			report.Text("That is correct: ReplicateKey can respond before the other Region has the replica."))
 	}
 	return blocks
 }
@@ -103,7 +110,8 @@ func (r *Requests) Rejections() []report.Block {
 
 // FailureList returns a collapsed list of the requests in [Requests.Failures], if there are any.
 func (r *Requests) FailureList() []report.Block {
-	return collapsedList("Each request that failed", slices.Concat(r.byResult[unexplained], r.byResult[faulted]))
+	failed := slices.Concat(r.byResult[unexplained], r.byResult[faulted], r.byResult[early])
+	return collapsedList("Each request that failed", failed)
 }
 
 // A group is the requests that have something in common.
@@ -135,13 +143,13 @@ func groupBy(requests []request, limit int, nameOf func(request) string) []group
 	return append(groups[:limit-1], other)
 }
 
-// errorTable summarizes unsuccessful requests, with a row for each error. They must all have the same result:
-// rejected by an ordinary API error, failed because of an injected fault (faulted), or failed without
-// explanation. Failures get a row per Region, and faulted ones a column with the faults that caused them.
+// errorTable summarizes unsuccessful requests that have the same result, with a row for each error. Failures get a row
+// per Region, and a column with the faults that caused them, if any did.
 func errorTable(caption string, requests []request) report.Table {
 	table := report.Table{Caption: caption, Columns: []string{"Error", "Requests", "Time (s)"}, Wide: true}
 	result := requests[0].result
-	if result == faulted {
+	hasCauses := slices.ContainsFunc(requests, func(r request) bool { return len(r.causes) > 0 })
+	if hasCauses {
 		table.Columns = append(table.Columns, "Faults")
 	}
 	nameOf := func(r request) string {
@@ -164,7 +172,7 @@ func errorTable(caption string, requests []request) report.Table {
 			len(g.requests),
 			report.Number("%.1f–%.1f", seconds(period.Begin), seconds(period.End)),
 		}
-		if result == faulted {
+		if hasCauses {
 			row = append(row, commonest(causes, "; "))
 		}
 		table.Add(row...)

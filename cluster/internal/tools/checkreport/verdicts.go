@@ -26,13 +26,15 @@ var properties = map[string]string{
 	"logged":       "An acknowledged write is in its Region's event log exactly once, and a rejected one is absent.",
 	"decrypt loop": "Decrypt always succeeds in a Region that has a quorum.",
 	"settled":      "The Regions converge within two minutes of the last fault.",
+	"progress":     "Writes and replication continue, unless a fault excuses them.",
+	"schedule":     "Each fault that was due ran.",
 	"exits":        "No node stops by itself.",
 	"logs":         "Replaying each node's event log reproduces its state, and a Region's nodes agree.",
 	"invariants":   "The event logs satisfy the replication protocol's invariants.",
 	"secrets":      "No file or unauthenticated endpoint exposes key material or plaintext.",
 	"audit":        "Every request that a node responded to has an audit record, unless the log reports a gap.",
 	"shredding":    "After KeyMaterialDestroyed, no stored key ring of the Region can unwrap the material.",
-	"effects":      "Each write in the event log did what it asked, and no scheduled work is early.",
+	"effects":      "Each logged write did what it asked, each refusal had a cause, and no scheduled work is early.",
 }
 
 // NewPage returns a page with the overall verdict, and a section for each checker that found a

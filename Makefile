@@ -106,7 +106,7 @@ check: ## run what must pass before a merge: the steps of .ci/run that need only
 soak: ## run what must also pass before a release: mutants, the model checker, fuzzing, fresh seeds and repeated tests
 	status=0; \
 	$(MAKE) --no-print-directory --keep-going modelcheck mutants $(if $(filter 0,$(FUZZ_TIME)),,fuzz) \
-		sim search linear || status=1; \
+		sim search linear lasting || status=1; \
 	for run in $$(seq $(REPEATS)); do \
 		GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test || status=1; \
 	done; \
@@ -363,6 +363,10 @@ hostile: ## send random malformed requests to a Region for HOSTILE_TIME
 .PHONY: chaos
 chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write CHAOS_REPORT
 	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
+
+.PHONY: lasting
+lasting: build ## check that writes and replication continue under faults that last
+	bin/meridian chaos --schedule cluster/chaos/testdata/lasting.txt --for 145s --regions us-east-1,eu-west-1
 
 .PHONY: reach
 reach: ## list the protocol's branches that 200 CPU-seconds of the default simulated search, from SEARCH_SEED, rarely execute

@@ -105,6 +105,9 @@ type client struct {
 	readsFirst bool            // skip a request unless the key can be read just before
 }
 
+// ofSecondAccount ends the name of a client's session in the second account.
+const ofSecondAccount = " of " + secondAccount
+
 type caller struct{ account, region string }
 
 func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *client {
@@ -116,7 +119,7 @@ func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *c
 		c.sdk[caller{history.DefaultAccount, region}] = f.client(as, number)
 		as.Account = secondAccount
 		if level == "session" { // each SDK client has its own token, and the checkers tell sessions apart by name
-			as.Name += " of " + secondAccount
+			as.Name += ofSecondAccount
 		}
 		c.sdk[caller{secondAccount, region}] = f.client(as, number)
 	}

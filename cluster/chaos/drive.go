@@ -26,7 +26,8 @@ func (r *run) drive(ctx context.Context) {
 		wg.Go(func() { c.work(working, NewScript(r.Seed, i, r.report.Shape, r.Pace).only(r.Operations)) })
 	}
 	n := newNemesis(r.c, r.rec, r.Note)
-	r.Drive(ctx, n.applyExclusive)
+	n.exits = r.exits
+	r.Drive(ctx, func(ctx context.Context, f Fault) Applied { return n.takeTurn(ctx, n.enqueue(f)) })
 	r.report.Faults = n.applied
 	slices.SortFunc(r.report.Faults, func(a, b Applied) int { return int(a.Begin - b.Begin) })
 	r.report.LoadEnd = r.rec.Now()
@@ -46,9 +47,13 @@ func (r *run) performUnloaded(ctx context.Context) error {
 	auditing, stopAuditors := context.WithCancel(after)
 	defer stopAuditors()
 	audited := r.audit(auditing)
+	var following sync.WaitGroup
+	following.Go(func() { r.markFaults(auditing) })
+	following.Go(func() { r.sampleLag(auditing) })
 	r.drive(ctx)
 	r.heal(after)
 	stopAuditors()
+	following.Wait()
 	r.report.Verdicts = append(r.report.Verdicts, r.settled, r.verifyLogs(after))
 	r.report.Verdicts = append(r.report.Verdicts, <-audited...)
 	return nil

@@ -67,6 +67,9 @@ func (r *Report) newPage(requests *checkreport.Requests) *report.Page {
 	if failed := len(r.Faults) - r.Worked; failed > 0 {
 		p.Totals += fmt.Sprintf(" %s failed: see the fault schedule.", view.Count(failed, "more fault"))
 	}
+	if len(r.Missed) > 0 {
+		p.Totals += fmt.Sprintf(" %s never began: see the fault schedule.", view.Count(len(r.Missed), "fault"))
+	}
 	if r.Planted {
 		p.Summary += " A fake lost write was injected, so a checker must report a violation."
 	}
@@ -100,7 +103,7 @@ func timeText(at int64) string { return fmt.Sprintf("%.2f s", seconds(at)) }
 
 func clientOf(e *history.Entry) string { return strings.TrimSpace(e.Client + " " + e.Level) }
 
-// lanes returns the intervals in which a Region had no leader, and that of the load.
+// lanes returns the intervals in which a Region had no leader, and those of the load and the final reads.
 func (r *Report) lanes() (lanes []report.Lane) {
 	for _, region := range r.Shape.Regions {
 		lane := report.Lane{Name: "no leader: " + region}
@@ -121,7 +124,29 @@ func (r *Report) lanes() (lanes []report.Lane) {
 	}
 	load := report.Interval{From: seconds(r.LoadBegin), To: seconds(r.LoadEnd), Status: report.Muted}
 	load.Tooltip = "Keys are created before the workload, and read once more after it"
-	return append(lanes, report.Lane{Name: "workload", Intervals: []report.Interval{load}})
+	lanes = append(lanes, report.Lane{Name: "workload", Intervals: []report.Interval{load}})
+	return append(lanes, r.finalReadLanes()...)
+}
+
+// finalReadLanes labels the final reads. They visit one Region at a time, so the others seem to serve nothing.
+func (r *Report) finalReadLanes() (lanes []report.Lane) {
+	if r.history == nil {
+		return nil
+	}
+	for i := range r.history.Entries {
+		e := &r.history.Entries[i]
+		if e.Client != sweeper {
+			continue
+		}
+		name := "final reads: " + e.Region
+		if len(lanes) == 0 || lanes[len(lanes)-1].Name != name {
+			bar := report.Interval{From: seconds(e.Start), Status: report.Muted}
+			bar.Tooltip = "The workload is over, and only " + e.Region + " gets requests"
+			lanes = append(lanes, report.Lane{Name: name, Intervals: []report.Interval{bar}})
+		}
+		lanes[len(lanes)-1].Intervals[0].To = seconds(e.End)
+	}
+	return lanes
 }
 
 func pendingKeys(l relay.Lag) float64   { return float64(l.PendingKeys) }
@@ -151,7 +176,7 @@ func (r *Report) lagPlot(axis string, value func(relay.Lag) float64) report.Plot
 func (r *Report) faultBlocks() []report.Block {
 	table := report.Table{
 		Caption: "Scheduled faults, from the start of their injection to the end of their removal",
-		Columns: []string{"Fault", "Start", "End", "Targets"},
+		Columns: []string{"Fault", "Start", "End", "Targets", "Writes within the fault"},
 	}
 	var kinds report.Facts
 	for _, a := range r.Faults {
@@ -163,11 +188,18 @@ func (r *Report) faultBlocks() []report.Block {
 		case a.Late != "":
 			fault.Note = "took longer than planned: " + a.Late
 		}
-		table.Add(fault, timeCell(a.Begin), timeCell(a.End), strings.Join(a.Nodes, " "))
+		var writes []string
+		for _, region := range r.Shape.Regions {
+			writes = append(writes, fmt.Sprintf("%d in %s", a.Writes[region], region))
+		}
+		table.Add(fault, timeCell(a.Begin), timeCell(a.End), strings.Join(a.Nodes, " "), strings.Join(writes, ", "))
 		fact := report.Fact{Name: string(a.Fault.Kind), Value: strings.ReplaceAll(a.Fault.spec().Effect, "`", "")}
 		if !slices.Contains(kinds, fact) {
 			kinds = append(kinds, fact)
 		}
+	}
+	for _, m := range r.Missed {
+		table.Add(report.Cell{Text: m.Text, Status: report.Warn, Note: "never began: " + m.Reason}, "", "", "", "")
 	}
 	return []report.Block{table, kinds}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // This file has the clients that take new keys through CreateKey, ReplicateKey and UpdatePrimaryRegion. The random
 // workload replaces a key only after 150 uses, so in a short run it creates none during a fault.
 //
-// They draw from no random stream, so a seed keeps its faults and the requests of its other clients.
+// They draw from none of the seed's random streams, so it keeps its faults and the requests of its other clients.
 
 // slowdown is how much longer a creator or a promoter rests after each key than after the previous one. The number
 // of keys therefore grows with the square root of the run's length, whatever the pace: a creator makes at most 1,700
@@ -22,6 +23,9 @@ const slowdown = 20 * time.Millisecond
 
 // recentKeys is how many of a creator's keys stay in use. The final reads visit them in every Region.
 const recentKeys = 24
+
+// lostResponseChance is the share of the committed writes that a creator or a promoter must retry.
+const lostResponseChance = 0.1
 
 // newKeyClasses take turns as the class of a creator's next key.
 var newKeyClasses = []Class{Mobile, Signing, Mobile, Mobile, Local, Mobile}
@@ -71,6 +75,7 @@ func newKeysOf(home string, regions []string) []newKey {
 func (r *run) newPacedClient(load context.Context, name string) *client {
 	const defaultConsistency, throughGateway = "", 0
 	c := r.newLoadClient(name, defaultConsistency, throughGateway)
+	c.loseResponses(lostResponseChance, func() {})
 	c.generator.Send = func(_ context.Context, request requestgen.Request) requestgen.Response {
 		if load.Err() != nil {
 			return requestgen.Response{}
@@ -88,8 +93,11 @@ func (r *run) newPacedClient(load context.Context, name string) *client {
 func (c *client) createKeys(ctx context.Context, keys []newKey) {
 	for i := 0; ctx.Err() == nil; i++ {
 		k := keys[i%len(keys)]
-		text := fmt.Sprintf("new key %d of %s", i+1, k.home)
-		step := requestgen.Step{Region: k.home, Text: text, Plaintext: []byte(text)}
+		text := fmt.Sprintf("new key %d of %s", i+1, strings.ReplaceAll(k.home, "-", " "))
+		step := requestgen.Step{Region: k.home, Text: text, Plaintext: []byte(text), Seed: uint64(i)}
+		if i%5 < 3 { // a period that the classes and the slots do not share
+			step.Variant = requestgen.WithSettings
+		}
 		spec := requestgen.Spec{Account: k.account, Kind: k.class.kind(), MultiRegion: k.class.multiRegion()}
 		var replicas []string
 		if k.replica != "" {

@@ -12,7 +12,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
@@ -70,22 +69,21 @@ func TestLifeCyclesRunThroughPartition(t *testing.T) {
 		}
 	}
 
+	hasSettings := func(e history.Entry) bool {
+		return e.Operation == "ReplicateKey" && e.Outcome == history.OK && e.Ask.Permissions != nil && e.Ask.Tags != nil
+	}
+	if !slices.ContainsFunc(h.Entries, hasSettings) {
+		t.Error("no replica has a policy and tags")
+	}
+
 	var page strings.Builder
 	kmstest.OK(t, report.WriteHTML(&page))
 	if strings.Contains(page.String(), "--clients") {
 		t.Error("the report's rerun has --clients, which would leave out the life cycles")
 	}
-	if v := effectsOf(t, report); v.Checked < report.Writes {
+	if v := verdictOf(t, report, "effects"); v.Checked < report.Writes {
 		t.Errorf("effects checked %d writes, want all %d", v.Checked, report.Writes)
 	}
-}
-
-func effectsOf(t *testing.T, report *chaos.Report) clients.Verdict {
-	i := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "effects" })
-	if i < 0 {
-		t.Fatal("the report has no verdict of effects")
-	}
-	return report.Verdicts[i]
 }
 
 func TestLifeCyclesObeyPace(t *testing.T) {
@@ -109,7 +107,7 @@ func TestOtherClientsWriteIsUnjudged(t *testing.T) {
 	t.Parallel()
 	createKey := func(c *bubbletest.Cluster) { c.KMS("us-east-1").Make(false) }
 	report, _ := runLifeCycles(t, chaos.Options{For: 2 * time.Second, Pace: time.Second}, "", createKey)
-	notes := strings.Join(effectsOf(t, report).Notes, "\n")
+	notes := strings.Join(verdictOf(t, report, "effects").Notes, "\n")
 	if !strings.HasPrefix(notes, "1 unjudged: another client") {
 		t.Errorf("effects has the notes %q, want one write of another client", notes)
 	}

@@ -21,7 +21,6 @@ import (
 
 // Timing of fault injection.
 const (
-	leaderTimeout = 5 * time.Second // limit for finding a Region's Raft leader
 	actionTimeout = 3 * time.Minute // limit for injecting or reverting a fault, including retries
 	flapInterval  = 400 * time.Millisecond
 )
@@ -35,6 +34,12 @@ type Applied struct {
 	End   int64    `json:"end"`
 	Error string   `json:"error,omitempty"` // set if injecting or reverting the fault failed
 	Late  string   `json:"late,omitempty"`  // first timeout error, if the fault overran its schedule
+
+	// Writes counts, by Region, the writes that began and were acknowledged within the fault. That excludes the time
+	// which it took to inject and to revert a fault with a duration.
+	Writes map[string]int `json:"acknowledgedWrites,omitempty"`
+
+	injected, reverting int64 // the bounds of that period; zero if they are Begin and End
 }
 
 // scheduled returns the fault as a recording holds it.
@@ -67,18 +72,22 @@ type nemesis struct {
 	note    func(string, ...any)
 	begun   atomic.Int64 // number of faults so far
 
-	progress   *progress   // nil if a Driver injects the faults
-	simulation *simulation // nil unless the cluster is simulated
+	progress   *progress    // nil if a Driver injects the faults
+	simulation *simulation  // nil unless the cluster is simulated
+	exits      *exitChecker // nil if it is
+	asWritten  bool         // see run.asWritten
 
 	transport func(http.RoundTripper) http.RoundTripper // see Options.Transport
 
 	mu      sync.Mutex
 	applied []Applied
-	locks   map[string]chan struct{} // see locksOf
+	missed  []Missed
+	queue   []*turn // the faults that are waiting or active, in the order in which they fell due
+	due     int     // number of faults that have entered the queue
 }
 
 func newNemesis(c *cluster.Cluster, rec *history.Recorder, note func(string, ...any)) *nemesis {
-	return &nemesis{dir: string(c.Dir), program: c.Program, rec: rec, note: note, locks: map[string]chan struct{}{}}
+	return &nemesis{dir: string(c.Dir), program: c.Program, rec: rec, note: note}
 }
 
 // play injects each scheduled fault at its start time and returns once all have been reverted.
@@ -95,6 +104,7 @@ func (n *nemesis) play(ctx context.Context, s Schedule) []Applied {
 		}
 	}
 	slices.SortFunc(n.applied, func(a, b Applied) int { return cmp.Compare(a.Begin, b.Begin) })
+	slices.SortStableFunc(n.missed, func(a, b Missed) int { return byStart(a.Fault, b.Fault) })
 	return n.applied
 }
 
@@ -116,47 +126,11 @@ func (n *nemesis) playUntilConverge(ctx context.Context, origin time.Time, s Sch
 			rest = s[i:]
 			break
 		}
-		wg.Go(func() { n.applyExclusive(active, f) })
+		t := n.enqueue(f)
+		wg.Go(func() { n.takeTurn(active, t) })
 	}
 	wg.Wait()
 	return rest
-}
-
-// locksOf returns the names of the locks that a fault holds while it is active.
-func (n *nemesis) locksOf(f Fault) []string {
-	switch {
-	case f.Kind == Lag: // each restores the profile that it found
-		return []string{string(Lag)}
-	case f.spec().Degrades:
-		return []string{string(f.Kind) + " " + regionOf(f.Places[0])}
-	case n.simulation != nil && !f.spec().Exclusive: // only the network
-		return nil
-	}
-	return f.regions()
-}
-
-// lock returns the lock with the given name.
-func (n *nemesis) lock(name string) chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.locks[name] == nil {
-		n.locks[name] = make(chan struct{}, 1)
-	}
-	return n.locks[name]
-}
-
-// applyExclusive applies f once no other fault is affecting nodes in the same Regions. If ctx ends
-// first, the result is empty.
-func (n *nemesis) applyExclusive(ctx context.Context, f Fault) Applied {
-	for _, name := range n.locksOf(f) {
-		lock := n.lock(name)
-		lock <- struct{}{}
-		defer func() { <-lock }()
-	}
-	if ctx.Err() != nil {
-		return Applied{}
-	}
-	return n.apply(ctx, f)
 }
 
 // apply injects one fault, reverts it and appends the result to n.applied.
@@ -166,6 +140,7 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a, owner: owner}
 	inj.simulation = n.simulation
 	inj.progress = n.progress
+	inj.exits = n.exits
 	inj.transport = n.transport
 	var err error
 	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
@@ -203,6 +178,7 @@ type injector struct {
 	cleanupCtx context.Context // never canceled, so that the fault is always reverted
 	rec        *history.Recorder
 	progress   *progress
+	exits      *exitChecker
 	transport  func(http.RoundTripper) http.RoundTripper
 	a          *Applied
 	owner      string // marks the fault's rules, so that reverting it leaves overlapping faults active
@@ -215,6 +191,7 @@ func (inj *injector) do(f Fault) error {
 	if f.simulated() && inj.simulation == nil {
 		return fmt.Errorf("%s needs a simulated cluster", f.Kind)
 	}
+	inj.readExits()
 	places, err := inj.places(f)
 	inj.a.Begin = inj.rec.Now()
 	mark := inj.a.scheduled().Mark(inj.a.Begin)
@@ -224,6 +201,17 @@ func (inj *injector) do(f Fault) error {
 	}
 	inj.progress.print(inj.a.Begin, mark.Text)
 	return injectFuncOf(f.spec())(inj, f, places)
+}
+
+// readExits looks for crashes before a change of membership, which can delete a node's log.
+func (inj *injector) readExits() {
+	f := inj.a.Fault
+	if inj.exits == nil || !slices.Contains([]Kind{Add, Remove, Replace}, f.Kind) {
+		return
+	}
+	if r, ok := inj.c.Client().File.Region(regionOf(f.Places[0])); ok {
+		inj.exits.read(r.LocalNodes())
+	}
 }
 
 // places resolves a fault's targets, such as "us-east-1/leader", to node and Region names, and records
@@ -263,10 +251,10 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 	return found, nil
 }
 
-// leader returns the Region's Raft leader. It polls for up to leaderTimeout, because an earlier
+// leader returns the Region's Raft leader. It polls for ten election timeouts, because an earlier
 // fault may have triggered an election.
 func (inj *injector) leader(region string) (name string, err error) {
-	ctx, cancel := context.WithTimeout(inj.cleanupCtx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(inj.cleanupCtx, 10*inj.c.File.ElectionTimeout())
 	defer cancel()
 	for {
 		if name, err = inj.c.Client().ResolveLeader(ctx, region+"/leader"); err == nil || ctx.Err() != nil {
@@ -326,6 +314,9 @@ func (inj *injector) retrying(do action) action {
 // during injects a fault, waits for d and reverts the fault, even if injection partly failed.
 func (inj *injector) during(d time.Duration, begin, end action) error {
 	err := inj.bounded(begin)
+	inj.a.injected = cmp.Or(inj.a.injected, inj.rec.Now())
 	sleep(inj.ctx, d)
+	inj.readExits()
+	inj.a.reverting = inj.rec.Now()
 	return errors.Join(err, inj.bounded(end))
 }

@@ -46,13 +46,15 @@ type Options struct {
 	NodeClients bool
 	// FamiliesOnly leaves a Region of several nodes only those groups too, and gives them more keys instead.
 	FamiliesOnly bool
-	// LifeCycles adds two clients for each Region, which keep creating keys, replicating them, using them in the other
+	// LifeCycles adds clients to each Region that keep creating keys, replicating them, using them in the other
 	// Region and moving their primaries. Operations does not limit them, and a run with Drive has none.
 	LifeCycles bool
 	// Effects adds the checker "effects", which replays each Region's whole event log, so the cluster should be new.
 	// A run with Drive does not have it.
 	Effects bool
-	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
+	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed. Otherwise, on real processes,
+	// its network faults overlap, the load outlasts For while a fault waits for its turn, and the run is undecided
+	// unless every fault runs.
 	Schedule Schedule
 	// Kinds, if not nil, selects the kinds of fault in a generated schedule.
 	Kinds []Kind

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -62,6 +63,7 @@ type Report struct {
 	ByClient  []Count                  `json:"byClient"`
 	ByOp      []Count                  `json:"byOperation"`
 	Faults    []Applied                `json:"faults"`
+	Missed    []Missed                 `json:"missedFaults,omitempty"`
 	Worked    int                      `json:"faultsInForce"` // number of faults injected successfully
 	Kinds     int                      `json:"kindsOfFaults"` // distinct kinds among the successful faults
 	Samples   []Sample                 `json:"samples"`
@@ -104,6 +106,35 @@ func (r *Report) check(h *history.History, o clients.Options) {
 	}
 	r.Kinds = len(kinds)
 	r.count(h)
+	r.countWritesInFaults(h)
+}
+
+// countWritesInFaults sets [Applied.Writes].
+func (r *Report) countWritesInFaults(h *history.History) {
+	var writes []*history.Entry
+	for i := range h.Entries {
+		if e := &h.Entries[i]; e.Outcome == history.OK && isWrite(e.Operation) {
+			writes = append(writes, e)
+		}
+	}
+	slices.SortFunc(writes, func(a, b *history.Entry) int { return cmp.Compare(a.Start, b.Start) })
+	startedBefore := func(t int64) int {
+		return sort.Search(len(writes), func(i int) bool { return writes[i].Start >= t })
+	}
+
+	for i := range r.Faults {
+		a := &r.Faults[i]
+		a.Writes = map[string]int{}
+		for _, region := range r.Shape.Regions {
+			a.Writes[region] = 0
+		}
+		begin, end := cmp.Or(a.injected, a.Begin), cmp.Or(a.reverting, a.End)
+		for _, e := range writes[startedBefore(begin):startedBefore(end)] {
+			if e.End <= end {
+				a.Writes[e.Region]++
+			}
+		}
+	}
 }
 
 func (r *Report) count(h *history.History) {

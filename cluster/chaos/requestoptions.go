@@ -36,6 +36,9 @@ func (o RequestOptions) validate() error {
 // newLoadClient is like clientFactory.newClient, but applies the run's RequestOptions.
 func (r *run) newLoadClient(name, level string, number int) *client {
 	c := r.factory.newClient(name, level, number, r.keys)
+	if number%2 == 0 { // see clientFactory.address
+		r.gatewayClients = append(r.gatewayClients, name)
+	}
 	// The choice depends on the name alone, so that it stays when shrinking removes other clients.
 	random := rand.New(rand.NewPCG(r.Seed, uint64(crc32.ChecksumIEEE([]byte(name)))))
 	c.generator.Unusual = random.Float64() < r.Requests.Unusual
@@ -45,6 +48,8 @@ func (r *run) newLoadClient(name, level string, number int) *client {
 	}
 	return c
 }
+
+var errLostResponse = errors.New("the response was lost")
 
 // A lossyClient discards some successful responses to the first attempts of writes.
 type lossyClient struct {
@@ -65,7 +70,7 @@ func (c lossyClient) Do(r *http.Request) (*http.Response, error) {
 	// The history keeps the request ID, by which the checker "logged" finds this attempt under any idempotency key.
 	lost := &http.Response{Header: http.Header{}, Body: http.NoBody}
 	lost.Header.Set(awsjson.RequestIDHeader, response.Header.Get(awsjson.RequestIDHeader))
-	return lost, errors.Join(errors.New("the response was lost"), err, response.Body.Close())
+	return lost, errors.Join(errLostResponse, err, response.Body.Close())
 }
 
 func isFirstAttemptOfWrite(r *http.Request) bool {

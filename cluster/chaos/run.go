@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/effects"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/liveness"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
@@ -30,6 +31,13 @@ type run struct {
 	blobs   [][]byte // ciphertexts for the decrypt loops
 	settled clients.Verdict
 	writes  effects.Recorder // empty without Options.Effects
+
+	// asWritten is set if the caller's own schedule runs on real processes. Its network faults then overlap, and each
+	// of its faults must run.
+	asWritten      bool
+	exits          *exitChecker // nil in a simulation, which has its own
+	replication    *liveness.Replication
+	gatewayClients []string // the names of the clients whose writes measure progress
 }
 
 // Run injects faults into a running cluster under load and checks the results. Violations appear in
@@ -39,6 +47,7 @@ type run struct {
 // Canceling ctx stops the load early. Run then heals the cluster and checks the partial history
 // before returning, which can take minutes.
 func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, err error) {
+	asWritten := o.Schedule != nil && o.Hardware == nil && o.Drive == nil
 	o = o.withDefaults(c)
 	if err := validateOptions(o, c); err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
@@ -66,20 +75,22 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		canary:  leak.New(),
 		report:  newReport(c, o),
 		settled: clients.Verdict{Judge: "settled", Unit: "links"},
+
+		asWritten:   asWritten,
+		replication: liveness.NewReplication(c.File.Names()),
+	}
+	if r.Hardware == nil {
+		r.exits = newExitChecker(c.Dir)
 	}
 	if r.Effects {
 		r.recordWrites()
 	}
 	r.factory.wrap = r.Transport
-	if o.unloaded() { // no built-in workload, so there is no request history to check
-		if err := errors.Join(r.performUnloaded(ctx), rec.Close()); err != nil {
-			return nil, err
-		}
-		return r.report, nil
+	perform := r.perform
+	if o.unloaded() {
+		perform = r.performUnloaded
 	}
-	// Auditors watch the running cluster. These two check the replication protocol and detect leaked secrets.
-	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...)
-	if err := r.perform(ctx); err != nil {
+	if err := perform(ctx); err != nil {
 		return nil, errors.Join(err, rec.Close())
 	}
 	if err := rec.Close(); err != nil {
@@ -92,8 +103,11 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 	if err != nil {
 		return nil, err
 	}
-	r.Note("checking %d calls", len(h.Entries))
-	r.report.check(h, clients.Options{Search: o.Search})
+	if !o.unloaded() {
+		r.Note("checking %d calls", len(h.Entries))
+		r.report.check(h, clients.Options{Search: o.Search})
+	}
+	r.checkRun(h)
 	return r.report, nil
 }
 
@@ -110,6 +124,8 @@ func historyFile(name string) (f *os.File, keep bool, err error) {
 // and log verification. It adds the verdicts to r.report. Canceling ctx ends the load early, but the
 // later phases still run.
 func (r *run) perform(ctx context.Context) error {
+	// These two auditors check the replication protocol and detect leaked secrets.
+	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...)
 	if err := r.prepare(ctx); err != nil {
 		return fmt.Errorf("create the initial keys: %w", err)
 	}
@@ -123,11 +139,12 @@ func (r *run) perform(ctx context.Context) error {
 	shredding := newShreddingChecker(r.c, r.rec)
 	var following sync.WaitGroup
 	following.Go(func() { shredding.follow(auditing) })
+	following.Go(func() { r.markFaults(auditing) })
 	// Replication lag and each Region's Decrypt availability are probed until the faults are healed.
 	probing, stopProbing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProbing()
 	var background sync.WaitGroup
-	background.Go(func() { r.report.Samples = sampleLag(probing, r.c, r.rec) })
+	background.Go(func() { r.sampleLag(probing) })
 	for _, decryptLoop := range r.report.Loops {
 		background.Go(func() { decryptLoop.run(probing, r.factory, r.Pace, r.blobs) })
 	}
@@ -192,9 +209,9 @@ func (r *run) audit(ctx context.Context) <-chan []clients.Verdict {
 	return done
 }
 
-// load runs the clients and the fault schedule concurrently for r.For.
+// load runs the clients and the fault schedule concurrently for r.For, or until the schedule has run as written.
 func (r *run) load(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, r.For)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r.Note("%d clients, %d faults, %s; seed %d", r.Clients, len(r.Schedule), r.For, r.Seed)
 	r.report.LoadBegin = r.rec.Now()
@@ -206,17 +223,31 @@ func (r *run) load(ctx context.Context) {
 	if r.NodeClients {
 		r.startNodeClients(ctx, &wg)
 	}
-	if r.LifeCycles {
-		r.startLifeCycles(ctx, &wg)
-	}
+
 	nemesis := newNemesis(r.c, r.rec, r.Note)
+	nemesis.asWritten = r.asWritten
+	nemesis.exits = r.exits
 	nemesis.transport = r.Transport
 	nemesis.progress = &progress{note: r.Note}
 	nemesis.progress.print(r.report.LoadBegin, "the load begins")
 	if r.Hardware != nil {
 		nemesis.simulation = &simulation{breakHardware: r.Hardware, awaitConvergence: r.awaitConvergence}
 	}
+	if r.LifeCycles {
+		r.startLifeCycles(ctx, &wg)
+		r.startRetriers(ctx, &wg, nemesis)
+	}
+	wg.Go(func() {
+		defer cancel()
+		if r.asWritten {
+			nemesis.awaitSchedule(ctx, r.Schedule, r.For)
+		} else {
+			sleep(ctx, r.For)
+		}
+	})
+
 	r.report.Faults = nemesis.play(ctx, r.Schedule)
+	r.report.Missed = nemesis.missed
 	if ctx.Err() == nil {
 		nemesis.progress.scheduleOver(r.rec.Now(), r.report.LoadBegin+int64(r.For))
 	}

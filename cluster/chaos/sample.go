@@ -4,16 +4,14 @@ import (
 	"context"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// sampleInterval is the initial delay between samples of cross-Region replication lag.
+// sampleInterval is the delay between samples of cross-Region replication lag.
 const sampleInterval = 500 * time.Millisecond
 
-// maxSamples caps the stored lag samples. At the cap, every second sample is discarded and the
-// sampling interval doubles.
+// maxSamples caps the stored lag samples. At the cap, every second sample is discarded, and half as
+// many are stored from then on.
 const maxSamples = 4000
 
 // A Sample records replication lag and leader availability at one point in time.
@@ -24,25 +22,29 @@ type Sample struct {
 }
 
 // sampleLag periodically samples replication lag and leader availability until ctx is done.
-func sampleLag(ctx context.Context, c *cluster.Cluster, rec *history.Recorder) (samples []Sample) {
-	every := sampleInterval
-	for ctx.Err() == nil {
-		s := Sample{At: rec.Now()}
-		s.Lags, s.Silent = c.Client().Lag(ctx)
+func (r *run) sampleLag(ctx context.Context) {
+	var samples []Sample
+	keepEvery := 1
+	for n := 0; ctx.Err() == nil; n++ {
+		s := Sample{At: r.rec.Now()}
+		s.Lags, s.Silent = r.c.Client().Lag(ctx)
 		if ctx.Err() != nil {
 			break
 		}
-		samples = append(samples, s)
+		r.replication.Observe(s.At, s.Lags, s.Silent)
+		if n%keepEvery == 0 {
+			samples = append(samples, s)
+		}
 		if len(samples) == maxSamples {
 			for i := range maxSamples / 2 {
 				samples[i] = samples[2*i]
 			}
 			samples = samples[:maxSamples/2]
-			every *= 2
+			keepEvery *= 2
 		}
-		sleep(ctx, every)
+		sleep(ctx, sampleInterval)
 	}
-	return samples
+	r.report.Samples = samples
 }
 
 // longestLeaderless returns each Region's longest sampled period without a Raft leader.

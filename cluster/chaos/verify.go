@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/access/finallog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultmarks"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/liveness"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/replication"
@@ -68,18 +71,18 @@ func (r *run) awaitConvergence(ctx context.Context, c *cluster.Cluster, when str
 	r.settled.Notes = append(r.settled.Notes, fmt.Sprintf("the Regions converged %s after %s", took, when))
 }
 
+// sweeper is the name of the client that makes the final reads.
+const sweeper = "sweeper"
+
 // finalReads reads every key in every Region after writes have stopped, so that the history shows
-// the final state to the checkers. It also marks the run's faults in the history.
+// the final state to the checkers.
 func (r *run) finalReads(ctx context.Context) {
 	limit, cancel := context.WithTimeout(ctx, finalReadTimeout)
 	defer cancel()
-	c := r.factory.newClient("sweeper", "strong", 0, r.keys)
+	c := r.factory.newClient(sweeper, "strong", 0, r.keys)
 	if r.Plant {
 		r.injectLostWrite()
 	}
-	marks := faultmarks.New(faultlog.Open(r.c.Dir, nil), r.rec)
-	marks.AtClients = true
-	defer marks.Write()
 	if r.settled.OK() {
 		r.rec.Mark(history.Quiet)
 	}
@@ -88,6 +91,57 @@ func (r *run) finalReads(ctx context.Context) {
 			c.readEverything(limit, region, at)
 		}
 	}
+}
+
+// markFaults copies the cluster's history of faults to the recording until ctx is done, and once more then. It cannot
+// wait for the end, because that history keeps only the newest [faultlog.MaxEnded] entries.
+func (r *run) markFaults(ctx context.Context) {
+	const interval = 10 * time.Second
+	marks := faultmarks.New(faultlog.Open(r.c.Dir, nil), r.rec)
+	marks.AtClients = true
+	for ctx.Err() == nil {
+		marks.Write()
+		sleep(ctx, interval)
+	}
+	marks.Write()
+}
+
+// checkRun adds the verdicts on whether the cluster stayed up and the faults ran.
+func (r *run) checkRun(h *history.History) {
+	r.report.Verdicts = append(r.report.Verdicts, r.checkProgress(h))
+	if r.exits != nil {
+		r.report.Verdicts = append(r.report.Verdicts, r.exits.verdicts()...)
+	}
+	if r.Drive == nil {
+		required := r.asWritten && r.report.Stopped == ""
+		r.report.Verdicts = append(r.report.Verdicts, checkSchedule(r.report.Faults, r.report.Missed, required))
+	}
+}
+
+// checkProgress runs the checker "progress". It leaves out the clients of single nodes, which fail with their node.
+func (r *run) checkProgress(h *history.History) clients.Verdict {
+	run := liveness.Run{
+		ElectionTimeout: r.c.File.ElectionTimeout(),
+		History:         h,
+		Replication:     r.replication,
+		MeasureOnly:     r.Hardware != nil || r.Drive != nil,
+	}
+	for _, region := range r.c.File.Regions {
+		var voters []string
+		for _, node := range region.Voters() {
+			voters = append(voters, node.Name)
+		}
+		run.Regions = append(run.Regions, liveness.Region{Name: region.Name, Voters: voters})
+	}
+	for i := range h.Entries {
+		e := &h.Entries[i]
+		name := strings.TrimSuffix(e.Client, ofSecondAccount)
+		sent := e.Idempotency != "" // otherwise the SDK has rejected its parameters
+		if isWrite(e.Operation) && sent && slices.Contains(r.gatewayClients, name) {
+			run.Writes = append(run.Writes, e)
+		}
+	}
+	return liveness.Check(run)
 }
 
 // recordLogs adds to the history what the Regions' event logs hold of its writes, for the checker "logged".

@@ -57,6 +57,7 @@ faults and checks that:
   - every request that a node responded to has an audit record
   - no stored key ring can unwrap destroyed key material
   - each acknowledged write is in the event log exactly once, and did what it asked
+  - no node crashed, writes and replication made progress, and every fault of --schedule ran
 
 Unless every checker passes, it keeps the recording, an HTML report, the nodes' logs and the events
 of the violated keys, and prints their paths.
@@ -75,7 +76,7 @@ failure ends the search.
 With --simulate, real nodes run in virtual time on simulated networks and disks, and a seed replays
 exactly. The seed then also chooses whatever of the cluster and workload the flags leave open.
 
-Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker timed out, or the
+Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker was undecided, or the
 run was interrupted or could not be completed.`,
 		Example: `  meridian chaos --for 1m --report chaos.html
   meridian chaos --for 10m --lag adversarial

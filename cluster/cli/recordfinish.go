@@ -22,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/exits"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/internal/shellquote"
@@ -99,8 +100,8 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	}
 	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
 	if active { // otherwise, a crash may be later than the recording
-		exits, caveats := checkExits(c, h.Header.Began)
-		verdicts = clients.Join(verdicts, exits...)
+		crashes, caveats := checkExits(c, h.Header.Began)
+		verdicts = clients.Join(verdicts, crashes...)
 		coverage := verdicts[0].Coverage
 		coverage.Caveats = append(coverage.Caveats, caveats...)
 	}
@@ -141,20 +142,9 @@ func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, 
 	}
 
 	for _, node := range nodes {
-		v := clients.Verdict{Judge: "exits", Checked: 1, Unit: "node"}
-		crash, err := nodelog.FirstCrash(c.Dir, node, since)
-		switch {
-		case err != nil:
-			v.Undecided = err.Error()
-		case crash != nil:
-			v.Violation = fmt.Sprintf("node %s stopped by itself: %s", node, crash.Cause)
-			for _, line := range crash.Excerpt {
-				v.Notes = append(v.Notes, "| "+strings.ReplaceAll(line, "\t", "    "))
-			}
-		default:
-			continue
+		if v := exits.Check(c.Dir, node, since); !v.OK() {
+			verdicts = append(verdicts, v)
 		}
-		verdicts = append(verdicts, v)
 	}
 	return verdicts, caveats
 }

@@ -222,7 +222,7 @@ func (b *builder) addCreation() {
 
 // addSettings sometimes adds the settings that a new key and a new replica have in common.
 func (b *builder) addSettings() {
-	if b.unusual(0.3) {
+	if b.step.Variant == WithSettings || b.unusual(0.3) {
 		b.Input["Description"] = b.step.Text
 		b.Input["Tags"] = b.tags()
 		b.Input["Policy"] = b.policy()

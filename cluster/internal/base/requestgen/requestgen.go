@@ -81,6 +81,7 @@ const (
 	NewMaterial                       // ImportKeyMaterial: material that the key has never had
 	LatestMaterial                    // ImportKeyMaterial, DeleteImportedKeyMaterial: the material that was added last
 	AnyMaterial                       // ImportKeyMaterial: any material that was added
+	WithSettings                      // CreateKey, ReplicateKey: a description, tags and a policy
 )
 
 // maxPages limits the requests for one list, which is long in a cluster that has other keys.
@@ -139,11 +140,15 @@ func (g *Generator) Create(ctx context.Context, spec Spec, s Step, replicas ...s
 	}
 	for _, region := range replicas {
 		if spec.MultiRegion && region != s.Region && !b.unusual(0.3) {
-			in := object{"KeyId": k.ID, "ReplicaRegion": region}
+			b.Input = object{"KeyId": k.ID, "ReplicaRegion": region}
 			if b.prefersARN() {
-				in["KeyId"] = b.keyARN(s.Region)
+				b.Input["KeyId"] = b.keyARN(s.Region)
 			}
-			g.Send(ctx, Request{spec.Account, s.Region, "ReplicateKey", in})
+			if s.Variant == WithSettings {
+				b.step.Text = "replica of " + s.Text // so that a copy of the primary's settings is wrong
+				b.addSettings()
+			}
+			g.Send(ctx, Request{spec.Account, s.Region, "ReplicateKey", b.Input})
 		}
 	}
 	return k

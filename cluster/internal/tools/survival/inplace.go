@@ -55,7 +55,7 @@ func canViolate(f controlapi.Fault, checker string) bool {
 	case f.Kind == controlapi.KindLag:
 		return checker == "settled"
 	case f.Kind == controlapi.KindRequest || f.Kind == controlapi.KindConsistency: // they change responses
-		return !slices.Contains([]string{"logs", "invariants", "secrets"}, checker)
+		return !slices.Contains([]string{"logs", "invariants", "secrets", "exits"}, checker)
 	}
 	return checker == "settled" || checker == "decrypt loop"
 }

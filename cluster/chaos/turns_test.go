@@ -1,0 +1,178 @@
+package chaos_test
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+// runSchedule runs a schedule in one Region, under a light load of writes. setUp may be nil.
+func runSchedule(t *testing.T, nodes int, o chaos.Options, faults string, setUp func(*bubbletest.Cluster)) *chaos.Report {
+	schedule, err := chaos.ParseSchedule(faults)
+	kmstest.OK(t, err)
+	o.Schedule = schedule
+	o.Clients = 1
+	o.Pace = time.Second
+	o.Operations = []string{"UpdateKeyDescription"}
+	var report *chaos.Report
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: nodes}})
+		if setUp != nil {
+			setUp(c)
+		}
+		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, o)
+		kmstest.OK(t, err)
+	})
+	return report
+}
+
+func wantVerdict(t *testing.T, report *chaos.Report, checker, word string, texts ...string) {
+	t.Helper()
+	v := verdictOf(t, report, checker)
+	if v.Word() != word {
+		t.Errorf("got %v\nwant %s", v, word)
+	}
+	for _, text := range texts {
+		if !strings.Contains(v.String(), text) {
+			t.Errorf("got %v\nwant the text %q", v, text)
+		}
+	}
+}
+
+func verdictOf(t *testing.T, report *chaos.Report, checker string) clients.Verdict {
+	t.Helper()
+	i := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == checker })
+	if i < 0 {
+		t.Fatalf("the report has no verdict of %s", checker)
+	}
+	return report.Verdicts[i]
+}
+
+func TestScheduleRunsAsWritten(t *testing.T) {
+	t.Parallel()
+	report := runSchedule(t, 3, chaos.Options{For: 4 * time.Second}, `
+1s partition us-east-1/1 us-east-1/2 --for 8s
+1s partition us-east-1/1 us-east-1/3 --for 8s
+2s kill us-east-1 --for 2s`, nil)
+	wantVerdict(t, report, "schedule", "ok", "3 faults")
+	first, second, kill := report.Faults[0], report.Faults[1], report.Faults[2]
+	if second.Begin > first.End {
+		t.Error("the partitions took turns, want them to overlap")
+	}
+	if kill.Begin < max(first.End, second.End) {
+		t.Error("the kill overlapped a partition, want it to wait")
+	}
+	if took := time.Duration(kill.End - kill.Begin); took < 2*time.Second {
+		t.Errorf("the kill lasted %v, want at least 2s", took)
+	}
+	if load := time.Duration(report.LoadEnd - kill.End); load > time.Second {
+		t.Errorf("the load continued for %v after the last fault", load)
+	}
+	if first.Writes["us-east-1"] == 0 {
+		t.Error("no write was acknowledged while one node was partitioned")
+	}
+	if n := kill.Writes["us-east-1"]; n != 0 {
+		t.Errorf("%d writes were acknowledged while all nodes were down", n)
+	}
+}
+
+func TestFaultsThatDidNotRunAreNamed(t *testing.T) {
+	t.Parallel()
+	report := runSchedule(t, 1, chaos.Options{For: 4 * time.Second}, `
+1s restart --rolling
+2s kill us-east-1 --for 1h
+3s kill us-east-1/1 --for 1s`, nil)
+	const reason = "it was still waiting for the end of kill us-east-1 for 1h"
+	wantVerdict(t, report, "schedule", "undecided",
+		"2 of the schedule's 3", "failed: 1s roll", "never began: 3s kill us-east-1/1 for 1s: "+reason)
+	wantVerdict(t, report, "progress", "ok")
+
+	var page strings.Builder
+	kmstest.OK(t, report.WriteHTML(&page))
+	for _, want := range []string{"never began: it was still waiting", "final reads: "} {
+		if !strings.Contains(page.String(), want) {
+			t.Errorf("the report lacks %q", want)
+		}
+	}
+}
+
+// noWrites is a transport on which the writes of runSchedule fail.
+type noWrites struct{ next http.RoundTripper }
+
+func (n noWrites) RoundTrip(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".UpdateKeyDescription") {
+		return nil, os.ErrDeadlineExceeded
+	}
+	return n.next.RoundTrip(r)
+}
+
+func TestOutageNeedsAnExcuse(t *testing.T) {
+	sizetest.Slow(t)
+	t.Parallel()
+	const kill = "0s kill us-east-1/1 --for 1m"
+	o := chaos.Options{For: 32 * time.Second}
+	o.Transport = func(next http.RoundTripper) http.RoundTripper { return noWrites{next} }
+	wantVerdict(t, runSchedule(t, 3, o, kill, nil), "progress", "undecided", "writes in us-east-1 stalled for 3")
+
+	inPlace := func(c *bubbletest.Cluster) {
+		lossy := fault.Rule{Kind: fault.Drop, A: "us-east-1/2", B: "us-east-1/3", P: 0.001}
+		kmstest.OK(t, c.AddFault(context.Background(), lossy))
+	}
+	wantVerdict(t, runSchedule(t, 3, o, kill, inPlace), "progress", "ok")
+}
+
+func TestCrashIsFoundAfterItsLogIsDeleted(t *testing.T) {
+	t.Parallel()
+	crash := func(c *bubbletest.Cluster) {
+		// The file's real date is later than any in virtual time.
+		kmstest.OK(t, os.WriteFile(c.Dir.Node("us-east-1/3").Log(), []byte("panic: oops\n"), 0o600))
+	}
+	report := runSchedule(t, 3, chaos.Options{For: 2 * time.Second}, "1s remove us-east-1/3 --for 1s", crash)
+	wantVerdict(t, report, "schedule", "ok")
+	wantVerdict(t, report, "exits", "VIOLATED", "us-east-1/3 stopped by itself: panic: oops")
+}
+
+func TestRetryWaitsForElection(t *testing.T) {
+	t.Parallel()
+	o := chaos.Options{For: 6 * time.Second, LifeCycles: true, History: filepath.Join(t.TempDir(), "run.jsonl")}
+	report := runSchedule(t, 3, o, "2s kill us-east-1/leader --for 2s", nil)
+	wantVerdict(t, report, "logged", "ok")
+
+	file, err := os.Open(o.History)
+	kmstest.OK(t, err)
+	defer file.Close()
+	h, err := history.Read(file)
+	kmstest.OK(t, err)
+	kill := report.Faults[0]
+	spansKill := func(e history.Entry) bool {
+		return e.Outcome == history.OK && len(e.EarlierIDs) > 0 && e.Start < kill.Begin && e.End > kill.End
+	}
+	if !slices.ContainsFunc(h.Entries, spansKill) {
+		t.Error("no write was committed before the election and retried after it")
+	}
+}
+
+func TestManualShowsTheLastingSchedule(t *testing.T) {
+	schedule, err := os.ReadFile("testdata/lasting.txt")
+	kmstest.OK(t, err)
+	manual, err := os.ReadFile("../../docs/chaos.md")
+	kmstest.OK(t, err)
+	if !strings.Contains(string(manual), string(schedule)) {
+		t.Error("docs/chaos.md lacks the schedule that `make lasting` runs")
+	}
+}

@@ -71,6 +71,7 @@ func TestShortKeyIDs(t *testing.T) {
 		runWithEnv(nil, append(strings.Fields(command), "--data", f.data)...).want(t, code, want)
 	}
 	check("describe SHORT", 0, f.key)
+	check("describe "+f.key[len("mrk-"):][:4], 0, f.key)
 	check("diff SHORT us-east-1 eu-west-1", 0, "REPLICA")
 	check("events --key SHORT", 0, "ReplicateKey to eu-west-1")
 	check("audit --key SHORT", 0, "CreateKey")
@@ -91,6 +92,10 @@ func TestShortKeyIDs(t *testing.T) {
 	check("events --brief --key 1234abcd", 0, "key is deleted")
 	create("1234abcd-0000-4000-8000-000000000002")
 	check("describe 1234abcd", 2, "ambiguous, because 2 key IDs start with it: use a full ID, such as "+deleted)
+	check("describe 1234", 2, "ambiguous")
+	check("events --brief --key 1234…0001", 0, "key is deleted")
+	check("describe 1234...0002", 0, "1234abcd-0000-4000-8000-000000000002")
+	check("force-promote 1234 --region eu-west-1 --accept-data-loss", 2, "neither a key ID")
 
 	check("kill eu-west-1", 0, "")
 	check("describe SHORT --region us-east-1", 0, "not every event log could be searched")

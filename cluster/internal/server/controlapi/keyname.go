@@ -1,10 +1,12 @@
 package controlapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,10 +19,25 @@ import (
 // maxCandidates is the number of keys that the error for an ambiguous short key ID lists.
 const maxCandidates = 5
 
-// IsShortKeyID reports whether name has the form in which [timeline.ShortKey] prints a key ID.
+var (
+	// timelineKeyID matches a key ID as [timeline.ShortKey] prints it.
+	timelineKeyID = regexp.MustCompile(`^(mrk-)?[0-9a-f]{8}$`)
+	// consoleKeyID matches a key ID as the console shows it: the first four digits without "mrk-", and the last four
+	// if another key starts alike.
+	consoleKeyID = regexp.MustCompile(`^([0-9a-f]{4})(?:(?:…|\.\.\.)([0-9a-f]{4}))?$`)
+)
+
+// IsShortKeyID reports whether name is a key ID as `meridian events` or the console abbreviates it.
 func IsShortKeyID(name string) bool {
-	digits := strings.TrimPrefix(name, "mrk-")
-	return len(digits) == 8 && strings.Trim(digits, "0123456789abcdef") == ""
+	return timelineKeyID.MatchString(name) || consoleKeyID.MatchString(name)
+}
+
+// splitShortKeyID returns the possible starts and the end of the key IDs that a short one stands for.
+func splitShortKeyID(name string) (prefixes []string, suffix string) {
+	if parts := consoleKeyID.FindStringSubmatch(name); parts != nil {
+		return []string{parts[1], "mrk-" + parts[1]}, parts[2]
+	}
+	return []string{name}, ""
 }
 
 // CheckKeyName returns client.ErrUsage unless name is syntactically valid for [Inspector.FindKey].
@@ -37,20 +54,27 @@ func expandKeyID(ctx context.Context, c *client.Client, name string) (string, er
 	if !IsShortKeyID(name) {
 		return name, nil
 	}
+	prefixes, suffix := splitShortKeyID(name)
 	matches := map[string]bool{}
 	consider := func(id string) {
-		if strings.HasPrefix(id, name) {
-			matches[id] = true
+		for _, prefix := range prefixes {
+			if strings.HasPrefix(id, prefix) && strings.HasSuffix(id, suffix) {
+				matches[id] = true
+			}
 		}
 	}
 	current, _ := c.EveryKey(ctx, 0) // Events reports the Regions that do not respond
 	for _, state := range current.States {
 		consider(state.KeyID)
 	}
-	incomplete := c.Events(ctx, nil, control.EventQuery{KeyPrefix: name}, func(e *timeline.Entry) error {
-		consider(e.Key)
-		return nil
-	})
+	var incomplete error
+	for _, prefix := range prefixes {
+		err := c.Events(ctx, nil, control.EventQuery{KeyPrefix: prefix}, func(e *timeline.Entry) error {
+			consider(e.Key)
+			return nil
+		})
+		incomplete = cmp.Or(incomplete, err)
+	}
 	incomplete = errors.Join(incomplete, ctx.Err())
 
 	ids := slices.Sorted(maps.Keys(matches))

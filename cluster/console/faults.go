@@ -65,8 +65,7 @@ func metPartition(m *message, h faultlog.History, clock regionClock) bool {
 func lagAt(h faultlog.History, at time.Time) string {
 	for _, e := range h.Since(at).Entries {
 		if e.Kind == faultlog.Lag && !e.Begin.After(at) {
-			name, _, _ := strings.Cut(e.Text, ": ") // the delays follow
-			return name
+			return "lag profile " + faultlog.ProfileOf(&e.Fault)
 		}
 	}
 	return ""

@@ -16,6 +16,8 @@ const { a, button, code, details, div, h2, i: swatch, li, p, section, span, summ
  * @property {string} [b]
  * @property {string[]} [regions] Absent if all Regions are affected.
  * @property {{effect: string} & Record<string, unknown>} [rule]
+ * @property {string} [profile] The name of a lag profile.
+ * @property {string[]} [delays] Its longest delays.
  * @property {boolean} [atStart] Whether the server started with it.
  * @property {string} command The command that removes the fault.
  * @property {{do: string, at: string[]}} [undo] On the static site, the action that removes the fault.
@@ -131,13 +133,12 @@ export const removeButton = (fault, verb) => button({
 }, verb);
 
 /**
- * Splits the text of a lag profile.
+ * Returns the name of a lag profile, and the list of its delays.
  * @param {Fault} lag
  * @returns {{name: string, delays: VNode}}
  */
-export function describeLag({ text }) {
-  const [, name = text, delays = ''] = text.match(/^lag profile (.*): delays of up to (.*)$/s) ?? [];
-  return { name, delays: ul({ class: 'delays' }, delays.split(', ').map((delay) => li(`up to ${delay}`))) };
+export function describeLag({ profile = '', delays = [] }) {
+  return { name: profile, delays: ul({ class: 'delays' }, delays.map((delay) => li(`up to ${delay}`))) };
 }
 
 /** @type {(fault: Fault) => VNode} Folds the delays of a lag profile, which would take six lines. */

@@ -48,6 +48,8 @@ type Fault struct {
 	Aliases bool          `json:"aliases,omitempty"`   // the lag profile delays changes to aliases
 	Key     string        `json:"key,omitempty"`       // the key ID, for force-promote
 	Account string        `json:"account,omitempty"`   // the account of key
+	Profile string        `json:"profile,omitempty"`   // the name of the lag profile
+	Delays  []string      `json:"delays,omitempty"`    // its longest delays, such as "2s between Regions"
 }
 
 // IsAction reports whether f is an operator action rather than a fault.
@@ -120,17 +122,20 @@ func Replication(settings replication.Settings) (list []Fault) {
 		return list
 	}
 	name := cmp.Or(LagName(settings.Lag.Name), "without a name")
+	delays := describeDelays(&settings.Lag)
 	return append(list, Fault{
 		Rule:    fault.Rule{Kind: Lag},
 		ID:      string(Lag),
-		Text:    fmt.Sprintf("lag profile %s: %s", name, describeDelays(&settings.Lag)),
+		Text:    fmt.Sprintf("lag profile %s: delays of up to %s", name, strings.Join(delays, ", ")),
+		Profile: name,
+		Delays:  delays,
 		Span:    longest,
 		Aliases: settings.Lag.Aliases.Longest() > 0,
 	})
 }
 
 // describeDelays gives the longest delay between Regions apart from those within one, which can be days longer.
-func describeDelays(p *lagprofile.Profile) string {
+func describeDelays(p *lagprofile.Profile) []string {
 	var parts []string
 	if p.Longest() > 0 {
 		parts = append(parts, fmt.Sprintf("%v between Regions", p.Longest()))
@@ -141,7 +146,7 @@ func describeDelays(p *lagprofile.Profile) string {
 			parts = append(parts, fmt.Sprintf("%v for %s", delay.Longest(), class))
 		}
 	}
-	return "delays of up to " + strings.Join(parts, ", ")
+	return parts
 }
 
 // StaleReads describes eventual consistency with a positive window.

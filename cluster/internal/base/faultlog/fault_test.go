@@ -26,3 +26,18 @@ func TestAddedDelaysAreNotCalledInstant(t *testing.T) {
 		t.Errorf("text = %q, want %q", got, want)
 	}
 }
+
+func TestProfileOf(t *testing.T) {
+	profile, err := lagprofile.Parse([]byte("name: 'a: b'\nclasses: {status: 2s}\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, f := range map[string]Fault{
+		"a: b":     Replication(replication.Settings{Lag: profile})[0],
+		"a little": {Text: "lag profile a little: delays of up to 48h0m0s"},
+	} {
+		if got := ProfileOf(&f); got != want {
+			t.Errorf("profile of %q = %q, want %q", f.Text, got, want)
+		}
+	}
+}

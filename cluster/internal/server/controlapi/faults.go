@@ -45,6 +45,10 @@ type Fault struct {
 	Text string `json:"text"`
 	// the Regions affected; absent if all are
 	Regions []string `json:"regions,omitempty"`
+	// for lag: the name of the profile
+	Profile string `json:"profile,omitempty"`
+	// for lag: the longest delays, such as "2s between Regions"
+	Delays []string `json:"delays,omitempty"`
 	// the server started with this setting, so heal keeps it even with all
 	AtStart bool `json:"atStart,omitempty"`
 	// the path of the DELETE request that removes the fault
@@ -214,6 +218,7 @@ func (s *Server) replicationFaults(r request) (list []Fault, _ error) {
 		var f Fault
 		if found.Kind == KindLag {
 			f = listed(found, s.removeLag)
+			f.Profile, f.Delays = found.Profile, found.Delays
 			f.AtStart = s.door != nil && reflect.DeepEqual(settings.Lag, s.startLag)
 		} else {
 			f = listed(found, func(r request) error { return r.cluster.PauseSync(r.Context(), found.A, false) })

@@ -63,11 +63,18 @@ func (a *app) diagnose(ctx context.Context) []cluster.Finding {
 	return a.withFaultFindings(ctx, cluster.DiagnoseServer(t.remote.URL, &status, a.env))
 }
 
-// withFaultFindings adds a warning for each injected fault that findings does not mention yet.
+// withFaultFindings adds a warning for each injected fault that findings does not mention yet. The lag
+// profile that the cluster started with is a setting, and gets no warning.
 func (a *app) withFaultFindings(ctx context.Context, findings []cluster.Finding) []cluster.Finding {
-	hasLag := slices.ContainsFunc(findings, func(f cluster.Finding) bool { return f.About == "lag profile" })
+	lag := slices.IndexFunc(findings, func(f cluster.Finding) bool { return f.About == "lag profile" })
 	for _, f := range a.injected(ctx) {
-		if !shownByStatus(f) || (f.Kind == controlapi.KindLag && !hasLag) {
+		isLag := f.Kind == controlapi.KindLag
+		switch {
+		case isLag && f.AtStart && lag >= 0:
+			findings[lag].Grade = cluster.Good
+		case isLag && f.AtStart:
+			findings = append(findings, cluster.Finding{Grade: cluster.Good, About: "lag profile", Says: f.Text})
+		case isLag && lag < 0, !shownByStatus(f):
 			warning := cluster.Finding{Grade: cluster.Warning, About: "fault", Says: faultWithRemoval(f)}
 			findings = append(findings, warning)
 		}

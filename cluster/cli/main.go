@@ -47,6 +47,7 @@ func Main(
 		defer shutdown()
 		return node.Run(ctx, dir, name, node.Options{
 			Version:   buildVersion(),
+			BuildID:   buildID(),
 			Tracer:    tracer,
 			Logger:    log,
 			Hold:      process.Node(dir, name).Hold,

@@ -73,6 +73,16 @@ var (
 		"it is starting or stopping, or listens in another network namespace, such as a container's")
 )
 
+// hiddenServerError is errNoGateway for a stopped cluster whose address another Meridian server has taken.
+type hiddenServerError struct{ dir, address string }
+
+func (e hiddenServerError) Error() string {
+	return fmt.Sprintf("the gateway is not running, and the cluster in %s hides the Meridian server on its port: "+
+		"to use that server, add --endpoint http://%s", e.dir, e.address)
+}
+
+func (hiddenServerError) Unwrap() error { return errNoGateway }
+
 // controlAPI returns a client for the target's control API. It returns errNoGateway if the target
 // is a data directory whose gateway is down.
 func (a *app) controlAPI(ctx context.Context) (*controlapi.Client, error) {
@@ -102,6 +112,9 @@ func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, e
 	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
 		if process.Front(c.Dir).Alive() {
 			return nil, errGatewayUnreachable
+		}
+		if o.ClusterID != "" {
+			return nil, hiddenServerError{string(c.Dir), c.File.Addr(c.File.Port)}
 		}
 		return nil, errNoGateway
 	case err != nil:

@@ -32,6 +32,9 @@ next steps. With --watch and -o json, prints one object per line.`,
 			if err != nil {
 				return err
 			}
+			if watch {
+				a.checkBuilds(ctx, in)
+			}
 			screen := a.screen() // a view that is redrawn in place; nil without a terminal, or with -o json
 			switch {
 			case watch && screen != nil:
@@ -47,6 +50,7 @@ next steps. With --watch and -o json, prints one object per line.`,
 			if err != nil {
 				return err
 			}
+			a.noteOtherBuild(&s)
 			full := a.withInjected(ctx, &s) // adds the list of injected faults
 			return a.show(full, full.Text())
 		},

@@ -190,9 +190,15 @@ func (a *app) noteIgnoredServer(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
 	defer cancel()
 	other, err := a.connect(ctx, source.url)
-	if err == nil && other.overview.ClusterID != file.ID {
-		a.note("using the cluster in %s; for the server at %s, add --endpoint %s",
-			a.data, other.remote.URL, shellquote.Join(other.remote.URL))
+	if err != nil || other.overview.ClusterID == file.ID {
+		return
+	}
+
+	a.note("using the cluster in %s; for the server at %s, add --endpoint %s",
+		a.data, other.remote.URL, shellquote.Join(other.remote.URL))
+	dir, err := client.CanonicalDir(a.data)
+	if err == nil && !a.json && process.CountAlive(dir) == 0 {
+		a.note("that cluster is stopped, but hides the server until `meridian down --purge` deletes it and its keys")
 	}
 }
 

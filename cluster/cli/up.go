@@ -186,6 +186,7 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 	if err != nil {
 		return err
 	}
+	wasRunning := process.CountAlive(c.Dir) > 0
 	err = a.startWithin(ctx, c, timeout, o, c.Detach)
 	releaseClients()
 	if err != nil {
@@ -193,6 +194,9 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 			a.note("%d cluster process(es) still running; stop them with `meridian down`", n)
 		}
 		return err
+	}
+	if wasRunning {
+		a.checkBuilds(ctx, c.Client())
 	}
 	return a.printEndpoints(c, a.commandPrefix()+" env")
 }

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"encoding/json"
+	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -37,6 +39,7 @@ func (c *Client) addGatewayStatus(ctx context.Context, s *view.Status) {
 		s.TakenAddress = nodelog.TakenAddress(role.LogTail())
 	default:
 		s.TakenAddress = c.takenGatewayAddress(ctx)
+		s.TakenByMeridian = s.TakenAddress != "" && c.isMeridian(ctx, s.TakenAddress)
 	}
 }
 
@@ -63,20 +66,39 @@ func (c *Client) takenGatewayAddress(ctx context.Context) string {
 	return ""
 }
 
+// isMeridian reports whether a gateway responds at address.
+func (c *Client) isMeridian(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	resp, err := c.getOnce(ctx, "http://"+address+"/_meridian/")
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+
+	const maxBytes = 1 << 20
+	var overview struct{ ClusterID string }
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxBytes)).Decode(&overview)
+	return err == nil && overview.ClusterID != ""
+}
+
+// getOnce sends a GET request on a connection of its own.
+func (c *Client) getOnce(ctx context.Context, url string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	transport := network.HTTP(c.Network)
+	transport.DisableKeepAlives = true
+	return transport.RoundTrip(req)
+}
+
 // gatewayHangs reports whether a health check times out while the gateway's process pid lives. Any other failure
 // says nothing about the gateway: it may not listen yet, or listen in another network namespace.
 func (c *Client) gatewayHangs(ctx context.Context, pid int) bool {
 	limited, cancel := context.WithTimeout(ctx, gatewayTimeout)
 	defer cancel()
-	url := "http://" + c.File.Addr(c.File.Port) + "/_meridian/health"
-	req, err := http.NewRequestWithContext(limited, http.MethodGet, url, nil)
-	if err != nil {
-		return false
-	}
-	transport := network.HTTP(c.Network)
-	transport.DisableKeepAlives = true
-
-	resp, err := transport.RoundTrip(req)
+	resp, err := c.getOnce(limited, "http://"+c.File.Addr(c.File.Port)+"/_meridian/health")
 	if err == nil {
 		resp.Body.Close()
 		return false

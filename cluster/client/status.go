@@ -166,6 +166,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			node.Identity = reported.Identity.Digest
 			node.IdentityError = reported.Identity.Error
 			node.Version = reported.Version
+			node.BuildID = reported.BuildID
 			node.KnownLevel = reported.KnownLevel // the newest format version that its binary supports
 			if n.Name == s.Leader {
 				s.Undestroyed = reported.Undestroyed // deleted key material that some node could still decrypt

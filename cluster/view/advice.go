@@ -81,6 +81,11 @@ func (s *Status) takenPortAdvice() (list []Advice) {
 	if s.TakenAddress != "" && s.SupervisorPID == 0 {
 		problem := "cannot start while another program listens on " + s.TakenAddress +
 			". Stop that program, or choose another port with --port"
+		if s.TakenByMeridian {
+			problem = fmt.Sprintf("this stopped cluster hides the Meridian server that listens on %s. To use that "+
+				"server, add --endpoint http://%[1]s. To start this cluster, stop that server, or choose another "+
+				"port with --port", s.TakenAddress)
+		}
 		list = append(list, Advice{About: "gateway", Says: problem, Stops: true})
 	} else {
 		add("gateway", s.TakenAddress)

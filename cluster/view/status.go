@@ -57,6 +57,8 @@ type Status struct {
 	GatewayHung bool `json:"gatewayHung,omitempty"`
 	// TakenAddress is an address of the gateway that another program uses, if the gateway is not running.
 	TakenAddress string `json:"takenAddress,omitempty"`
+	// TakenByMeridian means that the cluster is stopped, and that the program at TakenAddress is a Meridian server.
+	TakenByMeridian bool `json:"takenByMeridian,omitempty"`
 	// FailedProcess is "gateway" or "supervisor" if that process has failed to start, and StartError says why. They
 	// stay set until a start succeeds.
 	FailedProcess string `json:"failedProcess,omitempty"`
@@ -137,6 +139,7 @@ type NodeStatus struct {
 	ReadReplica bool   `json:"readReplica,omitempty"`
 	Ready       bool   `json:"ready"`
 	Version     string `json:"version,omitempty"` // version of the node's binary
+	BuildID     string `json:"buildId,omitempty"` // tells builds of one version apart; empty if unknown
 	// KnownLevel is the highest feature level (stored and wire format version) that the node's
 	// binary supports.
 	KnownLevel uint32 `json:"knownLevel,omitempty"`

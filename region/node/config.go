@@ -80,6 +80,7 @@ type Config struct {
 	Leaving     ArchivePace       // archiving pace; zero selects the defaults
 	HashEvery   uint64            // log records between state digest checks; 0 selects the default
 	Version     string
+	buildID     string
 	Tracer      *trace.Tracer // nil disables tracing
 	Logger      *slog.Logger
 

@@ -45,6 +45,7 @@ const seeStatus = "run `meridian status` for recovery steps"
 // Options holds the settings of a node process that do not come from the cluster directory.
 type Options struct {
 	Version   string
+	BuildID   string        // tells builds of one version apart
 	Tracer    *trace.Tracer // nil disables tracing
 	Logger    *slog.Logger
 	Hold      func(port *os.File) error // see Config.Hold
@@ -81,6 +82,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	}
 	stopRequested := make(chan struct{})
 	c.Version = o.Version
+	c.buildID = o.BuildID
 	c.Tracer = o.Tracer
 	c.Hold = o.Hold // starts the helper process for `meridian pause`
 	c.Stop = sync.OnceFunc(func() { close(stopRequested) })

@@ -21,6 +21,7 @@ func (n *Node) Status() control.Status {
 		ID:           c.Node.ID,
 		PID:          os.Getpid(),
 		Version:      c.Version,
+		BuildID:      c.buildID,
 		Role:         control.Follower,
 		Term:         n.log.Term(),
 		Ready:        n.ready(),

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
@@ -138,6 +138,7 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 	if _, err := lc.Stage(nil); err != nil {
 		for i := range offers {
 			offers[i].Unable = err.Error()
+			offers[i].Command = ""
 		}
 	}
 	return offers, nil
@@ -145,6 +146,10 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 
 func (lc *liveCluster) Stage(regions []string) (world.World, error) {
 	if len(regions) > 0 {
+		// The Raft lessons must get a request to a leader before it steps down.
+		if err := endSlowMotion(lc.console.ctx, lc.cluster); err != nil {
+			return nil, fmt.Errorf("switch slow motion off: %w", err)
+		}
 		lc.console.logs.beginLesson(lc.console.ctx, lc.Client)
 	}
 	return lessonBackend{lc.World, lc}, lc.NeedDevelopmentKeys("A scenario")
@@ -170,10 +175,16 @@ func (b lessonBackend) Can(f world.Feature) error {
 	case err == nil:
 		return nil
 	case f == world.Fencing:
-		return errors.New("fencing a Region permanently affects every key, so it needs a server " +
-			"without a data directory: start one with `meridian serve`")
+		return errkind.Fixable{
+			Text: "fencing a Region permanently affects every key, so it needs a server " +
+				"without a data directory: start one with",
+			Command: "meridian serve",
+		}
 	case f == world.Pauses:
-		return errors.New("only a node with its own process can be paused: start a cluster with `meridian up`")
+		return errkind.Fixable{
+			Text:    "only a node with its own process can be paused: start a cluster with",
+			Command: "meridian up",
+		}
 	}
 	return err
 }

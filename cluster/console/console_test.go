@@ -286,6 +286,9 @@ func TestUnavailableScenarios(t *testing.T) {
 		if o.Name == "fence-a-lost-replica" && !strings.Contains(o.Unable, "ap-southeast-2") {
 			t.Errorf("lesson %s is unavailable because of %q, want the missing ap-southeast-2", o.Name, o.Unable)
 		}
+		if want := "meridian up --nodes 3"; o.Name == "an-entry-is-overwritten" && o.Command != want {
+			t.Errorf("lesson %s needs the command %q, want %q", o.Name, o.Command, want)
+		}
 		if o.Name == "single-region-keys-stay-home" && o.Title == "" {
 			t.Errorf("lesson %s has no title", o.Name)
 		}

@@ -66,6 +66,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 		"GET record":         events.getRecord,
 		"GET messages":       events.listMessages,
 		"GET keys":           c.keys.listKeys,
+		"GET key-ids":        c.keys.listMultiRegionIDs,
 		"GET key":            getKey,
 		"GET requests":       listRequests,
 		"GET audit":          getAudit,
@@ -76,6 +77,8 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 		"DELETE rules/{id}":  forwardTo("/rules"),
 		"GET faults":         forwardTo("/faults"),
 		"DELETE faults/{id}": forwardTo("/faults"),
+		"POST slow-motion":   c.switchSlowMotion,
+		"DELETE slow-motion": c.switchSlowMotion,
 	} {
 		method, name, _ := strings.Cut(route, " ")
 		mux.HandleFunc(method+" "+inspectPath+"/api/"+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {
@@ -335,6 +338,18 @@ func (kc *keyCache) listKeys(r inspectRequest) (any, error) {
 		Regions []string `json:"regions"`
 		Silent  []string `json:"silent"`
 	}{list, keys.Regions, keys.Silent}, nil
+}
+
+// listMultiRegionIDs returns the sorted IDs of all multi-Region keys.
+func (kc *keyCache) listMultiRegionIDs(r inspectRequest) (any, error) {
+	ids := []string{}
+	for _, row := range kc.current(r.Context(), r.cluster).Rows {
+		if strings.HasPrefix(row.Key, "mrk-") {
+			ids = append(ids, row.Key)
+		}
+	}
+	slices.Sort(ids)
+	return ids, nil
 }
 
 // storedKey is a key's stored state in each Region, compared as by `meridian describe`.

@@ -276,6 +276,7 @@ func (s *linkStates) resolve(m message) *message {
 	case s.Links[i].PendingKeys == 0:
 		m.State, m.Reason = messageSuperseded, "no longer queued, and changed nothing in "+m.To
 	case s.Links[i].Paused:
+		m.Paused = true
 		m.Reason = "replication is paused"
 	case partitioned(s.Faults, m.From, m.To):
 		m.Reason = "the Regions are partitioned; the sender retries"

@@ -40,10 +40,15 @@ type message struct {
 	To       string    `json:"to"`
 	Key      string    `json:"key"`
 	Name     string    `json:"name"` // such as "record 1.2", "status 3" or "key material"
+	Kind     string    `json:"kind"` // see messageKind
 	State    string    `json:"state"`
 	Reason   string    `json:"reason,omitempty"`   // why it was not delivered
 	Sent     *eventRef `json:"sent,omitempty"`     // nil if the sending event is not indexed
 	Received *eventRef `json:"received,omitempty"` // nil unless delivered
+	// Handoff is the step of a handoff that the receiver awaits in this message, if any.
+	Handoff string `json:"handoff,omitempty"`
+	// Paused means that the message is pending because replication is paused.
+	Paused bool `json:"paused,omitempty"`
 	// Partitioned means that a partition blocked the message for some time. It is set only for the effects of a cause.
 	Partitioned bool `json:"partitioned,omitempty"`
 
@@ -80,6 +85,7 @@ type indexedCommand struct {
 	Heading string        `json:"heading"`
 	Key     string        `json:"key,omitempty"` // empty if it changed several keys
 	Brief   bool          `json:"brief"`         // `events --brief` shows it
+	title   string        // the heading without its details
 	main    *indexedEvent // the event whose cause is the command's
 }
 
@@ -111,6 +117,7 @@ type eventIndex struct {
 	records  map[regionKey]knownRecord
 	awaited  map[regionKey]*message // the key material that a replica lacks
 	previous map[regionKey]*eventRef
+	frozenAt map[regionKey]uint64 // the log record in which a replica last consented to a handoff
 	narrator plain.Narrator
 	commands headings.Grouper
 }
@@ -122,6 +129,7 @@ func newEventIndex() *eventIndex {
 		records:  map[regionKey]knownRecord{},
 		awaited:  map[regionKey]*message{},
 		previous: map[regionKey]*eventRef{},
+		frozenAt: map[regionKey]uint64{},
 	}
 }
 
@@ -186,6 +194,7 @@ func (x *eventIndex) add(entry timeline.Entry) {
 		name := "status" + strings.TrimPrefix(e.Text, e.Type) // such as "status 3"
 		e.Sends = append(e.Sends, x.send(e.Region, primary, e.Key, name, ref))
 	}
+	x.markHandoff(e, &data, before)
 }
 
 // setCommand gives c's heading to its events, which are the newest of their Region.
@@ -195,6 +204,7 @@ func (x *eventIndex) setCommand(c *headings.Command) {
 		Heading: c.Heading.FullText(),
 		Key:     c.Heading.Key,
 		Brief:   c.Observable && !c.Continues,
+		title:   c.Title,
 	}
 	for _, e := range slices.Backward(x.events) {
 		if e.Region != c.Heading.Region {
@@ -219,13 +229,21 @@ func (x *eventIndex) refOf(from *timeline.Origin) *eventRef {
 	return &eventRef{Region: from.Region, Seq: from.Seq, I: from.I, Time: from.Time, raftEntryID: id}
 }
 
+// messageKind returns "record", "status" or "material" for the name by which nodes identify a message.
+func messageKind(name string) string {
+	if name == logevent.KeyMaterialMessage {
+		return "material"
+	}
+	kind, _, _ := strings.Cut(name, " ") // the version follows
+	return kind
+}
+
 func streamOf(from, to, key, name string) messageStream {
-	kind, _, _ := strings.Cut(name, " ")
-	return messageStream{from, to, key, kind}
+	return messageStream{from, to, key, messageKind(name)}
 }
 
 func (x *eventIndex) send(from, to, key, name string, sent *eventRef) *message {
-	m := &message{From: from, To: to, Key: key, Name: name, State: messagePending, Sent: sent}
+	m := &message{From: from, To: to, Key: key, Name: name, Kind: messageKind(name), State: messagePending, Sent: sent}
 	stream := streamOf(from, to, key, name)
 	x.messages = append(x.messages, m)
 	x.streams[stream] = append(x.streams[stream], m)

@@ -36,6 +36,8 @@ type raftLogs struct {
 	Messages []*message         `json:"messages"` // those that the records applied, and the pending ones
 	// LessonStart has each Region's commit index at the time when the latest lesson began.
 	LessonStart map[string]uint64 `json:"lessonStart,omitempty"`
+	// ElectionTimeoutMillis is 0 for the default.
+	ElectionTimeoutMillis int64 `json:"electionTimeoutMillis,omitempty"`
 }
 
 // nodeLog is the end of a node's Raft log, as the node last reported it.
@@ -57,6 +59,7 @@ type loggedRecord struct {
 	Index   uint64 `json:"index"`
 	Term    uint64 `json:"term"`
 	Heading string `json:"heading"`
+	Title   string `json:"title"` // the heading without its details
 	Brief   bool   `json:"brief"` // `events --brief` shows it
 }
 
@@ -129,6 +132,7 @@ func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
 		return w.picture, nil
 	}
 
+	next.ElectionTimeoutMillis = r.cluster.File.ElectionTimeoutMillis
 	next.LessonStart = w.lessonStart
 	next.Logs = w.readLogs(ctx, r.cluster, next.Groups)
 	_, err = w.events.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
@@ -249,6 +253,7 @@ func (l *raftLogs) addRecords(x *eventIndex) {
 			Index:   e.Index,
 			Term:    e.Term,
 			Heading: e.Command.Heading,
+			Title:   e.Command.title,
 			Brief:   e.Command.Brief,
 		}
 		i, listed := positions[id]

@@ -82,6 +82,7 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 				To:      a.To,
 				Key:     a.KeyID,
 				Name:    a.Name,
+				Kind:    messageKind(a.Name),
 				Subject: a.Subject,
 				State:   messageDropped,
 				Reason:  dropReasons[a.Result],

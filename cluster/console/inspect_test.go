@@ -34,6 +34,9 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 		{"GET", "messages"},
 		{"GET", "keys"},
 		{"GET", "key"},
+		{"GET", "key-ids"},
+		{"POST", "slow-motion"},
+		{"DELETE", "slow-motion"},
 		{"GET", "requests"},
 		{"GET", "audit"},
 		{"GET", "rules"},
@@ -83,6 +86,39 @@ func TestListPage(t *testing.T) {
 		if len(list.Rows) != want || list.Total != pageSize+1 || want > 0 && list.Rows[0] != page*pageSize {
 			t.Errorf("page %d: %+v", page, list)
 		}
+	}
+}
+
+func TestMessagesOfAHandoff(t *testing.T) {
+	events := eventCache{index: newEventIndex(), merger: timeline.New("a", "b")}
+	log := func(region string, seq uint64, event, data string) {
+		events.merger.Push(control.Event{Region: region, Seq: seq, Type: event, Key: "k", Data: json.RawMessage(data)})
+		events.drain()
+	}
+	record := func(version, writer, primary string) string {
+		return fmt.Sprintf(`{"record": {"version": %q, "writer": %q, "primary": %q, "handoff": {"to": "b"},
+			"members": [{"region": "a"}, {"region": "b"}, {"region": "c"}]}}`, version, writer, primary)
+	}
+	log("a", 1, "HandoffBegun", record("1.1", "a", "a"))
+	log("a", 2, "HandoffAborted", record("1.2", "a", "a"))
+	log("a", 3, "HandoffBegun", record("1.3", "a", "a"))
+	log("b", 1, "RecordAccepted", record("1.3", "a", "a"))
+	log("b", 1, "Frozen", `{}`)
+	log("b", 1, "StatusAdvanced", `{"sv": 3}`)
+	log("a", 4, "PrimaryRelinquished", record("2.0", "a", "b"))
+	log("a", 4, "StatusAdvanced", `{"sv": 1}`)
+	log("b", 2, "RecordAccepted", record("2.0", "a", "b"))
+	log("b", 2, "PrimaryTaken", record("2.1", "b", "b"))
+
+	var got []string
+	for _, m := range events.index.messages {
+		if m.Handoff != "" {
+			got = append(got, fmt.Sprintf("%s>%s %s %s", m.From, m.To, m.Kind, m.Handoff))
+		}
+	}
+	want := []string{"a>b record proposal", "b>a status consent", "a>b record offer", "b>a record completion"}
+	if !slices.Equal(got, want) {
+		t.Errorf("messages:\n got %q\nwant %q", got, want)
 	}
 }
 

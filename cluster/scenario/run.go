@@ -226,32 +226,6 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 	return r, *r.report
 }
 
-// SkipReason explains why backend w cannot run the scenario, or returns "" if it can.
-func SkipReason(s *Scenario, w world.World) string {
-	if reason, ok := s.Not[w.Name()]; ok {
-		return reason
-	}
-	for _, region := range s.Regions {
-		if len(w.Nodes(region)) == 0 {
-			return fmt.Sprintf("the cluster has no Region %s: start one with `meridian up --regions %s`",
-				region, strings.Join(s.Regions, ","))
-		}
-		if n := len(w.Nodes(region)); n < s.Nodes {
-			advice := fmt.Sprintf("run `meridian add %s` to add one", region)
-			if n == 1 { // as under `meridian serve`
-				advice = fmt.Sprintf("start a cluster with `meridian up --nodes %d`", s.Nodes)
-			}
-			return fmt.Sprintf("%s has %d node(s), but the scenario needs %d: %s", region, n, s.Nodes, advice)
-		}
-	}
-	for _, f := range s.Needs() {
-		if err := w.Can(f); err != nil {
-			return err.Error()
-		}
-	}
-	return lagConflict(s, w)
-}
-
 // runSteps executes steps in order, and adds each result to the report and the transcript. At the first failure
 // it sets the report's verdict and returns errStop. A step that is a block calls runSteps for its own steps.
 func (r *runner) runSteps(ctx context.Context, steps []step) error {

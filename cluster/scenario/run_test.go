@@ -153,7 +153,7 @@ func TestUnsupportedScenarioIsSkipped(t *testing.T) {
 		withKey + "proxy xks.example.com works":                "run a proxy of an external key manager",
 		"not in sim: needs real processes\n" + withKey:         "needs real processes",
 		"regions us-east-1 sa-east-1\n" + withKey:              "the cluster has no Region sa-east-1",
-		"regions us-east-1\nnodes 5\n" + withKey:               "has 2 node(s), but the scenario needs 5: run `meridian add us-east-1` to add one",
+		"regions us-east-1\nnodes 5\n" + withKey:               "has 2 node(s), but the scenario needs 5: add one with `meridian add us-east-1`",
 	} {
 		s, err := scenario.Parse("test", text)
 		if err != nil {

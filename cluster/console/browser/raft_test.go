@@ -263,7 +263,8 @@ func TestElectionIsNotALostMajority(t *testing.T) {
 			const log = { entries: [], commit: 0, applied: 0, current: true, candidate: true };
 			const logs = Object.fromEntries(nodes.map((n) => [n.name, log]));
 			const groups = [{ region: 'us-east-1', leader: '', nodes }];
-			return Response.json({ groups, logs, faults: globalThis.faults ?? [], records: [], messages: [] });
+			const { faults = [], electionTimeoutMillis } = globalThis;
+			return Response.json({ groups, logs, faults, electionTimeoutMillis, records: [], messages: [] });
 		};
 		globalThis.fetch = async (url, options) => (url.includes('api/logs') ? respond() : real(url, options));
 		return true;
@@ -291,6 +292,8 @@ func TestElectionIsNotALostMajority(t *testing.T) {
 		p.waitText(caption(east), c.want)
 		p.waitText(nodeLabel(east+"/1"), "follower")
 	}
+	value[int](p.page, `globalThis.electionTimeoutMillis = 5000`)
+	p.waitText(caption(east), electing)
 }
 
 // TestRaftPicture checks the picture of one ReplicateKey. If MERIDIAN_DIAGRAMS names a directory, it saves the picture

@@ -174,3 +174,36 @@ func TestPictureOfRotatedKeyAndLaterLesson(t *testing.T) {
 	}
 	p.audit("faded")
 }
+
+func TestMoveOfAnOldKey(t *testing.T) {
+	// This profile has a delay of its own for the proposal, so the one that is set below holds up only the offer.
+	address, _ := startBinary(t, "serve", []string{east, west}, 1, "--lag", "aws-like")
+	p := inspector{open(t, address+"/_meridian/#/keys", 1366, 768)}
+	key := p.createKey()
+	const reportedEntries = 32
+	for range reportedEntries + 2 {
+		p.kms("CreateKey", map[string]any{}, nil)
+	}
+	p.visit("nodes", "Raft nodes")
+	p.waitText("#play .key", "key "+key[len("mrk-"):][:4]+"primary in "+east)
+
+	control(t, address, `POST /faults {"kind": "partition", "a": "us-east-1", "b": "eu-west-1"}`)
+	p.waitText("#logs .partition.severs", "partition between "+east+" and "+west)
+	p.audit("partition")
+	control(t, address, "POST /heal {}")
+	p.until("the partition is gone", `!document.querySelector('#logs .partition')`)
+
+	p.click(playButton("Replicate"))
+	p.waitText("#notice", "done")
+	control(t, address, "POST /converge")
+	control(t, address, `PUT /lag {"class": "primary", "latency": "1h"}`)
+	p.click(playButton("Move primary"))
+	p.waitText(caption(west), "key record from "+east+" that offers the primary role")
+	p.waitText(caption(west), "both keys are replicas")
+	p.waitText("#play .key", "replica in "+east)
+	p.click(playButton("Move primary"))
+	p.waitText("#notice", "the primary is still moving")
+
+	control(t, address, `POST /replication/pause {"region": "us-east-1"}`)
+	p.waitText("#logs .undelivered", "not sent yet")
+}

@@ -78,18 +78,23 @@ func TestUp(t *testing.T) { testServer(t, "up") }
 func testServer(t *testing.T, command string) {
 	address := startServer(t, command)
 	p := inspector{open(t, address+"/_meridian/", 1440, 900)}
-	p.waitText(currentTab, "Lessons")
+	unused, used := "Lessons", "Requests"
+	if command == "up" {
+		unused, used = "Raft", "Raft"
+	}
+	p.waitText(currentTab, unused)
+	p.follow("nav", "Lessons", "All Regions are in sync.")
 	p.waitText(".shelf", "Follow one ReplicateKey")
 	p.waitText("#sentence", "All Regions are in sync.")
 
 	p.load(address + "/_meridian/")
-	p.waitText(currentTab, "Lessons") // the console's own polling is not a client's request
+	p.waitText(currentTab, unused) // the console's own polling is not a client's request
 	key := p.createKey()
 	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
 	p.load(address + "/_meridian/console/inspect#/key?key=" + key)
 	p.waitRegion(west, "Enabled")
 	p.load(address + "/_meridian/")
-	p.waitText(currentTab, "Requests")
+	p.waitText(currentTab, used)
 
 	control(t, address, `POST /rules {"effect": "throttle", "operation": "Sign"}`)
 	for _, view := range []struct{ tab, heading, text string }{

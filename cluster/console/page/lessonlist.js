@@ -14,6 +14,7 @@ const { code, details, div, h2, li, p, small, summary, ul } = elements;
  * @property {string} [topic] Absent for a featured lesson.
  * @property {boolean} [narrated]
  * @property {string} [unable] Why it cannot run on this server.
+ * @property {string} [command] The command that provides a server on which it runs.
  * @property {boolean} [lagBlocks] Whether the lag profile is the only reason.
  * @typedef {(offer: Offer) => VNode} Row
  */
@@ -50,9 +51,9 @@ function lagNotice(offers) {
     removeButton(lag, 'Remove the lag'));
 }
 
-/** @type {(group: [string, Offer[]]) => VNode} Names the command in the reason why they cannot run. */
+/** @type {(group: [string, Offer[]]) => VNode} Says why they cannot run, and names the command that helps. */
 function serverNotice([reason, offers]) {
-  const command = reason.match(/`(meridian [^`]+)`/)?.[1];
+  const { command } = offers[0];
   const sentence = reason.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()); // but not a Region's name
   return details({ key: reason, class: 'needs' },
     summary(`${theyNeed(offers)} `, command ? code(command) : 'another setup'),

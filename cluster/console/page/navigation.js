@@ -64,8 +64,16 @@ async function route() {
 async function firstTab() {
   if (onSite() || new URLSearchParams(location.search).has('story')) return 'lessons';
   if (location.pathname.includes('/console/inspect')) return 'requests';
-  // After an error, the overview explains it or asks for the access code.
-  return ask('inspect/api/requests').then(({ total }) => (total ? 'requests' : 'lessons'), () => 'overview');
+  try {
+    /** @type {import('./inspect/nodes.js').RaftGroup[]} */
+    const groups = await ask('inspect/api/nodes');
+    const underServe = groups.some((group) => group.nodes.some((node) => node.shared));
+    if (!underServe) return 'nodes';
+    const { total } = await ask('inspect/api/requests');
+    return total ? 'requests' : 'lessons';
+  } catch {
+    return 'overview'; // it explains the error, or asks for the access code
+  }
 }
 
 /** Opens the view that the URL selects, and follows the URL from then on. */

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
@@ -35,11 +36,12 @@ type Offer struct {
 	First  string `json:"first"`            // narration of the first page
 	Unable string `json:"unable,omitempty"` // why this backend cannot run the scenario, if it cannot
 
-	Narrated  bool `json:"narrated,omitempty"`  // false for a plain scenario, whose pages are its steps
-	LagBlocks bool `json:"lagBlocks,omitempty"` // whether removing the lag profile would let it run
+	Narrated  bool   `json:"narrated,omitempty"`  // false for a plain scenario, whose pages are its steps
+	LagBlocks bool   `json:"lagBlocks,omitempty"` // whether removing the lag profile would let it run
+	Command   string `json:"command,omitempty"`   // the command that provides a backend on which it runs, if one does
 }
 
-// withoutLag hides a backend's lag profile from [scenario.SkipReason].
+// withoutLag hides a backend's lag profile from [scenario.CheckBackend].
 type withoutLag struct{ world.World }
 
 // Offers lists the introductory lessons and then the other built-in scenarios by topic. It marks those that
@@ -58,18 +60,22 @@ func Offers(w world.World) (all []Offer, err error) {
 			}
 			s := library[i]
 			parts := s.Parts()
-			unable := scenario.SkipReason(s, w)
-			all = append(all, Offer{
-				Name:      s.Name,
-				Title:     s.Title,
-				Lesson:    t.title == "",
-				Topic:     t.title,
-				Steps:     len(parts),
-				First:     parts[0].Says,
-				Unable:    unable,
-				Narrated:  s.Narrated,
-				LagBlocks: unable != "" && scenario.SkipReason(s, withoutLag{w}) == "",
-			})
+			offer := Offer{
+				Name:     s.Name,
+				Title:    s.Title,
+				Lesson:   t.title == "",
+				Topic:    t.title,
+				Steps:    len(parts),
+				First:    parts[0].Says,
+				Narrated: s.Narrated,
+			}
+			if err := scenario.CheckBackend(s, w); err != nil {
+				fixable, _ := errors.AsType[errkind.Fixable](err)
+				offer.Unable = err.Error()
+				offer.Command = fixable.Command
+				offer.LagBlocks = scenario.CheckBackend(s, withoutLag{w}) == nil
+			}
+			all = append(all, offer)
 		}
 	}
 	return all, nil

@@ -18,6 +18,13 @@ import (
 // Pass all of a Region's commands in log order: an update from another Region contains a whole key record,
 // so only a comparison with the previous one shows what changed.
 func (t *Narrator) Heading(events []timeline.Entry) (text string, observable bool) {
+	_, text, observable = t.TitledHeading(events)
+	return text, observable
+}
+
+// TitledHeading is like [Narrator.Heading], and also returns a title for where space is short: the operation of a
+// request, or else the first change without its reason.
+func (t *Narrator) TitledHeading(events []timeline.Entry) (title, text string, observable bool) {
 	var operation, argument, internal string
 	var changes []string
 	for i := range events {
@@ -27,6 +34,10 @@ func (t *Narrator) Heading(events []timeline.Entry) (text string, observable boo
 		argument = cmp.Or(argument, requestArgument(&data))
 		internal = cmp.Or(internal, internalHeadings[data.Type])
 		for _, change := range t.observableChanges(e, &data) {
+			title = cmp.Or(title, change)
+			if data.Reason != "" {
+				change += " (" + data.Reason + ")"
+			}
 			if !slices.Contains(changes, change) {
 				changes = append(changes, change)
 			}
@@ -34,12 +45,12 @@ func (t *Narrator) Heading(events []timeline.Entry) (text string, observable boo
 		t.rememberRecord(e, data.Record)
 	}
 	if _, isRequest := kmsapi.Lookup(operation); isRequest {
-		return escape.Line(strings.TrimSpace(operation + " " + argument)), true
+		return operation, escape.Line(strings.TrimSpace(operation + " " + argument)), true
 	}
 	if len(changes) > 0 {
-		return escape.Line(strings.Join(changes, "; ")), true
+		return escape.Line(title), escape.Line(strings.Join(changes, "; ")), true
 	}
-	return internal, false
+	return internal, internal, false
 }
 
 func keyInRegion(e *timeline.Entry) [3]string { return [3]string{e.Account, e.Key, e.Region} }
@@ -93,9 +104,6 @@ func (t *Narrator) observableChanges(e *timeline.Entry, data *logevent.Data) []s
 	text := cmp.Or(observableHeadings[data.Type], e.Type)
 	text = strings.ReplaceAll(text, "{peer}", data.Region)
 	text = strings.ReplaceAll(text, "{state}", cmp.Or(data.State, data.Connection.State))
-	if data.Reason != "" {
-		text += " (" + data.Reason + ")"
-	}
 	return []string{text}
 }
 

@@ -11,6 +11,9 @@
  * @property {string} to
  * @property {string} key
  * @property {string} name such as "record 1.2"
+ * @property {'record' | 'status' | 'material'} kind
+ * @property {'proposal' | 'consent' | 'offer' | 'completion'} [handoff] its step in a move of the primary
+ * @property {boolean} [paused] it is pending because replication is paused
  * @property {'pending' | 'delivered' | 'dropped' | 'superseded'} state
  * @property {string} [reason]
  * @property {EventRef} [sent]

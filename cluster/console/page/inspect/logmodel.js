@@ -12,13 +12,15 @@ import { electing } from '../election.js';
  *   entries: Entry[], commit: number, applied: number, snapshot?: number, candidate?: boolean,
  *   current: boolean, lastSeen?: string, unsupported?: boolean, overwritten?: Entry[],
  * }} NodeLog
- * @typedef {{ region: string, seq: number, index: number, term: number, heading: string, brief: boolean }} LogRecord
+ * @typedef {{
+ *   region: string, seq: number, index: number, term: number, heading: string, title: string, brief: boolean,
+ * }} LogRecord
  * @typedef {import('../election.js').Fault & { owner?: string }} Fault
  * @typedef {import('./nodes.js').RaftGroup} RaftGroup
  * @typedef {import('./api.js').Message} Message
  * @typedef {{
  *   groups: RaftGroup[], faults: Fault[], logs: Record<string, NodeLog>, records: LogRecord[], messages: Message[],
- *   lessonStart?: Record<string, number>,
+ *   lessonStart?: Record<string, number>, electionTimeoutMillis?: number,
  * }} Logs
  */
 /**
@@ -47,19 +49,16 @@ const lastIndex = (log) => log.entries.at(-1)?.index ?? log.snapshot ?? 0;
 /** @type {(entry: Entry) => string} */
 export const operationOf = (entry) => entry.request ?? entry.operations?.[0] ?? 'A record';
 
+const cargoNames = { record: 'key record', status: 'status', material: 'key material' };
+
 /** @type {(messages: Message[]) => string} What the messages carry, such as "key record and key material". */
 export function cargoOf(messages) {
-  const kinds = messages.map((m) => m.name.replace(/ [\d.]+$/, '').replace(/^record/, 'key record'));
+  const kinds = messages.map((m) => cargoNames[m.kind]);
   return [...new Set(kinds)].sort().reverse().join(' and ');
 }
 
-/** The delay between a Region's nodes in slow motion. It shows the stages, and is too short to cost the leader. */
-export const slowMotionMillis = 200;
-
-/** @type {(fault: Fault) => boolean} */
-export function isSlowMotion({ kind, a, b, latencyNanos }) {
-  return kind === 'delay' && a === b && latencyNanos === slowMotionMillis * 1e6;
-}
+/** @type {(fault: Fault) => boolean} See slowmotion.go. */
+export const isSlowMotion = ({ owner }) => owner === 'slow-motion';
 
 /** @type {(logs: Logs) => string[]} The IDs of the keys that the entries name, without duplicates. */
 export function keysOf({ logs }) {
@@ -119,7 +118,7 @@ function stageOf(entry, log) {
 /** @type {(entry: Entry, record?: LogRecord) => string} */
 function nameOf(entry, record) {
   if (entry.kind === 'corrupt') return 'corrupt';
-  const name = entry.request ?? (record?.brief ? record.heading.replace(/(;| \().*/, '') : '');
+  const name = entry.request ?? (record?.brief ? record.title : '');
   const more = (entry.commands ?? 1) - 1;
   return name && more > 0 ? `${name} +${more}` : name;
 }
@@ -200,6 +199,7 @@ export function remarkOf({ log, isolated, faults, behind }) {
   if (log.lastSeen) return 'as last seen';
   if (!log.current) return 'log not seen';
   if (isolated) return 'isolated';
+  if (faults.length && faults.every((f) => f.kind === 'partition' && f.oneWay)) return 'partly cut off';
   if (faults.length) return faultWords[faults[0].kind] ?? faults[0].kind;
   if (log.candidate) return 'seeks votes';
   return behind > stragglerCells ? `${behind.toLocaleString('en')} behind` : '';
@@ -303,6 +303,16 @@ export function leaderlessCaption(logs, group) {
   return { text: 'There is no leader, because no node can reach a majority of the voters.', tone: 'fail' };
 }
 
+const handoffTexts = {
+  proposal: 'proposes to move the primary here',
+  consent: 'agrees to the move of the primary',
+  offer: 'offers the primary role. Until then both keys are replicas, so that there are never two writers',
+  completion: 'ends the move of the primary',
+};
+
+/** @type {(messages: Message[]) => string} The messages have one sender. */
+const notBrought = (messages) => `NATS has not yet brought the ${cargoOf(messages)} from ${messages[0].from}`;
+
 /** @type {(region: Region, logs: Logs) => Caption} Says in one sentence what to notice in a Region. */
 export function captionOf(region, logs) {
   const aboutEntry = entryCaption(region);
@@ -312,11 +322,14 @@ export function captionOf(region, logs) {
   if (!leader) return leaderlessCaption(logs, { nodes: region.rows });
 
   const pending = logs.messages.filter((m) => m.state === 'pending');
+  const awaited = pending.filter((m) => m.to === region.name);
+  const step = awaited.find((m) => m.handoff);
+  if (step?.handoff) return { text: `${notBrought([step])} that ${handoffTexts[step.handoff]}.`, tone: '' };
+
   const unsent = pending.find((m) => m.from === region.name && m.reason);
   if (unsent) return { text: `A committed change has not reached ${unsent.to}: ${unsent.reason}.`, tone: 'wait' };
 
-  const awaited = pending.find((m) => m.to === region.name);
-  if (awaited) return { text: `NATS has not yet brought the ${cargoOf([awaited])} from ${awaited.from}.`, tone: '' };
+  if (awaited.length) return { text: `${notBrought(awaited.filter((m) => m.from === awaited[0].from))}.`, tone: '' };
 
   const absent = region.rows.find((row) => row.state !== 'running' || row.behind > stragglerCells);
   if (absent) {

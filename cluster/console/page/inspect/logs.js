@@ -2,6 +2,7 @@
 import { draw } from '../state.js';
 import { exitOf, hasRecord, layOut } from './loglayout.js';
 import { captionOf, cargoOf, describe, operationOf, regionOf, remarkOf, roleOf, withinLesson } from './logmodel.js';
+import { partitionMark } from './partitions.js';
 import { button, el, href } from './ui.js';
 
 /**
@@ -95,7 +96,7 @@ function cellWidth(cell) {
 }
 
 /** @type {(column: Column) => boolean} Whether its arrows carried more than bookkeeping. */
-const isLabeled = (column) => isNamed(column) || column.incoming.some((m) => m.name === 'key material');
+const isLabeled = (column) => isNamed(column) || column.incoming.some((m) => m.kind === 'material');
 
 /** @type {(column: Column) => number} How far from a column's left edge arrows end, which is beside its index. */
 function landing(column) {
@@ -192,7 +193,7 @@ function rowView(row, columns, top) {
 function columnLabel(column, { top, bottom }) {
   const { x: left, width } = column;
   if (!column.cells.length) {
-    const paused = column.incoming.every((m) => m.reason === 'replication is paused');
+    const paused = column.incoming.every((m) => m.paused);
     return el('div', { key: 'pending', class: 'undelivered', style: pixels({ left, top, width, height: bottom - top }) },
       el('b', null, paused ? 'NATS: not sent yet' : 'NATS: not delivered'), cargoOf(column.incoming));
   }
@@ -402,7 +403,10 @@ export function picture(logs, groups, controls) {
     key: region.name,
     style: pixels({ top: extents[band].top }),
     'data-region': region.name,
-  }, el('h2', null, region.name), region.rows.map((row) => nodeView(row, controls))));
+  },
+  el('h2', null, region.name),
+  partitionMark(logs.faults, region.name, regions.slice(0, band).map((r) => r.name)),
+  region.rows.map((row) => nodeView(row, controls))));
   // A lesson is about its latest request, which its effects must not push off a phone's screen.
   const isRequest = (/** @type {Cell} */ { entry, replaced }) => (entry.request && !entry.earlier) || replaced?.request;
   const requests = bands.flat().filter((column) => column.cells.some(isRequest));

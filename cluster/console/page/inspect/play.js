@@ -1,7 +1,8 @@
 // The Raft view's controls that create a multi-Region key, replicate it and move its primary.
 import { draw } from '../state.js';
 import { get, send } from './api.js';
-import { keyName, keysOf } from './logmodel.js';
+import { defaultKey, keyOptions, refreshKeyList } from './keylist.js';
+import { keyName } from './logmodel.js';
 import { button, el } from './ui.js';
 
 /**
@@ -30,9 +31,6 @@ let reading = false;
 /** @type {Record<string, string>} The selected Region of each request, by label. */
 const selected = {};
 
-/** @type {(logs: Logs) => string[]} */
-const multiRegionKeys = (logs) => keysOf(logs).filter((id) => id.startsWith('mrk-'));
-
 async function readKey() {
   const id = chosen;
   const read = ++reads;
@@ -50,8 +48,9 @@ async function readKey() {
  * @param {Logs} logs
  */
 export function followKey(logs) {
-  chosen ||= multiRegionKeys(logs).at(-1) ?? '';
+  chosen ||= defaultKey(logs);
   const progress = JSON.stringify(logs.groups.map((g) => [g.leader, g.nodes.map((n) => n.seq)]));
+  refreshKeyList(progress);
   if (!chosen || reading || progress === readAt) return;
   readAt = progress;
   readKey();
@@ -89,8 +88,10 @@ function keyRequests(stored, regions) {
   const holders = stored?.states.filter((s) => s.known) ?? [];
   const primary = holders.find((s) => s.own.role === 'PRIMARY');
   const members = primary?.shared.members.filter((m) => !m.gone).map((m) => m.region) ?? [];
+  const offered = holders.some((s) => holders.some((target) => target.region === s.shared.primary));
   let obstacle = '';
   if (!chosen) obstacle = 'create a key first';
+  else if (!primary && offered) obstacle = 'the primary is still moving';
   else if (!primary) obstacle = 'no Region that responds has the key’s primary';
 
   /** @type {(operation: string, input: object) => Promise<void>} */
@@ -142,15 +143,13 @@ function requestView({ label, preposition, regions, obstacle, perform }, run) {
 /** @type {(logs: Logs, status: string) => unknown} */
 function keyChoice(logs, status) {
   if (!chosen) return el('p', { class: 'key' }, 'Create a multi-Region key, and watch the logs.');
-  const ids = [...new Set([...multiRegionKeys(logs), chosen])];
   const onChange = (/** @type {Event} */ event) => {
     chosen = valueOf(event);
     readKey();
     draw();
   };
   return el('p', { class: 'key' },
-    el('select', { value: chosen, onChange, 'aria-label': 'Key' },
-      ids.map((id) => el('option', { key: id, value: id }, keyName(id, keysOf(logs))))),
+    el('select', { value: chosen, onChange, 'aria-label': 'Key' }, keyOptions(logs, chosen)),
     el('span', null, status));
 }
 

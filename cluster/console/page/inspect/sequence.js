@@ -27,7 +27,7 @@ const duration = (millis) => (millis >= 1000 && millis < 10000 ? `${(millis / 10
 const messageName = (name) => name.replace(/^record/, 'key record');
 
 /** @type {(m: Message) => boolean} */
-const isMaterial = (m) => m.name === 'key material';
+const isMaterial = (m) => m.kind === 'material';
 
 /**
  * Groups events by log record. Each record is one Raft commit.
@@ -57,7 +57,7 @@ function undelivered(m) {
   }
   if (m.state === 'pending') rows.push({ ...arrow, fate: 'pending', note: 'has not arrived' });
   // A superseded status report is routine: the replica sends only its latest one.
-  if (m.state === 'superseded' && m.name.startsWith('record')) rows.push({ ...arrow, fate: 'pending', note: 'superseded' });
+  if (m.state === 'superseded' && m.kind === 'record') rows.push({ ...arrow, fate: 'pending', note: 'superseded' });
   return rows;
 }
 

@@ -1,6 +1,6 @@
 // The Raft view's slow motion: a delay between the nodes of each Region, which spreads a commit over a second.
 import { send } from './api.js';
-import { isSlowMotion, slowMotionMillis } from './logmodel.js';
+import { isSlowMotion } from './logmodel.js';
 import { el } from './ui.js';
 
 /**
@@ -44,19 +44,16 @@ function withDelayedApply(logs, { logs: before }) {
   return { ...logs, logs: Object.fromEntries(delayed) };
 }
 
-/** @type {(regions: string[]) => Promise<void>} */
+/** @type {(regions: string[]) => Promise<string>} */
 async function slowDown(regions) {
-  for (const region of regions) {
-    await send('POST', 'act', { do: 'delay', at: [region, region], latency: `${slowMotionMillis}ms` });
-  }
+  const query = new URLSearchParams(regions.map((region) => ['region', region]));
+  const { delayMillis } = await send('POST', `inspect/api/slow-motion?${query}`);
+  return `on, with a delay of ${delayMillis} ms between each Region’s nodes`;
 }
 
-/** @type {(logs: Logs) => Promise<void>} Removes each delay by its ID, because healing would also end a partition. */
-async function speedUp(logs) {
-  for (const { a, b, oneWay, owner } of logs.faults.filter(isSlowMotion)) {
-    const id = `delay:${a},${b}${oneWay ? ':one-way' : ''}${owner ? `@${owner}` : ''}`;
-    await send('DELETE', `inspect/api/faults/${encodeURIComponent(id)}`);
-  }
+async function speedUp() {
+  await send('DELETE', 'inspect/api/slow-motion');
+  return 'off';
 }
 
 /**
@@ -72,10 +69,7 @@ export function slowMotionSwitch(logs, groups, run) {
   const onChange = async () => {
     if (requested !== undefined) return;
     requested = !on;
-    await run('Slow motion', async () => {
-      await (on ? speedUp(logs) : slowDown(regions));
-      return on ? 'off' : `on, with a delay of ${slowMotionMillis} ms between each Region’s nodes`;
-    });
+    await run('Slow motion', () => (on ? speedUp() : slowDown(regions)));
     requested = undefined;
   };
   return el('label', { class: 'slow' }, el('input', { type: 'checkbox', checked: on, onChange }), ' Slow motion');

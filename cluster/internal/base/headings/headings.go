@@ -16,6 +16,8 @@ type Command struct {
 	// Heading stands for the whole command in a timeline. It is the command's main event, with the heading
 	// as its text. It has no key if the command changed several.
 	Heading timeline.Entry
+	// Title is the heading without its details.
+	Title string
 	// Observable reports whether the command is a request, or changed what a client can observe.
 	Observable bool
 	// Continues reports that the command is a further step of a clock advance that already has a heading.
@@ -58,7 +60,7 @@ func (g *Grouper) finish(region string) *Command {
 	events := g.partial[region]
 	delete(g.partial, region)
 	c := &Command{Heading: mainEvent(events), Events: events}
-	c.Heading.Text, c.Observable = g.narrator.Heading(events)
+	c.Title, c.Heading.Text, c.Observable = g.narrator.TitledHeading(events)
 	c.Heading.Outcome = outcome(c.Heading.Text, g.keys.apply(events))
 	c.Observable = c.Observable || c.Heading.Outcome != ""
 	if logevent.Type(events[0].Type) == logevent.ClockAdvanced {

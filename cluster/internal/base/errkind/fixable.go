@@ -1,0 +1,9 @@
+package errkind
+
+// Fixable is an error whose message ends with the command that removes its cause.
+type Fixable struct {
+	Text    string // such as "the node is stopped: start it with"
+	Command string
+}
+
+func (e Fixable) Error() string { return e.Text + " `" + e.Command + "`" }

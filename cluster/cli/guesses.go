@@ -42,6 +42,8 @@ func adviceForCommand(name string) string {
 		return "; did you mean remove?"
 	case "unpause":
 		return "; did you mean resume?"
+	case "isolate":
+		return "; to isolate a node, partition it from its Region: `meridian partition us-east-1/leader us-east-1`"
 	case "converge":
 		return "; to wait for replication, run `meridian lag --wait-converged`"
 	case "rotate":

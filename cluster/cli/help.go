@@ -15,10 +15,10 @@ type job struct {
 
 func jobs() []job {
 	return []job{
-		{"Test your application", []string{"serve", "env", "rule", "calls", "faults", "heal", "clock", "explore"}},
+		{"Run a cluster", []string{"up", "env", "status", "kill", "start", "down"}},
 		{"Run chaos and consistency tests", []string{"chaos", "record", "check"}},
 		{"Study multi-Region keys", []string{"scenario", "console", "partition", "lag", "keys", "describe", "events"}},
-		{"Run a cluster", []string{"up", "status", "kill", "start", "down"}},
+		{"Test your application", []string{"serve", "rule", "calls", "faults", "heal", "clock", "explore"}},
 	}
 }
 

@@ -16,11 +16,11 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "meridian",
 		Short: "A multi-Region key service with the AWS KMS API and fault injection",
-		Long: `Meridian is a local AWS KMS with several Regions and fault injection. Use it to test your
-application, to run chaos and consistency tests, or to study multi-Region keys.`,
-		Example: `  meridian serve
-  eval "$(meridian env)"    # in another terminal
-  aws kms create-key --multi-region`,
+		Long: `Meridian is a local AWS KMS with several Regions and fault injection. Use it to run a multi-node
+cluster, to run chaos and consistency tests, and to study multi-Region keys.`,
+		Example: `  meridian up --detach --lag aws-like    # three Regions of three nodes, and a web console
+  meridian chaos --for 20s --report chaos.html
+  meridian scenario run replica-stuck-in-creating --events`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          exactly(0),

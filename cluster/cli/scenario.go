@@ -33,7 +33,10 @@ func (a *app) scenario() *cobra.Command {
 		Short: "List, show and run multi-Region key scenarios",
 		Long: `A scenario is a text file of steps: requests with expected responses, faults, and conditions to
 wait for. The same file can run in a simulation with virtual time, on in-process nodes, or on
-the running cluster.`,
+the running cluster.
+
+To write your own, start from one that "scenario show" prints. The manual describes every step of
+the language in docs/scenario-language.md.`,
 		Example: `  meridian scenario list
   meridian scenario show replica-stuck-in-creating
   meridian scenario run replica-stuck-in-creating
@@ -72,7 +75,7 @@ func (a *app) scenarioList() *cobra.Command {
 				}
 				entries = append(entries, entry{s.Name, s.Title, s.Teaches, s.AWS})
 			}
-			err = a.show(entries, a.fit(view.Table(func(row func(string, ...any)) {
+			err = a.show(entries, a.fold(view.Table(func(row func(string, ...any)) {
 				for _, e := range entries {
 					row("%s\t%s", e.Name, e.Title)
 				}

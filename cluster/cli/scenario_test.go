@@ -42,3 +42,11 @@ func TestScenarioListHasWhatSimRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestFoldRows(t *testing.T) {
+	const table = "a     one two three\nlong  four\n"
+	const want = "a     one two\n      three\nlong  four\n"
+	if got := foldRows(table, len("a     one two")); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+}

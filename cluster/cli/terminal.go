@@ -51,16 +51,31 @@ func (a *app) colorOut(w io.Writer) (_ io.Writer, color bool) {
 	return w, false
 }
 
-// fit truncates each line of list to the terminal's width. Output to a file or pipe is unchanged.
-func (a *app) fit(list string) string {
+// fold wraps the second column of a table to the terminal's width. A file or pipe gets one line for each row.
+func (a *app) fold(table string) string {
 	if _, ok := a.terminal(); !ok {
-		return list
+		return table
 	}
-	lines := strings.Split(list, "\n")
-	for i, line := range lines {
-		lines[i] = truncate(line, a.width(0))
+	return foldRows(table, a.width(0))
+}
+
+// foldRows wraps what follows the first word of each row, and indents the continuation to where that began.
+func foldRows(table string, width int) string {
+	var b strings.Builder
+	for row := range strings.Lines(table) {
+		_, rest, _ := strings.Cut(row, " ")
+		column := len(row) - len(strings.TrimLeft(rest, " "))
+		line := row[:column-1] // each word adds the space before it
+		for i, word := range strings.Fields(rest) {
+			if i > 0 && utf8.RuneCountInString(line+" "+word) > width {
+				b.WriteString(line + "\n")
+				line = strings.Repeat(" ", column-1)
+			}
+			line += " " + word
+		}
+		b.WriteString(line + "\n")
 	}
-	return strings.Join(lines, "\n")
+	return b.String()
 }
 
 // truncate shortens line to width runes, ending it with an ellipsis if it was longer.

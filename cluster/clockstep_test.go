@@ -67,8 +67,8 @@ func TestAdvanceClock(t *testing.T) {
 	})
 }
 
-// A new leader to which no other node can connect keeps its role, but cannot write, because it cannot tell whether the
-// read leases of its predecessor have ended.
+// A new leader to which no other node can connect cannot write, because it cannot tell whether the read leases of its
+// predecessor have ended. Here its handovers do not help, because no other node can win an election.
 func TestAdvanceClockGivesUpOnLeaderThatCannotWrite(t *testing.T) {
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)

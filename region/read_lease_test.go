@@ -65,3 +65,27 @@ func TestSecondCandidateRunsAfterLostElection(t *testing.T) {
 		}
 	})
 }
+
+// The next leader's writes wait for this node, which must not spend that time on a leader that it cannot reach.
+func TestNewTermEndsLeaseDial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := new(followerLog)
+		r := &Region{state: new(state)}
+		r.Log = log
+		r.Leases = &Leases{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		const termLength = 3 * maxRoundTrip
+		time.AfterFunc(termLength, func() {
+			log.term.Add(1)
+			r.roleChanged.Broadcast()
+		})
+
+		start := time.Now()
+		_, err := r.dialLeader(t.Context(), "n1", 0)
+		if took := time.Since(start); took != termLength {
+			t.Errorf("the dial ended after %v with %v, want %v", took, err, termLength)
+		}
+	})
+}

@@ -1,0 +1,181 @@
+package cluster_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
+)
+
+// These tests enumerate faults that last, and check the guarantee of availability in docs/reliability.md. Nothing is
+// healed before the check. faultyRegion.step defines the steps of a case.
+
+// A lastingKind is a list of cases with the same expectations.
+type lastingKind struct {
+	name     string
+	nodes    int
+	election time.Duration // the election timeout; 0 is the default
+	terms    uint64        // limits the new terms
+	median   time.Duration // if not 0, limits the median duration of a write and a read
+	cases    []string      // `make test` runs only the first
+}
+
+// run calls test for the first case, for a sample of the others in the gate, and for all in `make soak`.
+func (k lastingKind) run(t *testing.T, test func(*testing.T, *faultyRegion)) {
+	const gateStride = 6
+	for i, steps := range k.cases {
+		if i%gateStride != 0 && !sizetest.IsLong(t) {
+			continue
+		}
+		t.Run(k.name+"/"+steps, func(t *testing.T) {
+			if i > 0 {
+				sizetest.Slow(t)
+			}
+			o := cluster.Options{Nodes: k.nodes, ElectionTimeout: k.election}
+			withFaultyRegion(t, o, func(t *testing.T, c *faultyRegion) {
+				before := c.term()
+				c.do(steps)
+				test(t, c)
+				terms := c.term() - before
+				t.Logf("%d new terms", terms)
+				if terms > k.terms {
+					t.Errorf("got %d new terms, want at most %d", terms, k.terms)
+				}
+			})
+		})
+	}
+}
+
+// oneWayCuts returns every set of one-way cuts among three nodes that satisfies keep, followed by the steps in then.
+// The sets with the most cuts come first. keep learns whether two given nodes still connect to each other both ways.
+func oneWayCuts(keep func(connected func(a, b string) bool) bool, then string) (cases []string) {
+	links := []string{"A B", "B A", "L A", "L B", "A L", "B L"}
+	for set := range 1 << len(links) {
+		var steps strings.Builder
+		for i, link := range links {
+			if set&(1<<i) != 0 {
+				fmt.Fprintf(&steps, "oneway %s; ", link)
+			}
+		}
+		cuts := steps.String()
+		connected := func(a, b string) bool {
+			return !strings.Contains(cuts, a+" "+b) && !strings.Contains(cuts, b+" "+a)
+		}
+		if keep(connected) {
+			cases = append(cases, cuts+then)
+		}
+	}
+	slices.SortStableFunc(cases, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	return cases
+}
+
+func anyPair(connected func(a, b string) bool) bool {
+	return connected("L", "A") || connected("L", "B") || connected("A", "B")
+}
+
+func noPair(connected func(a, b string) bool) bool       { return !anyPair(connected) }
+func followerPair(connected func(a, b string) bool) bool { return connected("A", "B") }
+
+// twoUnreachable leaves L and A able to connect to all, while only they can connect to each other.
+const twoUnreachable = "oneway B L; oneway C L; oneway D L; oneway B A; oneway C A; oneway D A; "
+
+var healthyMajorities = []lastingKind{
+	{name: "cuts", nodes: 3, terms: 6, cases: oneWayCuts(anyPair, "")},
+	{name: "cuts and election", nodes: 3, terms: 12, cases: oneWayCuts(anyPair, "wait 2s; restart L")},
+	{name: "cuts and hidden leader", nodes: 3, terms: 6, cases: slices.Concat(
+		[]string{"oneway * L; hide L"},
+		oneWayCuts(followerPair, "hide L"),
+	)},
+	{name: "leader that serves", nodes: 3, terms: 0, cases: []string{
+		"oneway * L",
+		"hide L",
+		"hide A",
+		"hide L; hide A",
+		"hide A; hide B",
+		"cut A *; hide A",
+		"cut L A; hide L",
+	}},
+	{name: "five nodes", nodes: 5, terms: 12, cases: []string{
+		twoUnreachable + "restart L",
+		"oneway * L; oneway * A; hide L; hide A",
+		"oneway * A; oneway * B; restart L",
+		"cut L B; cut L C; cut L D; cut B C; cut B D; cut C D", // a star: only A reaches a majority
+		"cut L B; cut L C; cut A C; cut A D; cut B D",          // a ring
+		"cut L B; cut L C; cut L D; cut A C; cut A D; cut B D", // a chain
+		"cut L C; cut L D; cut A C; cut A D",                   // a bridge
+		"cut L B; cut L C; cut L D; cut A B; cut A C; cut A D", // the leader is in the minority
+		"kill D; cut L B; cut L C",                             // the leader keeps one follower
+		"cut L A; cut L B",
+		"oneway * L",
+		"oneway * A; wait 2s; kill L",
+	}},
+	{name: "slow follower", nodes: 3, election: 2 * time.Second, terms: 0, median: 10 * time.Millisecond, cases: []string{
+		"delay A * 400ms",
+		"delay A * 50ms",
+		"delay A * 100ms",
+		"delay A * 900ms",
+		"delay A * 3s",
+		"delay A L 400ms",
+	}},
+	// Split votes are common when a round trip takes almost half the election timeout.
+	{name: "slow or lossy node", nodes: 3, terms: 20, cases: []string{
+		"drop A * 0.5",
+		"drop A * 0.1",
+		"drop L * 0.1",
+		"drop L * 0.5",
+		"delay A * 400ms",
+		"delay * * 120ms; wait 2s; kill L",
+		"delay L * 100ms",
+		"delay L * 400ms",
+		"delay L * 900ms",
+		"disk A 300ms",
+		"disk A 3s",
+		"disk L 300ms",
+		"disk L 3s",
+	}},
+	{name: "slow links", nodes: 3, election: 2 * time.Second, terms: 20, cases: []string{
+		"delay * * 300ms; wait 2s; restart L",
+		"delay * * 490ms",
+		"delay * * 490ms; wait 2s; restart L",
+		"delay * * 490ms; wait 2s; kill L",
+		"delay * * 490ms; oneway * L; hide L",
+		"delay A * 300ms; wait 2s; restart L",
+		"delay A * 300ms; wait 2s; kill L",
+		"delay L * 800ms",
+	}},
+}
+
+func TestLastingFaultsBesideHealthyMajority(t *testing.T) {
+	for _, k := range healthyMajorities {
+		k.run(t, func(t *testing.T, c *faultyRegion) {
+			limit := 30 * time.Second
+			if k.election > 0 {
+				limit = time.Minute
+			}
+			took := c.awaitService(limit)
+			if median := took[len(took)/2]; k.median > 0 && median > k.median {
+				t.Errorf("a write and a read take %v in the median, want at most %v", median, k.median)
+			}
+		})
+	}
+}
+
+// No leader may be able to write, but handovers must not become an election storm.
+func TestLastingFaultsWithoutHealthyMajority(t *testing.T) {
+	for _, k := range []lastingKind{
+		{name: "only voter", nodes: 1, terms: 0, cases: []string{"hide L; wait 10s; heal"}},
+		{name: "two nodes", nodes: 2, terms: 10, cases: []string{"oneway L A", "oneway A L; restart L", "oneway A L; hide L"}},
+		{name: "three nodes", nodes: 3, terms: 14, cases: slices.Concat(
+			[]string{"oneway A B; kill L"},
+			oneWayCuts(noPair, ""),
+			oneWayCuts(noPair, "wait 2s; restart L"),
+		)},
+	} {
+		k.run(t, func(*testing.T, *faultyRegion) { time.Sleep(time.Minute) })
+	}
+}

@@ -35,6 +35,8 @@ type RecordBody struct {
 	Record       family.Record        `cbor:"2,keyasint"`
 	Signature    []byte               `cbor:"3,keyasint"` // signature of Record by Region Record.Writer
 	Certificates []family.Certificate `cbor:"4,keyasint,omitempty"`
+	// Announcement is [relay.Message.Announcement]. Releases below feature level 20 reject a body that has it.
+	Announcement bool `cbor:"5,keyasint,omitempty"`
 }
 
 // KeyBody is the body of a heartbeat (probe) between Regions and of its response. It announces the

@@ -234,6 +234,7 @@ func (s *session) decodeRecord(ctx context.Context, e *Envelope, m *relay.Messag
 		return err
 	}
 	m.Ref = keyengine.Ref{Account: b.Record.Account, KeyID: b.Record.KeyID}
+	m.Announcement = b.Announcement
 	m.Body, m.Secrets, err = s.unpack(ctx, e, b)
 	return err
 }

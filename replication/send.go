@@ -107,7 +107,9 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 			Held:      s.stored(m.Ref, b.Held), // omit material whose bytes are gone, so that the peer sends it
 		}
 	case *family.ReceiveRecord: // the key record, which is the key's replicated state
-		kind, body = KindRecord, s.recordBody(b)
+		record := s.recordBody(b)
+		record.Announcement = m.Announcement
+		kind, body = KindRecord, record
 		sealed, err = s.seal(m.To, &b.Record, b.Record.Version, b.Carried)
 	case *family.ReceiveStatus: // a replica's report to the primary
 		status := &StatusBody{

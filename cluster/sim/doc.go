@@ -3,8 +3,9 @@
 // A seed determines everything: client and operator commands, message loss, duplication, delay and
 // reordering, one-way partitions, Region outages, deposed leaders that keep running, message broker
 // data loss, and messages that arrive without key material. Half of the seeds combine all faults,
-// heal them and require convergence. The others inject only isolated faults and require fast
-// convergence with few messages. Package cluster/judge/protocol checks every decision.
+// heal them and require convergence, some of them first while a primary's Region stays lost. The others
+// inject only isolated faults and require fast convergence with few messages.
+// Package cluster/judge/protocol checks every decision.
 //
 // Each Region is modeled as one atomic log, which is the abstraction that its Raft group provides.
 // The protocol code is the production code: keyengine/family decides state changes and

@@ -95,7 +95,9 @@ func (l *leader) Lives() (lives []family.Life) {
 
 // Levels returns the feature levels (format versions) of this Region and a peer. It implements
 // relay.State.
-func (l *leader) Levels(string) (own, other uint32) { return 1, 1 }
+func (l *leader) Levels(string) (own, other uint32) {
+	return keyengine.FeatureLevel, keyengine.FeatureLevel
+}
 
 // Refusal implements relay.State. It occasionally rejects a new replica as over quota, or defers
 // the decision.

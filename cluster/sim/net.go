@@ -317,6 +317,10 @@ func (w *simulation) traceMessage(m *relay.Message) {
 	}
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
+		if m.Announcement {
+			w.tracef("%s key %s -> %s: announcement of record %v", m.From, m.Ref.KeyID, m.To, body.Record.Version)
+			return
+		}
 		w.tracef("%s key %s -> %s: record %v, %d materials",
 			m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Carried))
 	case *family.ReceiveStatus:

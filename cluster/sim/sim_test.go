@@ -25,7 +25,7 @@ var requiredCoverage = []string{
 	"fault: Region outage", "fault: broker wiped", "fault: dropped", "fault: one-way cut",
 	"fault: record without secrets", "fault: status without secrets", "fault: repeated", "fault: swizzled links", "fault: flapping link",
 	"fault: broker rolled back", "fault: leader lost, applied", "fault: leader lost, not applied", "retried after a lost leader",
-	"fault: Region replaced", "fault: Region restored", "fault: misjudgement", "message of an earlier life",
+	"fault: Region replaced", "fault: Region stays lost", "fault: Region restored", "fault: misjudgement", "message of an earlier life",
 	"done: Replicate", "done: UpdatePrimary", "done: Rotate", "done: Rotate (automatic)", "done: SetRotation", "done: Enable", "done: Disable",
 	"done: ScheduleDeletion", "done: CancelDeletion", "done: Import (new)", "done: Import (again)", "done: DeleteMaterial",
 	"done: FenceLost", "done: ForcePromote",

@@ -94,6 +94,7 @@ func TestRolledBackReplicaGetsItsMaterial(t *testing.T) {
 func TestDeposedPrimaryInformsUnknownReplica(t *testing.T) {
 	c := newTestCluster(t, 1)
 	east, west, south := c.regions["east"], c.regions["west"], c.regions["south"]
+	west.level = levelAnnouncements - 1
 	ref := keyengine.Ref{Account: "1", KeyID: "k"}
 	record := family.Record{Account: "1", KeyID: "k", Multi: true, Spec: "SYMMETRIC_DEFAULT", Origin: "AWS_KMS"}
 	c.decide(east, ref, family.Create{Record: record, Material: c.material()})

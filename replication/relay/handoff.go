@@ -12,7 +12,7 @@ import (
 //
 // A handoff waits in two queues. Its proposal waits in this Region's, which advances when the target acknowledges
 // any message. The target's response, a status report, then waits in the target's queue, which advances when any of
-// the target's messages is applied here. Both queues are first in, first out, so the handoff's turn will come.
+// the target's messages is applied here. Neither queue starves a key, so the handoff's turn will come.
 //
 // A queue counts only while the handoff's message is in it. Otherwise any traffic would keep a handoff alive
 // whose target cannot respond, as during its recovery.

@@ -21,7 +21,8 @@ type message struct {
 func (m *model) message(request relay.Message, response *relay.Answer) *message {
 	request.ID, request.Patience = 0, 0
 	body := canonical.Marshal(request.Body)
-	id := fmt.Sprintf("%s %s %d %T %s", request.From, request.To, request.Life, request.Body, body)
+	id := fmt.Sprintf("%s %s %d %t %T %s",
+		request.From, request.To, request.Life, request.Announcement, request.Body, body)
 	from, to := m.index(request.From), m.index(request.To)
 	if response != nil {
 		id += string(canonical.Marshal(response))
@@ -105,6 +106,11 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 				if wasRestored {
 					all = append(all, r.model.request(*m))
 				}
+				// The response brings the link up, which the announcement of a forced promotion waits for.
+				events = append(events, &relay.Answer{
+					From: peerName, ID: m.ID, Life: state.Life(peerName), Probe: relay.Probe{Level: r.view.Level()},
+				})
+			case relay.Compare: // outbox models anti-entropy
 			case relay.Question: // a recovery query, which needs the real response of the peer
 				all = append(all, r.model.request(*m))
 			default: // an update

@@ -200,7 +200,7 @@ var _ relay.State = relayState{}
 func (s relayState) Family(keyengine.Ref) *family.MemberState             { return s.key }
 func (s relayState) Obligations(peer string) iter.Seq[keyengine.Ref]      { return s.view.Obligations(peer) }
 func (s relayState) Lives() []family.Life                                 { return s.lives }
-func (relayState) Levels(string) (own, other uint32)                      { return 1, 1 }
+func (s relayState) Levels(string) (own, other uint32)                    { return s.view.Level(), s.view.Level() }
 func (relayState) Refusal(*family.Record) (reason string, later bool)     { return "", false }
 func (relayState) Now() int64                                             { return now }
 func (relayState) Dues(keyengine.Ref, string, relay.Confirmed) relay.Dues { return relay.Dues{} }

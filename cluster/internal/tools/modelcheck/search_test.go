@@ -138,6 +138,17 @@ func TestExhaustive(t *testing.T) {
 			Regions: three, Setup: calls("A create; A replicate B; A replicate C"),
 			Calls: calls("A rotate; A fence B; A replicate B"), Ordered: true,
 		}}},
+		{"omitted-replica", []Config{
+			{Regions: three, Setup: calls("A create; A replicate B"), Calls: calls("A replicate C; B promote")},
+			{
+				Regions: three, Setup: calls("A create; A replicate B"),
+				Calls: calls("A replicate C; B promote; B replicate C"), MaxStates: bounded,
+			},
+			{
+				Regions: three, Setup: calls("A create; A replicate B"),
+				Calls: calls("A replicate C; B promote; B schedule"), Expiry: true, MaxStates: bounded,
+			},
+		}},
 		{"last-copy", []Config{{
 			Regions: three, Setup: calls("A create; A replicate B; A replicate C; A backup; C backup; A rotate; B schedule"),
 			Calls: calls("A restore; C restore"), Expiry: true, MaxStates: bounded,

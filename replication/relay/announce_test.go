@@ -1,0 +1,220 @@
+package relay
+
+import (
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+// promotion is a key with its primary in east, and a replica in west that east cannot reach.
+type promotion struct {
+	*testCluster
+	ref               keyengine.Ref
+	east, south, west *fakeRegion
+	announcedAt       []time.Duration
+}
+
+func newPromotion(t *testing.T) *promotion {
+	c := newTestCluster(t, 1)
+	p := &promotion{
+		testCluster: c,
+		ref:         keyengine.Ref{Account: "1", KeyID: "k"},
+		east:        c.regions["east"],
+		south:       c.regions["south"],
+		west:        c.regions["west"],
+	}
+	c.onMessage = func(m *Message) {
+		if !m.Announcement {
+			return
+		}
+		p.announcedAt = append(p.announcedAt, c.now)
+		if len(m.Body.(*family.ReceiveRecord).Carried) > 0 {
+			t.Error("an announcement carries key material")
+		}
+	}
+	p.createIn(p.east)
+	p.do(p.east, family.Replicate{To: "west"})
+	c.dead["west"] = true
+	return p
+}
+
+func (p *promotion) do(g *fakeRegion, cmd family.Command) {
+	p.decide(g, p.ref, cmd)
+	p.run(10 * time.Second)
+}
+
+func (p *promotion) createIn(g *fakeRegion) {
+	record := family.Record{Account: "1", KeyID: "k", Multi: true, Spec: "SYMMETRIC_DEFAULT", Origin: "AWS_KMS"}
+	p.do(g, family.Create{Record: record, Material: p.material()})
+}
+
+// promote loses east, and promotes west.
+func (p *promotion) promote() {
+	p.dead["east"], p.dead["west"] = true, false
+	p.do(p.west, family.ForcePromote{})
+}
+
+func (p *promotion) wantSouthListed() {
+	p.t.Helper()
+	p.run(10 * time.Second)
+	if !p.west.Family(p.ref).Shared.Lists("south", p.south.Family(p.ref).Inc) {
+		p.t.Error("the new primary does not list south")
+	}
+}
+
+func TestOmittedReplicaRejoins(t *testing.T) {
+	for name, whileUnreachable := range map[string]func(*promotion){
+		"after a long partition": func(p *promotion) { p.run(20 * time.Minute) },
+		"after an election":      func(p *promotion) { p.elect("west") },
+		"in a Region that was added later": func(p *promotion) {
+			p.west.relay = New("west", []string{"east"}, p.west, 1)
+			p.drive(p.west, Changed{p.ref})
+			p.west.relay.AddPeer("south")
+		},
+		"after the old primary has returned and is lost again": func(p *promotion) {
+			p.dead["east"] = false
+			p.run(time.Minute)
+			p.dead["east"] = true
+			p.elect("west")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPromotion(t)
+			p.do(p.east, family.Replicate{To: "south"})
+			p.dead["south"] = true
+			p.promote()
+			whileUnreachable(p)
+			p.run(time.Second)
+			if got := p.pendingKeys("west", "south"); got != 0 {
+				t.Errorf("%d keys are pending for an unlisted Region that is down, want 0", got)
+			}
+			p.dead["south"] = false
+			p.wantSouthListed()
+		})
+	}
+}
+
+func TestAnnouncementWakesDormantLink(t *testing.T) {
+	p := newPromotion(t)
+	p.do(p.east, family.Replicate{To: "south"})
+	for name, peer := range map[string]string{"south": "west", "west": "south"} {
+		delete(p.regions[name].lives, peer)
+		p.elect(name)
+		p.regions[name].relay.Lazy = true
+	}
+	p.promote()
+	p.wantSouthListed()
+}
+
+func TestAnnouncementWaitsForUpgrade(t *testing.T) {
+	p := newPromotion(t)
+	p.do(p.east, family.Replicate{To: "south"})
+	p.south.level = levelAnnouncements - 1
+	p.promote()
+	p.run(10 * time.Minute)
+	if len(p.announcedAt) > 0 {
+		t.Error("an earlier release was sent an announcement")
+	}
+	p.south.level = levelAnnouncements
+	p.wantSouthListed()
+}
+
+func TestAnnouncementSchedule(t *testing.T) {
+	p := newPromotion(t)
+	p.promote()
+	p.run(40 * time.Minute)
+	if len(p.announcedAt) != 6 {
+		t.Fatalf("announced at %v, want after about 0, 1, 3, 7, 15 and 31 minutes", p.announcedAt)
+	}
+	if got := p.pendingKeys("west", "south"); got != 0 {
+		t.Errorf("%d keys are pending between announcements, want 0", got)
+	}
+
+	p.dead["east"] = false
+	for _, wait := range []time.Duration{10 * time.Second, 2 * maxAnnounceInterval} {
+		p.run(wait)
+		if got := len(p.announcedAt) - 6; got != 1 {
+			t.Errorf("%d announcements within %v of the old primary's return, want 1", got, wait)
+		}
+	}
+}
+
+func TestRecoveredPrimaryDoesNotAnnounce(t *testing.T) {
+	p := newPromotion(t)
+	p.dead["west"] = false
+	primary := *p.east.Family(p.ref)
+	family.Evolve("east", &primary, family.FamilySuspended{Awaits: []string{"south", "west"}})
+	p.restore("east", p.ref, primary)
+	p.wantNothingPending(p.ref)
+	if len(p.announcedAt) > 0 {
+		t.Errorf("announced at %v, want never", p.announcedAt)
+	}
+}
+
+func TestAnnouncementIsIgnored(t *testing.T) {
+	for name, prepare := range map[string]func(*promotion){
+		"no key":          func(*promotion) {},
+		"independent key": func(p *promotion) { p.createIn(p.south) },
+		"independent key with a higher version": func(p *promotion) {
+			p.createIn(p.south)
+			p.south.families[p.ref].Shared.Version.Gen = 9
+		},
+		"halted replica": func(p *promotion) {
+			p.do(p.east, family.Replicate{To: "south"})
+			p.south.families[p.ref].Halted = "a violation"
+		},
+		"deleted replica": func(p *promotion) {
+			p.do(p.east, family.Replicate{To: "south"})
+			family.Evolve("south", p.south.families[p.ref], family.KeyDeleted{})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPromotion(t)
+			prepare(p)
+			before := p.south.keyWrites + p.west.keyWrites
+			p.promote()
+			p.loss = 0.4 // a retry must still be an announcement
+			p.run(time.Hour)
+			if len(p.announcedAt) == 0 {
+				t.Fatal("nothing was announced")
+			}
+			if got := p.south.keyWrites + p.west.keyWrites - before; got != 0 {
+				t.Errorf("the announcements caused %d log writes, want 0", got)
+			}
+		})
+	}
+}
+
+func TestSameFamily(t *testing.T) {
+	record := func(origin, creator string, materials ...family.Material) *family.Record {
+		r := &family.Record{Origin: origin, Materials: materials}
+		if creator != "" {
+			r.Members = []family.Member{{Region: creator, Inc: family.Version{Epoch: 1}}}
+		}
+		return r
+	}
+	const generated, imported = family.OriginAWS, family.OriginExternal
+	one := family.Material{ID: family.MaterialID{1}}
+	oneLater := family.Material{ID: one.ID, CreatedAt: 1}
+	two := family.Material{ID: family.MaterialID{2}}
+	for name, tc := range map[string]struct {
+		a, b *family.Record
+		want bool
+	}{
+		"rotated":                     {record(generated, "east", one), record(generated, "east", one, two), true},
+		"salvaged":                    {record(generated, "east", one), record(generated, "", two, oneLater), true},
+		"created again after a loss":  {record(generated, "east", one), record(generated, "east", two), false},
+		"one import":                  {record(imported, "east", one), record(imported, "", one), true},
+		"two imports":                 {record(imported, "east", one), record(imported, "", oneLater), false},
+		"two imports at once":         {record(imported, "east", one), record(imported, "west", one), false},
+		"before the import":           {record(imported, "east"), record(imported, "east", one), true},
+		"no material, another origin": {record(imported, "east"), record(generated, "east", one), false},
+		"no evidence":                 {record(imported, "east"), record(imported, "", one), false},
+	} {
+		if sameFamily(tc.a, tc.b) != tc.want || sameFamily(tc.b, tc.a) != tc.want {
+			t.Errorf("%s: want %t in both directions", name, tc.want)
+		}
+	}
+}

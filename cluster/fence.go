@@ -144,7 +144,7 @@ func (c *Cluster) requireUnreachable(ctx context.Context, r *layout.Region, forc
 
 // ForcePromote makes the replica of a multi-Region key in region the primary, without the old
 // primary's consent. Unless force is set, it fails with ErrNotLost if a node in the old primary's
-// Region responds. It warns through Note of replicas that do not respond, or that the new key record omits.
+// Region responds. It warns through Note of replicas that do not respond, or that cannot rejoin by themselves.
 func (c *Cluster) ForcePromote(
 	ctx context.Context, key client.KeyName, region string, force bool,
 ) (result region.Declared, err error) {
@@ -170,7 +170,7 @@ func (c *Cluster) ForcePromote(
 			return result, fmt.Errorf("%w (UpdatePrimaryRegion moves the primary without data loss)", err)
 		}
 	}
-	survey, err := c.surveyPromotion(ctx, states[0], force)
+	survey, err := c.surveyPromotion(ctx, states[0])
 	if err != nil {
 		return result, err
 	}

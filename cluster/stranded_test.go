@@ -1,15 +1,12 @@
 package cluster_test
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
@@ -48,36 +45,13 @@ func (p *promotion) partition(a, b string) {
 
 func (p *promotion) losePrimary() { must(p.t, p.c.Stop(p.t.Context(), east+"/1")) }
 
-// promote promotes a replica, and requires one warning for each of want that ends with it.
-func (p *promotion) promote(region string, force bool, want ...string) {
+// promote promotes the replica in west, and requires that there is no warning.
+func (p *promotion) promote(force bool) {
 	p.t.Helper()
-	var notes []string
 	before := p.c.Note
-	p.c.Note = func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
-	must(p.t, second(p.c.ForcePromote(p.t.Context(), client.KeyName{ID: p.key}, region, force)))
+	p.c.Note = p.t.Errorf
+	must(p.t, second(p.c.ForcePromote(p.t.Context(), client.KeyName{ID: p.key}, west, force)))
 	p.c.Note = before
-	if len(notes) != len(want) {
-		p.t.Fatalf("got the warnings %q, want %q", notes, want)
-	}
-	for i, note := range notes {
-		if !strings.HasSuffix(note, want[i]) {
-			p.t.Errorf("the warning %q does not end with %q", note, want[i])
-		}
-	}
-}
-
-func (p *promotion) repairedBy(region, first string) string {
-	const format = "in %s, which keeps following %s. To repair it, %s" +
-		"run `meridian force-promote %s --region %[1]s --accept-data-loss`"
-	return fmt.Sprintf(format, region, east, first, p.key)
-}
-
-func rejoinsThrough(region, source string) string {
-	text := fmt.Sprintf("in %s, which rejoins once it gets that record from %s", region, source)
-	if source != west { // a forwarded record can be lost
-		text += ". If a failover there loses the message, promote that replica too"
-	}
-	return text
 }
 
 // wantRejoined requires that west and the given Regions share a primary, and its next key material.
@@ -95,20 +69,34 @@ func (p *promotion) wantRejoined(regions ...string) {
 	}
 }
 
-func TestForcePromoteNamesRepairOfStrandedReplicas(t *testing.T) {
+func TestForcePromoteReachesOmittedReplicas(t *testing.T) {
 	withPromotion(t, []string{thirdRegion, fourthRegion}, func(p *promotion) {
 		p.partition(east, west)
 		p.replicate(thirdRegion)
 		p.partition(east, thirdRegion)
 		p.replicate(fourthRegion) // whose record is newer, and lists both
 		p.losePrimary()
-		p.promote(west, false, p.repairedBy(fourthRegion, ""), rejoinsThrough(thirdRegion, fourthRegion))
-		p.promote(fourthRegion, false)
+		p.promote(false)
 		p.wantRejoined(thirdRegion, fourthRegion)
 	})
 }
 
-func TestForcePromoteNamesRepairOfRecreatedReplica(t *testing.T) {
+func TestForcePromoteReachesReplicaAfterRestart(t *testing.T) {
+	withPromotion(t, []string{thirdRegion}, func(p *promotion) {
+		ctx := p.t.Context()
+		p.partition(east, west)
+		p.replicate(thirdRegion)
+		p.losePrimary()
+		must(p.t, p.c.Stop(ctx, thirdRegion+"/1"))
+		p.promote(false)
+		must(p.t, p.c.Stop(ctx, west+"/1"))
+		must(p.t, p.c.Start(ctx, west+"/1"))
+		must(p.t, p.c.Start(ctx, thirdRegion+"/1"))
+		p.wantRejoined(thirdRegion)
+	})
+}
+
+func TestForcePromoteReachesRecreatedReplica(t *testing.T) {
 	withPromotion(t, []string{thirdRegion}, func(p *promotion) {
 		p.replicate(thirdRegion)
 		destroyKey(p.t, p.c, thirdRegion, p.key)
@@ -117,16 +105,15 @@ func TestForcePromoteNamesRepairOfRecreatedReplica(t *testing.T) {
 		third := p.c.KMS(thirdRegion)
 		must(p.t, second(third.ScheduleKeyDeletion(p.t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &p.key})))
 		p.losePrimary()
-		p.promote(west, false, p.repairedBy(thirdRegion, "call CancelKeyDeletion there, and then "))
+		p.promote(false)
 
 		must(p.t, second(third.CancelKeyDeletion(p.t.Context(), &kms.CancelKeyDeletionInput{KeyId: &p.key})))
-		p.promote(thirdRegion, false)
 		must(p.t, second(third.EnableKey(p.t.Context(), &kms.EnableKeyInput{KeyId: &p.key})))
 		p.wantRejoined(thirdRegion)
 	})
 }
 
-func TestForcePromoteNamesRepairOfIncompleteReplica(t *testing.T) {
+func TestForcePromoteReachesIncompleteReplica(t *testing.T) {
 	withPromotion(t, []string{thirdRegion}, func(p *promotion) {
 		ctx := p.t.Context()
 		p.partition(east, west)
@@ -140,10 +127,7 @@ func TestForcePromoteNamesRepairOfIncompleteReplica(t *testing.T) {
 		instant, err := lagprofile.Preset("instant")
 		must(p.t, err)
 		must(p.t, p.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = instant }))
-		p.promote(west, false, "`meridian recover-region "+thirdRegion+" --accept-data-loss --force`")
-
-		must(p.t, p.c.Stop(ctx, thirdRegion+"/1"))
-		must(p.t, second(p.c.RecoverRegion(ctx, thirdRegion, cluster.RecoverOptions{Force: true})))
+		p.promote(false)
 		p.wantRejoined(thirdRegion)
 	})
 }
@@ -155,7 +139,7 @@ func TestForcePromoteNamesNoNeedlessRepair(t *testing.T) {
 			p.partition(east, west)
 			p.replicate(thirdRegion)
 			p.losePrimary()
-			p.promote(west, false, rejoinsThrough(thirdRegion, fourthRegion))
+			p.promote(false)
 			p.wantRejoined(thirdRegion, fourthRegion)
 		})
 	})
@@ -163,7 +147,7 @@ func TestForcePromoteNamesNoNeedlessRepair(t *testing.T) {
 		withPromotion(t, []string{thirdRegion}, func(p *promotion) {
 			p.partition(east, west)
 			p.replicate(thirdRegion)
-			p.promote(west, true, rejoinsThrough(thirdRegion, east))
+			p.promote(true)
 			must(p.t, p.c.Heal(p.t.Context(), "", ""))
 			p.wantRejoined(east, thirdRegion)
 		})
@@ -175,7 +159,7 @@ func TestForcePromoteNamesNoNeedlessRepair(t *testing.T) {
 			must(p.t, second(p.c.FenceLost(p.t.Context(), thirdRegion, true)))
 			time.Sleep(time.Second)
 			p.losePrimary()
-			p.promote(west, false, rejoinsThrough(thirdRegion, west))
+			p.promote(false)
 			p.wantRejoined(thirdRegion)
 		})
 	})
@@ -186,7 +170,7 @@ func TestForcePromoteNamesNoNeedlessRepair(t *testing.T) {
 			must(p.t, second(p.c.KMS(east).EnableKeyRotation(p.t.Context(), &kms.EnableKeyRotationInput{KeyId: &p.key})))
 			time.Sleep(time.Second)
 			p.losePrimary()
-			p.promote(west, false)
+			p.promote(false)
 			p.wantRejoined(thirdRegion)
 		})
 	})
@@ -197,7 +181,7 @@ func TestForcePromoteNamesNoNeedlessRepair(t *testing.T) {
 			destroyKey(p.t, p.c, thirdRegion, p.key)
 			p.replicate(thirdRegion)
 			p.losePrimary()
-			p.promote(west, false)
+			p.promote(false)
 			p.wantRejoined(thirdRegion)
 		})
 	})

@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+func TestOmittedReplicaWarnings(t *testing.T) {
+	key := func(region, primary, halted string) control.KeyState {
+		members := []control.ListedMember{{Region: primary}, {Region: region}}
+		return control.KeyState{
+			Region: region,
+			Known:  true,
+			Shared: &control.SharedState{Primary: primary, Members: members},
+			Own:    &control.OwnState{State: "Enabled", Halted: halted},
+		}
+	}
+	const upgrade = "may keep following A until every node of C and B is upgraded"
+	for name, tc := range map[string]struct {
+		other          control.KeyState
+		outdated, want string
+	}{
+		"rejoins by itself": {key("C", "A", ""), "", ""},
+		"halted":            {key("C", "A", "a violation"), "", "recover-region C --accept-data-loss --force`"},
+		"outdated replica":  {key("C", "A", ""), "C", upgrade},
+		"outdated primary":  {key("C", "A", ""), "B", upgrade},
+		"independent key":   {key("C", "C", ""), "C", ""},
+		"no key":            {control.KeyState{Region: "C"}, "C", ""},
+	} {
+		s := promotionSurvey{promoted: key("B", "A", ""), outdated: map[string]bool{tc.outdated: true}}
+		if s.omits(tc.other) {
+			s.omitted = append(s.omitted, tc.other)
+		}
+		got := strings.Join(s.warnings(), "\n")
+		if !strings.HasSuffix(got, tc.want) || (tc.want == "" && got != "") {
+			t.Errorf("%s: got the warning %q, want the ending %q", name, got, tc.want)
+		}
+	}
+}

@@ -20,7 +20,7 @@ type lastingKind struct {
 	name     string
 	nodes    int
 	election time.Duration // the election timeout; 0 is the default
-	terms    uint64        // limits the new terms
+	terms    uint64        // limits the new terms; 0 means that the leader stays
 	median   time.Duration // if not 0, limits the median duration of a write and a read
 	cases    []string      // `make test` runs only the first
 }
@@ -114,7 +114,7 @@ var healthyMajorities = []lastingKind{
 		"oneway * L",
 		"oneway * A; wait 2s; kill L",
 	}},
-	{name: "slow follower", nodes: 3, election: 2 * time.Second, terms: 0, median: 10 * time.Millisecond, cases: []string{
+	{name: "slow follower", nodes: 3, election: 2 * time.Second, median: 10 * time.Millisecond, cases: []string{
 		"delay A * 400ms",
 		"delay A * 50ms",
 		"delay A * 100ms",
@@ -169,7 +169,11 @@ func TestLastingFaultsBesideHealthyMajority(t *testing.T) {
 func TestLastingFaultsWithoutHealthyMajority(t *testing.T) {
 	for _, k := range []lastingKind{
 		{name: "only voter", nodes: 1, terms: 0, cases: []string{"hide L; wait 10s; heal"}},
-		{name: "two nodes", nodes: 2, terms: 10, cases: []string{"oneway L A", "oneway A L; restart L", "oneway A L; hide L"}},
+		{name: "two nodes", nodes: 2, terms: 10, cases: []string{
+			"oneway L A",
+			"oneway A L; restart L",
+			"oneway A L; hide L",
+		}},
 		{name: "three nodes", nodes: 3, terms: 14, cases: slices.Concat(
 			[]string{"oneway A B; kill L"},
 			oneWayCuts(noPair, ""),

@@ -89,6 +89,10 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 		})
 	}
 	wg.Wait()
+	for i := range regions {
+		regions[i].DownLinks = c.unexplainedDownLinks(lags[i], regions)
+	}
+
 	pending = view.Lags{}
 	for _, l := range slices.Concat(lags...) {
 		if l.PendingKeys > 0 {
@@ -170,6 +174,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			node.KnownLevel = reported.KnownLevel // the newest format version that its binary supports
 			if n.Name == s.Leader {
 				s.Undestroyed = reported.Undestroyed // deleted key material that some node could still decrypt
+				s.WritesBlocked = reported.WritesBlocked
 			}
 			s.Life = max(s.Life, reported.Life) // the recovery epoch
 			s.FeatureLevel = max(s.FeatureLevel, reported.FeatureLevel)

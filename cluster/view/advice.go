@@ -137,6 +137,8 @@ func (s *Status) clusterAdvice() (list []Advice) {
 			list = append(list, a)
 		}
 		list = append(list, r.clockAdvice()...)
+		list = append(list, r.blockedLeaderAdvice()...)
+		list = append(list, r.downLinkAdvice()...)
 		sealed = append(sealed, r.names(func(n NodeStatus) bool { return n.Sealed != "" })...)
 	}
 	list = mergeByVerb(list, "start ", "resume ") // "start a" and "start b" become "start a b"
@@ -198,7 +200,7 @@ func (s *Status) electionStormAdvice() []Advice {
 	most := 0
 	for _, r := range s.Regions {
 		allRunning := !r.any(func(n NodeStatus) bool { return n.State != Running })
-		if allRunning && r.RecentElections >= stormElections {
+		if allRunning && r.RecentElections >= stormElections && !r.WritesBlocked {
 			regions = append(regions, r.Region)
 			most = max(most, r.RecentElections)
 		}

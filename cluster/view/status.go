@@ -105,6 +105,10 @@ type RegionStatus struct {
 	// RecentElections counts the Raft elections of the last minute that every node has seen. Those caused by
 	// stopping or killing a node therefore do not count.
 	RecentElections int `json:"recentElections,omitempty"`
+	// WritesBlocked means that the leader cannot write, because no majority of the voters has connected to it.
+	WritesBlocked bool `json:"writesBlocked,omitempty"`
+	// DownLinks lists the Regions that have a leader, but to which the link stays down without an injected fault.
+	DownLinks []string `json:"downLinks,omitempty"`
 	// FeatureLevel gates the event types that the Region's log may contain. It increases once every
 	// node of the Raft group supports a higher level.
 	FeatureLevel uint32       `json:"featureLevel"`

@@ -49,6 +49,7 @@ func (n *Node) Status() control.Status {
 	}
 	if lead.Leader {
 		s.Role = control.Leader
+		s.WritesBlocked = n.region.WritesBlocked()
 	}
 
 	// The leader also reports the nodes that may still be able to decrypt deleted key material.

@@ -507,11 +507,12 @@ func (c *Cluster) checkPausable(names []string) error {
 	return nil
 }
 
-// Resume continues paused nodes with SIGCONT and sends them the current faults and replication
-// settings.
+// Resume continues paused nodes with SIGCONT. They obey the stored faults and replication settings at once (see
+// package changemark). Resume also sends those, which wakes idle connections and reaches nodes of earlier releases.
 func (c *Cluster) Resume(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		if c.isRemote(name) {
+			_, _ = c.connectSynced(ctx, name) // an earlier release accepts no files during a pause
 			if err := c.setRemotePaused(ctx, name, false); err != nil {
 				return err
 			}

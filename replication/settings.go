@@ -6,8 +6,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/changemark"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -48,6 +50,8 @@ func (s *Settings) Pauses(a, b string) bool {
 // LiveSettings holds a Region's active replication [Settings]. It is safe for concurrent use. The
 // zero value has no delays or pauses.
 type LiveSettings struct {
+	stored *changemark.Follower // nil without Follow
+
 	mu          sync.Mutex
 	settings    Settings
 	subscribers map[*Relay]struct{}         // Relays to notify of changes
@@ -60,15 +64,37 @@ func (s *LiveSettings) Set(settings Settings) error {
 	if err := settings.Validate(); err != nil {
 		return err
 	}
+	activated := s.activate(settings)
+	if activated {
+		s.notify()
+	}
+	return nil
+}
+
+// activate stores settings, and reports true, unless they are older than the active ones.
+func (s *LiveSettings) activate(settings Settings) bool {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if settings.Version < s.settings.Version {
-		s.mu.Unlock()
-		return nil
+		return false
 	}
 	s.settings = settings
-	s.mu.Unlock()
-	s.notify()
-	return nil
+	return true
+}
+
+// Follow activates the settings from load, which must validate them, after each change of mark and before their next
+// use. That reaches a process that was paused, and so missed a Set. Call Follow before any concurrent use.
+func (s *LiveSettings) Follow(mark *atomic.Uint64, load func() (Settings, error)) {
+	loaded := s.Current().Version
+	s.stored = changemark.Follow(mark, func() {
+		settings, err := load()
+		if err != nil || settings.Version == loaded {
+			return
+		}
+		loaded = settings.Version
+		s.activate(settings)
+		go s.notify() // the caller may be a Relay that holds its locks
+	})
 }
 
 // notify tells the subscribers that the settings have changed.
@@ -111,6 +137,7 @@ func (s *LiveSettings) isExempt(key keyengine.Ref) bool {
 
 // Current returns the active settings.
 func (s *LiveSettings) Current() Settings {
+	s.stored.CatchUp()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.settings
@@ -118,6 +145,7 @@ func (s *LiveSettings) Current() Settings {
 
 // Pauses reports whether replication between Regions a and b is paused.
 func (s *LiveSettings) Pauses(a, b string) bool {
+	s.stored.CatchUp()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.settings.Pauses(a, b)
@@ -126,6 +154,7 @@ func (s *LiveSettings) Pauses(a, b string) bool {
 // HandoffTimeout returns the timeout for moving a key's primary to another Region: the default,
 // usual, extended as needed to allow for the configured replication delays.
 func (s *LiveSettings) HandoffTimeout(usual time.Duration) time.Duration {
+	s.stored.CatchUp()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.settings.Lag.HandoffTimeout(usual)

@@ -49,7 +49,7 @@ func newConn(l *Layer, base net.Conn, dst string, calls bool) *conn {
 	}
 }
 
-func (c *conn) link() link { return c.layer.state.Load().link(c.layer.self, c.dst) }
+func (c *conn) link() link { return c.layer.current().link(c.layer.self, c.dst) }
 
 // Read returns received bytes once their delay has elapsed and the link is not partitioned.
 func (c *conn) Read(b []byte) (int, error) {
@@ -86,11 +86,11 @@ func (c *conn) readQueued(b []byte) (int, error) {
 			return 0, os.ErrDeadlineExceeded
 		default:
 		}
-		s := c.layer.state.Load()
+		s := c.layer.current()
 		changed := c.in.watch()
 		var wait time.Duration
-		if !s.link(c.layer.self, c.dst).partitioned {
-			n, due, err := c.in.pop(b)
+		if k := s.link(c.layer.self, c.dst); !k.partitioned {
+			n, due, err := c.in.pop(b, k.in)
 			if n > 0 || err != nil {
 				return n, err
 			}
@@ -216,17 +216,17 @@ func (c *conn) receive() {
 func (c *conn) send() {
 	buf := make([]byte, maxChunk)
 	for {
-		rules := c.layer.state.Load()
+		rules := c.layer.current()
 		queueChanged := c.out.watch() // before reading the queue, so that no change is missed
 		closed := c.isClosed()
-		partitioned := rules.link(c.layer.self, c.dst).partitioned
-		if closed && (partitioned || c.out.empty()) {
+		k := rules.link(c.layer.self, c.dst)
+		if closed && (k.partitioned || c.out.empty()) {
 			c.Conn.Close()
 			return
 		}
 		var wait time.Duration // 0 means no timeout
-		if !partitioned {
-			n, untilDue, err := c.out.pop(buf)
+		if !k.partitioned {
+			n, untilDue, err := c.out.pop(buf, k.out)
 			if err != nil {
 				c.Conn.Close()
 				return

@@ -42,12 +42,19 @@ func (l *Layer) handshake(ctx context.Context, dst string) error {
 	if err != nil || k.clear() {
 		return err
 	}
-	t := time.NewTimer(l.sampleDelay(k.out) + l.sampleDelay(k.in))
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-		return ctx.Err()
+	began := time.Now()
+	out, in := l.sampleDelay(k.out), l.sampleDelay(k.in)
+	for {
+		s := l.current()
+		k = s.link(l.self, dst)
+		wait := k.out.limit(out) + k.in.limit(in) - time.Since(began)
+		if wait <= 0 {
+			break
+		}
+		waitAny(wait, s.replaced, ctx.Done(), nil, nil)
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 	}
 	_, err = l.awaitHeal(ctx, dst)
 	return err
@@ -56,7 +63,7 @@ func (l *Layer) handshake(ctx context.Context, dst string) error {
 // awaitHeal blocks until the link to dst is not partitioned.
 func (l *Layer) awaitHeal(ctx context.Context, dst string) (link, error) {
 	for {
-		s := l.state.Load()
+		s := l.current()
 		k := s.link(l.self, dst)
 		if !k.partitioned {
 			return k, nil

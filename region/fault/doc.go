@@ -7,7 +7,7 @@
 //   - A partition is a black hole: it returns no errors. Bytes in both directions are buffered up
 //     to a limit, after which Write blocks as on a full socket. Dials block, and deadlines still
 //     apply. When the partition heals, the buffered bytes are delivered in order.
-//   - A delay preserves byte order and throughput.
+//   - A delay preserves byte order and throughput. It ends with its rule, also for queued bytes.
 //   - A connection without a rule adds little overhead to each call.
 //
 // Like TCP, this package never drops or duplicates bytes within a connection. Drop and duplicate

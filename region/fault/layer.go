@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/changemark"
 	"github.com/meridian-kms/meridian/internal/walltimer"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -32,9 +33,10 @@ func Names(c *layout.Cluster) Lookup {
 
 // Layer injects faults into one node's outgoing connections. It is safe for concurrent use.
 type Layer struct {
-	self  string
-	names atomic.Pointer[Lookup]
-	state atomic.Pointer[state]
+	self   string
+	names  atomic.Pointer[Lookup]
+	state  atomic.Pointer[state]
+	stored *changemark.Follower // nil without Follow
 
 	mu     sync.Mutex // serializes state changes and guards expiry
 	expiry *walltimer.Timer
@@ -61,6 +63,22 @@ func New(self string, names Lookup, seed uint64) *Layer {
 
 // SetNames replaces the address-to-node mapping after a membership change.
 func (l *Layer) SetNames(names Lookup) { l.names.Store(&names) }
+
+// Follow makes the Layer activate the table from load after each change of mark, before it passes another byte. That
+// reaches a process that was paused, and so missed a Set. Call Follow before the Layer's first use.
+func (l *Layer) Follow(mark *atomic.Uint64, load func() (Table, error)) {
+	l.stored = changemark.Follow(mark, func() {
+		if t, err := load(); err == nil {
+			_ = l.Set(t) // an invalid table leaves the active one
+		}
+	})
+}
+
+// current returns the state that applies now. The caller must not hold l.mu.
+func (l *Layer) current() *state {
+	l.stored.CatchUp()
+	return l.state.Load()
+}
 
 // Set activates t for all connections before returning. It ignores a table older than the active
 // one, so updates may arrive out of order.
@@ -107,17 +125,17 @@ func (l *Layer) expire(s *state) {
 }
 
 // Version returns the version of the active fault table.
-func (l *Layer) Version() uint64 { return l.state.Load().version }
+func (l *Layer) Version() uint64 { return l.current().version }
 
 // Fate randomly decides whether to drop or duplicate one message to node dst.
 func (l *Layer) Fate(dst string) (drop, duplicate bool) {
-	k := l.state.Load().link(l.self, dst)
+	k := l.current().link(l.self, dst)
 	return l.chance(k.drop), l.chance(k.duplicate)
 }
 
 // Impairs reports whether a rule blocks, delays or drops this node's messages to node dst.
 func (l *Layer) Impairs(dst string) bool {
-	k := l.state.Load().link(l.self, dst)
+	k := l.current().link(l.self, dst)
 	return k.partitioned || k.out != delaySpec{} || k.drop > 0
 }
 
@@ -152,6 +170,12 @@ type delaySpec struct{ latency, jitter time.Duration }
 func (d *delaySpec) add(r Rule) {
 	d.latency += r.Latency
 	d.jitter += r.Jitter
+}
+
+// limit shortens a delay that was sampled under earlier rules to the longest that d allows, so that no delay outlasts
+// its rule.
+func (d *delaySpec) limit(sampled time.Duration) time.Duration {
+	return min(sampled, d.latency+d.jitter)
 }
 
 // clear reports whether the link is neither partitioned nor delayed.

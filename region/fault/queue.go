@@ -5,20 +5,19 @@ import (
 	"time"
 )
 
-// queue is a FIFO of byte chunks, each with a delivery time, optionally terminated by an error.
+// queue is a FIFO of delayed byte chunks, optionally terminated by an error.
 type queue struct {
 	mu      sync.Mutex
 	chunks  []chunk
 	size    int
-	last    time.Time // delivery time of the newest chunk; keeps jitter from reordering chunks
 	err     error
-	errDue  time.Time
 	changed chan struct{} // closed and replaced on every change
 }
 
 type chunk struct {
-	b   []byte
-	due time.Time
+	b      []byte
+	queued time.Time
+	delay  time.Duration
 }
 
 func newQueue() *queue { return &queue{changed: make(chan struct{})} }
@@ -43,17 +42,9 @@ func (q *queue) push(b []byte, delay time.Duration) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.last = q.due(delay)
-	q.chunks = append(q.chunks, chunk{append([]byte(nil), b...), q.last})
+	q.chunks = append(q.chunks, chunk{b: append([]byte(nil), b...), queued: time.Now(), delay: delay})
 	q.size += len(b)
 	q.notify()
-}
-
-func (q *queue) due(delay time.Duration) time.Time {
-	if due := time.Now().Add(delay); due.After(q.last) {
-		return due
-	}
-	return q.last
 }
 
 // fail terminates the queue with err, which is delivered after the queued chunks.
@@ -61,7 +52,7 @@ func (q *queue) fail(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.err == nil {
-		q.err, q.errDue = err, q.due(0)
+		q.err = err
 		q.notify()
 	}
 }
@@ -85,15 +76,19 @@ func (q *queue) empty() bool {
 	return len(q.chunks) == 0
 }
 
-// pop moves bytes whose delivery time has come into b, which must not be empty. If none are due, it returns
-// the terminal error once that is due, or else the positive time until the next chunk or the error is due. If
-// there is nothing to deliver, all results are zero.
-func (q *queue) pop(b []byte) (n int, wait time.Duration, err error) {
+// pop moves the bytes that are due into b, which must not be empty. active is the link's present delay, which no chunk
+// exceeds. If no bytes are due, pop returns the positive time until some are or, if the queue is empty, its terminal
+// error, if any.
+func (q *queue) pop(b []byte, active delaySpec) (n int, wait time.Duration, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	for len(q.chunks) > 0 && n < len(b) && !q.chunks[0].due.After(now) {
+	for len(q.chunks) > 0 && n < len(b) {
 		head := &q.chunks[0]
+		wait = active.limit(head.delay) - now.Sub(head.queued)
+		if wait > 0 {
+			break
+		}
 		copied := copy(b[n:], head.b)
 		n += copied
 		head.b = head.b[copied:]
@@ -106,15 +101,10 @@ func (q *queue) pop(b []byte) (n int, wait time.Duration, err error) {
 		q.notify()
 		return n, 0, nil
 	}
-	switch {
-	case len(q.chunks) > 0:
-		return 0, q.chunks[0].due.Sub(now), nil
-	case q.err != nil && !q.errDue.After(now):
-		return 0, 0, q.err
-	case q.err != nil:
-		return 0, q.errDue.Sub(now), nil
+	if len(q.chunks) > 0 {
+		return 0, wait, nil
 	}
-	return 0, 0, nil
+	return 0, 0, q.err
 }
 
 // waitAny blocks until d elapses or one of the channels is ready. A zero d means no timeout.

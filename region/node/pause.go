@@ -12,11 +12,14 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/changemark"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
+	"github.com/meridian-kms/meridian/replication"
 )
 
 // A remote operator cannot signal the node's process, and a process stopped with SIGSTOP cannot
@@ -27,6 +30,20 @@ const (
 	parentPollInterval = 100 * time.Millisecond // between checks that the node process still exists
 	pausedConnTimeout  = 5 * time.Second        // how long a non-operator connection hangs before it is closed
 )
+
+// followStoredFaults makes the node obey the faults and replication settings that are stored while it is paused, from
+// the moment that it continues.
+func (c *Config) followStoredFaults(dir layout.Dir) {
+	mark, err := changemark.Map(string(c.Dir))
+	if err != nil {
+		c.Logger.Warn("after a pause, this node may briefly ignore the faults that were injected meanwhile", "err", err)
+		return
+	}
+	c.Faults.Follow(mark, func() (fault.Table, error) { return fault.Load(dir.FaultsFile()) })
+	c.Replication.Follow(mark, func() (replication.Settings, error) {
+		return replication.LoadSettings(dir.DialsFile())
+	})
+}
 
 // pause starts a helper process that suspends this node with SIGSTOP. The node may be suspended
 // before it sends the response.
@@ -68,7 +85,7 @@ func (a *adminAPI) startPauseHelper(port *net.TCPListener) error {
 // resumes, shuts down or kills the node, or when the node exits. Meanwhile it serves operators on
 // the node's internal port and leaves all other connections hanging.
 func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log *slog.Logger) error {
-	h := &pauseHelper{pid: pid, port: port, done: make(chan struct{})}
+	h := &pauseHelper{dir: dir, pid: pid, port: port, done: make(chan struct{})}
 	file, err := layout.ReadCluster(dir)
 	if err != nil {
 		return err
@@ -119,6 +136,7 @@ func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log
 }
 
 type pauseHelper struct {
+	dir    layout.Dir
 	pid    int // the paused node's process
 	port   net.Listener
 	status control.Status
@@ -142,6 +160,7 @@ func (h *pauseHelper) admitOperator(peer trust.Name) error {
 func (h *pauseHelper) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, h.status) })
+	mux.HandleFunc("PUT /v1/shared", h.putShared)
 	mux.HandleFunc("POST /v1/resume", h.release(syscall.SIGCONT))
 	mux.HandleFunc("POST /v1/shutdown", h.release(syscall.SIGTERM, syscall.SIGCONT))
 	mux.HandleFunc("POST /v1/kill", h.release(syscall.SIGKILL))
@@ -149,6 +168,16 @@ func (h *pauseHelper) handler() http.Handler {
 		writeError(w, http.StatusConflict, fmt.Errorf("node %s is paused; run `meridian resume %[1]s`", h.status.Name))
 	})
 	return mux
+}
+
+// putShared stores the shared cluster files for the node, which reads them when it continues.
+func (h *pauseHelper) putShared(w http.ResponseWriter, r *http.Request) {
+	body := http.MaxBytesReader(w, r.Body, control.MaxShared)
+	if status, err := installShared(h.dir, h.status.Name, body); err != nil {
+		writeError(w, status, err)
+		return
+	}
+	w.WriteHeader(http.StatusNoContent)
 }
 
 // release returns a handler that closes the helper's copy of the listener and sends signals to the

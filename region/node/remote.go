@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"path/filepath"
 
+	"github.com/meridian-kms/meridian/internal/changemark"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -20,20 +22,29 @@ func (a *adminAPI) putShared(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusConflict, err)
 		return
 	}
-	var f layout.Files
-	err := json.NewDecoder(r.Body).Decode(&f)
-	if err == nil {
-		err = a.config.Layout.CheckShared(f)
-	}
-	if err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid shared cluster files: %w", err))
+	if status, err := installShared(a.config.Layout, a.config.Node.Name, r.Body); err != nil {
+		writeError(w, status, err)
 		return
 	}
-	if err := errors.Join(a.config.Layout.Install(f), a.reloader.reloadLayout()); err != nil {
+	if err := a.reloader.reloadLayout(); err != nil {
 		writeError(w, http.StatusConflict, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
+}
+
+// installShared stores the shared cluster files in body, and makes the named node obey the faults among them. An error
+// comes with its HTTP status.
+func installShared(dir layout.Dir, name string, body io.Reader) (status int, err error) {
+	var f layout.Files
+	err = json.NewDecoder(body).Decode(&f)
+	if err == nil {
+		err = dir.CheckShared(f)
+	}
+	if err != nil {
+		return http.StatusBadRequest, fmt.Errorf("invalid shared cluster files: %w", err)
+	}
+	return http.StatusConflict, errors.Join(dir.Install(f), changemark.Touch(string(dir.Node(name))))
 }
 
 // copyRing returns a copy of the key ring for another node of the Region, encrypted under a new

@@ -80,6 +80,9 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 		recordFailedStart(dir.Node(name), err)
 		return err
 	}
+	if !o.Colocated { // only a node with its own process can be paused
+		c.followStoredFaults(dir)
+	}
 	stopRequested := make(chan struct{})
 	c.Version = o.Version
 	c.buildID = o.BuildID

@@ -12,7 +12,8 @@ import (
 // packet is a replication message or response in flight between two Regions.
 type packet struct {
 	src, dst *simRegion
-	sender   string        // the endpoint of src when it sent the packet
+	sender   string // the endpoint of src when it sent the packet
+	sentAt   time.Duration
 	at       time.Duration // virtual arrival time
 	seq      uint64        // sequence number; orders packets that arrive together
 	event    relay.Event
@@ -63,7 +64,7 @@ func (w *World) chance(p float64) bool { return p > 0 && w.random.Float64() < p 
 
 // enqueue schedules a packet for delivery, unless an injected Drop fault discards it.
 func (w *World) enqueue(p packet) {
-	p.sender = p.src.endpoint()
+	p.sender, p.sentAt = p.src.endpoint(), w.time()
 	l := w.link(p.sender, p.dst.endpoint())
 	if w.chance(l.drop) {
 		return
@@ -78,6 +79,15 @@ func (w *World) enqueue(p packet) {
 		w.sent++
 		p.seq = w.sent
 		w.inFlight = append(w.inFlight, p)
+	}
+}
+
+// limitDelays shortens the trip of each packet in flight to the longest that its link now allows, so that no delay
+// outlasts its fault.
+func (w *World) limitDelays() {
+	for i, p := range w.inFlight {
+		l := w.link(p.sender, p.dst.endpoint())
+		w.inFlight[i].at = min(p.at, p.sentAt+w.options.Latency+l.latency+l.jitter)
 	}
 }
 

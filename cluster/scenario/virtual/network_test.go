@@ -85,3 +85,22 @@ func TestDropAffectsPrecheck(t *testing.T) {
 		t.Errorf("got a response: agreed %v, error %v", agreed, rejection)
 	}
 }
+
+func TestHealEndsDelayOfPacketsInFlight(t *testing.T) {
+	w, err := New(Options{Seed: 1, Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	delay := world.Fault{Kind: world.Delay, From: "us-east-1", To: "eu-west-1", Latency: time.Minute}
+	if err := w.Fault(t.Context(), delay); err != nil {
+		t.Fatal(err)
+	}
+	w.enqueue(packet{src: w.region("us-east-1"), dst: w.region("eu-west-1")})
+	if err := w.Heal(t.Context(), "us-east-1", "eu-west-1"); err != nil {
+		t.Fatal(err)
+	}
+	if wait := w.inFlight[len(w.inFlight)-1].at - w.time(); wait != w.options.Latency {
+		t.Errorf("the packet arrives in %v, want %v", wait, w.options.Latency)
+	}
+}

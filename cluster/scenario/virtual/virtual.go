@@ -263,6 +263,7 @@ func (w *World) Fault(_ context.Context, f world.Fault) error {
 		return old.Kind == f.Kind && old.joins(f.From, f.To) && sameDirection
 	})
 	w.faults = append(w.faults, activeFault{Fault: f, since: w.time(), named: named})
+	w.limitDelays()
 	w.applyFaults()
 	return nil
 }
@@ -289,6 +290,7 @@ func (w *World) Heal(_ context.Context, a, b string) error {
 func (w *World) removeFaults(match func(activeFault) bool) {
 	if slices.ContainsFunc(w.faults, match) {
 		w.faults = slices.DeleteFunc(w.faults, match)
+		w.limitDelays()
 		w.applyFaults()
 	}
 }

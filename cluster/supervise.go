@@ -38,17 +38,27 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)
 	defer cancel()
-	s := &supervisor{c: c}
+	overdue, killChildren := context.WithCancel(context.WithoutCancel(ctx))
+	defer killChildren()
+	s := &supervisor{c: c, overdue: overdue}
 	s.startNodes()
 	s.children.Go(func() { c.Maintain(ctx) })
 	s.runFrontDoor(ctx)
+	if err := process.Removed(ctx); err != nil {
+		// Each process exits by itself. The PID files are gone, or name those of another cluster.
+		timer := time.AfterFunc(termTimeout, killChildren)
+		defer timer.Stop()
+		s.children.Wait()
+		return err
+	}
+
 	if s.binaryGone() { // that cause of failures ends with this supervisor
 		startfail.Clear(c.Dir)
 	}
 	c.Note("stopping the cluster")
 	stopped := c.stopAll()
 	s.children.Wait()
-	return cmp.Or(process.Removed(ctx), stopped)
+	return stopped
 }
 
 // Maintain runs the background tasks of a running cluster, such as scheduled backups and
@@ -93,6 +103,14 @@ func (c *Cluster) ClaimSupervision() error {
 type supervisor struct {
 	c        *Cluster
 	children sync.WaitGroup
+	overdue  context.Context // done when the remaining children must be killed
+}
+
+// await waits for a child process to exit.
+func (s *supervisor) await(cmd *exec.Cmd) {
+	stop := context.AfterFunc(s.overdue, func() { _ = cmd.Process.Kill() })
+	defer stop()
+	_ = cmd.Wait() // ProcessState has the result
 }
 
 // startNodes starts all stopped local nodes and leaves running ones alone. A node that fails to
@@ -119,7 +137,7 @@ func (s *supervisor) startNodes() {
 // reap waits for a node's process to exit and records its exit code, unless the node has been
 // restarted since.
 func (s *supervisor) reap(name string, cmd *exec.Cmd) {
-	_ = cmd.Wait()
+	s.await(cmd)
 	code := cmd.ProcessState.ExitCode()
 	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		code = 128 + int(status.Signal())
@@ -138,6 +156,9 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 		poll := wake.Tick(watchInterval) // a gateway that an earlier supervisor started must be polled
 		var exited chan string           // receives how the process ended
 		if !gateway.Alive() && time.Since(lastStart) >= restartInterval {
+			if process.Removed(ctx) != nil {
+				return
+			}
 			if !lastStart.IsZero() {
 				s.c.Note("the gateway exited; restarting it")
 			}
@@ -149,7 +170,7 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 				poll = nil // this gateway is a child process, so Wait reports its exit
 				exited = make(chan string, 1)
 				s.children.Go(func() {
-					_ = cmd.Wait()
+					s.await(cmd)
 					exited <- cmd.ProcessState.String()
 				})
 			}
@@ -159,6 +180,9 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 			return
 		case <-poll:
 		case state := <-exited:
+			if process.Removed(ctx) != nil { // the gateway has noticed it first
+				return
+			}
 			startfail.Record(s.c.Dir, startfail.Gateway, cmp.Or(startfail.LastError(s.c.Dir.FrontLog()), state))
 		}
 	}

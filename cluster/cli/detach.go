@@ -121,7 +121,12 @@ func (o *processFlags) awaitShutdown(ctx context.Context, c *inprocess.Cluster) 
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)
 	defer cancel()
-	return errors.Join(c.Wait(ctx), process.Removed(ctx))
+	waitErr := c.Wait(ctx)
+	removed := process.Removed(ctx)
+	if _, err := os.Stat(c.Dir.ClusterFile()); removed != nil && err == nil {
+		os.Exit(exitFailed) // a graceful stop would write and delete the files of the cluster that is there now
+	}
+	return errors.Join(waitErr, removed)
 }
 
 // reportReady gives up the descriptors that a detached server has from its caller, and lets the command that

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"os"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -21,11 +23,19 @@ func (a *app) holder() *cobra.Command {
 			`. It freezes the node
 and listens on the node's internal port for the request to resume.`,
 		Args: exactly(0),
-		RunE: with(a.openPartial, func(_ context.Context, c *client.Client, _ []string) error {
+		RunE: with(a.openPartial, func(ctx context.Context, c *client.Client, _ []string) error {
 			port, err := process.HeldPort()
 			if err != nil {
 				return err
 			}
+			// The paused node cannot notice that its directory is deleted. Its exit also ends the helper.
+			watched, stopWatching := process.Node(c.Dir, name).WatchDir(context.WithoutCancel(ctx))
+			defer stopWatching()
+			context.AfterFunc(watched, func() {
+				if process.Removed(watched) != nil && os.Getppid() == pid {
+					_ = syscall.Kill(pid, syscall.SIGKILL)
+				}
+			})
 			return node.RunPauseHelper(c.Dir, name, pid, port, cluster.Logger(c.File, a.err))
 		}),
 	}

@@ -46,8 +46,17 @@ func (a *app) runNodeProcess(ctx context.Context, c *client.Client, name string)
 		return err
 	}
 	defer closeLog()
-	ctx, cancel := process.Node(c.Dir, name).WatchDir(ctx)
+	watched, cancel := process.Node(c.Dir, name).WatchDir(ctx)
 	defer cancel()
-	err = a.runNode(ctx, c.Dir, name, node.Machine{}, cluster.Logger(c.File, out))
-	return errors.Join(err, process.Removed(ctx))
+	stopped := make(chan error, 1)
+	go func() { stopped <- a.runNode(ctx, c.Dir, name, node.Machine{}, cluster.Logger(c.File, out)) }()
+	select {
+	case err := <-stopped:
+		return errors.Join(err, process.Removed(watched))
+	case <-watched.Done():
+	}
+	if err := process.Removed(watched); err != nil {
+		return err // a graceful stop would write and delete files at paths that may now be another node's
+	}
+	return <-stopped
 }

@@ -20,7 +20,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
-	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
@@ -168,59 +167,6 @@ func (r Role) ExitCode() (code int, ok bool) {
 		return 0, false
 	}
 	return f.Code, true
-}
-
-// watchInterval is how often a process checks that its data directory still exists.
-const watchInterval = 500 * time.Millisecond
-
-// removedError is the cancellation cause when a process's data directory has been deleted.
-type removedError struct{ error }
-
-// Removed returns an error if ctx, from [Role.WatchDir], was canceled because the data directory
-// was deleted. Otherwise it returns nil.
-func Removed(ctx context.Context) error {
-	if gone, ok := errors.AsType[removedError](context.Cause(ctx)); ok {
-		return gone
-	}
-	return nil
-}
-
-// WatchDir returns a child of ctx that is canceled when the cluster's directory, or this node's, is
-// deleted. The process must then exit on its own: its pid file is gone, so no command could find
-// it. The watcher also rotates the role's log.
-func (r Role) WatchDir(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	name, isNode := flagValue(r.args, "--name")
-	atStart, err := layout.ReadNode(r.dir.Node(name))
-	isNode = isNode && err == nil // without a readable node file, watch only the cluster's directory
-	checkRemoved := func() error {
-		if _, err := os.Stat(r.dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s was removed while the cluster ran", r.dir)
-		}
-		if !isNode {
-			return nil
-		}
-		current, err := layout.ReadNode(r.dir.Node(name))
-		replaced := err == nil && current.ID != atStart.ID
-		if replaced || errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s was removed while the node ran", r.dir.Node(name))
-		}
-		return nil
-	}
-	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-wake.Tick(watchInterval):
-				if err := checkRemoved(); err != nil {
-					cancel(removedError{err})
-				}
-				_ = r.trimLog() // retried on the next tick
-			}
-		}
-	}()
-	return ctx, func() { cancel(nil) }
 }
 
 // trimLog rotates a log larger than maxLogBytes by copying it to a ".old" file and truncating it.

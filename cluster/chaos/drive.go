@@ -27,6 +27,7 @@ func (r *run) drive(ctx context.Context) {
 	}
 	n := newNemesis(r.c, r.rec, r.Note)
 	n.exits = r.exits
+	n.canary = r.canary
 	r.Drive(ctx, func(ctx context.Context, f Fault) Applied { return n.takeTurn(ctx, n.enqueue(f)) })
 	r.report.Faults = n.applied
 	slices.SortFunc(r.report.Faults, func(a, b Applied) int { return int(a.Begin - b.Begin) })

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -19,8 +20,10 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/leak"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -93,10 +96,37 @@ func (inj *injector) roll(_ Fault, regions []string) error {
 }
 
 func (inj *injector) replace(_ Fault, nodes []string) error {
-	return inj.bounded(inj.retrying(func(ctx context.Context) error {
-		_, err := inj.c.Replace(ctx, nodes[0], true)
+	var retired []layout.NodeDir
+	err := inj.bounded(inj.retrying(func(ctx context.Context) error {
+		did, err := inj.c.Replace(ctx, nodes[0], true)
+		if did.Lost != "" {
+			retired = append(retired, layout.NodeDir(did.Lost))
+		}
 		return err
 	}))
+	if err != nil || inj.simulation != nil {
+		return err
+	}
+	for _, dir := range retired {
+		err = errors.Join(err, deleteStores(dir, inj.canary))
+	}
+	return err
+}
+
+// deleteStores deletes the Raft log and state of a node whose replacement has caught up. With a copy for each
+// replacement, a run's disk use would grow quadratically. A store that may hold the canary stays, for the checker
+// "secrets" to report.
+func deleteStores(dir layout.NodeDir, canary leak.Canary) error {
+	for _, store := range []string{dir.Raft(), dir.State()} {
+		_, leaks, err := canary.Search(store)
+		if err != nil || len(leaks) > 0 {
+			continue
+		}
+		if err := os.RemoveAll(store); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // resize temporarily adds or removes a node, and then restores the Region's original node count and

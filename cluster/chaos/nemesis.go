@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/leak"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -70,6 +71,7 @@ type nemesis struct {
 	program process.Program
 	rec     *history.Recorder
 	note    func(string, ...any)
+	canary  leak.Canary
 	begun   atomic.Int64 // number of faults so far
 
 	progress   *progress    // nil if a Driver injects the faults
@@ -141,6 +143,7 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 	inj.simulation = n.simulation
 	inj.progress = n.progress
 	inj.exits = n.exits
+	inj.canary = n.canary
 	inj.transport = n.transport
 	var err error
 	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
@@ -179,6 +182,7 @@ type injector struct {
 	rec        *history.Recorder
 	progress   *progress
 	exits      *exitChecker
+	canary     leak.Canary
 	transport  func(http.RoundTripper) http.RoundTripper
 	a          *Applied
 	owner      string // marks the fault's rules, so that reverting it leaves overlapping faults active

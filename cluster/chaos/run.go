@@ -15,7 +15,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
-	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -156,9 +155,7 @@ func (r *run) perform(ctx context.Context) error {
 	cleanupCtx := context.WithoutCancel(ctx)
 	if ctx.Err() != nil {
 		r.report.Stopped = time.Duration(r.report.LoadEnd - r.report.LoadBegin).Round(time.Second).String()
-		r.Note("stopped after %s of %s: healing faults and checking the history; "+
-			"if you exit now, stop the cluster with `meridian down --data %s`",
-			r.report.Stopped, r.For, shellquote.Join(string(r.c.Dir)))
+		r.Note("stopped after %s of %s: healing faults and checking the history", r.report.Stopped, r.For)
 	}
 	r.heal(cleanupCtx) // also sets r.settled, the verdict on convergence
 	stopProbing()
@@ -227,6 +224,7 @@ func (r *run) load(ctx context.Context) {
 	nemesis := newNemesis(r.c, r.rec, r.Note)
 	nemesis.asWritten = r.asWritten
 	nemesis.exits = r.exits
+	nemesis.canary = r.canary
 	nemesis.transport = r.Transport
 	nemesis.progress = &progress{note: r.Note}
 	nemesis.progress.print(r.report.LoadBegin, "the load begins")

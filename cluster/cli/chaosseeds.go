@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,19 +124,12 @@ func (s *seedSearch) add(report *chaos.Report, err error) (outcome string) {
 	s.Calls += report.Calls
 	s.Faults += report.Worked
 
-	problem := firstProblem(report)
-	if problem == "" {
-		return "ok"
+	if problem := firstProblem(report); problem != "" {
+		s.Problems[seed] = problem
+		s.Failure = cmp.Or(s.Failure, report)
 	}
-	s.Problems[seed] = problem
-	if s.Failure == nil {
-		s.Failure = report
-	}
-	if !report.Violated() {
-		return "undecided"
-	}
-	s.violated = true
-	return "VIOLATED"
+	s.violated = s.violated || report.Violated()
+	return report.Word()
 }
 
 // firstProblem returns why a run did not pass, or "" if it did.

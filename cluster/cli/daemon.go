@@ -26,6 +26,17 @@ func runsServer(cmd *cobra.Command) bool {
 	return slices.Contains(daemons, name) || name == "up" || name == "join" || name == "xks-proxy"
 }
 
+// cleansUp reports whether cmd would leave processes, files, keys or half of a change behind if a closed pipe ended it.
+// Ctrl-C closes the pipe of `meridian ... | tee log` just when the cleanup begins.
+func cleansUp(cmd *cobra.Command) bool {
+	switch commandName(cmd) {
+	case "add", "backup", "bench", "chaos", "compare", "down", "explore", "floor", "invite", "record finish",
+		"recover-region", "remove", "replace", "restart", "restore", "scenario run", "verify":
+		return true
+	}
+	return false
+}
+
 // brokenPipes receives SIGPIPE, and is never read.
 var brokenPipes = make(chan os.Signal, 1)
 

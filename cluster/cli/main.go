@@ -99,7 +99,7 @@ func (a *app) main(args []string) int {
 	a.escapeOutput() // from here on, a.out and a.err escape control characters
 	root := a.root()
 	found, _, _ := root.Find(args) // execute reports the error
-	if runsServer(found) {
+	if runsServer(found) || cleansUp(found) {
 		a.outliveReaders()
 	}
 	root.SetOut(a.out)

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/access/portowner"
 	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
@@ -320,6 +321,9 @@ func (a *app) newBackend(ctx context.Context, s *scenario.Scenario, o scenarioFl
 			return nil, err
 		}
 		if err := c.Client().NeedDevelopmentKeys("a scenario"); err != nil {
+			return nil, err
+		}
+		if err := portowner.Check(ctx, c.Client()); err != nil {
 			return nil, err
 		}
 		return live.Running(c, o.fencing), nil

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -309,6 +310,9 @@ func (a *app) awaitStartup(
 func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, o *clusterflags.Flags) error {
 	if err := c.AwaitReady(ctx); err != nil {
 		return err
+	}
+	if faults, _ := c.Client().Faults(); len(faults) > 0 && !a.json { // the nodes report an unreadable table
+		a.note("still injected: %s; `meridian heal` removes network faults", linkfault.Faults(faults))
 	}
 	err := o.Finish(ctx, c)
 	if err != nil && ctx.Err() == nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -73,8 +74,10 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 	lastSeen := time.Now()
 	lastLog := time.Now()
 	var reason error // why the latest attempt failed
+	faultHint := func() string { return linkfault.Inside(m.Dir, layout.RegionOf(n.Name)).Hint() }
 	stuck := func() error {
-		return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, lastStage, cmp.Or(reason, ctx.Err()))
+		return fmt.Errorf("%w: node %s %v (%v)%s",
+			client.ErrUnknown, n.Name, lastStage, cmp.Or(reason, ctx.Err()), faultHint())
 	}
 	for {
 		current, err := m.advance(ctx, n)
@@ -101,7 +104,7 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 		}
 		if err != nil && time.Since(lastLog) > progressInterval {
 			lastLog = time.Now()
-			m.Logf("waiting: node %s %v (%v)", n.Name, lastStage, err)
+			m.Logf("waiting: node %s %v (%v)%s", n.Name, lastStage, err, faultHint())
 		}
 	}
 }

@@ -24,3 +24,8 @@ func TestFollowerReloadsOncePerChange(t *testing.T) {
 		}
 	}
 }
+
+func TestNilFollowerDoesNotPanic(*testing.T) {
+	var follower *Follower
+	follower.CatchUp()
+}

@@ -137,6 +137,17 @@ func TestStalls(t *testing.T) {
 		"a queue that shrinks": {func(r *Run) {
 			r.sample(func(i int) relay.Lag { return relay.Lag{PendingKeys: 9 - i/10, OldestMillis: int64(i)} })
 		}, "a to b stalled for at most 9s,"},
+		"keys that pass the stuck ones": {func(r *Run) {
+			r.sample(func(i int) relay.Lag { return relay.Lag{PendingKeys: 1 + i%2, OldestMillis: int64(i)} })
+		}, "a to b stalled for at most 1m0s,"},
+		"a queue that drains as slowly as it grew": {func(r *Run) {
+			r.sample(func(i int) relay.Lag { return relay.Lag{PendingKeys: 1 + min(i, 60-i), OldestMillis: int64(i)} })
+		}, "a to b stalled for at most 35s,"},
+		"an election is no progress": {func(r *Run) {
+			r.sample(stuck)
+			r.Replication.Observe(61*second, nil, []string{"a"})
+			r.Replication.Observe(62*second, []relay.Lag{{From: "a", To: "b", PendingKeys: 1}}, nil)
+		}, "a to b stalled for at most 1m2s,"},
 		"a queue that turns over": {func(r *Run) {
 			r.sample(func(i int) relay.Lag { return stuck(i % 5) })
 		}, "a to b stalled for at most 4s,"},

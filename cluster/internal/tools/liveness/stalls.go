@@ -94,35 +94,53 @@ func NewReplication(regions []string) *Replication {
 func (r *Replication) Observe(at int64, lags []relay.Lag, silent []string) {
 	for _, lag := range lags {
 		l := link{lag.From, lag.To}
-		r.pending[l] = r.pending[l].next(at, lag.PendingKeys, lag.OldestMillis)
-		r.unacknowledged[l] = r.unacknowledged[l].next(at, lag.PendingKeys-lag.SaidKeys, lag.OldestMillis)
+		r.pending[l] = r.pending[l].next(sample{at, lag.PendingKeys, lag.OldestMillis})
+		r.unacknowledged[l] = r.unacknowledged[l].next(sample{at, lag.PendingKeys - lag.SaidKeys, lag.OldestMillis})
 	}
 	for _, from := range silent {
 		for _, to := range r.regions {
 			b := r.unacknowledged[link{from, to}]
-			r.unacknowledged[link{from, to}] = b.next(at, max(b.keys, 1), b.oldestMillis)
+			b.last.oldestMillis = 0 // a new leader counts the ages from its election
+			r.unacknowledged[link{from, to}] = b.next(sample{at: at, keys: max(b.last.keys, 1)})
 		}
 	}
 }
 
-// A backlog is the last sample of a link's queue, and the stalls so far.
-type backlog struct {
+// trendWindow is how far back a queue's length is compared. Keys that pass through beside the stuck ones make it rise
+// and fall, which is no progress.
+const trendWindow = int64(10 * time.Second)
+
+// A sample is the state of a link's queue at one time.
+type sample struct {
 	at           int64
 	keys         int
 	oldestMillis int64
-	stalls       []stall
 }
 
-// next returns the backlog after a sample. A queue has made progress if it has shrunk, or lost its oldest key.
-func (b backlog) next(at int64, keys int, oldestMillis int64) backlog {
-	stalled := b.keys > 0 && keys >= b.keys && oldestMillis >= b.oldestMillis
-	last := len(b.stalls) - 1
+// A backlog follows the queue of one link.
+type backlog struct {
+	last   sample
+	recent []sample // those before last that are in the current stall, and within trendWindow
+	stalls []stall
+}
+
+// next returns the backlog after a sample. A queue has made progress if it has lost its oldest key, or is shorter than
+// in all recent samples.
+func (b backlog) next(s sample) backlog {
+	previous := b.last
+	b.last = s
+	b.recent = slices.DeleteFunc(b.recent, func(old sample) bool { return old.at < s.at-trendWindow })
+	b.recent = append(b.recent, previous)
+
+	shrunk := !slices.ContainsFunc(b.recent, func(old sample) bool { return old.keys <= s.keys })
+	n := len(b.stalls)
 	switch {
-	case !stalled:
-	case last >= 0 && b.stalls[last][0].end == b.at:
-		b.stalls[last][0].end = at
+	case previous.keys == 0 || shrunk || s.oldestMillis < previous.oldestMillis:
+		b.recent = nil
+	case n > 0 && b.stalls[n-1][0].end == previous.at:
+		b.stalls[n-1][0].end = s.at
 	default:
-		b.stalls = append(b.stalls, stall{{b.at, at}})
+		b.stalls = append(b.stalls, stall{{previous.at, s.at}})
 	}
-	return backlog{at: at, keys: keys, oldestMillis: oldestMillis, stalls: b.stalls}
+	return b
 }

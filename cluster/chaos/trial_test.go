@@ -89,6 +89,9 @@ func (x trial) check(t *testing.T, stats *counters) *violation {
 		if v.Judge == "linearizable" {
 			stats.add(linearizableCalls, v.Checked)
 		}
+		if v.Judge == "schedule" { // a trial's faults are generated, even if it passes them as a schedule
+			continue
+		}
 		if !v.OK() && v.Judge != "logs" { // that one needs on-disk state; play verifies the in-memory state
 			return &violation{property: checkers, text: v.String()}
 		}

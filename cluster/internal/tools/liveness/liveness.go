@@ -1,8 +1,8 @@
-// Package liveness is the checker "progress", which measures how long writes and replication stood still in a chaos run.
+// Package liveness is the checker "progress", which measures how long writes and replication stall in a chaos run.
 //
 // The other checkers look for wrong responses, so a Region that responds to nothing passes them all. This one finds
-// each stall (stalls.go), and takes away the time that the faults excuse (excuses.go). If too much remains in one piece,
-// the run is undecided. That is no violation, because a starved machine looks the same.
+// each stall (stalls.go), and takes away the time that the faults excuse (excuses.go). If too much remains in one
+// piece, the run is undecided. That is no violation, because a starved machine looks the same.
 package liveness
 
 import (

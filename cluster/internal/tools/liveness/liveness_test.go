@@ -2,6 +2,7 @@ package liveness
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -131,6 +132,10 @@ func TestStalls(t *testing.T) {
 		"rejections are no progress":  {func(r *Run) { r.write(1, failed, rejected) }, "in a stalled for at most 1m0.1s,"},
 		"rejections are no stall":     {func(r *Run) { r.write(1, ok, rejected) }, "in a stalled for at most 100ms,"},
 		"idle time between the tries": {func(r *Run) { r.write(30, failed) }, "in a stalled for at most 300ms,"},
+		"writes in any order": {func(r *Run) {
+			r.write(1, failed)
+			slices.Reverse(r.Writes)
+		}, "in a stalled for at most 1m0.1s,"},
 		"an idle link": {func(r *Run) {
 			r.sample(func(int) relay.Lag { return relay.Lag{} })
 		}, "a to b stalled for at most 0s,"},

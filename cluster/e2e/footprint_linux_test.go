@@ -69,6 +69,7 @@ func TestFootprint(t *testing.T) {
 		"replica": interleave(f.meridians, f.rounds, f.measureReplica),
 		"writes":  f.measureWrites,
 
+		"lifecycle":  interleave(f.meridians, f.rounds, f.measureLifecycle),
 		"evacuation": interleave(f.meridians, f.rounds, f.measureEvacuation),
 		"crowd":      interleave(f.meridians, f.rounds, f.measureCrowdAtServe),
 		"crowd-up":   interleave(f.meridians, f.rounds, f.measureCrowdAtUp),

@@ -84,13 +84,17 @@ func (l *loadTarget) replicate(keys []string, clients int) int {
 func (l *loadTarget) cpuUntilConverged(f func()) float64 {
 	before := cpuSeconds(l.t, l.pids...)
 	f()
+	l.awaitConvergence()
+	return cpuSeconds(l.t, l.pids...) - before
+}
+
+func (l *loadTarget) awaitConvergence() {
 	resp, err := l.http.Post("http://"+l.addr+"/_meridian/v1/converge", "application/json", strings.NewReader(`{"timeout": "10m"}`))
 	ok(l.t, err)
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusNoContent {
 		l.t.Fatalf("the wait for convergence returned %s", resp.Status)
 	}
-	return cpuSeconds(l.t, l.pids...) - before
 }
 
 // measureEvacuation moves all primaries out of a small and a large Region. With the current binary, all of them

@@ -59,7 +59,8 @@ func isActivePrimary(f *family.MemberState) bool {
 
 // mustSendRecord reports whether the primary, whose state is f, has an obligation to send its key record to peer.
 func mustSendRecord(f *family.MemberState, peer string) bool {
-	return slices.Contains(family.Obligations(f.Shared.Primary, f), family.Obligation{To: peer, What: family.SendRecord})
+	sendRecord := family.Obligation{To: peer, What: family.SendRecord}
+	return slices.Contains(family.Obligations(f.Shared.Primary, f), sendRecord)
 }
 
 // wasPromotedByForce reports whether a Region other than the key's primary has ever certified itself as the primary.

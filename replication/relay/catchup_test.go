@@ -106,3 +106,15 @@ func TestBusyKeyDoesNotStarveOthers(t *testing.T) {
 		t.Error("the second key was never sent")
 	}
 }
+
+// A link on which messages time out may only be slow, and its timeouts already limit the rate.
+func TestSlowLinkKeepsMessageInFlight(t *testing.T) {
+	c, east := isolated(t, "east")
+	c.create("east", 0)
+	c.create("east", 1)
+	east.relay.Step(0)
+	east.relay.Step(messageTimeout)
+	if got := len(east.relay.linkTo("west").inflight); got != 1 {
+		t.Errorf("%d messages are in flight after a timeout, want 1", got)
+	}
+}

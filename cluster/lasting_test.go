@@ -21,7 +21,7 @@ type lastingKind struct {
 	nodes    int
 	election time.Duration // the election timeout; 0 is the default
 	terms    uint64        // limits the new terms; 0 means that the leader stays
-	median   time.Duration // if not 0, limits the median duration of a write and a read
+	latency  time.Duration // if not 0, limits a write and a read, once the Region has adapted
 	cases    []string      // `make test` runs only the first
 }
 
@@ -114,7 +114,7 @@ var healthyMajorities = []lastingKind{
 		"oneway * L",
 		"oneway * A; wait 2s; kill L",
 	}},
-	{name: "slow follower", nodes: 3, election: 2 * time.Second, median: 10 * time.Millisecond, cases: []string{
+	{name: "slow follower", nodes: 3, election: 2 * time.Second, latency: 10 * time.Millisecond, cases: []string{
 		"delay A * 400ms",
 		"delay A * 50ms",
 		"delay A * 100ms",
@@ -157,9 +157,13 @@ func TestLastingFaultsBesideHealthyMajority(t *testing.T) {
 			if k.election > 0 {
 				limit = time.Minute
 			}
-			took := c.awaitService(limit)
-			if median := took[len(took)/2]; k.median > 0 && median > k.median {
-				t.Errorf("a write and a read take %v in the median, want at most %v", median, k.median)
+			c.awaitService(limit)
+			if k.latency == 0 {
+				return
+			}
+			// The first probes waited for the slow node's last lease.
+			if took := slices.Max(c.awaitService(0)); took > k.latency {
+				t.Errorf("a write and a read take up to %v, want at most %v", took, k.latency)
 			}
 		})
 	}

@@ -306,6 +306,10 @@ func (inj *injector) retrying(do action) action {
 			rejection, ok := errors.AsType[*control.ResponseError](err)
 			conflicts := ok && rejection.Status == http.StatusConflict
 			mayPass := errors.Is(err, cluster.ErrUnknown) || (conflicts && inj.simulation != nil)
+			mustSucceed := inj.simulation == nil && inj.progress != nil // a schedule on real processes
+			if mayPass && mustSucceed && ctx.Err() != nil {
+				return fmt.Errorf("gave up after %s: %v", actionTimeout, err) // not ErrUnknown, which is only late
+			}
 			if !mayPass || ctx.Err() != nil {
 				return err
 			}

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
-	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication/relay"
@@ -41,12 +40,20 @@ func (l *oldLeader) connect(t *testing.T) *control.Client {
 	node := layout.Node{Name: name, ID: "n1", KMS: "127.0.0.1:5001", Internal: "127.0.0.1:5002", NATS: "127.0.0.1:5003"}
 	file := &layout.Cluster{Format: layout.Format, ID: "c", Host: "127.0.0.1", Port: 5000}
 	file.Regions = []layout.Region{{Name: east, Nodes: []layout.Node{node}}}
-	kmstest.OK(t, layout.WriteCluster(dir, file))
-	kmstest.OK(t, os.MkdirAll(string(dir.Node(name)), 0o700))
+	if err := layout.WriteCluster(dir, file); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(string(dir.Node(name)), 0o700); err != nil {
+		t.Fatal(err)
+	}
 	admin := layout.AdminFile{Format: layout.Format, Addr: server.Listener.Addr().String()}
-	kmstest.OK(t, layout.WriteFile(dir.Node(name).Admin(), admin, 0o600))
+	if err := layout.WriteFile(dir.Node(name).Admin(), admin, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	c, err := control.Connect(nil, dir, name)
-	kmstest.OK(t, err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	return c
 }
 
@@ -68,7 +75,9 @@ func TestFetchFromAnEarlierRelease(t *testing.T) {
 		status := control.Status{Role: control.Leader, Term: 2, Seq: 7}
 		before := &oldLeader{status: status, links: make([]relay.Lag, 1), backlogStatus: http.StatusNotFound}
 		previous, err := converge.Fetch(t.Context(), before.connect(t), nil)
-		kmstest.OK(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 
 		after := &oldLeader{status: status, links: make([]relay.Lag, 1), backlogStatus: http.StatusNotFound}
 		tt.change(after)

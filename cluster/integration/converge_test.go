@@ -1,4 +1,4 @@
-package converge_test
+package integration_test
 
 import (
 	"context"

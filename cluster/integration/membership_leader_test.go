@@ -1,4 +1,4 @@
-package membership_test
+package integration_test
 
 import (
 	"context"
@@ -23,8 +23,6 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
-
-const east = "us-east-1"
 
 // realCluster is a Region of real nodes, whose leader rejects membership changes for its own reasons.
 type realCluster struct {

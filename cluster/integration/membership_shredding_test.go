@@ -1,4 +1,4 @@
-package membership_test
+package integration_test
 
 import (
 	"context"

@@ -1,0 +1,6 @@
+// Package integration tests the packages that a cluster is built from against real nodes, in virtual time. Each file
+// is named after the package that it tests.
+//
+// These tests are not in those packages' directories, because the go command would then compile every package between
+// the tested one and bubbletest again, and link another binary that contains the server.
+package integration

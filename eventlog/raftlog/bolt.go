@@ -19,6 +19,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/meridian-kms/meridian/internal/fileerr"
+	"github.com/meridian-kms/meridian/internal/fsync"
 )
 
 // snapshotBytes is the amount of log data that triggers a snapshot. When the bbolt file is rebuilt,
@@ -163,7 +164,7 @@ func rebuild(path string, snapshot uint64) (err error) {
 	if err := os.Rename(fresh, path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return fsync.Dir(filepath.Dir(path))
 }
 
 // copyTail copies what a rebuilt Raft database needs from the old one: the stable-store values (server

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/fsync"
 )
 
 // Format is the on-disk format version of the Raft directory. Newer formats are rejected. Format 1
@@ -96,7 +97,7 @@ func openFiles(dir string, noSync bool, log *slog.Logger) (*raftboltdb.BoltStore
 		return bolt, files, nil
 	}
 	// bbolt syncs a new file, but a power loss can still lose its name, and that of the Raft directory.
-	if err := errors.Join(syncDir(dir), syncDir(filepath.Dir(dir))); err != nil {
+	if err := errors.Join(fsync.Dir(dir), fsync.Dir(filepath.Dir(dir))); err != nil {
 		return nil, nil, errors.Join(err, bolt.Close())
 	}
 	return bolt, durableSnapshots{files, snapshotDir}, nil
@@ -121,19 +122,10 @@ func (s durableSnapshots) Create(
 	if err != nil {
 		return nil, err
 	}
-	if err := syncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
+	if err := fsync.Dir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	return sink, nil
-}
-
-// syncDir makes the entries of a directory durable.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // removePartialSnapshots deletes snapshots whose write was interrupted. Each can be as large as the

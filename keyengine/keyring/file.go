@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/meridian-kms/meridian/internal/fileerr"
+	"github.com/meridian-kms/meridian/internal/fsync"
 )
 
 // File size limits. A keystore needs at most about 41 bytes per key material, and far less if few
@@ -89,7 +90,7 @@ func placeFile(path string, data []byte, place func(from, to string) error) (err
 	if err := place(f.Name(), path); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return fsync.Dir(dir)
 }
 
 // tempPrefix returns the name prefix of the temporary files used to write path.
@@ -109,14 +110,6 @@ func eraseTempFiles(path string) error {
 		}
 	}
 	return err
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // overwrite zeroes an unlinked file. It skips a file that still has a hard link, which is assumed

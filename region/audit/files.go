@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/meridian-kms/meridian/internal/fsync"
 )
 
 // suffix is the extension of audit files, which are named by an 8-digit number.
@@ -218,7 +220,7 @@ func (f *files) rotate(more int64) error {
 	if f.openErr != nil {
 		return f.openErr
 	}
-	if err := syncDir(f.dir); err != nil { // syncing the new file does not make its name durable
+	if err := fsync.Dir(f.dir); err != nil { // syncing the new file does not make its name durable
 		return err
 	}
 	existing, err := fileNumbers(f.dir)
@@ -231,15 +233,6 @@ func (f *files) rotate(more int64) error {
 		}
 	}
 	return nil
-}
-
-// syncDir makes the entries of a directory durable.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 func (f *files) close() {

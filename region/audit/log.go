@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/fsync"
 )
 
 // Default limits for the zero fields of a [Config].
@@ -93,7 +94,7 @@ func Open(c Config) (*Log, error) {
 		c.Logger.Warn("the audit log may not show records that a crash loses", "dir", c.Dir, "err", err)
 	}
 	// A power loss must lose neither the marker nor the names of the log's file and directory.
-	if err := errors.Join(syncDir(c.Dir), syncDir(filepath.Dir(c.Dir))); err != nil {
+	if err := errors.Join(fsync.Dir(c.Dir), fsync.Dir(filepath.Dir(c.Dir))); err != nil {
 		c.Logger.Warn("the audit log may not show records that a power loss drops", "dir", c.Dir, "err", err)
 	}
 	l := &Log{config: c, interrupted: interrupted, queue: make(chan *queueItem, c.Queue), done: make(chan struct{})}

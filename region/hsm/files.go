@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/region/keymanager"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -33,7 +34,7 @@ func openFiles(dir, pin, lineage string) (token, error) {
 	if err := os.MkdirAll(t.dir, 0o700); err != nil {
 		return nil, err
 	}
-	return t, syncDir(filepath.Dir(t.dir))
+	return t, fsync.Dir(filepath.Dir(t.dir))
 }
 
 // write writes a file atomically and durably.
@@ -41,16 +42,7 @@ func write(path, text string) error {
 	if err := layout.WriteText(path, []byte(text), 0o600); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
-}
-
-// syncDir fsyncs a directory, making its entries durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return fsync.Dir(filepath.Dir(path))
 }
 
 func gcm(key []byte, mode func(cipher.Block) (cipher.AEAD, error)) (cipher.AEAD, error) {

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
@@ -57,7 +58,7 @@ func officerPIN(dir string) (string, error) {
 	if err := write(path, fresh); err != nil {
 		return "", err
 	}
-	return fresh, syncDir(dir)
+	return fresh, fsync.Dir(dir)
 }
 
 func newUser(password, pin string) (*User, error) {

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/format"
@@ -51,7 +52,7 @@ func WriteCluster(d Dir, c *Cluster) error {
 	if err := WriteFile(d.ClusterFile(), c, 0o644); err != nil {
 		return err
 	}
-	return syncDir(string(d))
+	return fsync.Dir(string(d))
 }
 
 // ReadNode reads a node's node.json.
@@ -67,16 +68,7 @@ func WriteNode(d NodeDir, f NodeFile) error {
 	if err := WriteFile(d.NodeFile(), f, 0o644); err != nil {
 		return err
 	}
-	return syncDir(string(d))
-}
-
-// syncDir makes the entries of a directory durable.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return fsync.Dir(string(d))
 }
 
 // ReadAdmin reads a node's admin.json.

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
@@ -48,11 +49,7 @@ func (d localDir) Put(ctx context.Context, name string, r io.Reader) error {
 	if err := os.Link(temp.Name(), d.path(name)); err != nil { // unlike rename, link fails if the target exists
 		return err
 	}
-	f, err := os.Open(string(d))
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close()) // make the directory entry durable
+	return fsync.Dir(string(d))
 }
 
 func (d localDir) Get(_ context.Context, name string) (io.ReadCloser, error) {

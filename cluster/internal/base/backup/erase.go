@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/storage"
 )
@@ -89,7 +90,7 @@ func (m *Manager) linkTopLevel(dir string, s savedRing) error {
 			return err
 		}
 	}
-	return syncDir(dir)
+	return fsync.Dir(dir)
 }
 
 // overwriteRing stores a key ring that a prune has shredded in memory.
@@ -118,13 +119,4 @@ func createFiles(dir string, files layout.Files) error {
 		}
 	}
 	return nil
-}
-
-func syncDir(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return f.Sync()
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -87,5 +88,5 @@ func (m *Manager) updateRecord(o owner, change func(*record)) error {
 	if err := layout.WriteFile(recordFile(m.Dir, m.Name), r, 0o644); err != nil {
 		return err
 	}
-	return syncDir(string(m.Dir))
+	return fsync.Dir(string(m.Dir))
 }

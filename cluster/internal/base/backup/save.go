@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/archive"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -253,7 +254,7 @@ func (m *Manager) writeRing(o owner, next savedRing, live snapshot) (*keyring.Ri
 	}
 	generations := filepath.Dir(next.path)
 	dir := filepath.Dir(generations)
-	if err := errors.Join(syncDir(generations), syncDir(dir)); err != nil {
+	if err := errors.Join(fsync.Dir(generations), fsync.Dir(dir)); err != nil {
 		return nil, err
 	}
 	ring, err := store.Open()

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -187,7 +188,7 @@ func updateSuccession(dir layout.Dir, change func(*succession, *layout.Cluster) 
 	if err := layout.WriteFile(successionFile(dir), s, 0o600); err != nil {
 		return s, err
 	}
-	return s, syncDir(string(dir))
+	return s, fsync.Dir(string(dir))
 }
 
 // Claim records which data directory owns the files that the cluster writes from now on. Call it

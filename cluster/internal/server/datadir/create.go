@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/internal/fileerr"
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -47,7 +48,7 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 			"create or mount that directory", d, target)
 	}
 	if created {
-		_ = SyncDir(filepath.Dir(string(d))) // the user may have no permission to read it
+		_ = fsync.Dir(filepath.Dir(string(d))) // the user may have no permission to read it
 	}
 	unlock, err := d.Lock()
 	if err != nil {
@@ -192,7 +193,7 @@ func (s staging) install(beforeStep func(name string) error) error {
 			return err
 		}
 	}
-	return SyncDir(string(s.target))
+	return fsync.Dir(string(s.target))
 }
 
 // rollBack moves the entries of an uncommitted install back and erases the staging directory. After

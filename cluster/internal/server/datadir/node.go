@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -49,17 +50,7 @@ func WriteNode(d layout.NodeDir, ring *keyring.Ring, lock *keyring.Lock, f layou
 	if err := layout.WriteNode(d, f); err != nil {
 		return fmt.Errorf("node %s: %w", f.Name, err)
 	}
-	return SyncDir(filepath.Dir(string(d)))
-}
-
-// SyncDir makes the entries of a directory durable. Until then, a power loss can undo the creation or renaming of
-// a file in it, even of one that was synced itself.
-func SyncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return fsync.Dir(filepath.Dir(string(d)))
 }
 
 // asideStamp is the timestamp format in the names of directories that were moved aside.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -91,7 +92,7 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 	if err := os.Rename(temp, string(m.Dir.Node(n.Name))); err != nil {
 		return n, aside, err
 	}
-	if err := datadir.SyncDir(filepath.Dir(temp)); err != nil {
+	if err := fsync.Dir(filepath.Dir(temp)); err != nil {
 		return n, aside, err
 	}
 	err = m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) { register(region, n) })

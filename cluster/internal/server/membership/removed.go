@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -30,7 +30,7 @@ func (m *Manager) recordRemoved(before, after []layout.Node) error {
 		if err := os.WriteFile(filepath.Join(m.removedDir(), old.ID), nil, 0o600); err != nil {
 			return err
 		}
-		if err := datadir.SyncDir(m.removedDir()); err != nil {
+		if err := fsync.Dir(m.removedDir()); err != nil {
 			return err
 		}
 	}

@@ -38,13 +38,13 @@ var defects = []defect{{
 	"eventlog/raftlog/bolt.go", "NoSync: noSync", "NoSync: true",
 }, {
 	"durability", "the Raft directory is never synced",
-	"eventlog/raftlog/stores.go", "errors.Join(syncDir(dir), syncDir(filepath.Dir(dir)))", "error(nil)",
+	"eventlog/raftlog/stores.go", "errors.Join(fsync.Dir(dir), fsync.Dir(filepath.Dir(dir)))", "error(nil)",
 }, {
 	"durability", "the key ring's files are not synced",
 	"keyengine/keyring/file.go", "err = f.Sync()", "",
 }, {
 	"durability", "the key ring's directory is not synced",
-	"keyengine/keyring/file.go", "return syncDir(dir)", "return nil",
+	"keyengine/keyring/file.go", "return fsync.Dir(dir)", "_ = fsync.Dir; return nil",
 }, {
 	"durability", "a half-saved key ring does not open",
 	"keyengine/keyring/store.go", "Decode(b, after); err == nil", "Decode(b, root); err == nil",
@@ -53,7 +53,7 @@ var defects = []defect{{
 	"region/keystore/apply.go", "if e.Index > s.Meta().Index {", "if true {",
 }, {
 	"snapshots", "a snapshot's directory is not synced",
-	"eventlog/raftlog/stores.go", `syncDir(filepath.Join(s.dir, sink.ID()+".tmp"))`, "error(nil)",
+	"eventlog/raftlog/stores.go", `fsync.Dir(filepath.Join(s.dir, sink.ID()+".tmp"))`, "error(nil)",
 }, {
 	"snapshots", "a follower ignores the snapshot that it receives",
 	"region/keystore/restore.go", "if s.contains(in.header.Meta) {", "if true {",
@@ -125,7 +125,8 @@ var defects = []defect{{
 	"region/material_cache.go", "r.requestRingReconcile()", "",
 }, {
 	"audit", "the audit log's directory is not synced",
-	"region/audit/log.go", "errors.Join(syncDir(c.Dir), syncDir(filepath.Dir(c.Dir)))", "error(nil)",
+	"region/audit/log.go", "errors.Join(fsync.Dir(c.Dir), fsync.Dir(filepath.Dir(c.Dir)))",
+	"func() error { _ = fsync.Dir; return nil }()",
 }, {
 	"audit", "a crash leaves no mark in the audit log",
 	"region/audit/crash.go", "if IsOpen(c.Dir) {", "if false {",

@@ -87,12 +87,18 @@ test: ## run the tests whose inputs have changed; ALL_TESTS=1 adds the slowest
 format: ## format all Go files
 	$(TOOL) gofumpt -l -w .
 
+# $(call analyze,TAGS,PACKAGES[,ENVIRONMENT]) runs vet and staticcheck. The environment does not apply to building them.
+analyze = $(3) $(GO) vet -tags '$(1)' $(2) && $(3) "$$($(TOOL) -n staticcheck)" -tags '$(1)' $(2)
+
+# The tag browser only adds files. The others replace some, so their packages are analyzed again.
 .PHONY: lint
 lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and compile for WebAssembly
 	scripts/unformatted.sh
-	$(GO) vet ./...
+	$(call analyze,browser,./...)
+	$(call analyze,nextlevel,./keyengine ./eventlog/codec ./replication ./region)
+	if command -v cc; then $(call analyze,softhsm pkcs11,./region/hsm ./region/rootlock,CGO_ENABLED=1); \
+	else scripts/skip.sh "linting the PKCS #11 code" "needs a C compiler"; fi
 	$(GO) -C scripts/apicheck vet ./...
-	$(TOOL) staticcheck ./...
 	$(GO) fix -diff ./...
 	$(call unless_in_gate,test,$(GOTEST) -count=1 ./scripts/archtest)
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o /dev/null ./cmd/playground

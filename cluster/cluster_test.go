@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cachetest"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -35,7 +36,7 @@ const (
 
 func TestMain(m *testing.M) {
 	clustertest.Main()
-	os.Exit(m.Run())
+	cachetest.Main(m)
 }
 
 func program(t *testing.T) process.Program {

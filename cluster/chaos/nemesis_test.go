@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,13 +18,14 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cachetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
 func TestMain(m *testing.M) {
 	clustertest.Main()
-	os.Exit(m.Run())
+	cachetest.Main(m)
 }
 
 // startFakeCluster starts a two-Region cluster of fake node processes.

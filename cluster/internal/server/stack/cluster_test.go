@@ -7,6 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
+	"github.com/meridian-kms/meridian/internal/cachetest"
 )
 
 func TestMain(m *testing.M) {
@@ -16,5 +17,5 @@ func TestMain(m *testing.M) {
 			Door:    frontdoor.Config{OtherServices: p},
 		})
 	}
-	m.Run()
+	cachetest.Main(m)
 }

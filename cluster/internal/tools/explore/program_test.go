@@ -14,12 +14,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"github.com/meridian-kms/meridian/internal/cachetest"
 )
 
 // TestMain runs one of the programs under test if the arguments are "program NAME".
 func TestMain(m *testing.M) {
 	if len(os.Args) < 3 || os.Args[1] != "program" {
-		os.Exit(m.Run())
+		cachetest.Main(m)
 	}
 	if err := runProgram(context.Background(), os.Args[2], os.Args[3:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -22,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/internal/cachetest"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && strings.HasSuffix(os.Args[1], "-program") {
 		os.Exit(userProgram(os.Args[1]))
 	}
-	m.Run()
+	cachetest.Main(m)
 }
 
 func userProgram(behavior string) (exitCode int) {

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
@@ -70,6 +71,7 @@ func TestReleasedBackupRestores(t *testing.T) {
 // After five years on a shelf, a release's data directory must delete the keys that fell due, and keep the others
 // usable, despite their overdue rotations.
 func TestReleasedDataOpensFiveYearsLater(t *testing.T) {
+	sizetest.Slow(t)
 	forEachRelease(t, func(t *testing.T, releaseDir string) {
 		dir := nodetest.TempDir(t)
 		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), dir)

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // ListGrants shows principals that CreateGrant does not accept.
@@ -45,6 +46,7 @@ func TestFromGrantPrincipals(t *testing.T) {
 }
 
 func TestFromManyGrants(t *testing.T) {
+	sizetest.Slow(t)
 	const count = 1001
 	exported := export(t, responses(map[string]object{"ListGrants": grantList(slices.Repeat([]object{{"GranteePrincipal": ownerRole}}, count)...)}), east)
 	got := 0

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
@@ -281,7 +282,7 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 			path = "/_meridian/health"
 		}
 		if !c.node(name).Alive() {
-			return fmt.Errorf("node %s exited during startup:\n%s", name, c.node(name).LogTail())
+			return advice.InLog(fmt.Errorf("node %s exited during startup:\n%s", name, c.node(name).LogTail()))
 		}
 		if c.probe(ctx, n.KMS, path) {
 			return nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
@@ -107,7 +108,7 @@ func drawEvents(ctx context.Context, c *client.Client, key string) string {
 	err := filter.readCommands(ctx, controlapi.Inspect(c), diagram.DrawCommand)
 	switch {
 	case err != nil:
-		fmt.Fprintln(out, withoutCommands(message(err)))
+		fmt.Fprintln(out, advice.Omit(message(err), err))
 	case ctx.Err() != nil:
 		fmt.Fprintln(out, "The Regions did not send all events in time.")
 	case filter.matched == 0:

@@ -27,16 +27,3 @@ func TestViolatedKeys(t *testing.T) {
 		t.Errorf("got the keys %q, want %q", got, want)
 	}
 }
-
-func TestAdviceNeedsNoCluster(t *testing.T) {
-	for text, want := range map[string]string{
-		"halted: k in r: run `meridian status`, and then the `recover-region` on its `next:` line": "halted: k in r",
-		"skipped: no key was read; end the recording with `meridian record stop`":                  "skipped: no key was read",
-		"no recording is active: start one with `meridian record start FILE`\nanother error":       "no recording is active\nanother error",
-		"not converged: r has no reachable leader; active faults: r is killed":                     "not converged: r has no reachable leader; active faults: r is killed",
-	} {
-		if got := withoutCommands(text); got != want {
-			t.Errorf("%q became %q, want %q", text, got, want)
-		}
-	}
-}

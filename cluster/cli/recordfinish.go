@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
+	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
@@ -81,7 +82,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	}
 	var doubts []string // why the check cannot pass, even without a violation
 	if err != nil {
-		doubts = append(doubts, "cannot confirm convergence: "+withoutCommands(message(err))+lagAdvice(c, err))
+		doubts = append(doubts, "cannot confirm convergence: "+advice.Omit(message(err), err)+lagAdvice(c, err))
 	}
 
 	h, missing, err := recording.Inspect(file)
@@ -108,15 +109,13 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 
 	for _, v := range verdicts {
 		for i, note := range v.Notes {
-			if strings.HasPrefix(note, "skipped: ") {
-				v.Notes[i] = withoutCommands(note)
-			}
+			v.Notes[i] = strings.TrimSuffix(note, advice.StopConverged)
 		}
 	}
 
 	result := a.printOutcome(file, verdicts, doubts)
 	for _, warning := range warnings {
-		a.note("%s", withoutCommands(warning))
+		a.note("%s", warning)
 	}
 	if result != nil || o.keep {
 		if err := a.keepEvidence(ctx, c, file, h, verdicts, doubts); err != nil {
@@ -195,18 +194,11 @@ func (a *app) printOutcome(file string, verdicts []clients.Verdict, doubts []str
 	return err
 }
 
-// clusterAdvice matches the last clause of a line, if that recommends a command.
-var clusterAdvice = regexp.MustCompile("(?m)[:;] [^:;`\n]*`meridian [^`]+`.*$")
-
-// withoutCommands removes the advice to run a command from a message. When a person reads a test's failure, the cluster
-// and its data directory are gone.
-func withoutCommands(text string) string { return clusterAdvice.ReplaceAllString(text, "") }
-
 // lagAdvice returns the next step after a wait for convergence has failed under a lag profile, or else "".
 func lagAdvice(c *client.Client, err error) string {
 	h, _ := faultlog.Open(c.Dir, nil).Read() // the message is useful without it
 	isActiveLag := func(e faultlog.Entry) bool { return e.Kind == faultlog.Lag && e.Active() }
-	if !strings.Contains(err.Error(), "not converged") || !slices.ContainsFunc(h.Entries, isActiveLag) {
+	if !errors.Is(err, converge.ErrNotConverged) || !slices.ContainsFunc(h.Entries, isActiveLag) {
 		return ""
 	}
 	return "; if that lag profile outlasts the wait, select it in the test with set_lag (setLag, SetLag) instead of " +

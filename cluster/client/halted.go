@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -44,7 +45,8 @@ func checkNotHalted(round converge.Round) error {
 	if more := len(names) - maxNamedKeys; more > 0 {
 		names = append(names[:maxNamedKeys], fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Errorf("%w: not converged: %w %s: %s", ErrUnknown, errHalted, strings.Join(names, ", "), haltedNextStep)
+	err := fmt.Errorf("%w: not converged: %w %s", ErrUnknown, errHalted, strings.Join(names, ", "))
+	return advice.Append(err, haltedNextStep)
 }
 
 // haltedKeys fetches a Region's halted keys from its leader. It returns nil if leader is empty, does not respond, or

@@ -51,7 +51,8 @@ func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 		round = (&reporter{client: c}).poll(context.WithoutCancel(ctx), nil)
 	}
 	lags := c.linksOf(round)
-	return lags, fmt.Errorf("%w: not converged: %s", ErrUnknown, cmp.Or(lags.Missing(round.Silent()), unconfirmed))
+	reason := cmp.Or(lags.Missing(round.Silent()), unconfirmed)
+	return lags, fmt.Errorf("%w: %w: %s", ErrUnknown, converge.ErrNotConverged, reason)
 }
 
 // unconfirmed explains a timeout after which nothing is pending.

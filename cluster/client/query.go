@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/base/request"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -128,8 +129,8 @@ func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client
 		}
 	}
 	if name == "" {
-		return nil, errkind.Conflict.Errorf("no node of %s is responding: start one with `meridian start %s`",
-			r.Name, r.Nodes[0].Name)
+		err := errkind.Conflict.Errorf("no node of %s is responding", r.Name)
+		return nil, advice.Append(err, "start one with `meridian start "+r.Nodes[0].Name+"`")
 	}
 	return control.Connect(c.Network, c.Dir, name)
 }

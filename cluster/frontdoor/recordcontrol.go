@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/format"
@@ -194,7 +195,8 @@ func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) 
 		return Recording{}, err
 	}
 	if cfg.File == "" {
-		return Recording{}, errors.New("no recording is active: start one with `meridian record start FILE`")
+		const nextStep = "start one with `meridian record start FILE`"
+		return Recording{}, advice.Append(errors.New("no recording is active"), nextStep)
 	}
 	now, err := FetchOverview(ctx, c)
 	if err != nil || now.Recording.File == "" {

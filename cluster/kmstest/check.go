@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 )
 
 // A Verdict is the result of one checker.
@@ -82,16 +83,12 @@ func (k *KMS) CheckConsistency(block func()) {
 	returned = true
 }
 
-// clusterAdvice matches the rest of a line from a command on the data directory, which is gone when a person reads the
-// test's failure.
-var clusterAdvice = regexp.MustCompile("[:;] [^:;`\n]*`[^`]* --data .*")
-
 // finishRecording ends the test's faults and checks the recording. If it passes, evidence names the files that
 // were written. Otherwise the error does.
 func (k *KMS) finishRecording(dataDir, file string) (evidence string, err error) {
 	healErr := k.undo(func(fault) bool { return true })
 	if healErr != nil {
-		healErr = fmt.Errorf("cannot end the test's faults: %s", clusterAdvice.ReplaceAllString(healErr.Error(), ""))
+		healErr = fmt.Errorf("cannot end the test's faults: %s", advice.Omit(healErr.Error(), healErr))
 	}
 
 	var messages strings.Builder

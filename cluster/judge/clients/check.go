@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
@@ -167,11 +168,10 @@ var skipReasons = map[string]string{
 	sessions:     "no request reads a key, alias or grant at the level session or a stronger one",
 	fresh:        "no request reads a key, alias or grant",
 	decrypts:     "no request uses a ciphertext, signature or MAC that was created during the recording",
-	converged: "no multi-Region key was read after writes and faults had stopped; " +
-		"end the recording with `meridian record stop --wait-converged`",
-	replicated: "no response shows the shared properties of a multi-Region key while the history is complete",
-	responses:  "no request has a response",
-	isolation:  "no successful request is about a key or lists any, or the recording lacks their accounts",
+	converged:    "no multi-Region key was read after writes and faults had stopped" + advice.StopConverged,
+	replicated:   "no response shows the shared properties of a multi-Region key while the history is complete",
+	responses:    "no request has a response",
+	isolation:    "no successful request is about a key or lists any, or the recording lacks their accounts",
 	access: "no request has both a known caller and a key policy without conditions that the recording shows, " +
 		"or authorization is soft",
 }

@@ -16,14 +16,22 @@ const responseTimeoutMs = 300_000;
 const accessCodes = new Map();
 
 class ControlError extends Error {
+  #advice;
+
   /**
    * @param {string} message
    * @param {number} status the HTTP status, or 0 if there was no response
+   * @param {string[]} advice the parts of the message that recommend a command
    */
-  constructor(message, status) {
+  constructor(message, status, advice = []) {
     super(message);
     this.name = "ControlError";
     this.status = status;
+    this.#advice = advice;
+  }
+
+  get advice() {
+    return this.#advice;
   }
 }
 
@@ -81,7 +89,8 @@ async function send(method, target, content = {}) {
   } catch {
     // Not JSON: report the text itself.
   }
-  throw new ControlError(`${method} ${target}: ${result?.error ?? `HTTP ${status}: ${text.trim()}`}`, status);
+  const message = result?.error ?? `HTTP ${status}: ${text.trim()}`;
+  throw new ControlError(`${method} ${target}: ${message}`, status, result?.advice);
 }
 
 /**

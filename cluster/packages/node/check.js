@@ -7,9 +7,6 @@ const { tmpdir } = require("node:os");
 const { dirname, join } = require("node:path");
 const { CommandLine } = require("./command.js");
 
-// The rest of a line from a command on the data directory, which is gone when a person reads the failure.
-const clusterAdvice = /[:;] [^:;`\n]*`[^`]* --data .*/g;
-
 /**
  * @param {string} folder the server's data directory
  * @param {InstanceType<typeof import("./faults.js").Faults>} faults
@@ -40,7 +37,7 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
   async function finish(recording, blockFailed) {
     /** @type {string[]} */
     const failures = [];
-    await faults.undo().catch((error) => failures.push(error.message.replace(clusterAdvice, "")));
+    await faults.undo().catch((error) => failures.push(withoutAdvice(error)));
     const keep = blockFailed || failures.length > 0;
     const file = `${recording}.verdicts`;
     try {
@@ -78,6 +75,16 @@ function checkMethods(folder, faults, log = (text) => process.stderr.write(`${te
       return result;
     },
   };
+}
+
+/**
+ * Returns the message without the commands that the server recommends, for a reader who no longer has the cluster.
+ * @param {AggregateError} failure
+ */
+function withoutAdvice(failure) {
+  let message = failure.message;
+  for (const part of failure.errors.flatMap((error) => error.advice ?? [])) message = message.replace(part, "");
+  return message;
 }
 
 /**

@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/access/accesscode"
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/base/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
@@ -377,7 +378,8 @@ func withoutPrefix(err, sentinel error) string {
 }
 
 func writeError(w http.ResponseWriter, err error) {
-	e := asError(err)
+	e := *asError(err)
+	e.Advice = advice.Parts(err)
 	if e.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}

@@ -16,11 +16,16 @@ type Error struct {
 	Status  int    `json:"-"`
 	Message string `json:"error"`
 	Clock   *Clock `json:"clock,omitempty"` // how far a failed advance of the clock got
+	// parts of error that recommend a command, which a test's failure omits because its cluster is gone by then
+	Advice []string `json:"advice,omitempty"`
 
 	foreign bool // the response did not come from a control API
 }
 
 func (e *Error) Error() string { return e.Message }
+
+// AdviceParts lets package advice find the field Advice.
+func (e *Error) AdviceParts() []string { return e.Advice }
 
 // IsUnknownRoute reports whether the server lacks the route, or the whole API, as an
 // earlier release may.

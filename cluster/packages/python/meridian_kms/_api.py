@@ -27,6 +27,16 @@ class ControlError(Exception):
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
         self.status = status
+        self._advice: list[str] = []
+
+
+def without_advice(error: Exception) -> str:
+    """Return the message without the commands that the server recommends, for a reader who no longer has the cluster."""
+    message = str(error)
+    if isinstance(error, ControlError):
+        for part in error._advice:
+            message = message.replace(part, "", 1)
+    return message
 
 
 def request(url: str, method: str, route: str, body: Mapping[str, object] | None = None) -> Any:
@@ -64,7 +74,7 @@ def _send(method: str, target: str, data: bytes | None, headers: dict[str, str])
         return json.loads(text) if text else None
     except urllib.error.HTTPError as error:
         with error:
-            raise ControlError(f"{method} {target}: {_message(error)}", error.code) from None
+            raise _control_error(f"{method} {target}", error) from None
     except (OSError, ValueError) as error:
         raise ControlError(f"{method} {target}: no response from a Meridian server: {error}") from None
 
@@ -75,9 +85,12 @@ def _encode(value: object) -> str:
     raise TypeError(f"cannot send {value!r} to the control API")
 
 
-def _message(error: urllib.error.HTTPError) -> str:
-    text = error.read().decode(errors="replace")
+def _control_error(name: str, response: urllib.error.HTTPError) -> ControlError:
+    text = response.read().decode(errors="replace")
     try:
-        return str(json.loads(text)["error"])
+        body = json.loads(text)
+        error = ControlError(f"{name}: {body['error']}", response.code)
     except (ValueError, KeyError, TypeError):
-        return f"HTTP {error.code}: {text.strip()}"
+        return ControlError(f"{name}: HTTP {response.code}: {text.strip()}", response.code)
+    error._advice = body.get("advice", [])
+    return error

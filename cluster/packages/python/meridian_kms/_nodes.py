@@ -18,7 +18,7 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
 
-from ._api import ControlError
+from ._api import ControlError, without_advice
 from ._command import CommandError, CommandLine
 from ._controls import Controls
 
@@ -26,8 +26,6 @@ _LEADER_TIMEOUT_SECONDS = 30
 _POLL_SECONDS = 0.05
 _COVERAGE = re.compile("^judged .*", re.MULTILINE | re.DOTALL)
 _WRITE_COUNT = re.compile(r"^\S.* \d+ acknowledged, .* \d+ judged\n", re.MULTILINE)
-# The rest of a line from a command on the data directory, which is gone when a person reads the failure.
-_CLUSTER_ADVICE = re.compile(r"[:;] [^:;`\n]*`[^`]* --data .*")
 
 
 class ConsistencyError(AssertionError):
@@ -111,7 +109,7 @@ class NodeControls(Controls):
         try:
             self.heal()
         except (ControlError, CommandError) as error:
-            failure = f"cannot end the test's faults: {_CLUSTER_ADVICE.sub('', str(error))}\n"
+            failure = f"cannot end the test's faults: {without_advice(error)}\n"
             keep = True
 
         verdicts = pathlib.Path(f"{recording}.verdicts")

@@ -13,8 +13,6 @@ final class ConsistencyCheck implements AutoCloseable {
     private static final String SKIP_EXCEPTION = "org.opentest4j.TestAbortedException";
     private static final String EXIT_STATUS = "^meridian record exited with status \\d+:\n(?=\\S)";
     private static final String WRITE_COUNT = "\\S.* \\d+ acknowledged, .* \\d+ judged";
-    // The rest of a line from a command on the data directory, which is gone when a person reads the failure.
-    private static final String CLUSTER_ADVICE = "[:;] [^:;`\n]*`[^`]* --data .*";
 
     private final String dataDir;
     private final Path directory;
@@ -68,7 +66,7 @@ final class ConsistencyCheck implements AutoCloseable {
         try {
             faults.undo();
         } catch (MeridianException e) {
-            failures.add("cannot end the test's faults: " + e.getMessage().replaceAll(CLUSTER_ADVICE, ""));
+            failures.add("cannot end the test's faults: " + e.withoutAdvice);
         }
         boolean keep = blockFailed || !failures.isEmpty();
         String summary = "";

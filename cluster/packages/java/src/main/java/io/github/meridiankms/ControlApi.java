@@ -56,7 +56,11 @@ record ControlApi(String url, String accessCode, Process process) {
             if (response.statusCode() >= 300) {
                 String error = result.get("error").text();
                 String message = name + ": " + (error.isEmpty() ? response.body() : error);
-                throw new MeridianException(message, response.statusCode());
+                String withoutAdvice = message;
+                for (Json part : result.get("advice").items()) {
+                    withoutAdvice = withoutAdvice.replace(part.text(), "");
+                }
+                throw new MeridianException(message, response.statusCode(), withoutAdvice);
             }
             if (route.endsWith("/converge")) { // its notes name what the wait did not cover
                 List<String> notes = response.headers().allValues("Meridian-Note");

@@ -1,0 +1,58 @@
+// Package advice marks the parts of an error's text that recommend a command on the cluster. A test's failure omits
+// them, because the cluster and its data directory are gone when a person reads it.
+package advice
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// StopConverged ends the note of the checker "converged" if the recording has nothing for it.
+const StopConverged = "; end the recording with `meridian record stop --wait-converged`"
+
+type advised struct {
+	error
+	parts []string
+}
+
+func (e *advised) Unwrap() error         { return e.error }
+func (e *advised) AdviceParts() []string { return e.parts }
+
+// Append adds the next step to err, after a colon.
+func Append(err error, nextStep string) error {
+	return &advised{fmt.Errorf("%w: %s", err, nextStep), []string{": " + nextStep}}
+}
+
+// loggedAdvice matches the rest of a line from a clause with a command on a data directory.
+var loggedAdvice = regexp.MustCompile("[:;] [^:;`\n]*`[^`\n]* --data .*")
+
+// InLog marks the advice in an error that quotes the log of a process. A log has only text, and an earlier release may
+// have written it.
+func InLog(err error) error {
+	return &advised{err, loggedAdvice.FindAllString(err.Error(), -1)}
+}
+
+// Parts returns the advice of every error in err's tree that has the method AdviceParts.
+func Parts(err error) (parts []string) {
+	if e, ok := err.(interface{ AdviceParts() []string }); ok {
+		parts = append(parts, e.AdviceParts()...)
+	}
+	switch e := err.(type) {
+	case interface{ Unwrap() error }:
+		parts = append(parts, Parts(e.Unwrap())...)
+	case interface{ Unwrap() []error }:
+		for _, wrapped := range e.Unwrap() {
+			parts = append(parts, Parts(wrapped)...)
+		}
+	}
+	return parts
+}
+
+// Omit removes err's advice from a text that includes its message.
+func Omit(text string, err error) string {
+	for _, part := range Parts(err) {
+		text = strings.Replace(text, part, "", 1)
+	}
+	return text
+}

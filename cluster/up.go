@@ -179,15 +179,17 @@ func (c *Cluster) incompleteError(ctx context.Context, noQuorum []string) error 
 	if len(noQuorum) == 0 {
 		return nil
 	}
+	kind := ErrIncomplete
 	var text []string
 	for _, name := range noQuorum {
 		if c.lacksOnlyLinks(name) {
+			kind = fmt.Errorf("%w: %w", ErrUnknown, ErrIncomplete) // scripts expect the exit code of a timeout
 			text = append(text, name+" cannot elect a leader"+c.faultHint(name))
 			continue
 		}
 		text = append(text, cmp.Or(c.advice(ctx, name), name+" has too few running nodes: see `meridian status`"))
 	}
-	return fmt.Errorf("%w: %s", ErrIncomplete, strings.Join(text, "; "))
+	return fmt.Errorf("%w: %s", kind, strings.Join(text, "; "))
 }
 
 // lacksOnlyLinks reports whether a Region without a quorum would have one if its injected faults were healed.

@@ -45,7 +45,7 @@ BEFORE ?=
 # moto_server, the row groups to measure, the number of rounds, and the length of an idle period.
 LOCAL_KMS    ?=
 MOTO_SERVER  ?=
-ROWS         ?= waits,start,serve,named,unnamed,up,seed,replica,writes,resets,evacuation,crowd,crowd-up
+ROWS         ?= waits,start,serve,named,unnamed,up,seed,replica,writes,lifecycle,resets,evacuation,crowd,crowd-up
 ROUNDS       ?= 3
 IDLE_SECONDS ?= 5
 # The duration, HTML report and extra flags (such as --seed 7) of `make chaos`.

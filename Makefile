@@ -372,6 +372,7 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 
 .PHONY: lasting
 lasting: build ## check that writes and replication continue under faults that last
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLastingFaults' -timeout 0 ./cluster
 	bin/meridian chaos --schedule cluster/chaos/testdata/lasting.txt --for 145s --regions us-east-1,eu-west-1
 
 .PHONY: reach

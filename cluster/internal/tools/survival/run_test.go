@@ -314,7 +314,7 @@ func TestJanitorKeepsTheUsersRules(t *testing.T) {
 	}
 	own := add()
 	r := &run{Options: &f.Options, cluster: f.Running, api: f.api, janitor: &janitor{leftovers: leftovers{Dir: t.TempDir()}}}
-	if err := r.registerWithJanitor(t.Context()); err != nil {
+	if err := r.janitor.register(t.Context(), r.Running); err != nil {
 		t.Fatal(err)
 	}
 	add()

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-const east, west = "us-east-1", "eu-west-1"
+const east = "us-east-1"
 
 // oldLeader serves the admin routes of a release that has no /v1/backlog. It is a fake because every node
 // of this release has that route.

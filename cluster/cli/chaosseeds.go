@@ -29,8 +29,8 @@ func (a *app) suggestSeeds(o *chaosFlags) {
 		return
 	}
 	seeds := int(o.For.Round(suggestedRun)/suggestedRun) * max(o.simulation.seeds, 1)
-	a.note("a run is held in memory, and checked only at its end; `meridian chaos --for %.0fm --seeds %d` "+
-		"tests as long on new clusters, and stops at the first failure", suggestedRun.Minutes(), seeds)
+	a.note("a run is held in memory, and checked only at its end; `meridian chaos --for %dm --seeds %d` "+
+		"tests as long on new clusters, and stops at the first failure", int(suggestedRun.Minutes()), seeds)
 }
 
 // checkSearchFlags validates --seeds and the flags that go with it, for real processes and simulations alike.

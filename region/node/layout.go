@@ -95,7 +95,9 @@ func (rl *reloader) regionRuns(name string) bool {
 
 // openLayout applies the initial cluster.json and starts watching the file for changes.
 func (n *Node) openLayout() error {
-	n.reloader.install(&n.config.Cluster)
+	n.reloader.lock() // a leader's task may already be reloading the file
+	n.reloader.install(n.reloader.currentLayout())
+	n.reloader.unlock()
 	if n.config.Layout == "" {
 		return nil
 	}

@@ -384,7 +384,15 @@ func (n *Node) openRegion() error {
 	// Regions exchange the latest hashes (heads) of their logs, so that a rewritten log can be detected.
 	// Replication uses n.heads for that, so it must exist before the Region does.
 	n.heads = &logHeads{node: n, auditHeads: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
-	n.region = region.New(region.Config{
+	region.New(region.Config{
+		// Raft may already have elected this node, and the leader's tasks call back into it at once.
+		BeforeStart: func(r *region.Region) {
+			r.SetNeighbours(group) // read replicas do not vote on the time
+			n.region = r
+			n.auditor.region = r
+			n.members.leases = r // membership changes must wait for read leases
+		},
+
 		Place:      c.place(),
 		Regions:    c.Cluster.Names(),
 		SameBinary: c.Machine.Colocated,
@@ -436,9 +444,6 @@ func (n *Node) openRegion() error {
 		Observe: n.metrics.ObserveRound,
 		Logger:  c.Logger,
 	})
-	n.region.SetNeighbours(group) // read replicas do not vote on the time
-	n.auditor.region = n.region
-	n.members.leases = n.region // membership changes must wait for read leases
 	n.regionRef.Store(n.region)
 	// Raft is already running, and its changes reach the Region only now that regionRef is set. Report the
 	// whole state as changed, so that the Region drops whatever it has cached meanwhile.

@@ -3,10 +3,10 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -33,7 +33,7 @@ func (c *Cluster) withAdvice(ctx context.Context, err error, places ...string) e
 		return err
 	}
 	if text := c.advice(ctx, places...); text != "" {
-		return fmt.Errorf("%w. Advice: %s", err, text)
+		return advice.Append(err, ". Advice: "+text)
 	}
 	return err
 }

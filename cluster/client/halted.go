@@ -46,7 +46,7 @@ func checkNotHalted(round converge.Round) error {
 		names = append(names[:maxNamedKeys], fmt.Sprintf("and %d more", more))
 	}
 	err := fmt.Errorf("%w: not converged: %w %s", ErrUnknown, errHalted, strings.Join(names, ", "))
-	return advice.Append(err, haltedNextStep)
+	return advice.Append(err, ": "+haltedNextStep)
 }
 
 // haltedKeys fetches a Region's halted keys from its leader. It returns nil if leader is empty, does not respond, or

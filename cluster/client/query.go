@@ -130,7 +130,7 @@ func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client
 	}
 	if name == "" {
 		err := errkind.Conflict.Errorf("no node of %s is responding", r.Name)
-		return nil, advice.Append(err, "start one with `meridian start "+r.Nodes[0].Name+"`")
+		return nil, advice.Append(err, ": start one with `meridian start "+r.Nodes[0].Name+"`")
 	}
 	return control.Connect(c.Network, c.Dir, name)
 }

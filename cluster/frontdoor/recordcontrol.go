@@ -195,7 +195,7 @@ func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) 
 		return Recording{}, err
 	}
 	if cfg.File == "" {
-		const nextStep = "start one with `meridian record start FILE`"
+		const nextStep = ": start one with `meridian record start FILE`"
 		return Recording{}, advice.Append(errors.New("no recording is active"), nextStep)
 	}
 	now, err := FetchOverview(ctx, c)

@@ -19,9 +19,9 @@ type advised struct {
 func (e *advised) Unwrap() error         { return e.error }
 func (e *advised) AdviceParts() []string { return e.parts }
 
-// Append adds the next step to err, after a colon.
+// Append adds the next step to err's message. It must begin with its own punctuation.
 func Append(err error, nextStep string) error {
-	return &advised{fmt.Errorf("%w: %s", err, nextStep), []string{": " + nextStep}}
+	return &advised{fmt.Errorf("%w%s", err, nextStep), []string{nextStep}}
 }
 
 // loggedAdvice matches the rest of a line from a clause with a command on a data directory.

@@ -8,7 +8,7 @@ import (
 )
 
 func TestOmit(t *testing.T) {
-	retry := Append(io.EOF, "wait; then: try again")
+	retry := Append(io.EOF, ": wait; then: try again")
 	if got, want := retry.Error(), "EOF: wait; then: try again"; got != want {
 		t.Errorf("got the message %q, want %q", got, want)
 	}
@@ -19,7 +19,7 @@ func TestOmit(t *testing.T) {
 	logged := InLog(errors.New("exited:\n  damaged: run `bin/meridian --data d status`, twice\n  bye"))
 	for want, err := range map[string]error{
 		"read: EOF; r is killed":     fmt.Errorf("read: %w; r is killed", retry),
-		"EOF\nEOF":                   errors.Join(retry, Append(retry, "or give up")),
+		"EOF\nEOF":                   errors.Join(retry, Append(retry, ", or give up")),
 		"exited:\n  damaged\n  bye":  logged,
 		"key: `meridian up` is text": errors.New("key: `meridian up` is text"),
 	} {

@@ -73,3 +73,16 @@ func TestWriteWaitsForLastLeaseOfSlowNode(t *testing.T) {
 		t.Errorf("the write waits for %v, want %v", got, want)
 	}
 }
+
+// On a slow link, a renewal is often due, and then shares a message with the acknowledgment.
+func TestLateAcknowledgmentWithRenewalCounts(t *testing.T) {
+	l := newLeader()
+	for range slowScore {
+		l.write(1, 0, 0, -1)
+		l.now += 100 * time.Millisecond
+		l.Receive(l.streams["c"], NodeMessage{Sent: l.now, Echo: l.stamp, Known: l.seq}, l.now)
+	}
+	if l.grants("c") {
+		t.Error("the slow node got a lease")
+	}
+}

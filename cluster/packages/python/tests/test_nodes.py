@@ -72,7 +72,7 @@ def test_failed_block_keeps_its_evidence(meridian, capsys, tmp_path):
     assert f"logs: {kept}" in output
     assert f"judged {meridian.verdicts()[0]['coverage']['judged']} of" in output
     assert output.count(" acknowledged, ") == 4
-    assert output.index("judged 1 of") < output.index(" acknowledged, ")
+    assert output.index(" answered calls") < output.index(" acknowledged, ")
 
 
 @pytest.mark.meridian(private=True, regions=[US])

@@ -138,3 +138,17 @@ func TestGrantAfterEndIsIgnored(t *testing.T) {
 		t.Error("the node regained its lease after End")
 	}
 }
+
+// A read must not combine a new lease with an announcement from before it. TestSearch rarely meets that window.
+func TestGrantDuringRead(t *testing.T) {
+	const now = 5 * Length
+	h := NewLessee(0).Open(1)
+	h.Receive(LeaderMessage{Stamp: 1, Seq: 1, Sent: 1, Left: Length}, 1) // long expired
+	seq, leased := h.Known(func() time.Duration {
+		h.Receive(LeaderMessage{Stamp: 2, Seq: 2, Sent: now, Left: Length}, now)
+		return now
+	})
+	if leased && seq < 2 {
+		t.Errorf("the read may use record %d, although record 2 was written while the node had no lease", seq)
+	}
+}

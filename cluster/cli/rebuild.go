@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine"
 )
 
 // buildID returns the hash of this binary's contents that ends its Go build ID, or "" if it has none, like a release.
@@ -77,13 +78,33 @@ func otherBuildWarning(s *view.Status, version, id string) string {
 	if first.Version != version {
 		problem += fmt.Sprintf(" (%s, not %s)", first.Version, version)
 	}
+	return problem + "\n" + restartAdvice(s, first)
+}
+
+// restartAdvice says how to replace node's build with this one, and what that does to the cluster's data.
+func restartAdvice(s *view.Status, node view.NodeStatus) string {
+	const prefix = "to restart with this build, "
+	if s.InMemory {
+		return prefix + "stop the server and start it again, which deletes its keys"
+	}
+
+	upgrades := false
+	for _, r := range s.Regions {
+		if r.FeatureLevel > keyengine.FeatureLevel {
+			return "do not restart with this build, which cannot open the data of a later release"
+		}
+		if r.FeatureLevel > 0 && r.FeatureLevel < keyengine.FeatureLevel { // 0 if no node has responded
+			upgrades = true
+		}
+	}
 
 	restart := "run `meridian down`, and then `meridian up --detach`" // unlike restart, this includes the gateway
-	switch {
-	case s.InMemory:
-		restart = "stop the server and start it again, which deletes its keys"
-	case first.PID == s.SupervisorPID: // under `meridian serve`
+	underServe := node.PID == s.SupervisorPID
+	if underServe {
 		restart = "stop the server and start it again"
 	}
-	return problem + "\nto restart with this build, " + restart
+	if upgrades {
+		restart += "\nthat permanently upgrades the data, so read docs/operate.md#upgrade first"
+	}
+	return prefix + restart
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine"
 )
 
 func TestOtherBuildWarning(t *testing.T) {
@@ -35,6 +36,34 @@ func TestOtherBuildWarning(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: warning = %q, want it to contain %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestOtherBuildWarningAcrossFeatureLevels(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		level          uint32
+		inMemory       bool
+		want, unwanted string
+	}{
+		{"same level", keyengine.FeatureLevel, false, "`meridian down`", "upgrades"},
+		{"earlier release", keyengine.FeatureLevel - 1, false, "permanently upgrades", "cannot open"},
+		{"later release", keyengine.FeatureLevel + 1, false, "cannot open", "`meridian down`"},
+		{"earlier release in memory", keyengine.FeatureLevel - 1, true, "deletes its keys", "upgrades"},
+		{"later release in memory", keyengine.FeatureLevel + 1, true, "deletes its keys", "cannot open"},
+	} {
+		node := view.NodeStatus{PID: 8, Version: "1", KnownLevel: c.level}
+		s := view.Status{
+			InMemory: c.inMemory,
+			Regions:  []view.RegionStatus{{FeatureLevel: c.level, Nodes: []view.NodeStatus{node}}},
+		}
+		got := otherBuildWarning(&s, "2", "new")
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: warning = %q, want it to contain %q", c.name, got, c.want)
+		}
+		if strings.Contains(got, c.unwanted) {
+			t.Errorf("%s: warning = %q, want it without %q", c.name, got, c.unwanted)
 		}
 	}
 }

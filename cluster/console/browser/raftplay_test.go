@@ -69,7 +69,7 @@ func (p inspector) playOneKey(press func(selector string)) {
 	p.waitText(logRow(old), "CreateKey"+key)
 
 	press(playButton("Replicate"))
-	p.waitText("#notice", "Replicate to "+west+": done")
+	p.waitText("#notice", "Replicate to "+west+": accepted")
 	p.waitText(logRow(west+"/1"), "replica is Enabled"+key)
 	p.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
 
@@ -80,7 +80,7 @@ func (p inspector) playOneKey(press func(selector string)) {
 	p.waitForArrow(old + " ReplicateKey > NATS: key material > replica is Enabled")
 
 	press(playButton("Move primary"))
-	p.waitText("#notice", "Move primary to "+west+": done")
+	p.waitText("#notice", "Move primary to "+west+": accepted")
 	p.waitText(logRow(successor), "is no longer Updating"+key)
 	p.waitText("#play .key", "replica in "+east+", primary in "+west)
 	p.waitForArrow(successor + " UpdatePrimaryRegion > NATS: key record > replica is Updating")
@@ -194,7 +194,7 @@ func TestMoveOfAnOldKey(t *testing.T) {
 	p.until("the partition is gone", `!document.querySelector('#logs .partition')`)
 
 	p.click(playButton("Replicate"))
-	p.waitText("#notice", "done")
+	p.waitText("#notice", "accepted")
 	control(t, address, "POST /converge")
 	control(t, address, `PUT /lag {"class": "primary", "latency": "1h"}`)
 	p.click(playButton("Move primary"))

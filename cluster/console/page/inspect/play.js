@@ -94,11 +94,12 @@ function keyRequests(stored, regions) {
   else if (!primary && offered) obstacle = 'the primary is still moving';
   else if (!primary) obstacle = 'no Region that responds has the key’s primary';
 
-  /** @type {(operation: string, input: object) => Promise<void>} */
+  /** @type {(operation: string, input: object) => Promise<string | void>} */
   const callPrimary = async (operation, input) => {
     if (!primary) return;
     await call(operation, primary.region, primary.shared.account, { KeyId: primary.keyId, ...input });
     await readKey();
+    return 'accepted'; // not "done": the other Region may get the change much later, or decline it
   };
   return [{
     label: 'Replicate',

@@ -147,6 +147,29 @@ var healthyMajorities = []lastingKind{
 		"delay A * 300ms; wait 2s; restart L",
 		"delay A * 300ms; wait 2s; kill L",
 		"delay L * 800ms",
+		"delay L * 800ms; hide L",
+	}},
+	{name: "distant leader", nodes: 3, election: 5 * time.Second, terms: 4, cases: []string{
+		"delay L * 1500ms",
+		"delay L * 2s",
+		"delay L * 2400ms",
+		"delay L * 1500ms; cut L A",
+		"delay L * 1500ms; hide L",
+		"delay L * 2s; oneway * L",
+		"delay L * 1s",
+		"delay L * 1200ms",
+		"delay L * 1s; hide L",
+		"delay L * 600ms; hide L",
+	}},
+	{name: "distant pair", nodes: 5, election: 5 * time.Second, terms: 4, cases: []string{
+		"delay L B 1500ms; delay L C 1500ms; delay L D 1500ms; delay A B 1500ms; delay A C 1500ms; delay A D 1500ms",
+	}},
+	{name: "distant leader that serves", nodes: 3, election: 5 * time.Second, terms: 0, cases: []string{
+		"delay L * 520ms; wait 30s",
+		"delay L * 450ms; hide L; wait 20s",
+		"delay * * 1500ms; wait 25s; heal",
+		"delay * * 1500ms; wait 28s; heal",
+		"delay * * 1500ms; wait 31s; heal",
 	}},
 }
 
@@ -173,11 +196,16 @@ func TestLastingFaultsBesideHealthyMajority(t *testing.T) {
 func TestLastingFaultsWithoutHealthyMajority(t *testing.T) {
 	for _, k := range []lastingKind{
 		{name: "only voter", nodes: 1, terms: 0, cases: []string{"hide L; wait 10s; heal"}},
+		{name: "all distant", nodes: 3, election: 5 * time.Second, terms: 0, cases: []string{
+			"delay * * 1500ms",
+			"delay L * 1500ms; kill A",
+			"delay * * 600ms; hide L",
+		}},
 		{name: "two nodes", nodes: 2, terms: 10, cases: []string{
 			"oneway L A",
 			"oneway A L; restart L",
-			"oneway A L; hide L",
 		}},
+		{name: "no possible successor", nodes: 2, terms: 0, cases: []string{"oneway A L; hide L"}},
 		{name: "three nodes", nodes: 3, terms: 14, cases: slices.Concat(
 			[]string{"oneway A B; kill L"},
 			oneWayCuts(noPair, ""),

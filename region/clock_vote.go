@@ -65,11 +65,16 @@ type clockVote struct {
 	voters   int
 	readings []clockReading // this node's first
 	complete bool           // every voter has responded, failed, or had its time
+
+	// For noteDistance.
+	sent       time.Time // like began, but never from an injected clock
+	invitation uint64    // the term of the Invite that preceded this vote, or 0
 }
 
 // A clockReading is what one node's clocks showed when a vote began.
 type clockReading struct {
 	node   string
+	addr   string // empty for this node
 	ballot clockvote.Ballot
 	system clockvote.Interval // of Config.SystemTime; zero if unknown
 	// late means that the vote had already ended in agreement. The earlier readings may no longer hold, so this one
@@ -91,11 +96,12 @@ func (v *clockVote) result() clockvote.Result {
 
 // voteOnTime reads the voters' clocks, and corrects Region time as soon as no further reading could change the
 // result. Once a quorum has responded, it waits at most clockTimeout for that.
-func (r *Region) voteOnTime(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, maxRequestTime)
+func (r *Region) voteOnTime(lifetime context.Context) {
+	ctx, cancel := context.WithTimeout(lifetime, maxRequestTime)
 	defer cancel()
 	neighbours := r.neighbours.Load()
-	v := &clockVote{voters: r.clockVoters(neighbours)}
+	v := &clockVote{voters: r.clockVoters(neighbours), sent: time.Now()}
+	v.invitation = r.invitation.Swap(0)
 	v.number, v.began = r.clock.beginVote()
 	v.system = r.readSystemClock()
 	v.readings = []clockReading{{node: r.Node, ballot: r.clock.ballot(v.began), system: clockvote.At(v.system)}}
@@ -117,6 +123,7 @@ func (r *Region) voteOnTime(ctx context.Context) {
 			if reading != nil {
 				reading.late = v.complete && v.result().Agreed
 				v.readings = append(v.readings, *reading)
+				r.noteDistance(lifetime, v, reading.addr)
 			}
 		}
 	}
@@ -189,6 +196,7 @@ func (r *Region) readOtherClocks(ctx context.Context, addrs []string, began time
 			}
 			responses <- &clockReading{
 				node: clocks.Node,
+				addr: addr,
 				ballot: clockvote.Ballot{
 					Clock: backdate(clocks.Wall, rtt),
 					Kept:  backdate(clocks.Kept, rtt).Earliest,

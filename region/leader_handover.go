@@ -24,13 +24,13 @@ type successorChooser interface {
 }
 
 // NoteGatewayContact records that a request or a readiness probe of the gateway has reached this node.
-func (r *Region) NoteGatewayContact() { r.noteContact() }
-
-func (st *state) noteContact() {
-	if !st.contacted.Load() { // spares concurrent requests a contended write
-		st.contacted.Store(true)
+func (r *Region) NoteGatewayContact() {
+	if !r.gatewayContact.Load() { // spares concurrent requests a contended write
+		r.gatewayContact.Store(true)
 	}
 }
+
+func (st *state) noteContact() { st.peerContact.Store(true) }
 
 // WritesBlocked reports whether this node leads, but has waited for longer than any earlier read lease can last,
 // because too few voters have connected to it to prove that. See rule 7 in lease/DESIGN.md.
@@ -53,7 +53,9 @@ func (r *Region) handOverWhenStuck(ctx context.Context, log successorChooser) {
 
 // checkLeader checks once whether this node can serve in the term of l, and hands over if policy says so.
 func (r *Region) checkLeader(l *lessor, log successorChooser, policy *handover.Policy) {
-	problem := r.leaderProblem(l, log.RespondingVoters())
+	reached := r.gatewayContact.Swap(false)
+	r.distance.Check(r.staleness() <= maxServingStaleness, reached)
+	problem := r.leaderProblem(l, log.RespondingVoters(), reached)
 	if problem == "" {
 		policy.Pass()
 		return
@@ -75,18 +77,20 @@ func (r *Region) checkLeader(l *lessor, log successorChooser, policy *handover.P
 }
 
 // leaderProblem returns why this leader has been unable to serve since the last call, or "". responding lists the other
-// voters that respond to its heartbeats.
-func (r *Region) leaderProblem(l *lessor, responding []string) string {
-	contacted := r.contacted.Swap(false)
+// voters that respond to its heartbeats, and reached means that the gateway has reached it.
+func (r *Region) leaderProblem(l *lessor, responding []string, reached bool) string {
+	contacted := r.peerContact.Swap(false)
 	heard := l.takeHeard()
 	// A voter that gets no heartbeats keeps renewing its lease, but forgets its leader and forwards nothing.
 	followed := slices.ContainsFunc(responding, func(id string) bool { return heard[id] })
 	switch {
-	case len(responding) == 0: // it is the only voter, or Raft is about to depose it
+	case r.neighbours.Load().Voters <= 2: // a successor would need this node's vote, but cannot connect to it
+		return ""
+	case len(responding) == 0: // Raft is about to depose it
 		return ""
 	case l.awaitsPriorLeases():
 		return "no majority of the voters has connected to it"
-	case !contacted && !followed:
+	case !reached && !contacted && !followed:
 		return "neither a voter nor the gateway reaches it"
 	}
 	return ""

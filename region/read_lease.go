@@ -191,16 +191,7 @@ func (r *Region) renewLease(
 // waiting over a second for Raft's election timeout. Voters campaign in ID order to avoid split
 // votes.
 func (r *Region) campaignIfLeaderExited(ctx context.Context, leader string, term uint64) {
-	members, _ := r.Leases.Members()
-	rank, isVoter := 0, false
-	for _, m := range members {
-		if m.Voter && m.ID == r.Leases.ID {
-			isVoter = true
-		}
-		if m.Voter && m.ID != leader && m.ID < r.Leases.ID {
-			rank++
-		}
-	}
+	rank, isVoter := r.campaignRank(leader)
 	if !isVoter || !r.processExited(ctx, leader) {
 		return
 	}
@@ -211,6 +202,20 @@ func (r *Region) campaignIfLeaderExited(ctx context.Context, leader string, term
 	if l := r.Log.Leadership(); ctx.Err() == nil && !l.Leader && (l.ID == "" || l.ID == leader) {
 		r.Leases.Campaign()
 	}
+}
+
+// campaignRank returns how many voters other than the leader campaign before this node.
+func (r *Region) campaignRank(leader string) (rank int, isVoter bool) {
+	members, _ := r.Leases.Members()
+	for _, m := range members {
+		if m.Voter && m.ID == r.Leases.ID {
+			isVoter = true
+		}
+		if m.Voter && m.ID != leader && m.ID < r.Leases.ID {
+			rank++
+		}
+	}
+	return rank, isVoter
 }
 
 // processExited reports whether a node's process has definitely exited. It polls briefly, because

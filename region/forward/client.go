@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -39,6 +40,7 @@ const (
 	pathMemberStatus = "/internal/standing"
 	pathUses         = "/internal/uses"
 	pathCheckDisk    = "/internal/check-disk"
+	pathInvite       = "/internal/invite"
 )
 
 // Call is a client request to forward, exactly as it was received.
@@ -88,6 +90,7 @@ type Client struct {
 
 // poolKey selects a connection pool. The requests for a node's clocks have their own, because writes can depend on
 // them: other requests close their connection when they time out, and a slow link may allow no new one.
+// [Client.Invite] shares that pool, because it is called only on slow links.
 type poolKey struct {
 	addr   string
 	clocks bool
@@ -170,6 +173,20 @@ func (c *Client) CheckDisk(ctx context.Context, addr string) error {
 	return nil
 }
 
+// Invite asks the node at addr to replace the leader of term, if its own links are fast enough.
+func (c *Client) Invite(ctx context.Context, addr string, term uint64) error {
+	target := &url.URL{Path: pathInvite, RawQuery: strconv.FormatUint(term, 10)}
+	r := &http.Request{Method: http.MethodPost, URL: target, Host: addr}
+	resp, err := c.roundTrip(ctx, addr, r, nil, nil)
+	if err != nil {
+		return err
+	}
+	if resp.Status != http.StatusNoContent {
+		return fmt.Errorf("invite: %s", bytes.TrimSpace(resp.Body))
+	}
+	return nil
+}
+
 func get[T any](ctx context.Context, c *Client, addr, target string) (v T, err error) {
 	path, query, _ := strings.Cut(target, "?")
 	r := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path, RawQuery: query}, Host: addr}
@@ -190,7 +207,7 @@ func get[T any](ctx context.Context, c *Client, addr, target string) (v T, err e
 func (c *Client) roundTrip(
 	ctx context.Context, addr string, r *http.Request, body []byte, extra http.Header,
 ) (*Response, error) {
-	key := poolKey{addr: addr, clocks: r.URL.Path == pathClock}
+	key := poolKey{addr: addr, clocks: r.URL.Path == pathClock || r.URL.Path == pathInvite}
 	c.mu.Lock()
 	pool := c.pools[key]
 	if pool == nil && c.pools != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strconv"
 
 	"github.com/meridian-kms/meridian/keyengine"
 )
@@ -27,6 +28,11 @@ type diskChecker interface {
 	CheckDisk(ctx context.Context) error
 }
 
+// invitee is a [Peer] that can replace a leader whose links are slow.
+type invitee interface {
+	Invite(term uint64)
+}
+
 // Handler returns the handler for requests from the Region's other nodes, which arrive on [Port.Calls]. It
 // routes forwarded KMS requests to calls, and four internal RPCs to peer:
 //
@@ -35,7 +41,7 @@ type diskChecker interface {
 //   - Standing returns this node's Raft membership status.
 //   - RecordUses tells the leader which keys another node has used, for GetKeyLastUsage.
 //
-// If peer has a method CheckDisk, it also serves [Client.CheckDisk], and likewise for Clocks.
+// If peer has a method CheckDisk, it also serves [Client.CheckDisk], and likewise for Clocks and Invite.
 func Handler(calls http.Handler, peer Peer) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /{$}", calls)
@@ -77,6 +83,17 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
 				return
 			}
+			w.WriteHeader(http.StatusNoContent)
+		})
+	}
+	if invitee, ok := peer.(invitee); ok {
+		mux.HandleFunc("POST "+pathInvite, func(w http.ResponseWriter, r *http.Request) {
+			term, err := strconv.ParseUint(r.URL.RawQuery, 10, 64)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusBadRequest)
+				return
+			}
+			invitee.Invite(term)
 			w.WriteHeader(http.StatusNoContent)
 		})
 	}

@@ -139,7 +139,7 @@ func TestGrantAfterEndIsIgnored(t *testing.T) {
 	}
 }
 
-// A read must not combine a new lease with an announcement from before it. TestSearch rarely meets that window.
+// A read must not combine a new lease with an announcement from before it.
 func TestGrantDuringRead(t *testing.T) {
 	const now = 5 * Length
 	h := NewLessee(0).Open(1)

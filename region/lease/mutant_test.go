@@ -15,7 +15,7 @@ var mutants = []struct {
 	name, test string
 	edits      [][3]string // file, original text, replacement
 }{
-	{"AnnouncedFirst", "TestGrantDuringRead", [][3]string{ // a read loads the announcement before the lease expiry
+	{"AnnouncedFirst", search, [][3]string{ // a read loads the announcement before the lease expiry
 		{"holder.go", "	until := h.until.Load()", "	seq = h.known.Load()\n	until := h.until.Load()"},
 		{"holder.go", "int64(clock()) >= until", "int64(clock()) >= max(until, h.until.Load())"},
 		{"holder.go", "return h.known.Load(), true", "return seq, true"},

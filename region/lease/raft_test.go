@@ -70,7 +70,7 @@ func (w *simulation) heartbeat(p *process, term uint64) {
 				to.lead = nil
 			}
 			to.term, to.leader = term, p.id
-			w.after(to, 0, func() { to.applied = max(to.applied, commit) })
+			w.after(to, to.applyLag, func() { to.applied = max(to.applied, commit) })
 		})
 	}
 	w.after(p, 20*time.Millisecond+w.upTo(20*time.Millisecond), func() { w.heartbeat(p, term) })

@@ -61,7 +61,8 @@ func (w *simulation) requestLease(p *process) {
 	p.holder = p.lessee.Open(p.term)
 	l := &leaseConn{node: p, leader: w.nodes[p.leader], term: p.term}
 	p.conn = l
-	w.transmit(l, false, func() { // the hello message that opens the stream
+	w.push(0, p, func() { w.read(p, keys, w.observed, func() {}) }) // races with the first grant
+	w.transmit(l, false, func() {                                   // the hello message that opens the stream
 		r := l.leader.lead
 		if r == nil || r.term != l.term {
 			l.broken = true
@@ -118,7 +119,7 @@ func (w *simulation) read(p *process, key, minSeq int, done func()) {
 		case p.applied < int(need) && p.holder != h: // the announced record may have been lost with its term
 			w.read(p, key, minSeq, done)
 		case p.applied < int(need):
-			w.after(p, 2*time.Millisecond, serve)
+			w.after(p, 2*time.Millisecond+p.applyLag/2, serve)
 		default:
 			got := w.version(key, p.applied)
 			if w.observed = max(w.observed, got); got < minSeq {

@@ -70,10 +70,10 @@ func (w *simulation) checkReads(key int) {
 	})
 }
 
-// injectFault injects a random crash, partition, pause, election or membership change.
+// injectFault injects a random crash, partition, pause, slow link, election or membership change.
 func (w *simulation) injectFault(p *process) {
 	d := w.upTo(2 * Length)
-	switch w.IntN(9) {
+	switch w.IntN(10) {
 	case 0:
 		w.kill(p, d)
 	case 1: // partition p and restart all other nodes
@@ -111,6 +111,8 @@ func (w *simulation) injectFault(p *process) {
 			w.sendToLeader(l, p.holder.End(w.clock(p)))
 			w.push(time.Millisecond, p, func() { w.kill(p, d) })
 		}
+	case 9:
+		p.latency = d / 4
 	}
 }
 
@@ -143,6 +145,7 @@ func (w *simulation) heal() (unavailable []string) {
 	for _, p := range w.nodes {
 		if p != nil {
 			p.side, p.pausedUntil = 0, 0
+			p.applyLag, p.latency = 0, 0
 		}
 	}
 	w.run(w.now + 4*Length)

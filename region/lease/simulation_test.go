@@ -29,12 +29,14 @@ type process struct {
 	side        int           // side of the network partition
 	rate        int64         // clock drift in parts per million
 	offset      time.Duration // clock offset
+	latency     time.Duration // extra delay of the lease messages that it receives
 	down        bool
 	pausedUntil time.Duration // the process is paused until this time
 	term        uint64        // latest known Raft term
 	leader      int           // leader of term, or -1 if unknown
 	applied     int
-	commit      int // commit index; maintained only on the leader
+	applyLag    time.Duration // how long it takes to apply a record as a follower, until the faults end
+	commit      int           // commit index; maintained only on the leader
 	lessee      *Lessee
 	holder      *Holder      // never nil
 	conn        *leaseConn   // connection to the leader, if any
@@ -110,9 +112,14 @@ func newSimulation(seed uint64) *simulation {
 	return w
 }
 
-// addNode starts a new node with a random clock offset and drift.
+// addNode starts a new node with a random clock offset and drift. Some nodes also apply records late, because a
+// wrong lease causes a stale read only on a node that is behind.
 func (w *simulation) addNode(id int) {
-	w.start(process{id: id, rate: w.Int64N(9000) - 4500, offset: time.Second + w.upTo(1e15)})
+	p := process{id: id, rate: w.Int64N(9000) - 4500, offset: time.Second + w.upTo(1e15)}
+	if w.odds > 0 && w.IntN(2) == 0 {
+		p.applyLag = w.upTo(Length / 2)
+	}
+	w.start(p)
 }
 
 func name(id int) string { return fmt.Sprint("n", id) }
@@ -171,16 +178,22 @@ func (w *simulation) after(p *process, d time.Duration, f func()) {
 	w.push(d+w.upTo(50*time.Microsecond), p, f)
 }
 
-// maybePause occasionally runs other events in the middle of a read on p, and may pause p.
+// maybePause occasionally runs other events in the middle of a read on p, and may pause p. It always does the
+// former while p is connecting, so that the first grant can arrive during the read.
 func (w *simulation) maybePause(p *process) {
-	if w.nested || w.odds == 0 || w.IntN(30) > 0 {
+	if w.nested || w.odds == 0 {
 		return
 	}
 	w.nested = true
-	if w.IntN(2) == 0 {
-		p.pausedUntil = w.now + w.upTo(2*Length)
+	switch {
+	case w.IntN(30) == 0:
+		if w.IntN(2) == 0 {
+			p.pausedUntil = w.now + w.upTo(2*Length)
+		}
+		w.run(max(w.now, p.pausedUntil) + w.upTo(time.Millisecond<<w.IntN(9)))
+	case p.holder.echo == 0:
+		w.run(w.now + w.upTo(2*time.Millisecond))
 	}
-	w.run(max(w.now, p.pausedUntil) + w.upTo(time.Millisecond<<w.IntN(9)))
 	w.nested = false
 }
 
@@ -218,6 +231,9 @@ func (w *simulation) transmit(l *leaseConn, back bool, f func()) {
 	}
 	*way = append(*way, f)
 	d := 50*time.Microsecond + w.upTo(300*time.Microsecond)
+	if from != to {
+		d += to.latency
+	}
 	if w.shouldFail() {
 		d += w.upTo(2 * Length)
 	}

@@ -323,7 +323,12 @@ func (l *Log) Close() error {
 		l.drain(drained)
 		l.stores.guard.stalls.closed.Store(true)
 		<-l.watcherDone
+
+		isSuccessor := l.campaignsAsSuccessor()
 		shutdown := l.beginShutdown()
+		if isSuccessor {
+			awaitVoteRequests(shutdown)
+		}
 		closeErr := l.cfg.Transport.Close() // before waiting for the shutdown, which waits for outgoing RPCs
 		err = errors.Join(closeErr, shutdown.Error())
 		close(l.stopped)

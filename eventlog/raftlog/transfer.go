@@ -165,3 +165,22 @@ func (l *Log) awaitTermEnd(term uint64) error {
 		}
 	}
 }
+
+// campaignsAsSuccessor reports whether this node is a candidate although its leader has not timed out.
+func (l *Log) campaignsAsSuccessor() bool {
+	return l.raft.State() == raft.Candidate && time.Since(l.raft.LastContact()) < l.cfg.Timeouts.Election
+}
+
+// voteRequestGrace limits how long a silent voter can delay the shutdown of a successor.
+const voteRequestGrace = 250 * time.Millisecond
+
+// awaitVoteRequests lets a successor that shuts down finish its requests for votes, because they end the leader's
+// transfer. When a whole Region stops, its leader would otherwise wait for an election timeout.
+func awaitVoteRequests(shutdown raft.Future) {
+	ctx, cancel := context.WithTimeout(context.Background(), voteRequestGrace)
+	go func() {
+		defer cancel()
+		_ = shutdown.Error() // waits for the outgoing RPCs; Close reports the error
+	}()
+	<-ctx.Done()
+}

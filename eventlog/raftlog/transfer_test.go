@@ -66,6 +66,49 @@ func TestTransferTo(t *testing.T) {
 	}
 }
 
+// slowVoteTransport takes a moment to send a request for a vote, and fails it on Close, as the real transport does.
+type slowVoteTransport struct {
+	raftlog.Transport
+	closed atomic.Bool
+}
+
+func (s *slowVoteTransport) RequestVote(
+	id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
+	time.Sleep(20 * time.Millisecond)
+	if s.closed.Load() {
+		return raft.ErrTransportShutdown
+	}
+	return s.Transport.RequestVote(id, to, args, resp)
+}
+
+func (s *slowVoteTransport) Close() error {
+	s.closed.Store(true)
+	return s.Transport.Close()
+}
+
+// When a whole Region stops, the successor closes during its election. The leader's own stop waits for the term to end.
+func TestClosingSuccessorEndsTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slowVotes := func(c *raftlog.Config) { c.Transport = &slowVoteTransport{Transport: c.Transport} }
+		c := newCluster(t, options{change: slowVotes})
+		defer c.Close()
+		time.Sleep(5 * time.Second)
+		leader := leaderOf(t, c.servers)
+		successor := followersOf(leader, c.servers)[0]
+		term := leader.log.Term()
+
+		successor.log.Campaign()
+		synctest.Wait()
+		if err := successor.log.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if leader.log.Term() == term {
+			t.Errorf("the leader is still in term %d, want its successor's", term)
+		}
+	})
+}
+
 // laggingTransport delays the requests that carry entries, but no heartbeat, while lagging is set.
 type laggingTransport struct {
 	raftlog.Transport

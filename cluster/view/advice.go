@@ -341,6 +341,8 @@ func (r *RegionStatus) advice() (list []Advice) {
 	impact := r.Region + " keeps serving from its other nodes"
 	if !hasLeader {
 		impact = r.Region + " has no leader and cannot accept writes, but other Regions are unaffected"
+	} else if r.WritesBlocked {
+		impact = r.Region + " cannot accept writes, but other Regions are unaffected"
 	}
 	if r.any(NodeStatus.down) {
 		start := r.commandAdvice("start", NodeStatus.down, "stopped"+r.exitHints()+"; "+impact)

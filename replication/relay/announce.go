@@ -130,12 +130,15 @@ func (r *Relay) canAnnounce(l *link) bool {
 	return l.up && r.announcementDue(l) && r.pairLevel(l) >= levelAnnouncements
 }
 
-// queueAnnouncement moves the next announcement to link l's send queue, and schedules its repeat.
-func (r *Relay) queueAnnouncement(l *link) {
+// sendAnnouncement sends the next announcement on link l, and schedules its repeat.
+func (r *Relay) sendAnnouncement(l *link) {
 	it := l.announcements.peek()
 	if announcesTo(r.state.Family(it.ref), l.peer) {
 		queued := l.queue.add(it.ref, r.now)
 		queued.announce = true
+		if !queued.inFlight() {
+			r.sendUpdate(l, queued)
+		}
 	}
 
 	if r.announceCauses[it.ref].silent == 0 {

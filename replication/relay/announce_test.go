@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -216,5 +217,52 @@ func TestSameFamily(t *testing.T) {
 		if sameFamily(tc.a, tc.b) != tc.want || sameFamily(tc.b, tc.a) != tc.want {
 			t.Errorf("%s: want %t in both directions", name, tc.want)
 		}
+	}
+}
+
+func TestLagProfileLeavesNoAnnouncementPending(t *testing.T) {
+	p := newPromotion(t)
+	p.promote()
+	p.west.due = time.Hour.Milliseconds()
+	p.elect("west")
+	p.run(10 * time.Second)
+	if got := p.pendingKeys("west", "south"); got != 0 {
+		t.Errorf("%d keys are pending for a Region without a replica, want 0", got)
+	}
+}
+
+func TestAnnouncementsAndUpdatesShareBusyLink(t *testing.T) {
+	const keys = 10 * minWindow
+	c := newTestCluster(t, 1)
+	east, west := c.regions["east"], c.regions["west"]
+	for i := range keys {
+		ref := keyengine.Ref{Account: "1", KeyID: strconv.Itoa(i)}
+		record := family.Record{Account: "1", KeyID: ref.KeyID, Multi: true, Origin: family.OriginAWS}
+		c.decide(east, ref, family.Create{Record: record, Material: c.material()})
+		c.decide(east, ref, family.Replicate{To: "west"})
+	}
+	c.run(10 * time.Second)
+	c.dead["east"] = true
+
+	var announcements, updates int
+	c.onMessage = func(m *Message) {
+		switch {
+		case m.To != "south" || m.Ref.KeyID == "" || announcements+updates == keys:
+		case m.Announcement:
+			announcements++
+		default:
+			updates++
+		}
+	}
+	for _, ref := range west.refs() {
+		c.decide(west, ref, family.ForcePromote{})
+	}
+	for i := range keys {
+		c.create("west", i)
+	}
+	c.elect("west")
+	c.run(10 * time.Second)
+	if min(announcements, updates) < keys/3 {
+		t.Errorf("the link began with %d announcements and %d updates, want similar shares", announcements, updates)
 	}
 }

@@ -5,20 +5,15 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/replication/membus"
 )
 
 func TestAnnouncementSparesIndependentKey(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
-		for region := range fx.regions {
-			fx.do(region, keyengine.RaiseLevel{Level: keyengine.FeatureLevel})
-		}
+		fx.raiseAllLevels()
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
-		material, secrets := fx.regions[south].material(fx.t, ref)
-		request := &kmsapi.CreateKeyRequest{MultiRegion: new(true)}
-		fx.do(south, keyengine.CreateKey{Request: request, KeyID: ref.KeyID, Material: material}, secrets...)
+		fx.createIndependent(south, ref)
 		time.Sleep(time.Minute)
 
 		fx.regions[east].relay.Stop()

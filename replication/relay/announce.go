@@ -79,7 +79,7 @@ func wasPromotedByForce(f *family.MemberState) bool {
 // original there.
 func creatorOf(r *family.Record) string {
 	for _, m := range r.Members {
-		if m.Inc == (family.Version{Epoch: 1}) {
+		if isOriginal(m) {
 			return m.Region
 		}
 	}
@@ -164,13 +164,11 @@ func (r *Relay) ignoresAnnouncement(m *Message) bool {
 // sameFamily reports whether there is evidence that two key records stem from the same CreateKey request. Their key ID
 // is none, because clients can choose it in drop-in mode and in seed files.
 func sameFamily(a, b *family.Record) bool {
-	creatorA, creatorB := creatorOf(a), creatorOf(b)
-	creatorsKnown := creatorA != "" && creatorB != ""
-	if creatorsKnown && creatorA != creatorB {
+	if creatorsDiffer(a, b) {
 		return false
 	}
 	if len(a.Materials) == 0 || len(b.Materials) == 0 {
-		return creatorsKnown && a.Origin == b.Origin && a.Spec == b.Spec && a.Usage == b.Usage
+		return creatorOf(a) != "" && creatorOf(b) != "" && sameKind(a, b)
 	}
 	for _, m := range a.Materials {
 		// The ID of generated material is random, but two imports of the same bytes get the same ID.

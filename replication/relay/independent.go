@@ -1,0 +1,68 @@
+package relay
+
+import (
+	"slices"
+
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+// Clients can choose key IDs, so two Regions can have independent keys with the same ID. These meet when a recovering
+// Region queries all of its peers, or when ReplicateKey goes ahead without its precheck. The protocol would take them
+// for two versions of one key, and replace the older.
+//
+// A Region therefore never applies the record of an independent key. It responds with its own record, without key
+// material, and the sender then treats it as a Region that lacks the key.
+
+// isIndependent reports whether record provably stems from another CreateKey request than the local key. An
+// announcement is unsolicited, and so needs evidence of the opposite; see sameFamily.
+func isIndependent(local *family.MemberState, record *family.Record) bool {
+	if local.Shared.Version.IsZero() {
+		return false
+	}
+	differs := !sameKind(&local.Shared, record) || creatorsDiffer(&local.Shared, record)
+	if differs && local.Live() { // any replica may take the place of a deleted key
+		return true
+	}
+	// Members are never removed, so every record of a key has an entry for the Region that created it.
+	for _, own := range local.Shared.Members {
+		if slices.ContainsFunc(record.Members, func(m family.Member) bool { return m.Region == own.Region }) {
+			return false
+		}
+	}
+	return true
+}
+
+// sameKind reports whether two key records agree on the properties that never change.
+func sameKind(a, b *family.Record) bool {
+	return a.Origin == b.Origin && a.Spec == b.Spec && a.Usage == b.Usage
+}
+
+// creatorsDiffer reports whether two key records show that their keys were created in different Regions. A record has
+// several creators if release 1.4.0 or earlier has merged independent keys.
+func creatorsDiffer(a, b *family.Record) bool {
+	for _, m := range a.Members {
+		createdBoth := func(n family.Member) bool { return n.Region == m.Region && isOriginal(m) && isOriginal(n) }
+		if slices.ContainsFunc(b.Members, createdBoth) {
+			return false
+		}
+	}
+	return creatorOf(a) != "" && creatorOf(b) != ""
+}
+
+// isOriginal reports whether m stems from CreateKey, rather than from ReplicateKey.
+func isOriginal(m family.Member) bool { return m.Inc == family.Version{Epoch: 1} }
+
+// hideIndependentKey returns resp, the OK response to m. If that describes an independent key, it returns the response
+// of a Region that lacks the key instead.
+func (r *Relay) hideIndependentKey(m *inflightMessage, resp *Answer) *Answer {
+	switch {
+	case resp.Record != nil:
+		m.item.independent = isIndependent(r.state.Family(m.Ref), &resp.Record.Record)
+	case !isQuestion(m): // a query has no key record, so the peer cannot tell from it
+		m.item.independent = false
+	}
+	if !m.item.independent {
+		return resp
+	}
+	return &Answer{From: resp.From, To: resp.To, Life: resp.Life, ID: resp.ID, Lives: resp.Lives}
+}

@@ -81,7 +81,7 @@ func otherBuildWarning(s *view.Status, version, id string) string {
 	return problem + "\n" + restartAdvice(s, first)
 }
 
-// restartAdvice says how to replace node's build with this one, and what that does to the cluster's data.
+// restartAdvice explains how to replace node's build with this one, and what that does to the cluster's data.
 func restartAdvice(s *view.Status, node view.NodeStatus) string {
 	const prefix = "to restart with this build, "
 	if s.InMemory {

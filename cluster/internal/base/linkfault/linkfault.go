@@ -1,4 +1,4 @@
-// Package linkfault tells what the injected network faults inside a Region mean for the readiness of its nodes.
+// Package linkfault determines what the injected network faults inside a Region mean for the readiness of its nodes.
 package linkfault
 
 import (

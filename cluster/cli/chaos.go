@@ -309,7 +309,7 @@ func runWithEvidence(
 		guard.DiscardRecording(filepath.Dir(o.History))
 	}
 
-	report, err = chaos.Run(ctx, c, o)
+	report, err = chaos.Run(guard.Track(ctx), c, o)
 	if err != nil {
 		return nil, nil, err
 	}

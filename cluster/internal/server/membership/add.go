@@ -31,6 +31,13 @@ func (m *Manager) Add(ctx context.Context, place string, readReplica bool) (resu
 	}
 	defer unlock()
 	n, resuming := m.findJoining(ctx, place, readReplica)
+	name := n.Name
+	if !resuming {
+		name = layout.NodeName(region.Name, m.newNumber(place))
+	}
+	endTrace := traceChange(ctx, name)
+	defer endTrace()
+
 	switch {
 	case !resuming:
 		n, err = m.provisionNew(ctx, place, readReplica, "")

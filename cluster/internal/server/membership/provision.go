@@ -24,13 +24,7 @@ func (m *Manager) provisionNew(
 	ctx context.Context, place string, readReplica bool, host string,
 ) (n layout.Node, err error) {
 	region, _ := m.File.Region(layout.RegionOf(place))
-	number := layout.NodeNumber(place)
-	if number == 0 { // take the lowest free number
-		number = 1
-		for slices.Contains(region.Names(), layout.NodeName(region.Name, number)) {
-			number++
-		}
-	}
+	number := m.newNumber(place)
 	if number > layout.MaxNodes {
 		return n, fmt.Errorf("%s already has the maximum of %d nodes", region.Name, layout.MaxNodes)
 	}
@@ -49,6 +43,19 @@ func (m *Manager) provisionNew(
 	}
 	n, _, err = m.provision(ctx, n)
 	return n, err
+}
+
+// newNumber returns the node number in place or, if place is a Region, its lowest free one.
+func (m *Manager) newNumber(place string) int {
+	if number := layout.NodeNumber(place); number != 0 {
+		return number
+	}
+	region, _ := m.File.Region(layout.RegionOf(place))
+	number := 1
+	for slices.Contains(region.Names(), layout.NodeName(region.Name, number)) {
+		number++
+	}
+	return number
 }
 
 // provision gives a node a new ID and an empty directory, and registers it in cluster.json. Any

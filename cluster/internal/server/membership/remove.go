@@ -34,6 +34,9 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (resu
 		return result, err
 	}
 	defer unlock()
+	endTrace := traceChange(ctx, name)
+	defer endTrace()
+
 	if region, _ := m.File.Region(layout.RegionOf(name)); !n.ReadReplica && len(region.Voters()) == 1 {
 		return result, fmt.Errorf("cannot remove node %s: it is the only voter of %s, and 0 voters would be left",
 			name, region.Name)

@@ -24,6 +24,9 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 		return result, err
 	}
 	defer unlock()
+	endTrace := traceChange(ctx, name)
+	defer endTrace()
+
 	region, _ := m.File.Region(layout.RegionOf(name))
 	switch {
 	case n.Remote:

@@ -31,6 +31,9 @@ func StartGuard(ctx context.Context, argv []string, running *cluster.Cluster) (*
 // Dir returns the directory for the run's temporary cluster.
 func (g *Guard) Dir() string { return g.janitor.Dir }
 
+// Track returns the context for the run, through which the Guard learns of its changes of membership.
+func (g *Guard) Track(ctx context.Context) context.Context { return g.janitor.track(ctx) }
+
 // DiscardRecording adds the temporary directory of the run's recording to what is cleaned up.
 func (g *Guard) DiscardRecording(dir string) {
 	g.janitor.update(func(l *leftovers) { l.Recording = dir })

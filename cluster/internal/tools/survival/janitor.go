@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/access/portowner"
 	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -35,15 +37,20 @@ type leftovers struct {
 	Recording string             // the temporary directory of a recording that is not evidence
 	Groups    []int              // the process groups of the running commands
 	Running   string             // data directory of the user's cluster, if the run uses it
+	ClusterID string             // of that cluster
 	Lag       lagprofile.Profile // of that cluster before the run
 	KeptRules []string           // the IDs of its fault rules before the run
-	Nodes     []layout.Node      // its nodes before the run
 	Healed    bool               // that cluster has no faults of the run
+
+	// Changed holds the nodes of that cluster that the run has added or removed, or is changing now. The value is what
+	// cluster.json listed before, or nil.
+	Changed map[string]*layout.Node
 }
 
 // A janitor cleans up after a run. It keeps a second process informed of the leftovers through a pipe.
 // If this process is killed, the pipe closes, and the other one cleans up instead.
 type janitor struct {
+	mu sync.Mutex // serializes update
 	leftovers
 	process *exec.Cmd // nil if there is no second process
 	pipe    io.WriteCloser
@@ -69,6 +76,8 @@ func startJanitor(argv []string, l leftovers) (j *janitor, err error) {
 }
 
 func (j *janitor) update(change func(*leftovers)) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	change(&j.leftovers)
 	if j.process != nil {
 		_ = json.NewEncoder(j.pipe).Encode(j.leftovers) // if that process is gone, finish still cleans up
@@ -94,14 +103,48 @@ func (j *janitor) register(ctx context.Context, c *cluster.Cluster) error {
 	}
 	j.update(func(l *leftovers) {
 		l.Running, l.Lag = string(c.Dir), settings.Lag
+		l.ClusterID = c.File.ID
+		l.Changed = map[string]*layout.Node{}
 		for _, rule := range kept {
 			l.KeptRules = append(l.KeptRules, rule.ID)
 		}
-		for _, region := range c.File.Regions {
-			l.Nodes = append(l.Nodes, region.Nodes...)
-		}
 	})
 	return nil
+}
+
+// track returns a context whose changes of membership the janitor undoes. It leaves alone those of other commands.
+func (j *janitor) track(ctx context.Context) context.Context {
+	if j.Running == "" {
+		return ctx
+	}
+	return membership.WithTrace(ctx, func(name string) (end func()) {
+		j.update(func(l *leftovers) { l.beginChange(name) })
+		return func() {
+			j.update(func(l *leftovers) { l.endChange(name) })
+		}
+	})
+}
+
+// beginChange records a node before the run first changes it.
+func (l *leftovers) beginChange(name string) {
+	file, err := layout.ReadCluster(layout.Dir(l.Running))
+	if _, known := l.Changed[name]; known || err != nil {
+		return
+	}
+	l.Changed[name], _ = file.Node(name)
+}
+
+// endChange forgets a node that is present, or absent, as it was before.
+func (l *leftovers) endChange(name string) {
+	file, err := layout.ReadCluster(layout.Dir(l.Running))
+	if err != nil {
+		return
+	}
+	_, exists := file.Node(name)
+	existed := l.Changed[name] != nil
+	if exists == existed {
+		delete(l.Changed, name)
+	}
 }
 
 // finish cleans up, and ends the second process.
@@ -159,7 +202,7 @@ func (l *leftovers) remove(ctx context.Context) error {
 
 // restore undoes what a chaos run did to the user's own cluster, whose data directory is l.Running. It
 // stops the run's recording. Unless the run has already healed the cluster, it also removes the run's rules,
-// heals the network, restores the earlier replication lag and set of nodes, and starts them all.
+// heals the network, restores the replication lag, starts all nodes, and undoes the run's changes of membership.
 func (l *leftovers) restore(ctx context.Context) error {
 	program, err := process.ThisProgram()
 	if err != nil {
@@ -169,6 +212,10 @@ func (l *leftovers) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.File.ID != l.ClusterID { // the directory now holds another cluster
+		return nil
+	}
+
 	var errs []error
 	recording, _ := frontdoor.CurrentRecording(ctx, c.Client()) // fails if there is none
 	if strings.HasPrefix(recording.File, l.Dir) {               // otherwise it is not this run's
@@ -197,12 +244,17 @@ func (l *leftovers) restore(ctx context.Context) error {
 			errs = append(errs, err)
 		}
 	}
-	_, err = api.OnNodes(ctx, "start", c.File.Names()...) // also resumes paused nodes
+
+	unchanged := slices.DeleteFunc(c.File.Nodes(), func(name string) bool {
+		_, changed := l.Changed[name] // such a node may never become ready
+		return changed
+	})
+	_, err = api.OnNodes(ctx, "start", unchanged...) // also resumes paused nodes
 	errs = append(errs, err)
 	return errors.Join(append(errs, l.restoreNodes(ctx, c))...)
 }
 
-// restoreNodes undoes the faults add and remove. A removed node's directory is only moved aside.
+// restoreNodes undoes the faults add and remove, and completes replace. It only moves directories aside.
 func (l *leftovers) restoreNodes(ctx context.Context, c *cluster.Cluster) error {
 	supervisor, running := process.Supervisor(c.Dir).Find()
 	if !running {
@@ -212,20 +264,21 @@ func (l *leftovers) restoreNodes(ctx context.Context, c *cluster.Cluster) error 
 		c.Program.Keeper = console.NodeRunner(c.Client())
 	}
 	var errs []error
-	for _, n := range l.Nodes {
-		if _, exists := c.File.Node(n.Name); !exists && !n.Remote {
-			_, err := c.Add(ctx, n.Name, n.ReadReplica)
-			errs = append(errs, err)
-		}
-	}
-	for _, name := range c.File.LocalNodes() {
-		sameNode := func(n layout.Node) bool { return n.Name == name }
-		sameRegion := func(n layout.Node) bool { return layout.RegionOf(n.Name) == layout.RegionOf(name) }
-		if slices.ContainsFunc(l.Nodes, sameRegion) && !slices.ContainsFunc(l.Nodes, sameNode) {
+	for name, before := range l.Changed {
+		_, exists := c.File.Node(name)
+		var err error
+		switch {
+		case before == nil && exists:
 			const deleteDir = false
-			_, err := c.Remove(ctx, name, deleteDir)
-			errs = append(errs, err)
+			_, err = c.Remove(ctx, name, deleteDir)
+		case before == nil || before.Remote:
+		case exists: // the change was interrupted, so the node may have lost its membership or its files
+			const force = true
+			_, err = c.Replace(ctx, name, force)
+		default:
+			_, err = c.Add(ctx, name, before.ReadReplica)
 		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }

@@ -207,7 +207,7 @@ func (r *run) test(ctx context.Context) (err error) {
 	}
 	// chaos.Run calls Drive, which runs the command and decides when to inject each fault.
 	var driveErr error
-	checked, err := chaos.Run(ctx, r.cluster, chaos.Options{
+	checked, err := chaos.Run(r.janitor.track(ctx), r.cluster, chaos.Options{
 		Seed:     r.Seed,
 		For:      r.For,
 		Clients:  r.Clients,

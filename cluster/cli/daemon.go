@@ -31,7 +31,7 @@ func runsServer(cmd *cobra.Command) bool {
 func cleansUp(cmd *cobra.Command) bool {
 	switch commandName(cmd) {
 	case "add", "backup", "bench", "chaos", "compare", "down", "explore", "floor", "invite", "record finish",
-		"recover-region", "remove", "replace", "restart", "restore", "scenario run", "verify":
+		"recover-region", "remove", "replace", "restart", "restore", "scenario run":
 		return true
 	}
 	return false

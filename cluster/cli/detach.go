@@ -110,17 +110,22 @@ func (a *app) detach(cmd *cobra.Command, dataDir, rootKey string) error {
 }
 
 // awaitShutdown blocks until ctx is canceled or the server fails. A detached server first reports on
-// readyFD that it is ready. It also stops if its data directory is deleted, because no command could stop
-// it after that.
-func (o *processFlags) awaitShutdown(ctx context.Context, c *inprocess.Cluster) error {
-	if o.readyFD == 0 || ctx.Err() != nil {
+// readyFD that it is ready. A server also stops if its data directory is deleted or replaced, because no command could
+// stop it after that. One in the foreground does not watch a temporary directory, which no other cluster can take.
+func (o *serveFlags) awaitShutdown(ctx context.Context, c *inprocess.Cluster) error {
+	detached := o.readyFD != 0
+	watches := detached || o.Dir != ""
+	if !watches || ctx.Err() != nil {
 		return c.Wait(ctx)
-	}
-	if err := o.reportReady(c.Dir); err != nil {
-		return err
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)
 	defer cancel()
+	if detached {
+		if err := o.reportReady(c.Dir); err != nil {
+			return err
+		}
+	}
+
 	waitErr := c.Wait(ctx)
 	removed := process.Removed(ctx)
 	if _, err := os.Stat(c.Dir.ClusterFile()); removed != nil && err == nil {

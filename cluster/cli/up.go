@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -278,21 +280,34 @@ func (a *app) upForeground(
 	return err
 }
 
-// awaitStartup returns the result of finishStartup. After timeout it returns nil instead: startup then
-// continues in the background, and its result is only printed.
+// awaitStartup returns the result of finishStartup. After timeout, or if injected faults prevent an election, it
+// returns nil instead: startup then continues in the background, and its result is only printed.
 func (a *app) awaitStartup(
 	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
 ) error {
+	faults, _ := c.Client().Faults() // the nodes report an unreadable table
 	started := make(chan error, 1)
 	go func() { started <- a.finishStartup(ctx, c, o) }()
 	select {
 	case err := <-started:
-		return err
+		if !blockedByFaults(err) {
+			return err
+		}
+		a.note("%s", message(err))
+		started <- err
 	case <-time.After(timeout):
+		a.note("the cluster is not fully ready after %v; leaving it running", timeout)
 	}
-	a.note("the cluster is not fully ready after %v; leaving it running", timeout)
+
 	go func() {
 		err := <-started
+		for blockedByFaults(err) {
+			faults = awaitOtherFaults(ctx, c, faults)
+			if ctx.Err() != nil {
+				return
+			}
+			err = a.finishStartup(ctx, c, o)
+		}
 		if ctx.Err() != nil {
 			return
 		}
@@ -303,6 +318,28 @@ func (a *app) awaitStartup(
 		a.note("the cluster is now ready")
 	}()
 	return nil
+}
+
+// blockedByFaults reports whether an error of AwaitReady is one that `meridian heal` can end.
+func blockedByFaults(err error) bool {
+	return errors.Is(err, cluster.ErrIncomplete) && errors.Is(err, cluster.ErrUnknown)
+}
+
+// awaitOtherFaults returns the network faults once they differ from known, or ctx is done.
+func awaitOtherFaults(ctx context.Context, c *cluster.Cluster, known []fault.Rule) []fault.Rule {
+	const interval = 200 * time.Millisecond
+	sameID := func(a, b fault.Rule) bool { return a.ID() == b.ID() }
+	for {
+		select {
+		case <-ctx.Done():
+			return known
+		case <-time.After(interval):
+		}
+		active, _ := c.Client().Faults()
+		if !slices.EqualFunc(active, known, sameID) {
+			return active
+		}
+	}
 }
 
 // finishStartup waits until the cluster is ready and any requested recording has started, then

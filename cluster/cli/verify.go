@@ -43,6 +43,7 @@ Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`
 			case invariants:
 				return a.checkInvariants(ctx, c.NewInspection(), follow)
 			}
+			a.outliveReaders() // only this mode has temporary files, and --follow must end with its reader
 			v, err := c.Verify(ctx)
 			err = errors.Join(a.show(v, v.Text()), err)
 			if err == nil && !v.OK {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -187,4 +188,126 @@ func TestKilledChaosRestoresRunningCluster(t *testing.T) {
 	if n := len(c.region(t, east).Nodes); n != 1 {
 		t.Errorf("%s has %d nodes, want 1", east, n)
 	}
+}
+
+func TestKilledChaosKeepsTheUsersNode(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	c := newCluster(t, 1, 3)
+	c.up([]string{east}, 2)
+	cmd, temp := startChaos(t, "0s delay us-east-1/1 us-east-1/2 --latency 1ms --for 10m",
+		"--running", "--data", c.data)
+	c.do(t, "add", east)
+	ok(t, cmd.Process.Kill())
+	_ = cmd.Wait() // reports the signal
+
+	awaitEmpty(t, temp)
+	if n := len(c.region(t, east).Nodes); n != 3 {
+		t.Errorf("%s has %d nodes, want 3", east, n)
+	}
+}
+
+func TestKilledChaosLeavesTheNextClusterAlone(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	c := start(t, []string{east}, 1)
+	cmd, temp := startChaos(t, "0s throttle --for 10m", "--running", "--data", c.data)
+	ok(t, cmd.Process.Signal(syscall.SIGSTOP))
+	ok(t, c.purge())
+	c.up([]string{east}, 1, "--lag=aws-like")
+	before := c.do(t, "faults")
+	ok(t, cmd.Process.Kill())
+	_ = cmd.Wait() // reports the signal
+
+	awaitEmpty(t, temp)
+	if after := c.do(t, "faults"); after != before {
+		t.Errorf("the faults are %q, want %q", after, before)
+	}
+}
+
+// The run is killed as soon as the evicted node has exited, which is usually before its replacement exists.
+func TestKilledChaosCompletesReplacement(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	const name = east + "/2"
+	c := start(t, []string{east}, 2)
+	pid := c.nodeOf(t, name).PID
+	cmd, temp := startChaos(t, "0s replace "+name, "--running", "--data", c.data)
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
+		if _, alive := process.Inspect(pid); !alive {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	ok(t, cmd.Process.Kill())
+	_ = cmd.Wait() // reports the signal
+
+	awaitEmpty(t, temp)
+	c.awaitReady(t, name)
+}
+
+func TestForegroundUpSeedsAfterHeal(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	c := start(t, []string{east}, 2)
+	c.do(t, "partition", east, east)
+	c.do(t, "down")
+	seeds := filepath.Join(t.TempDir(), "seeds.yaml")
+	ok(t, os.WriteFile(seeds, []byte(oneKey), 0o600))
+	up := c.startUntil(t, "cannot elect a leader", "up", "--seed-file", seeds)
+
+	c.do(t, "heal")
+	kmstest.Eventually(t, "the seed file's key exists", func() error {
+		_, err := c.run("describe", seededKey)
+		return err
+	})
+	c.do(t, "down")
+	ok(t, up.Wait())
+}
+
+func TestForegroundServeEndsWithItsDirectory(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := newCluster(t, 1, 1)
+	server := c.startUntil(t, "Ready.", "serve", "--regions", east, "--port", fmt.Sprint(c.port))
+	ok(t, os.Rename(c.data, filepath.Join(t.TempDir(), "moved")))
+	awaitExits(t, server.Process.Pid)
+	if code := exitCode(t, server.Wait()); code != 1 {
+		t.Errorf("exit code %d, want 1", code)
+	}
+}
+
+func TestFollowingVerifyEndsWithItsReader(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	c := start(t, []string{east, west}, 1)
+	c.do(t, "stop", west)
+	verify := c.startUntil(t, west, "verify", "--invariants", "--follow")
+	c.do(t, "stop", east) // gives it something more to print
+	awaitExits(t, verify.Process.Pid)
+	_ = verify.Wait() // reports the signal
+}
+
+// startUntil runs a meridian command until it prints text to standard error, and then closes that pipe.
+func (c *cluster) startUntil(t *testing.T, text string, args ...string) *exec.Cmd {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, append(args, "--data", c.data)...)
+	cmd.Env = cleanEnv()
+	output, err := cmd.StderrPipe()
+	ok(t, err)
+	defer output.Close()
+	ok(t, cmd.Start())
+	for lines := bufio.NewScanner(output); lines.Scan(); {
+		t.Log(lines.Text())
+		if strings.Contains(lines.Text(), text) {
+			return cmd
+		}
+	}
+	t.Fatalf("meridian %s did not print %q: %v", args[0], text, cmd.Wait())
+	return nil
 }

@@ -249,6 +249,41 @@ func TestViewsOfSharedProperties(t *testing.T) {
 	}
 }
 
+func TestStaleReadAtPrimaryWithUnknownStart(t *testing.T) {
+	const us, eu = "us-east-1", "eu-west-1"
+	key := history.Request{Key: "mrk-1"}
+	enable := func(region string) history.Entry {
+		return call("c", region, "", "EnableKeyRotation", 0, 0, key, history.Response{})
+	}
+	disable := call("c", us, "", "DisableKeyRotation", 0, 0, key, history.Response{})
+	idle := call("c", us, "", "DescribeKey", 0, 0, key, history.Response{Key: key.Key, State: stateEnabled, Primary: us})
+	showsOff := call("c", us, "", "GetKeyRotationStatus", 0, 0, key, history.Response{Rotation: &history.Rotation{}})
+	move := call("c", us, "", "UpdatePrimaryRegion", 0, 0, history.Request{Key: key.Key, ToRegion: eu}, history.Response{})
+
+	type entries = []history.Entry
+	for name, tt := range map[string]struct {
+		entries      entries
+		wantViolated bool
+	}{
+		"primary without a handoff":   {entries{idle, enable(us), showsOff}, true},
+		"primary before and after":    {entries{enable(us), showsOff, idle}, true},
+		"earlier handoff from there":  {entries{disable, enable(eu), showsOff}, false},
+		"earlier handoff to there":    {entries{enable(eu), showsOff, idle}, false},
+		"recorded handoff from there": {entries{idle, move, enable(eu), showsOff}, false},
+	} {
+		for i := range tt.entries {
+			tt.entries[i].Start = int64(10*i + 1)
+			tt.entries[i].End = int64(10*i + 2)
+		}
+		h := historyOf(tt.entries...)
+		h.Header.Detail = 1
+		got := check(h, Options{}, true).verdict(replicated).Violation
+		if (got != "") != tt.wantViolated {
+			t.Errorf("%s: got the violation %q, want one: %v", name, got, tt.wantViolated)
+		}
+	}
+}
+
 func TestUnknownPrimaryIsJudgedAfterConvergence(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"
 	key := history.Request{Key: "mrk-1"}

@@ -37,6 +37,8 @@ type family struct {
 	gaps   []interval     // of the shared properties
 	quiets []history.Mark // the marks that cover all earlier writes to the key
 
+	tenures map[string]interval // by Region, when it was surely the primary; nil if the key has an origin
+
 	primary, rotation, period *object
 	materials                 []sighting
 	imports                   []*importedMaterial

@@ -77,6 +77,10 @@ func (f *family) atPrimary(r *request) bool {
 	if !f.multi || f.provesPrimary(r) {
 		return true
 	}
+	tenure, known := f.tenures[r.Region]
+	if known && tenure.start < r.Start && r.End < tenure.end {
+		return true
+	}
 	region, ok := f.primary.onlyValue(r.interval())
 	return ok && region == r.Region
 }
@@ -128,6 +132,32 @@ func (a *analysis) addPrimarySteps(f *family) {
 	}
 	if f.origin() == nil {
 		a.ignorePrimaryUntilConverged(f)
+		f.findTenures()
+	}
+}
+
+// findTenures finds when each Region must have been the primary of a key with an unknown starting state, so that its
+// reads of the other shared properties must be current.
+//
+// A handoff from before the history can take the role away, but only a later request can return it. Until the first
+// such request, a Region is therefore the primary between any two responses that prove it. If DescribeKey proves it,
+// no handoff is in progress, so the Region also stays the primary.
+func (f *family) findTenures() {
+	limit := min(f.firstHandoff, f.firstGap())
+	f.tenures = map[string]interval{}
+	for _, r := range f.requests {
+		if r.End >= limit || !r.strong() || !f.provesPrimary(r) {
+			continue
+		}
+		tenure, known := f.tenures[r.Region]
+		if !known {
+			tenure = interval{r.End, r.End}
+		}
+		tenure.end = max(tenure.end, r.Start)
+		if r.Operation == "DescribeKey" {
+			tenure.end = limit
+		}
+		f.tenures[r.Region] = tenure
 	}
 }
 

@@ -104,8 +104,8 @@ func TestExcuses(t *testing.T) {
 		"sync pause":                  {3, marks{lasting("sync-paused", "b", "")}, false, true},
 		"a node is cut from the peer": {3, marks{cut("b", "a/1")}, false, true},
 		"another link":                {3, marks{cut("a", "c")}, false, false},
-		"an excuse that ends early":   {3, marks{outage(0, 34)}, false, false},
-		"an excuse that begins late":  {3, marks{outage(26, 70)}, false, false},
+		"an excuse that ends early":   {3, marks{outage(0, 29)}, false, false},
+		"an excuse that begins late":  {3, marks{outage(31, 70)}, false, false},
 		"an excuse in the middle":     {3, marks{outage(25, 36)}, true, true},
 	} {
 		run := newRun(tc.nodes, tc.marks...)
@@ -117,6 +117,18 @@ func TestExcuses(t *testing.T) {
 		}
 		if excused := !strings.Contains(v.Undecided, "from a to b"); excused != tc.replication {
 			t.Errorf("%s: replication is excused: %t, want %t", name, excused, tc.replication)
+		}
+	}
+}
+
+// The times are those in docs/reliability.md.
+func TestGuaranteedRecoveryTimePasses(t *testing.T) {
+	for timeout, seconds := range map[time.Duration]int64{500 * time.Millisecond: 30, 2 * time.Second: 60} {
+		run := newRun(3)
+		run.ElectionTimeout = timeout
+		run.Writes = []*history.Entry{{Region: "a", End: seconds * second, Outcome: history.OK}}
+		if v := Check(run); !v.OK() {
+			t.Errorf("with an election timeout of %v, got %v", timeout, v)
 		}
 	}
 }

@@ -6,20 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"net/http"
 	"os"
-	"strings"
 	"time"
-
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/service/kms"
-	"github.com/aws/smithy-go"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -312,62 +304,4 @@ func (inj *injector) withLag(change func(lagprofile.Profile) lagprofile.Profile,
 	err = set(change(settings.Lag))
 	wait()
 	return errors.Join(err, set(settings.Lag))
-}
-
-func (inj *injector) rotate(Fault, []string) error { return inj.atPrimaries(1, rotateKey) }
-
-func rotateKey(ctx context.Context, primary *kms.Client, key string) error {
-	_, err := primary.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
-	return err
-}
-
-func (inj *injector) movePrimary(_ Fault, regions []string) error {
-	return inj.atPrimaries(1, func(ctx context.Context, primary *kms.Client, key string) error {
-		in := &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &regions[0]}
-		_, err := primary.UpdatePrimaryRegion(ctx, in)
-		return err
-	})
-}
-
-// atPrimaries sends a request to the primary of each multi-Region key, as the key's account. It skips the
-// keys that reject the request, such as those pending deletion. The requests go directly to a node, so
-// that fault rules do not affect them and the gateway does not list them as a client's.
-func (inj *injector) atPrimaries(concurrency int, send func(context.Context, *kms.Client, string) error) error {
-	const directly = 1 // see clientFactory.address
-	factory := newClientFactory(inj.c.File, inj.c.Program.Network, inj.rec)
-	factory.wrap = inj.transport
-	defer factory.http.CloseIdleConnections()
-	return inj.bounded(func(ctx context.Context) error {
-		held, silent := inj.c.Client().EveryKey(ctx, 0)
-		requests, untilError := errgroup.WithContext(inj.ctx)
-		requests.SetLimit(concurrency)
-		for _, key := range view.KeysOf(inj.c.File.Names(), silent, held.States).Rows {
-			if !strings.HasPrefix(key.Key, "mrk-") {
-				continue
-			}
-			options := factory.client(history.Client{Name: inj.owner, Region: key.Primary}, directly).Options()
-			options.Credentials = credentials.NewStaticCredentialsProvider(key.Account, "test", "")
-			requests.Go(func() error {
-				if untilError.Err() != nil {
-					return nil
-				}
-				call, cancel := context.WithTimeout(ctx, callTimeout)
-				defer cancel()
-				err := send(call, kms.New(options), key.Key)
-				if err != nil && !isRejection(err) {
-					return fmt.Errorf("%w: key %s: %w", cluster.ErrUnknown, key.Key, err)
-				}
-				return nil
-			})
-		}
-		return requests.Wait()
-	})
-}
-
-// isRejection reports whether err is an API error that blames the request.
-func isRejection(err error) bool {
-	var response interface{ HTTPStatusCode() int }
-	var apiErr smithy.APIError
-	return errors.As(err, &apiErr) && errors.As(err, &response) &&
-		response.HTTPStatusCode() < http.StatusInternalServerError
 }

@@ -150,8 +150,9 @@ func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 		err = inj.do(f)
 	}
 	a.End = n.rec.Now()
+	mustSucceed := n.simulation == nil && n.progress != nil // a schedule on real processes
 	switch {
-	case errors.Is(err, cluster.ErrUnknown): // a timeout, due to load or overlapping faults
+	case errors.Is(err, cluster.ErrUnknown) && !mustSucceed: // a timeout, due to load or overlapping faults
 		a.Late = cmp.Or(a.Late, err.Error())
 	case err != nil:
 		a.Error = err.Error()
@@ -306,10 +307,6 @@ func (inj *injector) retrying(do action) action {
 			rejection, ok := errors.AsType[*control.ResponseError](err)
 			conflicts := ok && rejection.Status == http.StatusConflict
 			mayPass := errors.Is(err, cluster.ErrUnknown) || (conflicts && inj.simulation != nil)
-			mustSucceed := inj.simulation == nil && inj.progress != nil // a schedule on real processes
-			if mayPass && mustSucceed && ctx.Err() != nil {
-				return fmt.Errorf("gave up after %s: %v", actionTimeout, err) // not ErrUnknown, which is only late
-			}
 			if !mayPass || ctx.Err() != nil {
 				return err
 			}

@@ -246,13 +246,3 @@ func TestOnlySimulationRetriesConflicts(t *testing.T) {
 		}
 	})
 }
-
-func TestActionThatNeverCompletesFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		inj := &injector{a: &Applied{}, cleanupCtx: t.Context(), progress: &progress{}}
-		err := inj.bounded(inj.retrying(func(context.Context) error { return cluster.ErrUnknown }))
-		if err == nil || errors.Is(err, cluster.ErrUnknown) {
-			t.Errorf("got %v, want a definite failure", err)
-		}
-	})
-}

@@ -147,11 +147,14 @@ func (n *nemesis) hasNodeFault(region string) bool {
 func checkSchedule(applied []Applied, missed []Missed, required bool) clients.Verdict {
 	v := clients.Verdict{Judge: "schedule", Unit: "faults"}
 	for _, a := range applied {
-		if a.Error == "" {
-			v.Checked++
+		if a.Error != "" {
+			v.Notes = append(v.Notes, fmt.Sprintf("failed: %s %s: %s", a.Fault.At, a.Text, a.Error))
 			continue
 		}
-		v.Notes = append(v.Notes, fmt.Sprintf("failed: %s %s: %s", a.Fault.At, a.Text, a.Error))
+		v.Checked++
+		if required && a.Late != "" {
+			v.Notes = append(v.Notes, fmt.Sprintf("late or incomplete: %s %s: %s", a.Fault.At, a.Text, a.Late))
+		}
 	}
 	for _, m := range missed {
 		v.Notes = append(v.Notes, fmt.Sprintf("never began: %s %s: %s", m.Fault.At, m.Text, m.Reason))

@@ -111,6 +111,27 @@ func TestFaultsThatDidNotRunAreNamed(t *testing.T) {
 	}
 }
 
+func TestFaultThatTimesOutHasFailed(t *testing.T) {
+	t.Parallel()
+	killNode := func(c *bubbletest.Cluster) { kmstest.OK(t, c.Kill(context.Background(), "us-east-1/3")) }
+	report := runSchedule(t, 3, chaos.Options{For: time.Second}, "0s restart --rolling", killNode)
+	wantVerdict(t, report, "schedule", "undecided", "failed: 0s roll", "the rolling restart was aborted")
+}
+
+func TestRotateNeedsOnlyALeader(t *testing.T) {
+	t.Parallel()
+	report := runSchedule(t, 3, chaos.Options{For: 8 * time.Second}, `
+0s kill us-east-1/1 --for 5s
+1s rotate
+5s kill us-east-1 --for 1h
+7s rotate`, nil)
+	wantVerdict(t, report, "schedule", "undecided", "1 of the schedule's 4", "failed: 7s rotate")
+	rotated := func(op chaos.Count) bool { return op.Name == "RotateKeyOnDemand" && op.OK > 0 }
+	if !slices.ContainsFunc(report.ByOp, rotated) {
+		t.Error("no key was rotated while one node was down")
+	}
+}
+
 // noWrites is a transport on which the writes of runSchedule fail.
 type noWrites struct{ next http.RoundTripper }
 
@@ -125,7 +146,7 @@ func TestOutageNeedsAnExcuse(t *testing.T) {
 	sizetest.Slow(t)
 	t.Parallel()
 	const kill = "0s kill us-east-1/1 --for 1m"
-	o := chaos.Options{For: 32 * time.Second}
+	o := chaos.Options{For: 37 * time.Second}
 	o.Transport = func(next http.RoundTripper) http.RoundTripper { return noWrites{next} }
 	wantVerdict(t, runSchedule(t, 3, o, kill, nil), "progress", "undecided", "writes in us-east-1 stalled for 3")
 

@@ -24,6 +24,22 @@ func (fx *fixture) raiseAllLevels() {
 	}
 }
 
+// deleteKey deletes a key in region, and skips the waiting period.
+func (fx *fixture) deleteKey(region string, ref keyengine.Ref) {
+	fx.t.Helper()
+	fx.do(region, keyengine.ScheduleKeyDeletion{Request: &kmsapi.ScheduleKeyDeletionRequest{KeyId: &ref.KeyID}})
+	fx.regions[region].set(func(s *fakeRegion) { s.ahead += 40 * 24 * time.Hour })
+	fx.do(region, keyengine.RunDue{Ref: ref})
+}
+
+// recoverKey restores region from a current backup, and waits until a key has recovered there.
+func (fx *fixture) recoverKey(region string, ref keyengine.Ref) {
+	fx.t.Helper()
+	s := fx.regions[region]
+	fx.restore(region, s.backup(), s.Life()+1)
+	fx.within(time.Minute, region+" has recovered", func() bool { return !s.family(ref).Suspended })
+}
+
 func TestRecoverySparesIndependentKey(t *testing.T) {
 	for name, restored := range map[string][]string{
 		"the peer's record is newer":        {south},
@@ -39,10 +55,8 @@ func TestRecoverySparesIndependentKey(t *testing.T) {
 				time.Sleep(10 * time.Second)
 
 				for _, region := range restored {
-					fx.restore(region, fx.regions[region].backup(), fx.regions[region].Life()+1)
-					fx.within(time.Minute, "the recovery ends", func() bool {
-						return !fx.regions[region].family(ref).Suspended && fx.idle()
-					})
+					fx.recoverKey(region, ref)
+					fx.within(time.Minute, "nothing is pending", fx.idle)
 				}
 
 				for region, primary := range map[string]string{east: east, west: east, south: south} {
@@ -75,12 +89,47 @@ func TestReplicaWaitsForIndependentKey(t *testing.T) {
 			fx.t.Fatalf("the independent key has changed:\n%s", fx.describe())
 		}
 
-		fx.do(south, keyengine.ScheduleKeyDeletion{Request: &kmsapi.ScheduleKeyDeletionRequest{KeyId: &ref.KeyID}})
-		fx.regions[south].set(func(s *fakeRegion) { s.ahead = 40 * 24 * time.Hour })
-		fx.do(south, keyengine.RunDue{Ref: ref})
+		fx.deleteKey(south, ref)
 		fx.within(2*time.Minute, "the replica is complete", func() bool { return fx.converged(ref, east, south) })
 		if got := fx.regions[south].family(ref).Held; !slices.Equal(got, held) {
 			fx.t.Errorf("the replica holds %v, want %v", got, held)
 		}
+	})
+}
+
+func TestRecoveryEndsWhileReplicaWaitsForIndependentKey(t *testing.T) {
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		fx.raiseAllLevels()
+		ref := fx.create(east)
+		fx.createIndependent(south, ref)
+		fx.replicate(east, ref, west, south)
+		time.Sleep(10 * time.Second)
+
+		for _, region := range []string{south, west, east, east} {
+			fx.recoverKey(region, ref)
+		}
+
+		fx.deleteKey(south, ref)
+		fx.within(2*time.Minute, "the replica is complete", func() bool { return fx.converged(ref, east, west, south) })
+		fx.sameSecrets(ref, east, west, south)
+	})
+}
+
+// TestTombstoneRecoversBesideIndependentKey restores a Region that has had replicas of two keys with the same ID.
+func TestTombstoneRecoversBesideIndependentKey(t *testing.T) {
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		fx.raiseAllLevels()
+		ref := fx.create(east)
+		fx.createIndependent(south, ref)
+		fx.recoverKey(east, ref) // so that its record is the newer one
+		for _, primary := range []string{south, east} {
+			fx.replicate(primary, ref, west)
+			fx.within(time.Minute, "the replica is complete", func() bool { return fx.converged(ref, primary, west) })
+			fx.deleteKey(west, ref)
+			time.Sleep(10 * time.Second)
+		}
+
+		fx.recoverKey(west, ref)
+		fx.within(time.Minute, "nothing is pending", fx.idle)
 	})
 }

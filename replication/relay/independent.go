@@ -20,7 +20,8 @@ func isIndependent(local *family.MemberState, record *family.Record) bool {
 		return false
 	}
 	differs := !sameKind(&local.Shared, record) || creatorsDiffer(&local.Shared, record)
-	if differs && local.Live() { // any replica may take the place of a deleted key
+	replacesTombstone := !local.Live() && local.Shared.Version.Less(record.Version)
+	if differs && !replacesTombstone { // any replica may take the place of a deleted key
 		return true
 	}
 	// Members are never removed, so every record of a key has an entry for the Region that created it.
@@ -64,5 +65,12 @@ func (r *Relay) hideIndependentKey(m *inflightMessage, resp *Answer) *Answer {
 	if !m.item.independent {
 		return resp
 	}
-	return &Answer{From: resp.From, To: resp.To, Life: resp.Life, ID: resp.ID, Lives: resp.Lives}
+
+	hidden := &Answer{From: resp.From, To: resp.To, Life: resp.Life, ID: resp.ID, Lives: resp.Lives}
+	if query, ok := m.Body.(Question); ok {
+		// Recovery waits until every member has the key record. This peer accepts neither that nor key material.
+		hidden.Version = query.Applied
+		hidden.Lacks = query.Held
+	}
+	return hidden
 }

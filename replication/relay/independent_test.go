@@ -26,6 +26,7 @@ func TestIsIndependent(t *testing.T) {
 	} {
 		for state, want := range map[family.State]bool{family.Enabled: tc.wantLive, family.Deleted: tc.wantDeleted} {
 			local := &family.MemberState{State: state, Shared: record("HMAC_256", original("west"))}
+			local.Shared.Version = first
 			if got := isIndependent(local, &tc.record); got != want {
 				t.Errorf("%s, %v: got %t, want %t", name, state, got, want)
 			}

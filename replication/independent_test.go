@@ -133,3 +133,26 @@ func TestTombstoneRecoversBesideIndependentKey(t *testing.T) {
 		fx.within(time.Minute, "nothing is pending", fx.idle)
 	})
 }
+
+// TestIgnoredRecordIsNotDelivered guards the wait for convergence, which ends after enough deliveries.
+func TestIgnoredRecordIsNotDelivered(t *testing.T) {
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		fx.raiseAllLevels()
+		ref := fx.create(east)
+		fx.createIndependent(south, ref)
+		fx.replicate(east, ref, south)
+		time.Sleep(10 * time.Second)
+
+		noneOverdue := func() ([]keyengine.Ref, error) { return nil, nil }
+		backlog, err := fx.regions[east].relay.Backlog(1, 0, noneOverdue)
+		if err != nil {
+			fx.t.Fatal(err)
+		}
+		if len(backlog.Pending) != 1 {
+			fx.t.Fatalf("pending: %+v, want one key", backlog.Pending)
+		}
+		if backlog.Pending[0].Delivered != 0 {
+			fx.t.Error("the ignored key record counts as delivered")
+		}
+	})
+}

@@ -156,6 +156,7 @@ var healthyMajorities = []lastingKind{
 		"delay L * 1500ms; cut L A",
 		"delay L * 1500ms; hide L",
 		"delay L * 2s; oneway * L",
+		"restart A; restart B; delay L * 2s",
 		"delay L * 1s",
 		"delay L * 1200ms",
 		"delay L * 1s; hide L",
@@ -168,8 +169,9 @@ var healthyMajorities = []lastingKind{
 		"delay L * 520ms; wait 30s",
 		"delay L * 450ms; hide L; wait 20s",
 		"delay * * 1500ms; wait 25s; heal",
-		"delay * * 1500ms; wait 28s; heal",
-		"delay * * 1500ms; wait 31s; heal",
+		"delay * * 1800ms; wait 25s; delay * * 400ms",
+		"delay * * 1800ms; wait 28s; delay * * 400ms",
+		"delay * * 1800ms; wait 31s; delay * * 400ms",
 	}},
 }
 

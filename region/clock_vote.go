@@ -69,6 +69,7 @@ type clockVote struct {
 	// For noteDistance.
 	sent       time.Time // like began, but never from an injected clock
 	invitation uint64    // the term of the Invite that preceded this vote, or 0
+	responded  int       // counts this node, and the followers that have responded
 }
 
 // A clockReading is what one node's clocks showed when a vote began.
@@ -100,7 +101,7 @@ func (r *Region) voteOnTime(lifetime context.Context) {
 	ctx, cancel := context.WithTimeout(lifetime, maxRequestTime)
 	defer cancel()
 	neighbours := r.neighbours.Load()
-	v := &clockVote{voters: r.clockVoters(neighbours), sent: time.Now()}
+	v := &clockVote{voters: r.clockVoters(neighbours), sent: time.Now(), responded: 1}
 	v.invitation = r.invitation.Swap(0)
 	v.number, v.began = r.clock.beginVote()
 	v.system = r.readSystemClock()

@@ -10,12 +10,12 @@ import (
 // an election. If none is, the leader stays: it can still write, whereas a successor might never satisfy rule 7 of
 // lease/DESIGN.md.
 //
-// Links that slow allow no new connection, which Raft's leadership transfer may need. The votes on the time keep a
-// connection open between any two voters, so they provide the measurements, and invitations use their connections.
+// On such links, a dial outlasts Raft's leadership transfer. The votes on the time keep a connection open between any
+// two voters, so they provide the measurements, and invitations use their connections.
 
-// maxServingStaleness is the staleness up to which a node counts as serving. The gateway holds requests while no node
-// is ready, so clients do not notice a moment beyond maxCryptoStaleness.
-const maxServingStaleness = maxCryptoStaleness + time.Second
+// maxServingStaleness is the staleness up to which a node counts as serving. The gateway holds a request for three
+// seconds while no node is ready, and a leader checks itself once a second.
+const maxServingStaleness = maxCryptoStaleness + 2*time.Second
 
 // inviter is a [Peers] that can call [Region.Invite] on another node.
 type inviter interface {
@@ -30,15 +30,18 @@ func (r *Region) Invite(term uint64) {
 
 // noteDistance is called when the voter at addr has responded to v.
 func (r *Region) noteDistance(ctx context.Context, v *clockVote, addr string) {
-	if len(v.readings) == v.quorum() {
-		near := time.Since(v.sent) < maxRoundTrip
-		r.distance.Measure(v.sent, near)
-		if near && v.invitation != 0 {
+	if addr == r.Log.Leadership().Addr { // a successor needs a majority without the leader
+		return
+	}
+	v.responded++
+	if v.responded == v.quorum() {
+		r.distance.Measure(v.sent, time.Since(v.sent) < maxRoundTrip)
+		if v.invitation != 0 && r.distance.Near(v.sent) {
 			r.wg.Go(func() { r.acceptInvitation(ctx, v.invitation) })
 		}
 	}
 	l := r.lessor.Load()
-	if l != nil && len(v.readings) >= v.quorum() && r.distance.TooFar() {
+	if l != nil && v.responded >= v.quorum() && r.distance.TooFar() {
 		r.wg.Go(func() { r.sendInvitation(ctx, addr, l.term) })
 	}
 }

@@ -16,8 +16,14 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// helloTimeout bounds the TLS and Hello handshake of an incoming connection.
-const helloTimeout = 5 * time.Second
+const (
+	// helloTimeout bounds the TLS and Hello handshake of an incoming connection. That takes up to two round trips, and
+	// Raft keeps a leader whose round trips take an election timeout.
+	helloTimeout = 2 * layout.MaxElectionTimeout
+	// peerDialTimeout allows for three slow round trips. Unlike the gateway, a node cannot try another peer if its
+	// leader is far away.
+	peerDialTimeout = 5 * time.Second
+)
 
 // DialFunc opens an authenticated connection. In a node it passes through fault injection.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -71,8 +77,7 @@ func (p *Port) PoolTo(addr string) *ConnPool {
 	pool := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
 		return open(ctx, p.dial, kindByte(kindCall, multiplex), p.self, addr)
 	})
-	// A dial takes three round trips. Unlike the gateway, a node cannot try another peer if its leader is far away.
-	pool.dialTimeout = helloTimeout
+	pool.dialTimeout = peerDialTimeout
 	return pool
 }
 

@@ -8,17 +8,20 @@ import (
 const (
 	// minDistantTime is how far apart two slow measurements must be. A single one may have included a dial or a pause.
 	minDistantTime = 5 * time.Second
+	// minNearTime is how long a successor must have had no slow measurement. On links with jitter, a few can be lucky.
+	minNearTime = 35 * time.Second
 	// gatewayChecks is how many checks in a row the gateway must miss. An idle one probes only about once per check.
 	gatewayChecks = 3
 )
 
-// Distance decides whether a leader is too far from a majority to serve. It is safe for concurrent use.
+// Distance decides whether a leader is too far from a majority to serve, and whether a follower is near enough to
+// replace it. It is safe for concurrent use.
 type Distance struct {
 	mu        sync.Mutex
 	farSince  time.Time // of the first slow measurement since the last fast one, or zero
 	farUntil  time.Time // of the latest slow measurement, or zero
 	unreached int       // consecutive checks without contact from the gateway
-	unserved  bool      // a check has failed since the last fast measurement
+	unserved  bool      // a check has failed since farSince
 }
 
 // Measure records whether a majority responded promptly to requests that were sent at the given time.
@@ -27,7 +30,6 @@ func (d *Distance) Measure(sent time.Time, near bool) {
 	defer d.mu.Unlock()
 	if near {
 		d.farSince = time.Time{}
-		d.farUntil = time.Time{}
 		d.unserved = false
 		return
 	}
@@ -46,7 +48,8 @@ func (d *Distance) Check(ready, reached bool) {
 	if reached {
 		d.unreached = 0
 	}
-	if !ready || d.unreached >= gatewayChecks {
+	serves := ready && d.unreached < gatewayChecks
+	if !serves && !d.farSince.IsZero() {
 		d.unserved = true
 	}
 }
@@ -56,4 +59,11 @@ func (d *Distance) TooFar() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.unserved && d.farUntil.Sub(d.farSince) >= minDistantTime
+}
+
+// Near reports whether all recent measurements were fast.
+func (d *Distance) Near(now time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.farSince.IsZero() && now.Sub(d.farUntil) >= minNearTime
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -236,12 +235,7 @@ func TestKilledChaosCompletesReplacement(t *testing.T) {
 	c := start(t, []string{east}, 2)
 	pid := c.nodeOf(t, name).PID
 	cmd, temp := startChaos(t, "0s replace "+name, "--running", "--data", c.data)
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-		if _, alive := process.Inspect(pid); !alive {
-			break
-		}
-		time.Sleep(time.Millisecond)
-	}
+	awaitExits(t, pid)
 	ok(t, cmd.Process.Kill())
 	_ = cmd.Wait() // reports the signal
 

@@ -133,7 +133,16 @@ func (r *Relay) canAnnounce(l *link) bool {
 // sendAnnouncement sends the next announcement on link l, and schedules its repeat.
 func (r *Relay) sendAnnouncement(l *link) {
 	it := l.announcements.peek()
+	it.delayedUntil = 0
 	if announcesTo(r.state.Family(it.ref), l.peer) {
+		// A lag profile's delay passes outside the send queue. The key would otherwise count as pending after every
+		// restart, although nothing has changed.
+		due := r.state.Dues(it.ref, l.peer, Confirmed{}).Record
+		if waitMillis := due - r.state.Now(); waitMillis > 0 {
+			it.delayedUntil = due
+			l.announcements.schedule(it, r.now+time.Duration(waitMillis)*time.Millisecond)
+			return
+		}
 		queued := l.queue.add(it.ref, r.now)
 		queued.announce = true
 		if !queued.inFlight() {

@@ -266,3 +266,16 @@ func TestAnnouncementsAndUpdatesShareBusyLink(t *testing.T) {
 		t.Errorf("the link began with %d announcements and %d updates, want similar shares", announcements, updates)
 	}
 }
+
+func TestLagProfileDelaysAnnouncement(t *testing.T) {
+	p := newPromotion(t)
+	p.do(p.east, family.Replicate{To: "south"})
+	p.west.due = time.Hour.Milliseconds()
+	p.promote()
+	if len(p.announcedAt) > 0 {
+		t.Errorf("announced at %v, before the delay had ended", p.announcedAt)
+	}
+	p.west.due = 0
+	p.drive(p.west, SettingsChanged{})
+	p.wantSouthListed()
+}

@@ -279,3 +279,22 @@ func TestLagProfileDelaysAnnouncement(t *testing.T) {
 	p.drive(p.west, SettingsChanged{})
 	p.wantSouthListed()
 }
+
+func TestKeyOfAnotherKindIsIndependent(t *testing.T) {
+	p := newPromotion(t)
+	local := p.east.Family(p.ref)
+	if isIndependent(local, &local.Shared) {
+		t.Error("a key is independent of itself")
+	}
+	for property, change := range map[string]func(*family.Record){
+		"origin": func(r *family.Record) { r.Origin = "EXTERNAL" },
+		"spec":   func(r *family.Record) { r.Spec = "RSA_2048" },
+		"usage":  func(r *family.Record) { r.Usage = "SIGN_VERIFY" },
+	} {
+		other := local.Shared
+		change(&other)
+		if !isIndependent(local, &other) {
+			t.Errorf("a key with another %s is not independent", property)
+		}
+	}
+}

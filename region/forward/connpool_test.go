@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -8,12 +9,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/mux"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
@@ -227,6 +230,138 @@ func TestDialOutlastsItsRequest(t *testing.T) {
 		}
 		if err := get(); err == nil { // Close must end this dial, or synctest reports its goroutine
 			t.Error("the third request got the connection that is in use")
+		}
+	})
+}
+
+// A stalledNode reads nothing from its multiplexed connections until resume is closed. Those have no buffer.
+type stalledNode struct {
+	pool   *ConnPool
+	resume chan struct{}
+	dials  atomic.Int32
+	open   atomic.Int32 // connections that the pool has not closed
+}
+
+type closeNotifier struct {
+	net.Conn
+	notify func()
+}
+
+func (c closeNotifier) Close() error {
+	c.notify()
+	return c.Conn.Close()
+}
+
+func newStalledNode(t *testing.T) *stalledNode {
+	n := &stalledNode{resume: make(chan struct{})}
+	n.pool = NewConnPool(func(context.Context, bool) (net.Conn, error) {
+		client, server := net.Pipe()
+		n.dials.Add(1)
+		n.open.Add(1)
+		go func() {
+			<-n.resume
+			_ = mux.Serve(server, respondOK)
+		}()
+		return closeNotifier{client, sync.OnceFunc(func() { n.open.Add(-1) })}, nil
+	})
+	t.Cleanup(n.pool.Close)
+	return n
+}
+
+// respondOK responds to each request on conn, unless its query is "hang".
+func respondOK(conn net.Conn) {
+	in := bufio.NewReader(conn)
+	for {
+		r, err := http.ReadRequest(in)
+		if err != nil {
+			return
+		}
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.URL.RawQuery != "hang" {
+			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+		}
+	}
+}
+
+func (n *stalledNode) send(query string, limit time.Duration) error {
+	r := httptest.NewRequest(http.MethodPost, "http://node/?"+query, nil)
+	body := make([]byte, maxMuxBody)
+	_, err := n.pool.Exchange(context.Background(), limit, r, body, nil, &Response{Header: http.Header{}})
+	return err
+}
+
+// startPatient sends requests that must all succeed.
+func (n *stalledNode) startPatient(t *testing.T, count int) *sync.WaitGroup {
+	var requests sync.WaitGroup
+	for range count {
+		requests.Go(func() {
+			if err := n.send("", time.Minute); err != nil {
+				t.Errorf("a request that kept waiting failed: %v", err)
+			}
+		})
+	}
+	synctest.Wait()
+	return &requests
+}
+
+func TestAbandonedRequestFailsNoOther(t *testing.T) {
+	for _, others := range []int{1, 300} { // 300 exceed the session's send queue
+		synctest.Test(t, func(t *testing.T) {
+			n := newStalledNode(t)
+			abandoned := make(chan error)
+			go func() { abandoned <- n.send("", 2*time.Second) }()
+			synctest.Wait()
+			patient := n.startPatient(t, others)
+			if err := <-abandoned; !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("the abandoned request returned %v, want a timeout", err)
+			}
+
+			close(n.resume)
+			patient.Wait()
+			if got := n.open.Load(); got != 0 {
+				t.Errorf("%d connections are open after the last request, want 0", got)
+			}
+		})
+	}
+}
+
+// A machine that vanished does not close its connections, so the next request must not trust the silent one.
+func TestSilentSessionIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newStalledNode(t)
+		patient := n.startPatient(t, 3) // these leave idle streams
+		close(n.resume)
+		patient.Wait()
+		time.Sleep(time.Second)
+		_ = n.send("hang", 2*time.Second)
+
+		if err := n.send("", time.Second); err != nil {
+			t.Fatal(err)
+		}
+		if dials, open := n.dials.Load(), n.open.Load(); dials != 2 || open != 1 {
+			t.Errorf("%d of %d connections are open, want 1 of 2", open, dials)
+		}
+	})
+}
+
+func TestConnectionsToSilentNodeAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newStalledNode(t)
+		defer close(n.resume)
+		var requests sync.WaitGroup
+		var most int32
+		for range 600 {
+			requests.Go(func() { _ = n.send("", 1100*time.Millisecond) })
+			requests.Go(func() { _ = n.send("", 6*time.Second) })
+			time.Sleep(100 * time.Millisecond)
+			most = max(most, n.open.Load())
+		}
+		requests.Wait()
+		if most > 7 {
+			t.Errorf("%d connections were open, want the current one and one per second of the longest wait", most)
+		}
+		if got := n.open.Load(); got != 0 {
+			t.Errorf("%d connections are open after the last request, want 0", got)
 		}
 	})
 }

@@ -11,6 +11,6 @@
 // A zero length closes the stream.
 //
 // There is no flow control: if a stream's receive buffer overflows, the whole session fails.
-// Sessions therefore suit only request-response traffic. A client session has one reader goroutine,
-// which exits when the connection closes.
+// Sessions therefore suit only request-response traffic. A client session has a reader and a writer
+// goroutine, which exit when the connection closes.
 package mux

@@ -154,6 +154,11 @@ func TestDeadlines(t *testing.T) {
 		time.AfterFunc(time.Second, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 		waits(c, 2*time.Second)
 		other.Close()
+		if _, err := sess.Open(); !errors.Is(err, errStalled) {
+			t.Errorf("Open returned %v, want %v", err, errStalled)
+		}
+		mustWrite(t, c, "opened before the stall")
+		c.Close()
 		if err := <-ended; err == nil {
 			t.Error("Serve returned nil, want a connection error")
 		}

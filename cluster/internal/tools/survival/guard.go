@@ -14,9 +14,13 @@ type Guard struct{ janitor *janitor }
 // StartGuard starts the process argv, which must call [Janitor]. running is the user's cluster, or nil if the run has
 // a temporary one.
 func StartGuard(ctx context.Context, argv []string, running *cluster.Cluster) (*Guard, error) {
-	dir, err := os.MkdirTemp("", "meridian-chaos-")
-	if err != nil {
-		return nil, err
+	var dir string
+	if running == nil {
+		var err error
+		dir, err = os.MkdirTemp("", "meridian-chaos-")
+		if err != nil {
+			return nil, err
+		}
 	}
 	j, err := startJanitor(argv, leftovers{Dir: dir})
 	if err != nil {

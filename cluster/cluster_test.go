@@ -249,6 +249,23 @@ func TestSupervisorRestartsOnlyFrontDoor(t *testing.T) {
 	}
 }
 
+func TestNodePausedDuringPushIsMarked(t *testing.T) {
+	const name = east + "/1"
+	c := prepare(t, options(t))
+	up(t, c)
+	must(t, c.Pause(t.Context(), name))
+	mark := filepath.Join(string(c.Dir.Node(name)), "faults.mark")
+	const before = "unmarked"
+	must(t, os.WriteFile(mark, []byte(before), 0o600))
+
+	must(t, c.PushFaults(t.Context(), name))
+	after, err := os.ReadFile(mark)
+	must(t, err)
+	if string(after) == before {
+		t.Error("the node neither acknowledged the faults nor got a new mark")
+	}
+}
+
 func TestNodesAreKilledPausedAndStopped(t *testing.T) {
 	c := prepare(t, options(t))
 	before := up(t, c)

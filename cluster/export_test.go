@@ -33,3 +33,8 @@ func (c *Cluster) Shred(ctx context.Context) (err error) {
 	}
 	return err
 }
+
+// PushFaults sends the stored faults to a node that was found running.
+func (c *Cluster) PushFaults(ctx context.Context, name string) error {
+	return c.pushFaults(ctx, []string{name})
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 )
@@ -44,6 +45,29 @@ func TestContinuedNodeObeysMissedFaults(t *testing.T) {
 	}
 }
 
+// A write to a node's directory would block while its disk hangs.
+func TestFaultsMarkOnlyPausedNodes(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := start(t, []string{east, west}, 1)
+	c.do(t, "stop", west)
+	readMarks := func() (marks string) {
+		for _, region := range []string{east, west} {
+			mark, err := os.ReadFile(filepath.Join(c.data, region, "1", "faults.mark"))
+			ok(t, err)
+			marks += string(mark)
+		}
+		return marks
+	}
+
+	before := readMarks()
+	c.do(t, "partition", east, west)
+	c.do(t, "sync", "pause", east)
+	if readMarks() != before {
+		t.Error("a fault wrote the mark of a running or a stopped node")
+	}
+}
+
 func awaitExits(t *testing.T, pids ...int) {
 	t.Helper()
 	kmstest.Eventually(t, "the processes exit", func() error {
@@ -53,6 +77,37 @@ func awaitExits(t *testing.T, pids ...int) {
 			}
 		}
 		return nil
+	})
+}
+
+// The files change without a request to the node, as they do while its machine is unreachable.
+func TestRemoteNodeObeysSyncedFaults(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	const name, version = east + "/2", 7
+	c := startSingleNode(t)
+	c.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there")}, name)
+	dir := layout.Dir(c.data)
+	settings := replication.Settings{Format: replication.SettingsFormat, Version: version}
+	ok(t, layout.WriteFile(dir.DialsFile(), settings, 0o644))
+	ok(t, layout.WriteFile(dir.FaultsFile(), fault.Table{Format: fault.Format, Version: version}, 0o644))
+
+	admin, err := control.Connect(nil, dir, name)
+	ok(t, err)
+	kmstest.Eventually(t, "the node uses the faults", func() error {
+		got, err := admin.SetFaults(t.Context(), fault.Table{Format: fault.Format})
+		if err == nil && got != version {
+			return fmt.Errorf("it uses version %d", got)
+		}
+		return err
+	})
+	kmstest.Eventually(t, "the node uses the replication settings", func() error {
+		got, err := admin.SetReplicationSettings(t.Context(), replication.Settings{Format: replication.SettingsFormat})
+		if err == nil && got != version {
+			return fmt.Errorf("it uses version %d", got)
+		}
+		return err
 	})
 }
 
@@ -154,6 +209,28 @@ func TestChaosCleansUpAfterSignal(t *testing.T) {
 		if _, err := os.Stat(report); err != nil && signal == syscall.SIGINT {
 			t.Errorf("no report after Ctrl-C: %v", err)
 		}
+	}
+}
+
+// The data directory has the name of a temporary cluster's, relative to the run's working directory.
+func TestChaosOnRunningClusterNeedsNoTemporaryDirectory(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	dir := t.TempDir()
+	c := newCluster(t, 1, 1)
+	c.data = filepath.Join(dir, "cluster")
+	c.up([]string{east}, 1)
+
+	cmd := exec.CommandContext(t.Context(), program,
+		"chaos", "--running", "--data", c.data, "--for=1s", "--clients=1", "--record=run.jsonl")
+	cmd.Dir = dir
+	cmd.Env = append(cleanEnv(), "TMPDIR="+filepath.Join(dir, "absent"))
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, output)
+	}
+	if !process.Supervisor(layout.Dir(c.data)).Alive() {
+		t.Error("the run stopped the user's cluster")
 	}
 }
 

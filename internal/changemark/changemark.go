@@ -2,8 +2,8 @@
 //
 // A node that is paused with SIGSTOP misses the requests that announce new faults. After SIGCONT, all of its threads
 // run at once, so neither a request nor a signal handler reaches it before it sends something. The node therefore maps
-// a small file, the mark, into its memory. Whoever changes the faults overwrites the mark, and the node compares it
-// before each use of the faults.
+// a small file, the mark, into its memory. Whoever changes the faults during the pause overwrites the mark, and the
+// node compares it before each use of the faults.
 package changemark
 
 import (

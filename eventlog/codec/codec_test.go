@@ -73,7 +73,10 @@ func fill(v reflect.Value, n *int64) {
 	}
 }
 
-func kinds() []kind { return append(localKinds(), familyKinds()...) }
+// kinds returns the event types that can be encoded. TestEveryEventHasALevel reports the others.
+func kinds() []kind {
+	return slices.DeleteFunc(append(localKinds(), familyKinds()...), func(k kind) bool { return k.newest() == 0 })
+}
 
 func goldenFile(k kind, version uint8) string {
 	return filepath.Join("testdata", "events", fmt.Sprintf("%03d-%s.v%d.txt", k.number, k.name(), version))
@@ -91,7 +94,7 @@ func golden(e eventlog.Event) (string, error) {
 func TestGoldenEvents(t *testing.T) {
 	for _, k := range kinds() {
 		e := Encode(sample(k))
-		if next() != nil && Level(e) == keyengine.FeatureLevel { // the simulated future level has no golden files
+		if isSimulated(Level(e)) {
 			continue
 		}
 		got, err := golden(e)
@@ -107,11 +110,11 @@ func TestGoldenEvents(t *testing.T) {
 			continue
 		}
 		if err != nil {
-			t.Error(err)
+			t.Errorf("%v: to create it, run go test ./eventlog/codec -update", err)
 			continue
 		}
 		if got != string(want) {
-			t.Errorf("%s: event encoding changed:\n%s", file, got)
+			t.Errorf("%s: the encoding changed, which needs a new version in history.go:\n%s", file, got)
 		}
 	}
 }
@@ -146,11 +149,11 @@ func TestOldVersionsStillDecode(t *testing.T) {
 		if diff := cmp.Diff(string(text), got); diff != "" {
 			t.Errorf("%s: decoded event (-want +got):\n%s", file, diff)
 		}
-		// A level 1 event must re-encode in a level 1 version, or older nodes could not read it.
+		// At a higher level, older nodes could not read the event. At a lower one, they would meet unknown fields.
 		if decoded, err := Decode(e); err != nil {
 			t.Errorf("%s: %v", file, err)
-		} else if again := Encode(decoded); Level(e) == 1 && (again.Version > e.Version && again.Version > byNumber[e.Type].version) {
-			t.Errorf("%s: re-encoded as newer version %d", file, again.Version)
+		} else if again := Encode(decoded); Level(again) != Level(e) {
+			t.Errorf("%s: re-encoded at level %d, want %d", file, Level(again), Level(e))
 		}
 	}
 }

@@ -25,7 +25,7 @@ type familyBody struct {
 }
 
 // Encode encodes an event in the oldest version that can represent it. It panics if the event's
-// type is missing from the type table, which is a programming error.
+// type is missing from the type table or has no feature level, which is a programming error.
 func Encode(e keyengine.Event) eventlog.Event {
 	if fe, ok := e.(keyengine.FamilyEvent); ok {
 		k := kindOf(fe.Event)

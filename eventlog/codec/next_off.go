@@ -2,6 +2,6 @@
 
 package codec
 
-// next returns nil. With the nextlevel build tag, it instead returns the event versions of a
+// addNextLevel does nothing. With the nextlevel build tag, it adds the event versions of a
 // simulated future release, for upgrade tests.
-func next() []revision { return nil }
+func (history) addNextLevel() {}

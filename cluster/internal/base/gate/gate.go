@@ -35,7 +35,7 @@ type Gate struct {
 	mu      sync.Mutex
 	holds   int
 	locked  bool // another process holds the gate
-	inside  int  // requests between Enter and Leave
+	inside  int  // requests between TryEnterOutside and LeaveOutside
 	changed wake.Signal
 
 	scope      atomic.Pointer[control.HoldScope] // of another process's ScopeLock; written with mu held
@@ -97,12 +97,6 @@ func (g *Gate) State() (closed, empty bool) {
 	return g.closed(), g.inside == 0
 }
 
-// TryEnter lets a request in if the gate is open and has no scope. The caller must then call [Gate.Leave].
-func (g *Gate) TryEnter() bool { return g.TryEnterOutside(nil) }
-
-// Leave ends what [Gate.TryEnter] began.
-func (g *Gate) Leave() { g.LeaveOutside(nil) }
-
 // TryEnterOutside lets in a request that scope does not cover, if the gate is open and scope is still the result
 // of [Gate.Scope]. The caller must then call [Gate.LeaveOutside] with the same scope.
 func (g *Gate) TryEnterOutside(scope *control.HoldScope) bool {
@@ -129,11 +123,6 @@ func (g *Gate) LeaveOutside(scope *control.HoldScope) {
 	if g.closed() {
 		g.changed.Broadcast()
 	}
-}
-
-// AwaitOpen waits until the gate is open, whatever its scope. It returns [ErrClosed] after timeout.
-func (g *Gate) AwaitOpen(ctx context.Context, timeout time.Duration) error {
-	return g.AwaitOpenFor(ctx, timeout, nil)
 }
 
 // AwaitOpenFor waits until the gate is open for a request. covers, unless it is nil, reports whether a scope

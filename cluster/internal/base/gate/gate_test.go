@@ -15,7 +15,7 @@ func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g Gate
 		dir := layout.Dir(t.TempDir())
-		g.TryEnter()
+		g.TryEnterOutside(nil)
 		lock, err := LockScope(t.Context(), dir)
 		if err != nil {
 			t.Fatal(err)
@@ -25,14 +25,14 @@ func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
 		}
 		g.Follow(dir)
 		scope := g.Scope()
-		if g.TryEnter() || !g.TryEnterOutside(scope) || !g.TryEnterOutside(scope) {
+		if g.TryEnterOutside(nil) || !g.TryEnterOutside(scope) || !g.TryEnterOutside(scope) {
 			t.Fatal("exactly the requests that were checked against the scope must enter")
 		}
 		g.LeaveOutside(scope)
 		if g.Holding() {
 			t.Error("holding, although an unchecked request is inside")
 		}
-		g.Leave()
+		g.LeaveOutside(nil)
 		g.Follow(dir)
 		if !g.Holding() {
 			t.Error("not holding, although only a checked request is inside")
@@ -41,7 +41,7 @@ func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
 		for _, covered := range []bool{false, true} {
 			err := g.AwaitOpenFor(t.Context(), time.Second, func(*control.HoldScope) bool { return covered })
 			if (err != nil) != covered {
-				t.Errorf("AwaitOpen for a request that the scope covers (%t): %v", covered, err)
+				t.Errorf("AwaitOpenFor with a request that the scope covers (%t): %v", covered, err)
 			}
 		}
 
@@ -66,12 +66,12 @@ func TestLockClosesTheGate(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.Follow(dir)
-	if g.TryEnter() {
+	if g.TryEnterOutside(nil) {
 		t.Error("a request entered while the lock was held")
 	}
 	unlock()
 	g.Follow(dir)
-	if !g.TryEnter() {
+	if !g.TryEnterOutside(nil) {
 		t.Error("the gate stays closed without the lock")
 	}
 }

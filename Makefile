@@ -307,7 +307,7 @@ vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability da
 .PHONY: mutants
 mutants: ## check that the tests detect every injected defect of the protocol and the server
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease \
-		./eventlog/raftlog ./cluster/judge/clients ./cluster/chaos
+		./eventlog/raftlog ./cluster/judge/clients ./cluster/chaos ./cluster/scenario
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
 
 .PHONY: modelcheck

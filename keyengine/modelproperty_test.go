@@ -257,6 +257,9 @@ func TestModelCoversEveryMutation(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, changes := w.command(at, op.Name, in)
+		if op.Mutating() && !changes {
+			t.Errorf("%s is a write, but fixture.command has no case for it", op.Name)
+		}
 		if known := slices.Contains(modelOperations(), op.Name); changes != known {
 			t.Errorf("%s changes something: %t, the model knows it: %t", op.Name, changes, known)
 		}

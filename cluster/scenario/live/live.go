@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -123,7 +124,7 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 		Latency: f.Latency,
 		Jitter:  f.Jitter,
 		P:       f.P,
-		Owner:   "scenario",
+		Owner:   linkfault.ScenarioOwner,
 	}
 	if f.For > 0 {
 		r.Until = time.Now().Add(f.For)

@@ -23,6 +23,7 @@ type packet struct {
 // link is the combined effect of the active faults on the traffic from one node to another.
 type link struct {
 	partitioned     bool
+	severed         bool // partitioned by a fault that does not expire
 	latency, jitter time.Duration
 	drop, duplicate float64 // probabilities
 }
@@ -38,6 +39,7 @@ func (w *World) link(src, dst string) (l link) {
 		switch f.Kind {
 		case world.Partition:
 			l.partitioned = true
+			l.severed = l.severed || f.For == 0
 		case world.Delay:
 			l.latency += f.Latency
 			l.jitter += f.Jitter

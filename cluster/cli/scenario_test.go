@@ -2,8 +2,10 @@ package cli
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
@@ -40,6 +42,41 @@ func TestScenarioListHasWhatSimRuns(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+func TestScenariosByTopic(t *testing.T) {
+	const width = 80
+	text, err := scenariosByTopic(width)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"Lessons\n  replica-stuck-in-creating ",
+		"\n\nMoving the primary\n  updating-refuses-management ",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the list lacks %q:\n%s", want, text)
+		}
+	}
+
+	var grouped, piped []string
+	for line := range strings.SplitSeq(text, "\n") {
+		if utf8.RuneCountInString(line) > width {
+			t.Errorf("%q is wider than %d columns", line, width)
+		}
+		if strings.HasPrefix(line, "  ") && line[2] != ' ' {
+			grouped = append(grouped, strings.Fields(line)[0])
+		}
+	}
+	stdout, _ := runCommand(t.TempDir(), "scenario", "list")
+	for line := range strings.Lines(stdout) {
+		piped = append(piped, strings.Fields(line)[0])
+	}
+	slices.Sort(grouped)
+	slices.Sort(piped)
+	if !slices.Equal(grouped, piped) {
+		t.Errorf("a terminal gets the names %v, but a pipe gets %v", grouped, piped)
 	}
 }
 

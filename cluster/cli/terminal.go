@@ -51,14 +51,6 @@ func (a *app) colorOut(w io.Writer) (_ io.Writer, color bool) {
 	return w, false
 }
 
-// fold wraps the second column of a table to the terminal's width. A file or pipe gets one line for each row.
-func (a *app) fold(table string) string {
-	if _, ok := a.terminal(); !ok {
-		return table
-	}
-	return foldRows(table, a.width(0))
-}
-
 // foldRows wraps what follows the first word of each row, and indents the continuation to where that began.
 func foldRows(table string, width int) string {
 	var b strings.Builder

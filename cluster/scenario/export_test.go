@@ -23,8 +23,8 @@ func RunTo(ctx context.Context, s *Scenario, w world.World, steps int) (*Stage, 
 
 // Ciphertexts returns the variable names of the saved ciphertexts encrypted under a key.
 func (s *Stage) Ciphertexts(keyID string) (names []string) {
-	for name, id := range s.r.cipherKeys {
-		if _, ok := s.r.ciphers[name]; ok && id == keyID {
+	for name, c := range s.r.invariantCiphers {
+		if c.key.ID == keyID {
 			names = append(names, name)
 		}
 	}
@@ -34,5 +34,5 @@ func (s *Stage) Ciphertexts(keyID string) (names []string) {
 // Decrypt decrypts a saved ciphertext in a Region. It describes the failure, or returns "" on
 // success.
 func (s *Stage) Decrypt(ctx context.Context, name, region string) (string, error) {
-	return s.r.ciphers[name].decrypt(ctx, s.r.backend, region)
+	return s.r.invariantCiphers[name].decrypt(ctx, s.r.backend, region)
 }

@@ -51,11 +51,12 @@ func (invariantsCondition) holds(ctx context.Context, r *runner) (bool, string, 
 // decryptAll decrypts all saved ciphertexts of key k in a Region. It describes the first failure,
 // or returns "" if there is none.
 func (r *runner) decryptAll(ctx context.Context, k createdKey, region string) (string, error) {
-	for _, name := range slices.Sorted(maps.Keys(r.ciphers)) {
-		if r.cipherKeys[name] != k.id {
+	for _, name := range slices.Sorted(maps.Keys(r.invariantCiphers)) {
+		c := r.invariantCiphers[name]
+		if c.key.ID != k.id {
 			continue
 		}
-		got, err := r.ciphers[name].decrypt(ctx, r.backend, region)
+		got, err := c.decrypt(ctx, r.backend, region)
 		if got != "" || err != nil {
 			return fmt.Sprintf("%s does not decrypt in %s, where %s is enabled: %s", name, region, k.name, got), err
 		}

@@ -46,10 +46,14 @@ func (s *syncAction) run(ctx context.Context, r *runner) error {
 
 // checkRegion returns an error unless name is one of the scenario's Regions.
 func (p *parser) checkRegion(name string) error {
-	if !slices.Contains(p.s.Regions, name) {
-		return language.Unknown("Region", name, p.s.Regions)
+	if slices.Contains(p.s.Regions, name) {
+		return nil
 	}
-	return nil
+	err := language.Unknown("Region", name, p.s.Regions)
+	if !regionPattern.MatchString(name) {
+		return err
+	}
+	return fmt.Errorf("%w (%s)", err, p.s.regionHint(name))
 }
 
 // fenceAction fences a Region, declaring it permanently lost.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/tools/responsepath"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/internal/shellquote"
@@ -78,19 +79,19 @@ func awsCommand(c *requestAction, fields []string) string {
 			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(language.Unquote(value)))
 		}
 	}
-	return withCaptures(b.String(), c.captures)
+	return withCaptures(b.String(), c.operation, c.captures)
 }
 
 // withCaptures extends an AWS CLI command so that it saves the captured response fields in shell
 // variables.
-func withCaptures(command string, captures []capture) string {
+func withCaptures(command, operation string, captures []capture) string {
 	if len(captures) == 0 {
 		return command
 	}
 	var names, paths []string
 	for _, s := range captures {
 		names = append(names, s.name[1:])
-		paths = append(paths, jmesPath(s.path))
+		paths = append(paths, jmesPath(responsepath.Canonical(operation, s.path)))
 	}
 	if len(names) == 1 {
 		return fmt.Sprintf("%s=$(%s --query %s --output text)", names[0], command, paths[0])

@@ -23,7 +23,11 @@ func CheckBackend(s *Scenario, w world.World) error {
 		return errors.New(reason)
 	}
 	for _, region := range s.Regions {
-		if err := checkNodeCount(s, region, len(w.Nodes(region))); err != nil {
+		n := len(w.Nodes(region))
+		if n == 0 {
+			return missingRegionError(s, region, w.Regions())
+		}
+		if err := checkNodeCount(s, region, n); err != nil {
 			return err
 		}
 	}
@@ -38,14 +42,22 @@ func CheckBackend(s *Scenario, w world.World) error {
 	return nil
 }
 
+// missingRegionError reports that a Region of the scenario is not among the available ones. A scenario without a
+// "regions" line needs all default Regions, even those that no step names.
+func missingRegionError(s *Scenario, region string, available []string) error {
+	remedy := "start one with"
+	if !isBuiltIn(s) {
+		header := "regions " + strings.Join(available[:min(len(available), maxRegions)], " ")
+		remedy = "write `" + header + "` before the first step and use only those, or start a cluster with"
+	}
+	return errkind.Fixable{
+		Text:    "the cluster has no Region " + region + ": " + remedy,
+		Command: "meridian up --regions " + strings.Join(s.Regions, ","),
+	}
+}
+
 // checkNodeCount returns an error if the scenario needs more than the n nodes that a Region has.
 func checkNodeCount(s *Scenario, region string, n int) error {
-	if n == 0 {
-		return errkind.Fixable{
-			Text:    "the cluster has no Region " + region + ": start one with",
-			Command: "meridian up --regions " + strings.Join(s.Regions, ","),
-		}
-	}
 	if n >= s.Nodes {
 		return nil
 	}

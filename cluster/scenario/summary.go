@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/tools/responsepath"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
@@ -45,7 +46,8 @@ func (c *requestAction) fieldsOfInterest(operation string) []string {
 	}
 	for _, e := range c.expected {
 		// A path that ends in "#" is a length, which is not a field of the response.
-		if path := strings.TrimSuffix(e.Path, ".#"); path != "" && !slices.Contains(paths, path) {
+		path := strings.TrimSuffix(responsepath.Canonical(operation, e.Path), ".#")
+		if path != "" && !slices.Contains(paths, path) {
 			paths = append(paths, path)
 		}
 	}

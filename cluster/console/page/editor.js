@@ -31,6 +31,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {{output?: object}} [response]
  * @property {Race} [race]
  * @property {boolean} [ignored]
+ * @property {string} [warning] One warning per line.
  * @typedef {{verdict: string, reason?: string, steps: Step[]}} Report
  * @typedef {{errors?: Problem[], report?: Report}} Result
  */
@@ -131,6 +132,9 @@ const outcomes = (race, line) => [
   ...race.outcomes.map((outcome, index) => outcomeTrace(race, outcome, index)),
 ];
 
+/** @type {(step: Step) => string[]} */
+const warningsOf = (step) => step.warning?.split('\n') ?? [];
+
 /** @type {(step: Step) => VNode} */
 const stepResult = (step) => li(
   code({ class: step.ok ? '' : 'fail' }, `${step.ok ? '✓' : '✗'} ${step.line}  ${step.text}`),
@@ -138,6 +142,7 @@ const stepResult = (step) => li(
   commandOutput(step.says?.text, step.says?.refused, step.response?.output),
   step.want ? p({ class: 'fail' }, lineLink(step.line), `: expected ${step.want}, got ${step.got}`) : null,
   step.ignored ? p({ class: 'fail' }, 'Ignored: inside a Region, only partitions are simulated.') : null,
+  warningsOf(step).map((text) => p({ class: 'fail' }, `Warning: ${text}`)),
   step.race ? outcomes(step.race, step.line) : null);
 
 /** @returns {string} The heading of the results. */
@@ -146,7 +151,9 @@ function verdict() {
   if (draft.running) return 'loading' in state && Number(state.loading) < 1 ? 'Loading the simulation…' : 'Running…';
   if (errors) return count(errors.length, 'error');
   if (!report) return 'Run the scenario to see its responses';
-  if (report.verdict === 'passed') return `Passed: ${count(report.steps.length, 'step')}`;
+  const warnings = report.steps.flatMap(warningsOf).length;
+  const caveat = warnings ? `, with ${count(warnings, 'warning')}` : '';
+  if (report.verdict === 'passed') return `Passed: ${count(report.steps.length, 'step')}${caveat}`;
   return `${{ failed: 'Failed', late: 'Timed out', skipped: 'Skipped:', stopped: 'Stopped' }[report.verdict] ?? 'Error'} ${report.reason}`;
 }
 

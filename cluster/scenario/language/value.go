@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/jsonpath"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/responsepath"
 )
 
 // Text is the prefix of a literal that is base64-encoded for a blob field, as in
@@ -149,21 +150,7 @@ func Equal(v, want any) bool {
 
 // MatchWildcard reports whether text matches want, in which "…" matches any sequence of
 // characters.
-func MatchWildcard(text, want string) bool {
-	parts := strings.Split(want, "…")
-	last := len(parts) - 1
-	text, ok := strings.CutPrefix(text, parts[0])
-	if !ok || last == 0 {
-		return ok && text == ""
-	}
-	for _, part := range parts[1:last] {
-		_, text, ok = strings.Cut(text, part)
-		if !ok {
-			return false
-		}
-	}
-	return strings.HasSuffix(text, parts[last])
-}
+func MatchWildcard(text, want string) bool { return responsepath.MatchWildcard(text, want) }
 
 // Show formats v for display. It replaces variable values with their names and truncates the result
 // to 200 bytes.

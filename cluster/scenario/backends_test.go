@@ -1,0 +1,48 @@
+package scenario_test
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/live"
+)
+
+// TestBackendsAgree runs the scenarios in testdata/backends on sim and on real nodes, both in virtual time.
+func TestBackendsAgree(t *testing.T) {
+	const dir = "testdata/backends"
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(filepath.Join(dir, file.Name()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := scenario.Parse(file.Name(), string(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Run(s.Name+"/sim", func(t *testing.T) {
+			for seed := range uint64(6) {
+				var out bytes.Buffer
+				checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, seed), &out), &out)
+			}
+		})
+		t.Run(s.Name+"/nodes", func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o := bubbletest.Options{Options: cluster.Options{Nodes: s.Nodes}}
+				c := bubbletest.Serve(t, o, "--regions", strings.Join(s.Regions, ",")) // as with --world inprocess
+				var out bytes.Buffer
+				checkPassed(t, runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out), &out)
+			})
+		})
+	}
+}

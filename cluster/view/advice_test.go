@@ -153,3 +153,24 @@ func TestFailedStartIsSeriousOnlyWhileItRepeats(t *testing.T) {
 		t.Error("a stopped cluster's last failure is a serious problem, although its cause may be gone")
 	}
 }
+
+func TestElectionAdviceNamesFaults(t *testing.T) {
+	for want, rule := range map[string]fault.Rule{
+		"prevent an election: partition east <-> east":      {Kind: fault.Partition, A: "east", B: "east"},
+		"may delay the election: partition east/1 <-> east": {Kind: fault.Partition, A: "east/1", B: "east"},
+		"usually takes a few seconds":                       {Kind: fault.Partition, A: "east", B: "west"},
+	} {
+		s := Status{SupervisorPID: 1, FrontPID: 2, Regions: []RegionStatus{regionOf("east", "rrrR")}}
+		s.Faults = []fault.Rule{rule}
+		a := s.Advice()[0]
+		if !strings.HasSuffix(a.Says, want) {
+			t.Errorf("%v: got %q, want it to end with %q", rule, a.Says, want)
+		}
+		if rule.B == "east" && a.Else != "" {
+			t.Errorf("%v: got the fallback %q, which the fault would survive", rule, a.Else)
+		}
+		if got := s.RepairCommands(); !slices.Equal(got, []string{"meridian heal"}) {
+			t.Errorf("%v: got the commands %q, want only heal", rule, got)
+		}
+	}
+}

@@ -10,8 +10,11 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -266,8 +269,7 @@ type nodeError struct{ error }
 // fromAnyNode streams each node's state to read in turn, until read returns something other than a
 // nodeError.
 func (m *Manager) fromAnyNode(ctx context.Context, read func(node string, state io.Reader) error) error {
-	reason := fmt.Errorf("no node of %s answers: `meridian up` starts the cluster, "+
-		"`meridian start %[1]s` the Region alone", m.Name)
+	var reason error
 	for _, node := range m.Region.Nodes(ctx) {
 		err := m.fromNode(ctx, node, read)
 		var failed nodeError
@@ -283,7 +285,43 @@ func (m *Manager) fromAnyNode(ctx context.Context, read func(node string, state 
 	if ctx.Err() != nil {
 		return fmt.Errorf("backup of %s was interrupted, run it again: %w", m.Name, ctx.Err())
 	}
+	if reason == nil {
+		return advice.Append(fmt.Errorf("no node of %s answers", m.Name), ": "+m.noNodeAdvice())
+	}
 	return reason
+}
+
+// noNodeAdvice returns the next step for a Region in which no node responds.
+func (m *Manager) noNodeAdvice() string {
+	const seeStatus = "run `meridian status` for the cause and next steps"
+	file, err := layout.ReadCluster(m.Dir)
+	if err != nil {
+		return seeStatus
+	}
+	region, ok := file.Region(m.Name)
+	if !ok {
+		return seeStatus
+	}
+
+	var paused, stopped []string
+	for _, name := range region.LocalNodes() {
+		p, alive := process.Node(m.Dir, name).Find()
+		switch {
+		case !alive:
+			stopped = append(stopped, name)
+		case p.Paused && !p.Shared: // resume cannot reach a single process that is suspended
+			paused = append(paused, name)
+		}
+	}
+	switch {
+	case len(paused) == len(region.Nodes):
+		return "the Region is paused, so run `meridian resume " + m.Name + "`"
+	case len(paused) > 0:
+		return "resume the paused ones with `meridian resume " + strings.Join(paused, " ") + "`"
+	case len(stopped) > 0:
+		return "`meridian up` starts the cluster, `meridian start " + m.Name + "` the Region alone"
+	}
+	return seeStatus
 }
 
 func (m *Manager) fromNode(ctx context.Context, node string, read func(string, io.Reader) error) error {

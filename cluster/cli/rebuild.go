@@ -37,7 +37,8 @@ var buildID = sync.OnceValue(func() string {
 
 // noteOtherBuild warns if a node on this machine runs another build than this command.
 func (a *app) noteOtherBuild(s *view.Status) {
-	overHTTP := a.target != nil && a.target.remote != nil
+	t := a.target.Load()
+	overHTTP := t != nil && t.remote != nil
 	if a.json || overHTTP {
 		return
 	}

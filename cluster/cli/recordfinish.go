@@ -22,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/exits"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
@@ -75,7 +76,8 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	var warnings []string // they must not precede the reason for a failure
 	c.Note = func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if active {
-		err = completeRecording(ctx, c, o.timeout)
+		complete := func() error { return completeRecording(ctx, c, o.timeout) }
+		err = a.watchStep(ctx, c.Dir, waitcause.LinksConverged, complete)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

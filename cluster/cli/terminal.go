@@ -11,8 +11,11 @@ import (
 )
 
 // terminal returns the file descriptor of stdout, if it is a terminal.
-func (a *app) terminal() (fd int, ok bool) {
-	f, ok := a.rawOut.(*os.File)
+func (a *app) terminal() (fd int, ok bool) { return terminalOf(a.rawOut) }
+
+// terminalOf returns the file descriptor of w, if it is a terminal.
+func terminalOf(w io.Writer) (fd int, ok bool) {
+	f, ok := w.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0, false
 	}

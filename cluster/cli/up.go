@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
+	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -215,10 +216,13 @@ func (a *app) startWithin(
 	if timeout > 0 { // by default, a seed file may take any time, because each of its keys has a timeout
 		ctx = limited
 	}
-	if err := launch(limited); err != nil {
-		return err
-	}
-	if err := c.AwaitReady(limited); err != nil {
+	err := a.watchStep(limited, c.Dir, waitcause.Startup, func() error {
+		if err := launch(limited); err != nil {
+			return err
+		}
+		return c.AwaitReady(limited)
+	})
+	if err != nil {
 		return err
 	}
 	return a.finishStartup(ctx, c, o)
@@ -345,13 +349,14 @@ func awaitOtherFaults(ctx context.Context, c *cluster.Cluster, known []fault.Rul
 // finishStartup waits until the cluster is ready and any requested recording has started, then
 // creates the seed file's keys.
 func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, o *clusterflags.Flags) error {
-	if err := c.AwaitReady(ctx); err != nil {
+	awaitReady := func() error { return c.AwaitReady(ctx) }
+	if err := a.watchStep(ctx, c.Dir, waitcause.Startup, awaitReady); err != nil {
 		return err
 	}
 	if faults, _ := c.Client().Faults(); len(faults) > 0 && !a.json { // the nodes report an unreadable table
 		a.note("still injected: %s; `meridian heal` removes network faults", linkfault.Faults(faults))
 	}
-	err := o.Finish(ctx, c)
+	err := a.watchStep(ctx, c.Dir, waitcause.Delivered, func() error { return o.Finish(ctx, c) })
 	if err != nil && ctx.Err() == nil {
 		return rejection{err, c}
 	}

@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// waitOf returns what a command line may have to wait for. ok is false if the command must not be watched as a whole.
+func waitOf(cmd *cobra.Command, args []string) (w waitcause.Wait, ok bool) {
+	isSet := func(flag string) bool {
+		on, _ := cmd.Flags().GetBool(flag)
+		return on
+	}
+	values := func(flag string) []string {
+		if text, _ := cmd.Flags().GetString(flag); text != "" {
+			return []string{text}
+		}
+		list, _ := cmd.Flags().GetStringSlice(flag)
+		return list
+	}
+
+	switch commandName(cmd) {
+	case "start", "restart":
+		if isSet("rolling") {
+			return waitcause.Wait{Goal: waitcause.AllReady, Places: args}, true
+		}
+		return waitcause.Wait{Goal: waitcause.Started, Places: args}, true
+	case "heal", "reset":
+		if isSet("all") {
+			return waitcause.Wait{Goal: waitcause.Started}, true
+		}
+		return waitcause.Wait{Goal: waitcause.Response}, true
+	case "stop", "kill", "resume":
+		return waitcause.Wait{Goal: waitcause.Response, Places: args}, true
+	case "partition", "delay", "drop", "duplicate", "faults remove",
+		"sync pause", "sync resume", "lag set", "throttle", "identity reload":
+		return waitcause.Wait{Goal: waitcause.Response}, true
+	case "add", "replace":
+		return waitcause.Wait{Goal: waitcause.Joined, Places: append(values("region"), args...)}, true
+	case "remove", "invite":
+		return waitcause.Wait{Goal: waitcause.Leader, Places: args}, true
+	case "force-promote", "share":
+		return waitcause.Wait{Goal: waitcause.Leader, Places: values("region")}, true
+	case "fence":
+		return waitcause.Wait{Goal: waitcause.Delivered, Except: args[0]}, true
+	case "clock advance":
+		return waitcause.Wait{Goal: waitcause.Delivered}, true
+	case "lag", "record stop":
+		if !isSet("wait-converged") {
+			break
+		}
+		if len(values("key")) > 0 {
+			return waitcause.Wait{Goal: waitcause.KeyConverged}, true
+		}
+		return waitcause.Wait{Goal: waitcause.LinksConverged}, true
+	case "chaos", "scenario run":
+		onUsersCluster := isSet("running") || slices.Contains(values("world"), "cluster")
+		return waitcause.Wait{Goal: waitcause.Delivered, Injects: true}, onUsersCluster
+	case "up", "record finish": // they call watchStep
+		return w, false
+	case "pause": // it would report its own effect
+		return w, false
+	}
+	runsUntilSignal := handlesSignal(cmd)
+	return waitcause.Wait{Goal: waitcause.Query}, !runsUntilSignal
+}
+
+// explainWaits makes cmd run under a waitWatcher whenever its command line may wait.
+func (a *app) explainWaits(cmd *cobra.Command) {
+	run := cmd.RunE
+	if run == nil {
+		return
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		wait, ok := waitOf(cmd, args)
+		if !ok {
+			return run(cmd, args)
+		}
+		w := a.newWaitWatcher(wait, a.target.Load)
+		w.timeout, _ = cmd.Flags().GetDuration("timeout") // zero if cmd has no such flag
+		return w.run(cmd.Context(), func() error { return run(cmd, args) })
+	}
+}
+
+// watchStep runs one step of a command on the cluster in dir under a waitWatcher.
+func (a *app) watchStep(ctx context.Context, dir layout.Dir, goal waitcause.Goal, step func() error) error {
+	own := func() *target { return &target{dir: string(dir)} }
+	return a.newWaitWatcher(waitcause.Wait{Goal: goal}, own).run(ctx, step)
+}
+
+// newWaitWatcher returns a watcher for a wait on a cluster. found returns nil until the command has found that.
+func (a *app) newWaitWatcher(wait waitcause.Wait, found func() *target) *waitWatcher {
+	start := time.Now()
+	w := &waitWatcher{}
+	w.diagnose = func(ctx context.Context) waitcause.Cause {
+		t := found()
+		if t == nil {
+			return nil
+		}
+		history, _ := t.faultHistory(ctx, start) // most causes show without it
+		current, mayWait := wait.Since(start, history)
+		if !mayWait && ctx.Err() == nil {
+			return nil
+		}
+
+		s, err := t.quietStatus(ctx)
+		if err != nil || ctx.Err() != nil { // a status that was cut short shows healthy nodes as unresponsive
+			return waitcause.Cause{{Text: "the cluster does not report its status"}}
+		}
+		return current.Cause(&s)
+	}
+	if a.errIsTerminal && !a.json {
+		w.note = a.note
+	}
+	return w
+}
+
+// quietStatus fetches the target's status, and discards any warnings.
+func (t *target) quietStatus(ctx context.Context) (view.Status, error) {
+	if t.remote != nil {
+		return quiet(*t.remote).Inspector().Status(ctx)
+	}
+	c, err := client.Open(t.dir, discardNote)
+	if err != nil {
+		return view.Status{}, err
+	}
+	return c.Status(ctx)
+}
+
+// faultHistory returns the faults that were active at since or later. It sends no request to a local cluster.
+func (t *target) faultHistory(ctx context.Context, since time.Time) (faultlog.History, error) {
+	if t.remote != nil {
+		return quiet(*t.remote).FaultHistory(ctx, since)
+	}
+	h, err := faultlog.Open(layout.Dir(t.dir), discardNote).Read()
+	return h.Since(since), err
+}
+
+// quiet returns a copy of api that discards the server's warnings.
+func quiet(api controlapi.Client) *controlapi.Client {
+	api.Note = discardNote
+	return &api
+}
+
+func discardNote(string, ...any) {}

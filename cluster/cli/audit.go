@@ -24,22 +24,25 @@ The nodes do not need to be running. If a crash or a full disk may have lost rec
 have selected, a warning on standard error says so.
 
 With -o json the output is a CloudTrail log file, {"Records": [...]}, or one record per line
-with --follow.`,
+with --follow. That includes later nodes and Regions, and starts over after a reset or a purge.`,
 		Example: `  meridian audit --region us-east-1
   meridian audit --key mrk-1234abcd12ab34cd56ef1234567890ab -o json | jq '.Records[].eventName'
   meridian audit --failed --follow`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// Connect to the cluster, and replace an alias or ARN in --key with the key's ID.
-			in, err := a.inspectWithKeyFilter(cmd.Context(), &q.Key, q.Regions)
+			source, err := a.openLogs(cmd.Context(), q.Key, q.Regions)
 			if err != nil {
 				return err
 			}
-			if code != "" {
-				q.Failed = true
-				in = failedWith{in, code} // keeps only the records with this error code
-			}
-			return a.showAudit(cmd.Context(), in, q)
+			return a.readLogs(cmd.Context(), source, func(ctx context.Context) error {
+				var in controlapi.Inspector = source
+				q.Key = source.keyID
+				if code != "" {
+					q.Failed = true
+					in = failedWith{in, code} // keeps only the records with this error code
+				}
+				return a.showAudit(ctx, in, q)
+			})
 		},
 	}
 	f := cmd.Flags()

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/control"
@@ -30,7 +31,9 @@ indicate a bug (exit code 1). Independent properties are set per Region and may 
 
 --as-of shows the key as it was at a given time, or after a given sequence number in a Region's
 event log (see ` + "`meridian events`" + `). The Region replays its log from the start to compute this.
-Sequence numbers and clocks are per Region.`,
+Sequence numbers and clocks are per Region.
+
+` + pointHelp,
 		Example: `  meridian describe alias/orders
   meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 42 --region eu-west-1
   meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 2026-01-31T12:00:00Z -o json | jq '.states[].own.state'`,
@@ -43,7 +46,7 @@ Sequence numbers and clocks are per Region.`,
 	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
 	a.addIgnoredFlag(cmd, "all-regions", "bool", "all Regions are queried unless --region is set")
 	f.StringVar(&asOf, "as-of", "",
-		"show the key as of a log sequence number or a time (RFC 3339, or as printed by events)")
+		"show the key as of a log sequence number or a time (RFC 3339, or UTC as printed by events)")
 	return cmd
 }
 
@@ -76,7 +79,7 @@ func (a *app) runDescribe(ctx context.Context, keyName string, regions []string,
 	if err != nil {
 		return err
 	}
-	return a.printComparison(view.CompareRegions(found.States), found.Unreachable, allProperties)
+	return a.printComparison(ctx, view.CompareRegions(found.States), found.Unreachable, allProperties)
 }
 
 // Values of printComparison's onlyDiffs.
@@ -87,11 +90,15 @@ const (
 
 // printComparison prints key states side by side. It returns an error if a Region is unreachable,
 // an invariant is violated, or no Region has the key.
-func (a *app) printComparison(c view.Comparison, unreachable []string, onlyDiffs bool) error {
+func (a *app) printComparison(ctx context.Context, c view.Comparison, unreachable []string, onlyDiffs bool) error {
 	var err error
 	known := slices.ContainsFunc(c.States, func(s control.KeyState) bool { return s.Known })
 	if known || a.json && len(c.States) > 0 {
-		err = a.show(c, c.Text(onlyDiffs))
+		result := struct {
+			view.Comparison
+			Stale []string `json:"stale,omitempty"`
+		}{c, freshness.StaleRegions(ctx)}
+		err = a.show(result, c.Text(onlyDiffs))
 	}
 	switch {
 	case len(unreachable) > 0:

@@ -25,7 +25,9 @@ func (a *app) diff() *cobra.Command {
 Region's history. A point is a sequence number in the Region's event log (see
 ` + "`meridian events`" + `), a time, or "now".
 
-KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is an ARN.`,
+KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is an ARN.
+
+` + pointHelp,
 		Example: `  meridian diff mrk-1234abcd12ab34cd56ef1234567890ab us-east-1 eu-west-1
   meridian diff mrk-1234abcd12ab34cd56ef1234567890ab 12 now --region us-east-1
   meridian diff mrk-1234abcd12ab34cd56ef1234567890ab 2026-01-31T12:00:00Z 2026-01-31T12:05:00Z --region eu-west-1`,
@@ -59,7 +61,7 @@ func (a *app) runDiff(ctx context.Context, keyName string, sides []string, regio
 		if err != nil {
 			return err
 		}
-		return a.printComparison(view.CompareRegions(found.States), found.Unreachable, onlyDifferences)
+		return a.printComparison(ctx, view.CompareRegions(found.States), found.Unreachable, onlyDifferences)
 	}
 
 	// The sides should be points in history. A misspelled Region also ends up here, so name both forms.
@@ -103,9 +105,9 @@ func (a *app) diffPast(
 			return err
 		}
 		if len(found.Unreachable) > 0 {
-			return a.printComparison(view.Comparison{}, found.Unreachable, onlyDifferences)
+			return a.printComparison(ctx, view.Comparison{}, found.Unreachable, onlyDifferences)
 		}
 		two = append(two, found.States...)
 	}
-	return a.printComparison(view.ComparePast(two[0], two[1]), nil, onlyDifferences)
+	return a.printComparison(ctx, view.ComparePast(two[0], two[1]), nil, onlyDifferences)
 }

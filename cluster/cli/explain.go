@@ -83,7 +83,7 @@ Exit codes: 0 allowed; 1 denied or failed, or the --policy file is invalid; 2 no
 		"Region that evaluates the request (default: the Region in the key's ARN, or the first Region)")
 	f.StringVar(&o.query.Consistency, "consistency", "strong",
 		"strong reflects all acknowledged writes; eventual uses any node's local state")
-	f.StringVar(&o.asOf, "as-of", "", "evaluate as of a log sequence number or a time (RFC 3339)")
+	f.StringVar(&o.asOf, "as-of", "", "evaluate as of a log sequence number or a time (UTC unless it has a zone)")
 	return cmd
 }
 

@@ -61,12 +61,28 @@ func (a *app) summary(ctx context.Context) (controlapi.Summary, error) {
 	return in.Summary(ctx)
 }
 
+// pointHelp describes the times that parsePoint accepts.
+const pointHelp = `A time is in RFC 3339 format, or like "2026-01-31 12:00:00" or 12:00:00. Without a zone it is UTC,
+and without a date it is within the last 24 hours of Region time.`
+
 // parsePoint parses a sequence number or a time. It works without a cluster, so that bad input is
-// reported before a missing cluster.
+// reported before a missing cluster. It says how it has read a time that lacks a date or a zone.
 func (a *app) parsePoint(ctx context.Context, text string) (control.Point, error) {
 	now := time.Now()
 	if s, err := a.summary(ctx); err == nil {
 		now = s.Time
 	}
-	return client.ParsePoint(text, now)
+	at, err := client.ParsePoint(text, now)
+	if err != nil {
+		return at, err
+	}
+
+	full := time.UnixMilli(at.AtMillis).UTC().Format(time.RFC3339Nano)
+	if _, err := time.Parse(time.TimeOnly, text); err == nil {
+		a.noteUnlessJSON("reading %s as %s: in UTC, and within the last 24 hours of Region time", text, full)
+	}
+	if _, err := time.Parse(time.DateTime, text); err == nil {
+		a.noteUnlessJSON("reading %s as %s: in UTC", text, full)
+	}
+	return at, nil
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -105,6 +106,26 @@ func TestInspectionIsTheSameOverHTTP(t *testing.T) {
 	compare("keys --region us-east-1", 0, "PRIMARY")
 	compare("events", 3, "the event list is incomplete")
 	compare("describe alias/orders", 3, "was resolved only in us-east-1")
+	runWithEnv(nil, "verify", "--invariants", "--data", f.data).want(t, 3, "unknown: no violation in the logs that")
+	runWithEnv(nil, "kill", "us-east-1", "ap-southeast-2", "--data", f.data).want(t, 0, "")
+	runWithEnv(nil, "verify", "--invariants", "--data", f.data).want(t, 3, "unknown: no event log could be read")
+}
+
+func TestIncompleteTimeIsExplained(t *testing.T) {
+	for text, want := range map[string]string{
+		"12:00:00.5":           `^reading 12:00:00.5 as \d{4}-\d\d-\d\dT12:00:00.5Z: in UTC, and within`,
+		"2026-01-31 12:00:00":  "^reading 2026-01-31 12:00:00 as 2026-01-31T12:00:00Z: in UTC\n$",
+		"2026-01-31T12:00:00Z": "^$",
+		"42":                   "^$",
+	} {
+		var stderr strings.Builder
+		a := &app{err: &stderr, data: t.TempDir(), env: func(string) string { return "" }}
+		_, err := a.parsePoint(t.Context(), text)
+		kmstest.OK(t, err)
+		if !regexp.MustCompile(want).MatchString(stderr.String()) {
+			t.Errorf("%s: stderr is %q, want %q", text, stderr.String(), want)
+		}
+	}
 }
 
 func TestStatusAndDoctorShowEverythingInjected(t *testing.T) {

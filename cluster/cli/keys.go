@@ -42,7 +42,7 @@ func (a *app) keys() *cobra.Command {
 			if err := a.checkRegions(cmd.Context(), regions); err != nil {
 				return err
 			}
-			keys, unreachable, err := a.listKeys(cmd.Context())
+			keys, unreachable, err := a.listKeys(a.warnIfStale(cmd.Context(), regions...))
 			if err != nil {
 				return err
 			}

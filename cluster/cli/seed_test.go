@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
 // seed from must not create or replace its file if, during the scan, the user interrupts it or
@@ -44,5 +47,26 @@ func TestSeedFromLeavesFileAlone(t *testing.T) {
 				t.Errorf("the directory has %v, %v; the file has %q", files, err, text)
 			}
 		})
+	}
+}
+
+func TestSeedFromNamesFailingRegion(t *testing.T) {
+	server := serveInProcess(t, "--regions", "us-east-1,eu-west-1")
+	runWithEnv(nil, "rule", "add", "outage", "--region", "eu-west-1", "--endpoint", server).want(t, 0, "")
+	var stderr strings.Builder
+	a := &app{err: &stderr, env: func(string) string { return "" }}
+	path := filepath.Join(t.TempDir(), "keys.yaml")
+	withoutRetries := endpoint.Endpoint{URL: server}
+	kmstest.OK(t, a.exportSeedFile(t.Context(), withoutRetries, path, seedFromFlags{}))
+
+	file, err := os.ReadFile(path)
+	kmstest.OK(t, err)
+	for _, text := range []string{stderr.String(), string(file)} {
+		if !strings.Contains(text, "keys of eu-west-1") {
+			t.Errorf("eu-west-1 is not named:\n%s", text)
+		}
+		if n := strings.Count(text, "left out"); n != 1 {
+			t.Errorf("%d Regions are left out, want 1:\n%s", n, text)
+		}
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -26,6 +28,7 @@ Running nodes provide a copy of their data for this. The command also:
   - detects modified, missing or reordered audit records
   - unwraps all key material with each node's key ring
   - marks nodes with corrupt files as DAMAGED
+  - warns if a stopped node's Raft log has records that its state lacks
 
 With --invariants, it instead checks the event logs of the running Regions, online, against the
 invariants of multi-Region keys. Examples are one writer per version, one primary per epoch, no
@@ -66,13 +69,31 @@ func (a *app) checkInvariants(ctx context.Context, inspection *client.Inspection
 		return a.followInvariants(ctx, inspection)
 	}
 	report, err := inspection.Finish(ctx)
+	complete := err == nil
 	if err != nil {
 		err = fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	} else if !report.OK {
 		err = errReported
 	}
-	text := view.Findings(report.Findings) + view.InspectionSummary(&report)
-	return errors.Join(a.show(report, text), err)
+	text := view.Findings(report.Findings) + invariantsSummary(&report, complete)
+	result := struct {
+		protocol.Report
+		Stale []string `json:"stale,omitempty"`
+	}{report, freshness.StaleRegions(ctx)}
+	return errors.Join(a.show(result, text), err)
+}
+
+// invariantsSummary returns the last line of `verify --invariants`. Only a complete check shows that they hold.
+func invariantsSummary(report *protocol.Report, complete bool) string {
+	summary := view.InspectionSummary(report)
+	switch {
+	case complete || !report.OK:
+		return summary
+	case report.Events == 0:
+		return "unknown: no event log could be read\n"
+	}
+	_, counts, _ := strings.Cut(summary, ": ")
+	return "unknown: no violation in the logs that could be read: " + counts
 }
 
 // followInvariants checks invariants continuously and prints each violation once. With -o json it
@@ -97,7 +118,7 @@ func (a *app) followInvariants(ctx context.Context, inspection *client.Inspectio
 	err := inspection.Follow(ctx, show)
 	report, _ := inspection.Finish(ctx) // the final report skips unreadable logs
 	err = errors.Join(err, show(report, nil))
-	err = errors.Join(err, a.showLine(report, view.InspectionSummary(&report)))
+	err = errors.Join(err, a.showLine(report, invariantsSummary(&report, report.Events > 0)))
 	if err == nil && !report.OK {
 		err = errReported
 	}

@@ -10,14 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
-
-// auditPoll is the interval at which audit log files are polled for new records in follow mode.
-const auditPoll = 100 * time.Millisecond
 
 // AuditQuery selects audit log records.
 type AuditQuery struct {
@@ -29,7 +25,8 @@ type AuditQuery struct {
 
 // Audit passes the matching audit log records of all nodes to show, merged by time. It reads the
 // log files directly, so it covers stopped, removed, replaced and lost nodes too. With q.Follow it
-// then polls for new records until ctx is done.
+// then polls for new records until ctx is done, also in the logs of later nodes and, if q.Regions is empty, of later
+// Regions. It fails if the cluster is reset or deleted meanwhile.
 //
 // If records may be missing and no record passed to show says so, Audit warns through c.Note.
 func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Record) error) error {
@@ -37,28 +34,23 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 	if err != nil {
 		return err
 	}
-	download := func() (err error) { // copies the logs of nodes on other hosts to this one
-		for _, r := range regions {
-			err = errors.Join(err, c.downloadAuditLogs(ctx, r.Names()))
-		}
-		return err
-	}
-	if err := download(); err != nil {
-		c.Note("%v", err) // continue with the records that were downloaded earlier
-	}
-	var readers []*audit.Reader
+	tail := auditTail{client: trackingClient{Client: *c}, regions: q.Regions, downloadFailed: map[string]bool{}}
+	defer tail.close()
 	for _, r := range regions {
+		if err := c.downloadAuditLogs(ctx, r.Names()); err != nil {
+			c.Note("%v", err) // continue with the records that were downloaded earlier
+			tail.downloadFailed[r.Name] = true
+		}
 		dirs, err := c.auditDirs(r)
 		if err != nil {
 			return err
 		}
 		c.warnUnclosedLogs(r, dirs)
-		for _, dir := range dirs {
-			reader := audit.NewReader(dir)
-			defer reader.Close()
-			readers = append(readers, reader)
-		}
 	}
+	if err := tail.scan(regions); err != nil {
+		return err
+	}
+
 	isNew := newDeduplicator() // every node logs the Region's own actions, such as automatic rotation
 	gaps := auditGaps{key: q.Key}
 	showIfWanted := func(r *audit.Record) error {
@@ -74,14 +66,14 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 		}
 		return show(r)
 	}
-	if err := mergeRecords(ctx, readers, showIfWanted); err != nil {
+	if err := mergeRecords(ctx, tail.logs, showIfWanted); err != nil {
 		return err
 	}
 	gaps.warn(c.Note)
 	if !q.Follow {
 		return nil
 	}
-	return followRecords(ctx, readers, download, func(r *audit.Record) error {
+	return tail.follow(ctx, func(r *audit.Record) error {
 		defer gaps.warn(c.Note)
 		return showIfWanted(r)
 	})
@@ -109,14 +101,14 @@ func newDeduplicator() func(*audit.Record) bool {
 }
 
 // mergeRecords does a k-way merge of the audit logs by time and passes each record to show.
-func mergeRecords(ctx context.Context, readers []*audit.Reader, show func(*audit.Record) error) error {
+func mergeRecords(ctx context.Context, logs []*auditLog, show func(*audit.Record) error) error {
 	type head struct {
 		record *audit.Record
 		next   func() (*audit.Record, error, bool)
 	}
 	var heads []*head
-	for _, r := range readers {
-		next, stop := iter.Pull2(recordsOf(r))
+	for _, log := range logs {
+		next, stop := iter.Pull2(log.unread())
 		defer stop()
 		heads = append(heads, &head{next: next})
 	}
@@ -166,32 +158,6 @@ func recordsOf(r *audit.Reader) iter.Seq2[*audit.Record, error] {
 			yield(nil, err)
 		}
 	}
-}
-
-// followRecords polls the audit logs until ctx is done and passes each batch of new records to
-// show, sorted by time.
-func followRecords(
-	ctx context.Context, readers []*audit.Reader, download func() error, show func(*audit.Record) error,
-) error {
-	for Wait(ctx, auditPoll) == nil {
-		_ = download() // an unreachable node has no new records to show
-		var batch []*audit.Record
-		for _, r := range readers {
-			for record, err := range recordsOf(r) {
-				if err != nil {
-					return err
-				}
-				batch = append(batch, record)
-			}
-		}
-		slices.SortStableFunc(batch, byTime)
-		for _, record := range batch {
-			if err := show(record); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // auditDirs returns a Region's audit log directories: first one per current node, then those

@@ -93,3 +93,27 @@ func TestFollow(t *testing.T) {
 		}
 	}
 }
+
+// A cause may be waiting on a new leader, so its effect is held until the sender's source has been checked.
+func TestEffectWaitsForSourceCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shown := make(chan *timeline.Entry, 1)
+		w := newStreamMerger(true, func(e *timeline.Entry) error {
+			shown <- e
+			return nil
+		})
+		w.addRegion("a")
+		w.addRegion("b")
+		go w.run(t.Context(), 2)
+		w.push(t.Context(), accept(1, 1))
+		time.Sleep(time.Second)
+
+		for want, region := range []string{"b", "a"} {
+			w.send(t.Context(), arrival{region: region, checkedAt: time.Now()})
+			time.Sleep(time.Minute)
+			if len(shown) != want {
+				t.Errorf("%d events were shown after the check of %s, want %d", len(shown), region, want)
+			}
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -37,7 +38,13 @@ func (c *Client) NewInspection() *Inspection {
 // as possible.
 func (in *Inspection) Read(ctx context.Context) (protocol.Report, error) {
 	var err error
+	before := in.client.File
 	in.client = in.client.reloaded()
+	if freshness.Replaced(before, in.client.File) {
+		in.auditor.Restart()
+		clear(in.lives)
+		freshness.Report(ctx, freshness.StartOver)
+	}
 	for i := range in.client.File.Regions {
 		err = errors.Join(err, in.readRegion(ctx, &in.client.File.Regions[i]))
 	}

@@ -28,6 +28,7 @@ type historyTail struct {
 	history   *page.History
 	faults    map[uint64]bool // the fault history's entries that were added, and whether their ends were
 	logs      string          // the logIdentity that history was read from
+	tailCtx   context.Context // done once the tailing has stopped
 	stop      context.CancelFunc
 	idleTimer *time.Timer // stops the tailing when idle; nil before first use
 }
@@ -41,10 +42,17 @@ func logIdentity(file *layout.Cluster) string {
 	return id.String()
 }
 
+// dataIdentity changes with a reset or a purge, so that an open page can say why its history starts over. Unlike
+// logIdentity, it outlasts a recovery and a new Region.
+func dataIdentity(file *layout.Cluster) string {
+	publicKeys := file.Regions[0].SigningKeys() // newest first
+	return fmt.Sprintf("%s %.8x", file.ID, publicKeys[len(publicKeys)-1])
+}
+
 // follow returns the console's history, a list of recent events and failed requests. It tails the Regions'
 // event and audit logs into it until ctx is canceled or follow has not been called for idleTimeout. It starts
-// a new history if the logs were replaced, because positions in the old logs would skip the first events of the
-// new ones.
+// a new history if the logs were replaced, because an entry links to the state at its time, which a recovery can
+// lose too.
 func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,7 +61,7 @@ func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.Histo
 	if r.idleTimer != nil {
 		tailing = r.idleTimer.Reset(idleTimeout) // false if the timer has fired and stopped the tailing
 	}
-	if !tailing || logs != r.logs {
+	if !tailing || r.tailCtx.Err() != nil || logs != r.logs {
 		r.restart(ctx, c)
 		r.logs = logs
 	}
@@ -70,8 +78,10 @@ func (r *historyTail) restart(ctx context.Context, c *client.Client) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	history := page.NewHistory(maxRecent)
+	history.Source = dataIdentity(c.File)
 	r.faults = nil // the new history has no lines about faults yet
 	r.history = history
+	r.tailCtx = ctx
 	r.stop = cancel
 	r.idleTimer = time.AfterFunc(idleTimeout, cancel)
 	go func() {

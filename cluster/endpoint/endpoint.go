@@ -193,6 +193,15 @@ func parseResponse(resp *http.Response, text []byte) (Response, error) {
 // AvailableRegions probes the named Regions with ListKeys and returns those that succeed, up to
 // limit. If names is empty, it probes the default Regions of the endpoint's partition.
 func (e Endpoint) AvailableRegions(ctx context.Context, names []string, limit int) (available []string, err error) {
+	available, _, err = e.ProbeRegions(ctx, names, limit)
+	return available, err
+}
+
+// ProbeRegions is like [Endpoint.AvailableRegions], and also returns the last response of each Region that responded
+// only with server errors or throttling. Unlike a Region that rejects the request, such a Region may have keys.
+func (e Endpoint) ProbeRegions(
+	ctx context.Context, names []string, limit int,
+) (available []string, failing []*APIError, err error) {
 	if len(names) == 0 {
 		names = e.defaultRegions()
 	}
@@ -200,11 +209,14 @@ func (e Endpoint) AvailableRegions(ctx context.Context, names []string, limit in
 		a, failed := e.Call(ctx, name, "ListKeys", map[string]any{"Limit": 1})
 		switch _, lists := jsonpath.At(a.Output, "Keys"); {
 		case failed != nil:
-			return nil, failed
+			return nil, nil, failed
 		case a.Code != "":
 			err = fmt.Errorf("ListKeys failed in %s: %s", name, a)
+			if transient(a, nil) {
+				failing = append(failing, &APIError{"ListKeys", name, a})
+			}
 		case !lists:
-			return nil, ErrNotKMS
+			return nil, nil, ErrNotKMS
 		default:
 			available = append(available, name)
 		}
@@ -215,7 +227,7 @@ func (e Endpoint) AvailableRegions(ctx context.Context, names []string, limit in
 	if len(available) > 0 {
 		err = nil
 	}
-	return available, err
+	return available, failing, err
 }
 
 // maxPages stops pagination at a server that never returns a last page.

@@ -3,6 +3,7 @@
 package browser
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -61,4 +62,42 @@ func TestTimelineEndsAtItsEdge(t *testing.T) {
 	if width := value[int](p.page, "document.documentElement.scrollWidth"); width > 1280 {
 		t.Errorf("the page is %d pixels wide, want at most 1280", width)
 	}
+}
+
+func TestHistoryFollowsNewLeader(t *testing.T) {
+	address, _ := startBinary(t, "up", []string{"us-east-1"}, 3)
+	p := inspector{open(t, address+"/_meridian/#/overview", 1280, 900)}
+	showsNewKey := func() {
+		p.until("History has the new key", fmt.Sprintf("state.lines.some((l) => l.key === %q)", p.createKey()))
+	}
+	showsNewKey()
+
+	for _, fault := range []string{
+		`POST /faults {"kind": "partition", "a": %q, "b": "us-east-1"}`,
+		`POST /nodes/pause {"nodes": [%q]}`,
+	} {
+		const leader = "state.status.regions[0].leader"
+		p.until("all nodes are ready", leader+" && state.status.regions[0].nodes.every((n) => n.ready)")
+		old := value[string](p.page, leader)
+		control(t, address, fmt.Sprintf(fault, old))
+		p.until("another node leads", fmt.Sprintf("%s && %[1]s !== %q", leader, old))
+		showsNewKey()
+		control(t, address, `POST /heal {"all": true}`)
+	}
+}
+
+func TestHistorySaysThatItStartsOver(t *testing.T) {
+	w, err := live.InProcess(t.Context(), live.Options{Regions: []string{"us-east-1"}, Console: console.New})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = w.Close() })
+	p := inspector{open(t, w.Address()+"/_meridian/#/overview", 1280, 900)}
+	p.createKey()
+	p.waitText(".history", "CreateKey")
+	if value[bool](p.page, "state.startedOver") {
+		t.Error("History has started over without a reset")
+	}
+	control(t, w.Address(), "POST /reset")
+	p.waitText(".history", "has started over")
 }

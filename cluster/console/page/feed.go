@@ -12,6 +12,9 @@ import (
 // Feed is an append-only list that retains its newest entries. When a [Part] returns a Feed, each
 // client receives only the entries that it lacks.
 type Feed struct {
+	// Source identifies the data that the entries describe. It must be set before the first use, if at all.
+	Source string
+
 	limit int
 
 	mu    sync.Mutex
@@ -42,8 +45,9 @@ func (f *Feed) Add(entry any) {
 
 // FeedDelta holds the entries of a [Feed] that a client lacks.
 type FeedDelta struct {
-	Whole bool              `json:"whole"` // List replaces the client's entries instead of extending them
-	List  []json.RawMessage `json:"list"`
+	Whole  bool              `json:"whole"` // List replaces the client's entries instead of extending them
+	List   []json.RawMessage `json:"list"`
+	Source string            `json:"source,omitempty"` // see Feed.Source; set only with Whole
 }
 
 // since returns the entries after the cursor mark, or all retained entries if mark is unknown or
@@ -57,6 +61,7 @@ func (f *Feed) since(mark string) Update {
 		return now
 	}
 	more := FeedDelta{Whole: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.limit):]...)}
+	more.Source = f.Source
 	if id, n, _ := strings.Cut(mark, "."); id == f.id {
 		if n, err := strconv.Atoi(n); err == nil && n >= end-len(more.List) && n <= end {
 			more = FeedDelta{List: f.list[n-f.first:]}

@@ -6,6 +6,8 @@ import { isValidElement, render } from './preact.js';
 export const state = {
   status: null, keys: { regions: [], silent: [], rows: [] }, beats: [], stories: [],
   lines: [], // the history
+  source: '', // identifies the data that the history describes
+  startedOver: false, // the source has changed while the page was open
   lesson: { name: '', parts: [], steps: [], names: {} },
   then: null, // status and keys at a time of the past; null: the page shows now
   deeds: [], // what was done here

@@ -9,7 +9,8 @@ const few = 8;
 const most = 3000; // entries that the page keeps
 
 // learn adds to the history what the console tells of it. What only confirms an entry unfolds below it.
-export function learn({ whole, list }) {
+export function learn({ whole, list, source }) {
+  if (source && source !== state.source) draw({ source, startedOver: state.source !== '' });
   const lines = whole ? [] : state.lines;
   for (const e of list) {
     e.t = Date.parse(e.time);
@@ -111,5 +112,6 @@ export function happened() {
       a({ onClick: () => { if (innerWidth < 860) scrollTo({ top: 0 }); }, href: l === here ? address(chosen(), 0) : address(chosen(), l.t), 'aria-current': l === here ? 'true' : null }, when(clock(l.t)), mark({ 'aria-hidden': true }),
         text(said(l), l.sent && l.t - l.sent > 1500 ? text({ class: 'wait' }, `, ${span(l.t - l.sent)} of replication lag`) : null)),
       l === here ? records(l) : null))) : p({ class: 'soft' }, 'No events yet.'),
-    all.length > lines.length ? button({ type: 'button', class: 'plain', onClick: () => draw({ older: lines.length + 50 }) }, `${count(all.length - lines.length, 'older event')}`) : null);
+    all.length > lines.length ? button({ type: 'button', class: 'plain', onClick: () => draw({ older: lines.length + 50 }) }, `${count(all.length - lines.length, 'older event')}`) : null,
+    state.startedOver ? p({ class: 'soft' }, 'The cluster was reset or purged, so the history has started over.') : null);
 }

@@ -59,6 +59,10 @@ func (x *Export) mermaid(e *Entry) error {
 			fmt.Fprintf(&b, "    participant R%d as %s\n", i+1, mermaidText(name))
 		}
 	}
+	if !slices.Contains(x.regions, e.Region) { // it started after the export
+		x.regions = append(slices.Clip(x.regions), e.Region)
+		fmt.Fprintf(&b, "    participant R%d as %s\n", len(x.regions), mermaidText(e.Region))
+	}
 	at, from := x.participant(e.Region), ""
 	if e.From != nil {
 		from = x.participant(e.From.Region)

@@ -101,19 +101,25 @@ type sentMessage struct {
 // New returns a Merger for the event logs of the given Regions.
 func New(regions ...string) *Merger {
 	m := &Merger{
-		names:     regions,
 		queues:    map[string]*queue{},
 		streams:   map[stream]*sentLog{},
 		materials: materialSources{},
 	}
 	for _, name := range regions {
-		m.queues[name] = &queue{clock: map[string]uint64{}, lives: map[string]uint64{}}
+		m.AddRegion(name)
 	}
 	return m
 }
 
-// Push appends the next event of a Region's log. Events of Regions that were not passed to [New]
-// are ignored.
+// AddRegion adds the event log of a Region, unless the Merger has it already.
+func (m *Merger) AddRegion(name string) {
+	if m.queues[name] == nil {
+		m.names = append(m.names, name)
+		m.queues[name] = &queue{clock: map[string]uint64{}, lives: map[string]uint64{}}
+	}
+}
+
+// Push appends the next event of a Region's log. Events of Regions that the Merger lacks are ignored.
 func (m *Merger) Push(e control.Event) {
 	if q := m.queues[e.Region]; q != nil {
 		q.events = append(q.events, item{e, logevent.Decode(&e)})

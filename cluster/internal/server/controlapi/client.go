@@ -79,6 +79,7 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (*http.R
 	if err != nil {
 		return nil, fmt.Errorf("the control API does not respond: %w", err)
 	}
+	readNotices(ctx, resp.Header)
 	if c.Note != nil {
 		for _, line := range resp.Header.Values(noteHeader) {
 			c.Note("%s", line)

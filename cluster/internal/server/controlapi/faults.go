@@ -335,7 +335,7 @@ func (s *Server) restoreSettings(ctx context.Context, c *cluster.Cluster) error 
 // Forget removes the outages and logged calls, and restores the rules and settings from startup. A
 // reset calls it as an operation of the owner, while all nodes are stopped.
 func (s *Server) Forget(ctx context.Context, c *cluster.Cluster) error {
-	s.streams.endAll("the server was reset")
+	s.streams.endAll(resetReason)
 	s.outages.clear()
 	s.door.Rules().Reset()
 	s.door.Calls().Clear()

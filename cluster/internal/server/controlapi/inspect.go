@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -32,12 +33,15 @@ type Inspector interface {
 type Summary struct {
 	Regions []string  `json:"regions"` // the first is the default Region
 	Time    time.Time `json:"time"`    // an estimate of Region time
+	// ClusterID changes with a purge or a restore. Servers of earlier releases omit it.
+	ClusterID string `json:"clusterId,omitempty"`
 }
 
 // KeyStates holds one state per key and Region.
 type KeyStates struct {
 	States      []control.KeyState `json:"states"`
 	Unreachable []string           `json:"unreachable,omitempty"` // Regions that did not respond
+	Stale       []string           `json:"stale,omitempty"`       // Regions that may lack acknowledged writes
 }
 
 // Inspect returns an Inspector for a cluster whose directory is on this machine. It needs no
@@ -47,7 +51,7 @@ func Inspect(c *client.Client) Inspector { return localInspector{c} }
 type localInspector struct{ *client.Client }
 
 func (l localInspector) Summary(context.Context) (Summary, error) {
-	return Summary{Regions: l.File.Names(), Time: l.RegionTime()}, nil
+	return Summary{Regions: l.File.Names(), Time: l.RegionTime(), ClusterID: l.File.ID}, nil
 }
 
 func (l localInspector) FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error) {
@@ -77,12 +81,12 @@ func (l localInspector) Explain(
 
 func (l localInspector) Keys(ctx context.Context) (KeyStates, error) {
 	held, unreachable := l.EveryKey(ctx, 0)
-	return KeyStates{held.States, unreachable}, nil
+	return KeyStates{held.States, unreachable, freshness.StaleRegions(ctx)}, nil
 }
 
 func (l localInspector) KeyStates(
 	ctx context.Context, regions []string, key client.KeyName, at control.Point,
 ) (KeyStates, error) {
 	states, unreachable, err := l.Client.KeyStates(ctx, regions, key, at)
-	return KeyStates{states, unreachable}, err
+	return KeyStates{states, unreachable, freshness.StaleRegions(ctx)}, err
 }

@@ -1,6 +1,7 @@
 package controlapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/audit"
@@ -67,13 +69,24 @@ func (r remoteInspector) Events(
 		"from":    {strconv.FormatUint(q.From, 10)},
 		"follow":  {strconv.FormatBool(q.Follow)},
 	}
-	return r.readStream(ctx, "/events?"+query.Encode(), func(item json.RawMessage) error {
-		var e timeline.Entry
-		if err := json.Unmarshal(item, &e); err != nil {
-			return err
-		}
-		return show(&e)
-	})
+	read := func(filter *replayFilter) error {
+		return r.readStream(ctx, "/events?"+query.Encode(), func(item json.RawMessage) error {
+			var e timeline.Entry
+			if err := json.Unmarshal(item, &e); err != nil {
+				return err
+			}
+			// A recovery reuses positions, so they do not identify an event.
+			isNew := filter.admit(fmt.Sprintln(e.Region, e.Seq, e.I, e.Time, e.Type, e.RequestID))
+			if !isNew {
+				return nil
+			}
+			return show(&e)
+		})
+	}
+	if q.Follow {
+		return r.follow(ctx, read)
+	}
+	return read(nil)
 }
 
 func (r remoteInspector) Audit(ctx context.Context, q client.AuditQuery, show func(*audit.Record) error) error {
@@ -83,13 +96,27 @@ func (r remoteInspector) Audit(ctx context.Context, q client.AuditQuery, show fu
 		"failed":  {strconv.FormatBool(q.Failed)},
 		"follow":  {strconv.FormatBool(q.Follow)},
 	}
-	return r.readStream(ctx, "/audit?"+query.Encode(), func(item json.RawMessage) error {
-		record, err := audit.Parse(string(item))
-		if err != nil {
-			return err
-		}
-		return show(record)
-	})
+	read := func(filter *replayFilter) error {
+		return r.readStream(ctx, "/audit?"+query.Encode(), func(item json.RawMessage) error {
+			record, err := audit.Parse(string(item))
+			if err != nil {
+				return err
+			}
+			id := record.Line
+			if record.Event.Identity.InvokedBy != "" { // the Region's own action, which any node's log may supply
+				id = cmp.Or(record.Event.ID, id)
+			}
+			isNew := filter.admit(id)
+			if !isNew {
+				return nil
+			}
+			return show(record)
+		})
+	}
+	if q.Follow {
+		return r.follow(ctx, read)
+	}
+	return read(nil)
 }
 
 // readStream passes each item of a JSON Lines response to show. Like the streams of package client,
@@ -111,6 +138,8 @@ func (r remoteInspector) readStream(ctx context.Context, path string, show func(
 			return &Error{Status: line.Status, Message: line.Error}
 		case line.End:
 			return nil
+		case line.Source != nil:
+			freshness.Report(ctx, *line.Source)
 		case line.Warning != "":
 			if r.api.Note != nil {
 				r.api.Note("%s", line.Warning)

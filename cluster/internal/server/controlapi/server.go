@@ -24,6 +24,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/base/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
@@ -208,7 +209,9 @@ func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
 		if s.note != nil {
 			note = s.note
 		}
-		result, err := s.serve(rt, r, allow, note)
+		ctx := freshness.Print(r.Context(), discard)
+		result, err := s.serve(rt, r.WithContext(ctx), allow, note)
+		writeNotices(ctx, w.Header())
 		notes.addTo(w.Header())
 		if err != nil {
 			writeError(paced, err)

@@ -3,10 +3,16 @@ package controlapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 )
+
+// resetReason is the error with which a reset ends a stream. Clients recognize it by its text.
+const resetReason = "the server was reset"
 
 // StreamLine is one line of a JSON Lines response. The last line has end set, so that a client can
 // tell a complete response from a broken connection.
@@ -16,6 +22,8 @@ type StreamLine struct {
 	End     bool            `json:"end,omitempty"`
 	Status  int             `json:"status,omitempty"` // with end, the HTTP status of the error that ended the stream
 	Error   string          `json:"error,omitempty"`
+	// Source accompanies a warning about the node from which a Region is read.
+	Source *freshness.Notice `json:"source,omitempty"`
 }
 
 // stream is the result of a route that responds with JSON Lines.
@@ -31,7 +39,10 @@ func (s stream) writeTo(w http.ResponseWriter) {
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false) // keep audit records as they are stored
 	started := false
+	var mu sync.Mutex // warnings come from other goroutines than items
 	send := func(line StreamLine) error {
+		mu.Lock()
+		defer mu.Unlock()
 		if !started {
 			started = true
 			w.Header().Set("Content-Type", "application/x-ndjson")
@@ -72,9 +83,13 @@ func (s *streamSet) add(ctx context.Context, run func(context.Context, func(Stre
 		defer cancel(nil)
 		s.track(ctx, cancel)
 		defer s.untrack(ctx)
-		err := run(ctx, send)
+		sendNotice := func(n freshness.Notice) { _ = send(noticeLine(n)) } // the next send reports a failure
+		err := run(freshness.Watch(ctx, sendNotice), send)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if errors.Is(err, freshness.ErrReplaced) { // the stream noticed the reset before endAll
+			return errorf(http.StatusServiceUnavailable, resetReason)
 		}
 		return err
 	}

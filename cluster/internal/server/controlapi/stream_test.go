@@ -1,14 +1,13 @@
 package controlapi_test
 
 import (
-	"context"
+	"io"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/cluster/view/timeline"
-	"github.com/meridian-kms/meridian/region/control"
 )
 
 func TestInspectionRejectsBadQueries(t *testing.T) {
@@ -29,30 +28,22 @@ func TestInspectionRejectsBadQueries(t *testing.T) {
 // TestFollowEnds checks that a follower learns why its stream ended. After a reset it would
 // otherwise skip the new events, whose sequence numbers it has already seen.
 func TestFollowEnds(t *testing.T) {
-	follow := func(t *testing.T, server *kmstest.KMS) <-chan error {
-		started, ended := make(chan struct{}, 1), make(chan error, 1)
-		in := (&controlapi.Client{URL: server.URL}).Inspector()
-		ctx := context.WithoutCancel(t.Context())
+	follow := func(t *testing.T, server *kmstest.KMS) io.ReadCloser {
 		server.In(east).Make(false)
-		go func() {
-			ended <- in.Events(ctx, nil, control.EventQuery{Follow: true}, func(*timeline.Entry) error {
-				select {
-				case started <- struct{}{}:
-				default:
-				}
-				return nil
-			})
-		}()
-		<-started
-		return ended
+		resp, err := http.Get(server.URL + controlapi.Prefix + "/events?follow=true")
+		kmstest.OK(t, err)
+		return resp.Body
 	}
-	want := func(ended <-chan error, reason string) {
+	want := func(body io.ReadCloser, reason string) {
 		t.Helper()
-		if err := <-ended; err == nil || err.Error() != reason {
-			t.Errorf("the stream ended with %v, want %q", err, reason)
+		defer body.Close()
+		text, err := io.ReadAll(body)
+		kmstest.OK(t, err)
+		if !strings.HasSuffix(string(text), `{"end":true,"status":503,"error":"`+reason+`"}`+"\n") {
+			t.Errorf("the stream does not end with %q:\n%s", reason, text)
 		}
 	}
-	var untilReset, untilShutdown <-chan error
+	var untilReset, untilShutdown io.ReadCloser
 	t.Run("server", func(t *testing.T) { // the server stops when this subtest ends
 		server := kmstest.Start(t, kmstest.Private(), kmstest.Regions(east))
 		untilReset = follow(t, server)

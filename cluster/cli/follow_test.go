@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+)
+
+// startFollowing runs a command until the test ends. The result waits until its output matches a pattern.
+func startFollowing(t *testing.T, env map[string]string, command string) (await func(pattern string)) {
+	out, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	kmstest.OK(t, err)
+	root := (&app{out: out, err: out, env: func(name string) string { return env[name] }}).root()
+	root.SetArgs(strings.Fields(command))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	done := make(chan error, 1)
+	go func() { done <- root.ExecuteContext(ctx) }()
+	t.Cleanup(func() {
+		defer out.Close()
+		cancel()
+		if err := <-done; err != nil {
+			t.Errorf("%s returned %v when it was interrupted", command, err)
+		}
+	})
+
+	return func(pattern string) {
+		t.Helper()
+		kmstest.Eventually(t, command+" prints "+pattern, func() error {
+			text, err := os.ReadFile(out.Name())
+			if err == nil && !regexp.MustCompile("(?s)"+pattern).Match(text) {
+				err = fmt.Errorf("it has printed:\n%s", text)
+			}
+			return err
+		})
+	}
+}
+
+func TestFollowStartsOverAfterReset(t *testing.T) {
+	f := keyFixture{url: serveInProcess(t)}
+	env := map[string]string{"AWS_ENDPOINT_URL_KMS": f.url}
+	create := func() string {
+		key := endpoint.Text(f.call(t, "CreateKey", map[string]any{"MultiRegion": true}), "KeyMetadata.KeyId")
+		f.call(t, "CreateAlias", map[string]any{"TargetKeyId": key, "AliasName": "alias/orders"})
+		return key
+	}
+	replicate := func(key string) {
+		f.call(t, "ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": "us-west-2"})
+	}
+
+	key := create()
+	diagram := startFollowing(t, env, "events --follow --endpoint "+f.url)
+	mermaid := startFollowing(t, env, "events --follow --export mermaid")
+	diagram("CreateAlias")
+	mermaid("AliasCreated")
+	replicate(key)
+	diagram("CreateAlias.*us-east-1 [^\n]* us-west-2\n")
+	mermaid("participant R4 as us-west-2.*R1->>R4")
+
+	byAlias := startFollowing(t, env, "audit --follow --key alias/orders -o json")
+	byRegion := startFollowing(t, env, "events --follow --region us-west-2 -o json")
+	byAlias(key)
+	byRegion(key)
+	runWithEnv(env, "reset").want(t, 0, "")
+	key = create()
+	diagram("starting over.*" + key[:12])
+	byAlias(key)
+	replicate(key)
+	byRegion(key)
+	byRegion(`^(\{"region":"us-west-2"[^\n]*\n)+$`) // neither a warning nor another Region
+}

@@ -26,7 +26,7 @@ import (
 type faultyRegion struct {
 	*bubbletest.Cluster
 	t       *testing.T
-	names   map[string]string // L is the first leader, A to D follow it in the order of their Raft IDs, and * is all
+	names   map[string]string // L is the first leader, A to F follow it in the order of their Raft IDs, and * is all
 	key     string
 	gateway *fault.Layer // also carries the commands
 	hidden  fault.Table  // of gateway
@@ -57,7 +57,7 @@ func withFaultyRegion(t *testing.T, o cluster.Options, test func(*testing.T, *fa
 		leader := c.Leader(east)
 		first := slices.IndexFunc(nodes, func(n layout.Node) bool { return n.Name == leader })
 		for i := range nodes {
-			c.names["LABCD"[i:i+1]] = nodes[(first+i)%len(nodes)].Name
+			c.names["LABCDEF"[i:i+1]] = nodes[(first+i)%len(nodes)].Name
 		}
 		t.Logf("the nodes are %v", c.names)
 
@@ -90,6 +90,8 @@ func (c *faultyRegion) step(words []string) error {
 		return c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b, OneWay: true})
 	case "delay": // in each direction
 		return c.AddFault(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3)})
+	case "jitter": // a delay of up to twice the duration
+		return c.AddFault(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3), Jitter: duration(3)})
 	case "drop":
 		p, err := strconv.ParseFloat(words[3], 64)
 		must(c.t, err)
@@ -105,6 +107,11 @@ func (c *faultyRegion) step(words []string) error {
 		c.hidden = c.hidden.Without("", "", time.Now())
 		must(c.t, c.gateway.Set(c.hidden))
 		return c.Heal(ctx, a, b)
+	case "replica": // adds a read replica, and names it
+		const readReplica = true
+		name := east + "/9"
+		c.names[words[1]] = name
+		return second(c.Add(ctx, name, readReplica))
 	case "kill":
 		return c.Kill(ctx, a)
 	case "restart":

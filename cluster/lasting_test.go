@@ -114,6 +114,22 @@ var healthyMajorities = []lastingKind{
 		"oneway * L",
 		"oneway * A; wait 2s; kill L",
 	}},
+	{name: "minority reaches leader", nodes: 5, terms: 6, cases: []string{
+		"oneway B L; oneway C L; oneway D L; hide L; hide A",
+		"oneway A L; oneway B L; oneway C L; hide L; hide D",
+		twoUnreachable + "hide L; hide A",        // A takes over, and is no better
+		"oneway * L; oneway A *; hide L; hide A", // A declines
+	}},
+	{name: "read replica reaches leader", nodes: 3, terms: 6, cases: []string{
+		"replica R; oneway A L; oneway B L; hide L; hide R",
+	}},
+	{name: "lossy unreachable leader", nodes: 3, terms: 20, cases: []string{
+		"oneway * L; drop L * 0.3; hide L",
+		"oneway * L; drop L * 0.3",
+		"oneway * L; drop L * 0.1; hide L",
+	}},
+	{name: "four nodes", nodes: 4, terms: 6, cases: []string{"oneway B L; oneway C L; hide L"}},
+	{name: "seven nodes", nodes: 7, terms: 6, cases: []string{"oneway * L; oneway A *; oneway B *; hide L"}},
 	{name: "slow follower", nodes: 3, election: 2 * time.Second, latency: 10 * time.Millisecond, cases: []string{
 		"delay A * 400ms",
 		"delay A * 50ms",
@@ -202,6 +218,7 @@ func TestLastingFaultsWithoutHealthyMajority(t *testing.T) {
 			"delay * * 1500ms",
 			"delay L * 1500ms; kill A",
 			"delay * * 600ms; hide L",
+			"jitter * * 1s; hide L",
 		}},
 		{name: "two nodes", nodes: 2, terms: 10, cases: []string{
 			"oneway L A",

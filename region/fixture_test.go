@@ -75,6 +75,8 @@ type fixtureConfig struct {
 	choosable bool
 	// regionTime, if set, returns the time source of node i's Region time.
 	regionTime func(i int) func() time.Time
+	// configure, if set, edits node i's Config last.
+	configure func(i int, c *region.Config)
 }
 
 func (fx *fixture) wall(i int) func() time.Time {
@@ -141,14 +143,18 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 		if in.reads != nil {
 			reads = in.reads(i, reads)
 		}
-		r := region.New(region.Config{
+		config := region.Config{
 			Place: place, Regions: in.regions, Node: fmt.Sprintf("%s/%d", place.Region, i+1), Nodes: 3, OtherNodes: others(i),
 			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: fx,
 			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
 			RegionTime: regionTime,
 			Logger:     in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
 			Choosable: in.choosable, Opening: in.opening,
-		})
+		}
+		if in.configure != nil {
+			in.configure(i, &config)
+		}
+		r := region.New(config)
 		behind[i].Store(r)
 		r.OnApply(nil, nil, 0, true)
 		t.Cleanup(r.Close)

@@ -30,6 +30,17 @@ func (l *Log) Committed() (members []Member, known bool) {
 	return l.resolveAddrs(latest), committed
 }
 
+// AddrOf returns the current address of the member with the given ID, or "" if there is none.
+func (l *Log) AddrOf(id string) string {
+	members, _ := l.Committed()
+	for _, m := range members {
+		if m.ID == id {
+			return m.Addr
+		}
+	}
+	return ""
+}
+
 // voters returns the voters of the latest Raft configuration, with their stored addresses.
 func (l *Log) voters() []Member {
 	latest := membersOf(l.raft.GetConfiguration().Configuration())

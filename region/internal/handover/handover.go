@@ -1,7 +1,7 @@
-// Package handover decides when a Raft leader that cannot serve gives up its role, and to which voter.
+// Package handover decides when a Raft leader that cannot serve invites a successor, and which voter.
 //
-// Raft needs only the connections that a leader opens. Read leases, forwarded requests and the gateway connect to
-// the leader, so Raft keeps a leader that none of them can reach.
+// A leader needs a majority that is promptly connected to it both ways, or must serve the gateway alone. Otherwise it
+// invites the other voters in turn. The section "Handovers" of region/DESIGN.md gives the reasons.
 package handover
 
 import (
@@ -12,51 +12,78 @@ import (
 // maxDoublings limits the backoff, which delays the recovery once a healthy majority exists again.
 const maxDoublings = 3
 
+// A Check is what a leader has observed since its previous check.
+type Check struct {
+	Term       uint64
+	Majority   bool     // a majority of the voters was promptly connected to it both ways
+	Reached    bool     // the gateway has reached it
+	Ready      bool     // it can serve a request that reaches it
+	Candidates []string // the other voters that respond to its heartbeats
+}
+
 // Policy is one node's state across its terms as a leader. It counts checks instead of measuring time, so that a
 // process that was paused or starved does not take its own absence for that of its peers.
 type Policy struct {
 	Self   string // this node's Raft server ID
-	Checks int    // consecutive failed checks that cause the first handover
+	Checks int    // how long the leader waits for a majority, for the gateway, and for each invited voter
 
 	term      uint64
-	failed    int    // consecutive failed checks in term
-	doublings int    // of Checks
-	last      string // the latest successor, or ""
+	alone     int    // consecutive checks in term without a majority
+	unreached int    // consecutive checks without the gateway
+	invitee   string // the voter that had the latest turn, or ""
+	turnEnd   int    // the value of alone at which that turn ends; 0 if none has begun
+	doublings int    // of the wait for a majority; one for each term that ended during a handover
 }
 
-// Pass records that the Region has a working leader, which may be another node. That ends the backoff.
-func (p *Policy) Pass() {
-	p.failed = 0
+// Reset records that a leader has a majority, even if that is another node. It ends the backoff.
+func (p *Policy) Reset() {
+	p.alone = 0
+	p.turnEnd = 0
 	p.doublings = 0
 }
 
-// Fail records that this node leads term but cannot serve. If it is time to hand over, Fail returns one of
-// candidates, the other voters that respond to this node, and otherwise "".
+// Observe returns the voter to invite now, or "". It returns the same voter throughout that voter's turn, because an
+// invitation can be lost.
 //
-// Each node takes its candidates in turn, starting after its own ID. Leadership therefore cannot circle among some
+// Each term continues with the voter after the previous term's last. Leadership therefore cannot circle among some
 // nodes without reaching all of their candidates.
-func (p *Policy) Fail(term uint64, candidates []string) (successor string) {
-	if term != p.term {
-		p.term = term
-		p.failed = 0
+func (p *Policy) Observe(c Check) (invitee string) {
+	if c.Term != p.term {
+		p.beginTerm(c.Term)
 	}
-	p.failed++
-	if p.failed < p.Checks<<p.doublings || len(candidates) == 0 {
+	p.alone++
+	if c.Majority {
+		p.Reset()
+	}
+	p.unreached++
+	if c.Reached {
+		p.unreached = 0
+	}
+
+	servesAlone := c.Ready && p.unreached < p.Checks
+	if p.alone < p.Checks<<p.doublings || servesAlone || len(c.Candidates) == 0 {
 		return ""
 	}
-
-	p.failed = 0
-	p.doublings = min(p.doublings+1, maxDoublings)
-	p.last = next(candidates, cmp.Or(p.last, p.Self))
-	return p.last
+	if p.alone >= p.turnEnd {
+		p.turnEnd = p.alone + p.Checks
+		p.invitee = Order(c.Candidates, cmp.Or(p.invitee, p.Self))[0]
+	}
+	return p.invitee
 }
 
-// next returns the least of ids that is greater than previous, or else the least of all.
-func next(ids []string, previous string) string {
-	for _, id := range slices.Sorted(slices.Values(ids)) {
-		if id > previous {
-			return id
-		}
+func (p *Policy) beginTerm(term uint64) {
+	if p.turnEnd > 0 {
+		p.doublings = min(p.doublings+1, maxDoublings)
 	}
-	return slices.Min(ids)
+	p.term = term
+	p.alone = 0
+	p.turnEnd = 0
+}
+
+// Order returns ids in the order of their turns: ascending from the first that is greater than after, and then from the
+// least.
+func Order(ids []string, after string) []string {
+	sorted := slices.Sorted(slices.Values(ids))
+	first := max(0, slices.IndexFunc(sorted, func(id string) bool { return id > after }))
+	return slices.Concat(sorted[first:], sorted[:first])
 }

@@ -1,53 +1,70 @@
 package handover
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"testing"
 )
 
-// failUntilHandover returns the next successor, and the number of failed checks that it took.
-func failUntilHandover(p *Policy, term uint64, candidates ...string) (successor string, checks int) {
-	for successor == "" && checks < 1000 {
-		successor = p.Fail(term, candidates)
-		checks++
+func TestPolicy(t *testing.T) {
+	// Each letter is one check, and a space begins a new term. The wanted letter is the invitee.
+	kinds := map[rune]Check{
+		'm': {Majority: true},
+		's': {Ready: true, Reached: true}, // serves alone
+		'h': {Ready: true},                // hidden from the gateway
+		'u': {Reached: true},              // not ready
 	}
-	return successor, checks
+	for _, tt := range []struct{ name, checks, want string }{
+		{"a majority suffices", "mmmmmm", "......"},
+		{"serving alone suffices", "ssssss", "......"},
+		{"an idle gateway may miss checks", "shhshhshh", "........."},
+		{"voters take turns", "hhhhhhhhhhhh", "..dddaaabbbd"},
+		{"the gateway does not keep a leader that is not ready", "uuu", "..d"},
+		{"the gateway is lost later", "sssshhh", "......d"},
+		{"the gateway returns", "hhhss", "..d.."},
+		{"readiness flaps", "sssussussu", "...d..a..b"},
+		{"a majority restarts the wait", "hhmhhhmhhh", ".....d...a"},
+		{"a new term restarts the wait", "uu uuu", ".. ..d"},
+		{"a handover doubles the wait, but not the turns", "hhh hhhhhhhhh", "..d .....aaab"},
+		{"a majority ends the backoff", "hhh mhhh", "..d ...a"},
+	} {
+		p := &Policy{Self: "c", Checks: 3}
+		var terms []string
+		for i, checks := range strings.Fields(tt.checks) {
+			var invitees strings.Builder
+			for _, kind := range checks {
+				c := kinds[kind]
+				c.Term = uint64(i + 1)
+				c.Candidates = []string{"b", "d", "a"}
+				invitees.WriteString(cmp.Or(p.Observe(c), "."))
+			}
+			terms = append(terms, invitees.String())
+		}
+		if got := strings.Join(terms, " "); got != tt.want {
+			t.Errorf("%s: the checks %q invite %q, want %q", tt.name, tt.checks, got, tt.want)
+		}
+	}
 }
 
-func TestHandoversRotateAndBackOff(t *testing.T) {
-	p := &Policy{Self: "c", Checks: 6}
-	var successors []string
+func TestBackoffIsLimited(t *testing.T) {
+	p := &Policy{Self: "a", Checks: 6}
 	var waits []int
-	for range 5 {
-		successor, checks := failUntilHandover(p, 1, "e", "a", "d", "b")
-		successors = append(successors, successor)
+	for term := range uint64(5) {
+		checks := 0
+		for invitee := ""; invitee == "" && checks < 1000; checks++ {
+			invitee = p.Observe(Check{Term: term + 1, Candidates: []string{"b"}})
+		}
 		waits = append(waits, checks)
-	}
-	if want := []string{"d", "e", "a", "b", "d"}; !slices.Equal(successors, want) {
-		t.Errorf("the successors are %v, want %v", successors, want)
 	}
 	if want := []int{6, 12, 24, 48, 48}; !slices.Equal(waits, want) {
 		t.Errorf("the handovers took %v checks, want %v", waits, want)
 	}
-
-	p.Fail(1, nil)
-	p.Pass()
-	if _, checks := failUntilHandover(p, 1, "a"); checks != 6 {
-		t.Errorf("after a passed check, a handover took %d checks, want 6", checks)
-	}
 }
 
-func TestNewTermRestartsCountButKeepsBackoff(t *testing.T) {
-	p := &Policy{Self: "a", Checks: 6}
-	failUntilHandover(p, 1, "b")
-	p.Fail(1, nil)
-	if _, checks := failUntilHandover(p, 2, "b"); checks != 12 {
-		t.Errorf("the handover took %d checks, want 12", checks)
-	}
-}
-
-func TestNoHandoverWithoutCandidate(t *testing.T) {
-	if successor, _ := failUntilHandover(&Policy{Self: "a", Checks: 6}, 1); successor != "" {
-		t.Errorf("got the successor %q, want none", successor)
+func TestNoInvitationWithoutCandidate(t *testing.T) {
+	p := &Policy{Self: "a", Checks: 1}
+	if invitee := p.Observe(Check{Term: 1}); invitee != "" {
+		t.Errorf("got the invitee %q, want none", invitee)
 	}
 }

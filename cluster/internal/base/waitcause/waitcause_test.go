@@ -103,6 +103,8 @@ func TestCause(t *testing.T) {
 	check("sync pause", on(LinksConverged), "lrr", "replication is paused in w: sync resume",
 		pauseSync, delay("e", "w"))
 	check("slow link", on(LinksConverged), "lrr", "delay w <-> e latency 1s is injected: heal", delay("w", "e"))
+	check("each fault once", on(LinksConverged), "lrr",
+		"delay e <-> w latency 1s, partition e <-> w are injected: heal", cut("e", "w"), delay("e", "w"))
 	check("idle link", on(KeyConverged), "lrr", "the Regions have not converged: status", cut("e", "w"))
 	check("lag profile", on(KeyConverged), "lru", "the lag profile delays replication: status", lag, cut("e/3", "e"))
 	check("an advance skips the lag", on(Delivered), "lrr", "", lag)

@@ -71,6 +71,8 @@ func TestLoggedRule(t *testing.T) {
 	retried := entries{attempt(10, "a", "K", "?"), attempt(20, "b", "K", "")}
 	refused := entries{attempt(10, "a", "K", rejected)}
 	a, b := executed(0, "a", "K"), executed(0, "b", "L")
+	failedAdvance := changed(advance(1, time.Hour), func(m *history.Mark) { m.Failed = true })
+	refusedThenWritten := entries{refused[0], two[1]}
 	lateRetried := attempt(20, "b", "L", "")
 	lateRetried.Retry = true
 	sentByClient := attempt(10, "b", "K", "")
@@ -110,6 +112,22 @@ func TestLoggedRule(t *testing.T) {
 		"rejected after an hour": {refused, marks{advance(10, time.Hour), logMark(90, a)}, lateRetry},
 		"rejected after a minute": {
 			refused, marks{advance(10, time.Minute), logMark(90, a)}, present,
+		},
+		"failed advance, no later write": {refused, marks{failedAdvance, logMark(90, a)}, lateRetry},
+		"failed advance, not applied before a later write": {
+			refusedThenWritten, marks{failedAdvance, logMark(90, a, executed(14, "b", "L"))}, present,
+		},
+		"failed advance, applied before a later write": {
+			refusedThenWritten, marks{failedAdvance, logMark(90, a, executed(15, "b", "L"))}, lateRetry,
+		},
+		"failed advance, concurrent write": {
+			entries{refused[0], attempt(11, "b", "L", "")}, marks{failedAdvance, logMark(90, a, b)}, lateRetry,
+		},
+		"failed advance, later retry of an earlier write": {
+			entries{refused[0], attempt(20, "c", "L", "")}, marks{failedAdvance, logMark(90, a, b)}, lateRetry,
+		},
+		"failed advance, undone by a restore": {
+			refusedThenWritten, marks{failedAdvance, span(history.KindRestore, 14, 15), logMark(90, a, b)}, lateRetry,
 		},
 		"fixed IDs": {
 			refused, marks{changed(logMark(90, a), func(m *history.Mark) { m.Log.FixedIDs = true })}, sharedID,

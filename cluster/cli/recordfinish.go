@@ -45,7 +45,8 @@ func (a *app) recordFinish() *cobra.Command {
 		Long: `Waits for convergence, stops the recording that was started with FILE, and checks it. The test
 libraries end a consistency check with this command. Unless the check passes, it first prints why, writes
 FILE.html and, if the nodes are separate processes, copies their logs to the directory FILE.logs.
-After a violation, FILE.events has the Regions' events of the violated keys.
+After a violation, FILE.events has the Regions' events of the violated keys. A panic that has
+stopped no node only prints a warning.
 
 Exit codes: 1 a violation was found, or a node stopped by itself; 3 the Regions did not converge, the
 recording is incomplete, a checker timed out, or nothing was judged.`,
@@ -107,6 +108,9 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 		verdicts = clients.Join(verdicts, crashes...)
 		coverage := verdicts[0].Coverage
 		coverage.Caveats = append(coverage.Caveats, caveats...)
+		if !a.json {
+			warnings = append(warnings, panicWarnings(c, h.Header.Began)...)
+		}
 	}
 
 	for _, v := range verdicts {
@@ -148,6 +152,21 @@ func checkExits(c *client.Client, since time.Time) (verdicts []clients.Verdict, 
 		}
 	}
 	return verdicts, caveats
+}
+
+// panicWarnings describes the panics since the given time that have stopped no node, and so do not fail the check.
+func panicWarnings(c *client.Client, since time.Time) (warnings []string) {
+	verdicts := exits.CheckServices(c.Dir, since)
+	nodes, _ := nodelog.Nodes(c.Dir, c.File, faultlog.History{}, since) // checkExits names the missing ones
+	for _, node := range nodes {
+		verdicts = append(verdicts, exits.CheckRecovered(c.Dir, node, since))
+	}
+	for _, v := range verdicts {
+		if !v.OK() {
+			warnings = append(warnings, exits.Warning(v))
+		}
+	}
+	return warnings
 }
 
 // reasonsOf returns why a check does not pass, the most specific reason first. A test shows the first as its failure.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/eventlog/panics"
 )
 
 func TestInterruptedFinishKeepsRecording(t *testing.T) {
@@ -63,5 +65,32 @@ func TestFinishNamesSetLag(t *testing.T) {
 	}
 	if strings.Contains(output.String(), "`") {
 		t.Errorf("the output recommends a command that needs the cluster:\n%s", &output)
+	}
+}
+
+func TestFinishOnlyWarnsOfRecoveredPanic(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "run.jsonl")
+	service := kmstest.Start(t, kmstest.Private(), kmstest.Regions("us-east-1"))
+	server, err := frontdoor.FetchOverviewAt(t.Context(), service.URL)
+	kmstest.OK(t, err)
+	c, err := client.Open(server.Folder, t.Logf)
+	kmstest.OK(t, err)
+	_, err = frontdoor.StartRecording(t.Context(), c, file, 1<<20)
+	kmstest.OK(t, err)
+	service.In("us-east-1").Make(false)
+
+	var log strings.Builder
+	log.WriteString("panic: in a script of the user\n")
+	slog.New(slog.NewTextHandler(&log, nil)).Error("request failed", panics.Details("oops"))
+	kmstest.OK(t, os.WriteFile(c.Dir.SupervisorLog(), []byte(log.String()), 0o600))
+
+	var warnings strings.Builder
+	a := &app{out: io.Discard, err: &warnings, env: os.Getenv}
+	kmstest.OK(t, a.finishRecording(t.Context(), c, file, finishFlags{}))
+	if want := "the server recovered from a panic: oops"; !strings.Contains(warnings.String(), want) {
+		t.Errorf("got the warnings %q, want %q", &warnings, want)
+	}
+	if strings.Contains(warnings.String(), "script") {
+		t.Errorf("the output of a script counts as a crash:\n%s", &warnings)
 	}
 }

@@ -35,6 +35,16 @@ func formerDirs(dir layout.Dir) (dirs []formerDir) {
 	return dirs
 }
 
+// dirsOf returns a node's former directories, and then its current one.
+func dirsOf(dir layout.Dir, node string) (dirs []layout.NodeDir) {
+	for _, former := range formerDirs(dir) {
+		if former.node == node {
+			dirs = append(dirs, dir.Node(former.name))
+		}
+	}
+	return append(dirs, dir.Node(node))
+}
+
 // Nodes returns the nodes that the cluster has had since the given time: those with a log in dir, and those with a log
 // that was deleted or is on another machine. A replaced node can be both. faults is the cluster's history of faults.
 func Nodes(dir layout.Dir, file *layout.Cluster, faults faultlog.History, since time.Time) (here, missing []string) {

@@ -7,11 +7,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/exits"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// This file is the checker "exits": a node may exit, or fail to start, only because of a bad disk or a damaged
+// This file is the checker "exits": a node may exit, panic or fail to start only because of a bad disk or a damaged
 // file, and its error must name that cause.
 
 // nodeFailed judges a node's exit.
@@ -27,7 +29,16 @@ func (w *world) startFailed(name string, err error) {
 	w.judgeExit(name, "could not start, although no fault had damaged its disk", err)
 }
 
-func (w *world) judgeExit(name, what string, err error) {
+// recovered judges a panic from which a node or, if name is empty, the gateway has recovered.
+func (w *world) recovered(name string, p *nodelog.Panic) {
+	w.judgeExit(name, "recovered from a panic", errors.New(p.Value), p.Excerpt()...)
+}
+
+func (w *world) judgeExit(name, what string, err error, excerpt ...string) {
+	subject := "node " + name
+	if name == "" {
+		subject = "the gateway"
+	}
 	id := w.nodeID(name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,7 +51,8 @@ func (w *world) judgeExit(name, what string, err error) {
 	case w.exits.Violation == "":
 		w.exitedAt = time.Since(w.began)
 		text := strings.ReplaceAll(err.Error(), w.dir, "")
-		w.exits.Violation = fmt.Sprintf("at %.3f s, node %s %s: %s", w.exitedAt.Seconds(), name, what, text)
+		w.exits.Violation = fmt.Sprintf("at %.3f s, %s %s: %s", w.exitedAt.Seconds(), subject, what, text)
+		w.exits.Notes = append(w.exits.Notes, exits.Quote(excerpt)...)
 		w.stopLoad()
 	}
 }

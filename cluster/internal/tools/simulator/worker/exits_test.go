@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/eventlog/panics"
 )
 
 func TestFailedStartNeedsItsCause(t *testing.T) {
@@ -34,6 +35,28 @@ func TestFailedStartNeedsItsCause(t *testing.T) {
 		loadEnded := w.load.Err() != nil
 		if reported == test.excused || loadEnded == test.excused {
 			t.Errorf("%+v: got %q, and the load ended: %v", test, w.exits.Violation, loadEnded)
+		}
+	}
+}
+
+func TestRecoveredPanicNeedsItsCause(t *testing.T) {
+	const name = "us-east-1/1"
+	for _, test := range []struct {
+		attributes []any
+		fault      chaos.Kind
+		want       string
+	}{
+		{[]any{"node", name, panics.Details("oops")}, "", "node us-east-1/1 recovered from a panic: oops"},
+		{[]any{"node", name, panics.Details("oops")}, failingDisk, "node us-east-1/1 recovered from a panic: oops"},
+		{[]any{"node", name, panics.Details(syscall.EIO)}, failingDisk, ""},
+		{[]any{panics.Details("oops")}, corrupt, "the gateway recovered from a panic: oops"},
+	} {
+		w := newWorld(t, t.TempDir(), simulator.Job{})
+		w.broken[name] = chaos.Fault{Kind: test.fault}
+		w.log.logger().Error("request failed", test.attributes...)
+		w.log.close()
+		if _, got, _ := strings.Cut(w.exits.Violation, " s, "); got != test.want {
+			t.Errorf("under the fault %q, got the violation %q, want %q", test.fault, got, test.want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 )
 
@@ -18,6 +19,8 @@ import (
 // loses none.
 type nodeLog struct {
 	dir string // removed from the lines, because it differs between runs
+	// onPanic, if set, receives each recovered panic. node is empty for the gateway.
+	onPanic func(node string, p *nodelog.Panic)
 
 	mu    sync.Mutex
 	file  *os.File // nil once closed
@@ -40,10 +43,22 @@ var nodeAttribute = regexp.MustCompile(` node=(\S+)`)
 
 // Write takes one line from a slog.TextHandler.
 func (l *nodeLog) Write(line []byte) (int, error) {
+	entry, err := l.add(line)
+	if entry == nil || l.onPanic == nil {
+		return len(line), err
+	}
+	if p := nodelog.ParsePanic(string(line)); p != nil {
+		l.onPanic(entry.node, p)
+	}
+	return len(line), err
+}
+
+// add stores a line. It returns nil if the log is closed.
+func (l *nodeLog) add(line []byte) (*logLine, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.file == nil {
-		return len(line), nil
+		return nil, nil
 	}
 	text := bytes.ReplaceAll(line, []byte(l.dir), nil)
 	_, message, _ := strings.Cut(strings.TrimSpace(string(text)), " level=")
@@ -54,7 +69,7 @@ func (l *nodeLog) Write(line []byte) (int, error) {
 	}
 	l.lines = append(l.lines, entry)
 	_, err := l.file.Write(text)
-	return len(line), err
+	return &entry, err
 }
 
 // close ends the log before the cluster shuts down.

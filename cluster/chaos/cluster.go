@@ -45,6 +45,9 @@ func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, en
 	options := cluster.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}
 	options.Identity = p.Identity
 	c, err = cluster.Prepare(dir, options, p.Program, silent)
+	if err == nil {
+		err = shortenLog(ctx, dir)
+	}
 	if err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(tmpDir))
 	}

@@ -142,8 +142,15 @@ func (n *nemesis) hasNodeFault(region string) bool {
 	return slices.ContainsFunc(n.queue, func(t *turn) bool { return slices.Contains(t.fault.regions(), region) })
 }
 
+// isAdvancing reports whether a clock advance is in progress.
+func (n *nemesis) isAdvancing() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.ContainsFunc(n.queue, func(t *turn) bool { return t.fault.Kind == Clock })
+}
+
 // checkSchedule returns the verdict "schedule", which names each fault that failed or never began. If required is set,
-// such a fault makes it undecided.
+// such a fault makes it undecided. It also names the incomplete clock advances.
 func checkSchedule(applied []Applied, missed []Missed, required bool) clients.Verdict {
 	v := clients.Verdict{Judge: "schedule", Unit: "faults"}
 	for _, a := range applied {
@@ -152,7 +159,10 @@ func checkSchedule(applied []Applied, missed []Missed, required bool) clients.Ve
 			continue
 		}
 		v.Checked++
-		if required && a.Late != "" {
+		switch {
+		case a.isIncompleteAdvance():
+			v.Notes = append(v.Notes, fmt.Sprintf("incomplete: %s %s: %s", a.Fault.At, a.Text, a.Late))
+		case required && a.Late != "":
 			v.Notes = append(v.Notes, fmt.Sprintf("late or incomplete: %s %s: %s", a.Fault.At, a.Text, a.Late))
 		}
 	}

@@ -16,8 +16,12 @@ func TestCheckServices(t *testing.T) {
 	var recovered strings.Builder
 	slog.New(slog.NewJSONHandler(&recovered, nil)).Error("HTTP handler panicked", panics.Details("oops"))
 	for text, want := range map[string][]string{
-		"panic: oops\n":                  {"the gateway stopped by itself: panic: oops", "the supervisor stopped by itself: panic: oops"},
-		recovered.String():               {"the gateway recovered from a panic: oops", "the supervisor recovered from a panic: oops"},
+		"panic: oops\n": {
+			"the gateway stopped by itself: panic: oops", "the supervisor stopped by itself: panic: oops",
+		},
+		recovered.String(): {
+			"the gateway recovered from a panic: oops", "the supervisor recovered from a panic: oops",
+		},
 		"meridian: the port is in use\n": nil,
 	} {
 		dir := layout.Dir(t.TempDir())

@@ -73,8 +73,8 @@ func (a *app) openLogs(ctx context.Context, keyName string, regions []string) (*
 	}
 	s.Inspector = in
 
-	if a.target.remote == nil && a.target.dir != a.data {
-		file, err := layout.ReadCluster(layout.Dir(a.target.dir))
+	if t := a.target.Load(); t.remote == nil && t.dir != a.data {
+		file, err := layout.ReadCluster(layout.Dir(t.dir))
 		if err != nil {
 			return nil, err
 		}
@@ -132,9 +132,9 @@ func (a *app) reopenLogs(ctx context.Context, s *logSource) error {
 		if err != nil {
 			return err
 		}
-		a.target = &t
+		a.target.Store(&t)
 		if t.hasLocalDir() {
-			a.target = &target{dir: t.overview.Folder}
+			a.target.Store(&target{dir: t.overview.Folder})
 		}
 	}
 	in, err := a.inspector(ctx)

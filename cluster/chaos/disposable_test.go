@@ -165,6 +165,13 @@ func TestReplicasAreAskedToActAsPrimary(t *testing.T) {
 	h, err := history.Read(file)
 	kmstest.OK(t, err)
 
+	isRejectedProbe := func(e history.Entry) bool {
+		return strings.HasPrefix(e.Client, "prober ") && e.Operation == "UpdatePrimaryRegion" && e.Outcome == history.Fault
+	}
+	if !slices.ContainsFunc(h.Entries, isRejectedProbe) {
+		t.Error("no replica was asked for a move after the load")
+	}
+
 	sawReplica := map[string]bool{} // by client, in its previous request
 	requests, moves := 0, 0
 	for _, e := range h.Entries {

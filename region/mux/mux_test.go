@@ -165,6 +165,21 @@ func TestDeadlines(t *testing.T) {
 	})
 }
 
+// The session is idle when its connection closes, so the test also fails if that does not end the writer goroutine.
+func TestBriefWaitDoesNotStallSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sess, _ := pair(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
+		c := open(t, sess)
+		mustWrite(t, c, "hello")
+		time.Sleep(stallTimeout / 2)
+		c.Close()
+		synctest.Wait()
+		if _, err := sess.Open(); err != nil {
+			t.Errorf("Open returned %v after a request gave up early", err)
+		}
+	})
+}
+
 // TestHostileFrames checks that oversized and truncated frames end the session without hanging.
 func TestHostileFrames(t *testing.T) {
 	for name, sent := range map[string][]byte{

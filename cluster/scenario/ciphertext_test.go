@@ -87,3 +87,40 @@ func TestOverwrittenVariableIsNoCiphertext(t *testing.T) {
 		t.Errorf("want %q, got:\n%s", want, out)
 	}
 }
+
+func TestCiphertextIsDecryptedThroughItsAlias(t *testing.T) {
+	const (
+		onlyThroughAlias = `{"Version":"2012-10-17","Statement":[` +
+			`{"Effect":"Allow","Principal":"*","Action":"kms:*","Resource":"*"},` +
+			`{"Effect":"Deny","Principal":"*","Action":"kms:Decrypt","Resource":"*",` +
+			`"Condition":{"StringNotEquals":{"kms:RequestAlias":"alias/app"}}}]}`
+		setup = `title t
+in us-east-1 CreateKey MultiRegion=true Policy=POLICY
+save $k = KeyId
+in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1 Policy=POLICY
+in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2
+wait until converged
+in us-east-1 CreateAlias AliasName=alias/app TargetKeyId=$k
+in eu-west-1 CreateAlias AliasName=alias/app TargetKeyId=$k
+in us-east-1 Encrypt KeyId=alias/app Plaintext=text:x EncryptionAlgorithm=SYMMETRIC_DEFAULT
+save $c = CiphertextBlob
+`
+	)
+	for name, steps := range map[string]string{
+		"policy requires the alias": "check $c decrypts in us-east-1 and $c decrypts in eu-west-1/1 and invariants hold",
+		"replica has no alias":      "check $c decrypts in ap-southeast-2",
+		"alias of another key beside the replica": `in ap-southeast-2 CreateKey
+save $other = KeyId
+in ap-southeast-2 CreateAlias AliasName=alias/app TargetKeyId=$other
+check $c decrypts in ap-southeast-2`,
+		"alias has moved": `in us-east-1 CreateKey
+save $other = KeyId
+in us-east-1 UpdateAlias AliasName=alias/app TargetKeyId=$other
+check $c fails in us-east-1 IncorrectKeyException`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			report, out := runSimulated(t, strings.ReplaceAll(setup, "POLICY", onlyThroughAlias)+steps)
+			checkPassed(t, report, out)
+		})
+	}
+}

@@ -36,13 +36,30 @@ func TestBackendsAgree(t *testing.T) {
 				checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, seed), &out), &out)
 			}
 		})
-		t.Run(s.Name+"/nodes", func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				o := bubbletest.Options{Options: cluster.Options{Nodes: s.Nodes}}
-				c := bubbletest.Serve(t, o, "--regions", strings.Join(s.Regions, ",")) // as with --world inprocess
-				var out bytes.Buffer
-				checkPassed(t, runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out), &out)
-			})
-		})
+		t.Run(s.Name+"/nodes", func(t *testing.T) { checkPassesOnNodes(t, s) })
 	}
+}
+
+func TestStartWaitsForExpiringPartition(t *testing.T) {
+	s, err := scenario.Parse("test", `title t
+regions us-east-1
+nodes 3
+kill us-east-1/3
+partition us-east-1/3 us-east-1 --for 20s
+start us-east-1/3
+check us-east-1/3 answers`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkPassesOnNodes(t, s)
+}
+
+// checkPassesOnNodes runs a scenario as --world inprocess does, but in virtual time.
+func checkPassesOnNodes(t *testing.T, s *scenario.Scenario) {
+	synctest.Test(t, func(t *testing.T) {
+		o := bubbletest.Options{Options: cluster.Options{Nodes: s.Nodes}}
+		c := bubbletest.Serve(t, o, "--regions", strings.Join(s.Regions, ","))
+		var out bytes.Buffer
+		checkPassed(t, runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out), &out)
+	})
 }

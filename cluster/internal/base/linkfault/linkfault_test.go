@@ -45,7 +45,7 @@ func TestInsideSelectsFaults(t *testing.T) {
 	if err := layout.WriteFile(dir.FaultsFile(), table, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := Inside(dir, "r").WithoutChaos(); got.String() != timed.String() {
+	if got := Inside(dir, "r").NotAwaited(timed.Until); got.String() != timed.String() {
 		t.Errorf("unowned faults: %v, want %v", got, timed)
 	}
 	if got := Inside(dir, "r").Permanent(); got.String() != owned.String() {

@@ -214,6 +214,7 @@ func (t *togetherAction) run(ctx context.Context, r *runner) error {
 		return err
 	}
 	for _, e := range t.expected {
+		r.warnOfOutcome(e.pattern)
 		var matches []string // outcome numbers, as printed in the transcript
 		for i, o := range r.race.Outcomes {
 			if language.MatchWildcard(o.Text, e.pattern) {

@@ -80,6 +80,34 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+func TestImpossibleOutcomeWarns(t *testing.T) {
+	for pattern, impossible := range map[string]bool{
+		"ok ok => …":                 true, // no comma
+		"ok,ok PendingDeletion => …": true,
+		"ok, ok, ok => …":            true,
+		"ok, ok => …":                true, // ScheduleKeyDeletion adds a state
+		"… => Enabled, Enabled":      true, // no roles
+		"… => Enabled PRIMARY":       true, // one Region
+		"… => PRIMARY Enabled, …":    true,
+		"… => Enabld…, …":            true,
+		"… => … rotations 0":         true,
+
+		"… => … PRIMARY, … PRIMARY":                                          false,
+		"… => missing, missing":                                              false,
+		"…Exception, …Exception => …":                                        false,
+		"… => …rotations…":                                                   false,
+		"NotFoundException, ok Pending… => Updating REPLICA rotations 12, …": false,
+	} {
+		report, out := runText(t, withReplica+updateAndDelete+"expect no outcome "+pattern)
+		if report.Verdict != scenario.Passed {
+			t.Errorf("%s: want a pass, got:\n%s", pattern, out)
+		}
+		if warned := strings.Contains(out, "warning: "); warned != impossible {
+			t.Errorf("%s: warned = %t, want %t", pattern, warned, impossible)
+		}
+	}
+}
+
 func TestNoWarning(t *testing.T) {
 	report, out := runText(t, "nodes 3\n"+withKey+`
 expect DeletionDate absent

@@ -166,8 +166,12 @@ func TestElectionAdviceNamesFaults(t *testing.T) {
 		if !strings.HasSuffix(a.Says, want) {
 			t.Errorf("%v: got %q, want it to end with %q", rule, a.Says, want)
 		}
-		if rule.B == "east" && a.Else != "" {
-			t.Errorf("%v: got the fallback %q, which the fault would survive", rule, a.Else)
+		fallback := "restart east" // for a node that hangs
+		if strings.HasPrefix(want, "prevent") {
+			fallback = ""
+		}
+		if a.Else != fallback {
+			t.Errorf("%v: got the fallback %q, want %q", rule, a.Else, fallback)
 		}
 		if got := s.RepairCommands(); !slices.Equal(got, []string{"meridian heal"}) {
 			t.Errorf("%v: got the commands %q, want only heal", rule, got)

@@ -114,8 +114,8 @@ func (a *app) newWaitWatcher(wait waitcause.Wait, found func() *target) *waitWat
 		}
 
 		s, err := t.quietStatus(ctx)
-		if err != nil || ctx.Err() != nil { // a status that was cut short shows healthy nodes as unresponsive
-			return waitcause.Cause{{Text: "the cluster does not report its status"}}
+		if err != nil || ctx.Err() != nil {
+			return current.PartialCause(&s)
 		}
 		return current.Cause(&s)
 	}

@@ -18,7 +18,7 @@ const (
 	waitThreshold    = 2 * time.Second // a command that returns sooner has not waited
 	waitPollInterval = time.Second
 	waitPollTimeout  = 5 * time.Second
-	finalPollTimeout = 3 * time.Second // delays an error, but must outlast the status of an unresponsive node
+	finalPollTimeout = 500 * time.Millisecond // delays an error, so it does not wait for an unresponsive node
 )
 
 // A waitWatcher explains why a command waits. It only observes, so the command's time limit and exit code are the

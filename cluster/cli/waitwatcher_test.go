@@ -114,3 +114,19 @@ func TestWatcherExplainsOnlyTimeouts(t *testing.T) {
 		})
 	}
 }
+
+func TestHungNodeDoesNotDelayTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 5 * time.Second
+		w := waitWatcher{timeout: timeout, diagnose: func(ctx context.Context) waitcause.Cause {
+			<-ctx.Done()
+			return stoppedCause
+		}}
+
+		start := time.Now()
+		err := w.run(t.Context(), failAfter(timeout, cluster.ErrUnknown))
+		if late := time.Since(start) - timeout; late > 500*time.Millisecond {
+			t.Errorf("the error %q came %v after the timeout", err, late)
+		}
+	})
+}

@@ -79,7 +79,9 @@ func (f *findings) checkAbsent(r view.RegionStatus, needed func(view.NodeStatus)
 // status, which knows when a start would fail or overwrite newer files.
 func (f *findings) fixFor(r view.RegionStatus, n view.NodeStatus) string {
 	wouldExitAgain := f.status.DiskFull || n.TakenAddress != "" || n.ExitReason != ""
-	if isDown(n) && wouldExitAgain {
+	// Only a running node can report the halted keys that make a start unsafe.
+	mayBeUnsafe := f.wait.partial && slices.ContainsFunc(r.Nodes, mayBeRunning)
+	if isDown(n) && (wouldExitAgain || mayBeUnsafe) {
 		return ""
 	}
 	for _, a := range f.advice {
@@ -109,6 +111,8 @@ func absence(n view.NodeStatus) string {
 }
 
 func isAbsent(n view.NodeStatus) bool { return absence(n) != "" }
+
+func mayBeRunning(n view.NodeStatus) bool { return n.State == view.Running || n.State == view.Silent }
 
 func isUnresponsive(n view.NodeStatus) bool { return n.State == view.Running && n.Role == "" }
 

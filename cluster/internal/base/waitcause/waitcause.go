@@ -40,6 +40,8 @@ type Wait struct {
 	// caught lists the nodes that were paused while the command ran. Commands avoid a node that is already paused,
 	// but one of these may hold a request.
 	caught []string
+
+	partial bool // the status was cut short
 }
 
 // Reason is one obstacle to a goal.
@@ -99,6 +101,17 @@ func (w Wait) Cause(s *view.Status) Cause {
 	cause := f.cause()
 	if w.Goal == Startup && !cause.HasFix() {
 		return nil
+	}
+	return cause
+}
+
+// PartialCause is like Cause for a status that a timeout or an error cut short. Such a status may show healthy nodes as
+// unresponsive, but its faults and process states come from files. So only the reasons that have a fix count.
+func (w Wait) PartialCause(s *view.Status) Cause {
+	w.partial = true
+	cause := slices.DeleteFunc(w.Cause(s), func(r Reason) bool { return r.Fix == "" })
+	if len(cause) == 0 && w.Goal != Startup {
+		return Cause{{Text: "the cluster does not report its status in time"}}
 	}
 	return cause
 }

@@ -112,6 +112,22 @@ func TestCause(t *testing.T) {
 		func(s *view.Status) { s.Regions[0].DownLinks = []string{"w"} })
 }
 
+func TestPartialCause(t *testing.T) {
+	const unknown = "the cluster does not report its status in time. Next: `meridian status`"
+	check := func(name string, goal Goal, nodes, want string) {
+		t.Helper()
+		s := view.Status{SupervisorPID: 1, FrontPID: 2, Regions: []view.RegionStatus{regionOf("e", nodes)}}
+		if got := (Wait{Goal: goal}).PartialCause(&s).String(); got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+	check("no node had time to respond", Leader, "hhh", unknown)
+	check("up reports that itself", Startup, "hhh", "")
+	check("paused", AllReady, "hhp", "e/3 is paused. Next: `meridian resume e/3`")
+	check("stopped Region", Leader, "sss", "e is stopped. Next: `meridian start e`")
+	check("the leader may have halted keys", AllReady, "hhs", unknown)
+}
+
 func TestSince(t *testing.T) {
 	start := time.Unix(1000, 0)
 	before := faultlog.Entry{Fault: faultlog.Node(faultlog.Paused, "e/2", "paused"), Begin: start.Add(-time.Minute)}

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -267,46 +265,20 @@ func (f *follower) result() error {
 	}
 }
 
-// switchedTransport sends each request to the latest of several servers.
-type switchedTransport struct {
-	server atomic.Pointer[bubbletest.Cluster]
-}
-
-func (s *switchedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	return s.server.Load().HTTP.Transport.RoundTrip(r)
-}
-
-func TestFollowOutlastsServer(t *testing.T) {
+// TestFollowEndsWithServer covers a script that stops the server, and then waits for its follower.
+func TestFollowEndsWithServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var transport switchedTransport
-		serve := func(dir string) *bubbletest.Cluster {
-			transport.server.Store(bubbletest.Serve(t, bubbletest.Options{Folder: dir}, "--regions", east))
-			return transport.server.Load()
-		}
-		dir := t.TempDir()
-		c := serve(dir)
-		remote := (&controlapi.Client{URL: apiOf(t, c).url, HTTP: &http.Client{Transport: &transport}}).Inspector()
+		c := bubbletest.Serve(t, bubbletest.Options{}, "--regions", east)
 		c.KMS(east).Make(false)
-		events, records := startFollower(t, remote, readEvents), startFollower(t, remote, readAudit)
+		remote := overHTTP(t, c)
+		followers := []*follower{startFollower(t, remote, readEvents), startFollower(t, remote, readAudit)}
 
 		kmstest.OK(t, c.Close())
-		c = serve(dir)
-		c.KMS(east).Make(false)
-		events.wantLog(c)
-		records.wantLog(c)
-
-		kmstest.OK(t, c.Close())
-		c = serve(t.TempDir())
-		time.Sleep(catchUpTime)
-		if err := events.result(); !errors.Is(err, freshness.ErrReplaced) {
-			t.Errorf("with another cluster: got %v, want ErrReplaced", err)
-		}
-
-		events = startFollower(t, remote, readEvents)
-		kmstest.OK(t, c.Close())
-		time.Sleep(time.Minute)
-		if err := events.result(); fmt.Sprint(err) != "the server is shutting down" {
-			t.Errorf("without a server: got %v, want the reason for the end of the stream", err)
+		synctest.Wait()
+		for _, f := range followers {
+			if err := f.result(); fmt.Sprint(err) != "the server is shutting down" {
+				t.Errorf("got %v, want the reason for the end of the stream", err)
+			}
 		}
 	})
 }

@@ -33,8 +33,6 @@ type Inspector interface {
 type Summary struct {
 	Regions []string  `json:"regions"` // the first is the default Region
 	Time    time.Time `json:"time"`    // an estimate of Region time
-	// ClusterID changes with a purge or a restore. Servers of earlier releases omit it.
-	ClusterID string `json:"clusterId,omitempty"`
 }
 
 // KeyStates holds one state per key and Region.
@@ -51,7 +49,7 @@ func Inspect(c *client.Client) Inspector { return localInspector{c} }
 type localInspector struct{ *client.Client }
 
 func (l localInspector) Summary(context.Context) (Summary, error) {
-	return Summary{Regions: l.File.Names(), Time: l.RegionTime(), ClusterID: l.File.ID}, nil
+	return Summary{Regions: l.File.Names(), Time: l.RegionTime()}, nil
 }
 
 func (l localInspector) FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error) {

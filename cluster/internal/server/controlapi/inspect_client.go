@@ -1,9 +1,9 @@
 package controlapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -69,24 +69,17 @@ func (r remoteInspector) Events(
 		"from":    {strconv.FormatUint(q.From, 10)},
 		"follow":  {strconv.FormatBool(q.Follow)},
 	}
-	read := func(filter *replayFilter) error {
-		return r.readStream(ctx, "/events?"+query.Encode(), func(item json.RawMessage) error {
-			var e timeline.Entry
-			if err := json.Unmarshal(item, &e); err != nil {
-				return err
-			}
-			// A recovery reuses positions, so they do not identify an event.
-			isNew := filter.admit(fmt.Sprintln(e.Region, e.Seq, e.I, e.Time, e.Type, e.RequestID))
-			if !isNew {
-				return nil
-			}
-			return show(&e)
-		})
+	err := r.readStream(ctx, "/events?"+query.Encode(), func(item json.RawMessage) error {
+		var e timeline.Entry
+		if err := json.Unmarshal(item, &e); err != nil {
+			return err
+		}
+		return show(&e)
+	})
+	if q.Follow && endedByReset(err) {
+		return freshness.ErrReplaced
 	}
-	if q.Follow {
-		return r.follow(ctx, read)
-	}
-	return read(nil)
+	return err
 }
 
 func (r remoteInspector) Audit(ctx context.Context, q client.AuditQuery, show func(*audit.Record) error) error {
@@ -96,27 +89,22 @@ func (r remoteInspector) Audit(ctx context.Context, q client.AuditQuery, show fu
 		"failed":  {strconv.FormatBool(q.Failed)},
 		"follow":  {strconv.FormatBool(q.Follow)},
 	}
-	read := func(filter *replayFilter) error {
-		return r.readStream(ctx, "/audit?"+query.Encode(), func(item json.RawMessage) error {
-			record, err := audit.Parse(string(item))
-			if err != nil {
-				return err
-			}
-			id := record.Line
-			if record.Event.Identity.InvokedBy != "" { // the Region's own action, which any node's log may supply
-				id = cmp.Or(record.Event.ID, id)
-			}
-			isNew := filter.admit(id)
-			if !isNew {
-				return nil
-			}
-			return show(record)
-		})
+	err := r.readStream(ctx, "/audit?"+query.Encode(), func(item json.RawMessage) error {
+		record, err := audit.Parse(string(item))
+		if err != nil {
+			return err
+		}
+		return show(record)
+	})
+	if q.Follow && endedByReset(err) {
+		return freshness.ErrReplaced
 	}
-	if q.Follow {
-		return r.follow(ctx, read)
-	}
-	return read(nil)
+	return err
+}
+
+func endedByReset(err error) bool {
+	rejection, rejected := errors.AsType[*Error](err)
+	return rejected && rejection.Message == resetReason
 }
 
 // readStream passes each item of a JSON Lines response to show. Like the streams of package client,

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -101,28 +102,39 @@ func (a *app) readLogs(ctx context.Context, s *logSource, read func(context.Cont
 		}
 		freshness.Report(ctx, freshness.StartOver)
 
-		a.awaitLogs(ctx, s)
+		err = a.awaitLogs(ctx, s)
 		if ctx.Err() != nil {
 			return nil // a signal is how --follow ends
+		}
+		if err != nil {
+			return err
 		}
 		ctx = a.warnIfStale(ctx, s.regions...) // the old cluster's outages are over
 	}
 }
 
-// awaitLogs waits until there is a new cluster, and it has the alias that s may name.
-func (a *app) awaitLogs(ctx context.Context, s *logSource) {
+// awaitLogs waits until there is a new cluster, and it has the alias that s may name. Like a stream, it fails
+// if the server that it reads over HTTP stops.
+func (a *app) awaitLogs(ctx context.Context, s *logSource) error {
 	ctx = freshness.Watch(ctx, func(freshness.Notice) {}) // a starting cluster has no leaders
 	announce := sync.OnceFunc(func() { a.noteUnlessJSON("waiting for %s to name one key again", s.keyName) })
 	for client.Wait(ctx, reopenInterval) == nil {
-		if err := a.reopenLogs(ctx, s); err != nil {
+		err := a.reopenLogs(ctx, s)
+		serverStopped := s.endpoint == "" && errors.As(err, new(*url.Error))
+		if serverStopped {
+			return err
+		}
+		if err != nil {
 			continue
 		}
+
 		resolved := s.resolveAlias(ctx, a.env("MERIDIAN_ACCOUNT"))
 		if resolved {
-			return
+			return nil
 		}
 		announce()
 	}
+	return ctx.Err()
 }
 
 // reopenLogs points s at the new cluster.

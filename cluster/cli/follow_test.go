@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
@@ -74,4 +77,21 @@ func TestFollowStartsOverAfterReset(t *testing.T) {
 	replicate(key)
 	byRegion(key)
 	byRegion(`^(\{"region":"us-west-2"[^\n]*\n)+$`) // neither a warning nor another Region
+}
+
+func TestFollowEndsIfServerStopsAfterReset(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /_meridian/{$}", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, `{"regions": [{"region": "us-east-1"}]}`)
+	})
+	mux.HandleFunc("GET "+controlapi.Prefix+"/audit", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintln(w, `{"end": true, "status": 503, "error": "the server was reset"}`)
+	})
+	mux.HandleFunc("/", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	server := httptest.NewServer(mux)
+	defer server.Close()
+
+	result := runWithEnv(nil, "audit", "--follow", "--endpoint", server.URL)
+	result.want(t, 1, "starting over")
+	result.want(t, 1, "the control API does not respond")
 }

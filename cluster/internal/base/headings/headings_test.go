@@ -93,3 +93,27 @@ func TestFlushKeepsIncompleteCommands(t *testing.T) {
 		}
 	}
 }
+
+// TestRecoveryForgetsLostChanges replays a followed log, in which LifeBegun reuses the number of a lost record.
+func TestRecoveryForgetsLostChanges(t *testing.T) {
+	var commands Grouper
+	for _, step := range []struct {
+		seq                   uint64
+		operation, event, key string
+		want                  string
+	}{
+		{1, "EnableKey", "KeyEnabled", "kept", "now Enabled"},
+		{2, "UpdatePrimaryRegion", "HandoffBegun", "moved", "now Updating"},
+		{3, "DisableKey", "KeyDisabled", "disabled", "now Disabled"},
+		{2, "", "LifeBegun", "", ""},
+		{3, "DisableKey", "KeyDisabled", "disabled", "now Disabled"},
+		{4, "DisableKey", "KeyDisabled", "moved", "now Disabled"},
+		{5, "EnableKey", "KeyEnabled", "moved", "now Enabled"},
+		{6, "EnableKey", "KeyEnabled", "kept", ""},
+	} {
+		e := control.Event{Region: "a", Seq: step.seq, Operation: step.operation, Type: step.event, Key: step.key}
+		if got := commands.Add(&timeline.Entry{Event: e}).Heading.Outcome; got != step.want {
+			t.Errorf("#%d %s of %q: outcome = %q, want %q", step.seq, step.event, step.key, got, step.want)
+		}
+	}
+}

@@ -39,6 +39,7 @@ type trackedKey struct {
 	updating bool
 	record   logevent.Record
 	store    resource // zero unless the key is in a custom key store
+	seq      uint64   // the log record of the key's latest event
 }
 
 func newKeyTracker() keyTracker {
@@ -51,6 +52,9 @@ func (t keyTracker) apply(events []timeline.Entry) map[resource]change {
 	for i := range events {
 		e := &events[i]
 		data := logevent.Decode(&e.Event)
+		if data.Type == logevent.LifeBegun {
+			t.forgetLost(e.Region, e.Seq)
+		}
 		if data.Type == logevent.StoreConnectionChanged {
 			store := resource{e.Region, data.Ref.Account, data.Ref.ID}
 			maps.Copy(changes, t.keysInStore(store))
@@ -74,6 +78,12 @@ func (t keyTracker) apply(events []timeline.Entry) map[resource]change {
 	return changes
 }
 
+// forgetLost forgets what it knows of the keys that region changed in log record seq or later. Only a followed log
+// has such records: it delivered them before the recovery that lost them.
+func (t keyTracker) forgetLost(region string, seq uint64) {
+	maps.DeleteFunc(t.keys, func(id resource, key trackedKey) bool { return id.region == region && key.seq >= seq })
+}
+
 // keysInStore starts a change for each key in a custom key store.
 func (t keyTracker) keysInStore(store resource) map[resource]change {
 	changes := map[resource]change{}
@@ -86,6 +96,7 @@ func (t keyTracker) keysInStore(store resource) map[resource]change {
 }
 
 func (k trackedKey) evolve(e *timeline.Entry, data *logevent.Data) trackedKey {
+	k.seq = e.Seq
 	if data.Record != nil {
 		k.record = *data.Record
 	}

@@ -26,16 +26,27 @@ type AuditQuery struct {
 // Audit passes the matching audit log records of all nodes to show, merged by time. It reads the
 // log files directly, so it covers stopped, removed, replaced and lost nodes too. With q.Follow it
 // then polls for new records until ctx is done, also in the logs of later nodes and, if q.Regions is empty, of later
-// Regions. It fails if the cluster is reset or deleted meanwhile.
+// Regions. After a reset or a purge, it starts over with the new logs.
 //
 // If records may be missing and no record passed to show says so, Audit warns through c.Note.
 func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Record) error) error {
+	return c.readAcrossResets(ctx, q.Regions, func(c *Client) error { return c.mergeAuditLogs(ctx, q, show) })
+}
+
+// mergeAuditLogs is like Audit, but returns freshness.ErrReplaced instead of starting over.
+func (c *Client) mergeAuditLogs(ctx context.Context, q AuditQuery, show func(*audit.Record) error) error {
 	regions, err := c.regions(q.Regions)
 	if err != nil {
 		return err
 	}
 	tail := auditTail{client: trackingClient{Client: *c}, regions: q.Regions, downloadFailed: map[string]bool{}}
 	defer tail.close()
+	if q.Follow { // c may predate a reset, and starting over later would repeat the records
+		if err := tail.client.refresh(); err != nil {
+			return err
+		}
+	}
+
 	for _, r := range regions {
 		if err := c.downloadAuditLogs(ctx, r.Names()); err != nil {
 			c.Note("%v", err) // continue with the records that were downloaded earlier

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
@@ -13,6 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
+
+// reopenInterval is how often a stream checks for the cluster that replaces a deleted one.
+const reopenInterval = 250 * time.Millisecond
 
 // anyNode returns an admin client for the node that bestNode chooses, and reports whether that node is current.
 func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client, error) {
@@ -44,6 +48,37 @@ func (c *Client) bestNode(ctx context.Context, r *layout.Region) (control.Status
 		return best, advice.Append(err, ": start one with `meridian start "+r.Nodes[0].Name+"`")
 	}
 	return best, nil
+}
+
+// readAcrossResets calls read, and calls it again for each cluster that replaces the one whose logs it follows. If ctx
+// has a watcher, it leaves that to the caller; see freshness.ErrReplaced.
+func (c *Client) readAcrossResets(ctx context.Context, regions []string, read func(*Client) error) error {
+	for {
+		err := read(c)
+		if !errors.Is(err, freshness.ErrReplaced) || freshness.Watched(ctx) {
+			return err
+		}
+		c = c.awaitCluster(ctx, regions)
+		if c == nil {
+			return nil
+		}
+	}
+}
+
+// awaitCluster returns a new Client once c.Dir holds a cluster with the given Regions, or nil if ctx is done first.
+func (c *Client) awaitCluster(ctx context.Context, regions []string) *Client {
+	for Wait(ctx, reopenInterval) == nil {
+		file, err := layout.ReadCluster(c.Dir)
+		if err != nil {
+			continue
+		}
+		next := *c
+		next.File = file
+		if _, err := next.regions(regions); err == nil {
+			return &next
+		}
+	}
+	return nil
 }
 
 // A trackingClient is a Client for a stream, which outlasts changes to cluster.json. It is not safe for

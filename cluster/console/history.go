@@ -28,7 +28,6 @@ type historyTail struct {
 	history   *page.History
 	faults    map[uint64]bool // the fault history's entries that were added, and whether their ends were
 	logs      string          // the logIdentity that history was read from
-	tailCtx   context.Context // done once the tailing has stopped
 	stop      context.CancelFunc
 	idleTimer *time.Timer // stops the tailing when idle; nil before first use
 }
@@ -61,7 +60,7 @@ func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.Histo
 	if r.idleTimer != nil {
 		tailing = r.idleTimer.Reset(idleTimeout) // false if the timer has fired and stopped the tailing
 	}
-	if !tailing || r.tailCtx.Err() != nil || logs != r.logs {
+	if !tailing || logs != r.logs {
 		r.restart(ctx, c)
 		r.logs = logs
 	}
@@ -81,7 +80,6 @@ func (r *historyTail) restart(ctx context.Context, c *client.Client) {
 	history.Source = dataIdentity(c.File)
 	r.faults = nil // the new history has no lines about faults yet
 	r.history = history
-	r.tailCtx = ctx
 	r.stop = cancel
 	r.idleTimer = time.AfterFunc(idleTimeout, cancel)
 	go func() {

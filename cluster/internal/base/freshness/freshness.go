@@ -71,6 +71,9 @@ func Print(ctx context.Context, note func(format string, args ...any)) context.C
 	})
 }
 
+// Watched reports whether ctx has a watcher.
+func Watched(ctx context.Context) bool { return ctx.Value(watcherKey{}) != nil }
+
 // Report passes n to the watcher of ctx, if any. It does nothing once ctx is done, when every node seems to be down.
 func Report(ctx context.Context, n Notice) {
 	w, ok := ctx.Value(watcherKey{}).(*watcher)

@@ -9,7 +9,8 @@ import (
 )
 
 // ErrReplaced ends a stream whose logs no longer exist. Neither its position nor what its reader has derived from
-// it applies to the new logs, so the reader must start over.
+// it applies to the new logs, so the reader must start over. Only a reader that calls [Watch] gets this error: for the
+// others, such as programs outside this module, package client starts over itself.
 var ErrReplaced = errors.New("the cluster was reset or purged")
 
 // StartOver is the notice of a reader that does so.

@@ -66,15 +66,19 @@ func startFollower(t *testing.T, in controlapi.Inspector, read logReader) *follo
 		defer f.mu.Unlock()
 		f.notices = append(f.notices, n.Kind)
 	})
+	f.start(ctx, in)
+	return f
+}
+
+func (f *follower) start(ctx context.Context, in controlapi.Inspector) {
 	go func() {
-		f.ended <- read(ctx, in, true, func(line string) {
+		f.ended <- f.read(ctx, in, true, func(line string) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.lines = append(f.lines, line)
 		})
 	}()
 	time.Sleep(time.Second)
-	return f
 }
 
 func (f *follower) seen() ([]string, []freshness.Kind) {
@@ -253,6 +257,52 @@ func TestFollowAddsRegionsUntilReset(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestUnwatchedFollowStartsOver follows as a program outside this module does, which cannot call freshness.Watch.
+func TestUnwatchedFollowStartsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{}, "--regions", east)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		openedBefore := controlapi.Inspect(c.Client())
+		var followers []*follower
+		followBothLogs := func() {
+			for _, read := range []logReader{readEvents, readAudit} {
+				f := &follower{t: t, read: read, ended: make(chan error, 1)}
+				f.start(ctx, openedBefore)
+				followers = append(followers, f)
+			}
+		}
+
+		followBothLogs()
+		for _, f := range followers {
+			f.forget()
+		}
+		apiOf(t, c).want("POST /reset", "", 204, "")
+		c.KMS(east).Make(false)
+		followBothLogs()
+		for _, f := range followers {
+			f.wantLog(c)
+		}
+
+		kmstest.OK(t, c.Close())
+		kmstest.OK(t, os.RemoveAll(string(c.Dir)))
+		time.Sleep(catchUpTime)
+		cancel()
+		for _, f := range followers {
+			if err := <-f.ended; err != nil {
+				t.Errorf("canceled after a purge: got %v, want no error", err)
+			}
+		}
+	})
+}
+
+// forget drops the lines that the follower has shown so far.
+func (f *follower) forget() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lines = nil
 }
 
 // result returns the error with which the stream has ended.

@@ -30,8 +30,6 @@ type Verdict struct {
 	// Raft log. Position is where it would continue, except that Seq can be too low.
 	Survives bool
 	Position keystore.Meta
-	// Unapplied counts the entries with a log record that follow the stored state, as they do after a kill.
-	Unapplied uint64
 	// NeedsRing means that the node would survive with a copy of its key ring, but none was found.
 	NeedsRing bool
 
@@ -56,12 +54,7 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 
 	var v Verdict
 	ringErr := v.openRing(ctx, dir, c.ID, region.Name)
-	store := keystore.Config{
-		Dir:       dir.State(),
-		ClusterID: c.ID,
-		Region:    region.Name,
-		Domain:    rebirth.Domain(region.Name),
-	}
+	store := storeConfig(d, c, n)
 	store.Precheck = func(state eventlog.StateMachine) error {
 		mayBeEmpty := f.Joining || !region.Bootstrapped
 		return raftlog.Inspect(raftlog.Config{Dir: dir.Raft(), ID: n.ID, Join: mayBeEmpty, StateMachine: state})
@@ -69,9 +62,7 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 	_, startErr := keystore.DryRun(store)
 
 	store.Salvage = true // as in rebirth.Extract
-	store.Precheck = func(state eventlog.StateMachine) error {
-		return raftlog.Replay(dir.Raft(), recordCounter{state, &v.Unapplied})
-	}
+	store.Precheck = func(state eventlog.StateMachine) error { return raftlog.Replay(dir.Raft(), state) }
 	position, replayErr := keystore.DryRun(store)
 
 	for _, err := range []error{fileErr, ringErr, startErr, replayErr} {
@@ -93,6 +84,28 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 		v.NeedsRing = !v.Survives
 	}
 	return v, nil
+}
+
+// Unapplied counts the entries with a log record that follow a stopped node's stored state, as they do after a kill.
+// It stops at the first that it cannot read. Unlike [Inspect], it does not open the key ring, which can be slow.
+func Unapplied(d layout.Dir, c *layout.Cluster, n layout.Node) (count uint64) {
+	store := storeConfig(d, c, n)
+	store.Salvage = true
+	store.Precheck = func(state eventlog.StateMachine) error {
+		return raftlog.Replay(d.Node(n.Name).Raft(), recordCounter{state, &count})
+	}
+	_, _ = keystore.DryRun(store)
+	return count
+}
+
+func storeConfig(d layout.Dir, c *layout.Cluster, n layout.Node) keystore.Config {
+	region := layout.RegionOf(n.Name)
+	return keystore.Config{
+		Dir:       d.Node(n.Name).State(),
+		ClusterID: c.ID,
+		Region:    region,
+		Domain:    rebirth.Domain(region),
+	}
 }
 
 // recordCounter counts the entries with a log record that a state machine applies.

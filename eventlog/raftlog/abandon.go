@@ -16,14 +16,17 @@ import (
 var errSnapshotAbandoned = errors.New("the snapshot has stalled, and its sender no longer leads this node")
 
 // abandonable returns a copy of an InstallSnapshot RPC whose data ends with an error once none has arrived for timeout,
-// and the sender's heartbeats have stopped too. A slow transfer from a live leader continues.
-func abandonable(rpc raft.RPC, r *raft.Raft, timeout time.Duration, stopped <-chan struct{}) raft.RPC {
+// the sender's heartbeats have stopped too, and another RPC is waiting for Raft. A slow transfer from a live leader
+// continues. So does one during an outage of this node's own link, because the next attempt would start from zero.
+func abandonable(
+	rpc raft.RPC, r *raft.Raft, timeout time.Duration, rpcWaiting func() bool, stopped <-chan struct{},
+) raft.RPC {
 	term := rpc.Command.(*raft.InstallSnapshotRequest).Term
-	data := &abandonableReader{
-		source:      rpc.Reader,
-		timeout:     timeout,
-		senderLeads: func() bool { return r.CurrentTerm() == term && time.Since(r.LastContact()) < timeout },
+	shouldAbandon := func() bool {
+		senderLeads := r.CurrentTerm() == term && time.Since(r.LastContact()) < timeout
+		return !senderLeads && rpcWaiting()
 	}
+	data := &abandonableReader{source: rpc.Reader, timeout: timeout, shouldAbandon: shouldAbandon}
 
 	responses := make(chan raft.RPCResponse, 1)
 	go func() {
@@ -41,9 +44,9 @@ func abandonable(rpc raft.RPC, r *raft.Raft, timeout time.Duration, stopped <-ch
 
 // An abandonableReader reads in another goroutine, because an RPC does not expose its connection's deadline.
 type abandonableReader struct {
-	source      io.Reader
-	timeout     time.Duration
-	senderLeads func() bool
+	source        io.Reader
+	timeout       time.Duration
+	shouldAbandon func() bool // called after each timeout without data
 
 	reading   sync.WaitGroup
 	buffer    [32 << 10]byte // an abandoned read may still write here
@@ -69,7 +72,7 @@ func (a *abandonableReader) Read(p []byte) (int, error) {
 		case err := <-done:
 			return copy(p, buffer[:n]), err
 		case <-time.After(a.timeout):
-			a.abandoned = !a.senderLeads()
+			a.abandoned = a.shouldAbandon()
 		}
 	}
 	return 0, errSnapshotAbandoned

@@ -1,6 +1,8 @@
 package raftlog_test
 
 import (
+	"bufio"
+	"bytes"
 	"io"
 	"testing"
 	"testing/synctest"
@@ -53,5 +55,31 @@ func TestStalledSnapshotOfLiveLeaderContinues(t *testing.T) {
 			t.Error("the follower accepted entries at once, want it to be still receiving the snapshot")
 		}
 		finish()
+	})
+}
+
+// An interruptedBody is a snapshot whose last byte follows an outage.
+type interruptedBody struct{ *bytes.Buffer }
+
+func interrupt(body *bytes.Buffer) io.Reader { return interruptedBody{body} }
+
+// WriteTo implements io.WriterTo, which lets it flush the transport's buffer before the outage.
+func (b interruptedBody) WriteTo(w io.Writer) (int64, error) {
+	first, _ := w.Write(b.Next(b.Len() - 1)) // Flush returns any error
+	if err := w.(*bufio.Writer).Flush(); err != nil {
+		return 0, err
+	}
+	time.Sleep(10 * time.Second)
+	rest, err := b.Buffer.WriteTo(w)
+	return int64(first) + rest, err
+}
+
+// On a link with regular outages, a long transfer would never finish if each outage restarted it.
+func TestSnapshotSurvivesOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		if err := l.trySnapshotAt(5, interrupt); err != nil {
+			t.Errorf("the follower rejected the snapshot: %v", err)
+		}
 	})
 }

@@ -175,11 +175,18 @@ func (l *fakeLeader) snapshot() {
 // snapshotAt sends the follower an empty snapshot at the given index, of term 3, and expects success.
 func (l *fakeLeader) snapshotAt(index uint64) {
 	l.t.Helper()
+	if err := l.trySnapshotAt(index, func(body *bytes.Buffer) io.Reader { return body }); err != nil {
+		l.t.Errorf("follower rejected the snapshot: %v", err)
+	}
+}
+
+// trySnapshotAt is like snapshotAt, but reads the snapshot through wrap, and returns the follower's error.
+func (l *fakeLeader) trySnapshotAt(index uint64, wrap func(*bytes.Buffer) io.Reader) error {
 	state := memoryState(l.t)
 	state.Apply([]eventlog.Entry{{Index: index, Term: 3}})
 	frozen, err := state.Snapshot()
 	if err != nil {
-		l.t.Fatal(err)
+		return err
 	}
 	defer frozen.Release()
 	var body bytes.Buffer
@@ -189,9 +196,10 @@ func (l *fakeLeader) snapshotAt(index uint64) {
 		err = l.from.InstallSnapshot("n2", l.to, &raft.InstallSnapshotRequest{
 			RPCHeader: l.header, SnapshotVersion: 1, Term: 3, LastLogIndex: index, LastLogTerm: 3, Size: size,
 			Configuration: raft.EncodeConfiguration(raft.Configuration{}),
-		}, &resp, &body)
+		}, &resp, wrap(&body))
 	}
-	if err != nil || !resp.Success {
-		l.t.Errorf("follower rejected the snapshot: %v", err)
+	if err == nil && !resp.Success {
+		return errors.New("the response does not report success")
 	}
+	return err
 }

@@ -266,6 +266,27 @@ func TestNodePausedDuringPushIsMarked(t *testing.T) {
 	}
 }
 
+// A node that a debugger or a cgroup freezer has suspended looks like a running one, but acknowledges nothing.
+func TestNodeThatDoesNotAcknowledgeIsMarked(t *testing.T) {
+	const name = east + "/1"
+	c := prepare(t, options(t))
+	up(t, c)
+	mark := filepath.Join(string(c.Dir.Node(name)), "faults.mark")
+	const before = "unmarked"
+	must(t, os.WriteFile(mark, []byte(before), 0o600))
+
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if err := c.PushFaults(expired, name); !errors.Is(err, cluster.ErrUnknown) {
+		t.Fatalf("PushFaults returned %v, want an unknown outcome", err)
+	}
+	after, err := os.ReadFile(mark)
+	must(t, err)
+	if string(after) == before {
+		t.Error("the node neither acknowledged the faults nor got a new mark")
+	}
+}
+
 func TestNodesAreKilledPausedAndStopped(t *testing.T) {
 	c := prepare(t, options(t))
 	before := up(t, c)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -39,7 +40,7 @@ func inspect(proc string) (Info, bool) {
 			return Info{}, false
 		}
 		line, _ := os.ReadFile(proc + "/cmdline") // if the process has exited, the next readStat reports it
-		if len(line) > 0 {
+		if len(line) > 0 && !exiting {
 			info.Args = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
 		}
 		if exiting || len(info.Args) > 0 {
@@ -72,5 +73,17 @@ func readStat(proc string) (info Info, exiting, alive bool) {
 	if exited || flags&flagKernelThread != 0 {
 		return Info{}, false, false
 	}
-	return Info{Start: fields[startField], Paused: state == "T"}, flags&flagExiting != 0, true
+	exiting = flags&flagExiting != 0 || killPending(fields)
+	return Info{Start: fields[startField], Paused: state == "T"}, exiting, true
+}
+
+// killPending reports whether the stat fields show a SIGKILL that the main thread has yet to receive. That lasts for as
+// long as the thread waits for a hung disk, also if the process has called exit.
+func killPending(fields []string) bool {
+	const pendingField, sigkill = 28, 1 << (syscall.SIGKILL - 1)
+	if len(fields) <= pendingField {
+		return false
+	}
+	pending, _ := strconv.ParseUint(fields[pendingField], 10, 64)
+	return pending&sigkill != 0
 }

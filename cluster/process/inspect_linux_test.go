@@ -79,3 +79,25 @@ func TestInspectWithoutCommandLine(t *testing.T) {
 		})
 	}
 }
+
+// A process that exits while its main thread waits for a hung disk keeps its command line.
+func TestInspectKilledProcess(t *testing.T) {
+	const stat = "7 (a) D 1 7 7 0 -1 4194304 0 0 0 0 0 0 0 0 20 0 2 0 4321 0 0 0 0 0 0 0 0 %d 0\n"
+	const sigkill, sigterm = 256, 16384
+	for pending, wantArgs := range map[int][]string{sigkill: nil, sigterm: {"sleep"}} {
+		proc := t.TempDir()
+		for name, content := range map[string]string{"stat": fmt.Sprintf(stat, pending), "cmdline": "sleep\x00"} {
+			if err := os.WriteFile(filepath.Join(proc, name), []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		info, alive := inspect(proc)
+		if !alive {
+			t.Errorf("with the pending signals %#x, the process is not alive", pending)
+		}
+		if !slices.Equal(info.Args, wantArgs) {
+			t.Errorf("with the pending signals %#x, the arguments are %q, want %q", pending, info.Args, wantArgs)
+		}
+	}
+}

@@ -57,7 +57,8 @@ func TestEarlierPanicIsIgnored(t *testing.T) {
 func TestRuntimeCrashIsDated(t *testing.T) {
 	for _, offset := range []time.Duration{-time.Second, time.Second} {
 		dir := withFile(t, "log", "SIGABRT: abort", began.Add(offset))
-		crash, err := FirstRuntimeCrashIn(dir.Node(node).Log(), began)
+		const alive = false
+		crash, err := FirstRuntimeCrashIn(dir.Node(node).Log(), alive, began)
 		must(t, err)
 		if found := crash != nil; found != (offset > 0) {
 			t.Errorf("%v after the beginning, got the crash %+v", offset, crash)

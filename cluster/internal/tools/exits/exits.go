@@ -35,21 +35,22 @@ func CheckRecovered(dir layout.Dir, node string, since time.Time) clients.Verdic
 // supervisor since the given time, and for a log that cannot be read.
 func CheckServices(dir layout.Dir, since time.Time) []clients.Verdict {
 	var verdicts []clients.Verdict
-	if supervisor, _ := process.Supervisor(dir).Find(); supervisor.Shared {
+	supervisor, supervised := process.Supervisor(dir).Find()
+	if supervisor.Shared {
 		// `meridian serve` still runs, so it has not crashed. Its log also has the output of the user's scripts.
 		server := subject{"the server", "process"}
 		verdicts = append(verdicts, server.panicVerdict(nodelog.FirstPanicIn(dir.SupervisorLog(), since)))
 	} else {
-		verdicts = append(verdicts, checkLog("the gateway", dir.FrontLog(), since)...)
-		verdicts = append(verdicts, checkLog("the supervisor", dir.SupervisorLog(), since)...)
+		verdicts = append(verdicts, checkLog("the gateway", dir.FrontLog(), process.Front(dir).Alive(), since)...)
+		verdicts = append(verdicts, checkLog("the supervisor", dir.SupervisorLog(), supervised, since)...)
 	}
 	return slices.DeleteFunc(verdicts, clients.Verdict.OK)
 }
 
-func checkLog(name, log string, since time.Time) []clients.Verdict {
+func checkLog(name, log string, alive bool, since time.Time) []clients.Verdict {
 	s := subject{name, "process"}
 	return []clients.Verdict{
-		s.crashVerdict(nodelog.FirstRuntimeCrashIn(log, since)),
+		s.crashVerdict(nodelog.FirstRuntimeCrashIn(log, alive, since)),
 		s.panicVerdict(nodelog.FirstPanicIn(log, since)),
 	}
 }

@@ -114,8 +114,28 @@ func TestRerunOmitsAGeneratedSchedule(t *testing.T) {
 	_, r := sampleRun()
 	r.Shape = Shape{Regions: r.Shape.Regions, Nodes: 3}
 	r.Schedule = GenerateSchedule(r.Seed, r.Shape, 20*time.Second).String()
+	r.longAdvances = true
 	if command := r.rerunCommand(); !strings.HasSuffix(command, "--nodes 3") {
 		t.Errorf("the command is %q", command)
+	}
+}
+
+// A generated advance would be longer in the rerun than it was with --running or --schedule.
+func TestRerunKeepsShortAdvances(t *testing.T) {
+	_, r := sampleRun()
+	r.Shape = Shape{Regions: r.Shape.Regions, Nodes: 3}
+	r.For = DefaultFor.String()
+	r.Schedule = GenerateSchedule(r.Seed, r.Shape, DefaultFor).String()
+	if !strings.Contains(r.Schedule, "clock ahead") {
+		t.Fatalf("the schedule has no clock advance:\n%s", r.Schedule)
+	}
+	if command := r.rerunCommand(); !strings.HasSuffix(command, "--schedule faults.txt") {
+		t.Errorf("after short advances, the command is %q, want it to name the schedule", command)
+	}
+
+	r.longAdvances = true
+	if command := r.rerunCommand(); strings.Contains(command, "--schedule") {
+		t.Errorf("after long advances, the command is %q, want it to generate the schedule", command)
 	}
 }
 

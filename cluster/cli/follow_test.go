@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -10,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
@@ -94,4 +97,16 @@ func TestFollowEndsIfServerStopsAfterReset(t *testing.T) {
 	result := runWithEnv(nil, "audit", "--follow", "--endpoint", server.URL)
 	result.want(t, 1, "starting over")
 	result.want(t, 1, "the control API does not respond")
+}
+
+func TestFollowWaitsForClusterAfterPurge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &app{data: t.TempDir(), env: func(string) string { return "" }}
+		a.target.Store(&target{dir: a.data})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := a.awaitLogs(ctx, &logSource{}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("stopped waiting for a cluster in the empty directory: %v", err)
+		}
+	})
 }

@@ -52,3 +52,20 @@ func TestInsideSelectsFaults(t *testing.T) {
 		t.Errorf("permanent faults: %v, want %v", got, owned)
 	}
 }
+
+func TestScenarioFaultIsAwaitedUntilDeadline(t *testing.T) {
+	deadline := time.Unix(100, 0)
+	for name, tt := range map[string]struct {
+		until   time.Time
+		awaited bool
+	}{
+		"permanent":           {time.Time{}, false},
+		"ends after deadline": {deadline.Add(time.Second), false},
+		"ends in time":        {deadline.Add(-time.Second), true},
+	} {
+		faults := Faults{{Kind: fault.Partition, A: "r/1", B: "r", Owner: ScenarioOwner, Until: tt.until}}
+		if awaited := len(faults.NotAwaited(deadline)) == 0; awaited != tt.awaited {
+			t.Errorf("%s: awaited = %v, want %v", name, awaited, tt.awaited)
+		}
+	}
+}

@@ -49,6 +49,9 @@ func newConn(l *Layer, base net.Conn, dst string, calls bool) *conn {
 	}
 }
 
+// NetConn returns the underlying connection, so that its socket options can be set.
+func (c *conn) NetConn() net.Conn { return c.Conn }
+
 func (c *conn) link() link { return c.layer.current().link(c.layer.self, c.dst) }
 
 // Read returns received bytes once their delay has elapsed and the link is not partitioned.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/deadpeer"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
@@ -67,16 +68,24 @@ func (n *Node) openBus() error {
 // machine up to a minute late.
 const busDialTimeout = 5 * time.Second
 
+// busTimeouts end a connection to a machine that has vanished, so that the next dial resolves the peer's name again.
+// A link that can be dialed has a round-trip time below busDialTimeout.
+var busTimeouts = deadpeer.Timeouts{
+	Ack:       3 * busDialTimeout,
+	KeepAlive: net.KeepAliveConfig{Enable: true, Idle: 3 * busDialTimeout, Interval: busDialTimeout, Count: 2},
+}
+
 func (n *Node) dialBus(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, busDialTimeout)
 	defer cancel()
 	conn, err := n.config.Machine.Network.DialContext(ctx, network, addr)
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		if err := detectDeadPeer(tcp); err != nil { // NATS's pings still detect it, but take minutes
-			n.config.Logger.Warn("cannot set the TCP timeout of a connection to another Region", "err", err)
-		}
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	if err := busTimeouts.Set(conn); err != nil { // NATS's pings still detect a dead peer, but take minutes
+		n.config.Logger.Warn("cannot set the TCP timeout of a connection to another Region", "err", err)
+	}
+	return conn, nil
 }
 
 // levelTLSFirst is the feature level from which a Region starts the TLS handshake without waiting for a greeting.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,6 +43,7 @@ type failover struct {
 	mu       sync.Mutex
 	requests map[string]int   // by node name
 	lossy    string           // the node whose connections break once it has served a request
+	timeouts int              // how many more connections TCP gives up once they have carried a request
 	stalls   map[string]stall // by node name
 	refused  int              // dials
 	log      strings.Builder
@@ -159,6 +161,11 @@ func (c *tappedConn) Read(b []byte) (int, error) {
 		c.Close()
 		return 0, io.ErrUnexpectedEOF
 	}
+	if c.f.timeouts > 0 {
+		c.f.timeouts--
+		c.Close()
+		return 0, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ETIMEDOUT}
+	}
 	return n, err
 }
 
@@ -214,6 +221,27 @@ func (f *failover) wantInternalError(got reply, message string) {
 	if got.header.Get("X-Amzn-Requestid") == "" || got.header.Get("Content-Type") != "application/x-amz-json-1.1" {
 		f.t.Errorf("error response headers: %v", got.header)
 	}
+}
+
+// A firewall can drop one connection, and leave the Region's only node reachable.
+func TestRetryAtSameNodeAfterTCPTimeout(t *testing.T) {
+	withFailover(t, 1, []string{firstRegion}, func(t *testing.T, f *failover) {
+		dropNext := func() {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.timeouts = 1
+		}
+		dropNext()
+		r := f.request("CreateKey")
+		r.Header.Set("Amz-Sdk-Invocation-Id", uuid.NewString())
+		f.wantOK(r)
+
+		dropNext()
+		f.wantInternalError(f.send(f.request("CreateKey")), "unknown") // not safe to retry
+		if served := f.served(firstRegion + "/1"); served != 3 {
+			t.Errorf("the node served %d attempts, want two of the first write and one of the second", served)
+		}
+	})
 }
 
 // A node whose connection breaks after it received a request may have executed it, so only idempotent

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/internal/hangup"
@@ -162,6 +163,8 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not finish the request in time; it is unknown whether the request was executed.",
 				b.name))
+		case errors.Is(err, syscall.ETIMEDOUT): // TCP has given up one connection; a new one may reach the same node
+			tried = tried[:len(tried)-1]
 		}
 	}
 }

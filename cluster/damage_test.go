@@ -193,6 +193,41 @@ func TestAdviceKeepsInaccessibleFiles(t *testing.T) {
 	}
 }
 
+func TestAdviceNamesOwnerOfForeignDirectory(t *testing.T) {
+	const name, owner = east + "/2", east + "/3"
+	for _, repair := range []string{"put back", "replace"} {
+		withAgedRegion(t, repair, 3, func(t *testing.T, r *agedRegion) {
+			must(t, r.Stop(t.Context(), name, owner))
+			dir, err := filepath.EvalSymlinks(string(r.Dir.Node(name))) // the simulated machine's disk
+			must(t, err)
+			own := dir + ".own"
+			must(t, os.Rename(dir, own))
+			must(t, os.Mkdir(dir, 0o700))
+			copyTree(t, string(r.Dir.Node(owner)), dir)
+			must(t, r.run("start "+owner))
+			wantError(t, r.run("start "+name), nil, "belongs to node "+owner)
+
+			status := r.status()
+			for _, want := range []string{"belongs to node " + owner, "if this persists: meridian replace " + name} {
+				if !strings.Contains(status, want) {
+					t.Errorf("the status lacks %q:\n%s", want, status)
+				}
+			}
+			if strings.Contains(status, "next:") {
+				t.Errorf("the status advises a command that would fail or give up the node's files:\n%s", status)
+			}
+
+			if repair == "replace" {
+				must(t, r.run("replace "+name))
+			} else {
+				must(t, os.RemoveAll(dir))
+				must(t, os.Rename(own, dir))
+			}
+			r.followNext()
+		})
+	}
+}
+
 func TestAdviceComparesSurvivorWithBackup(t *testing.T) {
 	const survivor = east + "/3"
 	for _, tc := range []struct{ lags, runs bool }{{true, true}, {true, false}, {false, true}, {false, false}} {

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
+	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
@@ -257,8 +258,21 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 	if nodeProcess.Ended() { // it exited and left its pid file behind
 		c.addExitStatus(&s)
 		s.TakenAddress = nodelog.TakenAddress(nodeProcess.LogTail())
+		c.addForeignOwner(&s, n)
 	}
 	return s
+}
+
+// addForeignOwner explains the failure of node n, whose status is s, if its directory is another node's. The exit code
+// of that refusal is 1, as for any other error.
+func (c *Client) addForeignOwner(s *view.NodeStatus, n layout.Node) {
+	if s.State != view.Failed || s.ExitReason != "" {
+		return
+	}
+	if _, err := survivor.CheckOwner(c.Dir, c.File, n); errors.Is(err, survivor.ErrForeign) {
+		s.ExitReason = "foreign"
+		s.Inaccessible = err.Error()
+	}
 }
 
 // addExitStatus completes s, the status of a local node whose process has exited, from the exit code in the

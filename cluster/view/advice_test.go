@@ -11,7 +11,7 @@ import (
 
 // regionOf builds a RegionStatus with one node per letter: r running, l leader, p paused, s
 // stopped, f failed, x files lost, d diverged, a unreachable remote host, k sealed, h one store
-// damaged, i files not accessible. An uppercase letter makes the node a read replica.
+// damaged, i files not accessible, o on another node's directory. An uppercase letter makes the node a read replica.
 func regionOf(name, nodes string) RegionStatus {
 	r := RegionStatus{Region: name}
 	for i, letter := range nodes {
@@ -33,6 +33,9 @@ func regionOf(name, nodes string) RegionStatus {
 		case "i":
 			n.State, n.ExitCode = Failed, new(3)
 			n.Inaccessible = "permission denied"
+		case "o":
+			n.State, n.ExitCode = Failed, new(1)
+			n.ExitReason, n.Inaccessible = "foreign", "the wrong volume may be mounted"
 		case "d":
 			n.State, n.ExitReason = Failed, "diverged"
 		case "a":
@@ -104,6 +107,10 @@ func TestAdvice(t *testing.T) {
 			},
 			"|" + recovers + " --empty",
 		},
+		{"a directory is another node's", "lro", nil, "|replace east/3"},
+		{"a directory is another node's, and a node was killed", "rso", nil, "start east/2; "},
+		{"the only directory is another node's", "o", nil, ""},
+		{"the last directory is another node's", "xxo", nil, "|" + recovers},
 		{"no files are accessible", "iii", nil, "start east"},
 		{"the last disk is not accessible", "xxi", nil, "|" + recovers},
 		{"the last disk is on an unreachable host", "xxa", nil, "|" + recovers + " --empty"},

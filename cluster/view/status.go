@@ -171,7 +171,7 @@ type NodeStatus struct {
 	ExitCode *int   `json:"exitCode,omitempty"`
 	// ExitReason classifies an unexpected exit: "storage" for an I/O failure, "diverged" if the
 	// node's state differs from the leader's, "outdated" if its binary is too old for the Region,
-	// and "lost" if its files are missing or damaged.
+	// "lost" if its files are missing or damaged, and "foreign" if they are another node's.
 	ExitReason string `json:"exitReason,omitempty"`
 	Replace    bool   `json:"replace,omitempty"` // a restart would fail again, so the node must be replaced
 	// Identity is the digest of the identity file that the node has loaded. IdentityError explains
@@ -255,7 +255,7 @@ func (s *Status) writeConditions(b *strings.Builder) {
 			if n.keyRingDamaged() {
 				writeLabeled(b, "key ring", n.Name+" "+keyRingInMemory+": "+n.KeyRingDamage)
 			}
-			if n.inaccessible() {
+			if n.inaccessible() && !n.foreign() { // the advice gives the reason of a refusal
 				writeLabeled(b, "not accessible", n.Name+": "+n.Inaccessible)
 			}
 		}

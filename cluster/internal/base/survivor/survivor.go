@@ -37,19 +37,36 @@ type Verdict struct {
 	Locked error         // why the root key provider did not unlock the key ring, which then counts as intact
 }
 
+// ErrForeign means that a node's directory holds the files of another node. Its own may be intact elsewhere.
+var ErrForeign = errors.New("the wrong volume may be mounted")
+
+// CheckOwner reads the file node.json of n, and returns an error unless it names n. That is [ErrForeign] if the file
+// differs in both the ID and the owner, which no damage or replacement explains.
+func CheckOwner(d layout.Dir, c *layout.Cluster, n layout.Node) (layout.NodeFile, error) {
+	dir := d.Node(n.Name)
+	f, err := layout.ReadNode(dir)
+	if err != nil {
+		return f, err
+	}
+	hasOtherID := f.ID != n.ID // the node was replaced, or a recovery was interrupted
+	hasOtherOwner := f.ClusterID != c.ID || f.Name != n.Name
+	if hasOtherID || hasOtherOwner {
+		err = fmt.Errorf("%s belongs to node %s (%s) of cluster %s", dir, f.Name, f.ID, f.ClusterID)
+	}
+	if hasOtherID && hasOtherOwner {
+		err = fmt.Errorf("%w: %w", ErrForeign, err)
+	}
+	return f, err
+}
+
 // Inspect returns the verdict on a stopped node's directory in d. An error means that the files are not accessible
 // or are from a newer release, and so may be intact. rings names more locations of the Region's key ring.
 func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node, rings ...string) (Verdict, error) {
 	dir := d.Node(n.Name)
 	region, _ := c.Region(layout.RegionOf(n.Name))
-	f, fileErr := layout.ReadNode(dir)
-	hasOtherID := fileErr == nil && f.ID != n.ID // the node was replaced, or a recovery was interrupted
-	hasOtherOwner := fileErr == nil && (f.ClusterID != c.ID || f.Name != n.Name)
-	if hasOtherID || hasOtherOwner {
-		fileErr = fmt.Errorf("%s belongs to node %s (%s) of cluster %s", dir, f.Name, f.ID, f.ClusterID)
-	}
-	if hasOtherID && hasOtherOwner {
-		return Verdict{}, fmt.Errorf("the wrong volume may be mounted: %w", fileErr)
+	f, fileErr := CheckOwner(d, c, n)
+	if errors.Is(fileErr, ErrForeign) {
+		return Verdict{}, fileErr
 	}
 
 	var v Verdict

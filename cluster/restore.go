@@ -221,6 +221,7 @@ func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 		originalIndex := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
 		slices.SortStableFunc(backups, func(a, b backup.Info) int { return originalIndex(a) - originalIndex(b) })
 		r.warnOfMissingRegions(backups)
+		r.warnOfReadReplicas(backups)
 		r.suggestHosts(r.original) // logs the flags that would put remote nodes back on their machines
 		r.inheritAccess(&o)        // the root key provider and gateway settings, unless o sets them
 	} else {
@@ -328,6 +329,24 @@ func (r *restorer) warnOfMissingRegions(backups []backup.Info) {
 		r.note("warning: there is no backup of %s, so the restored cluster has only the other Regions. "+
 			"Its multi-Region keys may reject changes until you run `meridian fence REGION --lost` for each",
 			strings.Join(missing, ", "))
+	}
+}
+
+// warnOfReadReplicas names the read replicas of the restored Regions, which get only their voters back.
+func (r *restorer) warnOfReadReplicas(backups []backup.Info) {
+	for _, b := range backups {
+		region, _ := r.original.Region(b.Region) // the original has every restored Region
+		var names []string
+		for _, n := range region.Nodes {
+			if n.ReadReplica {
+				names = append(names, n.Name)
+			}
+		}
+		if len(names) > 0 {
+			r.note("warning: read replicas are not restored, so %s lacks %s. "+
+				"Once the cluster runs, add each with `meridian add %[1]s --read-replica`",
+				b.Region, strings.Join(names, ", "))
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -139,6 +140,34 @@ func TestRestoreKeepsSettings(t *testing.T) {
 		beside, _, err := cluster.Restore(ctx, drill, o, c.Program, t.Logf)
 		if must(t, err); beside.File.Backups != nil {
 			t.Error("a cluster beside the running original shares its backup schedule")
+		}
+	})
+}
+
+func TestRestoreNamesOmittedReadReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
+			Regions: []string{east, west}, Nodes: 1,
+			Schedule: cluster.Schedule{BackupTo: backups, BackupKeyring: rings},
+		}})
+		must(t, second(c.Add(ctx, west, true)))
+		must(t, second(c.BackUpAll(ctx)))
+
+		var warnings []string
+		note := func(format string, args ...any) {
+			if text := fmt.Sprintf(format, args...); strings.Contains(text, "read replica") {
+				warnings = append(warnings, text)
+			}
+		}
+		o := cluster.RestoreOptions{Backups: []string{backups}, Keys: []string{rings}}
+		program := process.Program{Network: memnet.New().Host()}
+		_, _, err := cluster.Restore(ctx, filepath.Join(t.TempDir(), "restored"), o, program, note)
+		must(t, err)
+		want := []string{"warning: read replicas are not restored, so " + west + " lacks " + west + "/2. " +
+			"Once the cluster runs, add each with `meridian add " + west + " --read-replica`"}
+		if !slices.Equal(warnings, want) {
+			t.Errorf("restore printed %q, want %q", warnings, want)
 		}
 	})
 }

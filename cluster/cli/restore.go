@@ -30,8 +30,8 @@ The new cluster gets a new ID, so it cannot be confused with the original or con
 the cluster.json that --keyring copied is present, the ports, Region order, node counts, backup
 schedule and other settings are preserved. --port, --nodes, --listen-peers and --host override
 them. A node placed with --host is created when its machine joins; a temporary local node
-substitutes for it until then. Backups do not include the identity file, so pass it to
-` + "`meridian up`" + `.
+substitutes for it until then. Read replicas are left out, so add them again with
+` + "`meridian add`" + `. Backups do not include the identity file, so pass it to ` + "`meridian up`" + `.
 
 --until restores to an earlier point: a time for all Regions, or a log record of one Region (see
 ` + "`meridian events`" + `). Key material deleted after that point cannot be recovered.

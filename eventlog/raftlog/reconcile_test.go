@@ -1,7 +1,6 @@
 package raftlog_test
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"sync"
@@ -12,7 +11,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -109,6 +107,7 @@ type fakeLeader struct {
 	header raft.RPCHeader
 	state  *keystore.Store // the follower's state machine
 	disk   *logtest.Disk   // the follower's log store
+	files  vfs.FS          // holds the follower's directory "snapshots"
 
 	log         *raftlog.Log  // the follower
 	restoreTime time.Duration // how long the follower takes to restore a snapshot
@@ -125,7 +124,7 @@ func (s slowRestore) Restore(r io.Reader) error {
 	return s.Store.Restore(r)
 }
 
-func newFakeLeader(t *testing.T) *fakeLeader {
+func newFakeLeader(t *testing.T, changes ...func(*raftlog.Config)) *fakeLeader {
 	network := memnet.New()
 	leader, _ := transport(t, network)
 	follower, _ := transport(t, network)
@@ -137,14 +136,18 @@ func newFakeLeader(t *testing.T) *fakeLeader {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	l.disk = disk
+	l.disk, l.files = disk, files
 	t.Cleanup(func() { disk.Close() })
-	log, err := raftlog.Open(raftlog.Config{
+	config := raftlog.Config{
 		Stores: &raftlog.Stores{Log: disk, Stable: disk, Snapshots: snapshots},
 		ID:     "n2", Addr: string(l.to), Transport: follower, Join: true, Fatal: func(err error) { t.Error(err) },
 		StateMachine: slowRestore{l.state, &l.restoreTime},
 		Snapshots:    raftlog.Snapshots{Trailing: 10},
-	})
+	}
+	for _, change := range changes {
+		change(&config)
+	}
+	log, err := raftlog.Open(config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,31 +178,7 @@ func (l *fakeLeader) snapshot() {
 // snapshotAt sends the follower an empty snapshot at the given index, of term 3, and expects success.
 func (l *fakeLeader) snapshotAt(index uint64) {
 	l.t.Helper()
-	if err := l.trySnapshotAt(index, func(body *bytes.Buffer) io.Reader { return body }); err != nil {
+	if err := l.beginSnapshot(3, index).finish(); err != nil {
 		l.t.Errorf("follower rejected the snapshot: %v", err)
 	}
-}
-
-// trySnapshotAt is like snapshotAt, but reads the snapshot through wrap, and returns the follower's error.
-func (l *fakeLeader) trySnapshotAt(index uint64, wrap func(*bytes.Buffer) io.Reader) error {
-	state := memoryState(l.t)
-	state.Apply([]eventlog.Entry{{Index: index, Term: 3}})
-	frozen, err := state.Snapshot()
-	if err != nil {
-		return err
-	}
-	defer frozen.Release()
-	var body bytes.Buffer
-	size, err := frozen.WriteTo(&body)
-	var resp raft.InstallSnapshotResponse
-	if err == nil {
-		err = l.from.InstallSnapshot("n2", l.to, &raft.InstallSnapshotRequest{
-			RPCHeader: l.header, SnapshotVersion: 1, Term: 3, LastLogIndex: index, LastLogTerm: 3, Size: size,
-			Configuration: raft.EncodeConfiguration(raft.Configuration{}),
-		}, &resp, wrap(&body))
-	}
-	if err == nil && !resp.Success {
-		return errors.New("the response does not report success")
-	}
-	return err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -50,11 +51,13 @@ type snapshotStore struct {
 	// names a snapshot by its term, index and creation time in milliseconds (snapshotName in
 	// file_snapshot.go), and a collision would be fatal.
 	nameLock chan struct{}
+	received *atomic.Pointer[receivedSink] // the snapshot that Raft is about to install, if any
 }
 
 // Create implements raft.SnapshotStore. It starts the file with a checksummed copy of the metadata.
 // The sink that it returns pipes the snapshot through the state machine's Check while it is written,
-// so that a corrupt snapshot is never committed.
+// so that a corrupt snapshot is never committed. For a snapshot that has been received, it returns
+// the sink that holds it.
 func (store snapshotStore) Create(
 	version raft.SnapshotVersion,
 	index, term uint64,
@@ -62,6 +65,11 @@ func (store snapshotStore) Create(
 	confIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
+	// The node's own snapshots have a lower index, because they hold only applied entries.
+	if received := store.received.Load(); received != nil && received.index == index {
+		return received, nil
+	}
+
 	store.nameLock <- struct{}{}
 	defer time.AfterFunc(time.Millisecond, func() { <-store.nameLock })
 

@@ -153,12 +153,15 @@ func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
 		stalls:       stallDetector{log: cfg.Logger, timeouts: cfg.Timeouts},
 		needSnapshot: make(chan struct{}),
 	}
-	return &stores{
-		guard:     g,
-		log:       &logCache{guard: g},
-		snapshots: snapshotStore{s.Snapshots, cfg.StateMachine, g, new(applyProgress), make(chan struct{}, 1)},
-		bolt:      bolt,
+	snapshots := snapshotStore{
+		SnapshotStore: s.Snapshots,
+		sm:            cfg.StateMachine,
+		guard:         g,
+		progress:      new(applyProgress),
+		nameLock:      make(chan struct{}, 1),
+		received:      new(atomic.Pointer[receivedSink]),
 	}
+	return &stores{guard: g, log: &logCache{guard: g}, snapshots: snapshots, bolt: bolt}
 }
 
 // close closes the log store. Raft does not wait for some of its goroutines, such as the metrics

@@ -1,0 +1,248 @@
+package raftlog_test
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/raftlog"
+)
+
+// A transfer is a snapshot of which the follower has received all but the last byte.
+type transfer struct {
+	data     []byte
+	last     chan []byte // the rest to send
+	done     chan error
+	response raft.InstallSnapshotResponse
+}
+
+// beginSnapshot starts to send an empty state at the given index, and returns once the follower waits for the rest.
+func (l *fakeLeader) beginSnapshot(term, index uint64) *transfer {
+	state := memoryState(l.t)
+	state.Apply([]eventlog.Entry{{Index: index, Term: term}})
+	frozen, err := state.Snapshot()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	defer frozen.Release()
+	var body bytes.Buffer
+	size, err := frozen.WriteTo(&body)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+
+	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: l.from.LocalAddr()}}}
+	request := &raft.InstallSnapshotRequest{
+		RPCHeader: l.header, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term, Size: size,
+		Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1,
+	}
+	x := &transfer{data: body.Bytes(), last: make(chan []byte, 1), done: make(chan error, 1)}
+	go func() { x.done <- l.from.InstallSnapshot("n2", l.to, request, &x.response, x) }()
+	time.Sleep(10 * time.Millisecond)
+	return x
+}
+
+func (*transfer) Read([]byte) (int, error) { return 0, errors.ErrUnsupported }
+
+// WriteTo implements io.WriterTo, which lets it flush the transport's buffer before it waits.
+func (x *transfer) WriteTo(w io.Writer) (int64, error) {
+	_, _ = w.Write(x.data[:len(x.data)-1]) // Flush returns any error
+	if err := w.(*bufio.Writer).Flush(); err != nil {
+		return 0, err
+	}
+	last := <-x.last
+	if last == nil {
+		return 0, errors.New("the sender has crashed")
+	}
+	_, err := w.Write(last)
+	return int64(len(x.data)), err
+}
+
+// end sends last as the rest of the snapshot, or closes the connection if it is nil. It returns the outcome.
+func (x *transfer) end(last []byte) error {
+	x.last <- last
+	err := <-x.done
+	if err == nil && !x.response.Success {
+		return fmt.Errorf("rejected in term %d", x.response.Term)
+	}
+	return err
+}
+
+func (x *transfer) finish() error { return x.end(x.data[len(x.data)-1:]) }
+
+// wantFiles checks the numbers of the follower's unfinished and committed snapshots.
+func (l *fakeLeader) wantFiles(unfinished, committed int) {
+	l.t.Helper()
+	synctest.Wait()
+	names, err := l.files.List("snapshots")
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	count := func(part string) int {
+		return len(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.Contains(name, part) }))
+	}
+	if count("tmp-") != unfinished || count(".meta") != committed {
+		l.t.Errorf("the follower has %q, want %d unfinished and %d committed snapshots", names, unfinished, committed)
+	}
+}
+
+func TestFollowerServesRaftWhileItReceivesSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		x := l.beginSnapshot(3, 5)
+		l.wantFiles(1, 0)
+
+		var vote raft.RequestVoteResponse
+		err := l.from.RequestVote("n2", l.to, &raft.RequestVoteRequest{RPCHeader: l.header, Term: 4}, &vote)
+		if err != nil || !vote.Granted {
+			t.Errorf("the follower did not vote: %v", err)
+		}
+		l.entries(4, 0, 0, 2, 2)
+
+		if err := x.finish(); err == nil || x.response.Term != 4 {
+			t.Errorf("the deposed sender got %v, want a rejection in term 4", err)
+		}
+		l.wantFiles(0, 0)
+	})
+}
+
+// On a link with regular outages, a long transfer would never finish if each outage restarted it.
+func TestSnapshotSurvivesOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		x := l.beginSnapshot(3, 5)
+		time.Sleep(20 * time.Second)
+		if err := x.finish(); err != nil {
+			t.Errorf("the follower rejected the snapshot: %v", err)
+		}
+		l.wantFiles(0, 1)
+		if at := l.state.Applied(); at.Index != 5 {
+			t.Errorf("the follower is at %+v, want index 5", at)
+		}
+		if members, err := l.log.Members(t.Context()); len(members) != 1 {
+			t.Errorf("the follower has the members %v, want the snapshot's: %v", members, err)
+		}
+	})
+}
+
+func TestBadSnapshotIsNotInstalled(t *testing.T) {
+	for name, last := range map[string]func(byte) []byte{
+		"short":   func(byte) []byte { return nil },
+		"corrupt": func(b byte) []byte { return []byte{^b} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newFakeLeader(t)
+				x := l.beginSnapshot(3, 5)
+				if err := x.end(last(x.data[len(x.data)-1])); err == nil {
+					t.Error("the follower accepted the snapshot")
+				}
+				l.wantFiles(0, 0)
+				l.snapshot() // the leader's next attempt
+				l.wantFiles(0, 1)
+			})
+		})
+	}
+}
+
+func TestNewerTransferDiscardsOlder(t *testing.T) {
+	for _, index := range []uint64{4, 5, 6} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newFakeLeader(t)
+			older := l.beginSnapshot(3, 5)
+			newer := l.beginSnapshot(3, index)
+			l.wantFiles(1, 0)
+			if err := older.finish(); err == nil {
+				t.Error("the follower acknowledged a snapshot that it has discarded")
+			}
+			if err := newer.finish(); err != nil {
+				t.Errorf("the follower rejected the newer snapshot, at index %d: %v", index, err)
+			}
+			l.wantFiles(0, 1)
+		})
+	}
+}
+
+func TestObsoleteSnapshotIsNotStored(t *testing.T) {
+	for name, tc := range map[string]struct {
+		overtake     func(*fakeLeader)
+		acknowledged bool
+	}{
+		"deposed sender":  {func(l *fakeLeader) { l.entries(4, 0, 0, 1, 0) }, false},
+		"applied entries": {func(l *fakeLeader) { l.entries(3, 0, 0, 5, 5) }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newFakeLeader(t)
+				silent := l.beginSnapshot(3, 5)
+				tc.overtake(l)
+				time.Sleep(2 * time.Second)
+				l.wantFiles(0, 0)
+
+				wanted := l.beginSnapshot(4, 9)
+				late := l.beginSnapshot(3, 5)
+				l.wantFiles(1, 0)
+				for _, x := range []*transfer{silent, late} {
+					if err := x.finish(); (err == nil) != tc.acknowledged {
+						t.Errorf("the sender got %v, want an acknowledgment: %t", err, tc.acknowledged)
+					}
+				}
+				if err := wanted.finish(); err != nil {
+					t.Errorf("an obsolete snapshot has displaced one that the follower needs: %v", err)
+				}
+				l.wantFiles(0, 1)
+			})
+		})
+	}
+}
+
+func TestCloseDiscardsTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slowWrites := func(c *raftlog.Config) { c.OnWrite = func(string) { time.Sleep(time.Second) } }
+		l := newFakeLeader(t, slowWrites)
+		x := l.beginSnapshot(3, 5)
+		if err := l.log.Close(); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(time.Second) // a transfer that outlived Close would create its file now
+		l.wantFiles(0, 0)
+		if err := x.finish(); err == nil {
+			t.Error("a closed log accepted the snapshot")
+		}
+	})
+}
+
+func TestWriteErrorInTransferIsFatal(t *testing.T) {
+	for _, failing := range []string{"make snapshot", "write snapshot"} {
+		synctest.Test(t, func(t *testing.T) {
+			fatal := make(chan error, 1)
+			l := newFakeLeader(t, func(c *raftlog.Config) {
+				c.Fatal = func(err error) { fatal <- err }
+				c.Intercept = func(op string, do func() error) error {
+					if op == failing {
+						return syscall.ENOSPC
+					}
+					return do()
+				}
+			})
+			if err := l.beginSnapshot(3, 5).finish(); err == nil {
+				t.Errorf("%s failed, but the follower accepted the snapshot", failing)
+			}
+			if err := <-fatal; !errors.Is(err, syscall.ENOSPC) {
+				t.Errorf("%s: the node stopped with %v, want the disk's error", failing, err)
+			}
+			l.wantFiles(0, 0)
+		})
+	}
+}

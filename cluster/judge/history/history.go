@@ -104,6 +104,8 @@ type Entry struct {
 
 	// RequestID is set for a write, unless a client recorded it and got no response to its last attempt.
 	RequestID string `json:"requestId,omitempty"`
+	// Attempts is the number of attempts, if a client retried the request and recorded them as one entry.
+	Attempts int `json:"attempts,omitempty"`
 	// EarlierIDs holds the request IDs of the other attempts, if a client recorded them as one entry.
 	EarlierIDs []string `json:"earlierIds,omitempty"`
 	// ThrottledIDs holds those of EarlierIDs that got a ThrottlingException.
@@ -341,6 +343,11 @@ func (e Entry) String() string {
 	fmt.Fprintf(&b, "%9.3f–%9.3f ms  %s", float64(e.Start)/1e6, float64(e.End)/1e6, e.Operation)
 	if e.Level != "" {
 		fmt.Fprintf(&b, " [%s]", e.Level)
+	}
+	if attempts := max(e.Attempts, len(e.EarlierIDs)+1); attempts > 1 { // earlier releases recorded only the IDs
+		fmt.Fprintf(&b, " (retried: %d attempts)", attempts)
+	} else if e.Retry {
+		b.WriteString(" (a retry)")
 	}
 	request, _ := json.Marshal(e.Ask) // these types always encode
 	fmt.Fprintf(&b, " %s → ", request)

@@ -77,7 +77,7 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
 				r.setOutcome(&e, request, out.Result, meta, err)
-				e.noteThrottledAttempts(meta)
+				e.noteAttempts(meta)
 				if c.Direct && e.Outcome == Fault && leftAttempt(op, meta) {
 					e.Outcome = Unknown
 				}
@@ -126,9 +126,12 @@ func leftAttempt(op string, meta middleware.Metadata) bool {
 	})
 }
 
-// noteThrottledAttempts sets e.ThrottledIDs from the attempts of an SDK call.
-func (e *Entry) noteThrottledAttempts(meta middleware.Metadata) {
+// noteAttempts sets e.Attempts and e.ThrottledIDs from the attempts of an SDK call.
+func (e *Entry) noteAttempts(meta middleware.Metadata) {
 	attempts, _ := retry.GetAttemptResults(meta)
+	if len(attempts.Results) > 1 {
+		e.Attempts = len(attempts.Results)
+	}
 	for _, attempt := range attempts.Results {
 		id, _ := awsmiddleware.GetRequestIDMetadata(attempt.ResponseMetadata)
 		_, code := outcomeOfError(e.Operation, attempt.Err)

@@ -27,3 +27,17 @@ func TestReadDecodesText(t *testing.T) {
 		}
 	}
 }
+
+func TestEntryShowsThatItWasRetried(t *testing.T) {
+	for want, e := range map[string]history.Entry{
+		"Sign {}":                       {},
+		"Sign (retried: 3 attempts) {}": {Attempts: 3},
+		"Sign (retried: 2 attempts) {}": {EarlierIDs: []string{"of an earlier release"}},
+		"Sign (a retry) {}":             {Retry: true},
+	} {
+		e.Operation = "Sign"
+		if got := e.String(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
+	}
+}

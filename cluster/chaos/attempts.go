@@ -1,11 +1,14 @@
 package chaos
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
@@ -20,6 +23,15 @@ type Attempt struct {
 	RequestID string
 	Node      string // the node that received the request; empty if the gateway responded itself
 	Account   string // the caller's account; empty if the node did not authenticate the request
+
+	// apiError is the code and message of an error response. It is never recorded, because a message can quote a
+	// grant token or a policy.
+	apiError string
+}
+
+// isOf reports whether the attempt belongs to a request of the history.
+func (a Attempt) isOf(e history.Entry) bool {
+	return a.Client == e.Client && e.Start <= a.Start && a.Start <= e.End
 }
 
 // An attemptLog collects the attempts of all clients, in order of completion.
@@ -60,9 +72,28 @@ func (c loggingClient) Do(r *http.Request) (*http.Response, error) {
 		a.RequestID = response.Header.Get(awsjson.RequestIDHeader)
 		a.Node = response.Header.Get(awsjson.NodeHeader)
 		a.Account = response.Header.Get(awsjson.AccountHeader)
+		a.apiError = peekAPIError(response)
 	}
 	c.log.add(a)
 	return response, err
+}
+
+// peekAPIError returns the code and message of an error response, or "". It leaves the body for the SDK to read.
+func peekAPIError(response *http.Response) string {
+	if response.StatusCode == http.StatusOK {
+		return ""
+	}
+	body, _ := io.ReadAll(response.Body) // the SDK gets the same error after these bytes
+	response.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(body), response.Body), response.Body}
+
+	apiErr := kmsapi.ParseError(response.StatusCode, body)
+	if apiErr == nil {
+		return ""
+	}
+	return apiErr.Code + ": " + apiErr.Message
 }
 
 func operationOf(r *http.Request) string {

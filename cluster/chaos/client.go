@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -70,8 +72,30 @@ func (f *clientFactory) client(c history.Client, number int) *kms.Client {
 		BaseEndpoint: aws.String("http://" + f.address(c.Region, number)),
 		Credentials:  credentials.NewStaticCredentialsProvider(cmp.Or(c.Account, "test"), "test", ""),
 		HTTPClient:   loggingClient{name: c.Name, next: &sender, rec: f.rec, log: &f.attempts},
-		APIOptions:   []func(*middleware.Stack) error{f.rec.Middleware(c), labelInvocations},
+		APIOptions:   []func(*middleware.Stack) error{f.rec.Middleware(c), f.markTimeouts(c.Name), labelInvocations},
 	})
+}
+
+// errShortTimeout is the cause of a request's cancellation if its client waits for less than callTimeout.
+var errShortTimeout = fmt.Errorf("the client's short timeout: %w", context.DeadlineExceeded)
+
+// markTimeouts returns SDK middleware that marks the requests which a client gives up on purpose, so that the report
+// does not blame the server. It must follow the recorder's middleware, which puts the mark within the request.
+func (f *clientFactory) markTimeouts(client string) func(*middleware.Stack) error {
+	mark := func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (
+		middleware.InitializeOutput, middleware.Metadata, error,
+	) {
+		out, meta, err := next.HandleInitialize(ctx, in)
+		wasHasty := errors.Is(err, os.ErrDeadlineExceeded) // see hastyClient
+		wasCutShort := err != nil && errors.Is(context.Cause(ctx), errShortTimeout)
+		if wasHasty || wasCutShort {
+			recording.MarkDeliberateTimeout(f.rec, client)
+		}
+		return out, meta, err
+	}
+	return func(stack *middleware.Stack) error {
+		return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("MeridianTimeouts", mark), middleware.After)
+	}
 }
 
 // LoadPrefix starts the invocation ID of every request of the workload, so that the gateway's request
@@ -189,7 +213,7 @@ func (c *client) step(ctx context.Context, s Step) {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	if c.readsFirst {
 		read := c.generator.Do(ctx, key, requestgen.Step{Operation: "DescribeKey", Region: request.Region})
@@ -205,6 +229,14 @@ func (c *client) step(ctx context.Context, s Step) {
 	if response.Code == kmsapi.NotFoundException && s.Class == Doomed {
 		at.markDeleted(key)
 	}
+}
+
+// withTimeout returns the context of one step.
+func (c *client) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.timeout < callTimeout {
+		return context.WithTimeoutCause(ctx, c.timeout, errShortTimeout)
+	}
+	return context.WithTimeout(ctx, c.timeout)
 }
 
 // route returns the generator's step for a key whose last known primary Region is primary. Changes to a key's

@@ -88,8 +88,8 @@ func TestOnlyDisposableClusterGetsLongAdvances(t *testing.T) {
 
 		var page strings.Builder
 		kmstest.OK(t, report.WriteHTML(&page))
-		if got, want := strings.Contains(page.String(), "--faults clock"), test.extra > 0; got != want {
-			t.Errorf("%s: the rerun generates its faults: %t, want %t", test.name, got, want)
+		if got, want := strings.Contains(page.String(), "ten days longer"), test.extra > 0; got != want {
+			t.Errorf("%s: the report mentions longer advances: %t, want %t", test.name, got, want)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -101,7 +102,7 @@ func TestReport(t *testing.T) {
 		"<title>Chaos test, seed 7: No violations</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "Pending replication",
 		`<i style="width:10.00%"></i><span>kill `, "Latency of each request (ms, log scale)", "succeeded (3)",
 		"prefers-color-scheme: dark", `role="img"`, "no leader: <span", "3 requests: 3 succeeded.",
-		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Blocks all traffic</dd>", "--schedule faults.txt --lag adversarial</pre>",
+		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Blocks all traffic</dd>", "<pre>1s cut us-east-1 eu-west-1 for 2s",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
@@ -109,33 +110,29 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// The rerun command names the schedule only if the seed does not generate it.
-func TestRerunOmitsAGeneratedSchedule(t *testing.T) {
-	_, r := sampleRun()
-	r.Shape = Shape{Regions: r.Shape.Regions, Nodes: 3}
-	r.Schedule = GenerateSchedule(r.Seed, r.Shape, 20*time.Second).String()
-	r.longAdvances = true
-	if command := r.rerunCommand(); !strings.HasSuffix(command, "--nodes 3") {
-		t.Errorf("the command is %q", command)
+func TestDecryptLoopViolationHasItsRequests(t *testing.T) {
+	h, r := sampleRun()
+	decrypt := func(line int, at int64) history.Entry {
+		return history.Entry{
+			Line: line, Client: "loop us-east-1", Region: "us-east-1", Operation: "Decrypt", Start: at + 1, End: at + 2,
+			Outcome: history.Fault, Code: "KMSInternalException", Ask: history.Request{Blob: "b"},
+		}
 	}
-}
+	encrypt := history.Entry{
+		Line: 5, Client: "c2", Region: "us-east-1", Operation: "Encrypt", Start: 3e9, End: 4e9,
+		Outcome: history.OK, Ask: history.Request{Key: "k1"}, Answer: history.Response{Key: "k1", Blob: "b"},
+	}
+	h.Entries = append(h.Entries, encrypt, decrypt(6, 21e9), decrypt(7, 22e9), decrypt(8, 23e9))
+	r.Loops[0].Failures = []LoopFailure{{Start: 21e9, Excused: true}, {Start: 22e9}, {Start: 23e9}}
+	r.Verdicts = []clients.Verdict{{Judge: "decrypt loop", Violation: "Decrypt failed"}}
+	r.addLoopExample(h)
 
-// A generated advance would be longer in the rerun than it was with --running or --schedule.
-func TestRerunKeepsShortAdvances(t *testing.T) {
-	_, r := sampleRun()
-	r.Shape = Shape{Regions: r.Shape.Regions, Nodes: 3}
-	r.For = DefaultFor.String()
-	r.Schedule = GenerateSchedule(r.Seed, r.Shape, DefaultFor).String()
-	if !strings.Contains(r.Schedule, "clock ahead") {
-		t.Fatalf("the schedule has no clock advance:\n%s", r.Schedule)
+	var lines []int
+	for _, e := range r.Verdicts[0].Example {
+		lines = append(lines, e.Line)
 	}
-	if command := r.rerunCommand(); !strings.HasSuffix(command, "--schedule faults.txt") {
-		t.Errorf("after short advances, the command is %q, want it to name the schedule", command)
-	}
-
-	r.longAdvances = true
-	if command := r.rerunCommand(); strings.Contains(command, "--schedule") {
-		t.Errorf("after long advances, the command is %q, want it to generate the schedule", command)
+	if want := []int{5, 7}; !slices.Equal(lines, want) {
+		t.Errorf("the violation has the requests on lines %v, want %v", lines, want)
 	}
 }
 

@@ -56,3 +56,23 @@ func Omit(text string, err error) string {
 	}
 	return text
 }
+
+// commandClause matches a clause that recommends a command, up to the end of the clause. Only a few words may precede
+// the command, or else the clause is a statement that mentions it.
+var commandClause = regexp.MustCompile("(\\. Next)?[:;,] [^:;,`\n]{0,30}`[^`\n]*meridian'? [^`\n]*`[^;)\n]*")
+
+// OmitCommands is like [Omit] for a text whose errors are no longer at hand, such as a verdict's.
+func OmitCommands(text string) string { return commandClause.ReplaceAllString(text, "") }
+
+// Without returns an error that wraps err, and whose message recommends no command. It returns nil if err is nil.
+func Without(err error) error {
+	if err == nil {
+		return nil
+	}
+	return unadvised{err}
+}
+
+type unadvised struct{ error }
+
+func (e unadvised) Error() string { return OmitCommands(Omit(e.error.Error(), e.error)) }
+func (e unadvised) Unwrap() error { return e.error }

@@ -28,3 +28,29 @@ func TestOmit(t *testing.T) {
 		}
 	}
 }
+
+func TestOmitCommands(t *testing.T) {
+	for text, want := range map[string]string{
+		"n/1: damaged. Next: `meridian replace n/1`":                         "n/1: damaged",
+		"halted k: run `meridian status`, and then its `next:` line; key k":  "halted k; key k",
+		"exited: run `'/my bin/meridian' --data d status`\nbye":              "exited\nbye",
+		"no leader (still injected: cut; `meridian heal` removes it) in 5 s": "no leader (still injected: cut) in 5 s",
+		"3 unjudged: the log was not read, as `meridian record stop` does":   "3 unjudged: the log was not read",
+		"skipped: no key was read" + StopConverged:                           "skipped: no key was read",
+		"found: the description `meridians` is wrong":                        "found: the description `meridians` is wrong",
+	} {
+		if got := OmitCommands(text); got != want {
+			t.Errorf("%q became %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestWithout(t *testing.T) {
+	err := Without(fmt.Errorf("%w; run `meridian start n/1`", Append(io.EOF, ": wait")))
+	if got := err.Error(); got != "EOF" {
+		t.Errorf("got the message %q, want EOF", got)
+	}
+	if !errors.Is(err, io.EOF) {
+		t.Error("the cause is hidden")
+	}
+}

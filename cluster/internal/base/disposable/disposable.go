@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// LongerAdvances compares the generated clock advances of such a run with those of its printed schedule.
+const LongerAdvances = "ten days longer than the schedule says, so that keys are deleted"
+
 // A Run describes the only run that a disposable cluster serves.
 type Run struct {
 	Seed uint64

@@ -156,9 +156,22 @@ type Output struct {
 	io.Writer
 	Args    []string // the command line
 	Version string
-	Rerun   []Block // how to repeat the run, if the command knows better than the package
+	// Rerun is the shell command that repeats the run. If it is set, the page begins with it and with Files.
+	Rerun string
+	Files Facts // the paths of the evidence
 	// Evidence is what the command has collected about a violation. It follows the page's own sections of that kind.
 	Evidence []Section
+}
+
+// opening returns the section with the command that repeats the run, if there is one.
+func (o Output) opening() []Section {
+	if o.Rerun == "" {
+		return nil
+	}
+	if len(o.Files) == 0 {
+		return []Section{{Title: "Rerun", Blocks: []Block{Code(o.Rerun)}}}
+	}
+	return []Section{{Title: "Rerun and evidence", Blocks: []Block{Code(o.Rerun), o.Files}}}
 }
 
 // withEvidence inserts evidence after the last section that shows a violation, or else at the start.
@@ -182,7 +195,7 @@ func (p *Page) Write(w io.Writer) error {
 	}
 	machine := fmt.Sprintf("%s/%s, %d-CPU, %s", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.Version())
 	page := *p
-	page.Sections = withEvidence(p.Sections, out.Evidence)
+	page.Sections = append(out.opening(), withEvidence(p.Sections, out.Evidence)...)
 	page.Facts = append(Facts{
 		{"Command", shellquote.Join(out.Args...)},
 		{"Version", cmp.Or(p.Version, out.Version)},

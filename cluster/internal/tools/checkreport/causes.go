@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -28,6 +29,7 @@ type result int
 const (
 	unexplained result = iota // the server failed, and no fault explains that
 	faulted                   // a fault made the request fail
+	abandoned                 // its client gave up early on purpose, and no fault was active
 	early                     // the replica that it needed had not arrived
 	rejected                  // the request or the key's state ruled it out
 	succeeded
@@ -37,6 +39,7 @@ const (
 var results = [resultCount]report.Cell{
 	unexplained: {Text: "failed without a fault", Status: report.Warn},
 	faulted:     {Text: "failed because of a fault", Status: report.Fail},
+	abandoned:   {Text: "timed out on purpose", Status: report.Muted},
 	early:       {Text: "came before the replica had arrived", Status: report.Muted},
 	rejected:    {Text: "rejected", Status: report.Muted},
 	succeeded:   {Text: "succeeded", Status: report.Pass},
@@ -82,6 +85,7 @@ type classifier struct {
 	keys     map[string]string // key IDs, by ciphertext
 	underway map[replica]int64 // when ReplicateKey returned, for replicas that have not been seen in use
 	imported map[string]bool   // by key ID; such a replica is unusable until it gets its material
+	timeouts recording.DeliberateTimeouts
 }
 
 // classify returns the requests of a recording, in order of start time.
@@ -98,6 +102,7 @@ func classify(h *history.History, faults []Fault) []request {
 		keys:     map[string]string{},
 		underway: map[replica]int64{},
 		imported: map[string]bool{},
+		timeouts: recording.DeliberateTimeoutsOf(h),
 	}
 	for i := range requests {
 		r := &requests[i]
@@ -127,10 +132,13 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 	case unavailable(e): // no response, a server error or throttling
 		const anyTime = 0
 		causes := c.causes(e, e.Region, anyTime, func(f Fault) bool { return f.canFail(e) })
-		if len(causes) == 0 {
-			return unexplained, nil
+		if len(causes) > 0 {
+			return faulted, causes
 		}
-		return faulted, causes
+		if c.timeouts.Ended(e) {
+			return abandoned, nil
+		}
+		return unexplained, nil
 	}
 	replicatedAt, creating := c.underway[target]
 	if !creating || !c.lacksKey(e, target.key) {

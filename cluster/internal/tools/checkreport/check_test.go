@@ -139,7 +139,7 @@ func TestTotalsAgree(t *testing.T) {
 			got = append(got, cell.Text)
 		}
 	}
-	want := strings.Fields("fault 200 67 33 0 100 0  ok 100 0 0 0 0 100  Total 300 67 33 0 100 100")
+	want := strings.Fields("fault 200 67 33 0 0 100 0  ok 100 0 0 0 0 0 100  Total 300 67 33 0 0 100 100")
 	if !slices.Equal(got, want) {
 		t.Errorf("the counts are %q, want %q", got, want)
 	}

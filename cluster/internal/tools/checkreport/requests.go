@@ -78,9 +78,9 @@ func (r *Requests) Summary() string {
 	return text
 }
 
-// Failures returns the tables of the requests that failed without a fault, because of one, and for lack of a replica.
+// Failures returns a table of the requests that failed, for each kind of cause.
 func (r *Requests) Failures() (blocks []report.Block) {
-	for _, result := range []result{unexplained, faulted} {
+	for _, result := range []result{unexplained, faulted, abandoned} {
 		if requests := r.byResult[result]; len(requests) > 0 {
 			caption := view.Count(len(requests), "request") + " " + results[result].Text
 			blocks = append(blocks, errorTable(caption, requests))
@@ -110,7 +110,7 @@ func (r *Requests) Rejections() []report.Block {
 
 // FailureList returns a collapsed list of the requests in [Requests.Failures], if there are any.
 func (r *Requests) FailureList() []report.Block {
-	failed := slices.Concat(r.byResult[unexplained], r.byResult[faulted], r.byResult[early])
+	failed := slices.Concat(r.byResult[unexplained], r.byResult[faulted], r.byResult[abandoned], r.byResult[early])
 	return collapsedList("Each request that failed", failed)
 }
 
@@ -259,6 +259,11 @@ func requestTable(caption string, requests []request) report.Table {
 		operation := report.Cell{Text: r.Operation, Note: fields(r.Ask)}
 		if r.Level != "" {
 			operation.Text += " (" + r.Level + ")"
+		}
+		if attempts := max(r.Attempts, len(r.EarlierIDs)+1); attempts > 1 {
+			operation.Text += fmt.Sprintf(" (retried: %d attempts)", attempts)
+		} else if r.Retry {
+			operation.Text += " (a retry)"
 		}
 		node := report.Cell{Text: cmp.Or(r.Node, r.Region), Note: r.Client}
 		table.Add(report.Number("%s", r.line()), operation, r.resultCell(), node,

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -35,6 +36,18 @@ var properties = map[string]string{
 	"audit":        "Every request that a node responded to has an audit record, unless the log reports a gap.",
 	"shredding":    "After KeyMaterialDestroyed, no stored key ring of the Region can unwrap the material.",
 	"effects":      "Each logged write did what it asked, each refusal had a cause, and no scheduled work is early.",
+}
+
+// OmitAdvice removes the commands that the verdicts recommend, because their cluster or its recording is gone.
+func OmitAdvice(verdicts []clients.Verdict) {
+	for i := range verdicts {
+		v := &verdicts[i]
+		v.Violation = advice.OmitCommands(v.Violation)
+		v.Undecided = advice.OmitCommands(v.Undecided)
+		for j, note := range v.Notes {
+			v.Notes[j] = advice.OmitCommands(note)
+		}
+	}
 }
 
 // NewPage returns a page with the overall verdict, and a section for each checker that found a

@@ -49,6 +49,7 @@ type Job struct {
 	Races     bool
 	Profile   string   // path of a CPU profile
 	Args      []string // the command line, for the report
+	Rerun     string   // the command that repeats the run, for the report
 	Version   string
 	Attached  bool // the worker removes its directory and exits when its standard input is closed
 }

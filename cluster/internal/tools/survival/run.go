@@ -229,6 +229,9 @@ func (r *run) test(ctx context.Context) (err error) {
 	if recorded {
 		history = r.checkRecording(context.WithoutCancel(ctx)) // the recording's path, or "" if it is unreadable
 	}
+	if r.Running == nil {
+		checkreport.OmitAdvice(r.report.Checkers)
+	}
 	r.history = cmp.Or(history, r.recordingFile())
 	if r.Record == "" || history == "" {
 		return nil

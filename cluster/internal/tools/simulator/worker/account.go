@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
@@ -156,7 +157,7 @@ func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, er
 		return nil, err
 	}
 	for _, m := range h.Marks {
-		if repeatsFault(m) || m.Log != nil {
+		if repeatsFault(m) || m.Log != nil || recording.IsDeliberateTimeout(m) {
 			continue
 		}
 		text := w.markText(m)

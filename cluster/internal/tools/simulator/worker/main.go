@@ -108,7 +108,7 @@ func work(t *testing.T, dir string) {
 			return w.writeAccount(out, result.Report, *job.Account)
 		})
 		save(played && job.Report, simulator.ReportFile, func(out io.Writer) error {
-			page := report.Output{Writer: out, Args: job.Args, Version: job.Version, Rerun: job.Trial.Rerun()}
+			page := report.Output{Writer: out, Args: job.Args, Version: job.Version, Rerun: job.Rerun}
 			return result.WriteHTML(page)
 		})
 		save(played && job.Races, simulator.RacesFile, func(out io.Writer) error {

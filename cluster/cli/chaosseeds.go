@@ -100,7 +100,11 @@ func (a *app) searchRealSeeds(
 		}
 	}
 
-	err := a.show(s, s.String())
+	outcome := searchOutcome{seeds: s.Seeds, faults: s.Faults, problems: s.Problems, failure: s.Failure}
+	if s.Failure != nil {
+		outcome.recording = s.Evidence[s.Failure.Seed]
+	}
+	err := a.showChaos(s, s.String(), summarizeSearch(outcome, o.rerun))
 	switch {
 	case s.violated:
 		return errors.Join(err, errReported)

@@ -190,6 +190,7 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	a.note("simulating seed %d: %s", trial.Seed, trial)
 	job := simulator.Job{Trial: trial, Report: o.report != "", Version: buildVersion()}
 	job.Args = append([]string{"meridian"}, os.Args[1:]...) // shown in the report
+	job.Rerun = o.rerun.command(trial.Seed)
 	if flags.trace != "" {
 		job.Account = &flags.filter // requests a trace (an "account") of the run, limited by the filter
 	}
@@ -197,10 +198,10 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	if err != nil {
 		return noVerdict(unknownIfInterrupted(ctx, err))
 	}
-	if result.Report != nil {
-		a.noteSimulatedFaults(result.Report)
-	}
-	outputErr := errors.Join(a.writeSimulationFiles(result, o), a.show(result, simulationText(result)))
+	a.noteSimulatedFaults(result.Report)
+	writeErr := a.writeSimulationFiles(result, o)
+	showErr := a.showChaos(result, simulationText(result), summarizeRun(result.Report, o.rerun))
+	outputErr := errors.Join(writeErr, showErr)
 	return a.concludeSimulation(ctx, runner, result, o, outputErr)
 }
 
@@ -292,10 +293,12 @@ func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simula
 		return err
 	}
 	text := summary.String()
+	outcome := searchOutcome{seeds: summary.Seeds, faults: summary.Faults, problems: summary.Problems}
 	if summary.Failure != nil {
+		outcome.failure = summary.Failure.Report
 		text += "\n" + simulationText(summary.Failure)
 	}
-	showErr := a.show(summary, text)
+	showErr := a.showChaos(summary, text, summarizeSearch(outcome, o.rerun))
 	switch {
 	case summary.Failure != nil:
 		a.note("to replay the failure, replace --seeds with --seed %d", summary.Failure.Seed)

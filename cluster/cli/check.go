@@ -15,6 +15,13 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
+// notRepeatedByCheck ends the summary for a recording of chaos, whose run may have failed although this check passes.
+var notRepeatedByCheck = []string{
+	"not repeated, because these checkers of chaos need its cluster (its output and report have their verdicts):",
+	detailIndent + "decrypt loop, settled, logs, invariants, secrets, audit, shredding, " +
+		"effects, progress, exits, schedule",
+}
+
 func (a *app) check() *cobra.Command {
 	var o clients.Options
 	var page string
@@ -47,13 +54,18 @@ Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a ch
 				return err
 			}
 			verdicts := clients.All(h, o)
+			var footer []string
+			if h.Header.About == "chaos" {
+				checkreport.OmitAdvice(verdicts)
+				footer = notRepeatedByCheck
+			}
 			if page != "" {
 				if err := writeReport(page, checkreport.Check(args[0], h, verdicts).Write); err != nil {
 					return err
 				}
 				a.note("wrote the report to %s", page)
 			}
-			return a.printVerdicts(verdicts)
+			return a.printVerdicts(verdicts, footer)
 		},
 	}
 	cmd.Flags().StringVar(&page, "report", "", "write an HTML report with the verdicts and the requests to this file")
@@ -72,7 +84,8 @@ func readHistory(name string) (*history.History, error) {
 	return h, nil
 }
 
-func (a *app) printVerdicts(verdicts []clients.Verdict) error {
+// printVerdicts prints the verdicts and their summary, which ends with footer.
+func (a *app) printVerdicts(verdicts []clients.Verdict, footer []string) error {
 	var result error
 	var text strings.Builder
 	for _, v := range verdicts {
@@ -85,8 +98,8 @@ func (a *app) printVerdicts(verdicts []clients.Verdict) error {
 				cluster.ErrUnknown, v.Judge, v.Undecided)
 		}
 	}
-	text.WriteString(closingLines(verdicts))
-	return errors.Join(a.show(verdicts, text.String()), result)
+	err := a.showWithSummary(verdicts, text.String(), summarize(verdicts, footer...), closingLines(verdicts))
+	return errors.Join(err, result)
 }
 
 // closingLines formats the counts of writes, and then the coverage, which scripts read from the end of the output.

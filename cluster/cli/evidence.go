@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -29,6 +30,13 @@ const (
 	eventsTimeout     = 30 * time.Second
 	eventColumnWidth  = 60   // for each Region
 	maxReportedEvents = 2000 // lines for each key; the file has all
+)
+
+// The files of the evidence have the recording's name with these suffixes.
+const (
+	logsSuffix   = ".logs"
+	eventsSuffix = ".events"
+	reportSuffix = ".html"
 )
 
 // evidence is what outlives the cluster after a check has failed: a recording, and the files beside it.
@@ -63,7 +71,7 @@ func (e *evidence) saveLogs(c *client.Client) {
 	if supervisor, _ := process.Supervisor(c.Dir).Find(); supervisor.Shared {
 		return
 	}
-	dir := e.recording + ".logs"
+	dir := e.recording + logsSuffix
 	if err := nodelog.Save(c.Dir, c.File.LocalNodes(), dir); err != nil {
 		e.problems = append(e.problems, fmt.Errorf("cannot copy every log: %w", err))
 	}
@@ -77,7 +85,7 @@ func (e *evidence) saveEvents(ctx context.Context, c *client.Client, keys []stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
-	file := e.recording + ".events"
+	file := e.recording + eventsSuffix
 	var all strings.Builder
 	for _, key := range keys {
 		title := "Events of key " + escape.Line(key)
@@ -120,7 +128,18 @@ func drawEvents(ctx context.Context, c *client.Client, key string) string {
 // keyInText matches a key's ID in a violation. A request ID has the same form as that of a single-Region key.
 var keyInText = regexp.MustCompile(`(mrk-[0-9a-f]{32})|\bkey[ /]([0-9a-f-]{36})`)
 
-// violatedKeys returns the IDs of the first keys that the violations or their requests name.
+// keysOf returns the IDs of the keys that a verdict's text or requests name, beginning with the most relevant.
+func keysOf(v clients.Verdict) (keys []string) {
+	for _, match := range keyInText.FindAllStringSubmatch(cmp.Or(v.Violation, v.Undecided), -1) {
+		keys = append(keys, match[1:]...)
+	}
+	for _, e := range v.Example {
+		keys = append(keys, e.Ask.Key, e.Ask.Target, e.Answer.Key)
+	}
+	return slices.DeleteFunc(keys, func(id string) bool { return id == "" })
+}
+
+// violatedKeys returns the keys whose events are saved: those of the summary, and then others that the verdicts name.
 func violatedKeys(verdicts []clients.Verdict) (keys []string) {
 	add := func(ids ...string) {
 		for _, id := range ids {
@@ -129,35 +148,45 @@ func violatedKeys(verdicts []clients.Verdict) (keys []string) {
 			}
 		}
 	}
+	for _, f := range findingsOf(verdicts) {
+		add(f.key)
+	}
 	for _, v := range verdicts {
-		for _, match := range keyInText.FindAllStringSubmatch(v.Violation, -1) {
-			add(match[1:]...)
-		}
-		for _, e := range v.Example {
-			add(e.Ask.Key, e.Ask.Target, e.Answer.Key)
-		}
+		add(keysOf(v)...)
 	}
 	return keys
 }
 
 // writeReport writes the report with the events, to the named file or else beside the recording.
 func (e *evidence) writeReport(name string, write func(io.Writer) error) error {
-	withEvents := func(w io.Writer) error {
+	withEvidence := func(w io.Writer) error {
 		out := w.(report.Output)
 		out.Evidence = e.events
+		out.Files = e.absolutePaths()
 		return write(out)
 	}
 	var err error
 	if name != "" {
-		err = writeReport(name, withEvents)
+		err = writeReport(name, withEvidence)
 	} else {
-		name = e.recording + ".html"
-		err = writeReportOf(e.recording, name, withEvents)
+		name = e.recording + reportSuffix
+		err = writeReportOf(e.recording, name, withEvidence)
 	}
 	if err == nil {
 		e.files = append(e.files, report.Fact{Name: "report", Value: name})
 	}
 	return err
+}
+
+// absolutePaths returns the files for a reader who does not know the run's working directory.
+func (e *evidence) absolutePaths() report.Facts {
+	files := slices.Clone(e.files)
+	for i, file := range files {
+		if path, err := filepath.Abs(file.Value); err == nil {
+			files[i].Value = path
+		}
+	}
+	return files
 }
 
 // printEvidence names the files that were kept.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
@@ -15,9 +16,9 @@ func TestViolatedKeys(t *testing.T) {
 		request = "99999999-2222-3333-4444-555555555555"
 	)
 	got := violatedKeys([]clients.Verdict{
-		{Violation: "DisableKey of key " + single + " was acknowledged as request " + request},
-		{Violation: "000000000000/" + multi + " has two primaries"},
-		{Violation: "an alias is stale", Example: []history.Entry{
+		{Judge: "logged", Violation: "DisableKey of key " + single + " was acknowledged as request " + request},
+		{Judge: "replicated", Violation: "000000000000/" + multi + " has two primaries"},
+		{Judge: "fresh", Violation: "an alias is stale", Example: []history.Entry{
 			{Ask: history.Request{Alias: "alias/a", Target: "new"}},
 			{Ask: history.Request{Alias: "alias/a"}, Answer: history.Response{Key: "old"}},
 			{Ask: history.Request{Key: multi}},
@@ -25,5 +26,17 @@ func TestViolatedKeys(t *testing.T) {
 	})
 	if want := []string{single, multi, "new", "old"}; !slices.Equal(got, want) {
 		t.Errorf("got the keys %q, want %q", got, want)
+	}
+}
+
+func TestEveryKeyOfTheSummaryHasEvents(t *testing.T) {
+	var many clients.Verdict
+	many.Violation = "a list is stale"
+	for i := range 2 * maxViolatedKeys {
+		many.Example = append(many.Example, history.Entry{Ask: history.Request{Key: strconv.Itoa(i)}})
+	}
+	got := violatedKeys([]clients.Verdict{many, {Judge: "settled", Violation: "key " + summarizedKey + " is waiting"}})
+	if !slices.Contains(got, summarizedKey) {
+		t.Errorf("got the keys %q, which lack that of the second checker", got)
 	}
 }

@@ -52,6 +52,7 @@ func commandName(cmd *cobra.Command) string {
 // stack trace.
 func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
 	a.signalled = ctx.Done() // lets other methods see whether a signal has arrived
+	a.args = args
 	root.SetArgs(args)
 	found, _, _ := root.Find(args) // ExecuteContextC reports the error
 	type result struct {

@@ -1,0 +1,197 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+)
+
+// The summary of `chaos` and `check` repeats what failed on the last screen, as pytest does.
+const (
+	maxSummaryLines = 10
+	summaryWidth    = 120
+	maxDetailLines  = 4 // for one checker
+	detailIndent    = "    "
+	maxNamedNodes   = 3  // for one checker
+	shortKeyWidth   = 13 // in the details, whose heading has the whole ID
+)
+
+// nodeCheckers find a defect in one node, such as a crash, which explains what the others find in the responses.
+var nodeCheckers = []string{"process", "exits", "logs", "shredding", "audit"}
+
+// showWithSummary is like show for the text body+closing, and prints the summary's lines to stderr between the two.
+func (a *app) showWithSummary(v any, body string, summary []string, closing string) error {
+	if a.aborted() {
+		return context.Canceled
+	}
+	if a.json {
+		return a.printJSON(v)
+	}
+	_, bodyErr := fmt.Fprint(a.out, body)
+	for _, line := range summary {
+		fmt.Fprintln(a.err, line) // a.note would rewrite a command
+	}
+	_, err := fmt.Fprint(a.out, closing)
+	return cmp.Or(bodyErr, err)
+}
+
+// summarize returns the findings of the checkers that did not pass, followed by footer, in at most maxSummaryLines.
+// Each checker gets a heading, and the lines that are left go to their details.
+func summarize(verdicts []clients.Verdict, footer ...string) (lines []string) {
+	findings := findingsOf(verdicts)
+	room := maxSummaryLines - len(footer)
+	if len(findings) > room {
+		shown := room - 1
+		footer = append([]string{listCheckers(findings[shown:])}, footer...)
+		findings = findings[:shown]
+		room = shown
+	}
+
+	spare := room - len(findings)
+	for i, f := range findings {
+		remaining := len(findings) - i
+		share := min((spare+remaining-1)/remaining, maxDetailLines) // rounds up, in favor of the first
+		detail := wrapDetail(f.text, share)
+		spare -= len(detail)
+		lines = append(lines, f.heading())
+		lines = append(lines, detail...)
+	}
+	return append(lines, footer...)
+}
+
+// A finding is why one checker did not pass, and where, as far as that is known.
+type finding struct {
+	checker  string
+	violated bool // otherwise undecided
+	text     string
+	key      string
+	region   string
+	nodes    []string
+}
+
+// findingsOf returns a finding for each checker that did not pass: violations first, and among them those of nodes.
+func findingsOf(verdicts []clients.Verdict) (findings []finding) {
+	for _, v := range verdicts {
+		if v.OK() {
+			continue
+		}
+		f := newFinding(v)
+		isSame := func(g finding) bool { return g.checker == f.checker && g.violated == f.violated }
+		i := slices.IndexFunc(findings, isSame) // "exits" has a verdict for each process
+		if i < 0 {
+			findings = append(findings, f)
+		} else if len(f.nodes) > 0 && !slices.Contains(findings[i].nodes, f.nodes[0]) {
+			findings[i].nodes = append(findings[i].nodes, f.nodes[0])
+		}
+	}
+	slices.SortStableFunc(findings, func(a, b finding) int { return a.rank() - b.rank() })
+	return findings
+}
+
+// placeInText matches a Region, and the number of one of its nodes if that follows.
+var placeInText = regexp.MustCompile(`\b([a-z]{2,4}(?:-[a-z]{2,12}){1,2}-\d+)\b(/\d+)?`)
+
+// newFinding takes the place from the wrong response, or else from the verdict's text or its last request.
+func newFinding(v clients.Verdict) finding {
+	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
+	if keys := keysOf(v); len(keys) > 0 {
+		f.key = keys[0]
+		f.text = strings.ReplaceAll(f.text, f.key, truncate(f.key, shortKeyWidth))
+	}
+
+	var node string
+	switch place := placeInText.FindStringSubmatch(f.text); {
+	case v.Wrong > 0:
+		f.region = v.Example[v.Wrong-1].Region
+		node = v.Example[v.Wrong-1].Node
+	case place != nil:
+		f.region = place[1]
+		if place[2] != "" {
+			node = place[0]
+		}
+	case len(v.Example) > 0:
+		f.region = v.Example[len(v.Example)-1].Region
+	}
+	if node != "" {
+		f.nodes = []string{node}
+	}
+	return f
+}
+
+func (f finding) rank() int {
+	rank := slices.Index(nodeCheckers, f.checker)
+	if rank < 0 {
+		rank = len(nodeCheckers)
+	}
+	if !f.violated {
+		rank += len(nodeCheckers) + 1
+	}
+	return rank
+}
+
+func (f finding) verdict() string {
+	if f.violated {
+		return "violated"
+	}
+	return "undecided"
+}
+
+// heading names the checker, the key, and the nodes or else the Region. A node's name includes its Region.
+func (f finding) heading() string {
+	parts := []string{f.verdict() + ": " + f.checker}
+	if f.key != "" {
+		parts = append(parts, "key "+f.key)
+	}
+	for _, node := range f.nodes[:min(len(f.nodes), maxNamedNodes)] {
+		parts = append(parts, "node "+node)
+	}
+	if more := len(f.nodes) - maxNamedNodes; more > 0 {
+		parts = append(parts, fmt.Sprintf("%d more", more))
+	}
+	if len(f.nodes) == 0 && f.region != "" {
+		parts = append(parts, "Region "+f.region)
+	}
+	return truncate(escape.Line(strings.Join(parts, ", ")), summaryWidth)
+}
+
+// listCheckers names the checkers for which the summary has no line of their own.
+func listCheckers(findings []finding) string {
+	var line strings.Builder
+	for i, f := range findings {
+		switch {
+		case i == 0:
+			line.WriteString("also " + f.verdict() + ": ")
+		case f.violated != findings[i-1].violated:
+			line.WriteString("; " + f.verdict() + ": ")
+		default:
+			line.WriteString(", ")
+		}
+		line.WriteString(f.checker)
+	}
+	return line.String()
+}
+
+// wrapDetail breaks a finding's text into at most limit indented lines. The last one is truncated if it has to be.
+func wrapDetail(text string, limit int) (lines []string) {
+	if limit == 0 {
+		return nil
+	}
+	for word := range strings.FieldsSeq(escape.Line(text)) {
+		last := len(lines) - 1
+		if last >= 0 && (len(lines) == limit || len(lines[last])+len(word) < summaryWidth) {
+			lines[last] += " " + word
+		} else {
+			lines = append(lines, detailIndent+word)
+		}
+	}
+	for i, line := range lines {
+		lines[i] = truncate(line, summaryWidth)
+	}
+	return lines
+}

@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+)
+
+const summarizedKey = "mrk-0123456789abcdef0123456789abcdef"
+
+func TestSummaryBeginsWithNodes(t *testing.T) {
+	got := summarize([]clients.Verdict{
+		{Judge: "audit", Undecided: "cannot read eu-west-1/2"},
+		{Judge: "sessions", Checked: 1},
+		{Judge: "fresh", Violation: "key " + summarizedKey + " was stale\nrerun: forged", Wrong: 2, Example: []history.Entry{
+			{Region: "us-east-1", Node: "us-east-1/1"},
+			{Region: "eu-west-1", Node: "eu-west-1/3"},
+		}},
+		{Judge: "effects", Violation: "ap-southeast-2 at 3.000 s: no effect"},
+		{Judge: "exits", Violation: "node us-east-1/2 stopped by itself"},
+		{Judge: "exits", Violation: "node us-east-1/2 recovered from a panic"},
+		{Judge: "exits", Violation: "node us-east-1/3 stopped by itself"},
+	}, "the footer")
+	want := []string{
+		"violated: exits, node us-east-1/2, node us-east-1/3",
+		"    node us-east-1/2 stopped by itself",
+		"violated: fresh, key " + summarizedKey + ", node eu-west-1/3",
+		`    key mrk-01234567… was stale\nrerun: forged`,
+		"violated: effects, Region ap-southeast-2",
+		"    ap-southeast-2 at 3.000 s: no effect",
+		"undecided: audit, node eu-west-1/2",
+		"    cannot read eu-west-1/2",
+		"the footer",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the summary differs (-want +got):\n%s", diff)
+	}
+}
+
+func TestSummaryFitsAndNamesEveryChecker(t *testing.T) {
+	var verdicts []clients.Verdict
+	for n := range 21 {
+		verdicts = append(verdicts, clients.Verdict{Judge: fmt.Sprintf("c%02d", n), Violation: strings.Repeat("long ", 200)})
+		lines := summarize(verdicts, "one footer", "another")
+		if len(lines) > maxSummaryLines {
+			t.Errorf("%d checkers take %d lines", len(verdicts), len(lines))
+		}
+		for _, line := range lines {
+			if utf8.RuneCountInString(line) > summaryWidth {
+				t.Errorf("this line is too long: %s", line)
+			}
+		}
+		for _, v := range verdicts {
+			if !strings.Contains(strings.Join(lines, "\n"), v.Judge) {
+				t.Errorf("the summary of %d checkers lacks %s", len(verdicts), v.Judge)
+			}
+		}
+	}
+}
+
+func TestSummaryPrecedesTheLastLine(t *testing.T) {
+	var both, stdout, stderr strings.Builder
+	show := func(a *app) {
+		if err := a.showChaos("result", "first\nsecond\nlast\n", []string{"summary"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	show(&app{out: &both, err: &both})
+	if want := "first\nsecond\nsummary\nlast\n"; both.String() != want {
+		t.Errorf("got the output %q, want %q", &both, want)
+	}
+	show(&app{out: &stdout, err: &stderr})
+	show(&app{out: &stdout, err: &stderr, json: true})
+	if want := "first\nsecond\nlast\n\"result\"\n"; stdout.String() != want {
+		t.Errorf("as text and then as JSON, stdout is %q, want %q", &stdout, want)
+	}
+	if want := "summary\n"; stderr.String() != want {
+		t.Errorf("as text and then as JSON, stderr is %q, want %q", &stderr, want)
+	}
+}
+
+func TestSummaryOfAPass(t *testing.T) {
+	for name, test := range map[string]struct{ got, want []string }{
+		"with a fault":    {summarizeRun(&chaos.Report{Worked: 1}, rerun{}), nil},
+		"without a fault": {summarizeRun(&chaos.Report{}, rerun{}), []string{noFault}},
+		"interrupted":     {summarizeRun(&chaos.Report{Stopped: "1s"}, rerun{}), nil},
+		"a search":        {summarizeSearch(searchOutcome{seeds: 2, faults: 1}, rerun{}), nil},
+		"an idle search":  {summarizeSearch(searchOutcome{seeds: 2}, rerun{}), []string{noFault}},
+		"an empty search": {summarizeSearch(searchOutcome{}, rerun{}), nil},
+	} {
+		if !slices.Equal(test.got, test.want) {
+			t.Errorf("%s: got %q, want %q", name, test.got, test.want)
+		}
+	}
+}
+
+func TestSummaryOfASearch(t *testing.T) {
+	outcome := searchOutcome{problems: map[uint64]string{9: "late", 3: "no cluster"}}
+	again := rerun{program: "meridian"}
+	want := []string{
+		"seed 3 has no result", "    no cluster", "seeds that did not pass: 3, 9", "rerun: meridian chaos --seed 3",
+	}
+	if diff := cmp.Diff(want, summarizeSearch(outcome, again)); diff != "" {
+		t.Errorf("without a report (-want +got):\n%s", diff)
+	}
+
+	outcome.failure = &chaos.Report{Seed: 9, Verdicts: []clients.Verdict{{Judge: "progress", Undecided: "late"}}}
+	outcome.recording = "run.jsonl"
+	want = []string{
+		"undecided: progress", "    late", "seeds that did not pass: 3, 9",
+		"the evidence of seed 9 is in run.jsonl*", "rerun: meridian chaos --seed 9",
+	}
+	if diff := cmp.Diff(want, summarizeSearch(outcome, again)); diff != "" {
+		t.Errorf("with a report (-want +got):\n%s", diff)
+	}
+}
+
+func TestPrintMentionsLongerAdvances(t *testing.T) {
+	for flags, want := range map[string]bool{
+		"--faults clock":            true,
+		"--faults kill":             false,
+		"--faults clock -o json":    false,
+		"--faults clock --simulate": false,
+	} {
+		var stdout, stderr strings.Builder
+		a := &app{out: &stdout, err: &stderr, env: func(string) string { return "" }}
+		if code := a.main(strings.Fields("chaos --print --seed 1 --for 20s " + flags)); code != 0 {
+			t.Fatalf("%s: exit code %d: %s", flags, code, &stderr)
+		}
+		if got := strings.Contains(stderr.String(), "ten days longer"); got != want {
+			t.Errorf("%s: stderr is %q", flags, &stderr)
+		}
+	}
+}

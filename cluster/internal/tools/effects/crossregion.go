@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 // This file checks the second half of ReplicateKey and UpdatePrimaryRegion, which another Region executes, perhaps long
@@ -24,6 +22,9 @@ type exchanges struct {
 	replicas map[replicaID]*family.Init // the settings that ReplicateKey asked for
 	proposed map[handoffID]time.Time
 	declined map[handoffID]bool
+
+	requested   map[handoffID]time.Time // when the client began its request, if it was recorded
+	deniedSince map[memberID]uint64     // the record since which the key's policy certainly denies a move to it
 
 	obstacles map[memberID]time.Time      // the last time so far at which the key could not become the primary
 	deleted   map[memberID]family.Version // the last incarnation that was deleted or refused
@@ -59,13 +60,15 @@ type outcome struct {
 
 func newExchanges() exchanges {
 	return exchanges{
-		replicas:  map[replicaID]*family.Init{},
-		proposed:  map[handoffID]time.Time{},
-		declined:  map[handoffID]bool{},
-		obstacles: map[memberID]time.Time{},
-		deleted:   map[memberID]family.Version{},
-		recovered: map[string]bool{},
-		takenOver: map[keyengine.Ref]bool{},
+		replicas:    map[replicaID]*family.Init{},
+		proposed:    map[handoffID]time.Time{},
+		declined:    map[handoffID]bool{},
+		requested:   map[handoffID]time.Time{},
+		deniedSince: map[memberID]uint64{},
+		obstacles:   map[memberID]time.Time{},
+		deleted:     map[memberID]family.Version{},
+		recovered:   map[string]bool{},
+		takenOver:   map[keyengine.Ref]bool{},
 	}
 }
 
@@ -77,16 +80,23 @@ func (c *checker) checkOutcomes() {
 	}
 }
 
+// mayHaveLostHistory reports whether any Region was recovered, or the key taken over.
+func (c *checker) mayHaveLostHistory(ref keyengine.Ref) bool {
+	return len(c.recovered) > 0 || c.takenOver[ref]
+}
+
 // noteNewKey notes the creation of a key, whose entry in the key record is m. A replica must have the settings that
 // arrived with that record, and those that the primary's Region logged.
 func (r *replay) noteNewKey(record *Record, e keyengine.KeyCreated, m family.Member) {
 	id := replicaID{memberID{keyengine.Ref{Account: e.Account, KeyID: e.KeyID}, r.place.Region}, m.Inc}
 	check := func() error {
 		requested := r.replicas[id]
-		if len(r.recovered) > 0 || r.takenOver[id.Ref] { // the replica may be created again, without its settings
+		if r.mayHaveLostHistory(id.Ref) { // the replica may be created again, without its settings
 			requested = nil
 		}
-		return cmp.Or(checkNewReplica(m.Init, e.Key), checkNewReplica(requested, e.Key))
+		return cmp.Or(
+			checkNewReplica(m.Init, e.Key), checkNewReplica(requested, e.Key), checkLockout(requested, id.memberID),
+		)
 	}
 	r.outcomes = append(r.outcomes, outcome{r, record, "creates a replica of key " + e.KeyID, check})
 }
@@ -127,6 +137,8 @@ func (r *replay) noteExchange(record *Record, t transition, e keyengine.FamilyEv
 			id := handoffID{memberID{e.Ref, h.To}, h.Attempt}
 			r.proposed[id] = cmp.Or(r.proposed[id], record.Applied)
 		}
+	case family.Frozen:
+		r.noteConsent(record, t, handoffID{self, event.Attempt})
 	case family.HandoffRefused:
 		r.noteRefusedHandoff(record, t, handoffID{self, event.Attempt}, event.Reason)
 	case family.HandoffAborted:
@@ -192,37 +204,4 @@ func (r *replay) noteAbortedHandoff(record *Record, t transition, ref keyengine.
 		}
 		return declined || deleted
 	})
-}
-
-// isUserOrRole reports whether an ARN names a principal whose existence and IAM policies the logs do not show.
-func isUserOrRole(principal string) bool {
-	return principal != "" && !strings.HasSuffix(principal, ":root")
-}
-
-// mayDeny reports whether a key policy may deny an operation to the root user of the key's account. It shares the
-// server's evaluation of policies, which the checker "access" judges.
-func mayDeny(text, operation string, key memberID) bool {
-	if text == "" { // the default policy
-		return false
-	}
-	doc, err := policy.Parse(text)
-	if err != nil || strings.Contains(text, `"Condition"`) {
-		return true
-	}
-	for _, principal := range doc.ARNs() {
-		if isUserOrRole(principal) {
-			return true
-		}
-	}
-
-	partition := arn.PartitionOf(key.region)
-	root := fmt.Sprintf("arn:%s:iam::%s:root", partition, key.Account)
-	name := arn.Key{Partition: partition, Region: key.region, Account: key.Account, ID: key.KeyID}
-	request := policy.Request{
-		Principal: &policy.Principal{Kind: policy.Root, ARN: root, Account: key.Account},
-		Action:    "kms:" + operation,
-		Resource:  policy.Resource{ARN: name.String(), Account: key.Account},
-		Region:    key.region,
-	}
-	return !policy.Evaluate(&request, &policy.Policies{Resource: doc}).Allowed
 }

@@ -6,6 +6,7 @@
 //   - right after a write, its key is as the request asked (requests.go);
 //   - a client received the response that the log has (response.go);
 //   - a Region does what another asks of it, unless it has a cause to refuse (crossregion.go);
+//   - a Region consents to nothing that its key policy certainly denies (consent.go);
 //   - scheduled work is never early, and none is overdue once the Regions have converged (scheduled.go).
 //
 // Whether a write is in the log, and how often, is judged by the checker "logged" of package clients.
@@ -151,6 +152,7 @@ func (r *replay) applyCommand(record *Record, c command) {
 	w.executions = append(w.executions, execution{record.Seq, c.reply})
 	effect, err := r.newEffect(w, record, c.reply)
 	r.applyEvents(record, c)
+	r.noteRequestedMove(w, c)
 	if err == nil {
 		effect.after = r.key(effect.ref)
 		effect.events = c.events
@@ -170,8 +172,11 @@ func (r *replay) applyEvents(record *Record, c command) {
 		case keyengine.KeyCreated:
 			key := r.key(keyengine.Ref{Account: e.Account, KeyID: e.KeyID})
 			r.noteNewKey(record, e, memberIn(key, r.place.Region))
+			r.notePolicy(record, keyengine.Ref{Account: e.Account, KeyID: e.KeyID}, e.Key.Policy)
 		case keyengine.PolicyPut:
-			r.noteObstacle(record, keyengine.Ref{Account: e.Account, KeyID: e.KeyID})
+			ref := keyengine.Ref{Account: e.Account, KeyID: e.KeyID}
+			r.noteObstacle(record, ref)
+			r.notePolicy(record, ref, e.Policy)
 		case keyengine.LifeBegun:
 			r.recovered[r.place.Region] = true
 			r.lives = append(r.lives, region.Session{Life: e.Life, Seq: record.Seq})

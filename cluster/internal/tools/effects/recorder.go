@@ -26,6 +26,7 @@ type Write struct {
 	operation string
 	body      []byte
 	dedupKey  string
+	began     time.Time // before the first attempt was sent
 	attempts  []attempt
 }
 
@@ -71,6 +72,7 @@ func (r *Recorder) begin(w Write) (complete func(attempt)) {
 	if !isRetry {
 		i = len(r.writes)
 		r.index[w.dedupKey] = i
+		w.began = time.Now()
 		r.writes = append(r.writes, w)
 	}
 

@@ -24,7 +24,9 @@ func (a *app) verify() *cobra.Command {
 Running nodes provide a copy of their data for this. The command also:
 
   - verifies each event log's hash chain
-  - compares the nodes of a Region with each other, and with other Regions' records of it
+  - checks that of any two nodes of a Region, one's event log is a prefix of the other's, and
+    marks the node that disagrees with the majority
+  - compares each event log with other Regions' records of it
   - detects modified, missing or reordered audit records
   - unwraps all key material with each node's key ring
   - marks nodes with corrupt files as DAMAGED

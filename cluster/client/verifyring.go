@@ -3,15 +3,21 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"regexp"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/fileerr"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
@@ -68,8 +74,37 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 		return nil
 	}
 	return keystore.Read(statePath, func(state rows.Reader) {
-		c.recordRingCheck(ctx, n, at, region.CheckRing(state, ring))
+		check := region.CheckRing(state, ring)
+		failedKey := ""
+		if check.Failed > 0 {
+			wrong := region.WrongLeaves(state, ring)
+			failedKey = wrong[slices.Min(slices.Collect(maps.Keys(wrong)))].KeyID
+		}
+		c.recordRingCheck(ctx, n, at, check, failedKey)
 	})
+}
+
+// missingMaterial matches the problem that keystore.Verify reports for lost key material, whose key it does not know.
+var missingMaterial = regexp.MustCompile(`^key material ([0-9a-f]{64}) is missing$`)
+
+// nameOwners adds the key's ID to each of problems that concerns key material which the state in statePath has lost.
+func nameOwners(problems []string, statePath string, place keyengine.Place) error {
+	if !slices.ContainsFunc(problems, missingMaterial.MatchString) {
+		return nil
+	}
+	owners := map[string]string{} // by material ID
+	err := keystore.Read(statePath, func(state rows.Reader) {
+		for owner, id := range keyengine.NewView(state, place).Materials() {
+			owners[hex.EncodeToString(id[:])] = owner.KeyID
+		}
+	})
+	for i, problem := range problems {
+		match := missingMaterial.FindStringSubmatch(problem)
+		if match != nil && arn.ValidKeyID(owners[match[1]]) { // otherwise a custom key store's credential
+			problems[i] += " from key " + owners[match[1]]
+		}
+	}
+	return err
 }
 
 // ringDamage returns why a running node cannot open its key ring's files. The result is empty if it can, does not
@@ -124,12 +159,13 @@ func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification,
 	if err != nil {
 		return fmt.Errorf("check key ring: %w", err)
 	}
-	c.recordRingCheck(ctx, n, at, region.RingCheck(check))
+	c.recordRingCheck(ctx, n, at, region.RingCheck(check), "")
 	return nil
 }
 
+// recordRingCheck adds check to n. failedKey is the ID of a key whose material failed, if one is known.
 func (c *Client) recordRingCheck(
-	ctx context.Context, n *view.NodeVerification, at keystore.Meta, check region.RingCheck,
+	ctx context.Context, n *view.NodeVerification, at keystore.Meta, check region.RingCheck, failedKey string,
 ) {
 	n.Unwrapped = check.Unwrapped
 	if check.Destroyed > 0 && c.logEndsAt(ctx, n.Name, at) { // no later deletion can explain it
@@ -137,10 +173,14 @@ func (c *Client) recordRingCheck(
 		check.Destroyed = 0
 	}
 	if check.Failed > 0 {
+		example := ""
+		if arn.ValidKeyID(failedKey) {
+			example = ", such as that of key " + failedKey
+		}
 		n.Problems = append(n.Problems, fmt.Sprintf(
-			"its key ring cannot decrypt %d of %d key materials. If another node of the Region is good, "+
+			"its key ring cannot decrypt %d of %d key materials%s. If another node of the Region is good, "+
 				"run `meridian replace %s`; otherwise restore a backup with the key ring that was saved with it",
-			check.Failed, check.Total(), n.Name,
+			check.Failed, check.Total(), example, n.Name,
 		))
 	}
 	// The key ring is read after the node's state and is saved more often, so it may reflect key

@@ -80,6 +80,12 @@ type ChainWitness struct {
 	Chain     [32]byte // hash chain value after record Seq
 }
 
+// A recordObserver is a [Domain] that is shown the records that [Verify] reads, in order. If the archive proves
+// unreadable, the sequence continues with the oldest retained record.
+type recordObserver interface {
+	ObserveRecord(Stored)
+}
+
 // Verify checks a stopped node's store, or a checkpoint, without modifying it. It replays the event
 // log, compares the result with the stored rows, and checks the hash chain against the witnesses.
 // Pass a nil past if there is no archive, and a nil disk for the OS file system.
@@ -301,6 +307,10 @@ func (v *verifier) checkLink(last, e Stored) bool {
 		v.problem("record %d follows record %d", e.Seq, last.Seq)
 		return false
 	}
+	if o, ok := v.domain.(recordObserver); ok {
+		o.ObserveRecord(e)
+	}
+
 	archived := e.Seq <= v.Meta.Archived.Seq // the archive reader has already verified its hash chain
 	if v.ChainOK && !archived && ChainNext(last.Chain, e.Record) != e.Chain {
 		v.ChainOK = false

@@ -1,0 +1,52 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/divergence"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/keystore"
+)
+
+// An observedDomain is a Region's state machine that also keeps a fingerprint of each record that [keystore.Verify]
+// reads.
+type observedDomain struct {
+	region.Domain
+	log *divergence.Log
+}
+
+// ObserveRecord is called by keystore.Verify.
+func (d observedDomain) ObserveRecord(e keystore.Stored) {
+	d.log.Add(e.Seq, e.Index, e.Chain, e.Digest)
+}
+
+// compareLogs adds a problem to each of nodes that disagrees with another node of its Region, and reports the
+// comparisons that were impossible. logs holds the nodes that could be read, by name.
+func (c *Client) compareLogs(ctx context.Context, nodes []view.NodeVerification, logs map[string]*divergence.Node) {
+	for _, r := range c.File.Regions {
+		var read []*divergence.Node
+		for _, name := range r.Names() {
+			if log := logs[name]; log != nil {
+				read = append(read, log)
+			}
+		}
+
+		findings := divergence.Find(read, len(r.Nodes))
+		for i := range nodes {
+			n := &nodes[i]
+			finding, found := findings[n.Name]
+			switch {
+			case finding.Outvoted:
+				n.Problems = append(n.Problems, fmt.Sprintf("%s. %s", finding.Problem, c.repairAdvice(n.Name)))
+			case found:
+				n.Problems = append(n.Problems, finding.Problem)
+			}
+		}
+		for _, line := range divergence.Uncompared(read) {
+			freshness.Report(ctx, freshness.Notice{Kind: freshness.Skipped, Region: r.Name, Text: line})
+		}
+	}
+}

@@ -1,16 +1,38 @@
 package chaos
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// verifyLogs replays each node's event log and compares the result with the node's state. It has no
-// timeout.
+// maxNamedKeys limits the keys that a violation of the checker "logs" adds to its text.
+const maxNamedKeys = 4
+
+// recordTimeout limits the request for one log record.
+const recordTimeout = 5 * time.Second
+
+// Parts of the problems that `meridian verify` reports.
+var (
+	recordInProblem = regexp.MustCompile(`\brecord (\d+)`)
+	keyInProblem    = regexp.MustCompile(`mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	// adviceInProblem matches the sentences from the first that recommends a command.
+	adviceInProblem = regexp.MustCompile("\\. [^.`]*`meridian .*")
+)
+
+// verifyLogs runs the checker "logs", which is `meridian verify`. It has no timeout.
 func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	v := clients.Verdict{Judge: "logs", Unit: "records"}
 	c, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note)
@@ -18,21 +40,90 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 		v.Undecided = err.Error()
 		return v
 	}
+
 	r.Note("replaying the event log of every node")
-	found, err := c.Client().Verify(ctx)
-	for _, n := range found.Nodes {
-		v.Checked += int(n.Seq)
-		for _, p := range n.Problems {
-			v.Violation = cmp.Or(v.Violation, n.Name+": "+p)
+	var skipped []string
+	watched := freshness.Watch(ctx, func(n freshness.Notice) {
+		if n.Kind == freshness.Skipped {
+			skipped = append(skipped, n.Text)
 		}
-		if !n.ChainOK {
-			v.Violation = cmp.Or(v.Violation, n.Name+": the event log's hash chain is broken")
-		}
-	}
+	})
+	found, err := c.Client().Verify(watched)
 	if err != nil {
 		v.Undecided = err.Error()
 	}
+
+	for _, n := range found.Nodes {
+		v.Checked += int(n.Seq)
+		if v.Violation == "" && len(n.Problems) > 0 { // a broken hash chain is among them
+			v.Violation = describeProblems(ctx, c, n)
+		}
+	}
 	const replayed = "replayed the event logs of %d nodes and compared them with the nodes' states"
-	v.Notes = []string{fmt.Sprintf(replayed, len(found.Nodes))}
+	v.Notes = append([]string{fmt.Sprintf(replayed, len(found.Nodes))}, skipped...)
 	return v
+}
+
+// describeProblems returns a node's name, its first problem, and the keys that its problems concern, so that their
+// events are saved. It omits advice, because the cluster may be gone when a person reads it.
+func describeProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerification) string {
+	text := n.Name + ": " + adviceInProblem.ReplaceAllString(n.Problems[0], "")
+	var named []string
+	for _, id := range keysOfProblems(ctx, c, n) {
+		name := "key " + id
+		if len(named) < maxNamedKeys && !slices.Contains(named, name) && !strings.Contains(text, name) {
+			named = append(named, name)
+		}
+	}
+	if len(named) == 0 {
+		return text
+	}
+	return text + "; see " + strings.Join(named, ", ")
+}
+
+// keysOfProblems returns the keys that a node's problems name, or whose events are in a log record that they name.
+// The other nodes' versions of that record come first, because they have what the node has lost.
+func keysOfProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerification) (keys []string) {
+	region, _ := c.File.Region(layout.RegionOf(n.Name))
+	others := slices.DeleteFunc(region.Names(), func(name string) bool { return name == n.Name })
+	for _, problem := range n.Problems {
+		if strings.HasPrefix(problem, "audit log: ") { // whose records have numbers too
+			continue
+		}
+		keys = append(keys, keyInProblem.FindAllString(problem, -1)...)
+		if match := recordInProblem.FindStringSubmatch(problem); match != nil {
+			seq, _ := strconv.ParseUint(match[1], 10, 64)
+			for _, name := range append(others, n.Name) {
+				keys = append(keys, keysOfRecord(ctx, c, name, seq)...)
+			}
+		}
+	}
+	return keys
+}
+
+// keysOfRecord returns the keys that have events in one record of a node's log. It returns none if it cannot read it.
+func keysOfRecord(ctx context.Context, c *cluster.Cluster, name string, seq uint64) []string {
+	node, err := control.Connect(c.Program.Network, c.Dir, name)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	var stored control.Record
+	for stored = range node.Records(ctx, seq) {
+		break
+	}
+	record, err := codec.DecodeRecord(stored.Record)
+	if err != nil || stored.Seq != seq {
+		return nil
+	}
+
+	var keys []string
+	for _, event := range record.Events {
+		_, key, _, _ := codec.Describe(event)
+		if key != "" {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }

@@ -1,0 +1,146 @@
+package chaos
+
+import (
+	"crypto/rand"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/keystore"
+)
+
+// damagedNode is the first of its Region, so that blaming those that differ from the first would be wrong.
+const damagedRegion, damagedNode = "us-east-1", "us-east-1/1"
+
+// stopWithKey returns a cluster whose damagedNode has stopped after it applied the creation of a key.
+func stopWithKey(t *testing.T) (c *bubbletest.Cluster, key string) {
+	c = bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{damagedRegion}, Nodes: 3}})
+	key = c.KMS(damagedRegion).Make(false)
+	c.At(damagedNode).Keys()
+	kmstest.OK(t, c.Stop(t.Context(), damagedNode))
+	return c, key
+}
+
+// applyOffline applies an entry to the state of damagedNode.
+func applyOffline(t *testing.T, c *bubbletest.Cluster, entry eventlog.Entry) {
+	store, err := keystore.Open(keystore.Config{
+		Dir:       c.Dir.Node(damagedNode).State(),
+		ClusterID: c.File.ID,
+		Region:    damagedRegion,
+		Domain:    region.Domain{Place: keyengine.Place{Partition: "aws", Region: damagedRegion}},
+		Fatal:     func(err error) { panic(err) },
+	})
+	kmstest.OK(t, err)
+	kmstest.OK(t, store.Apply([]eventlog.Entry{entry})[0].Err)
+	kmstest.OK(t, store.Close())
+}
+
+// lastEntry returns the leader's last Raft entry, which must have a log record, without its key material.
+func lastEntry(t *testing.T, c *bubbletest.Cluster) eventlog.Entry {
+	for _, name := range []string{"us-east-1/2", "us-east-1/3"} {
+		c.At(name).Keys() // waits until the node has applied the entry
+	}
+	leader := c.Leader(damagedRegion)
+	status, err := c.Client().NodeStatus(t.Context(), leader)
+	kmstest.OK(t, err)
+	node, err := control.Connect(c.Program.Network, c.Dir, leader)
+	kmstest.OK(t, err)
+	entry := eventlog.Entry{Index: status.LastIndex, Term: status.Term}
+	for stored, err := range node.Records(t.Context(), status.Seq) {
+		kmstest.OK(t, err)
+		record, err := codec.DecodeRecord(stored.Record)
+		kmstest.OK(t, err)
+		record.Hash = nil // which would stop a node that has diverged
+		entry.Data = codec.EncodeEntry(record, nil)
+	}
+	return entry
+}
+
+// expectLogs runs the checker "logs". Its violation must have each of texts, or be empty if there are none.
+func expectLogs(t *testing.T, c *bubbletest.Cluster, texts ...string) {
+	t.Helper()
+	r := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster}
+	v := r.verifyLogs(t.Context())
+	if len(texts) == 0 {
+		if !v.OK() {
+			t.Errorf("got %v, want a pass", v)
+		}
+		return
+	}
+	if !strings.HasPrefix(v.Violation, damagedNode+": ") {
+		t.Errorf("the violation %q does not begin with the damaged node", v.Violation)
+	}
+	if strings.Contains(v.Violation, "meridian") {
+		t.Errorf("the violation %q recommends a command", v.Violation)
+	}
+	for _, text := range texts {
+		if !strings.Contains(v.Violation, text) {
+			t.Errorf("the violation %q lacks %q", v.Violation, text)
+		}
+	}
+}
+
+func TestLogsFindsLostRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const outvoted = "from that of the majority (us-east-1/2, us-east-1/3)"
+		c, key := stopWithKey(t)
+		user := c.KMS(damagedRegion).Trying(10) // the Region may be electing a leader
+		_, err := user.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &key})
+		kmstest.OK(t, err)
+		disable := lastEntry(t, c)
+		expectLogs(t, c) // the node only lags
+
+		applyOffline(t, c, eventlog.Entry{Index: disable.Index, Term: disable.Term})
+		expectLogs(t, c, outvoted, "; see key "+key)
+
+		_, err = user.UpdateKeyDescription(t.Context(), &kms.UpdateKeyDescriptionInput{KeyId: &key, Description: &key})
+		kmstest.OK(t, err)
+		applyOffline(t, c, lastEntry(t, c))
+		user.Make(false)
+		expectLogs(t, c, outvoted, "; see key "+key)
+
+		found, err := c.Client().Verify(t.Context())
+		kmstest.OK(t, err)
+		if text := found.Text(); !strings.Contains(text, outvoted+". Next: `meridian replace us-east-1/1`") {
+			t.Errorf("verify does not advise replacing the node:\n%s", text)
+		}
+		for i, n := range found.Nodes {
+			if !n.ChainOK {
+				t.Errorf("the hash chain of %s counts as broken", n.Name)
+			}
+			if i > 0 && len(n.Problems) > 0 {
+				t.Errorf("%s has the problems %q, want none", n.Name, n.Problems)
+			}
+		}
+	})
+}
+
+func TestLogsNamesKeyOfLostMaterial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stopWithKey(t)
+		key := c.KMS(damagedRegion).Trying(10).Make(false)
+		applyOffline(t, c, lastEntry(t, c))
+		expectLogs(t, c, "is missing from key "+key)
+	})
+}
+
+func TestLogsNamesKeyOfUndecryptableMaterial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, key := stopWithKey(t)
+		other, err := keyring.New(c.File.ID, damagedRegion, rand.Reader)
+		kmstest.OK(t, err)
+		kmstest.OK(t, c.Dir.Node(damagedNode).Ring().Save(other, rand.Reader))
+		expectLogs(t, c, "cannot decrypt 1 of 1 key materials, such as that of key "+key)
+	})
+}

@@ -208,7 +208,8 @@ func TestAdviceNamesOwnerOfForeignDirectory(t *testing.T) {
 			wantError(t, r.run("start "+name), nil, "belongs to node "+owner)
 
 			status := r.status()
-			for _, want := range []string{"belongs to node " + owner, "if this persists: meridian replace " + name} {
+			fallback := "if this persists: meridian replace " + name + "\n  which loses: the key ring in that directory"
+			for _, want := range []string{"belongs to node " + owner, fallback} {
 				if !strings.Contains(status, want) {
 					t.Errorf("the status lacks %q:\n%s", want, status)
 				}

@@ -68,8 +68,11 @@ func TestViolationShowsRetriesAndMessages(t *testing.T) {
 			t.Errorf("want only CreateKey shown as retried:\n%s", text)
 		}
 		report := &Report{Attempts: r.factory.attempts.list()}
-		report.Verdicts = []clients.Verdict{{Judge: "logs", Violation: "another"}, {Judge: "fresh"}, violation}
-		_, section, _ := strings.Cut(renderHTML(t, report), "<h2>Violation: linearizable")
+		report.Verdicts = []clients.Verdict{{Judge: "fresh"}, violation, {Judge: "logs", Violation: "the cause"}}
+		before, section, _ := strings.Cut(renderHTML(t, report), "<h2>Violation: linearizable")
+		if !strings.Contains(before, "<h2>Violation: logs") {
+			t.Error("the finding about a node is not the first")
+		}
 		for _, want := range []string{
 			"CreateKey (retried: 2 attempts)", "2 of CreateKey", "1 of DescribeKey", "is not found",
 		} {

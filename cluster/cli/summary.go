@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 )
 
@@ -21,9 +22,6 @@ const (
 	maxNamedNodes   = 3  // for one checker
 	shortKeyWidth   = 13 // in the details, whose heading has the whole ID
 )
-
-// nodeCheckers find a defect in one node, such as a crash, which explains what the others find in the responses.
-var nodeCheckers = []string{"process", "exits", "logs", "shredding", "audit"}
 
 // showWithSummary is like show for the text body+closing, and prints the summary's lines to stderr between the two.
 func (a *app) showWithSummary(v any, body string, summary []string, closing string) error {
@@ -75,12 +73,9 @@ type finding struct {
 	nodes    []string
 }
 
-// findingsOf returns a finding for each checker that did not pass: violations first, and among them those of nodes.
+// findingsOf returns a finding for each checker that did not pass, the likeliest cause first.
 func findingsOf(verdicts []clients.Verdict) (findings []finding) {
-	for _, v := range verdicts {
-		if v.OK() {
-			continue
-		}
+	for _, v := range checkreport.CausesFirst(verdicts) {
 		f := newFinding(v)
 		isSame := func(g finding) bool { return g.checker == f.checker && g.violated == f.violated }
 		i := slices.IndexFunc(findings, isSame) // "exits" has a verdict for each process
@@ -90,7 +85,6 @@ func findingsOf(verdicts []clients.Verdict) (findings []finding) {
 			findings[i].nodes = append(findings[i].nodes, f.nodes[0])
 		}
 	}
-	slices.SortStableFunc(findings, func(a, b finding) int { return a.rank() - b.rank() })
 	return findings
 }
 
@@ -122,17 +116,6 @@ func newFinding(v clients.Verdict) finding {
 		f.nodes = []string{node}
 	}
 	return f
-}
-
-func (f finding) rank() int {
-	rank := slices.Index(nodeCheckers, f.checker)
-	if rank < 0 {
-		rank = len(nodeCheckers)
-	}
-	if !f.violated {
-		rank += len(nodeCheckers) + 1
-	}
-	return rank
 }
 
 func (f finding) verdict() string {

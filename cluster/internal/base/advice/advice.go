@@ -59,7 +59,7 @@ func Omit(text string, err error) string {
 
 // commandClause matches a clause that recommends a command, up to the end of the clause. Only a few words may precede
 // the command, or else the clause is a statement that mentions it.
-var commandClause = regexp.MustCompile("(\\. Next)?[:;,] [^:;,`\n]{0,30}`[^`\n]*meridian'? [^`\n]*`[^;)\n]*")
+var commandClause = regexp.MustCompile("(\\. Next)?[.:;,] [^.:;,`\n]{0,30}`[^`\n]*meridian'? [^`\n]*`[^;)\n]*")
 
 // OmitCommands is like [Omit] for a text whose errors are no longer at hand, such as a verdict's.
 func OmitCommands(text string) string { return commandClause.ReplaceAllString(text, "") }

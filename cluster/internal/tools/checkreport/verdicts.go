@@ -38,6 +38,27 @@ var properties = map[string]string{
 	"effects":      "Each logged write did what it asked, each refusal had a cause, and no scheduled work is early.",
 }
 
+// nodeCheckers find a defect in one node, such as a crash, which explains what the others find in the responses.
+var nodeCheckers = []string{"process", "exits", "logs", "shredding", "audit"}
+
+// CausesFirst returns the verdicts that did not pass: the violations before the undecided ones, and in each group the
+// findings about a node first.
+func CausesFirst(verdicts []clients.Verdict) []clients.Verdict {
+	rank := func(v clients.Verdict) int {
+		position := slices.Index(nodeCheckers, v.Judge)
+		if position < 0 {
+			position = len(nodeCheckers)
+		}
+		if v.Violation == "" {
+			position += len(nodeCheckers) + 1
+		}
+		return position
+	}
+	failed := slices.DeleteFunc(slices.Clone(verdicts), clients.Verdict.OK)
+	slices.SortStableFunc(failed, func(a, b clients.Verdict) int { return rank(a) - rank(b) })
+	return failed
+}
+
 // OmitAdvice removes the commands that the verdicts recommend, because their cluster or its recording is gone.
 func OmitAdvice(verdicts []clients.Verdict) {
 	for i := range verdicts {
@@ -50,8 +71,8 @@ func OmitAdvice(verdicts []clients.Verdict) {
 	}
 }
 
-// NewPage returns a page with the overall verdict, and a section for each checker that found a
-// violation or was inconclusive. A violation's chart shows those of the faults that were active meanwhile.
+// NewPage returns a page with the overall verdict, and a section for each verdict of [CausesFirst]. A violation's chart
+// shows those of the faults that were active meanwhile.
 func NewPage(title string, verdicts []clients.Verdict, faults ...Fault) *report.Page {
 	p := &report.Page{Title: title}
 	names := map[string][]string{} // of checkers, by result
@@ -81,14 +102,11 @@ func NewPage(title string, verdicts []clients.Verdict, faults ...Fault) *report.
 		p.Summary += fmt.Sprintf(" %s bypassed the recording.", view.Count(int(n), "request"))
 	}
 
-	for _, v := range verdicts {
+	for _, v := range CausesFirst(verdicts) {
 		if v.Violation != "" {
 			section := report.Section{Title: "Violation: " + v.Judge, Blocks: violation(v, faults), Violation: true}
 			p.Sections = append(p.Sections, section)
-		}
-	}
-	for _, v := range verdicts {
-		if v.Violation == "" && v.Undecided != "" {
+		} else {
 			p.Add("Inconclusive: "+v.Judge, report.Facts{{Name: "Reason", Value: v.Undecided}})
 		}
 	}

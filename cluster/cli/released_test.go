@@ -172,7 +172,7 @@ func load(t *testing.T) *source {
 }
 
 // collectJSONFields adds each command's -o json fields to found. It derives them from the types
-// passed to show, showLine and printJSON.
+// passed to jsonPrinters.
 func (s *source) collectJSONFields(found map[string]bool) {
 	for o, d := range s.funcs {
 		if !buildsCommand(o) {
@@ -218,13 +218,16 @@ func buildsCommand(o types.Object) bool {
 	return results.Len() > 0 && results.At(0).Type().String() == "*github.com/spf13/cobra.Command"
 }
 
+// jsonPrinters lists the methods that print their first argument with -o json.
+var jsonPrinters = []string{"show", "showLine", "showWithSummary", "showChaos", "printJSON"}
+
 // walkPrinted calls found for each expression that d, or a function it uses in this package, prints
 // as JSON. It does not descend into functions that build other commands.
 func (s *source) walkPrinted(d *ast.FuncDecl, seen map[types.Object]bool, found func(ast.Expr)) {
 	ast.Inspect(d, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
-			if f, ok := n.Fun.(*ast.SelectorExpr); ok && slices.Contains([]string{"show", "showLine", "printJSON"}, f.Sel.Name) {
+			if f, ok := n.Fun.(*ast.SelectorExpr); ok && slices.Contains(jsonPrinters, f.Sel.Name) {
 				found(n.Args[0])
 			}
 		case *ast.Ident:

@@ -16,9 +16,12 @@ import (
 // takes under a millisecond. Random readers miss that window. So on a disposable cluster, each node's writer follows
 // every acknowledged write with a read that shows it, and sends that read to all nodes of the Region at once.
 
-// readBackPace is the mean delay between the writes of such a writer in a Region of up to three nodes. Every other
-// write is to a hot key.
-const readBackPace = nodeWriterPace / 2
+// readBackPace is the mean delay between the writes of such a writer in a Region of up to three nodes. A faster
+// pace finds more, but this one already adds about a third to a run's requests.
+const readBackPace = 350 * time.Millisecond
+
+// hotWriteEvery is the distance between its writes to a hot key. The others go to its own key.
+const hotWriteEvery = 3
 
 // Time limits of a read, for which no writer waits.
 const (
@@ -56,8 +59,9 @@ var ownKeyCycle = []struct {
 	{"DisableKey", []read{{op: "Encrypt", byAlias: true}}},
 	{"TagResource", []read{{op: "ListResourceTags"}}},
 	{"EnableKey", []read{{op: "DescribeKey", byAlias: true}, {op: "Encrypt"}}},
+	{"CreateGrant", []read{{op: "ListGrants"}}},
 	{"UpdateAlias", []read{{op: "Encrypt", byAlias: true}, {op: "DescribeKey", byAlias: true}}},
-	{"DeleteAlias", []read{{op: "DescribeKey", byAlias: true}, {op: "Encrypt", byAlias: true}}},
+	{"DeleteAlias", []read{{op: "ListAliases"}, {op: "Encrypt", byAlias: true}}},
 }
 
 // crowdedPace lengthens the pace of a node's client in a Region of more than three nodes. Each write is read back at
@@ -97,7 +101,7 @@ func (c readBackClient) read(ctx context.Context, key *requestgen.Key, step requ
 	c.generator.Do(ctx, key, step)
 }
 
-// A readBackWriter is the writer of a node on a disposable cluster. It alternates between the hot keys and its own.
+// A readBackWriter is the writer of a node on a disposable cluster. It changes the hot keys, and a key of its own.
 type readBackWriter struct {
 	*client
 	number  int              // of its node in the Region, from 0
@@ -114,7 +118,7 @@ func (w *readBackWriter) work(ctx context.Context, script *Script) {
 	defer w.reading.Wait()
 	for n := w.number; ctx.Err() == nil; n++ {
 		s := script.Next()
-		if n%2 == 0 {
+		if n%hotWriteEvery == 0 {
 			w.changeHotKey(context.WithoutCancel(ctx), s)
 		} else {
 			w.changeOwnKey(context.WithoutCancel(ctx), s)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,14 +19,14 @@ import (
 // no second copy, and the state machine checks the data while it arrives.
 
 const (
-	// obsoleteCheckInterval is how long the file of a silent sender can outlast its use.
-	obsoleteCheckInterval = time.Second
-	progressInterval      = 10 * time.Second
+	pollInterval     = 50 * time.Millisecond // for Raft's term, leader and applied index
+	progressInterval = 10 * time.Second
 )
 
 var (
 	errSuperseded = errors.New("a newer transfer of a snapshot has begun")
 	errObsolete   = errors.New("the snapshot's sender is deposed, or its entries are applied")
+	errApplied    = errors.New("the previous transfer has installed the snapshot's entries")
 )
 
 // A snapshotReceiver receives the snapshots that leaders send, and stores at most one at a time.
@@ -34,9 +35,18 @@ type snapshotReceiver struct {
 	arrived chan raft.RPC // InstallSnapshot RPCs that no longer read from the network
 	// slot is held by the transfer that has a sink. It is a channel because a wait for a mutex would stall virtual
 	// time under testing/synctest.
-	slot         chan struct{}
-	cancelLatest context.CancelCauseFunc // used only by start
+	slot    chan struct{}
+	storing atomic.Pointer[incomingSnapshot] // the transfer that has a sink, if any
+	latest  *incomingSnapshot                // used only by start
 }
+
+// An incomingSnapshot is one transfer of a snapshot.
+type incomingSnapshot struct {
+	*raft.InstallSnapshotRequest
+	cancel context.CancelCauseFunc
+}
+
+func (in *incomingSnapshot) sender() raft.ServerID { return raft.ServerID(in.ID) }
 
 func newSnapshotReceiver(l *Log) *snapshotReceiver {
 	return &snapshotReceiver{log: l, arrived: make(chan raft.RPC), slot: make(chan struct{}, 1)}
@@ -45,112 +55,161 @@ func newSnapshotReceiver(l *Log) *snapshotReceiver {
 // start handles an InstallSnapshot RPC in the background. Calls must not be concurrent.
 func (s *snapshotReceiver) start(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
 	ctx, cancel := context.WithCancelCause(s.log.ctx)
-	if s.isObsolete(request) {
-		cancel(errObsolete)
-	} else {
-		if s.cancelLatest != nil {
-			s.cancelLatest(errSuperseded)
-		}
-		s.cancelLatest = cancel
+	in := &incomingSnapshot{InstallSnapshotRequest: request, cancel: cancel}
+	if !s.termEnded(in) && !s.isApplied(in) {
+		s.supersede(in)
 	}
 
+	go s.cancelIfObsolete(ctx, in)
 	go func() {
 		defer cancel(nil)
-		response := s.receive(ctx, request, rpc.Reader)
+		response, err := s.receive(ctx, in, rpc.Reader)
+		if err != nil {
+			s.log.cfg.Logger.Warn("discarded a Raft snapshot", "index", in.LastLogIndex, "err", err)
+			response = raft.RPCResponse{Response: &hangUp{}, Error: err}
+		}
 		rpc.Respond(response.Response, response.Error)
 	}()
 }
 
-// isObsolete reports whether Raft would not install the snapshot. Once true, it stays true.
-func (s *snapshotReceiver) isObsolete(request *raft.InstallSnapshotRequest) bool {
-	return request.Term < s.log.raft.CurrentTerm() || request.LastLogIndex <= s.log.raft.AppliedIndex()
-}
-
-// receive installs the snapshot in body, and returns the response to its sender. It always reads body to its end,
-// because the transport reads the next request from the same connection.
-func (s *snapshotReceiver) receive(
-	ctx context.Context, request *raft.InstallSnapshotRequest, body io.Reader,
-) raft.RPCResponse {
-	// A read from the network cannot be interrupted, but one from a pipe can.
-	data, pipe := io.Pipe()
-	drained := make(chan struct{})
-	go func() {
-		defer close(drained)
-		_, err := io.Copy(pipe, body)
-		pipe.CloseWithError(err)
-		_, _ = io.Copy(io.Discard, body) // the transport meets any error again
-	}()
-	go s.interruptIfUnwanted(ctx, request, pipe, drained)
-
-	response, err := s.install(ctx, request, data)
-	data.Close()
-	if err != nil {
-		s.log.cfg.Logger.Warn("discarded a Raft snapshot", "index", request.LastLogIndex, "err", err)
+// supersede cancels the transfers that began before in. Only that of a re-elected sender continues, and in waits for
+// it. A leader that needs this node for its quorum is re-elected after each outage of their link, and could otherwise
+// never complete a long transfer.
+func (s *snapshotReceiver) supersede(in *incomingSnapshot) {
+	storing := s.storing.Load()
+	if s.latest != nil && s.latest != storing {
+		s.latest.cancel(errSuperseded)
 	}
-	<-drained
-
-	switch {
-	case err == nil:
-		return response
-	case s.isObsolete(request): // the response needs no data
-		return s.submit(request, strings.NewReader(""))
-	default:
-		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{}, Error: err}
+	s.latest = in
+	if storing == nil {
+		return
+	}
+	reelected := storing.sender() == in.sender() && storing.Term < in.Term
+	if !reelected {
+		storing.cancel(errSuperseded)
 	}
 }
 
-// interruptIfUnwanted closes pipe once ctx is done or the snapshot is obsolete, unless all of it has arrived by then.
-func (s *snapshotReceiver) interruptIfUnwanted(
-	ctx context.Context, request *raft.InstallSnapshotRequest, pipe *io.PipeWriter, drained <-chan struct{},
-) {
-	for !s.isObsolete(request) {
+func (s *snapshotReceiver) termEnded(in *incomingSnapshot) bool {
+	return in.Term < s.log.raft.CurrentTerm()
+}
+
+func (s *snapshotReceiver) isApplied(in *incomingSnapshot) bool {
+	return in.LastLogIndex <= s.log.raft.AppliedIndex()
+}
+
+// isObsolete reports whether a transfer is of no further use. A snapshot holds only committed entries, so one that is
+// being stored outlasts its term, until another node leads.
+func (s *snapshotReceiver) isObsolete(in *incomingSnapshot) bool {
+	termEnded := s.termEnded(in)
+	if s.storing.Load() != in {
+		return termEnded
+	}
+	_, leader := s.log.raft.LeaderWithID()
+	hasSuccessor := termEnded && leader != "" && leader != in.sender()
+	return hasSuccessor || s.isApplied(in)
+}
+
+func (s *snapshotReceiver) cancelIfObsolete(ctx context.Context, in *incomingSnapshot) {
+	for !s.isObsolete(in) {
 		select {
-		case <-time.After(obsoleteCheckInterval):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			pipe.CloseWithError(context.Cause(ctx))
-			return
-		case <-drained:
 			return
 		}
 	}
-	pipe.CloseWithError(errObsolete)
+	in.cancel(errObsolete)
+}
+
+// receive reads body to its end, and returns Raft's response. After an error, a part of body may be unread.
+func (s *snapshotReceiver) receive(
+	ctx context.Context, in *incomingSnapshot, body io.Reader,
+) (raft.RPCResponse, error) {
+	// A read from the network cannot be interrupted, but one from a pipe can.
+	data, pipe := io.Pipe()
+	go func() {
+		_, err := io.Copy(pipe, body)
+		pipe.CloseWithError(err)
+	}()
+	context.AfterFunc(ctx, func() { pipe.CloseWithError(context.Cause(ctx)) })
+
+	if !s.isApplied(in) {
+		response, err := s.install(ctx, in, data)
+		if !errors.Is(err, errApplied) {
+			return response, err
+		}
+	}
+
+	// The sender repeats the snapshot until it gets a response, which it reads only after it has sent all data.
+	if _, err := io.CopyN(io.Discard, data, in.Size); err != nil {
+		return raft.RPCResponse{}, err
+	}
+	return s.submit(in.InstallSnapshotRequest, strings.NewReader("")), nil
 }
 
 // install stores the snapshot in data, and then lets Raft install it. After an error, Raft has not seen it. No file
 // remains unless Raft has committed it.
 func (s *snapshotReceiver) install(
-	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
+	ctx context.Context, in *incomingSnapshot, data io.Reader,
 ) (response raft.RPCResponse, err error) {
 	select {
 	case s.slot <- struct{}{}:
 		defer func() { <-s.slot }()
 	case <-ctx.Done():
 	}
-	if ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil:
 		return response, context.Cause(ctx)
-	}
-	if s.isObsolete(request) { // the previous transfer may have installed it
+	case s.termEnded(in):
 		return response, errObsolete
+	case s.isApplied(in):
+		return response, errApplied
+	case in.SnapshotVersion != raft.SnapshotVersionMax: // the only one that any release sends
+		return response, fmt.Errorf("unsupported snapshot version %d", in.SnapshotVersion)
 	}
-	if request.SnapshotVersion != raft.SnapshotVersionMax { // the only one that any release sends
-		return response, fmt.Errorf("unsupported snapshot version %d", request.SnapshotVersion)
-	}
+	s.storing.Store(in)
+	defer s.storing.Store(nil)
 
 	store := s.log.stores.snapshots
-	members := raft.DecodeConfiguration(request.Configuration)
-	sink, err := store.Create(request.SnapshotVersion, request.LastLogIndex, request.LastLogTerm,
-		members, request.ConfigurationIndex, s.log.cfg.Transport)
+	members := raft.DecodeConfiguration(in.Configuration)
+	sink, err := store.Create(in.SnapshotVersion, in.LastLogIndex, in.LastLogTerm,
+		members, in.ConfigurationIndex, s.log.cfg.Transport)
 	if err != nil {
 		return response, err
 	}
 	defer func() { _ = sink.Cancel() }() // no effect after a commit; the next start removes what it leaves
-	if err := s.fill(sink, request, data); err != nil {
+	if err := s.fill(sink, in.InstallSnapshotRequest, data); err != nil {
+		return response, err
+	}
+	request, err := s.inCurrentTerm(ctx, in)
+	if err != nil {
 		return response, err
 	}
 
-	store.received.Store(&receivedSink{SnapshotSink: sink, index: request.LastLogIndex})
+	store.received.Store(&receivedSink{SnapshotSink: sink, index: in.LastLogIndex})
 	defer store.received.Store(nil)
-	return s.submit(request, io.LimitReader(placeholder{}, request.Size)), nil
+	return s.submit(request, io.LimitReader(placeholder{}, in.Size)), nil
+}
+
+// inCurrentTerm returns the request as its sender would send it now, because Raft rejects one of an earlier term. If
+// the term has ended, it waits until the sender leads again.
+func (s *snapshotReceiver) inCurrentTerm(
+	ctx context.Context, in *incomingSnapshot,
+) (*raft.InstallSnapshotRequest, error) {
+	request := *in.InstallSnapshotRequest
+	for {
+		term := s.log.raft.CurrentTerm()
+		_, leader := s.log.raft.LeaderWithID()
+		if request.Term >= term || leader == in.sender() {
+			request.Term = max(request.Term, term)
+			return &request, nil
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
 }
 
 // fill copies the whole snapshot from data to sink, and logs its progress.
@@ -205,3 +264,16 @@ type placeholder struct{}
 
 // Read implements io.Reader.
 func (placeholder) Read(b []byte) (int, error) { return len(b), nil }
+
+// hangUp is a response that cannot be encoded, which is the only way to make the library's transport close a
+// connection. It would otherwise read the rest of a snapshot as the next request. Discarding that rest instead would
+// take a slow link from the next transfer, and from the heartbeats.
+type hangUp struct{}
+
+var errHangUp = errors.New("closing the connection of a discarded snapshot") // the transport logs it
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (*hangUp) MarshalBinary() ([]byte, error) { return nil, errHangUp }
+
+// UnmarshalBinary implements encoding.BinaryUnmarshaler, without which the encoder ignores MarshalBinary.
+func (*hangUp) UnmarshalBinary([]byte) error { return errHangUp }

@@ -81,6 +81,9 @@ func (x *transfer) end(last []byte) error {
 
 func (x *transfer) finish() error { return x.end(x.data[len(x.data)-1:]) }
 
+// becomeSuccessor makes later requests come from another node.
+func (l *fakeLeader) becomeSuccessor() { l.header.ID = []byte("n3") }
+
 // wantFiles checks the numbers of the follower's unfinished and committed snapshots.
 func (l *fakeLeader) wantFiles(unfinished, committed int) {
 	l.t.Helper()
@@ -108,10 +111,11 @@ func TestFollowerServesRaftWhileItReceivesSnapshot(t *testing.T) {
 		if err != nil || !vote.Granted {
 			t.Errorf("the follower did not vote: %v", err)
 		}
+		l.becomeSuccessor()
 		l.entries(4, 0, 0, 2, 2)
 
-		if err := x.finish(); err == nil || x.response.Term != 4 {
-			t.Errorf("the deposed sender got %v, want a rejection in term 4", err)
+		if err := x.finish(); err == nil {
+			t.Error("the follower accepted the snapshot of a deposed sender")
 		}
 		l.wantFiles(0, 0)
 	})
@@ -132,6 +136,79 @@ func TestSnapshotSurvivesOutage(t *testing.T) {
 		}
 		if members, err := l.log.Members(t.Context()); len(members) != 1 {
 			t.Errorf("the follower has the members %v, want the snapshot's: %v", members, err)
+		}
+	})
+}
+
+// A leader that needs the follower for its quorum is re-elected after each outage, and then sends the snapshot again.
+func TestSnapshotSurvivesReelection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		first := l.beginSnapshot(3, 5)
+		l.entries(4, 0, 0, 0, 0)
+		second := l.beginSnapshot(4, 5)
+		l.entries(5, 0, 0, 0, 0)
+		third := l.beginSnapshot(5, 5)
+		time.Sleep(2 * time.Second)
+		l.wantFiles(1, 0)
+
+		l.entries(5, 0, 0, 0, 0)
+		_ = first.finish() // the response is of no use to the sender, whose term has ended
+		l.wantFiles(0, 1)
+		if at := l.state.Applied(); at.Index != 5 {
+			t.Errorf("the follower is at %+v, want index 5", at)
+		}
+		if err := second.finish(); err == nil {
+			t.Error("the follower acknowledged a transfer that a later one has superseded")
+		}
+		if err := third.finish(); err != nil {
+			t.Errorf("the follower did not acknowledge the snapshot in the current term: %v", err)
+		}
+		l.wantFiles(0, 1)
+	})
+}
+
+func TestSnapshotThatArrivesInElectionWaitsForTheWinner(t *testing.T) {
+	for _, reelected := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newFakeLeader(t)
+			x := l.beginSnapshot(3, 5)
+			request := &raft.RequestVoteRequest{RPCHeader: l.header, Term: 4}
+			if err := l.from.RequestVote("n2", l.to, request, new(raft.RequestVoteResponse)); err != nil {
+				t.Fatal(err)
+			}
+			x.last <- x.data[len(x.data)-1:]
+			time.Sleep(2 * time.Second)
+			l.wantFiles(1, 0)
+
+			committed := 1
+			if !reelected {
+				l.becomeSuccessor()
+				committed = 0
+			}
+			l.entries(4, 0, 0, 0, 0)
+			<-x.done
+			l.wantFiles(0, committed)
+		})
+	}
+}
+
+// The rest of a discarded snapshot must neither occupy the link nor be read as a request.
+func TestDiscardedTransferLosesItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		l.entries(4, 0, 0, 0, 0)
+		const size = 64 << 20
+		request := &raft.InstallSnapshotRequest{
+			RPCHeader: l.header, SnapshotVersion: 1, Term: 3, LastLogIndex: 5, Size: size,
+		}
+		body := bytes.NewReader(make([]byte, size))
+		err := l.from.InstallSnapshot("n2", l.to, request, new(raft.InstallSnapshotResponse), struct{ io.Reader }{body})
+		if err == nil {
+			t.Error("the deposed sender got a response, want a closed connection")
+		}
+		if body.Len() == 0 {
+			t.Error("the follower has read the whole snapshot")
 		}
 	})
 }
@@ -179,7 +256,10 @@ func TestObsoleteSnapshotIsNotStored(t *testing.T) {
 		overtake     func(*fakeLeader)
 		acknowledged bool
 	}{
-		"deposed sender":  {func(l *fakeLeader) { l.entries(4, 0, 0, 1, 0) }, false},
+		"deposed sender": {func(l *fakeLeader) {
+			l.becomeSuccessor()
+			l.entries(4, 0, 0, 1, 0)
+		}, false},
 		"applied entries": {func(l *fakeLeader) { l.entries(3, 0, 0, 5, 5) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -193,10 +273,11 @@ func TestObsoleteSnapshotIsNotStored(t *testing.T) {
 				wanted := l.beginSnapshot(4, 9)
 				late := l.beginSnapshot(3, 5)
 				l.wantFiles(1, 0)
-				for _, x := range []*transfer{silent, late} {
-					if err := x.finish(); (err == nil) != tc.acknowledged {
-						t.Errorf("the sender got %v, want an acknowledgment: %t", err, tc.acknowledged)
-					}
+				if err := silent.finish(); err == nil {
+					t.Error("the follower acknowledged a snapshot that it has discarded")
+				}
+				if err := late.finish(); (err == nil) != tc.acknowledged {
+					t.Errorf("the sender got %v, want an acknowledgment: %t", err, tc.acknowledged)
 				}
 				if err := wanted.finish(); err != nil {
 					t.Errorf("an obsolete snapshot has displaced one that the follower needs: %v", err)

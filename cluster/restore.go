@@ -332,20 +332,14 @@ func (r *restorer) warnOfMissingRegions(backups []backup.Info) {
 	}
 }
 
-// warnOfReadReplicas names the read replicas of the restored Regions, which get only their voters back.
+// warnOfReadReplicas counts the read replicas of the restored Regions, which get only their voters back. It gives no
+// names, because the voters are numbered anew.
 func (r *restorer) warnOfReadReplicas(backups []backup.Info) {
 	for _, b := range backups {
 		region, _ := r.original.Region(b.Region) // the original has every restored Region
-		var names []string
-		for _, n := range region.Nodes {
-			if n.ReadReplica {
-				names = append(names, n.Name)
-			}
-		}
-		if len(names) > 0 {
-			r.note("warning: read replicas are not restored, so %s lacks %s. "+
-				"Once the cluster runs, add each with `meridian add %[1]s --read-replica`",
-				b.Region, strings.Join(names, ", "))
+		if replicas := len(region.Nodes) - len(region.Voters()); replicas > 0 {
+			r.note("warning: read replicas are not restored, and %s had %d. "+
+				"Once the cluster runs, add each with `meridian add %[1]s --read-replica`", b.Region, replicas)
 		}
 	}
 }

@@ -144,7 +144,7 @@ func TestRestoreKeepsSettings(t *testing.T) {
 	})
 }
 
-func TestRestoreNamesOmittedReadReplicas(t *testing.T) {
+func TestRestoreWarnsOfOmittedReadReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
@@ -164,7 +164,7 @@ func TestRestoreNamesOmittedReadReplicas(t *testing.T) {
 		program := process.Program{Network: memnet.New().Host()}
 		_, _, err := cluster.Restore(ctx, filepath.Join(t.TempDir(), "restored"), o, program, note)
 		must(t, err)
-		want := []string{"warning: read replicas are not restored, so " + west + " lacks " + west + "/2. " +
+		want := []string{"warning: read replicas are not restored, and " + west + " had 1. " +
 			"Once the cluster runs, add each with `meridian add " + west + " --read-replica`"}
 		if !slices.Equal(warnings, want) {
 			t.Errorf("restore printed %q, want %q", warnings, want)

@@ -165,13 +165,14 @@ func TestRecordingIsCompleteBeforeTheChecks(t *testing.T) {
 		o := Options{For: time.Second, Clients: 1, History: filepath.Join(t.TempDir(), "run.jsonl")}
 		o.Note = func(format string, _ ...any) { notes = append(notes, format) }
 		var complete []byte
-		ctx := recording.OnComplete(t.Context(), func() {
+		hooks := recording.HooksOf(t.Context())
+		hooks.Complete = func() {
 			complete, _ = os.ReadFile(o.History) // compared below
 			if last := notes[len(notes)-1]; !strings.HasPrefix(last, "faults healed") {
 				t.Errorf("the recording was complete only after the step %q", last)
 			}
-		})
-		_, err := Run(ctx, newRecordedRun(t, "us-east-1").c, o)
+		}
+		_, err := Run(recording.WithHooks(t.Context(), hooks), newRecordedRun(t, "us-east-1").c, o)
 		kmstest.OK(t, err)
 
 		final, err := os.ReadFile(o.History)

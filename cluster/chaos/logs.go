@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/eventlog/codec"
@@ -42,13 +41,7 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	}
 
 	r.Note("replaying the event log of every node")
-	var skipped []string
-	watched := freshness.Watch(ctx, func(n freshness.Notice) {
-		if n.Kind == freshness.Skipped {
-			skipped = append(skipped, n.Text)
-		}
-	})
-	found, err := c.Client().Verify(watched)
+	found, err := c.Client().Verify(ctx)
 	if err != nil {
 		v.Undecided = err.Error()
 	}
@@ -56,18 +49,26 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	for _, n := range found.Nodes {
 		v.Checked += int(n.Seq)
 		if v.Violation == "" && len(n.Problems) > 0 { // a broken hash chain is among them
-			v.Violation = describeProblems(ctx, c, n)
+			v.Violation = r.describeProblems(ctx, c, n)
 		}
 	}
 	const replayed = "replayed the event logs of %d nodes and compared them with the nodes' states"
-	v.Notes = append([]string{fmt.Sprintf(replayed, len(found.Nodes))}, skipped...)
+	v.Notes = []string{fmt.Sprintf(replayed, len(found.Nodes))}
+	for _, line := range found.Unchecked {
+		if strings.HasPrefix(line, "event log of ") { // the others concern audit logs and recoveries
+			v.Notes = append(v.Notes, "not checked: "+line)
+		}
+	}
 	return v
 }
 
 // describeProblems returns a node's name, its first problem, and the keys that its problems concern, so that their
-// events are saved. It omits advice, because the cluster may be gone when a person reads it.
-func describeProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerification) string {
-	text := n.Name + ": " + adviceInProblem.ReplaceAllString(n.Problems[0], "")
+// events are saved.
+func (r *run) describeProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerification) string {
+	text := n.Name + ": " + n.Problems[0]
+	if r.ownsCluster() {
+		text = adviceInProblem.ReplaceAllString(text, "")
+	}
 	var named []string
 	for _, id := range keysOfProblems(ctx, c, n) {
 		name := "key " + id

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"crypto/rand"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -70,7 +71,7 @@ func lastEntry(t *testing.T, c *bubbletest.Cluster) eventlog.Entry {
 // expectLogs runs the checker "logs". Its violation must have each of texts, or be empty if there are none.
 func expectLogs(t *testing.T, c *bubbletest.Cluster, texts ...string) {
 	t.Helper()
-	r := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster}
+	r := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster, disposable: true}
 	v := r.verifyLogs(t.Context())
 	if len(texts) == 0 {
 		if !v.OK() {
@@ -93,7 +94,7 @@ func expectLogs(t *testing.T, c *bubbletest.Cluster, texts ...string) {
 
 func TestLogsFindsLostRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const outvoted = "from that of the majority (us-east-1/2, us-east-1/3)"
+		const outvoted = "from that of the majority (us-east-1/2, us-east-1/3): it has lost a record"
 		c, key := stopWithKey(t)
 		user := c.KMS(damagedRegion).Trying(10) // the Region may be electing a leader
 		_, err := user.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &key})
@@ -110,6 +111,11 @@ func TestLogsFindsLostRecord(t *testing.T) {
 		user.Make(false)
 		expectLogs(t, c, outvoted, "; see key "+key)
 
+		onUsersCluster := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster}
+		if v := onUsersCluster.verifyLogs(t.Context()); !strings.Contains(v.Violation, "meridian replace us-east-1/1") {
+			t.Errorf("on a cluster that stays, the violation %q lacks the next step", v.Violation)
+		}
+
 		found, err := c.Client().Verify(t.Context())
 		kmstest.OK(t, err)
 		if text := found.Text(); !strings.Contains(text, outvoted+". Next: `meridian replace us-east-1/1`") {
@@ -122,6 +128,31 @@ func TestLogsFindsLostRecord(t *testing.T) {
 			if i > 0 && len(n.Problems) > 0 {
 				t.Errorf("%s has the problems %q, want none", n.Name, n.Problems)
 			}
+		}
+	})
+}
+
+func TestVerifyAdvisesStoppingANodeThatRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stopWithKey(t)
+		state, saved := c.Dir.Node(damagedNode).State(), t.TempDir()
+		kmstest.OK(t, os.CopyFS(saved, os.DirFS(state)))
+		kmstest.OK(t, c.Start(t.Context(), damagedNode)) // its Raft log must have the entry that it skips
+		c.KMS(damagedRegion).Trying(10).Make(false)
+		skipped := lastEntry(t, c)
+		c.At(damagedNode).Keys()
+		kmstest.OK(t, c.Stop(t.Context(), damagedNode))
+
+		kmstest.OK(t, os.RemoveAll(state))
+		kmstest.OK(t, os.CopyFS(state, os.DirFS(saved)))
+		applyOffline(t, c, eventlog.Entry{Index: skipped.Index, Term: skipped.Term})
+		_ = c.Start(t.Context(), damagedNode) // it runs, but stays one record behind, and so never gets ready
+
+		found, err := c.Client().Verify(t.Context())
+		kmstest.OK(t, err)
+		const want = "Next: `meridian stop us-east-1/1`, and then `meridian replace us-east-1/1`"
+		if text := found.Text(); !strings.Contains(text, want) {
+			t.Errorf("verify lacks %q:\n%s", want, text)
 		}
 	})
 }

@@ -1,11 +1,9 @@
 package client
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/divergence"
-	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -23,9 +21,9 @@ func (d observedDomain) ObserveRecord(e keystore.Stored) {
 	d.log.Add(e.Seq, e.Index, e.Chain, e.Digest)
 }
 
-// compareLogs adds a problem to each of nodes that disagrees with another node of its Region, and reports the
+// compareLogs adds a problem to each of nodes that disagrees with another node of its Region, and returns the
 // comparisons that were impossible. logs holds the nodes that could be read, by name.
-func (c *Client) compareLogs(ctx context.Context, nodes []view.NodeVerification, logs map[string]*divergence.Node) {
+func (c *Client) compareLogs(nodes []view.NodeVerification, logs map[string]*divergence.Node) (unchecked []string) {
 	for _, r := range c.File.Regions {
 		var read []*divergence.Node
 		for _, name := range r.Names() {
@@ -45,8 +43,7 @@ func (c *Client) compareLogs(ctx context.Context, nodes []view.NodeVerification,
 				n.Problems = append(n.Problems, finding.Problem)
 			}
 		}
-		for _, line := range divergence.Uncompared(read) {
-			freshness.Report(ctx, freshness.Notice{Kind: freshness.Skipped, Region: r.Name, Text: line})
-		}
+		unchecked = append(unchecked, divergence.Uncompared(read)...)
 	}
+	return unchecked
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"html"
 	"os"
@@ -96,10 +97,36 @@ func TestFailedChaosLeadsToItsEvidence(t *testing.T) {
 		t.Errorf("there is advice about a cluster that is gone:\n%s%s", output, checked)
 	}
 
+	ok(t, os.WriteFile(filepath.Join(string(dir), "faults.txt"), []byte("0s kill eu-west-1/1 --for 1s\n"), 0o644))
+	dir.run(t, 2, smallChaos+" --record run.jsonl --schedule faults.txt") // moves nothing
 	recording := dir.read(t, "run.jsonl")
 	dir.run(t, 0, smallChaos+" --record run.jsonl")
 	if !bytes.Equal(dir.read(t, "run.jsonl.earlier-1/run.jsonl"), recording) {
 		t.Error("the second run has changed the recording of the first")
+	}
+}
+
+// The cluster that has the port outlives the run, so advice about it must stay.
+func TestChaosNamesTheClusterOnItsPort(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	dir := newScratchDir(t)
+	server := dir.command(t, "serve --listen 127.0.0.1:0 --regions us-east-1 -o json")
+	stdout, err := server.StdoutPipe()
+	ok(t, err)
+	ok(t, server.Start())
+	defer func() {
+		ok(t, server.Process.Signal(os.Interrupt))
+		ok(t, server.Wait())
+	}()
+	var started struct{ Endpoint string }
+	ok(t, json.NewDecoder(stdout).Decode(&started))
+
+	port := started.Endpoint[strings.LastIndex(started.Endpoint, ":")+1:]
+	output := dir.run(t, 3, smallChaos+" --port "+port)
+	if !strings.Contains(output, "Stop it ") {
+		t.Errorf("the error lacks the next step:\n%s", output)
 	}
 }
 

@@ -64,15 +64,13 @@ var commandClause = regexp.MustCompile("(\\. Next)?[.:;,] [^.:;,`\n]{0,30}`[^`\n
 // OmitCommands is like [Omit] for a text whose errors are no longer at hand, such as a verdict's.
 func OmitCommands(text string) string { return commandClause.ReplaceAllString(text, "") }
 
-// Without returns an error that wraps err, and whose message recommends no command. It returns nil if err is nil.
-func Without(err error) error {
-	if err == nil {
-		return nil
-	}
-	return unadvised{err}
+// Reword returns an error that wraps err, and has text as its message.
+func Reword(err error, text string) error { return reworded{err, text} }
+
+type reworded struct {
+	cause error
+	text  string
 }
 
-type unadvised struct{ error }
-
-func (e unadvised) Error() string { return OmitCommands(Omit(e.error.Error(), e.error)) }
-func (e unadvised) Unwrap() error { return e.error }
+func (e reworded) Error() string { return e.text }
+func (e reworded) Unwrap() error { return e.cause }

@@ -46,8 +46,8 @@ func TestOmitCommands(t *testing.T) {
 	}
 }
 
-func TestWithout(t *testing.T) {
-	err := Without(fmt.Errorf("%w; run `meridian start n/1`", Append(io.EOF, ": wait")))
+func TestReword(t *testing.T) {
+	err := Reword(Append(io.EOF, ": wait"), "EOF")
 	if got := err.Error(); got != "EOF" {
 		t.Errorf("got the message %q, want EOF", got)
 	}

@@ -90,6 +90,9 @@ func judge(n, other *Node, nodes []*Node, size int) (finding Finding, found bool
 	switch {
 	case isMajority(theirs):
 		problem := fmt.Sprintf(format, what, seq, "the majority ("+strings.Join(theirs, ", ")+")")
+		if what == inLog && n.lost(seq, other) {
+			problem += ": it has lost a record"
+		}
 		return Finding{Problem: problem, Outvoted: true}, true
 	case isMajority(ours), len(theirs) == 0:
 		return Finding{}, false
@@ -151,6 +154,14 @@ func (n *Node) skipped(seq uint64, record fingerprint) bool {
 	return n.Seq < seq && n.Index >= record.index
 }
 
+// lost reports whether n had logged fewer records than other when it applied the Raft entry of other's record seq.
+func (n *Node) lost(seq uint64, other *Node) bool {
+	record, inOther := other.Log.at(seq)
+	own, inOwn := n.Log.at(seq)
+	cameLater := inOwn && own.index > record.index
+	return inOther && (cameLater || n.skipped(seq, record))
+}
+
 // Uncompared returns a line for each node that Find cannot compare with some of the nodes that are ahead of it.
 func Uncompared(nodes []*Node) (lines []string) {
 	for _, n := range nodes {
@@ -165,7 +176,7 @@ func Uncompared(nodes []*Node) (lines []string) {
 			continue
 		}
 		slices.Sort(reasons)
-		lines = append(lines, fmt.Sprintf("%s: its event log was not compared with that of %s: %s",
+		lines = append(lines, fmt.Sprintf("event log of %s: it was not compared with that of %s: %s",
 			n.Name, strings.Join(ahead, ", "), strings.Join(slices.Compact(reasons), "; ")))
 	}
 	return lines

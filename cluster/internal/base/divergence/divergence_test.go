@@ -57,6 +57,11 @@ func TestFind(t *testing.T) {
 	outvoted := func(what string, seq int, by string) Finding {
 		return Finding{Problem: fmt.Sprintf(format+"the majority (%s)", what, seq, by), Outvoted: true}
 	}
+	lost := func(seq int, by string) Finding {
+		f := outvoted(inLog, seq, by)
+		f.Problem += ": it has lost a record"
+		return f
+	}
 	tied := func(seq int, with string) Finding {
 		return Finding{Problem: fmt.Sprintf(format+"%s, and no majority shows which is right", inLog, seq, with)}
 	}
@@ -71,19 +76,19 @@ func TestFind(t *testing.T) {
 		"nodes that lag": {nodes: []*Node{node("ab.cd"), node("ab."), node("ab"), node("")}},
 		"first node is behind and lost a record": {
 			nodes: []*Node{node("a.c"), node("abcd"), node("abcde")},
-			want:  map[string]Finding{"1": outvoted(inLog, 2, "2, 3")},
+			want:  map[string]Finding{"1": lost(2, "2, 3")},
 		},
 		"node is ahead and lost a record": {
 			nodes: []*Node{node("ab"), node("a.cde"), node("abc")},
-			want:  map[string]Finding{"2": outvoted(inLog, 2, "1, 3")},
+			want:  map[string]Finding{"2": lost(2, "1, 3")},
 		},
 		"node is far behind": {
 			nodes: []*Node{node("ab" + long), node("ab" + long), node("a.x")},
-			want:  map[string]Finding{"3": outvoted(inLog, 2, "1, 2")},
+			want:  map[string]Finding{"3": lost(2, "1, 2")},
 		},
 		"node lost the last record": {
 			nodes: []*Node{node("a."), node("ab"), node("ab")},
-			want:  map[string]Finding{"1": outvoted(inLog, 2, "2, 3")},
+			want:  map[string]Finding{"1": lost(2, "2, 3")},
 		},
 		"node applied a record that the others rejected": {
 			nodes: []*Node{node("a."), node("ab"), node("a.")},
@@ -95,7 +100,7 @@ func TestFind(t *testing.T) {
 		},
 		"two of five agree on a wrong log": {
 			nodes: []*Node{node("a.c"), node("a.c"), node("abc"), node("ab"), node("abcd")},
-			want:  map[string]Finding{"1": outvoted(inLog, 2, "3, 4, 5"), "2": outvoted(inLog, 2, "3, 4, 5")},
+			want:  map[string]Finding{"1": lost(2, "3, 4, 5"), "2": lost(2, "3, 4, 5")},
 		},
 		"majority and a later tie": {
 			nodes: []*Node{node("abc"), node("abd"), node("ax")},
@@ -120,18 +125,18 @@ func TestFind(t *testing.T) {
 		},
 		"archived difference": {
 			nodes: []*Node{retaining(4, node("a.cdef")), node("abcd"), retaining(3, node("abcdef"))},
-			want:  map[string]Finding{"1": outvoted(inLog, 4, "2, 3")},
+			want:  map[string]Finding{"1": lost(4, "2, 3")},
 		},
 		"no record in common": {
 			nodes: []*Node{node("ax"), retaining(3, node("abcd")), retaining(4, node("abcd"))},
 			uncompared: []string{
-				"1: its event log was not compared with that of 2, 3: record 2 could not be read from both",
+				"event log of 1: it was not compared with that of 2, 3: record 2 could not be read from both",
 			},
 		},
 		"different lives": {
 			nodes: []*Node{node("ax.."), recovered(node("abc")), node("")},
 			uncompared: []string{
-				"1: its event log was not compared with that of 2: a recovery of the Region lies between them",
+				"event log of 1: it was not compared with that of 2: a recovery of the Region lies between them",
 			},
 		},
 		"different lives that end at the same record": {

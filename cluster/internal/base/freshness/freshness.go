@@ -24,7 +24,6 @@ const (
 	Stale     Kind = "stale"     // it may lack some
 	Recovered Kind = "recovered" // a stream of events has moved to the log of a recovered Region
 	Restarted Kind = "restarted" // see [StartOver]
-	Skipped   Kind = "skipped"   // `verify` had to omit a comparison
 )
 
 // Notice describes the source from which a view reads one Region.

@@ -81,8 +81,8 @@ func findingsOf(verdicts []clients.Verdict) (findings []finding) {
 		i := slices.IndexFunc(findings, isSame) // "exits" has a verdict for each process
 		if i < 0 {
 			findings = append(findings, f)
-		} else if len(f.nodes) > 0 && !slices.Contains(findings[i].nodes, f.nodes[0]) {
-			findings[i].nodes = append(findings[i].nodes, f.nodes[0])
+		} else {
+			findings[i].addNodes(f.nodes...)
 		}
 	}
 	return findings
@@ -91,7 +91,7 @@ func findingsOf(verdicts []clients.Verdict) (findings []finding) {
 // placeInText matches a Region, and the number of one of its nodes if that follows.
 var placeInText = regexp.MustCompile(`\b([a-z]{2,4}(?:-[a-z]{2,12}){1,2}-\d+)\b(/\d+)?`)
 
-// newFinding takes the place from the wrong response, or else from the verdict's text or its last request.
+// newFinding takes the place from the wrong response, or else from the verdict's text and its requests.
 func newFinding(v clients.Verdict) finding {
 	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
 	if keys := keysOf(v); len(keys) > 0 {
@@ -99,23 +99,36 @@ func newFinding(v clients.Verdict) finding {
 		f.text = strings.ReplaceAll(f.text, f.key, truncate(f.key, shortKeyWidth))
 	}
 
-	var node string
-	switch place := placeInText.FindStringSubmatch(f.text); {
-	case v.Wrong > 0:
-		f.region = v.Example[v.Wrong-1].Region
-		node = v.Example[v.Wrong-1].Node
-	case place != nil:
-		f.region = place[1]
-		if place[2] != "" {
-			node = place[0]
-		}
-	case len(v.Example) > 0:
-		f.region = v.Example[len(v.Example)-1].Region
+	suspects := v.Example // any of their responses may be the wrong one
+	if v.Wrong > 0 {
+		suspects = v.Example[v.Wrong-1 : v.Wrong]
+	} else {
+		f.addPlacesInText()
 	}
-	if node != "" {
-		f.nodes = []string{node}
+	for _, e := range slices.Backward(suspects) {
+		f.region = cmp.Or(f.region, e.Region)
+		f.addNodes(e.Node)
 	}
 	return f
+}
+
+// addPlacesInText adds the first Region and all nodes that the text names, except for the majority that outvotes one.
+func (f *finding) addPlacesInText() {
+	accused, _, _ := strings.Cut(f.text, " the majority ")
+	for _, place := range placeInText.FindAllStringSubmatch(accused, -1) {
+		f.region = cmp.Or(f.region, place[1])
+		if place[2] != "" {
+			f.addNodes(place[0])
+		}
+	}
+}
+
+func (f *finding) addNodes(names ...string) {
+	for _, name := range names {
+		if name != "" && !slices.Contains(f.nodes, name) {
+			f.nodes = append(f.nodes, name)
+		}
+	}
 }
 
 func (f finding) verdict() string {

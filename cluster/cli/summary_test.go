@@ -45,6 +45,31 @@ func TestSummaryBeginsWithNodes(t *testing.T) {
 	}
 }
 
+// If two reads contradict each other, the checker does not know which is wrong.
+func TestSummaryNamesNodesOfConflict(t *testing.T) {
+	got := summarize([]clients.Verdict{{Judge: "fresh", Violation: "stale in eu-west-1", Example: []history.Entry{
+		{Region: "eu-west-1"},
+		{Region: "eu-west-1", Node: "eu-west-1/2"},
+		{Region: "eu-west-1", Node: "eu-west-1/3"},
+	}}})
+	if want := "violated: fresh, node eu-west-1/3, node eu-west-1/2"; got[0] != want {
+		t.Errorf("got the heading %q, want %q", got[0], want)
+	}
+}
+
+func TestSummaryNamesBothSidesOnlyWithoutMajority(t *testing.T) {
+	const differs = "us-east-1/1: its event log differs at record 3 from that of "
+	for text, want := range map[string]string{
+		differs + "the majority (us-east-1/2, us-east-1/3)":           "node us-east-1/1",
+		differs + "us-east-1/3, and no majority shows which is right": "node us-east-1/1, node us-east-1/3",
+	} {
+		got := summarize([]clients.Verdict{{Judge: "logs", Violation: text}})[0]
+		if got != "violated: logs, "+want {
+			t.Errorf("%s: got the heading %q, want it to name %s", text, got, want)
+		}
+	}
+}
+
 func TestSummaryFitsAndNamesEveryChecker(t *testing.T) {
 	var verdicts []clients.Verdict
 	for n := range 21 {

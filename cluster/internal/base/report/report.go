@@ -171,7 +171,8 @@ func (o Output) opening() []Section {
 	if len(o.Files) == 0 {
 		return []Section{{Title: "Rerun", Blocks: []Block{Code(o.Rerun)}}}
 	}
-	return []Section{{Title: "Rerun and evidence", Blocks: []Block{Code(o.Rerun), o.Files}}}
+	const moved = "If a later run has moved this report aside, these files are now in its directory."
+	return []Section{{Title: "Rerun and evidence", Blocks: []Block{Code(o.Rerun), o.Files, Text(moved)}}}
 }
 
 // withEvidence inserts evidence after the last section that shows a violation, or else at the start.

@@ -15,10 +15,6 @@ import (
 // eventlog.Snapshot.Mark returns in place of a full snapshot.
 const markerMagic = "MRDMARK."
 
-// errMembershipUnknown means that a snapshot cannot be generated until Raft has replayed the log
-// after a restart. Raft retries shortly.
-var errMembershipUnknown = errors.New("the Raft membership is unknown until the log has been replayed")
-
 // Open implements raft.SnapshotStore. Raft calls it to send a snapshot to a follower or to restore
 // a received one. If the stored snapshot is only a marker (a reference to the on-disk state), Open
 // streams the current state instead, with the matching index and membership.
@@ -62,15 +58,32 @@ func (store snapshotStore) snapshotCurrent(meta *raft.SnapshotMeta) (eventlog.Sn
 	store.progress.mu.Lock()
 	defer store.progress.mu.Unlock()
 	if at := store.sm.Applied(); at.Index > meta.Index { // otherwise meta already describes the current state
-		// Raft is still replaying entries from before the restart, and one of them may change the
-		// membership.
-		if store.progress.index < at.Index {
-			return nil, errMembershipUnknown
-		}
 		if store.progress.membersIndex > meta.Index { // meta already includes older membership changes
 			meta.Configuration, meta.ConfigurationIndex = store.progress.members, store.progress.membersIndex
+		}
+		if err := store.readMembership(meta, max(meta.Index, store.progress.index)+1, at.Index); err != nil {
+			return nil, err
 		}
 		meta.Index, meta.Term = at.Index, at.Term
 	}
 	return store.sm.Snapshot()
+}
+
+// readMembership sets meta's membership to that of the last configuration entry from first to last, if there is one.
+//
+// Those entries were applied before a restart, and Raft has not replayed them yet. It does so only after it has
+// committed a new entry, for which it may need the follower that waits for this snapshot.
+func (store snapshotStore) readMembership(meta *raft.SnapshotMeta, first, last uint64) error {
+	for index := last; index >= first; index-- {
+		var entry raft.Log
+		if err := store.guard.GetLog(index, &entry); err != nil {
+			return fmt.Errorf("read the membership from entry %d: %w", index, err)
+		}
+		if entry.Type == raft.LogConfiguration {
+			meta.Configuration = raft.DecodeConfiguration(entry.Data)
+			meta.ConfigurationIndex = index
+			return nil
+		}
+	}
+	return nil
 }

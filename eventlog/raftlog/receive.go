@@ -21,6 +21,9 @@ import (
 const (
 	pollInterval     = 50 * time.Millisecond // for Raft's term, leader and applied index
 	progressInterval = 10 * time.Second
+	// silenceLimit is how long a transfer may make no progress while a later one waits for it. Only its connection
+	// may be dead, or TCP may be about to retransmit after an outage.
+	silenceLimit = 4 * time.Second
 )
 
 var (
@@ -44,6 +47,7 @@ type snapshotReceiver struct {
 type incomingSnapshot struct {
 	*raft.InstallSnapshotRequest
 	cancel context.CancelCauseFunc
+	stored atomic.Int64 // bytes
 }
 
 func (in *incomingSnapshot) sender() raft.ServerID { return raft.ServerID(in.ID) }
@@ -150,13 +154,12 @@ func (s *snapshotReceiver) receive(
 // install stores the snapshot in data, and then lets Raft install it. After an error, Raft has not seen it. No file
 // remains unless Raft has committed it.
 func (s *snapshotReceiver) install(
-	ctx context.Context, in *incomingSnapshot, data io.Reader,
+	ctx context.Context, in *incomingSnapshot, data *io.PipeReader,
 ) (response raft.RPCResponse, err error) {
-	select {
-	case s.slot <- struct{}{}:
-		defer func() { <-s.slot }()
-	case <-ctx.Done():
+	if err := s.acquireSlot(ctx); err != nil {
+		return response, err
 	}
+	defer func() { <-s.slot }()
 	switch {
 	case ctx.Err() != nil:
 		return response, context.Cause(ctx)
@@ -178,7 +181,7 @@ func (s *snapshotReceiver) install(
 		return response, err
 	}
 	defer func() { _ = sink.Cancel() }() // no effect after a commit; the next start removes what it leaves
-	if err := s.fill(sink, in.InstallSnapshotRequest, data); err != nil {
+	if err := s.fill(sink, in, data); err != nil {
 		return response, err
 	}
 	request, err := s.inCurrentTerm(ctx, in)
@@ -189,6 +192,27 @@ func (s *snapshotReceiver) install(
 	store.received.Store(&receivedSink{SnapshotSink: sink, index: in.LastLogIndex})
 	defer store.received.Store(nil)
 	return s.submit(request, io.LimitReader(placeholder{}, in.Size)), nil
+}
+
+// acquireSlot waits until no other transfer has a sink. It cancels one that makes no progress meanwhile.
+func (s *snapshotReceiver) acquireSlot(ctx context.Context) error {
+	for {
+		storing := s.storing.Load()
+		var stored int64
+		if storing != nil {
+			stored = storing.stored.Load()
+		}
+		select {
+		case s.slot <- struct{}{}:
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(silenceLimit):
+		}
+		if storing != nil && storing.stored.Load() == stored {
+			storing.cancel(errSuperseded)
+		}
+	}
 }
 
 // inCurrentTerm returns the request as its sender would send it now, because Raft rejects one of an earlier term. If
@@ -213,20 +237,22 @@ func (s *snapshotReceiver) inCurrentTerm(
 }
 
 // fill copies the whole snapshot from data to sink, and logs its progress.
-func (s *snapshotReceiver) fill(sink io.Writer, request *raft.InstallSnapshotRequest, data io.Reader) error {
-	const chunk = 256 << 10
+func (s *snapshotReceiver) fill(sink io.Writer, in *incomingSnapshot, data *io.PipeReader) error {
+	buffer := make([]byte, 32<<10)
 	var logged time.Time
-	for done := int64(0); done < request.Size; {
+	for done := int64(0); done < in.Size; {
 		if time.Since(logged) >= progressInterval {
-			s.log.cfg.Logger.Info("receiving a Raft snapshot",
-				"index", request.LastLogIndex, "bytes", done, "size", request.Size)
+			s.log.cfg.Logger.Info("receiving a Raft snapshot", "index", in.LastLogIndex, "bytes", done, "size", in.Size)
 			logged = time.Now()
 		}
-		n, err := io.CopyN(sink, data, min(chunk, request.Size-done))
-		done += n
-		if err != nil {
-			return fmt.Errorf("after %d of %d bytes: %w", done, request.Size, err)
+		n, err := data.Read(buffer[:min(int64(len(buffer)), in.Size-done)])
+		if err == nil {
+			_, err = sink.Write(buffer[:n])
 		}
+		if err != nil {
+			return fmt.Errorf("after %d of %d bytes: %w", done, in.Size, err)
+		}
+		done = in.stored.Add(int64(n))
 	}
 	return nil
 }

@@ -22,7 +22,8 @@ import (
 // A transfer is a snapshot of which the follower has received all but the last byte.
 type transfer struct {
 	data     []byte
-	last     chan []byte // the rest to send
+	trickle  time.Duration // see fakeLeader
+	last     chan []byte   // the rest to send
 	done     chan error
 	response raft.InstallSnapshotResponse
 }
@@ -47,7 +48,7 @@ func (l *fakeLeader) beginSnapshot(term, index uint64) *transfer {
 		RPCHeader: l.header, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term, Size: size,
 		Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1,
 	}
-	x := &transfer{data: body.Bytes(), last: make(chan []byte, 1), done: make(chan error, 1)}
+	x := &transfer{data: body.Bytes(), trickle: l.trickle, last: make(chan []byte, 1), done: make(chan error, 1)}
 	go func() { x.done <- l.from.InstallSnapshot("n2", l.to, request, &x.response, x) }()
 	time.Sleep(10 * time.Millisecond)
 	return x
@@ -57,9 +58,12 @@ func (*transfer) Read([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
 // WriteTo implements io.WriterTo, which lets it flush the transport's buffer before it waits.
 func (x *transfer) WriteTo(w io.Writer) (int64, error) {
-	_, _ = w.Write(x.data[:len(x.data)-1]) // Flush returns any error
-	if err := w.(*bufio.Writer).Flush(); err != nil {
-		return 0, err
+	for i := range len(x.data) - 1 {
+		_, _ = w.Write(x.data[i : i+1]) // Flush returns any error
+		if err := w.(*bufio.Writer).Flush(); err != nil {
+			return 0, err
+		}
+		time.Sleep(x.trickle)
 	}
 	last := <-x.last
 	if last == nil {
@@ -165,6 +169,49 @@ func TestSnapshotSurvivesReelection(t *testing.T) {
 			t.Errorf("the follower did not acknowledge the snapshot in the current term: %v", err)
 		}
 		l.wantFiles(0, 1)
+	})
+}
+
+func TestSilentTransferYieldsToReelectedSender(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		dead := l.beginSnapshot(3, 5)
+		l.entries(4, 0, 0, 0, 0)
+		abandoned := l.beginSnapshot(4, 5)
+		began := time.Now()
+		if err := l.beginSnapshot(4, 5).finish(); err != nil {
+			t.Errorf("the follower rejected the last transfer: %v", err)
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("the last transfer waited for %s of virtual time", took)
+		}
+		l.wantFiles(0, 1)
+		for _, x := range []*transfer{dead, abandoned} {
+			if err := x.finish(); err == nil {
+				t.Error("the follower acknowledged a snapshot that it has discarded")
+			}
+		}
+	})
+}
+
+func TestSlowTransferDoesNotYield(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		l.trickle = 100 * time.Millisecond // the transfer takes over ten seconds
+		slow := l.beginSnapshot(3, 5)
+		slow.last <- slow.data[len(slow.data)-1:]
+		l.trickle = 0
+		l.entries(4, 0, 0, 0, 0)
+		waiting := l.beginSnapshot(4, 5)
+		for range 100 {
+			time.Sleep(200 * time.Millisecond)
+			l.entries(4, 0, 0, 0, 0)
+		}
+		l.wantFiles(0, 1)
+		<-slow.done
+		if err := waiting.finish(); err != nil {
+			t.Errorf("the follower did not acknowledge the snapshot in the current term: %v", err)
+		}
 	})
 }
 

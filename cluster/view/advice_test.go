@@ -136,7 +136,9 @@ func TestAdvice(t *testing.T) {
 				next += "|" + a.Else
 			}
 			got = append(got, next)
-			if (a.Cost != "") != strings.Contains(a.Next, "data-loss") || (a.ElseCost != "") != strings.Contains(a.Else, "data-loss") {
+			erasesForeignRing := strings.Contains(tt.nodes, "o") && strings.HasPrefix(a.Else, "replace")
+			elseLosesData := erasesForeignRing || strings.Contains(a.Else, "data-loss")
+			if (a.Cost != "") != strings.Contains(a.Next, "data-loss") || (a.ElseCost != "") != elseLosesData {
 				t.Errorf("%s: a cost must be given if and only if the command loses data: %+v", tt.what, a)
 			}
 			if !a.Concerns("east") && !slices.Contains([]string{"faults", "cluster"}, a.About) {

@@ -52,10 +52,9 @@ func withSocket(t *testing.T, conn *net.TCPConn, f func(fd int) error) {
 
 // dropPackets makes the kernel discard all that arrives for conn, as a firewall would. It needs no privileges.
 func dropPackets(t *testing.T, conn *net.TCPConn) {
-	acceptNoBytes := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}
-	program := &unix.SockFprog{Len: 1, Filter: &acceptNoBytes}
+	const aboveDefaultTTL = 255
 	withSocket(t, conn, func(fd int) error {
-		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, program)
+		return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MINTTL, aboveDefaultTTL)
 	})
 }
 

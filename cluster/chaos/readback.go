@@ -17,7 +17,7 @@ import (
 // every acknowledged write with a read that shows it, and sends that read to all nodes of the Region at once.
 
 // readBackPace is the mean delay between the writes of such a writer in a Region of up to three nodes. A faster
-// pace finds more, but this one already adds about a third to a run's requests.
+// pace finds more, but every request takes memory until the run is checked.
 const readBackPace = 350 * time.Millisecond
 
 // hotWriteEvery is the distance between its writes to a hot key. The others go to its own key.

@@ -21,8 +21,8 @@ import (
 const (
 	pollInterval     = 50 * time.Millisecond // for Raft's term, leader and applied index
 	progressInterval = 10 * time.Second
-	// silenceLimit is how long a transfer may make no progress while a later one waits for it. Only its connection
-	// may be dead, or TCP may be about to retransmit after an outage.
+	// silenceLimit is how long a transfer may make no progress while its sender's entries wait for it. Only its
+	// connection may be dead, or TCP may be about to retransmit after an outage.
 	silenceLimit = 4 * time.Second
 )
 
@@ -30,6 +30,8 @@ var (
 	errSuperseded = errors.New("a newer transfer of a snapshot has begun")
 	errObsolete   = errors.New("the snapshot's sender is deposed, or its entries are applied")
 	errApplied    = errors.New("the previous transfer has installed the snapshot's entries")
+	errSilent     = errors.New("the transfer makes no progress, although its sender is reachable")
+	errReceiving  = errors.New("the follower is still receiving this node's snapshot from an earlier term")
 )
 
 // A snapshotReceiver receives the snapshots that leaders send, and stores at most one at a time.
@@ -46,6 +48,7 @@ type snapshotReceiver struct {
 // An incomingSnapshot is one transfer of a snapshot.
 type incomingSnapshot struct {
 	*raft.InstallSnapshotRequest
+	ctx    context.Context // done once the transfer is discarded or installed
 	cancel context.CancelCauseFunc
 	stored atomic.Int64 // bytes
 }
@@ -59,15 +62,18 @@ func newSnapshotReceiver(l *Log) *snapshotReceiver {
 // start handles an InstallSnapshot RPC in the background. Calls must not be concurrent.
 func (s *snapshotReceiver) start(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
 	ctx, cancel := context.WithCancelCause(s.log.ctx)
-	in := &incomingSnapshot{InstallSnapshotRequest: request, cancel: cancel}
+	in := &incomingSnapshot{InstallSnapshotRequest: request, ctx: ctx, cancel: cancel}
 	if !s.termEnded(in) && !s.isApplied(in) {
-		s.supersede(in)
+		if s.latest != nil {
+			s.latest.cancel(errSuperseded)
+		}
+		s.latest = in
 	}
 
-	go s.cancelIfObsolete(ctx, in)
+	go s.cancelIfObsolete(in)
 	go func() {
 		defer cancel(nil)
-		response, err := s.receive(ctx, in, rpc.Reader)
+		response, err := s.receive(in, rpc.Reader)
 		if err != nil {
 			s.log.cfg.Logger.Warn("discarded a Raft snapshot", "index", in.LastLogIndex, "err", err)
 			response = raft.RPCResponse{Response: &hangUp{}, Error: err}
@@ -76,22 +82,34 @@ func (s *snapshotReceiver) start(rpc raft.RPC, request *raft.InstallSnapshotRequ
 	}()
 }
 
-// supersede cancels the transfers that began before in. Only that of a re-elected sender continues, and in waits for
-// it. A leader that needs this node for its quorum is re-elected after each outage of their link, and could otherwise
-// never complete a long transfer.
-func (s *snapshotReceiver) supersede(in *incomingSnapshot) {
-	storing := s.storing.Load()
-	if s.latest != nil && s.latest != storing {
-		s.latest.cancel(errSuperseded)
+// precedingTransfer returns the running transfer that the sender of request began before its re-election, if any.
+//
+// A leader that needs this node for its quorum is re-elected after each outage of their link, and forgets its transfer.
+// If Raft rejected its entries, it would start over, and might never complete a long transfer.
+func (s *snapshotReceiver) precedingTransfer(request *raft.AppendEntriesRequest) *incomingSnapshot {
+	in := s.storing.Load()
+	if in == nil || in.ctx.Err() != nil || isHeartbeat(request) {
+		return nil
 	}
-	s.latest = in
-	if storing == nil {
-		return
+	if raft.ServerID(request.ID) != in.sender() || request.Term <= in.Term {
+		return nil
 	}
-	reelected := storing.sender() == in.sender() && storing.Term < in.Term
-	if !reelected {
-		storing.cancel(errSuperseded)
+	return in
+}
+
+// postpone fails an AppendEntries RPC, which its sender then repeats. It discards the transfer if that stays silent.
+func (in *incomingSnapshot) postpone(rpc raft.RPC) {
+	stored := in.stored.Load()
+	time.AfterFunc(silenceLimit, func() {
+		if in.stored.Load() == stored {
+			in.cancel(errSilent)
+		}
+	})
+	select {
+	case <-in.ctx.Done():
+	case <-time.After(rpcTimeout / 2): // paces the sender, and keeps its connection open
 	}
+	rpc.Respond(&raft.AppendEntriesResponse{}, errReceiving)
 }
 
 func (s *snapshotReceiver) termEnded(in *incomingSnapshot) bool {
@@ -114,11 +132,11 @@ func (s *snapshotReceiver) isObsolete(in *incomingSnapshot) bool {
 	return hasSuccessor || s.isApplied(in)
 }
 
-func (s *snapshotReceiver) cancelIfObsolete(ctx context.Context, in *incomingSnapshot) {
+func (s *snapshotReceiver) cancelIfObsolete(in *incomingSnapshot) {
 	for !s.isObsolete(in) {
 		select {
 		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		case <-in.ctx.Done():
 			return
 		}
 	}
@@ -126,19 +144,17 @@ func (s *snapshotReceiver) cancelIfObsolete(ctx context.Context, in *incomingSna
 }
 
 // receive reads body to its end, and returns Raft's response. After an error, a part of body may be unread.
-func (s *snapshotReceiver) receive(
-	ctx context.Context, in *incomingSnapshot, body io.Reader,
-) (raft.RPCResponse, error) {
+func (s *snapshotReceiver) receive(in *incomingSnapshot, body io.Reader) (raft.RPCResponse, error) {
 	// A read from the network cannot be interrupted, but one from a pipe can.
 	data, pipe := io.Pipe()
 	go func() {
 		_, err := io.Copy(pipe, body)
 		pipe.CloseWithError(err)
 	}()
-	context.AfterFunc(ctx, func() { pipe.CloseWithError(context.Cause(ctx)) })
+	context.AfterFunc(in.ctx, func() { pipe.CloseWithError(context.Cause(in.ctx)) })
 
 	if !s.isApplied(in) {
-		response, err := s.install(ctx, in, data)
+		response, err := s.install(in, data)
 		if !errors.Is(err, errApplied) {
 			return response, err
 		}
@@ -153,16 +169,16 @@ func (s *snapshotReceiver) receive(
 
 // install stores the snapshot in data, and then lets Raft install it. After an error, Raft has not seen it. No file
 // remains unless Raft has committed it.
-func (s *snapshotReceiver) install(
-	ctx context.Context, in *incomingSnapshot, data *io.PipeReader,
-) (response raft.RPCResponse, err error) {
-	if err := s.acquireSlot(ctx); err != nil {
-		return response, err
+func (s *snapshotReceiver) install(in *incomingSnapshot, data *io.PipeReader) (response raft.RPCResponse, err error) {
+	select {
+	case s.slot <- struct{}{}:
+	case <-in.ctx.Done():
+		return response, context.Cause(in.ctx)
 	}
 	defer func() { <-s.slot }()
 	switch {
-	case ctx.Err() != nil:
-		return response, context.Cause(ctx)
+	case in.ctx.Err() != nil:
+		return response, context.Cause(in.ctx)
 	case s.termEnded(in):
 		return response, errObsolete
 	case s.isApplied(in):
@@ -184,7 +200,7 @@ func (s *snapshotReceiver) install(
 	if err := s.fill(sink, in, data); err != nil {
 		return response, err
 	}
-	request, err := s.inCurrentTerm(ctx, in)
+	request, err := s.inCurrentTerm(in)
 	if err != nil {
 		return response, err
 	}
@@ -194,32 +210,9 @@ func (s *snapshotReceiver) install(
 	return s.submit(request, io.LimitReader(placeholder{}, in.Size)), nil
 }
 
-// acquireSlot waits until no other transfer has a sink. It cancels one that makes no progress meanwhile.
-func (s *snapshotReceiver) acquireSlot(ctx context.Context) error {
-	for {
-		storing := s.storing.Load()
-		var stored int64
-		if storing != nil {
-			stored = storing.stored.Load()
-		}
-		select {
-		case s.slot <- struct{}{}:
-			return nil
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(silenceLimit):
-		}
-		if storing != nil && storing.stored.Load() == stored {
-			storing.cancel(errSuperseded)
-		}
-	}
-}
-
 // inCurrentTerm returns the request as its sender would send it now, because Raft rejects one of an earlier term. If
 // the term has ended, it waits until the sender leads again.
-func (s *snapshotReceiver) inCurrentTerm(
-	ctx context.Context, in *incomingSnapshot,
-) (*raft.InstallSnapshotRequest, error) {
+func (s *snapshotReceiver) inCurrentTerm(in *incomingSnapshot) (*raft.InstallSnapshotRequest, error) {
 	request := *in.InstallSnapshotRequest
 	for {
 		term := s.log.raft.CurrentTerm()
@@ -230,8 +223,8 @@ func (s *snapshotReceiver) inCurrentTerm(
 		}
 		select {
 		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		case <-in.ctx.Done():
+			return nil, context.Cause(in.ctx)
 		}
 	}
 }

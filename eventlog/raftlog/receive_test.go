@@ -8,8 +8,11 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -22,8 +25,7 @@ import (
 // A transfer is a snapshot of which the follower has received all but the last byte.
 type transfer struct {
 	data     []byte
-	trickle  time.Duration // see fakeLeader
-	last     chan []byte   // the rest to send
+	last     chan []byte // the rest to send
 	done     chan error
 	response raft.InstallSnapshotResponse
 }
@@ -48,7 +50,7 @@ func (l *fakeLeader) beginSnapshot(term, index uint64) *transfer {
 		RPCHeader: l.header, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term, Size: size,
 		Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: 1,
 	}
-	x := &transfer{data: body.Bytes(), trickle: l.trickle, last: make(chan []byte, 1), done: make(chan error, 1)}
+	x := &transfer{data: body.Bytes(), last: make(chan []byte, 1), done: make(chan error, 1)}
 	go func() { x.done <- l.from.InstallSnapshot("n2", l.to, request, &x.response, x) }()
 	time.Sleep(10 * time.Millisecond)
 	return x
@@ -58,12 +60,9 @@ func (*transfer) Read([]byte) (int, error) { return 0, errors.ErrUnsupported }
 
 // WriteTo implements io.WriterTo, which lets it flush the transport's buffer before it waits.
 func (x *transfer) WriteTo(w io.Writer) (int64, error) {
-	for i := range len(x.data) - 1 {
-		_, _ = w.Write(x.data[i : i+1]) // Flush returns any error
-		if err := w.(*bufio.Writer).Flush(); err != nil {
-			return 0, err
-		}
-		time.Sleep(x.trickle)
+	_, _ = w.Write(x.data[:len(x.data)-1]) // Flush returns any error
+	if err := w.(*bufio.Writer).Flush(); err != nil {
+		return 0, err
 	}
 	last := <-x.last
 	if last == nil {
@@ -144,32 +143,110 @@ func TestSnapshotSurvivesOutage(t *testing.T) {
 	})
 }
 
-// A leader that needs the follower for its quorum is re-elected after each outage, and then sends the snapshot again.
-func TestSnapshotSurvivesReelection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newFakeLeader(t)
-		first := l.beginSnapshot(3, 5)
-		l.entries(4, 0, 0, 0, 0)
-		second := l.beginSnapshot(4, 5)
-		l.entries(5, 0, 0, 0, 0)
-		third := l.beginSnapshot(5, 5)
-		time.Sleep(2 * time.Second)
-		l.wantFiles(1, 0)
+// slowSnapshots is a transport that takes about ten seconds to send a snapshot.
+type slowSnapshots struct {
+	raftlog.Transport
+	terms chan<- uint64 // gets the term of each transfer
+}
 
-		l.entries(5, 0, 0, 0, 0)
-		_ = first.finish() // the response is of no use to the sender, whose term has ended
-		l.wantFiles(0, 1)
-		if at := l.state.Applied(); at.Index != 5 {
-			t.Errorf("the follower is at %+v, want index 5", at)
+func (s slowSnapshots) InstallSnapshot(
+	id raft.ServerID, to raft.ServerAddress,
+	request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
+) error {
+	s.terms <- request.Term
+	all, err := io.ReadAll(data) // the transfer outlasts the timeout of the in-memory transport, and so data
+	if err != nil {
+		return err
+	}
+	slow := slowReader{iotest.OneByteReader(bytes.NewReader(all)), 10 * time.Second / time.Duration(request.Size)}
+	return s.Transport.InstallSnapshot(id, to, request, response, slow)
+}
+
+type slowReader struct {
+	io.Reader
+	delay time.Duration
+}
+
+func (r slowReader) Read(b []byte) (int, error) {
+	time.Sleep(r.delay)
+	return r.Reader.Read(b)
+}
+
+// A leader that needs the follower for its quorum is re-elected after each outage.
+func TestReelectedLeaderDoesNotResendSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		terms := make(chan uint64, 100)
+		c := newCluster(t, options{
+			snapshots: raftlog.Snapshots{Trailing: 2},
+			change:    func(c *raftlog.Config) { c.Transport = slowSnapshots{c.Transport, terms} },
+		})
+		defer c.Close()
+		c.Isolate(2)
+		time.Sleep(5 * time.Second)
+		if c.servers[1].log.Leadership().Leader {
+			c.servers[0], c.servers[1] = c.servers[1], c.servers[0]
 		}
-		if err := second.finish(); err == nil {
-			t.Error("the follower acknowledged a transfer that a later one has superseded")
+		leader := c.servers[0]
+		appendTo(t, leader, 20)
+		if err := leader.log.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-		if err := third.finish(); err != nil {
-			t.Errorf("the follower did not acknowledge the snapshot in the current term: %v", err)
+		c.Heal()
+		term := <-terms
+		time.Sleep(time.Second)
+		appendTo(t, leader, 1) // so that a second snapshot would differ from the first
+
+		c.Isolate(1)
+		c.Isolate(2)
+		time.Sleep(2 * time.Second)
+		c.net.Heal(c.servers[2].addr)
+		time.Sleep(9 * time.Second)
+
+		if now := leader.log.Leadership(); !now.Leader || now.Term == term {
+			t.Fatalf("the sender's leadership is %+v, want a term after %d", now, term)
 		}
-		l.wantFiles(0, 1)
+		if got, want := c.servers[2].state.Meta().Seq, leader.state.Meta().Seq; got != want {
+			t.Errorf("the follower is at record %d, want %d", got, want)
+		}
+		for len(terms) > 0 {
+			if later := <-terms; later != term {
+				t.Errorf("the leader began another transfer in term %d", later)
+			}
+		}
 	})
+}
+
+// offerEntry sends the entry after a snapshot at index 5 of term 3.
+func (l *fakeLeader) offerEntry(term uint64) (raft.AppendEntriesResponse, error) {
+	request := l.request(term, 5, 6)
+	request.PrevLogTerm = 3
+	var response raft.AppendEntriesResponse
+	err := l.from.AppendEntries("n2", l.to, request, &response)
+	return response, err
+}
+
+func TestOnlyEntriesOfReelectedSenderWait(t *testing.T) {
+	for name, tc := range map[string]struct {
+		sender    string
+		term      uint64
+		postponed bool
+	}{
+		"re-elected sender": {"n1", 4, true},
+		"same term":         {"n1", 3, false},
+		"successor":         {"n3", 4, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newFakeLeader(t)
+				x := l.beginSnapshot(3, 5)
+				defer func() { _ = x.end(nil) }()
+				l.header.ID = []byte(tc.sender)
+				if _, err := l.offerEntry(tc.term); (err != nil) != tc.postponed {
+					t.Errorf("the sender got %v, want an error: %t", err, tc.postponed)
+				}
+			})
+		})
+	}
 }
 
 func TestSilentTransferYieldsToReelectedSender(t *testing.T) {
@@ -177,40 +254,42 @@ func TestSilentTransferYieldsToReelectedSender(t *testing.T) {
 		l := newFakeLeader(t)
 		dead := l.beginSnapshot(3, 5)
 		l.entries(4, 0, 0, 0, 0)
-		abandoned := l.beginSnapshot(4, 5)
-		began := time.Now()
-		if err := l.beginSnapshot(4, 5).finish(); err != nil {
-			t.Errorf("the follower rejected the last transfer: %v", err)
+		if _, err := l.offerEntry(4); err == nil || !strings.Contains(err.Error(), "still receiving") {
+			t.Errorf("the sender got %v, want the reason why its entry must wait", err)
 		}
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("the last transfer waited for %s of virtual time", took)
+		l.wantFiles(1, 0)
+
+		time.Sleep(3 * time.Second)
+		l.wantFiles(0, 0)
+		if response, err := l.offerEntry(4); err != nil || response.Success {
+			t.Errorf("the sender got %+v and %v, want a rejection, after which it starts over", response, err)
 		}
-		l.wantFiles(0, 1)
-		for _, x := range []*transfer{dead, abandoned} {
-			if err := x.finish(); err == nil {
-				t.Error("the follower acknowledged a snapshot that it has discarded")
-			}
+		if err := dead.finish(); err == nil {
+			t.Error("the follower acknowledged a snapshot that it has discarded")
 		}
 	})
 }
 
-func TestSlowTransferDoesNotYield(t *testing.T) {
+// A sender that gives up on a slow restore sends the snapshot again.
+func TestSnapshotThatIsBeingRestoredIsNotStoredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newFakeLeader(t)
-		l.trickle = 100 * time.Millisecond // the transfer takes over ten seconds
-		slow := l.beginSnapshot(3, 5)
-		slow.last <- slow.data[len(slow.data)-1:]
-		l.trickle = 0
-		l.entries(4, 0, 0, 0, 0)
-		waiting := l.beginSnapshot(4, 5)
-		for range 100 {
-			time.Sleep(200 * time.Millisecond)
-			l.entries(4, 0, 0, 0, 0)
-		}
-		l.wantFiles(0, 1)
-		<-slow.done
-		if err := waiting.finish(); err != nil {
-			t.Errorf("the follower did not acknowledge the snapshot in the current term: %v", err)
+		var created atomic.Int32
+		l := newFakeLeader(t, func(c *raftlog.Config) {
+			c.Intercept = func(op string, do func() error) error {
+				if op == "make snapshot" {
+					created.Add(1)
+				}
+				return do()
+			}
+		})
+		l.restoreTime = time.Second
+		var first sync.WaitGroup
+		first.Go(l.snapshot)
+		time.Sleep(time.Second / 2)
+		l.snapshot()
+		first.Wait()
+		if n := created.Load(); n != 1 {
+			t.Errorf("the follower created %d snapshots, want one", n)
 		}
 	})
 }

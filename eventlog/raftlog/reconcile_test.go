@@ -101,14 +101,13 @@ func TestAppendAfterIgnoredSnapshot(t *testing.T) {
 
 // fakeLeader sends hand-built Raft RPCs to one real follower.
 type fakeLeader struct {
-	trickle time.Duration // the delay after each byte of the snapshots that it begins
-	t       *testing.T
-	from    raft.Transport
-	to      raft.ServerAddress
-	header  raft.RPCHeader
-	state   *keystore.Store // the follower's state machine
-	disk    *logtest.Disk   // the follower's log store
-	files   vfs.FS          // holds the follower's directory "snapshots"
+	t      *testing.T
+	from   raft.Transport
+	to     raft.ServerAddress
+	header raft.RPCHeader
+	state  *keystore.Store // the follower's state machine
+	disk   *logtest.Disk   // the follower's log store
+	files  vfs.FS          // holds the follower's directory "snapshots"
 
 	log         *raftlog.Log  // the follower
 	restoreTime time.Duration // how long the follower takes to restore a snapshot

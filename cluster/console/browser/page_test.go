@@ -251,6 +251,46 @@ const brokenNames = `(() => {
 	return broken;
 })()`
 
+// overflowing evaluates to a description of each element and text that extends past the viewport's
+// right edge. It omits content that an ancestor clips or scrolls, which does not widen the page.
+const overflowing = `(() => {
+	const found = [], range = new Range();
+	const name = (e) => e.localName + (e.id && '#' + e.id) + [...e.classList].map((c) => '.' + c).join('');
+	const visit = (node, path) => {
+		const isElement = node instanceof Element;
+		if (isElement) path = [...path, name(node)];
+		else range.selectNode(node);
+		const right = (isElement ? node : range).getBoundingClientRect().right + scrollX;
+		const sticksOut = right > document.documentElement.clientWidth;
+		if (sticksOut) {
+			const text = JSON.stringify(node.textContent.slice(0, 60));
+			const parent = JSON.stringify(node.parentElement.textContent.slice(0, 160));
+			found.push(path.slice(-3).join(' > ') + ' ends at ' + right.toFixed(1) + ': ' + text + ' in ' + parent);
+		}
+		if (!isElement || getComputedStyle(node).overflowX !== 'visible') return;
+		for (const child of node.childNodes) {
+			if (!sticksOut || child instanceof Element) visit(child, path);
+		}
+	};
+	visit(document.body, []);
+	return found;
+})()`
+
+// checkWidth fails the test if the page is wider than width, and names what overflows.
+func (p *page) checkWidth(when string, width int64) {
+	p.Helper()
+	// One evaluation, so that the page cannot render between the two measurements.
+	got := value[struct {
+		Width    int64
+		Elements []string
+	}](p, `({ width: document.documentElement.scrollWidth, elements: `+overflowing+` })`)
+	if got.Width > width {
+		first := got.Elements[:min(len(got.Elements), 10)]
+		p.Errorf("%s: the page is %d pixels wide; overflowing (%d):\n%s",
+			when, got.Width, len(got.Elements), strings.Join(first, "\n"))
+	}
+}
+
 // audit checks the page at phone and desktop width for horizontal scrolling, Region names that wrap
 // and axe-core findings, and then restores the viewport.
 func (p *page) audit(name string) {
@@ -265,9 +305,7 @@ func (p *page) audit(name string) {
 		at := fmt.Sprintf("%s-%d", name, width)
 		resize(width, 900)
 		p.accessible(at)
-		if got := value[int64](p, "document.documentElement.scrollWidth"); got > width {
-			p.Errorf("%s: the page is %d pixels wide", at, got)
-		}
+		p.checkWidth(at, width)
 		if broken := value[[]string](p, brokenNames); len(broken) > 0 {
 			p.Errorf("%s: Region names break across lines in %q", at, broken)
 		}

@@ -251,6 +251,26 @@ func TestRaftPageDrawsUnusualLogs(t *testing.T) {
 	p.check("unusual", "Entry 20001 is corrupt on node 4")
 }
 
+// Key IDs are random and the font is proportional, so only some IDs are wider than a phone has room for.
+func TestSelectedEntryWithWidestKeyIDFitsAPhone(t *testing.T) {
+	key := "mrk-" + strings.Repeat("0", 32) // 0 is the font's widest hexadecimal digit
+	p := openInspector(t, 1, east)
+	value[bool](p.page, fmt.Sprintf(`(() => {
+		const real = fetch, name = 'us-east-1/1';
+		const entries = [{ index: 1, term: 2, kind: 'record', request: 'ReplicateKey', key: %q }];
+		const logs = { [name]: { entries, commit: 0, applied: 0, current: true } };
+		const nodes = [{ name, state: 'running', role: 'leader', term: 2 }];
+		const groups = [{ region: 'us-east-1', leader: name, nodes }];
+		const respond = () => Response.json({ groups, logs, faults: [], records: [], messages: [] });
+		globalThis.fetch = async (url, options) => (url.includes('api/logs') ? respond() : real(url, options));
+		return true;
+	})()`, key))
+	p.visit("nodes", "Raft nodes")
+	p.submit(logRow(east+"/1") + " .named")
+	p.waitText("#logs .selection", key)
+	p.audit("selected")
+}
+
 // TestElectionIsNotALostMajority gives the page responses without a leader, because an election is over too soon.
 func TestElectionIsNotALostMajority(t *testing.T) {
 	p := openInspector(t, 1, east)

@@ -159,7 +159,7 @@ type Output struct {
 	// Rerun is the shell command that repeats the run. If it is set, the page begins with it and with Files.
 	Rerun string
 	Files Facts // the paths of the evidence
-	// Evidence is what the command has collected about a violation. It follows the page's own sections of that kind.
+	// Evidence is what the command has collected for debugging. It follows the page's sections about violations.
 	Evidence []Section
 }
 

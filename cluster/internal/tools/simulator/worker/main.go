@@ -109,6 +109,7 @@ func work(t *testing.T, dir string) {
 		})
 		save(played && job.Report, simulator.ReportFile, func(out io.Writer) error {
 			page := report.Output{Writer: out, Args: job.Args, Version: job.Version, Rerun: job.Rerun}
+			page.Evidence = []report.Section{job.Trial.ReplaySection()}
 			return result.WriteHTML(page)
 		})
 		save(played && job.Races, simulator.RacesFile, func(out io.Writer) error {

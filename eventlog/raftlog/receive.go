@@ -97,10 +97,11 @@ func (s *snapshotReceiver) precedingTransfer(request *raft.AppendEntriesRequest)
 	return in
 }
 
-// postpone fails an AppendEntries RPC, which its sender then repeats. It discards the transfer if that stays silent.
-func (in *incomingSnapshot) postpone(rpc raft.RPC) {
+// postpone fails an AppendEntries RPC, which its sender then repeats. It discards in if that stays silent.
+func (s *snapshotReceiver) postpone(rpc raft.RPC, in *incomingSnapshot) {
 	stored := in.stored.Load()
-	time.AfterFunc(silenceLimit, func() {
+	limit := max(silenceLimit, s.log.cfg.Timeouts.scale(rpcTimeout))
+	time.AfterFunc(limit, func() {
 		if in.stored.Load() == stored {
 			in.cancel(errSilent)
 		}

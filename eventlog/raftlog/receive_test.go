@@ -270,6 +270,20 @@ func TestSilentTransferYieldsToReelectedSender(t *testing.T) {
 	})
 }
 
+func TestSilenceLimitGrowsWithElectionTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t, func(c *raftlog.Config) { c.Timeouts.Election = 5 * time.Second })
+		x := l.beginSnapshot(3, 5)
+		if _, err := l.offerEntry(4); err == nil {
+			t.Error("the follower did not postpone the entry")
+		}
+		time.Sleep(10 * time.Second)
+		l.entries(4, 0, 0, 0, 0)
+		_ = x.finish() // the response is of no use to the sender, whose term has ended
+		l.wantFiles(0, 1)
+	})
+}
+
 // A sender that gives up on a slow restore sends the snapshot again.
 func TestSnapshotThatIsBeingRestoredIsNotStoredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -260,7 +260,14 @@ func truncateSnapshot(t *testing.T, fs *vfs.MemFS) {
 // InstallSnapshot. It also returns a copy of that node's disk from before the partition healed.
 func catchUpBySnapshot(t *testing.T) (c *cluster, leader, lagging *server, before vfs.FS) {
 	t.Helper()
-	c = newCluster(t, options{snapshots: raftlog.Snapshots{Threshold: 10, Trailing: 2, Interval: time.Second}})
+	c = newCluster(t, options{
+		snapshots: raftlog.Snapshots{Threshold: 10, Trailing: 2, Interval: time.Second},
+		change: func(c *raftlog.Config) {
+			if c.ID == "n3" { // a snapshot of its own would replace the one that it receives
+				c.Snapshots.Interval = time.Hour
+			}
+		},
+	})
 	c.Isolate(2)
 	l := c.servers[0]
 	for range 1000 {

@@ -49,6 +49,7 @@ Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a ch
   meridian check run.jsonl --report run.html`,
 		Args: exactly(1),
 		RunE: func(_ *cobra.Command, args []string) error {
+			a.outliveReaders() // the exit code is the verdict, even if `check | grep -q` leaves between two writes
 			h, err := readHistory(args[0])
 			if err != nil {
 				return err

@@ -24,6 +24,7 @@ const (
 )
 
 // showWithSummary is like show for the text body+closing, and prints the summary's lines to stderr between the two.
+// A reader may leave after the body, so the command must have called outliveReaders.
 func (a *app) showWithSummary(v any, body string, summary []string, closing string) error {
 	if a.aborted() {
 		return context.Canceled

@@ -137,6 +137,19 @@ func TestOtherCommandEndsQuietlyWithItsReader(t *testing.T) {
 	}
 }
 
+func TestCheckKeepsExitCodeWithoutReader(t *testing.T) {
+	skipIfShort(t)
+	reader, writer, err := os.Pipe()
+	ok(t, err)
+	ok(t, reader.Close())
+	defer writer.Close()
+	cmd := exec.Command(program, "check", "../released/testdata/dd8f8557/run.jsonl")
+	cmd.Stdout = writer
+	if err := cmd.Run(); err != nil {
+		t.Errorf("the check of a good recording ended with %v, want exit code 0", err)
+	}
+}
+
 func TestFailingGatewayIsReported(t *testing.T) {
 	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
 		const host, cause = "127.0.0.2", "address already in use"

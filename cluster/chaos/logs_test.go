@@ -132,6 +132,30 @@ func TestLogsFindsLostRecord(t *testing.T) {
 	})
 }
 
+// A node with bad data could win the election, so the advice must start the others by name.
+func TestVerifyAdvisesStartingOnlyGoodNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stopWithKey(t)
+		c.KMS(damagedRegion).Trying(10).Make(false)
+		skipped := lastEntry(t, c)
+		applyOffline(t, c, eventlog.Entry{Index: skipped.Index, Term: skipped.Term})
+		kmstest.OK(t, c.Stop(t.Context(), "us-east-1/2"))
+		kmstest.OK(t, c.Stop(t.Context(), "us-east-1/3"))
+		expectAdvice := func(want string, times int) {
+			t.Helper()
+			found, err := c.Client().Verify(t.Context())
+			kmstest.OK(t, err)
+			if text := found.Text(); strings.Count(text, want) != times {
+				t.Errorf("verify does not advise %q for %d nodes:\n%s", want, times, text)
+			}
+		}
+		expectAdvice("Next: `meridian start us-east-1/2 us-east-1/3`, and then `meridian replace us-east-1/1`", 1)
+
+		kmstest.OK(t, os.Truncate(c.Dir.Node("us-east-1/3").Keystore(), 100))
+		expectAdvice("too few good nodes to replace it", 2)
+	})
+}
+
 func TestVerifyAdvisesStoppingANodeThatRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := stopWithKey(t)

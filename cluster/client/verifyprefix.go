@@ -1,8 +1,6 @@
 package client
 
 import (
-	"fmt"
-
 	"github.com/meridian-kms/meridian/cluster/internal/base/divergence"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region"
@@ -23,7 +21,7 @@ func (d observedDomain) ObserveRecord(e keystore.Stored) {
 
 // compareLogs adds a problem to each of nodes that disagrees with another node of its Region, and returns the
 // comparisons that were impossible. logs holds the nodes that could be read, by name.
-func (c *Client) compareLogs(nodes []view.NodeVerification, logs map[string]*divergence.Node) (unchecked []string) {
+func (c *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*divergence.Node) (unchecked []string) {
 	for _, r := range c.File.Regions {
 		var read []*divergence.Node
 		for _, name := range r.Names() {
@@ -36,10 +34,13 @@ func (c *Client) compareLogs(nodes []view.NodeVerification, logs map[string]*div
 		for i := range nodes {
 			n := &nodes[i]
 			finding, found := findings[n.Name]
-			switch {
-			case finding.Outvoted:
-				n.Problems = append(n.Problems, fmt.Sprintf("%s. %s", finding.Problem, c.repairAdvice(n.Name)))
-			case found:
+			if !found {
+				continue
+			}
+			c.badData[n.Name] = true
+			if finding.Outvoted {
+				c.addProblem(n, finding.Problem, c.repairAdvice)
+			} else {
 				n.Problems = append(n.Problems, finding.Problem)
 			}
 		}

@@ -33,7 +33,7 @@ const ringCheckTimeout = 10 * time.Minute
 // statePath, and records the result in n. It prefers the ring on disk, which the node needs for its next
 // start. If that ring is on another machine or locked, the running node does the check with the ring in its
 // memory. at is the position of the state in statePath.
-func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string, at keystore.Meta) error {
+func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string, at keystore.Meta) error {
 	node, _ := c.File.Node(n.Name)
 	running := node.Remote || process.Node(c.Dir, n.Name).Alive()
 	var repair control.RingRepair
@@ -69,8 +69,7 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 		n.Problems = append(n.Problems, ringOnlyInMemory(n.Name, cmp.Or(repair.Error, err.Error())))
 		return nil
 	case err != nil:
-		n.Problems = append(n.Problems,
-			fmt.Sprintf("its key ring cannot be opened: %v. %s", err, c.repairAdvice(n.Name)))
+		c.addProblem(n, fmt.Sprintf("its key ring cannot be opened: %v", err), c.repairAdvice)
 		return nil
 	}
 	return keystore.Read(statePath, func(state rows.Reader) {
@@ -143,7 +142,7 @@ func ringOnlyInMemory(name, cause string) string {
 		"write to its directory, and finds a file named keystore of mode 0600 there, even an empty one", cause, name)
 }
 
-func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification, at keystore.Meta) error {
+func (c *verifier) verifyRingOnNode(ctx context.Context, n *view.NodeVerification, at keystore.Meta) error {
 	node, err := control.Connect(c.Network, c.Dir, n.Name)
 	if err != nil {
 		return err
@@ -164,7 +163,7 @@ func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification,
 }
 
 // recordRingCheck adds check to n. failedKey is the ID of a key whose material failed, if one is known.
-func (c *Client) recordRingCheck(
+func (c *verifier) recordRingCheck(
 	ctx context.Context, n *view.NodeVerification, at keystore.Meta, check region.RingCheck, failedKey string,
 ) {
 	n.Unwrapped = check.Unwrapped
@@ -177,11 +176,8 @@ func (c *Client) recordRingCheck(
 		if arn.ValidKeyID(failedKey) {
 			example = ", such as that of key " + failedKey
 		}
-		n.Problems = append(n.Problems, fmt.Sprintf(
-			"its key ring cannot decrypt %d of %d key materials%s. If another node of the Region is good, "+
-				"run `meridian replace %s`; otherwise restore a backup with the key ring that was saved with it",
-			check.Failed, check.Total(), example, n.Name,
-		))
+		const format = "its key ring cannot decrypt %d of %d key materials%s"
+		c.addProblem(n, fmt.Sprintf(format, check.Failed, check.Total(), example), c.wrongRingAdvice)
 	}
 	// The key ring is read after the node's state and is saved more often, so it may reflect key
 	// deletions that the state does not show yet.

@@ -1,0 +1,95 @@
+package client
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// A verifier is one run of [Client.Verify]. It gives its advice last, because the repair of a node depends on which
+// of its peers are good. Starting a node with bad data could make that node the leader.
+type verifier struct {
+	*Client
+	badData map[string]bool            // by node; a broken audit log does not count, because it is not replicated
+	pending map[string][]pendingAdvice // by node
+}
+
+type pendingAdvice struct {
+	problem int // index in the node's Problems
+	advise  func(node string) string
+}
+
+// addProblem adds a problem to n, to which appendAdvice will append the result of advise.
+func (c *verifier) addProblem(n *view.NodeVerification, problem string, advise func(node string) string) {
+	c.pending[n.Name] = append(c.pending[n.Name], pendingAdvice{len(n.Problems), advise})
+	n.Problems = append(n.Problems, problem)
+}
+
+// appendAdvice completes the problems of nodes, once all of them have been checked.
+func (c *verifier) appendAdvice(nodes []view.NodeVerification) {
+	for _, n := range nodes {
+		for _, p := range c.pending[n.Name] {
+			n.Problems[p.problem] += ". " + p.advise(n.Name)
+		}
+	}
+}
+
+// repairAdvice returns the next step for a node whose files cannot be used.
+func (c *verifier) repairAdvice(name string) string {
+	r, _ := c.File.Region(layout.RegionOf(name))
+	voters := r.Voters()
+	if len(voters) == 1 && voters[0].Name == name {
+		return fmt.Sprintf("It is the only voting node of %s: run `meridian restart %s`, "+
+			"and then `meridian status` for the recovery that keeps the most", r.Name, name)
+	}
+
+	available := 0
+	for _, n := range voters {
+		lost := n.Name == name || (c.badData[n.Name] && c.isStopped(n))
+		if !lost {
+			available++
+		}
+	}
+	if available <= len(voters)/2 {
+		return fmt.Sprintf("%s has too few good nodes to replace it: see `meridian recover-region --help`", r.Name)
+	}
+	return "Next: " + c.replaceCommands(name)
+}
+
+// wrongRingAdvice returns the next step for a node whose key ring does not match its key material.
+func (c *verifier) wrongRingAdvice(name string) string {
+	return fmt.Sprintf("If another node of the Region is good, run %s; "+
+		"otherwise restore a backup with the key ring that was saved with it", c.replaceCommands(name))
+}
+
+// replaceCommands returns the commands that replace a node, which must be stopped while its peers run.
+func (c *verifier) replaceCommands(name string) string {
+	var commands []string
+	if process.Node(c.Dir, name).Alive() {
+		commands = append(commands, "`meridian stop "+name+"`")
+	}
+	if peers := c.stoppedGoodNodes(layout.RegionOf(name)); peers != "" {
+		commands = append(commands, "`meridian start "+peers+"`")
+	}
+	commands = append(commands, "`meridian replace "+name+"`")
+	return strings.Join(commands, ", and then ")
+}
+
+// stoppedGoodNodes returns the nodes of a Region that are safe to start, as arguments for `meridian start`.
+func (c *verifier) stoppedGoodNodes(region string) string {
+	r, _ := c.File.Region(region)
+	var names []string
+	for _, n := range r.Nodes {
+		if c.isStopped(n) && !c.badData[n.Name] {
+			names = append(names, n.Name)
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+func (c *verifier) isStopped(n layout.Node) bool {
+	return !n.Remote && !process.Node(c.Dir, n.Name).Alive()
+}

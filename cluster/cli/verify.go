@@ -38,7 +38,7 @@ key material in use before every replica has it, and no deleted key coming back.
 it checks new events every second until interrupted.
 
 Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`,
-		Example: `  meridian verify -o json | jq .ok
+		Example: `  meridian verify -o json | jq -e .ok
   meridian verify --invariants --follow`,
 		Args: exactly(0),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 )
 
 // maxAt limits a fault's start time and duration.
@@ -107,15 +108,19 @@ var placeSyntax = regexp.MustCompile(`^[a-zA-Z][\w-]*(/\w+)?$`)
 // checkPlaces validates the syntax of the fault's targets. It does not check that they exist in the
 // cluster.
 func (f Fault) checkPlaces() error {
+	forms := f.spec().Targets.Forms
+	takesOneNode := forms&faultspec.Node != 0 && forms&faultspec.Majority == 0
 	for i, p := range f.Places {
 		form := faultspec.FormOf(p)
 		switch {
 		case len(p) > 100 || !placeSyntax.MatchString(p):
 			return fmt.Errorf("invalid target %.100q: use a Region, a node such as us-east-1/2, "+
-				"us-east-1/leader, or us-east-1/majority", p)
+				"us-east-1/leader, us-east-1/follower or us-east-1/majority", p)
 		case f.Kind == Add && form == faultspec.Node: // the end of the fault could remove a node that it did not add
 			return faultspec.OnlyIn(faultspec.Command, "add with a node in place of its Region")
-		case form&f.spec().Targets.Forms == 0:
+		case form == faultspec.Majority && takesOneNode:
+			return fmt.Errorf("fault %s cannot target a majority: %w", f.spec().Spelling(), noderole.CheckSingle(p))
+		case form&forms == 0:
 			return fmt.Errorf("fault %s cannot target %s", f.spec().Spelling(), p)
 		case form != faultspec.Region && slices.Contains(f.Places[:i], p):
 			return fmt.Errorf("target %s is given twice: name different nodes", p)

@@ -9,8 +9,8 @@ import (
 // Kind identifies a type of injected fault.
 type Kind string
 
-// Fault kinds. A fault's target is a Region, a node (us-east-1/2), the Raft leader
-// (us-east-1/leader), or the leader plus enough followers to form a majority (us-east-1/majority).
+// Fault kinds. A fault's target is a Region, a node (us-east-1/2), the Raft leader (us-east-1/leader), a follower
+// (us-east-1/follower), or the leader plus enough followers to form a majority (us-east-1/majority).
 const (
 	Kill       Kind = "kill"
 	Pause      Kind = "pause"

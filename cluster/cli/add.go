@@ -35,7 +35,7 @@ again to resume.`,
 			}
 			return exactly(1)(cmd, args)
 		},
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			target := region
 			if len(args) > 0 {

@@ -37,7 +37,7 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
   meridian backup us-east-1 us-east-1.backup --keyring /safe/us-east-1
   meridian backup --to s3://backups/meridian --keyring /safe`,
 		Args:              between(0, 2),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			switch {
 			case len(args) > 0 && o.To != "":

@@ -121,20 +121,13 @@ func (a *app) addCompletion(cmd *cobra.Command) {
 	})
 }
 
-// Arguments of completeTargets.
-const (
-	withLeader    = true
-	withoutLeader = false
-)
-
-// completeTargets returns a shell completion function for Region and node names, including
-// REGION/leader if leader is set.
-func (a *app) completeTargets(leader bool) cobra.CompletionFunc {
+// completeTargets returns a shell completion function for Region and node names, including the given roles.
+func (a *app) completeTargets(roles ...string) cobra.CompletionFunc {
 	return complete(func(ctx context.Context) (names []string) {
 		for _, r := range a.regionNodes(ctx) {
 			names = append(names, r.Region)
-			if leader {
-				names = append(names, r.Region+"/leader")
+			for _, role := range roles {
+				names = append(names, r.Region+"/"+role)
 			}
 			names = append(names, r.Nodes...)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -23,12 +24,12 @@ func (a *app) faultCommand(kind fault.Kind, short, long, example string) *cobra.
 		Short: short,
 		Long: long + `
 
-A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leader
-(us-east-1/leader). The fault is active when the command returns, and lasts until
+A and B are Regions (us-east-1), nodes (us-east-1/2) or roles (us-east-1/leader,
+us-east-1/follower). The fault is active when the command returns, and lasts until
 ` + "`meridian heal`" + ` or until --for expires. Running the command again replaces the fault.`,
 		Example:           example,
 		Args:              exactly(2),
-		ValidArgsFunction: a.completeTargets(withLeader),
+		ValidArgsFunction: a.completeTargets(noderole.Leader, noderole.Follower),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			values := faultspec.Values{}
 			for _, p := range spec.Params {

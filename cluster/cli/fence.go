@@ -34,7 +34,7 @@ run again. Exit code 3 means that a surviving Region did not respond.`,
 		Example: `  meridian fence ap-southeast-2 --lost
   meridian fence us-east-1 --lost -o json | jq -r '.headless[]'`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !lost {
 				return fmt.Errorf("%w: fence is only for a Region that will never return: confirm with --lost",

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -37,7 +38,7 @@ and the clock stay as they are.`,
 			}
 			return between(0, 2)(cmd, args)
 		},
-		ValidArgsFunction: a.completeTargets(withLeader),
+		ValidArgsFunction: a.completeTargets(noderole.Leader, noderole.Follower),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			request.Between = args

@@ -80,7 +80,7 @@ a kmsuser account. Prints the AWS CLI command that creates a custom key store fo
 		Example: `  meridian hsm create us-east-1
   meridian hsm create us-east-1 --backup-of cluster-abcdefghijk`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, args []string) error {
 			if _, ok := c.File.Region(args[0]); !ok {
 				return fmt.Errorf("%w: the cluster has no Region %q", cluster.ErrUsage, args[0])

@@ -99,6 +99,9 @@ func TestInspectionIsTheSameOverHTTP(t *testing.T) {
 	runWithEnv(nil, "explain", "--endpoint", f.url, "--principal", "arn:aws:iam::111122223333:root",
 		"--action", "kms:Encrypt", "--key", "arn:aws:kms:eu-west-1:000000000000:key/"+f.key).want(t, 1, "eu-west-1")
 
+	for _, command := range []string{"remove", "replace"} {
+		runWithEnv(nil, command, "eu-west-1/follower", "--data", f.data).want(t, 2, "by its number")
+	}
 	runWithEnv(nil, "replace", "eu-west-1/leader", "--data", f.data).want(t, 1, "node eu-west-1/1 is the only node")
 	runWithEnv(nil, "kill", "eu-west-1", "--data", f.data).want(t, 0, "")
 	compare("describe KEY", 3, "no response from eu-west-1")
@@ -204,7 +207,7 @@ func TestCompletion(t *testing.T) {
 		"diff KEY e":                        "eu-west-1",
 		"events --key al":                   "alias/orders",
 		"events --region us-east-1,e":       "us-east-1,eu-west-1",
-		"kill eu":                           "eu-west-1 eu-west-1/leader eu-west-1/1",
+		"kill eu":                           "eu-west-1 eu-west-1/leader eu-west-1/follower eu-west-1/majority eu-west-1/1",
 		"rule add error --operation Decr":   "Decrypt",
 		"rule add stale-read --after Disab": "DisableKey DisableKeyRotation",
 		"rule remove ":                      "r1",

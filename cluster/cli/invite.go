@@ -28,7 +28,7 @@ cluster.`,
 		Example: `  meridian invite us-east-1
   meridian invite us-east-1/4 --read-replica --for 10m`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			done, err := c.Invite(ctx, args[0], readReplica, within, func(token string) {
 				a.note("run this on the other machine within %v:", within)

@@ -23,7 +23,7 @@ and keep the old file for as long as you keep the earlier backups, which need it
 		Example: `  meridian keyring us-east-1 >us-east-1.keyring
   kubectl -n meridian exec home-0 -- meridian keyring us-east-1 >us-east-1.keyring`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			if _, ok := a.terminal(); ok {
 				return fmt.Errorf("%w: the key ring is secret and cannot be printed to a terminal: "+

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
 )
 
@@ -23,7 +24,7 @@ func (a *app) logs() *cobra.Command {
   meridian logs gateway
   meridian logs -f --last 10`,
 		Args:              between(0, 1),
-		ValidArgsFunction: a.completeTargets(withLeader),
+		ValidArgsFunction: a.completeTargets(noderole.All()...),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
 			names, err := logNames(ctx, c, args)
 			if err != nil {

@@ -59,7 +59,7 @@ Exit codes: 0 all would work; 1 some would fail; 3 there are none, or an answer 
   meridian loss us-east-1 -o json | jq -r '.[].lost[] | .key + " " + .what'
   until meridian loss us-east-1 >/dev/null; do sleep 1; done`,
 		Args:              between(0, 20),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, given := cmd.Context(), cmd.Flags().Changed
 			switch {

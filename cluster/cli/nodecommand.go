@@ -6,17 +6,24 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 )
 
 // nodeCommand builds a command that applies the control API's action verb to the named nodes and
-// prints their names. If leader is set, its help and completion also offer REGION/leader.
-func (a *app) nodeCommand(verb, short, long string, leader bool) *cobra.Command {
+// prints their names. If byRole is set, its help and completion also offer roles such as REGION/leader.
+func (a *app) nodeCommand(verb, short, long string, byRole bool) *cobra.Command {
 	example := fmt.Sprintf("  meridian %[1]s us-east-1/2\n  meridian %[1]s us-east-1", verb)
-	if leader {
+	var roles []string
+	if byRole {
+		roles = noderole.All()
 		example += fmt.Sprintf("\n  meridian %s us-east-1/leader", verb)
-		long += "\n\nNODE is a node (us-east-1/2), a Region's current leader (us-east-1/leader), or a Region\n" +
-			"(us-east-1) for all of its nodes."
+		long += `
+
+NODE is a node (us-east-1/2), a Region (us-east-1) for all of its nodes, or a role:
+  us-east-1/leader     the current leader
+  us-east-1/follower   the running voter with the lowest number that does not lead
+  us-east-1/majority   the leader, and enough other nodes for a majority`
 	}
 	return &cobra.Command{
 		Use:               verb + " NODE...",
@@ -24,7 +31,7 @@ func (a *app) nodeCommand(verb, short, long string, leader bool) *cobra.Command 
 		Long:              long + "\n\nPrints the names of the affected nodes.",
 		Example:           example,
 		Args:              between(1, 100),
-		ValidArgsFunction: a.completeTargets(leader),
+		ValidArgsFunction: a.completeTargets(roles...),
 		RunE: a.withControlPlane(func(ctx context.Context, api *controlapi.Client, args []string) error {
 			names, err := api.OnNodes(ctx, verb, args...)
 			if err != nil {

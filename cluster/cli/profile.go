@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -22,7 +23,7 @@ func (a *app) profile() *cobra.Command {
   meridian profile us-east-1/2 heap > heap.pprof
   meridian profile us-east-1/2 goroutine > goroutines.pprof`,
 		Args:              exactly(2),
-		ValidArgsFunction: a.completeTargets(withLeader),
+		ValidArgsFunction: a.completeTargets(noderole.Leader, noderole.Follower),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, ok := a.terminal(); ok {
 				return fmt.Errorf("%w: cannot print a binary profile to a terminal: redirect the output with > FILE",

@@ -36,7 +36,7 @@ repair a Region needs. If the command is interrupted, run it again.`,
   meridian recover-region us-east-1 --accept-data-loss --backup s3://backups/friday/us-east-1 --keyring keyrings
   meridian recover-region us-east-1 --accept-data-loss --empty`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !accept {
 				return fmt.Errorf("%w: writes stored only on the lost nodes will be lost permanently: "+

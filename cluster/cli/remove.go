@@ -2,10 +2,12 @@ package cli
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 )
 
 func (a *app) removeNode() *cobra.Command {
@@ -23,8 +25,11 @@ command is interrupted, run it again to resume.`,
 		Example: `  meridian remove us-east-1/4
   meridian remove us-east-1/4 --purge`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withLeader),
+		ValidArgsFunction: a.completeTargets(noderole.Leader),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+			if err := noderole.CheckCommand("remove", args[0]); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
 			name, err := c.Client().ResolveLeader(ctx, args[0])
 			if err != nil {
 				return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 )
 
 func (a *app) replace() *cobra.Command {
@@ -24,8 +25,11 @@ is interrupted, run it again.`,
 		Example: `  meridian replace us-east-1/2
   meridian replace us-east-1/2 --force    # even if the node is running`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.completeTargets(withLeader),
+		ValidArgsFunction: a.completeTargets(noderole.Leader),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+			if err := noderole.CheckCommand("replace", args[0]); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
 			name, err := c.Client().ResolveLeader(ctx, args[0])
 			if err != nil {
 				return err

@@ -36,7 +36,7 @@ func (a *app) syncSubcommand(use, short string) *cobra.Command {
 		Short:             short,
 		Example:           "  meridian sync " + use + " eu-west-1",
 		Args:              between(0, 1),
-		ValidArgsFunction: a.completeTargets(withoutLeader),
+		ValidArgsFunction: a.completeTargets(),
 		RunE: a.withControlPlane(func(ctx context.Context, api *controlapi.Client, args []string) error {
 			request := controlapi.Sync{Region: strings.Join(args, "")}
 			if err := api.Do(ctx, http.MethodPost, "/replication/"+use, request, nil); err != nil {

@@ -135,6 +135,9 @@ func (c *Client) Check(name string) error {
 	// Node names differ by one digit, so list them instead of suggesting one.
 	if r, ok := c.File.Region(layout.RegionOf(name)); ok {
 		nodes := []string{r.Name + "/leader"}
+		if len(r.Voters()) > 1 {
+			nodes = append(nodes, r.Name+"/follower")
+		}
 		for _, n := range r.Nodes {
 			nodes = append(nodes, n.Name)
 		}

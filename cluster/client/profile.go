@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -21,6 +22,9 @@ func (c *Client) Profile(ctx context.Context, node, kind string, duration time.D
 	seconds := int(duration.Seconds())
 	if seconds < 1 || seconds > control.MaxProfileSeconds {
 		return fmt.Errorf("%w: --for %v is not between 1s and %ds", ErrUsage, duration, control.MaxProfileSeconds)
+	}
+	if err := noderole.CheckSingle(node); err != nil {
+		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	names, err := c.Resolve(ctx, node)
 	if err != nil {

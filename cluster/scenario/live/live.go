@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -40,13 +41,19 @@ type World struct {
 	file         *layout.Cluster // initial layout; safe to read while the cluster is being changed
 	client       *http.Client
 	start        time.Time
-	stoppedNodes []string                   // killed or paused nodes, which Close restarts
-	shutdown     <-chan struct{}            // see SkipRestartsAfter; may be nil
-	faults       []fault.Rule               // injected faults, which Close removes
-	leaderFaults map[[2]string][]fault.Rule // those that name REGION/leader, by linkName
-	lag          *lagChange                 // nil if the scenario has set no lag profile
-	wasPaused    map[string]bool            // earlier state of the Regions that PauseSync changed
+	stoppedNodes []string                  // killed or paused nodes, which Close restarts
+	shutdown     <-chan struct{}           // see SkipRestartsAfter; may be nil
+	faults       []fault.Rule              // injected faults, which Close removes
+	roleFaults   map[[2]string][]roleFault // by linkName
+	lag          *lagChange                // nil if the scenario has set no lag profile
+	wasPaused    map[string]bool           // earlier state of the Regions that PauseSync changed
 	proxies      xksproxy.Fleet
+}
+
+// A roleFault is a network fault that was injected with a role at one end or both.
+type roleFault struct {
+	fault.Rule
+	from, to string // the ends as given
 }
 
 var _ world.World = (*World)(nil)
@@ -57,16 +64,16 @@ func Running(c *cluster.Cluster, fencing bool) *World {
 	transport := network.HTTP(c.Program.Network)
 	transport.MaxIdleConnsPerHost = 8
 	return &World{
-		c:            c,
-		name:         "cluster",
-		fencing:      fencing,
-		leaderFaults: map[[2]string][]fault.Rule{},
-		wasPaused:    map[string]bool{},
-		cleanup:      func() error { return nil },
-		file:         c.File,
-		client:       &http.Client{Timeout: requestTimeout, Transport: transport},
-		start:        time.Now(),
-		proxies:      xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
+		c:          c,
+		name:       "cluster",
+		fencing:    fencing,
+		roleFaults: map[[2]string][]roleFault{},
+		wasPaused:  map[string]bool{},
+		cleanup:    func() error { return nil },
+		file:       c.File,
+		client:     &http.Client{Timeout: requestTimeout, Transport: transport},
+		start:      time.Now(),
+		proxies:    xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
 	}
 }
 
@@ -132,7 +139,7 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 	w.faults = append(w.faults, r)
 	if a != f.From || b != f.To {
 		link := linkName(f.From, f.To)
-		w.leaderFaults[link] = append(w.leaderFaults[link], r)
+		w.roleFaults[link] = append(w.roleFaults[link], roleFault{r, f.From, f.To})
 	}
 	return w.c.AddFault(ctx, r)
 }
@@ -141,13 +148,15 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 // world.World.
 func (w *World) Heal(ctx context.Context, a, b string) error {
 	if a == "" && b == "" {
-		clear(w.leaderFaults)
+		clear(w.roleFaults)
 		return w.c.Heal(ctx, a, b)
 	}
-	// REGION/leader may have been another node when the fault was injected.
-	named := w.leaderFaults[linkName(a, b)]
-	delete(w.leaderFaults, linkName(a, b))
+	// A role may have meant another node when the fault was injected.
+	named := w.roleFaults[linkName(a, b)]
+	delete(w.roleFaults, linkName(a, b))
 	for _, r := range named {
+		noderole.Record(ctx, r.from, r.A)
+		noderole.Record(ctx, r.to, r.B)
 		if err := w.c.RemoveFault(ctx, r.ID()); err != nil {
 			return err
 		}
@@ -165,7 +174,7 @@ func (w *World) Heal(ctx context.Context, a, b string) error {
 // linkName is the same for both directions of a link.
 func linkName(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
-// resolveLink replaces REGION/leader at either end of a link with the name of that node.
+// resolveLink replaces a role at either end of a link with the name of that node.
 func (w *World) resolveLink(ctx context.Context, from, to string) (a, b string, err error) {
 	a, err = w.c.Client().ResolveLeader(ctx, from)
 	if err != nil {
@@ -196,20 +205,23 @@ func (w *World) WipeBroker(ctx context.Context) error {
 	return err
 }
 
-// Act kills, starts, pauses or resumes the target nodes. It implements world.World.
+// Act kills, stops, starts, pauses or resumes the target nodes. It implements world.World.
 func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []string
 	for _, target := range targets {
-		found, err := w.c.Client().Resolve(ctx, target)
+		found, err := w.Resolve(ctx, target)
 		if err != nil {
 			return err
 		}
-		nodes = append(nodes, found...)
+		nodes = append(nodes, slices.DeleteFunc(found, func(n string) bool { return slices.Contains(nodes, n) })...)
 	}
 	switch act {
 	case world.Kill:
 		w.stoppedNodes = append(w.stoppedNodes, nodes...)
 		return w.c.Kill(ctx, nodes...)
+	case world.Stop:
+		w.stoppedNodes = append(w.stoppedNodes, nodes...)
+		return w.c.Stop(ctx, nodes...)
 	case world.Start:
 		return w.c.Start(ctx, nodes...)
 	case world.Pause:

@@ -10,7 +10,7 @@ import (
 // raftTailTimeout limits the wait for a node's log. A paused node never responds.
 const raftTailTimeout = 5 * time.Second
 
-// RaftTail returns the end of the Raft log of a node, which may be named REGION/leader.
+// RaftTail returns the end of the Raft log of a node, which may be named by its role.
 func (w *World) RaftTail(ctx context.Context, node string) (control.RaftTail, error) {
 	c := w.c.Client()
 	node, err := c.ResolveLeader(ctx, node)

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
@@ -14,15 +14,15 @@ import (
 const maxResponseBytes = 4 << 20
 
 // Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
-// directly to c.Node if that is set. A network failure, or REGION/leader during an election, is returned as a
+// directly to c.Node if that is set. A network failure, or a role during an election, is returned as a
 // response with the code Unavailable, and is an error only if ctx is done.
 func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
-	if strings.HasSuffix(c.Node, "/leader") {
-		leader, err := w.c.Client().ResolveLeader(ctx, c.Node)
+	if noderole.Of(c.Node) != "" {
+		node, err := w.c.Client().ResolveLeader(ctx, c.Node)
 		if err != nil {
 			return world.Response{Code: world.Unavailable, Text: err.Error()}, ctx.Err()
 		}
-		c.Node = leader
+		c.Node = node
 	}
 	addr := w.file.Addr(w.file.Port)
 	if c.Node != "" {

@@ -217,3 +217,30 @@ func TestMeanwhileRunsOnEveryTick(t *testing.T) {
 		t.Errorf("callback ran %d times, want 4", calls)
 	}
 }
+
+func TestElectionSkipsANodeThatMissedAWrite(t *testing.T) {
+	for _, c := range []struct {
+		name, cutFrom string
+		catchesUp     bool
+		want          string
+	}{
+		{"isolated", east, false, east + "/3"},
+		{"cut from the leader only", east + "/leader", false, east + "/3"},
+		{"cut from the other follower only", east + "/3", false, east + "/2"},
+		{"caught up", east, true, east + "/2"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w, ctx := newFixture(t, 3), t.Context()
+			w.must(w.Fault(ctx, world.Fault{Kind: world.Partition, From: east + "/follower", To: c.cutFrom}))
+			w.create()
+			if c.catchesUp {
+				w.must(w.Heal(ctx, "", ""))
+			}
+			w.must(w.Act(ctx, world.Kill, east+"/leader"))
+			w.must(w.Heal(ctx, "", ""))
+			if got, _ := w.ConfirmedLeader(ctx, east); got != c.want {
+				t.Errorf("got the leader %q, want %s", got, c.want)
+			}
+		})
+	}
+}

@@ -74,8 +74,8 @@ const (
 	Duplicate FaultKind = "duplicate" // delivers each message twice with probability Fault.P
 )
 
-// Fault is an injected network fault between two endpoints, each a Region, a node or REGION/leader.
-// It replaces an earlier fault of the same kind, endpoints and direction.
+// Fault is an injected network fault between two endpoints, each a Region, a node, REGION/leader or
+// REGION/follower. It replaces an earlier fault of the same kind, endpoints and direction.
 type Fault struct {
 	Kind    FaultKind
 	From    string
@@ -93,6 +93,7 @@ type Act string
 // Supported operations on node processes.
 const (
 	Kill   Act = "kill"   // terminates the process without a graceful shutdown
+	Stop   Act = "stop"   // shuts the process down gracefully
 	Start  Act = "start"  // starts the process if it is not running
 	Pause  Act = "pause"  // suspends the process, leaving its connections open
 	Resume Act = "resume" // continues a paused process
@@ -139,8 +140,8 @@ type World interface {
 	// WipeBroker drops all messages in flight between Regions.
 	WipeBroker(ctx context.Context) error
 
-	// Act kills, starts, pauses or resumes nodes. Each target is a node name, REGION/leader, or a
-	// whole Region.
+	// Act kills, stops, starts, pauses or resumes nodes. Each target is a node name, a role such as
+	// REGION/leader, or a whole Region.
 	Act(ctx context.Context, act Act, targets ...string) error
 	// Advance moves every Region's clock forward by d, stopping at each scheduled deadline to run
 	// the work that is due.

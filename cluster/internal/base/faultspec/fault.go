@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -53,6 +54,9 @@ func (f Fault) Validate(where Where) error {
 	if n := len(f.Targets); n < s.Targets.Min || n > s.Targets.Max {
 		nearest := min(max(n, s.Targets.Min), s.Targets.Max)
 		return s.usageError("takes %d target(s), not %d", nearest, n)
+	}
+	if err := noderole.CheckCommand(s.Name, f.Targets...); err != nil {
+		return err
 	}
 	for _, p := range s.Params {
 		given := f.Values.Has(p.Name)

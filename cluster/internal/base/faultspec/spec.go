@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -91,7 +92,7 @@ type Form int
 // The ways to name a target.
 const (
 	Region   Form = 1 << iota
-	Node          // by number, or the leader
+	Node          // by number, or as the leader or a follower
 	Majority      // the leader, and enough followers for a quorum
 
 	AnyForm = Region | Node | Majority
@@ -103,7 +104,7 @@ func FormOf(target string) Form {
 	switch {
 	case !namesNode:
 		return Region
-	case node == "majority":
+	case node == noderole.Majority:
 		return Majority
 	}
 	return Node

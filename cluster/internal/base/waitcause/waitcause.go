@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -136,8 +137,9 @@ func (w Wait) needsNode(n view.NodeStatus) bool {
 	}
 	region := layout.RegionOf(n.Name)
 	named := len(w.Places) == 0 || slices.Contains(w.Places, n.Name) || slices.Contains(w.Places, region)
-	mayHaveLed := n.State == view.Running && slices.Contains(w.Places, region+"/leader")
-	return !isDown(n) && (named || mayHaveLed) // if it is down, the command has yet to start it
+	isRole := func(place string) bool { return layout.RegionOf(place) == region && noderole.Of(place) != "" }
+	mayHaveHadRole := n.State == view.Running && slices.ContainsFunc(w.Places, isRole)
+	return !isDown(n) && (named || mayHaveHadRole) // if it is down, the command has yet to start it
 }
 
 func isDown(n view.NodeStatus) bool { return n.State == view.Stopped || n.State == view.Failed }

@@ -1,21 +1,15 @@
 package controlapi
 
 import (
-	"context"
-	"errors"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/access/leadership"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
-
-// verifyLeaderTimeout allows for slow links. A leader without a majority fails sooner, when it steps down.
-const verifyLeaderTimeout = 10 * time.Second
 
 // Leadership names the leader of a Region and its followers.
 type Leadership struct {
@@ -40,7 +34,7 @@ func getLeader(r request, _ none) (Leadership, error) {
 	if leader == "" || isIsolated(leader, region, faults) {
 		return result, nil
 	}
-	if confirmed := confirmLeader(r.Context(), c, leader); !confirmed {
+	if confirmed := leadership.Confirm(r.Context(), c, leader); !confirmed {
 		return result, nil
 	}
 
@@ -53,22 +47,6 @@ func getLeader(r request, _ none) (Leadership, error) {
 		}
 	}
 	return result, nil
-}
-
-// confirmLeader has a node ask the voters whether it is their leader. One of an earlier release cannot, so its
-// claim stands.
-func confirmLeader(ctx context.Context, c *client.Client, name string) bool {
-	node, err := control.Connect(c.Network, c.Dir, name)
-	if err != nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, verifyLeaderTimeout)
-	defer cancel()
-	err = node.VerifyLeader(ctx)
-	if rejection, ok := errors.AsType[*control.ResponseError](err); ok {
-		return rejection.Status == http.StatusNotFound
-	}
-	return err == nil
 }
 
 // isIsolated reports whether a node has other voters in its Region, and is partitioned from each of them.

@@ -2,6 +2,8 @@ package controlapi_test
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,5 +44,40 @@ func TestLeaderNeedsAMajority(t *testing.T) {
 		if got := get().Leader; got != "" {
 			t.Errorf("got the leader %s, whose only follower was killed", got)
 		}
+	})
+}
+
+func TestRolesNameNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 3}})
+		direct, ctx := controlapi.Direct(c.Cluster.Cluster), t.Context()
+		var l controlapi.Leadership
+		kmstest.OK(t, direct.Do(ctx, http.MethodGet, "/regions/"+east+"/leader", nil, &l))
+		kill := func(role string, want ...string) {
+			t.Helper()
+			got, err := direct.OnNodes(ctx, "kill", east+role)
+			if !slices.Equal(got, want) {
+				t.Errorf("kill %s returned %q, %v, want %q", role, got, err, want)
+			}
+		}
+
+		_, err := direct.AddFault(ctx, controlapi.NetworkFault{Kind: "partition", A: east + "/majority", B: east})
+		if err == nil || !strings.Contains(err.Error(), "several nodes") {
+			t.Errorf("a partition of a majority returned %v, want a rejection", err)
+		}
+		for _, command := range []string{"start", "resume"} {
+			_, err := direct.OnNodes(ctx, command, east+"/follower")
+			if err == nil || !strings.Contains(err.Error(), "write "+east) {
+				t.Errorf("%s of a follower returned %v, want advice to name the Region", command, err)
+			}
+		}
+
+		_, err = direct.AddFault(ctx, controlapi.NetworkFault{Kind: "partition", A: east + "/follower", B: east})
+		kmstest.OK(t, err)
+		kill("/follower", l.Followers[0]) // although it is isolated
+		if got, err := c.Client().ResolveLeader(ctx, east+"/follower"); got != l.Followers[1] {
+			t.Errorf("the next follower is %q, %v, want %s", got, err, l.Followers[1])
+		}
+		kill("/majority", l.Leader, l.Followers[0])
 	})
 }

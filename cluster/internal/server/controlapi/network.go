@@ -15,7 +15,7 @@ import (
 // the same kind, endpoints and direction.
 type NetworkFault struct {
 	Kind        fault.Kind `json:"kind"`                  // partition, delay, drop or duplicate
-	A           string     `json:"a"`                     // a Region, a node such as us-east-1/2, or us-east-1/leader
+	A           string     `json:"a"`                     // a Region, or a node: us-east-1/2, /leader or /follower
 	B           string     `json:"b"`                     // like a
 	OneWay      bool       `json:"oneWay,omitempty"`      // affect only traffic from a to b
 	Latency     string     `json:"latency,omitempty"`     // for delay: the latency to add

@@ -5,14 +5,15 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Nodes names nodes. A request may also name a Region for all of its nodes, or a Region's leader as
-// in us-east-1/leader.
+// Nodes names nodes. A request may also name a Region for all of its nodes, or a role: us-east-1/leader,
+// us-east-1/follower or us-east-1/majority. Start and resume reject the last two.
 type Nodes struct {
 	Nodes []string `json:"nodes"`
 }
@@ -69,7 +70,7 @@ func nodeStates(r request, region *layout.Region) map[string][]string {
 	return states
 }
 
-// resolveNodes expands Regions and leaders to distinct node names.
+// resolveNodes expands Regions and roles to distinct node names.
 func resolveNodes(r request, targets []string) (names []string, err error) {
 	for _, target := range targets {
 		nodes, err := r.cluster.Client().Resolve(r.Context(), target)
@@ -82,10 +83,13 @@ func resolveNodes(r request, targets []string) (names []string, err error) {
 }
 
 // onNodes returns a handler that applies do to the nodes in the request, and returns their names.
-func (s *Server) onNodes(do func(request, []string) error) func(request, Nodes) (Nodes, error) {
+func (s *Server) onNodes(command string, do func(request, []string) error) func(request, Nodes) (Nodes, error) {
 	return exclusively(s, func(r request, in Nodes) (Nodes, error) {
 		if len(in.Nodes) == 0 {
 			return in, invalid("nodes must list at least one node or Region, such as us-east-1/1 or us-east-1")
+		}
+		if err := noderole.CheckCommand(command, in.Nodes...); err != nil {
+			return in, invalid("%v", err)
 		}
 		r, err := s.withRegions(r, in.Nodes...)
 		if err != nil {

@@ -1,0 +1,28 @@
+package live
+
+import (
+	"context"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/access/leadership"
+)
+
+// Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
+func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
+	return w.c.Client().Resolve(ctx, target)
+}
+
+// ConfirmedLeader returns the node that a majority confirms as the Region's leader now, and its Raft term. The name
+// is empty if there is none.
+func (w *World) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
+	c := w.c.Client()
+	r, ok := c.File.Region(region)
+	if !ok {
+		return "", 0
+	}
+	name, term = client.LeaderOf(c.Statuses(ctx, r))
+	if name == "" || !leadership.Confirm(ctx, c, name) {
+		return "", 0
+	}
+	return name, term
+}

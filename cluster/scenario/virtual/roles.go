@@ -1,0 +1,54 @@
+package virtual
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
+)
+
+// Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
+func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
+	region, _, _ := strings.Cut(target, "/")
+	if w.region(region) != nil && noderole.Of(target) != "" {
+		leader, _ := w.ConfirmedLeader(ctx, region)
+		return noderole.Resolve(ctx, target, noderole.Facts{
+			Leader:         leader,
+			Nodes:          w.Nodes(region),
+			IsRunningVoter: func(name string) bool { return !w.nodesIn(name)[0].inactive() },
+		})
+	}
+
+	var names []string
+	for _, n := range w.nodesIn(target) {
+		names = append(names, n.name)
+	}
+	if names == nil {
+		return nil, fmt.Errorf("unknown Region or node %q", target)
+	}
+	return names, nil
+}
+
+// ConfirmedLeader returns the Region's leader, or "" if it has none. A simulated leader steps down as soon as it loses
+// its majority. The term is always 0, because the simulation does not run Raft.
+func (w *World) ConfirmedLeader(_ context.Context, region string) (name string, term uint64) {
+	s := w.region(region)
+	if s == nil || s.leader() == nil {
+		return "", 0
+	}
+	return s.leader().name, 0
+}
+
+// resolvePlace replaces a role with the name of its node. It returns any other place, or a role that no single node
+// has, unchanged.
+func (w *World) resolvePlace(ctx context.Context, place string) string {
+	if noderole.Of(place) == "" {
+		return place
+	}
+	names, err := w.Resolve(ctx, place)
+	if err != nil || len(names) > 1 {
+		return place
+	}
+	return names[0]
+}

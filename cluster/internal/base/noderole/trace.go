@@ -33,7 +33,8 @@ func Record(ctx context.Context, target string, nodes ...string) {
 	if t.nodes == nil {
 		t.nodes = map[string][]string{}
 	}
-	earlier := slices.DeleteFunc(slices.Clone(t.nodes[target]), func(n string) bool { return slices.Contains(nodes, n) })
+	isRepeated := func(node string) bool { return slices.Contains(nodes, node) }
+	earlier := slices.DeleteFunc(slices.Clone(t.nodes[target]), isRepeated)
 	t.nodes[target] = append(earlier, nodes...)
 }
 

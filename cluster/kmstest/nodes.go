@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 	netfault "github.com/meridian-kms/meridian/region/fault"
@@ -23,7 +24,7 @@ const (
 )
 
 // Leader waits up to 30 seconds until a majority confirms a Region's leader, and returns its name, such as
-// "us-east-1/2".
+// "us-east-1/2". A method that takes a running node also takes "us-east-1/leader" or "us-east-1/follower".
 func (k *KMS) Leader(region string) string {
 	k.t.Helper()
 	leader, _ := k.awaitLeader(region)
@@ -184,8 +185,8 @@ func (k *KMS) region(status *view.Status, name string) view.RegionStatus {
 func (k *KMS) node(name string) view.NodeStatus {
 	k.t.Helper()
 	region := layout.RegionOf(name)
-	if name == region+"/leader" {
-		name = k.Leader(region)
+	if noderole.Of(name) != "" {
+		name = k.nodeInRole(name)
 	}
 	nodes := k.region(k.status(), region).Nodes
 	i := slices.IndexFunc(nodes, func(n view.NodeStatus) bool { return n.Name == name })
@@ -193,6 +194,27 @@ func (k *KMS) node(name string) view.NodeStatus {
 		k.t.Fatalf("there is no node %q: use a name such as %s, and see the option kmstest.Nodes", name, nodes[0].Name)
 	}
 	return nodes[i]
+}
+
+// nodeInRole waits for a leader, and returns the node that a name such as "us-east-1/follower" means.
+func (k *KMS) nodeInRole(target string) string {
+	k.t.Helper()
+	OK(k.t, noderole.CheckSingle(target))
+	region := layout.RegionOf(target)
+	facts := noderole.Facts{Leader: k.Leader(region)}
+	status := k.status()
+	if noderole.Of(target) == noderole.Follower {
+		k.requirePeers(status, region, target)
+	}
+
+	r := k.region(status, region)
+	for _, n := range r.Nodes {
+		facts.Nodes = append(facts.Nodes, n.Name)
+	}
+	facts.IsRunningVoter = func(name string) bool { return slices.Contains(activeVoters(r, nil), name) }
+	names, err := noderole.Resolve(k.t.Context(), target, facts)
+	OK(k.t, err)
+	return names[0]
 }
 
 func (k *KMS) requireProcesses(status *view.Status, action string) {

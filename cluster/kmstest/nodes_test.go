@@ -97,6 +97,14 @@ func TestNodes(t *testing.T) {
 		wantFaults(t, service)
 	})
 
+	t.Run("an isolated follower keeps its role", func(t *testing.T) {
+		service := cluster.For(t)
+		node := service.Followers(east)[0]
+		service.Isolate(east + "/follower")
+		service.Pause(east + "/follower")
+		wantFaults(t, service, "partition "+node, "paused "+node)
+	})
+
 	t.Run("another test's fault remains", func(t *testing.T) {
 		service, other := cluster.For(t), cluster.For(t)
 		node := service.Followers(east)[0]

@@ -53,9 +53,22 @@ function nodeMethods(api, faults, { url, config, partition }) {
     throw new ControlError(`${region} has no leader after ${leaderTimeoutMs / 1000}s: a majority must be running and connected`, 0);
   }
 
+  /**
+   * Finds the node that the server means by REGION/follower. Unlike those of `followers`, it may be isolated.
+   * @param {string} region
+   */
+  async function findFollower(region) {
+    const { leader } = await awaitLeader(region);
+    const { nodes } = findRegion(await fetchStatus(), region);
+    const node = nodes.find(({ name, state, readReplica }) => name !== leader && state === "running" && !readReplica);
+    if (!node) throw new ControlError(`${region} has no running follower: see the option nodes`, 0);
+    return node;
+  }
+
   /** @param {string} target */
   async function findNode(target) {
     const region = regionOf(target);
+    if (target === `${region}/follower`) return findFollower(region);
     const name = target === `${region}/leader` ? (await awaitLeader(region)).leader : target;
     const node = findRegion(await fetchStatus(), region).nodes.find((node) => node.name === name);
     if (!node) throw new ControlError(`there is no node ${name}: see the option nodes`, 0);

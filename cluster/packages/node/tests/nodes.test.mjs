@@ -23,6 +23,8 @@ test("heal ends node faults after the leader has moved", async (t) => {
   const old = await meridian.leader(us);
   await new KMS(await meridian.nodeConfig(old)).listKeys({});
   assert.deepEqual(await meridian.calls(), []);
+  const [first] = await meridian.followers(us);
+  assert.equal((await meridian.nodeConfig(`${us}/follower`)).endpoint, (await meridian.nodeConfig(first)).endpoint);
 
   await meridian.isolate(old);
   assert.notEqual(await meridian.leader(us), old);

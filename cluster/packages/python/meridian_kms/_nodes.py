@@ -33,7 +33,7 @@ class ConsistencyError(AssertionError):
 
 
 class NodeControls(Controls):
-    """A node is named as in "us-east-1/2" or "us-east-1/leader"."""
+    """A node is named as in "us-east-1/2", "us-east-1/leader" or "us-east-1/follower"."""
 
     _verdicts: list[dict[str, Any]]
 
@@ -159,10 +159,20 @@ class NodeControls(Controls):
         region = region_of(name)
         if name == f"{region}/leader":
             name = self.leader(region)
+        elif name == f"{region}/follower":
+            name = self._follower(region)
         nodes = {node["name"]: node for node in _region(self._request("GET", "/status"), region)["nodes"]}
         if name not in nodes:
             raise ControlError(f"there is no node {name!r}, only {', '.join(nodes)}: see the option nodes")
         return nodes[name]
+
+    def _follower(self, region: str) -> str:
+        """Return the node that the server means by REGION/follower. Unlike those of `followers`, it may be isolated."""
+        leader = self.leader(region)
+        for node in _region(self._request("GET", "/status"), region)["nodes"]:
+            if node["name"] != leader and node["state"] == "running" and not node.get("readReplica"):
+                return str(node["name"])
+        raise ControlError(f"{region} has no running follower: see the option nodes")
 
     def _take_down(self, action: str, target: str) -> None:
         status = self._request("GET", "/status")

@@ -32,6 +32,7 @@ def test_attached_handle_ends_its_faults_after_the_leader_has_moved(meridian, mo
     with meridian_kms.start() as attached:
         with attached.check_consistency():
             boto3.client("kms", **attached.config()).create_key()
+            assert attached.node_config(f"{US}/follower") == attached.node_config(attached.followers(US)[0])
             attached.partition(f"{US}/leader", US)
             [follower] = attached.followers(US)
             attached.pause(follower)

@@ -360,6 +360,10 @@ public final class Meridian implements AutoCloseable {
 
     private Json node(String name) {
         String region = Status.regionOf(name);
+        if (name.equals(region + "/follower")) {
+            String leader = leader(region);
+            return Status.fetch(api).follower(region, leader);
+        }
         String resolved = name.equals(region + "/leader") ? leader(region) : name;
         return Status.fetch(api).node(resolved);
     }

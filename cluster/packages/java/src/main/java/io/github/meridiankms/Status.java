@@ -28,6 +28,15 @@ record Status(Json json) {
                 .orElseThrow(() -> new MeridianException("there is no node " + name + ": see the option nodes", 0));
     }
 
+    /** Returns the node that the server means by REGION/follower, which may be isolated. */
+    Json follower(String region, String leader) {
+        return nodes(region).stream()
+                .filter(node -> node.has("state", "running") && !node.has("readReplica", true))
+                .filter(node -> !node.has("name", leader))
+                .findFirst()
+                .orElseThrow(() -> new MeridianException(region + " has no running follower: see the option nodes", 0));
+    }
+
     void requireProcesses(String method) {
         if (json.get("frontPid").equals(json.get("supervisorPid"))) {
             String message = "%s needs a process for each node, but this server has only one: use the option nodes = 3";

@@ -58,6 +58,10 @@ class NodesTest {
 
         meridian.heal();
         assertEquals(List.of(), faults(meridian));
+
+        List<String> both = meridian.followers(US);
+        meridian.isolate(US + "/follower");
+        assertEquals(both.subList(1, 2), meridian.followers(US));
     }
 
     @Test

@@ -1,0 +1,90 @@
+package shorthand
+
+import (
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+type tree []tree
+
+var (
+	list        = reflect.TypeFor[[]string]()
+	pairs       = reflect.TypeFor[map[string]string]()
+	tags        = reflect.TypeFor[[]kmsapi.Tag]()
+	constraints = reflect.TypeFor[*kmsapi.GrantConstraints]()
+	recursive   = reflect.TypeFor[tree]()
+)
+
+type testCase struct {
+	t          reflect.Type
+	text, want string
+}
+
+var valid = []testCase{
+	{list, `a`, `["a"]`},
+	{list, `a,1,true`, `["a","1","true"]`},
+	{list, `[ a b , "c,\"d" , 'e]', $x ]`, `["a b","c,\"d","e]","$x"]`},
+	{list, `[ ]`, `[]`},
+	{pairs, `a=b=c,"d=e"=,f=text:g`, `{"a":"b=c","d=e":"","f":"text:g"}`},
+	{tags, `TagKey=a,TagValue=b`, `[{"TagKey":"a","TagValue":"b"}]`},
+	{tags, `[{TagKey=a}, $tag]`, `[{"TagKey":"a"},"$tag"]`},
+	{constraints, `EncryptionContextSubset={a=$k},SourceArn=x`, `{"EncryptionContextSubset":{"a":"$k"},"SourceArn":"x"}`},
+	{constraints, `{EncryptionContextEquals=$context}`, `{"EncryptionContextEquals":"$context"}`},
+	{constraints, `{EncryptionContextEquals={"a": "b"}}`, `{"EncryptionContextEquals":{"a":"b"}}`},
+	{reflect.TypeFor[*kmsapi.RecipientInfo](), `AttestationDocument=text:a`, `{"AttestationDocument":"YQ=="}`},
+	{recursive, `[[[[[[[[[]]]]]]]]]`, `[[[[[[[[[]]]]]]]]]`},
+}
+
+func TestParse(t *testing.T) {
+	for _, c := range valid {
+		v, err := Parse(c.text, c.t)
+		got, _ := json.Marshal(v)
+		if err != nil || string(got) != c.want {
+			t.Errorf("Parse(%s) = %s, %v; want %s", c.text, got, err, c.want)
+		}
+	}
+}
+
+func TestParseErrors(t *testing.T) {
+	for _, c := range []testCase{
+		{list, ``, `expected an entry at the end`},
+		{list, `a,,b`, `expected an entry before ",b"`},
+		{list, `[a,]`, `expected an entry before "]"`},
+		{list, `[a}`, `expected "]" before "}"`},
+		{list, `[a]b`, `expected the end of the value`},
+		{list, `'a`, `not closed`},
+		{list, `["\q"]`, `invalid string`},
+		{pairs, `{a:b}`, `expected "="`},
+		{pairs, `{a=b,}`, `expected an entry before "}"`},
+		{tags, `TagKey=a,TagKey=b`, `"TagKey" appears twice`},
+		{tags, `Tagkey=a`, `did you mean "TagKey"?`},
+		{recursive, strings.Repeat("[", 1<<20), `nested more than 8 levels`},
+	} {
+		if _, err := Parse(c.text, c.t); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("Parse(%.20s) returned the error %v, want %s", c.text, err, c.want)
+		}
+	}
+}
+
+// FuzzParse checks that an accepted value without variables has the field's type.
+func FuzzParse(f *testing.F) {
+	for _, c := range valid {
+		f.Add(c.text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, fieldType := range []reflect.Type{list, pairs, tags, constraints, recursive} {
+			v, err := Parse(text, fieldType)
+			if err != nil || strings.Contains(text, "$") {
+				continue
+			}
+			encoded, _ := json.Marshal(v)
+			if err := json.Unmarshal(encoded, reflect.New(fieldType).Interface()); err != nil {
+				t.Errorf("%q became %s, which is not a %v: %v", text, encoded, fieldType, err)
+			}
+		}
+	})
+}

@@ -87,3 +87,18 @@ func TestFoldRows(t *testing.T) {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 }
+
+func TestScenarioBriefEvents(t *testing.T) {
+	run := []string{"scenario", "run", "both-shown-as-replicas"}
+	full, _ := runCommand(t.TempDir(), append(run, "--events")...)
+	brief, _ := runCommand(t.TempDir(), append(run, "--events", "--brief")...)
+	if !strings.Contains(brief, "becomes the primary") || strings.Contains(brief, "PrimaryTaken") {
+		t.Errorf("want headings without their events, got:\n%s", brief)
+	}
+	if strings.Count(brief, "●") >= strings.Count(full, "●") {
+		t.Errorf("--brief keeps the commands that no client can observe:\n%s", brief)
+	}
+	if _, stderr := runCommand(t.TempDir(), append(run, "--brief")...); !strings.Contains(stderr, "add --events") {
+		t.Errorf("--brief alone printed %q", stderr)
+	}
+}

@@ -36,3 +36,13 @@ func (s *Stage) Ciphertexts(keyID string) (names []string) {
 func (s *Stage) Decrypt(ctx context.Context, name, region string) (string, error) {
 	return s.r.invariantCiphers[name].decrypt(ctx, s.r.backend, region)
 }
+
+// Pending describes the replication that any Region waits for, of all keys that the scenario has saved.
+func (s *Stage) Pending(ctx context.Context) (lines []string) {
+	for _, k := range s.r.keys {
+		for _, region := range s.r.backend.Regions() {
+			lines = append(lines, s.r.pending(ctx, region, k.id)...)
+		}
+	}
+	return lines
+}

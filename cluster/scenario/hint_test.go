@@ -16,6 +16,8 @@ func TestFailedRequestSaysWhatToWrite(t *testing.T) {
 		`Encrypt KeyId=$k Plaintext="a b"`:                     `write Plaintext=text:"a b"`,
 		"Encrypt KeyId=$k Plaintext=$k":                        "use a variable that was saved from a blob",
 		"Verify KeyId=$k Message=text:a Signature=wrong":       "write Signature=text:wrong",
+		`UntagResource KeyId=$k TagKeys="a"`:                   "TagKeys takes [VALUE,…]",
+		"CreateKey MultiRegion=yes":                            "MultiRegion has the wrong type",
 		"ReplicateKey KeyId=$k ReplicaRegion=us-west-2":        addRegion,
 		"UpdatePrimaryRegion KeyId=$k PrimaryRegion=us-west-2": addRegion,
 	} {

@@ -36,16 +36,17 @@ func (p *parser) parseImport(words []string) (action, error) {
 // run imports key material as a client would: it fetches a wrapping key, wraps the material and sends
 // ImportKeyMaterial. That request is kept in r.last, so that an "again" step can repeat it.
 func (i *importAction) run(ctx context.Context, r *runner) error {
+	region, _, _ := strings.Cut(i.place, "/")
 	request := map[string]any{
 		"KeyId": r.vars[i.key], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 	}
 	const defaultConsistency = ""
-	response, err := probe(ctx, r.backend, i.place, i.account, "GetParametersForImport", defaultConsistency, request)
+	response, err := probe(ctx, r.backend, i.place, i.caller, "GetParametersForImport", defaultConsistency, request)
 	if err != nil {
 		return err
 	}
 	if response.Code != "" { // the step's expectations apply to an API error from either request
-		return i.checkResponse(r, world.Call{Operation: "ImportKeyMaterial"}, response)
+		return i.handleResponse(ctx, r, world.Call{Region: region, Operation: "ImportKeyMaterial"}, response)
 	}
 	var parameters struct{ PublicKey, ImportToken []byte }
 	if err := json.Unmarshal(response.Output, &parameters); err != nil {
@@ -56,20 +57,14 @@ func (i *importAction) run(ctx context.Context, r *runner) error {
 		return err
 	}
 	in := map[string]any{"ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE"}
-	maps.Copy(in, language.Resolve(i.input, r.vars).(map[string]any)) // the step's fields override the default
+	maps.Copy(in, i.resolveInput(r.vars)) // the step's fields override the default
 	in["ImportToken"] = base64.StdEncoding.EncodeToString(parameters.ImportToken)
 	in["EncryptedKeyMaterial"] = base64.StdEncoding.EncodeToString(wrapped)
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	region, _, _ := strings.Cut(i.place, "/")
-	r.last = world.Call{
-		Region:     region,
-		Account:    i.account,
-		Operation:  "ImportKeyMaterial",
-		Input:      body,
-		Invocation: r.newInvocationID(),
-	}
+	r.last = newCall(region, i.caller, "ImportKeyMaterial", body)
+	r.last.Invocation = r.newInvocationID()
 	return i.send(ctx, r, r.last)
 }

@@ -45,7 +45,7 @@ func (invariantsCondition) holds(ctx context.Context, r *runner) (bool, string, 
 			return false, fmt.Sprintf("%s has primaries in %s", k.name, strings.Join(primaries, " and ")), nil
 		}
 	}
-	return true, "", nil
+	return true, "the invariants hold", nil
 }
 
 // decryptAll decrypts all saved ciphertexts of key k in a Region. It describes the first failure,
@@ -56,7 +56,24 @@ func (r *runner) decryptAll(ctx context.Context, k createdKey, region string) (s
 		if c.key.ID != k.id {
 			continue
 		}
-		got, err := c.decrypt(ctx, r.backend, region)
+		response, err := c.send(ctx, r.backend, region)
+		if err != nil {
+			return "", err
+		}
+		// Policies and grants are regional, so a role's access is no invariant. The key's owner checks the material.
+		if isRole(c.caller) && response.Code == kmsapi.AccessDeniedException {
+			c.caller = k.account
+			response, err = c.send(ctx, r.backend, region)
+			if err != nil {
+				return "", err
+			}
+			if response.Code == kmsapi.AccessDeniedException {
+				r.warn(fmt.Sprintf("%s was not checked in %s: neither its role nor the key's account may decrypt it",
+					name, region))
+				continue
+			}
+		}
+		got, err := c.verify(response)
 		if got != "" || err != nil {
 			return fmt.Sprintf("%s does not decrypt in %s, where %s is enabled: %s", name, region, k.name, got), err
 		}

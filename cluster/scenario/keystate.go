@@ -132,7 +132,7 @@ func (c caughtUpCondition) holds(ctx context.Context, r *runner) (bool, string, 
 	if lacks := unreceived(both[0], both[1]); lacks != "" {
 		return false, fmt.Sprintf("%s has not received %s of %s from %s", c.to, lacks, c.key, c.from), nil
 	}
-	return true, "", nil
+	return true, fmt.Sprintf("%s has all updates of %s from %s", c.to, c.key, c.from), nil
 }
 
 // unreceived describes a pending update from one Region's key state that the other Region has not

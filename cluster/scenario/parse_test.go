@@ -96,6 +96,7 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Add("title t\nrepeat 2\nmeanwhile decrypt $c in us-east-1\nend\nend")
 	f.Add("title t\nin us-east-1 CreateKey Tags=[{\"TagKey\":\"a\",\"TagValue\":\"$k\"}] as 111122223333 with eventual")
+	f.Add("title t\nask in us-east-1 CreateKey Tags=TagKey=a TagKey=b Policy={\n}\nexpect error\nwait 1s\nask converged")
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := scenario.Parse("fuzz.txt", text)
 		switch {

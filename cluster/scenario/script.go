@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
@@ -11,6 +12,9 @@ import (
 // waits for the same conditions where a command can observe them, so it can be pasted whole.
 // Requests that are expected to fail carry a "# fails" comment.
 func (s *Scenario) Script() []string {
+	if s.usesIAMRoles { // only sim has them
+		return []string{"meridian scenario run " + shellQuote(s.Name)}
+	}
 	if s.catchesUncommittedEntry() {
 		return []string{"meridian up --detach", "meridian scenario run " + shellQuote(s.Name) + " --world cluster"}
 	}
@@ -27,8 +31,7 @@ func scriptLines(steps []step) (lines []string) {
 				lines = append(lines, waitCommands(a.condition)...)
 			}
 		case *importAction:
-			words, _ := language.Split(st.text) // cannot fail: the line has already been parsed
-			lines = append(lines, importLines(a, words[6:])...)
+			lines = append(lines, importLines(a)...)
 		case *requestAction:
 			lines = append(lines, shellCommand(st)+failureComment(a))
 		default:
@@ -45,6 +48,8 @@ func failureComment(c *requestAction) string {
 	for _, e := range c.expected {
 		switch e.Code {
 		case "":
+		case anyError:
+			return " # fails"
 		case language.Unavailable:
 			return " # fails: no node answers"
 		default:
@@ -56,8 +61,8 @@ func failureComment(c *requestAction) string {
 
 // importLines returns shell commands that derive 32 bytes of key material from its name, wrap them
 // and import them.
-func importLines(i *importAction, fields []string) []string {
-	fields = append([]string{"KeyId=" + i.key}, fields...)
+func importLines(i *importAction) []string {
+	fields := slices.Clone(i.fields)
 	if !strings.Contains(strings.Join(fields, " "), "ValidTo=") {
 		fields = append(fields, "ExpirationModel=KEY_MATERIAL_DOES_NOT_EXPIRE")
 	}
@@ -96,6 +101,8 @@ func waitCommands(c condition) []string {
 		switch {
 		case c.state == missing:
 			return until(describe, "KeyMetadata.KeyState", "NotFoundException")
+		case c.state == "":
+			return until(describe, "KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType", c.role)
 		case c.role != "":
 			const stateAndRole = "KeyMetadata.[KeyState,MultiRegionConfiguration.MultiRegionKeyType]"
 			return until(describe, stateAndRole, c.state+"."+c.role) // grep's "." matches the tab between them
@@ -103,6 +110,10 @@ func waitCommands(c condition) []string {
 		return until(describe, "KeyMetadata.KeyState", c.state)
 	case rotationsCondition:
 		list := keyCommand("list-key-rotations", c.place, c.key)
+		if isAlias(c.key) { // ListKeyRotations takes none
+			describe := keyCommand("describe-key", c.place, c.key) + " --query KeyMetadata.KeyId --output text"
+			list = "key=$(" + describe + "); " + keyCommand("list-key-rotations", c.place, "$key")
+		}
 		return []string{fmt.Sprintf(`until [ "$(%s --query 'length(Rotations)')" = %d ]; do sleep 1; done`, list, c.n)}
 	case convergedCondition:
 		return []string{"meridian lag --wait-converged"}

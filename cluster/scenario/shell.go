@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -19,13 +20,14 @@ import (
 // shellCommand returns the shell command that performs a step on a running cluster, or "" if there
 // is none. Scenario variables become shell variables.
 func shellCommand(st step) string {
-	words, err := language.Split(st.text)
-	if err != nil {
-		return ""
-	}
 	switch a := st.action.(type) {
 	case *requestAction:
-		return awsCommand(a, words[3:]) // the words after "in REGION OPERATION"
+		if isRole(a.caller) { // it has no credentials on a real cluster
+			return ""
+		}
+		return awsCommand(a, a.fields)
+	case *sleepAction:
+		return fmt.Sprint("sleep ", a.d.Seconds())
 	case *faultAction:
 		return "meridian " + faultCommand(a.fault)
 	case *advanceAction:
@@ -40,6 +42,7 @@ func shellCommand(st step) string {
 		return fmt.Sprintf("meridian force-promote %s --region %s --accept-data-loss%s",
 			shellQuote(a.key), a.region, forceFlag(a.operatorOptions))
 	case *proxyAction:
+		words, _ := language.Split(st.text)    // cannot fail: the line has already been parsed
 		return proxyCommand(a.host, words[2:]) // the words after "proxy HOST"
 	}
 	return ""
@@ -56,16 +59,18 @@ func forceFlag(m operatorOptions) string {
 // from the scenario. If the scenario saves fields of the response, the command assigns them to shell variables.
 func awsCommand(c *requestAction, fields []string) string {
 	var b strings.Builder
-	if c.account != "" { // the emulator accepts an account ID as an access key for that account
-		fmt.Fprintf(&b, "AWS_ACCESS_KEY_ID=%s ", c.account)
+	if c.caller != "" { // the emulator accepts an account ID as an access key for that account
+		fmt.Fprintf(&b, "AWS_ACCESS_KEY_ID=%s ", c.caller)
 	}
 	region, _, _ := strings.Cut(c.place, "/") // a place is a Region, or a node such as "us-east-1/2"
 	fmt.Fprintf(&b, "aws kms %s --region %s", kebabCase(c.operation), region)
 	blobs := blobFields(c.operation)
 	for _, word := range fields {
-		name, value, ok := strings.Cut(word, "=")
+		name, value, _ := strings.Cut(word, "=")
 		switch {
-		case !ok: // skip the words of "as ACCOUNT" and "with LEVEL"
+		case c.shorthand[name] != nil && c.input[name] != value: // as JSON, because the AWS CLI's shorthand is stricter
+			encoded, _ := json.Marshal(c.input[name]) // cannot fail for decoded JSON
+			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(string(encoded)))
 		case strings.HasPrefix(value, "$") && slices.Contains(blobs, name): // a variable that holds base64
 			fmt.Fprintf(&b, " --%s %s", kebabCase(name), blobArgument(value))
 		case value == "true":

@@ -101,7 +101,7 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 	case !slices.Contains(modelcheck.Operations(), c.operation):
 		return fmt.Errorf("a `together` block cannot model %s: use %s",
 			c.operation, strings.Join(modelcheck.Operations(), ", "))
-	case c.account != "" || c.consistency != "" || strings.Contains(c.place, "/"): // a node is REGION/NUMBER
+	case c.caller != "" || c.consistency != "" || strings.Contains(c.place, "/"): // a node is REGION/NUMBER
 		return errors.New("a together block does not model accounts, consistency levels or nodes: name a Region, " +
 			"and remove `as` and `with`")
 	case !p.vars[key]: // not a variable that an earlier step defines
@@ -168,6 +168,7 @@ func (t *togetherAction) parseClause(verb string, words []string) error {
 	default:
 		return usage
 	}
+	e.pattern = strings.ReplaceAll(e.pattern, "...", anyOutcome)
 	if e.pattern != anyOutcome && !strings.Contains(e.pattern, " => ") {
 		return usage
 	}

@@ -32,6 +32,8 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {Race} [race]
  * @property {boolean} [ignored]
  * @property {string} [warning] One warning per line.
+ * @property {{text: string, code?: string}} [answer]
+ * @property {string} [hint] One hint per line.
  * @typedef {{verdict: string, reason?: string, steps: Step[]}} Report
  * @typedef {{errors?: Problem[], report?: Report}} Result
  */
@@ -50,9 +52,8 @@ save $ciphertext = CiphertextBlob
 
 partition us-east-1 eu-west-1
 in us-east-1 DisableKey KeyId=$key
-in us-east-1 Decrypt CiphertextBlob=$ciphertext
-expect error DisabledException
-in eu-west-1 Decrypt CiphertextBlob=$ciphertext
+ask in us-east-1 Decrypt CiphertextBlob=$ciphertext
+ask in eu-west-1 Decrypt CiphertextBlob=$ciphertext
 `,
   Race: `title What if a replica is deleted while it becomes the primary?
 
@@ -135,14 +136,21 @@ const outcomes = (race, line) => [
 /** @type {(step: Step) => string[]} */
 const warningsOf = (step) => step.warning?.split('\n') ?? [];
 
+/** @type {(step: Step) => string} */
+function markOf(step) {
+  if (!step.ok) return '✗';
+  return step.text.startsWith('ask ') ? '?' : '✓';
+}
+
 /** @type {(step: Step) => VNode} */
 const stepResult = (step) => li(
-  code({ class: step.ok ? '' : 'fail' }, `${step.ok ? '✓' : '✗'} ${step.line}  ${step.text}`),
+  code({ class: step.ok ? '' : 'fail' }, `${markOf(step)} ${step.line}  ${step.text}`),
   /^(force-promote|fence) /.test(step.text) ? meridianOnly(`meridian ${step.text}`) : null,
-  commandOutput(step.says?.text, step.says?.refused, step.response?.output),
+  commandOutput((step.answer ?? step.says)?.text, step.says?.refused, step.response?.output),
   step.want ? p({ class: 'fail' }, lineLink(step.line), `: expected ${step.want}, got ${step.got}`) : null,
   step.ignored ? p({ class: 'fail' }, 'Ignored: inside a Region, only partitions are simulated.') : null,
   warningsOf(step).map((text) => p({ class: 'fail' }, `Warning: ${text}`)),
+  (step.hint?.split('\n') ?? []).map((text) => p(`Hint: ${text}`)),
   step.race ? outcomes(step.race, step.line) : null);
 
 /** @returns {string} The heading of the results. */
@@ -165,7 +173,7 @@ export function editor() {
   return main({ id: 'stage', key: 'editor', class: 'editor' },
     div(
       div({ class: 'words' }, h1('Scenario editor'),
-        p('Write requests and faults, one per line. Each run uses a new simulation in virtual time. For the syntax, see docs/scenario-language.md.')),
+        p('Write requests and faults, one per line. Put “ask” before a request to see its result, even an error. Each run uses a new simulation in virtual time. For the syntax, see docs/scenario-language.md.')),
       div({ class: 'below' }, Object.entries(examples).map(([name, text]) => button({ type: 'button', class: 'plain', 'data-example': name, onClick: () => load(text) }, `${name} example`))),
       div({ class: 'source' },
         div({ class: 'gutter', 'aria-hidden': true }, lines.map((_, i) => div({ class: failed.has(i + 1) ? 'fail' : '' }, i + 1))),

@@ -106,6 +106,9 @@ func (w *World) Nodes(region string) (names []string) {
 // Can reports whether the backend supports a feature, with an error if it does not. It implements
 // world.World.
 func (w *World) Can(f world.Feature) error {
+	if f == world.IAMRoles {
+		return fmt.Errorf("%w %s: real nodes need the role's credentials; use --world sim", world.ErrUnsupported, f)
+	}
 	if f == world.Fencing && !w.fencing {
 		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it",
 			world.ErrUnsupported, f)

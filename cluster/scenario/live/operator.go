@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
@@ -37,4 +38,16 @@ func asRejection(err error) error {
 func (w *World) KeyStates(ctx context.Context) ([]control.KeyState, error) {
 	held, _ := w.c.Client().Holdings(ctx)
 	return held.States, nil
+}
+
+// membersTimeout keeps a paused node from delaying the scenario's next step.
+const membersTimeout = time.Second
+
+// Members returns a key's state in each Region that responds, including those that lack the key.
+func (w *World) Members(ctx context.Context, keyID string) []control.KeyState {
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
+	defer cancel()
+	// After an error, the states are still those of the Regions that responded.
+	states, _, _ := w.c.Client().KeyStates(ctx, nil, client.KeyName{ID: keyID}, control.Point{})
+	return states
 }

@@ -17,6 +17,9 @@ const maxResponseBytes = 4 << 20
 // directly to c.Node if that is set. A network failure, or a role during an election, is returned as a
 // response with the code Unavailable, and is an error only if ctx is done.
 func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
+	if c.RoleARN != "" {
+		return world.Response{}, w.Can(world.IAMRoles)
+	}
 	if noderole.Of(c.Node) != "" {
 		node, err := w.c.Client().ResolveLeader(ctx, c.Node)
 		if err != nil {

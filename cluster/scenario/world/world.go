@@ -33,6 +33,8 @@ type Call struct {
 	Invocation string
 	// Agent is the optional User-Agent header.
 	Agent string
+	// RoleARN names an IAM role that sends the request in place of Account's root user. It needs [IAMRoles].
+	RoleARN string
 }
 
 // ProbeAgent is the User-Agent of requests that the scenario runner sends to inspect state, as
@@ -116,6 +118,7 @@ const (
 	Promoting         Feature = "promote without the old primary's consent"
 	Proxies           Feature = "run a proxy of an external key manager"
 	RaftLogs          Feature = "read Raft logs"
+	IAMRoles          Feature = "send requests as an IAM role"
 )
 
 // World is a backend that scenarios run on. A returned error means that the backend itself failed;

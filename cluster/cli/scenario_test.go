@@ -98,6 +98,10 @@ func TestScenarioBriefEvents(t *testing.T) {
 	if strings.Count(brief, "●") >= strings.Count(full, "●") {
 		t.Errorf("--brief keeps the commands that no client can observe:\n%s", brief)
 	}
+	several, _ := runCommand(t.TempDir(), "scenario", "run", "the-same-material-in-two-keys", "--events", "--brief")
+	if strings.Contains(brief, "mrk-") || !strings.Contains(several, "mrk-") {
+		t.Errorf("want key IDs only for several keys, got:\n%s\n%s", brief, several)
+	}
 	if _, stderr := runCommand(t.TempDir(), append(run, "--brief")...); !strings.Contains(stderr, "add --events") {
 		t.Errorf("--brief alone printed %q", stderr)
 	}

@@ -90,8 +90,13 @@ func (c *requestAction) describeError(r *runner, req world.Call, response world.
 	if hint := c.hint(r, response); hint != "" {
 		lines = append(lines, hint)
 	}
-	if op, _ := kmsapi.Lookup(req.Operation); op.Mutating() && unavailable(response) {
+	op, _ := kmsapi.Lookup(req.Operation)
+	allowsStale := req.Consistency == "eventual" || strings.HasPrefix(req.Consistency, "bounded=")
+	switch {
+	case op.Mutating() && unavailable(response):
 		lines = append(lines, "a client cannot tell from this error whether the write takes effect")
+	case allowsStale && response.Code == kmsapi.KMSInternalException && r.backend.Name() == "sim":
+		lines = append(lines, "a real node serves stale reads for longer after a fault than sim does: try --world inprocess")
 	}
 	return append(lines, roleHints(response)...)
 }

@@ -101,6 +101,9 @@ func TestAskStillFails(t *testing.T) {
 		if report.Verdict != scenario.Failed || finalStep(report).Line != 6 {
 			t.Errorf("%q did not fail at its first line:\n%s", steps, &out)
 		}
+		if hint := finalStep(report).Hint; hint != "" {
+			t.Errorf("%q already asks, but got the hint %q", steps, hint)
+		}
 	}
 }
 
@@ -119,7 +122,7 @@ func TestAnswerNamesPendingReplication(t *testing.T) {
 		replicating + "ask us-east-1 $k is Enabled":                                                "",
 		replicating + "ask ap-southeast-2 $k is missing":                                           "",
 		replicating + "kill eu-west-1\nask in eu-west-1 DescribeKey KeyId=$k":                      "",
-		replicated + "in us-east-1 RotateKeyOnDemand KeyId=$k\nask us-east-1 $k rotations 1":       update,
+		replicated + "in us-east-1 RotateKeyOnDemand KeyId=$k\nask us-east-1 $k rotations 1":       "an unfinished rotation from us-east-1",
 		replicated + createAlias + movePrimary + "\nask us-east-1 alias/a-$k is Enabled":           update,
 		replicated + createAlias + movePrimary + "\nask in us-east-1 DescribeKey KeyId=alias/a-$k": update,
 		replicated + "in eu-west-1 DisableKey KeyId=$k\nask us-east-1 $k is Enabled":               status,
@@ -178,6 +181,7 @@ check us-east-1 has uncommitted DisableKey`)
 func TestHintsAreNotInTranscript(t *testing.T) {
 	for steps, want := range map[string]string{
 		"in eu-west-1 DescribeKey KeyId=$k":                                     "write `ask` before the request; to require it, add `expect error NotFoundException`",
+		"wait until eu-west-1 $k rotations 1":                                   "`within 1h`",
 		"kill eu-west-1\nin eu-west-1 ListKeys":                                 "`expect unavailable`",
 		"check eu-west-1 $k is Enabled":                                         "`wait until converged`",
 		"wait until eu-west-1 $k is Enabled\nisolate eu-west-1\n" + movePrimary: "`wait until converged`",
@@ -188,6 +192,16 @@ func TestHintsAreNotInTranscript(t *testing.T) {
 		scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
 		if !strings.Contains(notes.String(), want) || strings.Contains(out.String(), want) {
 			t.Errorf("want %q only in the notes, got:\n%s\nnotes:\n%s", want, &out, &notes)
+		}
+	}
+}
+
+func TestAnswerAdmitsThatSimRejectsStaleReadsEarly(t *testing.T) {
+	for level, want := range map[string]bool{"eventual": true, "bounded=60000": true, "default": false} {
+		_, out := runText(t, "nodes 3\n"+withCiphertext+
+			"isolate us-east-1/3\nask in us-east-1/3 Decrypt CiphertextBlob=$c with "+level)
+		if got := strings.Contains(out, "try --world inprocess"); got != want {
+			t.Errorf("the answer names real nodes: %t, want %t\n%s", got, want, out)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/tools/shorthand"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
@@ -39,7 +40,7 @@ func (c *requestAction) parseFields(words []string) ([]string, error) {
 
 		delete(c.shorthand, name) // the last value of a repeated field counts
 		t := fieldType(c.operation, name)
-		if !shorthand.Applies(t) || json.Valid([]byte(value)) {
+		if !isShorthand(name, t, value) {
 			continue
 		}
 		c.shorthand[name] = []string{value}
@@ -49,6 +50,39 @@ func (c *requestAction) parseFields(words []string) ([]string, error) {
 		}
 	}
 	return words, nil
+}
+
+var timestampType = reflect.TypeFor[*kmsapi.Timestamp]()
+
+// isShorthand reports whether the value of a field of type t is written as for the AWS CLI, and not as the API takes it.
+func isShorthand(name string, t reflect.Type, value string) bool {
+	switch {
+	case name == "Policy":
+		_, isQuoted := quotedJSON(value)
+		return isQuoted
+	case t == timestampType:
+		_, err := parseDate(value)
+		return err == nil
+	}
+	return shorthand.Applies(t) && !json.Valid([]byte(value))
+}
+
+// quotedJSON removes a shell's single quotes from a JSON object or list, and reports whether word is one.
+func quotedJSON(word string) (string, bool) {
+	text := strings.Trim(word, "'")
+	isCompound := strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
+	return text, word == "'"+text+"'" && isCompound && json.Valid([]byte(text))
+}
+
+// parseDate parses an ISO 8601 date, with or without a time. The default time zone is UTC.
+func parseDate(word string) (date time.Time, err error) {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateOnly} {
+		date, err = time.Parse(layout, word)
+		if err == nil {
+			break
+		}
+	}
+	return date, err
 }
 
 // continuesList reports whether word is another entry of a list of type t, whose first entry is first. The AWS CLI
@@ -66,10 +100,13 @@ func continuesList(t reflect.Type, first, word string) bool {
 }
 
 // expandShorthand replaces the shorthand in the request with the values that it stands for. A scenario can send a
-// malformed request on purpose: one that expects SerializationException is sent as it is written.
+// malformed request on purpose: a value whose rejection it expects is sent as it is written.
 func (c *requestAction) expandShorthand() error {
 	if slices.Contains(c.expectedCodes, kmsapi.SerializationException) {
 		clear(c.shorthand)
+	}
+	if slices.Contains(c.expectedCodes, kmsapi.MalformedPolicyDocumentException) {
+		delete(c.shorthand, "Policy")
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.shorthand)) {
 		t := fieldType(c.operation, name)
@@ -88,10 +125,19 @@ func (c *requestAction) expandShorthand() error {
 
 // parseShorthand parses the words of one field. Only a list has several.
 func parseShorthand(words []string, t reflect.Type) (any, error) {
-	if len(words) == 1 && language.IsVariable(words[0]) { // its type is known only when the step runs
+	text, isQuoted := quotedJSON(words[0])
+	switch {
+	case len(words) > 1:
+	case t == timestampType:
+		date, err := parseDate(words[0])
+		return float64(date.UnixMilli()) / 1000, err
+	case !shorthand.Applies(t): // a policy
+		return text, nil
+	case isQuoted:
+		return language.Literal(text), nil
+	case language.IsVariable(words[0]): // its type is known only when the step runs
 		return words[0], nil
-	}
-	if !shorthand.IsList(t) {
+	case !shorthand.IsList(t):
 		return shorthand.Parse(words[0], t)
 	}
 	list := []any{}

@@ -74,13 +74,16 @@ func (r *runner) pending(ctx context.Context, region, text string) (lines []stri
 		if !found {
 			continue
 		}
-		what := "an update"
-		if from.Shared.Primary == to.Region && to.Known && to.Shared.Primary == to.Region {
-			what = "the replica's status"
+		what, advice := "an update", "see `wait until converged`"
+		switch {
+		case from.Shared.Primary == to.Region && to.Known && to.Shared.Primary == to.Region:
+			what, advice = "the replica's status", "`wait until converged` before a fault lets it arrive"
+		case from.Shared.Pending != "":
+			what = "an unfinished rotation"
 		}
 		name := cmp.Or(r.report.Keys[id], r.abbreviate(id))
-		lines = append(lines, fmt.Sprintf("pending replication of %s: %s from %s has not reached %s yet; "+
-			"`wait until converged` before any fault lets it arrive", name, what, from.Region, to.Region))
+		lines = append(lines, fmt.Sprintf("pending replication of %s: %s from %s has not reached %s yet (%s)",
+			name, what, from.Region, to.Region, advice))
 	}
 	return lines
 }

@@ -68,9 +68,8 @@ func awsCommand(c *requestAction, fields []string) string {
 	for _, word := range fields {
 		name, value, _ := strings.Cut(word, "=")
 		switch {
-		case c.shorthand[name] != nil && c.input[name] != value: // as JSON, because the AWS CLI's shorthand is stricter
-			encoded, _ := json.Marshal(c.input[name]) // cannot fail for decoded JSON
-			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(string(encoded)))
+		case c.shorthand[name] != nil: // expanded, because the AWS CLI's own shorthand is stricter
+			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(argumentText(c.input[name])))
 		case strings.HasPrefix(value, "$") && slices.Contains(blobs, name): // a variable that holds base64
 			fmt.Fprintf(&b, " --%s %s", kebabCase(name), blobArgument(value))
 		case value == "true":
@@ -85,6 +84,15 @@ func awsCommand(c *requestAction, fields []string) string {
 		}
 	}
 	return withCaptures(b.String(), c.operation, c.captures)
+}
+
+// argumentText returns a string as it is, and any other decoded JSON value as JSON.
+func argumentText(v any) string {
+	if text, isText := v.(string); isText {
+		return text
+	}
+	encoded, _ := json.Marshal(v) // cannot fail for decoded JSON
+	return string(encoded)
 }
 
 // withCaptures extends an AWS CLI command so that it saves the captured response fields in shell

@@ -13,6 +13,12 @@ func TestValueForms(t *testing.T) {
 		listTags = "\nin us-east-1 ListResourceTags KeyId=$k\n"
 		twoTags  = listTags + `expect Tags = [{"TagKey":"a","TagValue":"1"},{"TagKey":"b","TagValue":"$k"}]` + "\n"
 		rejected = "\nexpect error SerializationException"
+
+		quotedPolicy = `in us-east-1 CreateKey Policy='{"Statement": [
+{"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"}]}'`
+		expiring = "in us-east-1 CreateKey Origin=EXTERNAL\nsave $e = KeyId\n" +
+			"import $e in us-east-1 material m ExpirationModel=KEY_MATERIAL_EXPIRES ValidTo="
+		expires = "\ncheck us-east-1 $e ValidTo = 1769904000"
 	)
 	for _, steps := range []string{
 		tag + "[{TagKey=a,TagValue=1},{TagKey=b,TagValue=$k}]" + twoTags,
@@ -22,6 +28,12 @@ func TestValueForms(t *testing.T) {
 		tag + "TagKey=a,TagValue=1" + listTags + "save $tags = Tags\nsave $name = Tags.0.TagKey\n" + tag + "$tags\n" +
 			"in us-east-1 UntagResource KeyId=$k TagKeys=$name as 000000000000" + listTags + "expect Tags.# = 0",
 		tag + "junk Tags=[]",
+		tag + `'[{"TagKey": "a", "TagValue": "1"}, {"TagKey": "b", "TagValue": "$k"}]'` + twoTags,
+		quotedPolicy,
+		quotedPolicy + "\nexpect error MalformedPolicyDocumentException",
+		expiring + "2026-02-01" + expires,
+		expiring + "2026-02-01T01:00:00+01:00" + expires,
+		expiring + "2026-02-01" + rejected,
 		tag + "TagKey=a,TagValue=1" + rejected,
 		tag + "junk" + rejected,
 		"in us-east-1 UntagResource KeyId=$k TagKeys=$k" + rejected,

@@ -8,6 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 )
 
 // inspectTimeout limits the final pass over the event logs. Most log records have already been read
@@ -41,6 +42,7 @@ func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 		text := fmt.Sprintf("%s: %s seq %d, key %s: %s", f.Invariant, f.Region, f.Seq, f.Key, f.Text)
 		if v.Violation == "" {
 			v.Violation = text
+			v.Subject = &diagnosis.Subject{Keys: []string{f.Key}, Region: f.Region}
 		} else {
 			v.Notes = append(v.Notes, text)
 		}

@@ -3,9 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -22,14 +21,6 @@ const maxNamedKeys = 4
 
 // recordTimeout limits the request for one log record.
 const recordTimeout = 5 * time.Second
-
-// Parts of the problems that `meridian verify` reports.
-var (
-	recordInProblem = regexp.MustCompile(`\brecord (\d+)`)
-	keyInProblem    = regexp.MustCompile(`mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	// adviceInProblem matches the sentences from the first that recommends a command.
-	adviceInProblem = regexp.MustCompile("\\. [^.`]*`meridian .*")
-)
 
 // verifyLogs runs the checker "logs", which is `meridian verify`. It has no timeout.
 func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
@@ -48,8 +39,8 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 
 	for _, n := range found.Nodes {
 		v.Checked += int(n.Seq)
-		if v.Violation == "" && len(n.Problems) > 0 { // a broken hash chain is among them
-			v.Violation = r.describeProblems(ctx, c, n)
+		if v.Violation == "" && len(n.Findings) > 0 { // a broken hash chain is among them
+			v.Violation, v.Subject = r.describeProblems(ctx, c, n)
 		}
 	}
 	const replayed = "replayed the event logs of %d nodes and compared them with the nodes' states"
@@ -62,24 +53,31 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	return v
 }
 
-// describeProblems returns a node's name, its first problem, and the keys that its problems concern, so that their
-// events are saved.
-func (r *run) describeProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerification) string {
-	text := n.Name + ": " + n.Problems[0]
+// describeProblems returns a violation with a node's name, its first problem, and the keys that its problems concern.
+func (r *run) describeProblems(
+	ctx context.Context, c *cluster.Cluster, n view.NodeVerification,
+) (string, *diagnosis.Subject) {
+	first := n.Findings[0]
 	if r.ownsCluster() {
-		text = adviceInProblem.ReplaceAllString(text, "")
+		first.Advice = ""
 	}
+	subject := &diagnosis.Subject{Nodes: append([]string{n.Name}, first.Disputants...)}
+	text := n.Name + ": " + first.String()
+
 	var named []string
 	for _, id := range keysOfProblems(ctx, c, n) {
-		name := "key " + id
-		if len(named) < maxNamedKeys && !slices.Contains(named, name) && !strings.Contains(text, name) {
+		if len(named) == maxNamedKeys || slices.Contains(subject.Keys, id) {
+			continue
+		}
+		subject.Keys = append(subject.Keys, id)
+		if name := "key " + id; !strings.Contains(text, name) {
 			named = append(named, name)
 		}
 	}
-	if len(named) == 0 {
-		return text
+	if len(named) > 0 {
+		text += "; see " + strings.Join(named, ", ")
 	}
-	return text + "; see " + strings.Join(named, ", ")
+	return text, subject
 }
 
 // keysOfProblems returns the keys that a node's problems name, or whose events are in a log record that they name.
@@ -87,16 +85,13 @@ func (r *run) describeProblems(ctx context.Context, c *cluster.Cluster, n view.N
 func keysOfProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerification) (keys []string) {
 	region, _ := c.File.Region(layout.RegionOf(n.Name))
 	others := slices.DeleteFunc(region.Names(), func(name string) bool { return name == n.Name })
-	for _, problem := range n.Problems {
-		if strings.HasPrefix(problem, "audit log: ") { // whose records have numbers too
+	for _, problem := range n.Findings {
+		keys = append(keys, problem.Keys...)
+		if problem.Record == 0 {
 			continue
 		}
-		keys = append(keys, keyInProblem.FindAllString(problem, -1)...)
-		if match := recordInProblem.FindStringSubmatch(problem); match != nil {
-			seq, _ := strconv.ParseUint(match[1], 10, 64)
-			for _, name := range append(others, n.Name) {
-				keys = append(keys, keysOfRecord(ctx, c, name, seq)...)
-			}
+		for _, name := range append(others, n.Name) {
+			keys = append(keys, keysOfRecord(ctx, c, name, problem.Record)...)
 		}
 	}
 	return keys

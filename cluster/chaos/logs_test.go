@@ -3,19 +3,23 @@ package chaos
 import (
 	"crypto/rand"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -35,11 +39,18 @@ func stopWithKey(t *testing.T) (c *bubbletest.Cluster, key string) {
 
 // applyOffline applies an entry to the state of damagedNode.
 func applyOffline(t *testing.T, c *bubbletest.Cluster, entry eventlog.Entry) {
+	applyWith(t, c, soundDomain, entry)
+}
+
+var soundDomain = region.Domain{Place: keyengine.Place{Partition: "aws", Region: damagedRegion}}
+
+// applyWith is like applyOffline, with a state machine that may have a defect.
+func applyWith(t *testing.T, c *bubbletest.Cluster, domain keystore.Domain, entry eventlog.Entry) {
 	store, err := keystore.Open(keystore.Config{
 		Dir:       c.Dir.Node(damagedNode).State(),
 		ClusterID: c.File.ID,
 		Region:    damagedRegion,
-		Domain:    region.Domain{Place: keyengine.Place{Partition: "aws", Region: damagedRegion}},
+		Domain:    domain,
 		Fatal:     func(err error) { panic(err) },
 	})
 	kmstest.OK(t, err)
@@ -68,8 +79,9 @@ func lastEntry(t *testing.T, c *bubbletest.Cluster) eventlog.Entry {
 	return entry
 }
 
-// expectLogs runs the checker "logs". Its violation must have each of texts, or be empty if there are none.
-func expectLogs(t *testing.T, c *bubbletest.Cluster, texts ...string) {
+// expectLogs runs the checker "logs". Its violation must concern key and have each of texts.
+// Without texts, it must pass.
+func expectLogs(t *testing.T, c *bubbletest.Cluster, key string, texts ...string) {
 	t.Helper()
 	r := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster, disposable: true}
 	v := r.verifyLogs(t.Context())
@@ -81,6 +93,10 @@ func expectLogs(t *testing.T, c *bubbletest.Cluster, texts ...string) {
 	}
 	if !strings.HasPrefix(v.Violation, damagedNode+": ") {
 		t.Errorf("the violation %q does not begin with the damaged node", v.Violation)
+	}
+	want := &diagnosis.Subject{Keys: []string{key}, Nodes: []string{damagedNode}}
+	if diff := cmp.Diff(want, v.Subject); diff != "" {
+		t.Errorf("the subject differs (-want +got):\n%s", diff)
 	}
 	if strings.Contains(v.Violation, "meridian") {
 		t.Errorf("the violation %q recommends a command", v.Violation)
@@ -100,16 +116,16 @@ func TestLogsFindsLostRecord(t *testing.T) {
 		_, err := user.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: &key})
 		kmstest.OK(t, err)
 		disable := lastEntry(t, c)
-		expectLogs(t, c) // the node only lags
+		expectLogs(t, c, key) // the node only lags
 
 		applyOffline(t, c, eventlog.Entry{Index: disable.Index, Term: disable.Term})
-		expectLogs(t, c, outvoted, "; see key "+key)
+		expectLogs(t, c, key, outvoted, "; see key "+key)
 
 		_, err = user.UpdateKeyDescription(t.Context(), &kms.UpdateKeyDescriptionInput{KeyId: &key, Description: &key})
 		kmstest.OK(t, err)
 		applyOffline(t, c, lastEntry(t, c))
 		user.Make(false)
-		expectLogs(t, c, outvoted, "; see key "+key)
+		expectLogs(t, c, key, outvoted, "; see key "+key)
 
 		onUsersCluster := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster}
 		if v := onUsersCluster.verifyLogs(t.Context()); !strings.Contains(v.Violation, "meridian replace us-east-1/1") {
@@ -186,7 +202,7 @@ func TestLogsNamesKeyOfLostMaterial(t *testing.T) {
 		c, _ := stopWithKey(t)
 		key := c.KMS(damagedRegion).Trying(10).Make(false)
 		applyOffline(t, c, lastEntry(t, c))
-		expectLogs(t, c, "is missing from key "+key)
+		expectLogs(t, c, key, "is missing from key "+key)
 	})
 }
 
@@ -196,6 +212,61 @@ func TestLogsNamesKeyOfUndecryptableMaterial(t *testing.T) {
 		other, err := keyring.New(c.File.ID, damagedRegion, rand.Reader)
 		kmstest.OK(t, err)
 		kmstest.OK(t, c.Dir.Node(damagedNode).Ring().Save(other, rand.Reader))
-		expectLogs(t, c, "cannot decrypt 1 of 1 key materials, such as that of key "+key)
+		expectLogs(t, c, key, "cannot decrypt 1 of 1 key materials, such as that of key "+key)
+	})
+}
+
+func TestLogsNamesBothSidesWithoutMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stopWithKey(t)
+		c.KMS(damagedRegion).Trying(10).Make(false)
+		skipped := lastEntry(t, c)
+		applyOffline(t, c, eventlog.Entry{Index: skipped.Index, Term: skipped.Term})
+		kmstest.OK(t, c.Stop(t.Context(), "us-east-1/2"))
+		kmstest.OK(t, os.RemoveAll(c.Dir.Node("us-east-1/2").State()))
+
+		r := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster}
+		v := r.verifyLogs(t.Context())
+		if want := []string{damagedNode, "us-east-1/3"}; !slices.Equal(v.Subject.Nodes, want) {
+			t.Errorf("%q concerns the nodes %q, want %q", v.Violation, v.Subject.Nodes, want)
+		}
+	})
+}
+
+// An unscheduledDomain loses the index of scheduled work.
+type unscheduledDomain struct{ region.Domain }
+
+func (d unscheduledDomain) Evolve(w rows.Writer, seq uint64, record *eventlog.Record) error {
+	err := d.Domain.Evolve(w, seq, record)
+	var due []string
+	for row := range w.Scan([]byte("t/"), nil) {
+		due = append(due, string(row))
+	}
+	for _, row := range due {
+		w.Delete([]byte(row))
+	}
+	return err
+}
+
+func TestLogsNamesKeyOfMissingRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, key := stopWithKey(t)
+		user := c.KMS(damagedRegion).Trying(10)
+		_, err := user.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key})
+		kmstest.OK(t, err)
+		applyWith(t, c, unscheduledDomain{soundDomain}, lastEntry(t, c))
+		expectLogs(t, c, key, "is missing; see key "+key)
+
+		found, err := c.Client().Verify(t.Context())
+		kmstest.OK(t, err)
+		problems := found.Nodes[0].Findings
+		if len(problems) != 2 {
+			t.Errorf("got the problems %q, want one from the replay and one from the check of the indexes", problems)
+		}
+		for _, p := range problems {
+			if !slices.Equal(p.Keys, []string{key}) {
+				t.Errorf("%q concerns the keys %q, want %s", p, p.Keys, key)
+			}
+		}
 	})
 }

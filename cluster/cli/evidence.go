@@ -125,11 +125,14 @@ func drawEvents(ctx context.Context, c *client.Client, key string) string {
 	return text.String()
 }
 
-// keyInText matches a key's ID in a violation. A request ID has the same form as that of a single-Region key.
+// keyInText matches a key's ID in a verdict without a subject. A request ID looks like that of a single-Region key.
 var keyInText = regexp.MustCompile(`(mrk-[0-9a-f]{32})|\bkey[ /]([0-9a-f-]{36})`)
 
-// keysOf returns the IDs of the keys that a verdict's text or requests name, beginning with the most relevant.
+// keysOf returns the IDs of the keys that a verdict concerns, beginning with the most relevant.
 func keysOf(v clients.Verdict) (keys []string) {
+	if v.Subject != nil {
+		return v.Subject.Keys
+	}
 	for _, match := range keyInText.FindAllStringSubmatch(cmp.Or(v.Violation, v.Undecided), -1) {
 		keys = append(keys, match[1:]...)
 	}

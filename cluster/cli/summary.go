@@ -92,7 +92,7 @@ func findingsOf(verdicts []clients.Verdict) (findings []finding) {
 // placeInText matches a Region, and the number of one of its nodes if that follows.
 var placeInText = regexp.MustCompile(`\b([a-z]{2,4}(?:-[a-z]{2,12}){1,2}-\d+)\b(/\d+)?`)
 
-// newFinding takes the place from the wrong response, or else from the verdict's text and its requests.
+// newFinding takes the place from the verdict's subject, or its wrong response, or else its text and its requests.
 func newFinding(v clients.Verdict) finding {
 	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
 	if keys := keysOf(v); len(keys) > 0 {
@@ -101,9 +101,13 @@ func newFinding(v clients.Verdict) finding {
 	}
 
 	suspects := v.Example // any of their responses may be the wrong one
-	if v.Wrong > 0 {
+	switch {
+	case v.Subject != nil:
+		f.region = v.Subject.Region
+		f.addNodes(v.Subject.Nodes...)
+	case v.Wrong > 0:
 		suspects = v.Example[v.Wrong-1 : v.Wrong]
-	} else {
+	default:
 		f.addPlacesInText()
 	}
 	for _, e := range slices.Backward(suspects) {
@@ -113,10 +117,9 @@ func newFinding(v clients.Verdict) finding {
 	return f
 }
 
-// addPlacesInText adds the first Region and all nodes that the text names, except for the majority that outvotes one.
+// addPlacesInText adds the first Region and all nodes that the text names.
 func (f *finding) addPlacesInText() {
-	accused, _, _ := strings.Cut(f.text, " the majority ")
-	for _, place := range placeInText.FindAllStringSubmatch(accused, -1) {
+	for _, place := range placeInText.FindAllStringSubmatch(f.text, -1) {
 		f.region = cmp.Or(f.region, place[1])
 		if place[2] != "" {
 			f.addNodes(place[0])

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 )
 
 const summarizedKey = "mrk-0123456789abcdef0123456789abcdef"
@@ -57,15 +58,18 @@ func TestSummaryNamesNodesOfConflict(t *testing.T) {
 	}
 }
 
-func TestSummaryNamesBothSidesOnlyWithoutMajority(t *testing.T) {
-	const differs = "us-east-1/1: its event log differs at record 3 from that of "
-	for text, want := range map[string]string{
-		differs + "the majority (us-east-1/2, us-east-1/3)":           "node us-east-1/1",
-		differs + "us-east-1/3, and no majority shows which is right": "node us-east-1/1, node us-east-1/3",
+func TestSummaryPrefersSubjectToText(t *testing.T) {
+	const text = "eu-west-1/2 is right about key " + summarizedKey
+	for want, subject := range map[string]*diagnosis.Subject{
+		"node us-east-1/1, node us-east-1/3": {Nodes: []string{"us-east-1/1", "us-east-1/3"}},
+		"key first, Region us-east-1":        {Keys: []string{"first", "second"}, Region: "us-east-1"},
 	} {
-		got := summarize([]clients.Verdict{{Judge: "logs", Violation: text}})[0]
-		if got != "violated: logs, "+want {
-			t.Errorf("%s: got the heading %q, want it to name %s", text, got, want)
+		verdicts := []clients.Verdict{{Judge: "logs", Violation: text, Subject: subject}}
+		if got := summarize(verdicts)[0]; got != "violated: logs, "+want {
+			t.Errorf("got the heading %q, want it to name %s", got, want)
+		}
+		if got := violatedKeys(verdicts); !slices.Equal(got, subject.Keys) {
+			t.Errorf("the evidence has the events of %q, want those of %q", got, subject.Keys)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -18,21 +19,26 @@ type verifier struct {
 }
 
 type pendingAdvice struct {
-	problem int // index in the node's Problems
+	problem int // index in the node's Findings
 	advise  func(node string) string
 }
 
-// addProblem adds a problem to n, to which appendAdvice will append the result of advise.
-func (c *verifier) addProblem(n *view.NodeVerification, problem string, advise func(node string) string) {
-	c.pending[n.Name] = append(c.pending[n.Name], pendingAdvice{len(n.Problems), advise})
-	n.Problems = append(n.Problems, problem)
+// addProblem adds a problem to n, whose advice completeProblems will get from advise.
+func (c *verifier) addProblem(n *view.NodeVerification, problem diagnosis.Problem, advise func(node string) string) {
+	c.pending[n.Name] = append(c.pending[n.Name], pendingAdvice{len(n.Findings), advise})
+	n.Findings = append(n.Findings, problem)
 }
 
-// appendAdvice completes the problems of nodes, once all of them have been checked.
-func (c *verifier) appendAdvice(nodes []view.NodeVerification) {
-	for _, n := range nodes {
+// completeProblems adds the advice to the nodes' Findings, once all nodes are checked, and renders them as Problems.
+func (c *verifier) completeProblems(nodes []view.NodeVerification) {
+	for i := range nodes {
+		n := &nodes[i]
 		for _, p := range c.pending[n.Name] {
-			n.Problems[p.problem] += ". " + p.advise(n.Name)
+			n.Findings[p.problem].Advice = p.advise(n.Name)
+		}
+		n.Problems = []string{} // an empty JSON array, not null
+		for _, p := range n.Findings {
+			n.Problems = append(n.Problems, p.String())
 		}
 	}
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/divergence"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
 )
@@ -38,10 +39,12 @@ func (c *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*d
 				continue
 			}
 			c.badData[n.Name] = true
+			problem := diagnosis.Problem{Text: finding.Problem, Record: finding.Record}
 			if finding.Outvoted {
-				c.addProblem(n, finding.Problem, c.repairAdvice)
+				c.addProblem(n, problem, c.repairAdvice)
 			} else {
-				n.Problems = append(n.Problems, finding.Problem)
+				problem.Disputants = finding.Opponents
+				n.Findings = append(n.Findings, problem)
 			}
 		}
 		unchecked = append(unchecked, divergence.Uncompared(read)...)

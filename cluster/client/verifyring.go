@@ -3,18 +3,17 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -48,7 +47,7 @@ func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, sta
 	locked := lockNote != ""
 	if node.Remote || (locked && running) {
 		if repair.Error != "" {
-			n.Problems = append(n.Problems, ringOnlyInMemory(n.Name, repair.Error))
+			n.Findings = append(n.Findings, ringOnlyInMemory(n.Name, repair.Error))
 		}
 		return c.verifyRingOnNode(ctx, n, at)
 	}
@@ -66,10 +65,10 @@ func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, sta
 	case errors.Is(err, format.ErrNewer), fileerr.Inaccessible(err):
 		return err // the files may be intact
 	case err != nil && running:
-		n.Problems = append(n.Problems, ringOnlyInMemory(n.Name, cmp.Or(repair.Error, err.Error())))
+		n.Findings = append(n.Findings, ringOnlyInMemory(n.Name, cmp.Or(repair.Error, err.Error())))
 		return nil
 	case err != nil:
-		c.addProblem(n, fmt.Sprintf("its key ring cannot be opened: %v", err), c.repairAdvice)
+		c.addProblem(n, diagnosis.Problem{Text: "its key ring cannot be opened: " + err.Error()}, c.repairAdvice)
 		return nil
 	}
 	return keystore.Read(statePath, func(state rows.Reader) {
@@ -83,27 +82,27 @@ func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, sta
 	})
 }
 
-// missingMaterial matches the problem that keystore.Verify reports for lost key material, whose key it does not know.
-var missingMaterial = regexp.MustCompile(`^key material ([0-9a-f]{64}) is missing$`)
-
 // nameOwners adds the key's ID to each of problems that concerns key material which the state in statePath has lost.
-func nameOwners(problems []string, statePath string, place keyengine.Place) error {
-	if !slices.ContainsFunc(problems, missingMaterial.MatchString) {
+func nameOwners(problems []diagnosis.Problem, statePath string, place keyengine.Place) error {
+	unowned := map[[32]byte]*diagnosis.Problem{} // by material ID
+	for i, p := range problems {
+		if p.MissingMaterial != nil {
+			unowned[*p.MissingMaterial] = &problems[i]
+		}
+	}
+	if len(unowned) == 0 {
 		return nil
 	}
-	owners := map[string]string{} // by material ID
-	err := keystore.Read(statePath, func(state rows.Reader) {
+	return keystore.Read(statePath, func(state rows.Reader) {
 		for owner, id := range keyengine.NewView(state, place).Materials() {
-			owners[hex.EncodeToString(id[:])] = owner.KeyID
+			p := unowned[id]
+			if p != nil && arn.ValidKeyID(owner.KeyID) { // otherwise a custom key store's credential
+				p.Text += " from key " + owner.KeyID
+				p.Keys = []string{owner.KeyID}
+				delete(unowned, id)
+			}
 		}
 	})
-	for i, problem := range problems {
-		match := missingMaterial.FindStringSubmatch(problem)
-		if match != nil && arn.ValidKeyID(owners[match[1]]) { // otherwise a custom key store's credential
-			problems[i] += " from key " + owners[match[1]]
-		}
-	}
-	return err
 }
 
 // ringDamage returns why a running node cannot open its key ring's files. The result is empty if it can, does not
@@ -136,10 +135,13 @@ func (c *Client) repairRing(ctx context.Context, name string) control.RingRepair
 }
 
 // ringOnlyInMemory describes a running node whose key ring's files could not be repaired.
-func ringOnlyInMemory(name, cause string) string {
-	return fmt.Sprintf("its key ring cannot be opened: %s. Keep %s running, unless another node or a saved key ring "+
-		"has a good copy. The node rewrites the files at the next `meridian verify`, if it runs this release, can "+
-		"write to its directory, and finds a file named keystore of mode 0600 there, even an empty one", cause, name)
+func ringOnlyInMemory(name, cause string) diagnosis.Problem {
+	return diagnosis.Problem{
+		Text: "its key ring cannot be opened: " + cause,
+		Advice: "Keep " + name + " running, unless another node or a saved key ring has a good copy. " +
+			"The node rewrites the files at the next `meridian verify`, if it runs this release, can write to its " +
+			"directory, and finds a file named keystore of mode 0600 there, even an empty one",
+	}
 }
 
 func (c *verifier) verifyRingOnNode(ctx context.Context, n *view.NodeVerification, at keystore.Meta) error {
@@ -172,12 +174,13 @@ func (c *verifier) recordRingCheck(
 		check.Destroyed = 0
 	}
 	if check.Failed > 0 {
-		example := ""
+		const format = "its key ring cannot decrypt %d of %d key materials"
+		p := diagnosis.Problem{Text: fmt.Sprintf(format, check.Failed, check.Total())}
 		if arn.ValidKeyID(failedKey) {
-			example = ", such as that of key " + failedKey
+			p.Text += ", such as that of key " + failedKey
+			p.Keys = []string{failedKey}
 		}
-		const format = "its key ring cannot decrypt %d of %d key materials%s"
-		c.addProblem(n, fmt.Sprintf(format, check.Failed, check.Total(), example), c.wrongRingAdvice)
+		c.addProblem(n, p, c.wrongRingAdvice)
 	}
 	// The key ring is read after the node's state and is saved more often, so it may reflect key
 	// deletions that the state does not show yet.

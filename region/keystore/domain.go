@@ -39,7 +39,8 @@ type LifeReporter interface {
 // IndexChecker is implemented by a [Domain] that can independently recompute its derived rows (o/
 // and t/). [Verify] uses it, because a replay would only reproduce a bug in Evolve.
 type IndexChecker interface {
-	// CheckIndexes returns one message for each incorrect derived row.
+	// CheckIndexes returns one message for each incorrect derived row. A message about one KMS key ends with a
+	// slash and the key's ID.
 	CheckIndexes(r rows.Reader) []string
 }
 

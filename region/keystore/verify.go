@@ -7,12 +7,15 @@ import (
 	"io/fs"
 	"iter"
 	"regexp"
+	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 	"github.com/meridian-kms/meridian/internal/fileerr"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
@@ -30,6 +33,8 @@ type Report struct {
 	// not compared with a replay of the log.
 	Unread   error
 	Problems []string
+	// Findings has the facts of each of Problems, for Meridian's own commands.
+	Findings []diagnosis.Problem
 }
 
 // OK reports whether verification found no problems.
@@ -236,7 +241,7 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 	v.secrets()
 	if c, ok := d.(IndexChecker); ok {
 		for _, p := range c.CheckIndexes(stored) {
-			v.problem("%s", p)
+			v.add(diagnosis.Problem{Text: p, Keys: keysInPath(p)})
 		}
 	}
 	return v.Report, nil
@@ -251,10 +256,34 @@ type verifier struct {
 	head             *queueHead          // cached queue head; without it, each replayed record rescans all tombstones
 }
 
-func (v *verifier) problem(format string, args ...any) {
+func (v *verifier) add(p diagnosis.Problem) {
 	if len(v.Problems) < maxProblems {
-		v.Problems = append(v.Problems, fmt.Sprintf(format, args...))
+		v.Problems = append(v.Problems, p.String())
+		v.Findings = append(v.Findings, p)
 	}
+}
+
+func (v *verifier) problem(format string, args ...any) {
+	v.add(diagnosis.Problem{Text: fmt.Sprintf(format, args...)})
+}
+
+// problemAt reports a problem with log record seq.
+func (v *verifier) problemAt(seq uint64, format string, args ...any) {
+	v.add(diagnosis.Problem{Text: fmt.Sprintf(format, args...), Record: seq})
+}
+
+func (v *verifier) rowProblem(row []byte, what string) {
+	v.add(diagnosis.Problem{Text: fmt.Sprintf("row %q %s", row, what), Keys: keysInPath(string(row))})
+}
+
+// keysInPath returns the elements of a slash-separated path, such as a row key, that are IDs of KMS keys.
+func keysInPath(path string) (ids []string) {
+	for element := range strings.SplitSeq(path, "/") {
+		if arn.ValidKeyID(element) {
+			ids = append(ids, element)
+		}
+	}
+	return ids
 }
 
 // replay verifies the hash chain while applying every record to an empty database. It returns false
@@ -276,7 +305,8 @@ func (v *verifier) replay(into *pebble.DB) bool {
 			return false
 		}
 		if matched && state.Digest != e.Digest {
-			v.problem("replaying record %d produces digest %s, but the node stored %s", e.Seq, state.Digest, e.Digest)
+			v.problemAt(e.Seq, "replaying record %d produces digest %s, but the node stored %s",
+				e.Seq, state.Digest, e.Digest)
 		}
 		last = e
 	}
@@ -304,7 +334,7 @@ func (v *verifier) checkChainOnly() bool {
 func (v *verifier) checkLink(last, e Stored) bool {
 	if e.Seq != last.Seq+1 {
 		v.ChainOK = false
-		v.problem("record %d follows record %d", e.Seq, last.Seq)
+		v.problemAt(e.Seq, "record %d follows record %d", e.Seq, last.Seq)
 		return false
 	}
 	if o, ok := v.domain.(recordObserver); ok {
@@ -314,11 +344,11 @@ func (v *verifier) checkLink(last, e Stored) bool {
 	archived := e.Seq <= v.Meta.Archived.Seq // the archive reader has already verified its hash chain
 	if v.ChainOK && !archived && ChainNext(last.Chain, e.Record) != e.Chain {
 		v.ChainOK = false
-		v.problem("the hash chain breaks at record %d", e.Seq)
+		v.problemAt(e.Seq, "the hash chain breaks at record %d", e.Seq)
 	}
 	if witnessed, known := v.witnessed[e.Seq]; known && e.Chain != witnessed {
 		v.ChainOK = false
-		v.problem("history up to record %d differs from the hash previously reported to other Regions", e.Seq)
+		v.problemAt(e.Seq, "history up to record %d differs from the hash previously reported to other Regions", e.Seq)
 		clear(v.witnessed) // every later witness would differ too
 	}
 	return true
@@ -327,7 +357,7 @@ func (v *verifier) checkLink(last, e Stored) bool {
 // checkHead verifies that the last log record matches the store's metadata.
 func (v *verifier) checkHead(last Stored) {
 	if last.Seq != v.Meta.Seq {
-		v.problem("the event log ends at record %d, but the state is at record %d", last.Seq, v.Meta.Seq)
+		v.problemAt(last.Seq, "the event log ends at record %d, but the state is at record %d", last.Seq, v.Meta.Seq)
 	}
 	if v.ChainOK && last.Chain != v.Meta.Chain {
 		v.ChainOK = false
@@ -338,14 +368,14 @@ func (v *verifier) checkHead(last Stored) {
 func (v *verifier) evolve(into *pebble.DB, state *Meta, e Stored) bool {
 	record, err := v.domain.Decode(e.Record)
 	if err != nil {
-		v.problem("record %d: %v", e.Seq, err)
+		v.problemAt(e.Seq, "record %d: %v", e.Seq, err)
 		return false
 	}
 	b := newBatch(into, liveReader{reader: reader{into, panicOnRead}, head: v.head}, *state)
 	defer b.w.b.Close() // in memory, so the error is irrelevant
 	b.meta.Index, b.meta.Term = e.Index, e.Term
 	if err := b.applyEvents(v.domain, e.Record, record); err != nil {
-		v.problem("record %d: %v", e.Seq, err)
+		v.problemAt(e.Seq, "record %d: %v", e.Seq, err)
 		return false
 	}
 	if err := b.write(); err != nil {
@@ -386,20 +416,20 @@ func (v *verifier) diffPrefix(prefix []byte) {
 	want, value, more := next()
 	for key, got := range v.stored.Scan(prefix, nil) {
 		for more && bytes.Compare(want, key) < 0 {
-			v.problem("row %q is missing", want)
+			v.rowProblem(want, "is missing")
 			want, value, more = next()
 		}
 		switch {
 		case !more || !bytes.Equal(want, key):
-			v.problem("row %q was not produced by the event log", key)
+			v.rowProblem(key, "was not produced by the event log")
 			continue
 		case !bytes.Equal(value, got):
-			v.problem("row %q differs from the event log replay", key)
+			v.rowProblem(key, "differs from the event log replay")
 		}
 		want, value, more = next()
 	}
 	for ; more; want, value, more = next() {
-		v.problem("row %q is missing", want)
+		v.rowProblem(want, "is missing")
 	}
 }
 
@@ -419,6 +449,6 @@ func (v *verifier) secrets() {
 		delete(wanted, id)
 	}
 	for id := range wanted {
-		v.problem("key material %x is missing", id)
+		v.add(diagnosis.Problem{Text: fmt.Sprintf("key material %x is missing", id), MissingMaterial: &id})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -113,6 +114,11 @@ func TestVerify(t *testing.T) {
 		found := strings.Join(r.Problems, "; ")
 		if r.ChainOK != c.chain || r.OK() != (c.wantProblem == "") || !strings.Contains(found, c.wantProblem) {
 			t.Errorf("%s: chain %v, problems %q, want %v, %q", c.name, r.ChainOK, found, c.chain, c.wantProblem)
+		}
+		for _, p := range r.Findings {
+			if strings.Contains(p.Text, "record ") && !strings.Contains(p.Text, fmt.Sprint("record ", p.Record)) {
+				t.Errorf("%s: %q has Record %d", c.name, p, p.Record)
+			}
 		}
 		original, err := Verify(fs, "state", logtest.Counters{}, nil)
 		if err != nil {

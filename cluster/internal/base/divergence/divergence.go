@@ -56,7 +56,9 @@ func (l *Log) at(seq uint64) (f fingerprint, ok bool) {
 
 // A Finding is the evidence against one node.
 type Finding struct {
-	Problem string
+	Problem   string
+	Record    uint64   // the first that differs
+	Opponents []string // the nodes on the other side
 	// Outvoted is set if the node disagrees with a majority. Otherwise, either side may be right.
 	Outvoted bool
 }
@@ -93,12 +95,12 @@ func judge(n, other *Node, nodes []*Node, size int) (finding Finding, found bool
 		if what == inLog && n.lost(seq, other) {
 			problem += ": it has lost a record"
 		}
-		return Finding{Problem: problem, Outvoted: true}, true
+		return Finding{Problem: problem, Record: seq, Opponents: theirs, Outvoted: true}, true
 	case isMajority(ours), len(theirs) == 0:
 		return Finding{}, false
 	}
 	problem := fmt.Sprintf(format, what, seq, strings.Join(theirs, ", ")) + ", and no majority shows which is right"
-	return Finding{Problem: problem}, true
+	return Finding{Problem: problem, Record: seq, Opponents: theirs}, true
 }
 
 // supporters returns the names of the valid nodes that side with n against opponent on record seq. A node that has not

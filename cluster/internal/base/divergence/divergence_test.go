@@ -55,7 +55,8 @@ func retaining(first uint64, n *Node) *Node {
 func TestFind(t *testing.T) {
 	const format = "its %s differs at record %d from that of "
 	outvoted := func(what string, seq int, by string) Finding {
-		return Finding{Problem: fmt.Sprintf(format+"the majority (%s)", what, seq, by), Outvoted: true}
+		problem := fmt.Sprintf(format+"the majority (%s)", what, seq, by)
+		return Finding{Problem: problem, Record: uint64(seq), Opponents: strings.Split(by, ", "), Outvoted: true}
 	}
 	lost := func(seq int, by string) Finding {
 		f := outvoted(inLog, seq, by)
@@ -63,7 +64,8 @@ func TestFind(t *testing.T) {
 		return f
 	}
 	tied := func(seq int, with string) Finding {
-		return Finding{Problem: fmt.Sprintf(format+"%s, and no majority shows which is right", inLog, seq, with)}
+		problem := fmt.Sprintf(format+"%s, and no majority shows which is right", inLog, seq, with)
+		return Finding{Problem: problem, Record: uint64(seq), Opponents: strings.Split(with, ", ")}
 	}
 	long := strings.Repeat("x", 10_000)
 

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/internal/diagnosis"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region"
@@ -31,13 +31,13 @@ func (w *world) verifyStates(faults []chaos.Applied) clients.Verdict {
 		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
 		found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
 		// A restore must not bring back material that was deleted after the backup, although the key still lists it.
-		if mayLackMaterial(place.Region, faults) && slices.ContainsFunc(found.Problems, isMissingMaterial) {
-			found.Problems = slices.DeleteFunc(found.Problems, isMissingMaterial)
+		if mayLackMaterial(place.Region, faults) && slices.ContainsFunc(found.Findings, isMissingMaterial) {
+			found.Findings = slices.DeleteFunc(found.Findings, isMissingMaterial)
 			v.Notes = append(v.Notes, "unjudged: key material is missing on "+name+" after a restore from a backup")
 		}
-		if err != nil || !found.OK() {
+		if err != nil || !found.ChainOK || len(found.Findings) > 0 {
 			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q",
-				name, err, found.Problems)
+				name, err, found.Findings)
 			v.Violation = cmp.Or(v.Violation, text)
 			continue
 		}
@@ -62,6 +62,4 @@ func mayLackMaterial(region string, faults []chaos.Applied) bool {
 	return slices.ContainsFunc(faults, restores) && slices.ContainsFunc(faults, recovers)
 }
 
-func isMissingMaterial(problem string) bool {
-	return strings.HasPrefix(problem, "key material ") && strings.HasSuffix(problem, " is missing")
-}
+func isMissingMaterial(p diagnosis.Problem) bool { return p.MissingMaterial != nil }

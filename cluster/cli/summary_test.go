@@ -33,16 +33,27 @@ func TestSummaryBeginsWithNodes(t *testing.T) {
 	want := []string{
 		"violated: exits, node us-east-1/2, node us-east-1/3",
 		"    node us-east-1/2 stopped by itself",
-		"violated: fresh, key " + summarizedKey + ", node eu-west-1/3",
-		`    key mrk-01234567… was stale\nrerun: forged`,
 		"violated: effects, Region ap-southeast-2",
 		"    ap-southeast-2 at 3.000 s: no effect",
+		"violated: fresh, key " + summarizedKey + ", node eu-west-1/3",
+		`    key mrk-01234567… was stale\nrerun: forged`,
 		"undecided: audit, node eu-west-1/2",
 		"    cannot read eu-west-1/2",
 		"the footer",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the summary differs (-want +got):\n%s", diff)
+	}
+}
+
+func TestSummaryBeginsWithBrokenInvariant(t *testing.T) {
+	got := summarize([]clients.Verdict{
+		{Judge: "responses", Violation: "a symptom"},
+		{Judge: "effects", Violation: "a consequence"},
+		{Judge: "invariants", Violation: "the cause"},
+	})
+	if want := "violated: invariants"; got[0] != want {
+		t.Errorf("the summary begins with %q, want %q", got[0], want)
 	}
 }
 

@@ -38,19 +38,19 @@ var properties = map[string]string{
 	"effects":      "Each logged write did what it asked, each refusal had a cause, and no scheduled work is early.",
 }
 
-// nodeCheckers find a defect in one node, such as a crash, which explains what the others find in the responses.
-var nodeCheckers = []string{"process", "exits", "logs", "shredding", "audit"}
+// causeCheckers find a defect in one node or log record, which explains what the others find in the responses.
+var causeCheckers = []string{"process", "exits", "logs", "invariants", "effects", "shredding", "audit"}
 
 // CausesFirst returns the verdicts that did not pass: the violations before the undecided ones, and in each group the
-// findings about a node first.
+// findings about a node or a log record first.
 func CausesFirst(verdicts []clients.Verdict) []clients.Verdict {
 	rank := func(v clients.Verdict) int {
-		position := slices.Index(nodeCheckers, v.Judge)
+		position := slices.Index(causeCheckers, v.Judge)
 		if position < 0 {
-			position = len(nodeCheckers)
+			position = len(causeCheckers)
 		}
 		if v.Violation == "" {
-			position += len(nodeCheckers) + 1
+			position += len(causeCheckers) + 1
 		}
 		return position
 	}

@@ -100,16 +100,31 @@ func (c *client) createKeys(ctx context.Context, keys []newKey) {
 		}
 		spec := requestgen.Spec{Account: k.account, Kind: k.class.kind(), MultiRegion: k.class.multiRegion()}
 		var replicas []string
-		if k.replica != "" {
+		rotatesFirst := k.replica != "" && k.class == Mobile && i%5 == 3
+		if k.replica != "" && !rotatesFirst {
 			replicas = []string{k.replica}
 		}
 		key := c.generator.Create(ctx, spec, step, replicas...)
 		if key != nil {
+			if rotatesFirst {
+				c.rotateAndReplicate(ctx, key, step, k.replica)
+			}
 			step.Operation = "Encrypt"
 			c.generator.Do(ctx, key, step)
 			k.setKey(key)
 		}
 		sleep(ctx, time.Duration(i)*slowdown)
+	}
+}
+
+// rotateAndReplicate replicates a key that has two older materials: the original, and one from a rotation. It encrypts
+// with each, so that the final reads test the replica's copies.
+func (c *client) rotateAndReplicate(ctx context.Context, key *requestgen.Key, step requestgen.Step, replica string) {
+	step.Other = replica
+	operations := []string{"Encrypt", "RotateKeyOnDemand", "Encrypt", "RotateKeyOnDemand", "ReplicateKey"}
+	for _, operation := range operations {
+		step.Operation = operation
+		c.generator.Do(ctx, key, step)
 	}
 }
 

@@ -81,6 +81,32 @@ func TestLifeCyclesRunThroughPartition(t *testing.T) {
 	}
 }
 
+func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
+	t.Parallel()
+	_, h := runLifeCycles(t, chaos.Options{For: 3 * time.Second}, "", nil)
+	succeeded := slices.DeleteFunc(h.Entries, func(e history.Entry) bool { return e.Outcome != history.OK })
+	rotation := slices.IndexFunc(succeeded, func(e history.Entry) bool { return e.Operation == "RotateKeyOnDemand" })
+	if rotation < 0 {
+		t.Fatal("no key was rotated")
+	}
+
+	var operations []string
+	for _, e := range succeeded {
+		if e.Client != succeeded[rotation].Client || e.Ask.Key != succeeded[rotation].Ask.Key {
+			continue
+		}
+		operations = append(operations, e.Operation)
+		decryptsAtReplica := func(d history.Entry) bool { return d.Region != e.Region && d.Ask.Blob == e.Answer.Blob }
+		if e.Operation == "Encrypt" && !slices.ContainsFunc(succeeded, decryptsAtReplica) {
+			t.Errorf("the replica did not decrypt the result of %v", e)
+		}
+	}
+	want := []string{"Encrypt", "RotateKeyOnDemand", "Encrypt", "RotateKeyOnDemand", "ReplicateKey", "Encrypt"}
+	if !slices.Equal(operations, want) {
+		t.Errorf("the key's creator sent %q, want %q", operations, want)
+	}
+}
+
 func TestLifeCyclesObeyPace(t *testing.T) {
 	t.Parallel()
 	const pace = 700 * time.Millisecond

@@ -167,7 +167,7 @@ func (c *client) send(ctx context.Context, r requestgen.Request) requestgen.Resp
 	convert(r.Input, input.Interface())
 	results := method.Call(append([]reflect.Value{reflect.ValueOf(ctx), input}, c.options...))
 	if err, failed := results[1].Interface().(error); failed {
-		return requestgen.Response{Code: errorCode(err)}
+		return requestgen.Response{Code: errorCode(err), Err: err}
 	}
 	response := requestgen.Response{OK: true}
 	convert(results[0].Interface(), &response.Output)

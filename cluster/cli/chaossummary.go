@@ -24,7 +24,7 @@ func (a *app) showChaos(v any, text string, summary []string) error {
 func summarizeRun(r *chaos.Report, again rerun, footer ...string) []string {
 	switch {
 	case r.Violated() || r.Undecided():
-		return summarize(r.Verdicts, append(footer, "rerun: "+again.command(r.Seed))...)
+		return summarize(r.Verdicts, append(footer, again.line(r.Seed))...)
 	case r.Worked == 0 && r.Stopped == "":
 		return []string{noFault}
 	}
@@ -60,7 +60,7 @@ func summarizeSearch(s searchOutcome, again rerun) []string {
 	case len(seeds) > 0:
 		first := seeds[0]
 		heading := fmt.Sprintf("seed %d has no result", first)
-		footer = append(footer, "rerun: "+again.command(first))
+		footer = append(footer, again.line(first))
 		return slices.Concat([]string{heading}, wrapDetail(s.problems[first], maxDetailLines), footer)
 	case s.seeds > 0 && s.faults == 0:
 		return []string{noFault}

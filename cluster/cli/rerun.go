@@ -78,3 +78,6 @@ func (r rerun) command(seed uint64) string {
 	}
 	return r.input + r.program + " " + shellquote.Join(append(words, r.flags...)...)
 }
+
+// line returns the command as the summary shows it.
+func (r rerun) line(seed uint64) string { return "rerun: " + r.command(seed) }

@@ -27,6 +27,7 @@ type Response struct {
 	OK     bool
 	Output any    // decoded JSON, if OK
 	Code   string // of the API error, if there was one
+	Err    error  // why the request failed; optional
 }
 
 // Text returns the string at a dotted path in the output, or "".

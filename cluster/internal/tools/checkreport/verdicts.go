@@ -28,6 +28,7 @@ var properties = map[string]string{
 	"decrypt loop": "Decrypt always succeeds in a Region that has a quorum.",
 	"settled":      "The Regions converge within two minutes of the last fault.",
 	"progress":     "Writes and replication continue, unless a fault excuses them.",
+	"setup":        "The initial keys become usable before the first fault.",
 	"schedule":     "Each fault that was due ran.",
 	"exits":        "No node stops by itself.",
 	"logs":         "Replaying each node's event log reproduces its state, and a Region's nodes agree.",

@@ -64,7 +64,7 @@ type seedSearch struct {
 	Faults   int               `json:"faults"`
 	Problems map[uint64]string `json:"problems,omitempty"` // why seeds did not pass
 	Failure  *chaos.Report     `json:"failure,omitempty"`  // the lowest seed that a checker did not pass
-	Evidence map[uint64]string `json:"evidence,omitempty"` // each failed seed's recording; the rest is beside it
+	Evidence map[uint64]string `json:"evidence,omitempty"` // by seed, the recording; the rest is beside it
 
 	violated bool
 }

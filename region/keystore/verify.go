@@ -348,7 +348,8 @@ func (v *verifier) checkLink(last, e Stored) bool {
 	}
 	if witnessed, known := v.witnessed[e.Seq]; known && e.Chain != witnessed {
 		v.ChainOK = false
-		v.problemAt(e.Seq, "history up to record %d differs from the hash previously reported to other Regions", e.Seq)
+		const format = "history up to record %d differs from the hash previously reported to other Regions"
+		v.problemAt(e.Seq, format, e.Seq)
 		clear(v.witnessed) // every later witness would differ too
 	}
 	return true

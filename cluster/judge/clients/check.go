@@ -30,7 +30,7 @@ type Verdict struct {
 	Example   []history.Entry `json:"example,omitempty"`   // requests that form a counterexample
 	// Wrong is the position in Example, from 1, of the response that contradicts the others, or 0 if unknown.
 	Wrong int `json:"wrong,omitempty"`
-	// Subject is what the violation concerns, for Meridian's own commands. It is nil if only the text and Example say so.
+	// Subject is what the violation concerns, for Meridian's own commands. Most checkers leave it nil.
 	Subject *diagnosis.Subject `json:"-"`
 
 	// Coverage describes all checkers of a history together. Only the verdict "linearizable" has it.

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -42,10 +43,16 @@ func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 		text := fmt.Sprintf("%s: %s seq %d, key %s: %s", f.Invariant, f.Region, f.Seq, f.Key, f.Text)
 		if v.Violation == "" {
 			v.Violation = text
-			v.Subject = &diagnosis.Subject{Keys: []string{f.Key}, Region: f.Region}
+			v.Subject = subjectOf(f)
 		} else {
 			v.Notes = append(v.Notes, text)
 		}
 	}
 	return v
+}
+
+// subjectOf returns the Region and key ID of a finding, whose Key has the form "account/ID".
+func subjectOf(f protocol.Finding) *diagnosis.Subject {
+	_, id, _ := strings.Cut(f.Key, "/")
+	return &diagnosis.Subject{Keys: []string{id}, Region: f.Region}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
@@ -269,4 +270,13 @@ func TestLogsNamesKeyOfMissingRow(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSubjectOfInvariantOmitsAccount(t *testing.T) {
+	key := keyengine.Ref{Account: "111122223333", KeyID: "mrk-1"}
+	got := subjectOf(protocol.Finding{Key: key.String(), Region: "eu-west-1"})
+	want := &diagnosis.Subject{Keys: []string{key.KeyID}, Region: "eu-west-1"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the subject differs (-want +got):\n%s", diff)
+	}
 }

@@ -1,5 +1,5 @@
-// Package diagnosis carries the facts of what `meridian verify` finds, from the check that knows them to the summary of a
-// chaos run. Code reads the fields, so the wording of a message can change freely.
+// Package diagnosis carries the facts of what `meridian verify` finds, from the check that knows them to the summary
+// of a chaos run. Code reads the fields, so the wording of a message can change freely.
 package diagnosis
 
 // A Problem is one inconsistency in a node's files. Every field but Text is optional.

@@ -7,6 +7,7 @@ package responsetext
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -96,7 +97,11 @@ func (d *describer) value(name string, v reflect.Value) string {
 	var parts []string
 	switch x := v.Interface().(type) {
 	case []byte:
-		return d.nameOr(base64.StdEncoding.EncodeToString(x), "("+view.Count(len(x), "byte")+")")
+		text := view.Count(len(x), "byte")
+		if slices.Contains([]string{"PublicKey", "Signature", "Mac"}, name) { // not secret, and compared across Regions
+			text += fmt.Sprintf(", SHA-256 %.4x…", sha256.Sum256(x))
+		}
+		return d.nameOr(base64.StdEncoding.EncodeToString(x), "("+text+")")
 	case string:
 		if isOpaque(name) && len(x) > opaquePrefix {
 			return d.nameOr(x, x[:opaquePrefix]+"…")

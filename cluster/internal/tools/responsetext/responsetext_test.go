@@ -20,6 +20,7 @@ func TestLines(t *testing.T) {
 			"success: CiphertextBlob=$c Plaintext=(2 bytes) KeyId=key/$k KeyMaterialId=01234567…",
 		},
 		{"GetKeyRotationStatus", `{"KeyRotationEnabled":false}`, "success: KeyRotationEnabled=false"},
+		{"GetPublicKey", `{"PublicKey":"YWJj"}`, "success: PublicKey=(3 bytes, SHA-256 ba7816bf…)"},
 		{"ListKeys", `{"Keys":[],"Truncated":false}`, "Keys: none"},
 		{
 			"ListResourceTags", `{"Tags":[{"TagKey":"AWS_KMS","TagValue":"a\nb"}],"Truncated":true}`,

@@ -99,6 +99,36 @@ func TestAppendAfterIgnoredSnapshot(t *testing.T) {
 	})
 }
 
+// Entries that were delayed on another connection arrive while the follower restores a snapshot that covers them.
+func TestEntriesThatArriveDuringRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		l.restoreTime = time.Second
+		x := l.beginSnapshot(3, 5)
+		x.last <- x.data[len(x.data)-1:]
+		time.Sleep(time.Second / 2)
+
+		delayed := l.request(3, 0, 2)
+		founders := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
+		delayed.Entries[0].Type = raft.LogConfiguration
+		delayed.Entries[0].Data = raft.EncodeConfiguration(founders)
+		if err := l.from.AppendEntries("n2", l.to, delayed, new(raft.AppendEntriesResponse)); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-x.done; err != nil {
+			t.Fatal(err)
+		}
+		l.entries(3, 5, 3, 6, 6)
+
+		if members, _ := l.log.Members(t.Context()); len(members) != 1 {
+			t.Errorf("the follower has the members %v, want the snapshot's", members)
+		}
+		if first, _ := l.disk.FirstIndex(); first != 6 {
+			t.Errorf("the log begins at %d, so it has a gap before entry 6", first)
+		}
+	})
+}
+
 // fakeLeader sends hand-built Raft RPCs to one real follower.
 type fakeLeader struct {
 	t      *testing.T

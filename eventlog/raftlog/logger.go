@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -46,6 +47,9 @@ func level(l hclog.Level) slog.Level {
 }
 
 func (l raftLogger) Log(at hclog.Level, msg string, args ...any) {
+	if slices.ContainsFunc(args, isHangUp) {
+		at = hclog.Debug // the transport takes it for a failure, but the receiver has logged its reason
+	}
 	if !l.slog.Enabled(context.Background(), level(at)) {
 		return
 	}

@@ -29,7 +29,6 @@ const (
 var (
 	errSuperseded = errors.New("a newer transfer of a snapshot has begun")
 	errObsolete   = errors.New("the snapshot's sender is deposed, or its entries are applied")
-	errApplied    = errors.New("the previous transfer has installed the snapshot's entries")
 	errSilent     = errors.New("the transfer makes no progress, although its sender is reachable")
 	errReceiving  = errors.New("the follower is still receiving this node's snapshot from an earlier term")
 )
@@ -40,16 +39,17 @@ type snapshotReceiver struct {
 	arrived chan raft.RPC // InstallSnapshot RPCs that no longer read from the network
 	// slot is held by the transfer that has a sink. It is a channel because a wait for a mutex would stall virtual
 	// time under testing/synctest.
-	slot    chan struct{}
-	storing atomic.Pointer[incomingSnapshot] // the transfer that has a sink, if any
-	latest  *incomingSnapshot                // used only by start
+	slot   chan struct{}
+	latest atomic.Pointer[incomingSnapshot] // the only transfer that may be stored
 }
 
 // An incomingSnapshot is one transfer of a snapshot.
 type incomingSnapshot struct {
 	*raft.InstallSnapshotRequest
+	rpc    raft.RPC
 	ctx    context.Context // done once the transfer is discarded or installed
 	cancel context.CancelCauseFunc
+	keep   func() bool  // prevents the discarding of the transfer, unless that has begun
 	stored atomic.Int64 // bytes
 }
 
@@ -62,24 +62,26 @@ func newSnapshotReceiver(l *Log) *snapshotReceiver {
 // start handles an InstallSnapshot RPC in the background. Calls must not be concurrent.
 func (s *snapshotReceiver) start(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
 	ctx, cancel := context.WithCancelCause(s.log.ctx)
-	in := &incomingSnapshot{InstallSnapshotRequest: request, ctx: ctx, cancel: cancel}
-	if !s.termEnded(in) && !s.isApplied(in) {
-		if s.latest != nil {
-			s.latest.cancel(errSuperseded)
-		}
-		s.latest = in
-	}
+	in := &incomingSnapshot{InstallSnapshotRequest: request, rpc: rpc, ctx: ctx, cancel: cancel}
+	in.keep = context.AfterFunc(ctx, func() {
+		s.log.cfg.Logger.Warn("discarded a Raft snapshot", "index", in.LastLogIndex, "err", context.Cause(ctx))
+		rpc.Respond(&hangUp{}, context.Cause(ctx)) // which also ends a read from the connection
+	})
 
-	go s.cancelIfObsolete(in)
-	go func() {
-		defer cancel(nil)
-		response, err := s.receive(in, rpc.Reader)
-		if err != nil {
-			s.log.cfg.Logger.Warn("discarded a Raft snapshot", "index", in.LastLogIndex, "err", err)
-			response = raft.RPCResponse{Response: &hangUp{}, Error: err}
+	switch {
+	case s.termEnded(in):
+		cancel(errObsolete)
+	case s.isApplied(in):
+		go in.cancelWhen(s.termEnded)
+		go func() { cancel(s.skip(in)) }()
+	default:
+		older := s.latest.Swap(in)
+		if older != nil {
+			older.cancel(errSuperseded)
 		}
-		rpc.Respond(response.Response, response.Error)
-	}()
+		go in.cancelWhen(s.isObsolete)
+		go func() { cancel(s.install(in)) }()
+	}
 }
 
 // precedingTransfer returns the running transfer that the sender of request began before its re-election, if any.
@@ -87,7 +89,7 @@ func (s *snapshotReceiver) start(rpc raft.RPC, request *raft.InstallSnapshotRequ
 // A leader that needs this node for its quorum is re-elected after each outage of their link, and forgets its transfer.
 // If Raft rejected its entries, it would start over, and might never complete a long transfer.
 func (s *snapshotReceiver) precedingTransfer(request *raft.AppendEntriesRequest) *incomingSnapshot {
-	in := s.storing.Load()
+	in := s.latest.Load()
 	if in == nil || in.ctx.Err() != nil || isHeartbeat(request) {
 		return nil
 	}
@@ -124,17 +126,13 @@ func (s *snapshotReceiver) isApplied(in *incomingSnapshot) bool {
 // isObsolete reports whether a transfer is of no further use. A snapshot holds only committed entries, so one that is
 // being stored outlasts its term, until another node leads.
 func (s *snapshotReceiver) isObsolete(in *incomingSnapshot) bool {
-	termEnded := s.termEnded(in)
-	if s.storing.Load() != in {
-		return termEnded
-	}
 	_, leader := s.log.raft.LeaderWithID()
-	hasSuccessor := termEnded && leader != "" && leader != in.sender()
+	hasSuccessor := s.termEnded(in) && leader != "" && leader != in.sender()
 	return hasSuccessor || s.isApplied(in)
 }
 
-func (s *snapshotReceiver) cancelIfObsolete(in *incomingSnapshot) {
-	for !s.isObsolete(in) {
+func (in *incomingSnapshot) cancelWhen(isObsolete func(*incomingSnapshot) bool) {
+	for !isObsolete(in) {
 		select {
 		case <-time.After(pollInterval):
 		case <-in.ctx.Done():
@@ -144,71 +142,48 @@ func (s *snapshotReceiver) cancelIfObsolete(in *incomingSnapshot) {
 	in.cancel(errObsolete)
 }
 
-// receive reads body to its end, and returns Raft's response. After an error, a part of body may be unread.
-func (s *snapshotReceiver) receive(in *incomingSnapshot, body io.Reader) (raft.RPCResponse, error) {
-	// A read from the network cannot be interrupted, but one from a pipe can.
-	data, pipe := io.Pipe()
-	go func() {
-		_, err := io.Copy(pipe, body)
-		pipe.CloseWithError(err)
-	}()
-	context.AfterFunc(in.ctx, func() { pipe.CloseWithError(context.Cause(in.ctx)) })
-
-	if !s.isApplied(in) {
-		response, err := s.install(in, data)
-		if !errors.Is(err, errApplied) {
-			return response, err
-		}
+// skip acknowledges a snapshot whose entries are applied. Its sender reads no response until it has sent all data.
+func (s *snapshotReceiver) skip(in *incomingSnapshot) error {
+	if _, err := io.CopyN(io.Discard, in.rpc.Reader, in.Size); err != nil {
+		return err
 	}
-
-	// The sender repeats the snapshot until it gets a response, which it reads only after it has sent all data.
-	if _, err := io.CopyN(io.Discard, data, in.Size); err != nil {
-		return raft.RPCResponse{}, err
-	}
-	return s.submit(in.InstallSnapshotRequest, strings.NewReader("")), nil
+	s.submit(in, in.InstallSnapshotRequest, strings.NewReader(""))
+	return nil
 }
 
-// install stores the snapshot in data, and then lets Raft install it. After an error, Raft has not seen it. No file
-// remains unless Raft has committed it.
-func (s *snapshotReceiver) install(in *incomingSnapshot, data *io.PipeReader) (response raft.RPCResponse, err error) {
+// install stores the snapshot, and then lets Raft install it. After an error, Raft has not seen it. No file remains
+// unless Raft has committed it.
+func (s *snapshotReceiver) install(in *incomingSnapshot) error {
+	if in.SnapshotVersion != raft.SnapshotVersionMax { // the only one that any release sends
+		return fmt.Errorf("unsupported snapshot version %d", in.SnapshotVersion)
+	}
 	select {
 	case s.slot <- struct{}{}:
 	case <-in.ctx.Done():
-		return response, context.Cause(in.ctx)
+		return context.Cause(in.ctx)
 	}
 	defer func() { <-s.slot }()
-	switch {
-	case in.ctx.Err() != nil:
-		return response, context.Cause(in.ctx)
-	case s.termEnded(in):
-		return response, errObsolete
-	case s.isApplied(in):
-		return response, errApplied
-	case in.SnapshotVersion != raft.SnapshotVersionMax: // the only one that any release sends
-		return response, fmt.Errorf("unsupported snapshot version %d", in.SnapshotVersion)
-	}
-	s.storing.Store(in)
-	defer s.storing.Store(nil)
 
 	store := s.log.stores.snapshots
 	members := raft.DecodeConfiguration(in.Configuration)
 	sink, err := store.Create(in.SnapshotVersion, in.LastLogIndex, in.LastLogTerm,
 		members, in.ConfigurationIndex, s.log.cfg.Transport)
 	if err != nil {
-		return response, err
+		return err
 	}
 	defer func() { _ = sink.Cancel() }() // no effect after a commit; the next start removes what it leaves
-	if err := s.fill(sink, in, data); err != nil {
-		return response, err
+	if err := s.fill(sink, in); err != nil {
+		return err
 	}
 	request, err := s.inCurrentTerm(in)
 	if err != nil {
-		return response, err
+		return err
 	}
 
 	store.received.Store(&receivedSink{SnapshotSink: sink, index: in.LastLogIndex})
 	defer store.received.Store(nil)
-	return s.submit(request, io.LimitReader(placeholder{}, in.Size)), nil
+	s.submit(in, request, io.LimitReader(placeholder{}, in.Size))
+	return nil
 }
 
 // inCurrentTerm returns the request as its sender would send it now, because Raft rejects one of an earlier term. If
@@ -230,8 +205,8 @@ func (s *snapshotReceiver) inCurrentTerm(in *incomingSnapshot) (*raft.InstallSna
 	}
 }
 
-// fill copies the whole snapshot from data to sink, and logs its progress.
-func (s *snapshotReceiver) fill(sink io.Writer, in *incomingSnapshot, data *io.PipeReader) error {
+// fill copies the whole snapshot to sink, and logs its progress.
+func (s *snapshotReceiver) fill(sink io.Writer, in *incomingSnapshot) error {
 	buffer := make([]byte, 32<<10)
 	var logged time.Time
 	for done := int64(0); done < in.Size; {
@@ -239,7 +214,7 @@ func (s *snapshotReceiver) fill(sink io.Writer, in *incomingSnapshot, data *io.P
 			s.log.cfg.Logger.Info("receiving a Raft snapshot", "index", in.LastLogIndex, "bytes", done, "size", in.Size)
 			logged = time.Now()
 		}
-		n, err := data.Read(buffer[:min(int64(len(buffer)), in.Size-done)])
+		n, err := io.ReadAtLeast(in.rpc.Reader, buffer[:min(int64(len(buffer)), in.Size-done)], 1)
 		if err == nil {
 			_, err = sink.Write(buffer[:n])
 		}
@@ -251,8 +226,12 @@ func (s *snapshotReceiver) fill(sink io.Writer, in *incomingSnapshot, data *io.P
 	return nil
 }
 
-// submit passes an InstallSnapshot RPC on to Raft, and waits until Raft is done with it.
-func (s *snapshotReceiver) submit(request *raft.InstallSnapshotRequest, data io.Reader) raft.RPCResponse {
+// submit passes request on to Raft, unless in has been discarded, and waits until Raft has responded to the sender.
+func (s *snapshotReceiver) submit(in *incomingSnapshot, request *raft.InstallSnapshotRequest, data io.Reader) {
+	kept := in.keep()
+	if !kept {
+		return
+	}
 	responses := make(chan raft.RPCResponse, 1)
 	select {
 	case s.arrived <- raft.RPC{Command: request, Reader: data, RespChan: responses}:
@@ -260,9 +239,8 @@ func (s *snapshotReceiver) submit(request *raft.InstallSnapshotRequest, data io.
 	}
 	select {
 	case response := <-responses:
-		return response
+		in.rpc.Respond(response.Response, response.Error)
 	case <-s.log.stopped:
-		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{}, Error: raft.ErrRaftShutdown}
 	}
 }
 
@@ -290,7 +268,13 @@ func (placeholder) Read(b []byte) (int, error) { return len(b), nil }
 // take a slow link from the next transfer, and from the heartbeats.
 type hangUp struct{}
 
-var errHangUp = errors.New("closing the connection of a discarded snapshot") // the transport logs it
+var errHangUp = errors.New("closing the connection of a discarded snapshot")
+
+// isHangUp reports whether an argument of a log message is the encoder's error for a hangUp.
+func isHangUp(arg any) bool {
+	wrapper, ok := arg.(interface{ Cause() error }) // go-msgpack's errors have no Unwrap
+	return ok && errors.Is(wrapper.Cause(), errHangUp)
+}
 
 // MarshalBinary implements encoding.BinaryMarshaler.
 func (*hangUp) MarshalBinary() ([]byte, error) { return nil, errHangUp }

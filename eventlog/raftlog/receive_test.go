@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -349,6 +350,36 @@ func TestDiscardedTransferLosesItsConnection(t *testing.T) {
 		}
 		if body.Len() == 0 {
 			t.Error("the follower has read the whole snapshot")
+		}
+	})
+}
+
+func TestSkippedTransferEndsWithItsTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		l.entries(3, 0, 0, 5, 5)
+		x := l.beginSnapshot(3, 5)
+		l.entries(4, 0, 0, 0, 0)
+		time.Sleep(time.Second)
+		if err := x.finish(); err == nil {
+			t.Error("the deposed sender got a response, want a closed connection")
+		}
+	})
+}
+
+func TestDiscardedTransferLogsNoError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged bytes.Buffer
+		log := slog.New(slog.NewTextHandler(&logged, nil))
+		l := newLoggingFakeLeader(t, log)
+		l.entries(4, 0, 0, 0, 0)
+		_ = l.beginSnapshot(3, 5).finish() // fails, because its term has ended
+		synctest.Wait()
+		if !strings.Contains(logged.String(), "discarded a Raft snapshot") {
+			t.Errorf("the follower has not logged the discarded snapshot:\n%s", &logged)
+		}
+		if strings.Contains(logged.String(), "level=ERROR") {
+			t.Errorf("the follower has logged an error:\n%s", &logged)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package raftlog_test
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -155,9 +156,14 @@ func (s slowRestore) Restore(r io.Reader) error {
 }
 
 func newFakeLeader(t *testing.T, changes ...func(*raftlog.Config)) *fakeLeader {
+	return newLoggingFakeLeader(t, nil, changes...)
+}
+
+// newLoggingFakeLeader returns a leader whose follower logs to logger.
+func newLoggingFakeLeader(t *testing.T, logger *slog.Logger, changes ...func(*raftlog.Config)) *fakeLeader {
 	network := memnet.New()
 	leader, _ := transport(t, network)
-	follower, _ := transport(t, network)
+	follower, _ := loggingTransport(t, network, logger)
 	l := &fakeLeader{t: t, from: leader, to: follower.LocalAddr(), state: memoryState(t)}
 	l.header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n1"), Addr: []byte(leader.LocalAddr())}
 	files := vfs.NewMem()
@@ -173,6 +179,7 @@ func newFakeLeader(t *testing.T, changes ...func(*raftlog.Config)) *fakeLeader {
 		ID:     "n2", Addr: string(l.to), Transport: follower, Join: true, Fatal: func(err error) { t.Error(err) },
 		StateMachine: slowRestore{l.state, &l.restoreTime},
 		Snapshots:    raftlog.Snapshots{Trailing: 10},
+		Logger:       logger,
 	}
 	for _, change := range changes {
 		change(&config)

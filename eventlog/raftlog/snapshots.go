@@ -65,7 +65,8 @@ func (store snapshotStore) Create(
 	confIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
-	// The node's own snapshots have a lower index, because they hold only applied entries.
+	// The node's own snapshot can get this sink too, just after the restore. That is harmless: the sink has already
+	// committed the same state, and ignores further writes.
 	if received := store.received.Load(); received != nil && received.index == index {
 		return received, nil
 	}

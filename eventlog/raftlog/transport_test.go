@@ -2,6 +2,7 @@ package raftlog_test
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"sync"
 	"testing"
@@ -30,12 +31,17 @@ func (s stream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 // transport returns a Raft transport on a new host of the in-memory network.
 func transport(t *testing.T, network *memnet.Net) (*raftlog.Network, *memnet.Host) {
 	t.Helper()
+	return loggingTransport(t, network, nil)
+}
+
+func loggingTransport(t *testing.T, network *memnet.Net, log *slog.Logger) (*raftlog.Network, *memnet.Host) {
+	t.Helper()
 	host := network.Host()
 	l, err := host.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := raftlog.NewTransport(stream{l, host}, nil, nil)
+	tr := raftlog.NewTransport(stream{l, host}, nil, log)
 	t.Cleanup(func() {
 		tr.Close()
 		host.Kill() // closes the transport's idle pooled connections

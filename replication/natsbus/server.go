@@ -28,6 +28,10 @@ const (
 	maxClients   = 256
 
 	maxSubscriptions = maxClients * 8
+
+	// serverPingInterval must cover a round trip, because nats.go fails a new connection that gets a ping before the
+	// response to its CONNECT. The client allows maxRTT for two round trips, so no slower link could connect anyway.
+	serverPingInterval = maxRTT / 2
 )
 
 // User is a Region that may connect to the server.
@@ -234,10 +238,10 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 		MaxControlLine: 1024, // bytes
 
 		AuthTimeout:           maxRTT.Seconds(),
-		PingInterval:          pingInterval,
-		MaxPingsOut:           maxPings,
+		PingInterval:          serverPingInterval,
+		MaxPingsOut:           int(maxRTT / serverPingInterval),
 		WriteDeadline:         2 * time.Second,
-		DisableShortFirstPing: true, // a ping sent before the client's CONNECT arrives breaks the connection
+		DisableShortFirstPing: true, // see serverPingInterval
 
 		TLSConfig:         c.TLS,
 		TLSTimeout:        maxRTT.Seconds(),

@@ -213,6 +213,46 @@ func TestOverloadIsNamed(t *testing.T) {
 	})
 }
 
+// TestFollowerTellsUnreachableLeaderFromSlowOne sends one write to the port of the follower A.
+func TestFollowerTellsUnreachableLeaderFromSlowOne(t *testing.T) {
+	const unreachable = "cannot reach its Region's leader"
+	for _, tc := range []struct {
+		name           string
+		election       time.Duration
+		dials          bool   // the follower has never forwarded a request
+		before, during string // steps
+		wantErr        string
+	}{
+		{name: "cut", before: "oneway A L", during: "wait 11s; heal", wantErr: unreachable},
+		{name: "cut dial", dials: true, before: "oneway A L", during: "wait 11s; heal", wantErr: unreachable},
+		{name: "cut with long timeout", election: 5 * time.Second, before: "oneway A L", wantErr: unreachable},
+		{name: "outage", before: "oneway A L", during: "wait 7s; heal"},
+		{name: "outage of slow link", election: 5 * time.Second, before: "delay A L 2s; oneway A L", during: "wait 12s; heal"},
+		{name: "slow dial", election: 5 * time.Second, dials: true, before: "delay A L 2s", wantErr: "No leader"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			withFaultyRegion(t, cluster.Options{Nodes: 3, ElectionTimeout: tc.election}, func(t *testing.T, c *faultyRegion) {
+				if tc.dials {
+					must(t, c.Restart(t.Context(), c.names["A"]))
+				} else {
+					c.At(c.names["A"]).Make(false)
+				}
+				c.do(tc.before)
+				result := make(chan error, 1)
+				go func() { result <- second(c.At(c.names["A"]).CreateKey(t.Context(), &kms.CreateKeyInput{})) }()
+				c.do(tc.during)
+
+				err := <-result
+				if tc.wantErr == "" {
+					must(t, err)
+				} else {
+					wantError(t, err, nil, tc.wantErr)
+				}
+			})
+		})
+	}
+}
+
 // TestAdvanceClockOverManyKeys rotates more keys than a slow Region can in the time limit of one step.
 func TestAdvanceClockOverManyKeys(t *testing.T) {
 	withOptions(t, cluster.Options{Regions: []string{east}, Nodes: 1}, func(t *testing.T, c *bubbletest.Cluster) {

@@ -19,9 +19,9 @@ var errOverloaded = errors.New("the leader did not finish the request in time")
 // A leaderWait limits how long a request waits for the Region's leader.
 //
 // The request gets leaderTimeout to find a leader. After that, it may wait up to maxRequestTime, as long as
-// the node that is working on it remains the leader. A slow response then means that the Region is busy,
-// because Raft deposes a leader that is dead or cut off. Giving up would only make the client queue the
-// request again.
+// the node that is working on it remains the leader. Raft deposes a leader that is dead, and a leaderProbe
+// detects one that this node cannot reach. A slow response otherwise means that the Region is busy, and giving up
+// would only make the client queue the request again.
 type leaderWait struct {
 	log     eventlog.Log
 	attempt atomic.Pointer[attempt] // nil between attempts

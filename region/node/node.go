@@ -404,7 +404,7 @@ func (n *Node) openRegion() error {
 		// Storage and consensus.
 		Store:       keystore.Reads{Store: n.store},
 		Log:         n.log,
-		Peers:       n.peers,
+		Peers:       boundedPeers{n.peers, c.Cluster.ElectionTimeout()},
 		Leases:      n.leases(),
 		Tickets:     &n.tickets,
 		Consistency: c.Consistency,
@@ -514,3 +514,12 @@ func logServerExit(log *slog.Logger, name string, err error) {
 		log.Error(name+" stopped unexpectedly", "err", err)
 	}
 }
+
+// boundedPeers tells a Region how slow the link to a working peer can be.
+type boundedPeers struct {
+	*forward.Client
+	electionTimeout time.Duration
+}
+
+// MaxRoundTrip returns the timeout of a Raft RPC.
+func (p boundedPeers) MaxRoundTrip() time.Duration { return 4 * p.electionTimeout }

@@ -163,7 +163,7 @@ type lessonBackend struct {
 
 // Act reads the Raft logs before it stops a node, because the page may not have polled since the previous step.
 func (b lessonBackend) Act(ctx context.Context, act world.Act, targets ...string) error {
-	if act == world.Kill || act == world.Pause {
+	if act == world.Kill || act == world.Stop || act == world.Pause {
 		b.cluster.console.logs.rereadLogs(ctx, b.cluster.Client)
 	}
 	return b.World.Act(ctx, act, targets...)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
@@ -20,6 +21,9 @@ func (p *parser) parseFault(words []string) (action, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i, target := range f.Targets {
+		f.Targets[i] = p.qualify(target)
+	}
 	if err := p.checkFault(f); err != nil {
 		return nil, err
 	}
@@ -27,7 +31,7 @@ func (p *parser) parseFault(words []string) (action, error) {
 		return &faultAction{networkFault(f)}, nil
 	}
 	switch name := f.Spec.Name; name {
-	case "kill", "start", "pause", "resume":
+	case "kill", "stop", "start", "restart", "pause", "resume":
 		return &processAction{world.Act(name), f.Targets}, nil
 	case "isolate":
 		return p.newIsolate(f), nil
@@ -54,9 +58,16 @@ func (p *parser) parseFault(words []string) (action, error) {
 
 // checkFault checks a fault's targets and durations against the limits of a scenario.
 func (p *parser) checkFault(f faultspec.Fault) error {
-	for _, target := range f.Targets {
-		if err := p.checkPlace(target); err != nil {
+	check := p.checkPlace
+	if f.Spec.Targets.Forms&faultspec.Majority != 0 {
+		check = p.checkTarget
+	}
+	for i, target := range f.Targets {
+		if err := check(target); err != nil {
 			return err
+		}
+		if noderole.Of(target) == noderole.Follower && slices.Contains(f.Targets[:i], target) {
+			return fmt.Errorf("%s means the same node both times: it moves on only once that node is down", target)
 		}
 	}
 	expires := f.Spec.Network != "" || f.Spec.Name == "isolate"
@@ -108,8 +119,11 @@ func newFlap(f faultspec.Fault) (action, error) {
 		return nil, fmt.Errorf("invalid count %d: must be 1 to %d", a.times, maxRepeat)
 	}
 	// After an election, the end of a cycle would heal the link of another node.
-	if slices.ContainsFunc(f.Targets, func(target string) bool { return strings.HasSuffix(target, "/leader") }) {
-		return nil, faultspec.OnlyIn(faultspec.Schedule, "flap with REGION/leader")
+	for _, target := range f.Targets {
+		if role := noderole.Of(target); role != "" {
+			err := faultspec.OnlyIn(faultspec.Schedule, "flap with REGION/"+role)
+			return nil, fmt.Errorf("%w: write `save $node = %s` first, and flap $node", err, target)
+		}
 	}
 	return a, nil
 }

@@ -41,7 +41,8 @@ func (i *importAction) run(ctx context.Context, r *runner) error {
 		"KeyId": r.vars[i.key], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 	}
 	const defaultConsistency = ""
-	response, err := probe(ctx, r.backend, i.place, i.caller, "GetParametersForImport", defaultConsistency, request)
+	place := r.expand(i.place)
+	response, err := probe(ctx, r.backend, place, i.caller, "GetParametersForImport", defaultConsistency, request)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
@@ -74,8 +75,10 @@ func placeLabel(place string) string {
 	switch {
 	case !ok:
 		return region
-	case node == "leader":
+	case node == noderole.Leader:
 		return "the leader of " + region
+	case node == noderole.Follower, node == noderole.Majority:
+		return "a " + node + " of " + region
 	}
 	return "node " + node + " of " + region
 }

@@ -36,6 +36,7 @@ func Library() ([]*Scenario, error) {
 func Lessons() []string {
 	return []string{
 		"one-replicate-key", "an-entry-is-overwritten", "an-entry-outlives-its-leader", "committed-but-not-sent",
+		"a-stale-node-cannot-win",
 		"replica-stuck-in-creating", "terraform-gives-up-on-a-slow-replica", "what-would-be-lost",
 		"a-region-comes-back-after-another-took-over",
 		"a-minute-until-the-new-primary-shows", "a-grant-that-does-not-count-yet",

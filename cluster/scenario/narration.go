@@ -75,6 +75,11 @@ func (p *parser) parseLook(words []string) error {
 		return errors.New("usage: look PLACE to highlight a Region, " +
 			"look PLACE PLACE to highlight the link between two Regions, or look PLACE $key to highlight a key")
 	}
+	for i, word := range words {
+		if region, isNode := p.nodeRegions[word]; isNode {
+			words[i] = region
+		}
+	}
 	err := p.checkPlace(words[0])
 	if len(words) == 2 && strings.HasPrefix(words[1], "$") {
 		err = errors.Join(err, p.checkVariable(words[1]))

@@ -107,7 +107,7 @@ type storeStateCondition struct{ place, store, state, code string }
 
 func (c storeStateCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	in := map[string]any{"CustomKeyStoreId": r.vars[c.store]}
-	a, err := probe(ctx, r.backend, c.place, "", "DescribeCustomKeyStores", "", in)
+	a, err := probe(ctx, r.backend, r.expand(c.place), "", "DescribeCustomKeyStores", "", in)
 	if err != nil || a.Code != "" {
 		return false, formatOutcome(a), err
 	}
@@ -121,5 +121,6 @@ func (c storeStateCondition) holds(ctx context.Context, r *runner) (bool, string
 			got = strings.TrimSpace(got + " " + fmt.Sprint(v))
 		}
 	}
-	return got == strings.TrimSpace(c.state+" "+c.code), fmt.Sprintf("%s in %s is %s", c.store, c.place, got), nil
+	ok := got == strings.TrimSpace(c.state+" "+c.code)
+	return ok, fmt.Sprintf("%s in %s is %s", c.store, asWritten(c.place), got), nil
 }

@@ -77,7 +77,7 @@ func (p *parser) parseLogCondition(words []string) (condition, error) {
 		return nil, errors.New("usage: " + logConditionForm)
 	}
 	if c.quantity != onAllNodes && strings.Contains(c.place, "/") {
-		return nil, fmt.Errorf("%s is a node: name its Region, or remove `%s`", c.place, c.quantity)
+		return nil, fmt.Errorf("%s is a node: name its Region, or remove `%s`", asWritten(c.place), c.quantity)
 	}
 	operations := []string{keyengine.ReceiveRecord{}.Operation(), keyengine.ReceiveStatus{}.Operation()}
 	for op := range kmsapi.Operations() {
@@ -94,7 +94,7 @@ func (c logCondition) holds(ctx context.Context, r *runner) (bool, string, error
 	region, _, isNode := strings.Cut(c.place, "/")
 	nodes := r.backend.Nodes(region)
 	if isNode {
-		nodes = []string{c.place}
+		nodes = []string{r.expand(c.place)}
 	}
 	var matching, unknown int
 	var got []string

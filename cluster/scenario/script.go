@@ -18,7 +18,15 @@ func (s *Scenario) Script() []string {
 	if s.catchesUncommittedEntry() {
 		return []string{"meridian up --detach", "meridian scenario run " + shellQuote(s.Name) + " --world cluster"}
 	}
-	return append([]string{"meridian up --detach", `eval "$(meridian env)"`}, scriptLines(flatten(s.steps))...)
+
+	// Saving a node needs jq, so omit that if only checks use the node.
+	steps := flatten(s.steps)
+	used := language.Variables(strings.Join(scriptLines(steps), "\n"))
+	steps = slices.DeleteFunc(steps, func(st step) bool {
+		save, ok := st.action.(*saveNodeAction)
+		return ok && !slices.Contains(used, save.name)
+	})
+	return append([]string{"meridian up --detach", `eval "$(meridian env)"`}, scriptLines(steps)...)
 }
 
 func scriptLines(steps []step) (lines []string) {

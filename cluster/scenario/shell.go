@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/responsepath"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -30,6 +31,14 @@ func shellCommand(st step) string {
 		return fmt.Sprint("sleep ", a.d.Seconds())
 	case *faultAction:
 		return "meridian " + faultCommand(a.fault)
+	case *isolateAction:
+		var commands []string
+		for _, f := range a.faults {
+			commands = append(commands, "meridian "+faultCommand(f))
+		}
+		return strings.Join(commands, " && ")
+	case *saveNodeAction:
+		return saveNodeCommand(a)
 	case *advanceAction:
 		return "meridian clock advance " + a.text
 	case *lagAction:
@@ -46,6 +55,21 @@ func shellCommand(st step) string {
 		return proxyCommand(a.host, words[2:]) // the words after "proxy HOST"
 	}
 	return ""
+}
+
+// saveNodeCommand returns a command that assigns a node's name to a shell variable. For a role, it waits for a leader.
+func saveNodeCommand(a *saveNodeAction) string {
+	region, role, _ := strings.Cut(a.place, "/")
+	filter := fmt.Sprintf(`.regions[] | select(.region == %q and .leader != "") | .leader`, region)
+	switch role {
+	case noderole.Leader:
+	case noderole.Follower:
+		filter += ` as $l | first(.nodes[] | select(.name != $l and .state == "running" and .readReplica != true)).name`
+	default:
+		return a.name[1:] + "=" + asWritten(a.place)
+	}
+	const loop = "until %s=$(meridian status -o json | jq -er %s); do sleep 1; done"
+	return fmt.Sprintf(loop, a.name[1:], shellquote.Join(filter))
 }
 
 func forceFlag(m operatorOptions) string {
@@ -157,7 +181,7 @@ func shellQuote(word string) string {
 }
 
 func faultCommand(f world.Fault) string {
-	line := fmt.Sprintf("%s %s %s", f.Kind, f.From, f.To)
+	line := fmt.Sprintf("%s %s %s", f.Kind, asWritten(f.From), asWritten(f.To))
 	if f.Latency > 0 {
 		line += " --latency " + shortDuration(f.Latency)
 	}

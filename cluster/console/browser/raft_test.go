@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	admin "github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -123,6 +124,39 @@ func TestCellsMatchLogsWhileEntryIsOverwritten(t *testing.T) {
 	p.waitText(caption(east), "a new leader overwrote it")
 	p.dark(true)
 	p.audit("overwritten")
+}
+
+func TestStaleNodeLosesTheElection(t *testing.T) {
+	sizetest.Long(t, "lessons")
+	address, data := startBinary(t, "up", []string{east, west}, 3)
+	p := inspector{open(t, address+"/_meridian/?story=a-stale-node-cannot-win", 1366, 768)}
+	played := func(sentence string) {
+		p.waitText("#sentence", sentence)
+		p.until("the page is played", `!state.coming && state.lesson.at >= state.step && (state.lesson.waits || !state.lesson.playing)`)
+		p.audit(sentence)
+	}
+	played("You create a key")
+	old := p.drawnLeader()
+
+	p.click("#next")
+	p.waitText(".typed", "us-east-1/follower was us-east-1/")
+	p.compareLogs(data)
+	played("misses ReplicateKey")
+	p.click("#next")
+	played("Does it win")
+	p.click("#guesses button")
+	p.waitText(".typed", "us-east-1/leader was "+old)
+	p.waitText("#logs", "seeks votes")
+	played("The leader is dead")
+
+	p.click("#next")
+	played("Your turn")
+	p.click("#stage .main")
+	played("The write has survived")
+	p.click("#next")
+	p.until("the lesson passes", `state.lesson.verdict === 'passed'`)
+	p.compareLogs(data)
+	played("The old leader returns")
 }
 
 // The lesson kills the leader right after a request, which is sooner than the page polls.

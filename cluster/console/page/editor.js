@@ -3,7 +3,7 @@
 import { ask, copies } from './acts.js';
 import { diagram } from './diagram.js';
 import { outcomeSequence } from './outcome.js';
-import { commandOutput, elements, meridianOnly } from './output.js';
+import { commandOutput, elements, meridianOnly, roleNotes } from './output.js';
 import { count, draw, state } from './state.js';
 
 const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = elements;
@@ -30,6 +30,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {{text: string, refused?: boolean}} [says]
  * @property {{output?: object}} [response]
  * @property {Race} [race]
+ * @property {Record<string, string[]>} [roles]
  * @property {boolean} [ignored]
  * @property {string} [warning] One warning per line.
  * @property {{text: string, code?: string}} [answer]
@@ -146,6 +147,7 @@ function markOf(step) {
 const stepResult = (step) => li(
   code({ class: step.ok ? '' : 'fail' }, `${markOf(step)} ${step.line}  ${step.text}`),
   /^(force-promote|fence) /.test(step.text) ? meridianOnly(`meridian ${step.text}`) : null,
+  roleNotes(step.roles),
   commandOutput((step.answer ?? step.says)?.text, step.says?.refused, step.response?.output),
   step.want ? p({ class: 'fail' }, lineLink(step.line), `: expected ${step.want}, got ${step.got}`) : null,
   step.ignored ? p({ class: 'fail' }, 'Ignored: inside a Region, only partitions are simulated.') : null,

@@ -54,3 +54,9 @@ export function commandOutput(excerpt, failed, output) {
     Object.keys(output ?? {}).length ? details(summary('Full response'), pre({ tabindex: 0 }, JSON.stringify(output, null, 2))) : null,
   ];
 }
+
+/**
+ * Renders the nodes that the roles in a scenario's step meant.
+ * @type {(roles?: Record<string, string[]>) => VNode[]}
+ */
+export const roleNotes = (roles) => Object.entries(roles ?? {}).map(([role, nodes]) => code({ class: 'answer' }, `${role} was ${nodes.join(' and ')}`));

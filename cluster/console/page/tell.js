@@ -6,7 +6,7 @@ import { lessonList } from './lessonlist.js';
 import { foldOnPhone, showsLogs } from './lessonview.js';
 import { faultText, linksOf } from './links.js';
 import { learning } from './navigation.js';
-import { commandOutput, meridianOnly, withCode } from './output.js';
+import { commandOutput, meridianOnly, roleNotes, withCode } from './output.js';
 import { progress } from './progress.js';
 import { at, chosen, clock, count, draw, go, nameOf, now, place, places, said, span, state, tags } from './state.js';
 
@@ -175,7 +175,7 @@ const turn = (name, onClick, lead) => button({ id: 'next', type: 'button', class
 const backwards = () => button({ type: 'button', onClick: () => onward(-1) }, 'Back');
 
 // typed are commands with their answers: whatever is clicked could be typed.
-const typed = (deeds) => (deeds.length ? ul({ class: 'typed', 'aria-label': 'Equivalent commands' }, deeds.map(([line, answer, refused, output]) => li({ key: line }, code(line), meridianOnly(line), commandOutput(answer, refused, output)))) : null);
+const typed = (deeds) => (deeds.length ? ul({ class: 'typed', 'aria-label': 'Equivalent commands' }, deeds.map(([line, answer, refused, output, roles]) => li({ key: line }, code(line), meridianOnly(line), roleNotes(roles), commandOutput(answer, refused, output)))) : null);
 
 // What the page says has four parts: words, what belongs to them, the acts, and what comes after.
 function step(now) {
@@ -194,7 +194,7 @@ function step(now) {
   ] : null;
   const commands = (now.commands ?? []).map((c) => {
     const end = steps.find((s) => s.line === c.line);
-    return [c.typed.replace(/^.*?((?:AWS_ACCESS_KEY_ID=\d+ )?aws .*) --query .*$/, '$1'), end?.says?.text, end?.says?.refused, end?.response?.output]; // what it keeps of the answer is for scripts
+    return [c.typed.replace(/^.*?((?:AWS_ACCESS_KEY_ID=\d+ )?aws .*) --query .*$/, '$1'), end?.says?.text, end?.says?.refused, end?.response?.output, end?.roles]; // what it keeps of the answer is for scripts
   });
   const label = here === parts.length - 1 ? 'summary' : now.answers ? 'show the answer' : now.yours ? 'do it for me' : parts[here + 1].next;
   return {

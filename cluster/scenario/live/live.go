@@ -208,7 +208,7 @@ func (w *World) WipeBroker(ctx context.Context) error {
 	return err
 }
 
-// Act kills, stops, starts, pauses or resumes the target nodes. It implements world.World.
+// Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.World.
 func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []string
 	for _, target := range targets {
@@ -225,6 +225,9 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 	case world.Stop:
 		w.stoppedNodes = append(w.stoppedNodes, nodes...)
 		return w.c.Stop(ctx, nodes...)
+	case world.Restart:
+		w.stoppedNodes = append(w.stoppedNodes, nodes...) // in case the run is interrupted
+		return w.c.Restart(ctx, nodes...)
 	case world.Start:
 		return w.c.Start(ctx, nodes...)
 	case world.Pause:

@@ -94,11 +94,12 @@ type Act string
 
 // Supported operations on node processes.
 const (
-	Kill   Act = "kill"   // terminates the process without a graceful shutdown
-	Stop   Act = "stop"   // shuts the process down gracefully
-	Start  Act = "start"  // starts the process if it is not running
-	Pause  Act = "pause"  // suspends the process, leaving its connections open
-	Resume Act = "resume" // continues a paused process
+	Kill    Act = "kill"    // terminates the process without a graceful shutdown
+	Stop    Act = "stop"    // shuts the process down gracefully
+	Start   Act = "start"   // starts the process if it is not running
+	Restart Act = "restart" // stops and starts each process in turn
+	Pause   Act = "pause"   // suspends the process, leaving its connections open
+	Resume  Act = "resume"  // continues a paused process
 )
 
 // Feature is an optional backend capability. Its value is a description for error messages.
@@ -143,7 +144,7 @@ type World interface {
 	// WipeBroker drops all messages in flight between Regions.
 	WipeBroker(ctx context.Context) error
 
-	// Act kills, stops, starts, pauses or resumes nodes. Each target is a node name, a role such as
+	// Act applies an operation to node processes. Each target is a node name, a role such as
 	// REGION/leader, or a whole Region.
 	Act(ctx context.Context, act Act, targets ...string) error
 	// Advance moves every Region's clock forward by d, stopping at each scheduled deadline to run

@@ -96,10 +96,10 @@ var table = []*Spec{{
 	Name: "pause", In: everywhere, Targets: nodeSets, Lasts: true, Stops: true, Exclusive: true,
 	Effect: "Pauses nodes with SIGSTOP",
 }, {
-	Name: "stop", In: Command, Targets: nodeSets,
+	Name: "stop", In: Command | Scenario, Targets: nodeSets,
 	Effect: "Stops nodes gracefully",
 }, {
-	Name: "restart", In: Command, Targets: nodeSets,
+	Name: "restart", In: Command | Scenario, Targets: nodeSets,
 	Effect: "Stops and starts nodes",
 }, {
 	Name: "start", In: Command | Scenario, Targets: nodeSets,

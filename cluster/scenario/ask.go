@@ -10,7 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/responsetext"
+	"github.com/meridian-kms/meridian/cluster/scenario/internal/responsetext"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -96,7 +96,7 @@ func (c *requestAction) describeError(r *runner, req world.Call, response world.
 	case op.Mutating() && unavailable(response):
 		lines = append(lines, "a client cannot tell from this error whether the write takes effect")
 	case allowsStale && response.Code == kmsapi.KMSInternalException && r.backend.Name() == "sim":
-		lines = append(lines, "a real node serves stale reads for longer after a fault than sim does: try --world inprocess")
+		lines = append(lines, "after a fault, real nodes serve stale reads for longer than sim: try --world inprocess")
 	}
 	return append(lines, roleHints(response)...)
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/tools/shorthand"
+	"github.com/meridian-kms/meridian/cluster/scenario/internal/shorthand"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -54,7 +54,7 @@ func (c *requestAction) parseFields(words []string) ([]string, error) {
 
 var timestampType = reflect.TypeFor[*kmsapi.Timestamp]()
 
-// isShorthand reports whether the value of a field of type t is written as for the AWS CLI, and not as the API takes it.
+// isShorthand reports whether the value of a field of type t is written as for the AWS CLI instead of the API.
 func isShorthand(name string, t reflect.Type, value string) bool {
 	switch {
 	case name == "Policy":

@@ -1,8 +1,8 @@
 // Package responsetext describes a successful KMS response in a few lines, as the answer to a scenario's "ask".
 //
 // One rule covers every operation: fields appear as Name=value in the order of the service model, and each entry of a
-// list has its own line. Key metadata, policies and aliases have their own forms. The content of a blob never appears, so the
-// text has no plaintext.
+// list has its own line. Key metadata, policies and aliases have their own forms. The content of a blob never
+// appears, so the text has no plaintext.
 package responsetext
 
 import (

@@ -346,24 +346,6 @@ func (e *evacuation) stayed() int {
 	})
 }
 
-// TestReplicationConnectsOverSlowLink opens the connections between two Regions under nearly the longest delay that
-// docs/faults.md allows.
-func TestReplicationConnectsOverSlowLink(t *testing.T) {
-	withOptions(t, cluster.Options{Regions: []string{east, west}, Nodes: 1}, func(t *testing.T, c *bubbletest.Cluster) {
-		ctx := t.Context()
-		key := c.KMS(east).Make(true)
-		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Delay, A: east, B: west, Latency: 29 * time.Second}))
-		must(t, c.Restart(ctx, east+"/1"))
-		must(t, second(c.KMS(east).ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: new(west)})))
-
-		time.Sleep(6 * time.Minute)
-		if _, err := c.KMS(west).Describe(key); err != nil {
-			t.Errorf("the replica has not arrived: %v", err)
-		}
-		must(t, c.Heal(ctx, "", ""))
-	})
-}
-
 // TestEvacuationOverSlowLink moves more primaries than the link carries within the time limit of one handoff.
 func TestEvacuationOverSlowLink(t *testing.T) {
 	sizetest.Slow(t)

@@ -326,7 +326,7 @@ func TestSlowDialCompletesInBackground(t *testing.T) {
 		if !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("while the connection is made: %q, %v", got, err)
 		}
-		time.Sleep(2 * time.Second)
+		time.Sleep(slowRoundTrip)
 		got, err = request(t, a.buses[0], west)
 		if err != nil || got != "here" || dials.Load() != 1 {
 			t.Errorf("at the end: %q, %v; %d connections were begun, not 1", got, err, dials.Load())
@@ -334,14 +334,17 @@ func TestSlowDialCompletesInBackground(t *testing.T) {
 	})
 }
 
-// lateConn delays its first write by longer than the default NATS connect timeout.
+// slowRoundTrip is nearly the longest over which a connection can be opened.
+const slowRoundTrip = 58 * time.Second
+
+// lateConn delays its first write, the client's CONNECT. The server must neither give up nor send a ping meanwhile.
 type lateConn struct {
 	net.Conn
 	once sync.Once
 }
 
 func (c *lateConn) Write(p []byte) (int, error) {
-	c.once.Do(func() { time.Sleep(2500 * time.Millisecond) })
+	c.once.Do(func() { time.Sleep(slowRoundTrip) })
 	return c.Conn.Write(p)
 }
 

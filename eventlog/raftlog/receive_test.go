@@ -384,6 +384,19 @@ func TestDiscardedTransferLogsNoError(t *testing.T) {
 	})
 }
 
+func TestSnapshotOfUnknownVersionIsDiscarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		request := &raft.InstallSnapshotRequest{RPCHeader: l.header, SnapshotVersion: 2, Term: 3, LastLogIndex: 5}
+		var response raft.InstallSnapshotResponse
+		err := l.from.InstallSnapshot("n2", l.to, request, &response, strings.NewReader(""))
+		if err == nil || strings.Contains(err.Error(), "version") {
+			t.Errorf("got the response %+v, %v; want a closed connection", response, err)
+		}
+		l.wantFiles(0, 0)
+	})
+}
+
 func TestBadSnapshotIsNotInstalled(t *testing.T) {
 	for name, last := range map[string]func(byte) []byte{
 		"short":   func(byte) []byte { return nil },

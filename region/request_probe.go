@@ -13,7 +13,7 @@ const (
 	toleratedSilence = 8 * time.Second
 )
 
-// errLeaderUnreachable is the cause of a request's end if its node gets no response of any kind from the leader.
+// errLeaderUnreachable is the cause of a request's end if the leader responds to none of its node's probes.
 var errLeaderUnreachable = errors.New("the leader does not respond to this node")
 
 // boundedPeers are [Peers] that know the longest round trip over which Raft still replicates. Without that bound, a
@@ -25,7 +25,7 @@ type boundedPeers interface {
 // A leaderProbe tells a busy leader from one that this node cannot reach. Raft does not, because it needs only the
 // connections that the leader opens. All of a node's waiting requests share the probes.
 type leaderProbe struct {
-	responses atomic.Uint64 // counts the leader's responses, to probes and to forwarded requests
+	responses atomic.Uint64 // counts the probes that have succeeded
 	sentIn    atomic.Int64  // the interval since the node's start in which it last sent a probe
 }
 

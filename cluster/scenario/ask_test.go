@@ -33,26 +33,30 @@ func finalStep(report scenario.Report) scenario.Step { return report.Steps[len(r
 
 func TestAnswers(t *testing.T) {
 	for steps, want := range map[string]string{
-		"ask in eu-west-1 DescribeKey KeyId=$k":                                "$k is Enabled REPLICA; primary: us-east-1; replicas: eu-west-1\n",
-		"ask in eu-west-1 RotateKeyOnDemand KeyId=$k":                          "error UnsupportedOperationException: arn:aws:kms:eu-west-1:000000000000:key/$k ",
-		"in eu-west-1 RotateKeyOnDemand KeyId=$k\nexpect error":                "error UnsupportedOperationException: ",
-		"in eu-west-1 RotateKeyOnDemand KeyId=$k\nexpect error saying replica": "error UnsupportedOperationException: ",
-		"ask import $k in eu-west-1 material m":                                "error UnsupportedOperationException: ",
-		"ask in eu-west-1 Decrypt CiphertextBlob=$c":                           "the plaintext equals the original",
-		"ask in eu-west-1 Encrypt KeyId=$k Plaintext=hello":                    "write Plaintext=text:hello",
-		"lose the next answer\nask in eu-west-1 DisableKey KeyId=$k":           "cannot tell",
-		"in eu-west-1 ListResourceTags KeyId=$k\nask again":                    "Tags: none",
-		"ask $c decrypts in eu-west-1":                                         "yes: $c decrypts in eu-west-1",
-		"ask $c decrypts in ap-southeast-2":                                    "no: $c in ap-southeast-2: error ",
-		"ask eu-west-1 $k is PRIMARY":                                          "no: $k in eu-west-1 is Enabled REPLICA",
-		"ask eu-west-1 $k is REPLICA":                                          "yes: ",
-		"ask eu-west-1 $k Description = a":                                     `no: Description of $k in eu-west-1 is ""`,
-		"ask eu-west-1 $k is missing and invariants hold":                      "  yes: the invariants hold",
-		createAlias + "ask us-east-1 alias/a-$k is Enabled PRIMARY":            "yes: ",
-		createAlias + "ask us-east-1 alias/a-$k rotations 0":                   "yes: ",
-		createAlias + "ask eu-west-1 alias/a-$k is missing":                    "yes: ",
-		createAlias + "ask eu-west-1 alias/a-$k rotations 0":                   "no: error NotFoundException",
-		`ask in us-east-1 DescribeKey KeyId="a\n\u001b"`:                       `a\n\u001b`,
+		"ask in eu-west-1 DescribeKey KeyId=$k":                                         "$k is Enabled REPLICA; primary: us-east-1; replicas: eu-west-1\n",
+		"ask in eu-west-1 RotateKeyOnDemand KeyId=$k":                                   "error UnsupportedOperationException: arn:aws:kms:eu-west-1:000000000000:key/$k ",
+		"in eu-west-1 RotateKeyOnDemand KeyId=$k\nexpect error":                         "error UnsupportedOperationException: ",
+		"in eu-west-1 RotateKeyOnDemand KeyId=$k\nexpect error saying replica":          "error UnsupportedOperationException: ",
+		"ask import $k in eu-west-1 material m":                                         "error UnsupportedOperationException: ",
+		"ask in eu-west-1 Decrypt CiphertextBlob=$c":                                    "the plaintext equals the original",
+		"ask in eu-west-1 Encrypt KeyId=$k Plaintext=hello":                             "write Plaintext=text:hello",
+		"lose the next answer\nask in eu-west-1 DisableKey KeyId=$k":                    "cannot tell",
+		"in eu-west-1 ListResourceTags KeyId=$k\nask again":                             "Tags: none",
+		"ask $c decrypts in eu-west-1":                                                  "yes: $c decrypts in eu-west-1",
+		"ask $c decrypts in ap-southeast-2":                                             "no: $c in ap-southeast-2: error ",
+		"ask eu-west-1 $k is PRIMARY":                                                   "no: $k in eu-west-1 is Enabled REPLICA",
+		"kill eu-west-1/1\nask in eu-west-1/1 ListKeys":                                 "no response from eu-west-1/1",
+		"kill eu-west-1/1\nask eu-west-1/1 answers":                                     "no response from eu-west-1/1",
+		"ask in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2":           "the new replica of $k is Creating",
+		"in us-east-1 DescribeKey KeyId=$k\nsave $a = Arn\nask eu-west-1 $a is REPLICA": "that ARN names the key in us-east-1",
+		"ask eu-west-1 $k is REPLICA":                                                   "yes: ",
+		"ask eu-west-1 $k Description = a":                                              `no: Description of $k in eu-west-1 is ""`,
+		"ask eu-west-1 $k is missing and invariants hold":                               "  yes: the invariants hold",
+		createAlias + "ask us-east-1 alias/a-$k is Enabled PRIMARY":                     "yes: ",
+		createAlias + "ask us-east-1 alias/a-$k rotations 0":                            "yes: ",
+		createAlias + "ask eu-west-1 alias/a-$k is missing":                             "yes: ",
+		createAlias + "ask eu-west-1 alias/a-$k rotations 0":                            "no: error NotFoundException",
+		`ask in us-east-1 DescribeKey KeyId="a\n\u001b"`:                                `a\n\u001b`,
 	} {
 		report, out := runSimulated(t, replicated+steps)
 		checkPassed(t, report, out)
@@ -115,6 +119,7 @@ func TestAnswerNamesPendingReplication(t *testing.T) {
 	for text, want := range map[string]string{
 		replicating + "ask in eu-west-1 DescribeKey KeyId=$k":                                      update,
 		replicating + "ask in eu-west-1 Decrypt CiphertextBlob=$c":                                 update,
+		replicating + "ask losing us-east-1 costs nothing of $k":                                   update,
 		replicating + "ask in eu-west-1 ListKeys":                                                  update,
 		replicating + "ask import $k in eu-west-1 material m":                                      update,
 		replicating + "ask eu-west-1 $k Enabled = true":                                            update,
@@ -166,6 +171,7 @@ func TestAskOnRealNodes(t *testing.T) {
 		s := mustParse(t, withKey+`isolate eu-west-1
 in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1
 ask eu-west-1 $k is Enabled
+isolate us-east-1/leader
 check us-east-1 has uncommitted DisableKey`)
 		var out bytes.Buffer
 		report := runAndClose(t, s, backend, &out)
@@ -185,9 +191,11 @@ func TestHintsAreNotInTranscript(t *testing.T) {
 		"kill eu-west-1\nin eu-west-1 ListKeys":                                 "`expect unavailable`",
 		"check eu-west-1 $k is Enabled":                                         "`wait until converged`",
 		"wait until eu-west-1 $k is Enabled\nisolate eu-west-1\n" + movePrimary: "`wait until converged`",
-		"in us-east-1 DescribeKey KeyId=$k as " + appRole:                       "no IAM policy",
+		"in us-east-1 DescribeKey KeyId=$k as " + appRole:                       "the key's policy or a grant",
+		"in us-east-1 CreateKey as " + appRole:                                  "omit `as`",
+		"partition us-east-1/leader us-east-1/follower":                         "use `isolate`",
 	} {
-		s := mustParse(t, replicating+steps)
+		s := mustParse(t, "nodes 3\n"+replicating+steps)
 		var out, notes bytes.Buffer
 		scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
 		if !strings.Contains(notes.String(), want) || strings.Contains(out.String(), want) {

@@ -40,7 +40,8 @@ func (c *requestAction) parseFields(words []string) ([]string, error) {
 
 		delete(c.shorthand, name) // the last value of a repeated field counts
 		t := fieldType(c.operation, name)
-		if !isShorthand(name, t, value) {
+		severalStrings := strings.HasPrefix(value, `"`) && len(words) > 0 && continuesList(t, value, words[0])
+		if !isShorthand(name, t, value) && !severalStrings {
 			continue
 		}
 		c.shorthand[name] = []string{value}
@@ -67,11 +68,23 @@ func isShorthand(name string, t reflect.Type, value string) bool {
 	return shorthand.Applies(t) && !json.Valid([]byte(value))
 }
 
+// unquoteShell removes the single quotes with which a shell protects a whole word.
+func unquoteShell(word string) string {
+	if len(word) < 2 || word[0] != '\'' || word[len(word)-1] != '\'' {
+		return word
+	}
+	inner := word[1 : len(word)-1]
+	if !json.Valid([]byte(inner)) && strings.Contains(inner, "'") { // as in 'a'='b'
+		return word
+	}
+	return inner
+}
+
 // quotedJSON removes a shell's single quotes from a JSON object or list, and reports whether word is one.
 func quotedJSON(word string) (string, bool) {
-	text := strings.Trim(word, "'")
+	text := unquoteShell(word)
 	isCompound := strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
-	return text, word == "'"+text+"'" && isCompound && json.Valid([]byte(text))
+	return text, text != word && isCompound && json.Valid([]byte(text))
 }
 
 // parseDate parses an ISO 8601 date, with or without a time. The default time zone is UTC.
@@ -93,7 +106,7 @@ func continuesList(t reflect.Type, first, word string) bool {
 	}
 	name, _, isPair := strings.Cut(word, "=")
 	if t.Elem().Kind() == reflect.Struct {
-		_, isField := t.Elem().FieldByName(strings.TrimPrefix(name, "{"))
+		_, isField := t.Elem().FieldByName(strings.Trim(name, "{'"))
 		return isField
 	}
 	return !isPair && word != "as" && word != "with"
@@ -138,11 +151,11 @@ func parseShorthand(words []string, t reflect.Type) (any, error) {
 	case language.IsVariable(words[0]): // its type is known only when the step runs
 		return words[0], nil
 	case !shorthand.IsList(t):
-		return shorthand.Parse(words[0], t)
+		return shorthand.Parse(unquoteShell(words[0]), t)
 	}
 	list := []any{}
 	for _, word := range words {
-		entries, err := shorthand.Parse(strings.TrimSuffix(word, ","), t)
+		entries, err := shorthand.Parse(unquoteShell(strings.TrimSuffix(word, ",")), t)
 		if err != nil {
 			return nil, err
 		}

@@ -73,7 +73,7 @@ func (c lossCondition) holds(ctx context.Context, r *runner) (bool, string, erro
 		kinds, details = append(kinds, l.What), append(details, l.What+": "+l.Says)
 	}
 	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
-	got := fmt.Sprintf("the loss of %s would not affect key %s", c.region, c.key)
+	got := fmt.Sprintf("the loss of %s would destroy no data of key %s", c.region, c.key)
 	if len(details) > 0 {
 		got = strings.Join(details, "; ")
 	}

@@ -51,6 +51,12 @@ func (r *runner) pendingForCondition(ctx context.Context, c condition) (lines []
 			place, key = c.place, r.keyID(ctx, c.place, c.key)
 		case rotationsCondition:
 			place, key = c.place, r.keyID(ctx, c.place, c.key)
+		case lossCondition: // what the other Regions have decides it
+			for _, other := range r.backend.Regions() {
+				if other != c.region {
+					lines = append(lines, r.pending(ctx, other, r.keyID(ctx, other, c.key))...)
+				}
+			}
 		case decryptCondition:
 			saved, _ := r.ciphertext(c.cipher) // the condition has reported any error
 			place, key = c.place, saved.key.ID
@@ -74,16 +80,16 @@ func (r *runner) pending(ctx context.Context, region, text string) (lines []stri
 		if !found {
 			continue
 		}
-		what, advice := "an update", "see `wait until converged`"
+		what := "an update"
 		switch {
 		case from.Shared.Primary == to.Region && to.Known && to.Shared.Primary == to.Region:
-			what, advice = "the replica's status", "`wait until converged` before a fault lets it arrive"
+			what = "the replica's status"
 		case from.Shared.Pending != "":
 			what = "an unfinished rotation"
 		}
 		name := cmp.Or(r.report.Keys[id], r.abbreviate(id))
-		lines = append(lines, fmt.Sprintf("pending replication of %s: %s from %s has not reached %s yet (%s)",
-			name, what, from.Region, to.Region, advice))
+		lines = append(lines, fmt.Sprintf("pending replication of %s: %s from %s has not reached %s yet "+
+			"(to let it arrive, `wait until converged` while there is no fault)", name, what, from.Region, to.Region))
 	}
 	return lines
 }

@@ -29,6 +29,8 @@ func TestValueForms(t *testing.T) {
 			"in us-east-1 UntagResource KeyId=$k TagKeys=$name as 000000000000" + listTags + "expect Tags.# = 0",
 		tag + "junk Tags=[]",
 		tag + `'[{"TagKey": "a", "TagValue": "1"}, {"TagKey": "b", "TagValue": "$k"}]'` + twoTags,
+		tag + "'TagKey=a,TagValue=1' 'TagKey'=b,TagValue='$k'" + twoTags +
+			`in us-east-1 UntagResource KeyId=$k TagKeys="a" "b"` + listTags + "expect Tags.# = 0",
 		quotedPolicy,
 		quotedPolicy + "\nexpect error MalformedPolicyDocumentException",
 		expiring + "2026-02-01" + expires,
@@ -58,7 +60,7 @@ func TestOneMistakeGetsOneError(t *testing.T) {
 		"in us-east-1 CreateKey Tags=a" + usesResponse:                         "line 4: Tags must be JSON or [{TagKey=VALUE,TagValue=VALUE},…]: ",
 		"in us-east-1 Decrypt EncryptionContext=[a]":                           "EncryptionContext must be JSON or {KEY=VALUE,…}: ",
 		"in us-east-1 UntagResource TagKeys=a $b":                              `unknown variable "$b"`,
-		"in us-east-1 UntagResource TagKeys=[a] b":                             `unexpected word "b"`,
+		"in us-east-1 UntagResource TagKeys=[a] b":                             "if it is part of TagKeys",
 		"in us-east-1 ListKeys as arn:aws:iam::000000000000:user/a":            "invalid caller",
 		"ask":                "usage: ask",
 		"ask kill us-east-1": "cannot precede `kill`",

@@ -61,7 +61,7 @@ func (d *describer) fields(structure reflect.Value) (pairs []string) {
 		switch {
 		case isUnremarkable(field.Name, v):
 		case isMetadata:
-			d.addKey(metadata)
+			d.addKey(field.Name, metadata)
 		case isAliases:
 			d.addAliases(aliases)
 		case strings.HasSuffix(field.Name, "Policy"):
@@ -176,8 +176,11 @@ func (d *describer) addAliases(all []kmsapi.AliasListEntry) {
 }
 
 // addKey describes a key's state and Regions, and then the properties that can differ between keys.
-func (d *describer) addKey(m kmsapi.KeyMetadata) {
+func (d *describer) addKey(name string, m kmsapi.KeyMetadata) {
 	line := fmt.Sprintf("%s is %s", d.nameOr(*m.KeyId, d.nameOr(*m.Arn, *m.KeyId)), *m.KeyState)
+	if name == "ReplicaKeyMetadata" { // not the key in the Region that responded
+		line = "the new replica of " + line
+	}
 	if c := m.MultiRegionConfiguration; c != nil {
 		var replicas []string
 		for _, replica := range c.ReplicaKeys {

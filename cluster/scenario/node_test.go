@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
 func TestStepsReportTheirRoles(t *testing.T) {
@@ -91,6 +92,18 @@ func TestSaveFailsWithoutALeader(t *testing.T) {
 	report, out := runSimulated(t, threeNodes+"kill us-east-1/majority\nsave $f = us-east-1/follower")
 	if report.Verdict != scenario.Failed {
 		t.Errorf("verdict = %s, want failed:\n%s", report.Verdict, out)
+	}
+}
+
+func TestBackendThatReportsNoLeaderIsBroken(t *testing.T) {
+	s, err := scenario.Parse("test", threeNodes+"check us-east-1/2 is not leader")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	minimal := struct{ world.World }{simulated(t, s, 1)}
+	if report := scenario.Run(t.Context(), s, minimal, &out); report.Verdict != scenario.Broken {
+		t.Errorf("verdict = %s, want broken:\n%s", report.Verdict, &out)
 	}
 }
 

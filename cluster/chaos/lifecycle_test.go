@@ -76,6 +76,11 @@ func TestLifeCyclesRunThroughPartition(t *testing.T) {
 		t.Error("no replica has a policy and tags")
 	}
 
+	var page strings.Builder
+	kmstest.OK(t, report.WriteHTML(&page))
+	if strings.Contains(page.String(), "--clients") {
+		t.Error("the report's rerun has --clients, which would leave out the life cycles")
+	}
 	if v := verdictOf(t, report, "effects"); v.Checked < report.Writes {
 		t.Errorf("effects checked %d writes, want all %d", v.Checked, report.Writes)
 	}

@@ -103,7 +103,7 @@ func TestReport(t *testing.T) {
 		`<i style="width:10.00%"></i><span>kill `, "Latency of each request (ms, log scale)", "succeeded (3)",
 		"prefers-color-scheme: dark", `role="img"`, "no leader: <span", "3 requests: 3 succeeded.",
 		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Blocks all traffic</dd>", "<pre>1s cut us-east-1 eu-west-1 for 2s",
-		"adversarial",
+		"--schedule faults.txt --lag adversarial</pre>",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)

@@ -190,7 +190,7 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	a.note("simulating seed %d: %s", trial.Seed, trial)
 	job := simulator.Job{Trial: trial, Report: o.report != "", Version: buildVersion()}
 	job.Args = append([]string{"meridian"}, os.Args[1:]...) // shown in the report
-	job.Rerun = o.rerun.command(trial.Seed)
+	job.Rerun = o.rerun.Command(trial.Seed)
 	if flags.trace != "" {
 		job.Account = &flags.filter // requests a trace (an "account") of the run, limited by the filter
 	}

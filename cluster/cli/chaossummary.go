@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 )
 
 // noFault is the summary of a pass that says nothing about faults.
@@ -21,10 +22,10 @@ func (a *app) showChaos(v any, text string, summary []string) error {
 }
 
 // summarizeRun returns the summary of one run. It is empty after an interrupt or a pass, unless that had no fault.
-func summarizeRun(r *chaos.Report, again rerun, footer ...string) []string {
+func summarizeRun(r *chaos.Report, again report.Rerun, footer ...string) []string {
 	switch {
 	case r.Violated() || r.Undecided():
-		return summarize(r.Verdicts, append(footer, again.line(r.Seed))...)
+		return summarize(r.Verdicts, append(footer, again.Line(r.Seed))...)
 	case r.Worked == 0 && r.Stopped == "":
 		return []string{noFault}
 	}
@@ -40,7 +41,7 @@ type searchOutcome struct {
 }
 
 // summarizeSearch returns the summary of the search's first failure, and names the other seeds that did not pass.
-func summarizeSearch(s searchOutcome, again rerun) []string {
+func summarizeSearch(s searchOutcome, again report.Rerun) []string {
 	seeds := slices.Sorted(maps.Keys(s.problems))
 	var footer []string
 	if len(seeds) > 1 {
@@ -60,7 +61,7 @@ func summarizeSearch(s searchOutcome, again rerun) []string {
 	case len(seeds) > 0:
 		first := seeds[0]
 		heading := fmt.Sprintf("seed %d has no result", first)
-		footer = append(footer, again.line(first))
+		footer = append(footer, again.Line(first))
 		return slices.Concat([]string{heading}, wrapDetail(s.problems[first], maxDetailLines), footer)
 	case s.seeds > 0 && s.faults == 0:
 		return []string{noFault}

@@ -2,13 +2,13 @@ package cli
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
@@ -18,31 +18,23 @@ var notRepeated = []string{
 	"seed", "seeds", "shrink", "record", "history", "report", "logs", "trace", "trace-from", "trace-to", "trace-key",
 }
 
-// A rerun is a command line of `meridian chaos` that lacks only its seed.
-type rerun struct {
-	input   string // a command and a pipe that supply the schedule, or ""
-	program string // quoted
-	flags   []string
-	replays bool // a file supplies the seed
-}
-
 // newRerun keeps the flags that describe the run, in the user's order and with the user's values. schedule is what
 // --schedule has read.
-func (a *app) newRerun(cmd *cobra.Command, schedule chaos.Schedule) rerun {
-	r := rerun{program: a.executable(), replays: cmd.Flags().Changed("replay")}
+func (a *app) newRerun(cmd *cobra.Command, schedule chaos.Schedule) report.Rerun {
+	r := report.Rerun{Program: a.executable(), Replays: cmd.Flags().Changed("replay")}
 	keep := func(f *pflag.Flag, value string) error {
 		name := "--" + f.Name
 		switch {
 		case slices.Contains(notRepeated, f.Name) || slices.Contains(searchFlags, f.Name):
 		case f.Name == "schedule" && schedule != nil && !canReadAgain(value):
-			r.input = printCommand(schedule) + " | "
-			r.flags = append(r.flags, name, "/dev/stdin")
+			r.Input = printCommand(schedule) + " | "
+			r.Flags = append(r.Flags, name, "/dev/stdin")
 		case f.NoOptDefVal == "":
-			r.flags = append(r.flags, name, value)
+			r.Flags = append(r.Flags, name, value)
 		case value == f.NoOptDefVal:
-			r.flags = append(r.flags, name)
+			r.Flags = append(r.Flags, name)
 		default:
-			r.flags = append(r.flags, name+"="+value)
+			r.Flags = append(r.Flags, name+"="+value)
 		}
 		return nil
 	}
@@ -69,15 +61,3 @@ func printCommand(schedule chaos.Schedule) string {
 	}
 	return shellquote.Join(words...)
 }
-
-// command returns the shell command that runs the seed again.
-func (r rerun) command(seed uint64) string {
-	words := []string{"chaos"}
-	if !r.replays {
-		words = append(words, "--seed", strconv.FormatUint(seed, 10))
-	}
-	return r.input + r.program + " " + shellquote.Join(append(words, r.flags...)...)
-}
-
-// line returns the command as the summary shows it.
-func (r rerun) line(seed uint64) string { return "rerun: " + r.command(seed) }

@@ -34,8 +34,8 @@ func TestRerunCommand(t *testing.T) {
 		kmstest.OK(t, err)
 		kmstest.OK(t, cmd.ParseFlags(flags))
 		r := a.newRerun(cmd, schedule)
-		r.program = "m"
-		if got := r.command(7); got != want {
+		r.Program = "m"
+		if got := r.Command(7); got != want {
 			t.Errorf("%s:\ngot  %s\nwant %s", args, got, want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/internal/diagnosis"
@@ -129,12 +130,12 @@ func TestSummaryPrecedesTheLastLine(t *testing.T) {
 
 func TestSummaryOfAPass(t *testing.T) {
 	for name, test := range map[string]struct{ got, want []string }{
-		"with a fault":    {summarizeRun(&chaos.Report{Worked: 1}, rerun{}), nil},
-		"without a fault": {summarizeRun(&chaos.Report{}, rerun{}), []string{noFault}},
-		"interrupted":     {summarizeRun(&chaos.Report{Stopped: "1s"}, rerun{}), nil},
-		"a search":        {summarizeSearch(searchOutcome{seeds: 2, faults: 1}, rerun{}), nil},
-		"an idle search":  {summarizeSearch(searchOutcome{seeds: 2}, rerun{}), []string{noFault}},
-		"an empty search": {summarizeSearch(searchOutcome{}, rerun{}), nil},
+		"with a fault":    {summarizeRun(&chaos.Report{Worked: 1}, report.Rerun{}), nil},
+		"without a fault": {summarizeRun(&chaos.Report{}, report.Rerun{}), []string{noFault}},
+		"interrupted":     {summarizeRun(&chaos.Report{Stopped: "1s"}, report.Rerun{}), nil},
+		"a search":        {summarizeSearch(searchOutcome{seeds: 2, faults: 1}, report.Rerun{}), nil},
+		"an idle search":  {summarizeSearch(searchOutcome{seeds: 2}, report.Rerun{}), []string{noFault}},
+		"an empty search": {summarizeSearch(searchOutcome{}, report.Rerun{}), nil},
 	} {
 		if !slices.Equal(test.got, test.want) {
 			t.Errorf("%s: got %q, want %q", name, test.got, test.want)
@@ -144,7 +145,7 @@ func TestSummaryOfAPass(t *testing.T) {
 
 func TestSummaryOfASearch(t *testing.T) {
 	outcome := searchOutcome{problems: map[uint64]string{9: "late", 3: "no cluster"}}
-	again := rerun{program: "meridian"}
+	again := report.Rerun{Program: "meridian"}
 	want := []string{
 		"seed 3 has no result", "    no cluster", "seeds that did not pass: 3, 9", "rerun: meridian chaos --seed 3",
 	}

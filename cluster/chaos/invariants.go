@@ -3,7 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"strings"
+	"path"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -51,8 +51,11 @@ func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 	return v
 }
 
-// subjectOf returns the Region and key ID of a finding, whose Key has the form "account/ID".
+// subjectOf returns the Region of a finding, and its key's ID if it concerns a key.
 func subjectOf(f protocol.Finding) *diagnosis.Subject {
-	_, id, _ := strings.Cut(f.Key, "/")
-	return &diagnosis.Subject{Keys: []string{id}, Region: f.Region}
+	subject := &diagnosis.Subject{Region: f.Region}
+	if f.Key != "" {
+		subject.Keys = []string{path.Base(f.Key)} // without the account, if there is one
+	}
+	return subject
 }

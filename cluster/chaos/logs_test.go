@@ -273,10 +273,11 @@ func TestLogsNamesKeyOfMissingRow(t *testing.T) {
 }
 
 func TestSubjectOfInvariantOmitsAccount(t *testing.T) {
-	key := keyengine.Ref{Account: "111122223333", KeyID: "mrk-1"}
-	got := subjectOf(protocol.Finding{Key: key.String(), Region: "eu-west-1"})
-	want := &diagnosis.Subject{Keys: []string{key.KeyID}, Region: "eu-west-1"}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the subject differs (-want +got):\n%s", diff)
+	ref := keyengine.Ref{Account: "111122223333", KeyID: "mrk-1"}
+	for key, want := range map[string][]string{ref.String(): {ref.KeyID}, ref.KeyID: {ref.KeyID}, "": nil} {
+		got := subjectOf(protocol.Finding{Key: key, Region: "eu-west-1"})
+		if diff := cmp.Diff(&diagnosis.Subject{Keys: want, Region: "eu-west-1"}, got); diff != "" {
+			t.Errorf("the subject for key %q differs (-want +got):\n%s", key, diff)
+		}
 	}
 }

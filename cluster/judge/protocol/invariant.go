@@ -117,6 +117,6 @@ type Finding struct {
 	Invariant Invariant `json:"invariant"`
 	Region    string    `json:"region"`        // Region at fault; empty if no single Region is
 	Seq       uint64    `json:"seq"`           // sequence number of the offending log record
-	Key       string    `json:"key,omitempty"` // "account/key ID"
+	Key       string    `json:"key,omitempty"` // "account/key ID", only the key ID, or empty
 	Text      string    `json:"text"`
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/keyengine/typo"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // A Param declares a parameter of a kind of fault.
@@ -59,6 +60,24 @@ func (p Param) usage() string {
 }
 
 func (p Param) availableIn(where Where) bool { return p.only == 0 || p.only.Has(where) }
+
+// parses reports whether word is a value of the parameter's type, even one that is out of range.
+func (p Param) parses(word string) bool {
+	var err error
+	switch {
+	case p.Type == Duration:
+		_, err = ParseDuration(word)
+	case p.Type == Probability:
+		_, err = strconv.ParseFloat(word, 64)
+	case p.Type == count, p.Type == integer:
+		_, err = strconv.ParseUint(strings.TrimLeft(word, "+-"), 10, 64)
+	case p.Name == "profile":
+		_, err = lagprofile.Preset(word)
+	case p.choices != nil:
+		return slices.Contains(p.choices, word)
+	}
+	return err == nil
+}
 
 // check returns an error if value is not valid in the given place.
 func (p Param) check(value string, where Where) error {

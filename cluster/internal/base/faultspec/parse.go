@@ -68,14 +68,9 @@ func Parse(words []string, where Where) (Fault, error) {
 	if err != nil {
 		return Fault{}, err
 	}
-	named := slices.Concat(flags, keywords)
-	if err := spec.rejectOverridden(positional, named); err != nil {
-		return Fault{}, err
-	}
-
 	f := Fault{Spec: spec, Targets: targets, Values: Values{}}
-	for _, s := range slices.Concat(positional, named) {
-		if err := f.set(s, where); err != nil {
+	for _, s := range slices.Concat(positional, flags, keywords) {
+		if err := f.set(s); err != nil {
 			return Fault{}, err
 		}
 	}
@@ -202,24 +197,16 @@ func (s *Spec) cutPositional(words []string) (targets []string, _ []setting, _ e
 	return nil, nil, s.usageError("does not accept %.60q", strings.Join(values, " "))
 }
 
-// rejectOverridden returns an error if a flag or keyword would replace a positional value. Such a value is a stray
-// word, as "one-way" is in "drop A B --probability 0.1 one-way".
-func (s *Spec) rejectOverridden(positional, named []setting) error {
-	for _, p := range positional {
-		overrides := func(n setting) bool { return n.name == p.name && n.value != p.value }
-		if !slices.ContainsFunc(named, overrides) {
-			continue
-		}
-		if s.Takes(p.value) {
-			return fmt.Errorf("%s does not accept %q; did you mean --%s?", s.Spelling(), p.value, p.value)
-		}
-		return s.usageError("does not accept %.60q", p.value)
+// strayWord returns the error for a word that means nothing, as "one-way" in "drop A B --probability 0.1 one-way".
+func (s *Spec) strayWord(word string) error {
+	if s.Takes(word) {
+		return fmt.Errorf("%s does not accept %q; did you mean --%s?", s.Spelling(), word, word)
 	}
-	return nil
+	return s.usageError("does not accept %.60q", word)
 }
 
 // set stores a setting in the fault. A later one replaces an earlier one, except in a list.
-func (f *Fault) set(s setting, where Where) (err error) {
+func (f *Fault) set(s setting) (err error) {
 	i := slices.IndexFunc(f.Spec.Params, func(p Param) bool { return p.Name == s.name })
 	switch {
 	case i < 0 && s.name != "for":
@@ -242,10 +229,8 @@ func (f *Fault) set(s setting, where Where) (err error) {
 		}
 	case f.Spec.Params[i].Type == list && f.Values.Has(s.name):
 		f.Values[s.name] += "," + s.value
-	case f.Values.Has(s.name):
-		replaced := f.Values[s.name]
-		f.Values[s.name] = s.value
-		return f.Spec.Params[i].check(replaced, where) // Validate sees only the last value
+	case f.Values.Has(s.name) && !f.Spec.Params[i].parses(f.Values[s.name]): // Validate sees only the last value
+		return f.Spec.strayWord(f.Values[s.name])
 	default:
 		f.Values[s.name] = s.value
 	}

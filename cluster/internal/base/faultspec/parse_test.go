@@ -1,6 +1,7 @@
 package faultspec
 
 import (
+	"maps"
 	"reflect"
 	"strings"
 	"testing"
@@ -74,9 +75,11 @@ func TestParseErrors(t *testing.T) {
 		"delay a b 1s --jitter -1s":     "negative",
 		"partition a b c":               `does not accept "c"`,
 		"drop a b --p 0.1 one-way":      "did you mean --one-way?",
-		"drop a b --p c p 0.1":          `invalid probability "c"`,
+		"drop a b --p c p 0.1":          `does not accept "c"`,
 		"delay a b c --latency 1s":      `does not accept "c"`,
-		"delay a b by 1s 5s":            `does not accept "5s"`,
+		"lag c --profile aws-like":      `does not accept "c"`,
+		"lag c 1s --class status":       `does not accept "c"`,
+		"error --count c --count 1":     `does not accept "c"`,
 		"clock advance c ahead 1h":      `does not accept "c"`,
 		"lag status c --latency 1s":     `does not accept "c"`,
 		"partition a b --for 0s":        "greater than zero",
@@ -98,6 +101,27 @@ func TestParseErrors(t *testing.T) {
 	} {
 		if _, err := parseLine(line, AnySchedule); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestLaterValueOverridesOneOfItsType(t *testing.T) {
+	for line, want := range map[string]string{
+		"delay a b 2s --latency 2000ms":       "delay a b 2000ms",
+		"delay a b --latency 0s --latency 3s": "delay a b 3s",
+		"delay a b by 1s 5s":                  "delay a b 1s",
+		"drop a b 0.1 --probability 0.10":     "drop a b 0.10",
+		"drop a b --p 0 --p 1":                "drop a b 1",
+		"error --count 0 --count 2":           "error --count 2",
+		"error --message a --message b":       "error --message b",
+		"lag all 1s --class status":           "lag status 1s",
+		"lag adversarial --profile aws-like":  "lag aws-like",
+	} {
+		got, err := parseLine(line, AnySchedule)
+		if err != nil {
+			t.Errorf("%q: %v", line, err)
+		} else if !maps.Equal(got.Values, mustParse(t, want).Values) {
+			t.Errorf("%q: got %v, want the values of %q", line, got.Values, want)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package chaos
 import (
 	"crypto/rand"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/eventlog"
@@ -170,6 +172,69 @@ func TestVerifyAdvisesStartingOnlyGoodNodes(t *testing.T) {
 
 		kmstest.OK(t, os.Truncate(c.Dir.Node("us-east-1/3").Keystore(), 100))
 		expectAdvice("too few good nodes to replace it", 2)
+	})
+}
+
+func TestVerifyDoesNotCountOnUnreadableNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stopWithKey(t)
+		kmstest.OK(t, c.Start(t.Context(), damagedNode)) // which flushes its state to a table
+		for _, name := range c.File.Nodes() {
+			kmstest.OK(t, c.Stop(t.Context(), name))
+		}
+		tables, err := filepath.Glob(filepath.Join(c.Dir.Node(damagedNode).State(), "*", "*.sst"))
+		kmstest.OK(t, err)
+		for _, table := range tables {
+			data, err := os.ReadFile(table)
+			kmstest.OK(t, err)
+			data[10]++
+			kmstest.OK(t, os.WriteFile(table, data, 0o600))
+		}
+		kmstest.OK(t, os.RemoveAll(c.Dir.Node("us-east-1/3").State()))
+
+		_, err = c.Client().Verify(t.Context())
+		if err == nil {
+			t.Fatal("verify read every node")
+		}
+		before, _, _ := strings.Cut(err.Error(), "us-east-1/3: ")
+		if !strings.Contains(before, damagedNode+": ") {
+			t.Errorf("the error %q is not in node order", err)
+		}
+		if want := "verify again once us-east-1/3 can be read"; !strings.Contains(err.Error(), want) {
+			t.Errorf("the error %q lacks %q", err, want)
+		}
+	})
+}
+
+func TestWarningOfUnappliedRecordsStartsOnlyGoodNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := stopWithKey(t)
+		state, saved := c.Dir.Node(damagedNode).State(), t.TempDir()
+		kmstest.OK(t, os.CopyFS(saved, os.DirFS(state)))
+		kmstest.OK(t, c.Start(t.Context(), damagedNode))
+		c.KMS(damagedRegion).Trying(10).Make(false)
+		c.At(damagedNode).Keys()
+		for _, name := range c.File.Nodes() {
+			kmstest.OK(t, c.Stop(t.Context(), name))
+		}
+		kmstest.OK(t, os.RemoveAll(state))
+		kmstest.OK(t, os.CopyFS(state, os.DirFS(saved)))
+
+		expectStart := func(nodes string) {
+			t.Helper()
+			var got string
+			ctx := freshness.Watch(t.Context(), func(n freshness.Notice) { got += n.Text })
+			_, _ = c.Client().Verify(ctx) // it warns even if it cannot read every node
+			want := "for us-east-1/1, so acknowledged writes may be missing: run `meridian start " + nodes + "`"
+			if !strings.Contains(got, want) {
+				t.Errorf("the warning %q lacks %q", got, want)
+			}
+		}
+		expectStart(damagedRegion)
+		kmstest.OK(t, os.RemoveAll(c.Dir.Node("us-east-1/3").State()))
+		expectStart("us-east-1/1 us-east-1/2")
+		kmstest.OK(t, os.Truncate(c.Dir.Node("us-east-1/2").Keystore(), 100))
+		expectStart("us-east-1/1")
 	})
 }
 

@@ -14,9 +14,18 @@ import (
 // of its peers are good. Starting a node with bad data could make that node the leader.
 type verifier struct {
 	*Client
-	badData map[string]bool            // by node; a broken audit log does not count, because it is not replicated
+	data    map[string]dataVerdict     // by node; a broken audit log does not count, because it is not replicated
 	pending map[string][]pendingAdvice // by node
 }
+
+// A dataVerdict is what a verifier knows of a node's data.
+type dataVerdict int
+
+const (
+	dataUnverified dataVerdict = iota // the node could not be read
+	dataGood
+	dataBad
+)
 
 type pendingAdvice struct {
 	problem int // index in the node's Findings
@@ -53,16 +62,26 @@ func (c *verifier) repairAdvice(name string) string {
 	}
 
 	available := 0
+	var unverified []string
 	for _, n := range voters {
-		lost := n.Name == name || (c.badData[n.Name] && c.isStopped(n))
-		if !lost {
+		switch {
+		case n.Name == name:
+		case c.data[n.Name] == dataGood || !c.isStopped(n):
 			available++
+		case c.data[n.Name] == dataUnverified:
+			unverified = append(unverified, n.Name)
 		}
 	}
-	if available <= len(voters)/2 {
-		return fmt.Sprintf("%s has too few good nodes to replace it: see `meridian recover-region --help`", r.Name)
+
+	quorum := len(voters)/2 + 1
+	switch {
+	case available >= quorum:
+		return "Next: " + c.replaceCommands(name)
+	case available+len(unverified) >= quorum: // a recovery can lose writes, and may be unnecessary
+		return fmt.Sprintf("%s has too few verified nodes to replace it: verify again once %s can be read, "+
+			"or else see `meridian recover-region --help`", r.Name, strings.Join(unverified, ", "))
 	}
-	return "Next: " + c.replaceCommands(name)
+	return fmt.Sprintf("%s has too few good nodes to replace it: see `meridian recover-region --help`", r.Name)
 }
 
 // wrongRingAdvice returns the next step for a node whose key ring does not match its key material.
@@ -89,7 +108,7 @@ func (c *verifier) stoppedGoodNodes(region string) string {
 	r, _ := c.File.Region(region)
 	var names []string
 	for _, n := range r.Nodes {
-		if c.isStopped(n) && !c.badData[n.Name] {
+		if c.isStopped(n) && c.data[n.Name] == dataGood {
 			names = append(names, n.Name)
 		}
 	}

@@ -38,7 +38,7 @@ func (c *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*d
 			if !found {
 				continue
 			}
-			c.badData[n.Name] = true
+			c.data[n.Name] = dataBad
 			problem := diagnosis.Problem{Text: finding.Problem, Record: finding.Record}
 			if finding.Outvoted {
 				c.addProblem(n, problem, c.repairAdvice)

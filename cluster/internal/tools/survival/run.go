@@ -55,7 +55,8 @@ type Options struct {
 	Clients       int                 // of the built-in load
 	Pace          time.Duration       // of the built-in load
 	Record        string              // file for the recording that the checkers examine; may be empty
-	// OnViolation, if not nil, is called if Meridian has failed, before the cluster and the recording are deleted.
+	// OnViolation, if not nil, is called if Meridian has failed or the run ends with a [SetupError], before the cluster
+	// and the recording are deleted.
 	OnViolation func(c *cluster.Cluster, recording string, verdicts []clients.Verdict)
 
 	// Janitor is the command line of a process that calls [Janitor]. If it is nil, none is started.
@@ -64,6 +65,12 @@ type Options struct {
 	Flags, ScheduleFlags []string
 	Version              string
 	Note                 func(format string, args ...any)
+}
+
+// A SetupError is the error of a chaos run whose built-in load could not begin.
+type SetupError interface {
+	error
+	SetupReport() *chaos.Report
 }
 
 // A run is one execution of the command under faults.
@@ -85,7 +92,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.Reproduce = o.commandLine(o.ScheduleFlags)
+	r.Reproduce = o.Rerun()
 	if o.Shrink && r.Verdict == ProgramFailed && r.failure.reason != noSuccess {
 		o = r.forReruns(o)
 		r.shrink(&o, func(s chaos.Schedule) (*Report, error) {
@@ -101,6 +108,9 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	return r, nil
 }
+
+// Rerun returns the shell command that repeats the run.
+func (o *Options) Rerun() string { return o.commandLine(o.ScheduleFlags) }
 
 func (o *Options) commandLine(scheduleFlags []string) string {
 	words := append([]string{"meridian", "chaos"}, o.Flags...)
@@ -222,6 +232,14 @@ func (r *run) test(ctx context.Context) (err error) {
 		},
 	})
 	r.janitor.update(func(l *leftovers) { l.Healed = true }) // chaos.Run has undone the faults itself
+	if failed, ok := errors.AsType[SetupError](err); ok && ctx.Err() == nil {
+		if r.Record != "" {
+			err = errors.Join(err, CopyRecording(history, r.Record))
+		}
+		if r.OnViolation != nil {
+			r.OnViolation(r.cluster, history, failed.SetupReport().Verdicts)
+		}
+	}
 	if err := cmp.Or(err, driveErr); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
@@ -301,6 +302,27 @@ func TestRunWithoutAResult(t *testing.T) {
 			t.Errorf("got %v, and the rules %v remain", err, left)
 		}
 	})
+}
+
+func TestFailedSetupOfLoadKeepsEvidence(t *testing.T) {
+	f := newFixture(t, "true")
+	f.Clients = 1
+	f.Record = filepath.Join(t.TempDir(), "run.jsonl")
+	if _, err := f.api.AddRule(t.Context(), rules.Rule{Effect: rules.Error, Operation: "CreateKey"}); err != nil {
+		t.Fatal(err)
+	}
+	var offered string
+	f.OnViolation = func(_ *cluster.Cluster, recording string, _ []clients.Verdict) { offered = recording }
+
+	if _, err := Run(t.Context(), f.Options); err == nil {
+		t.Error("Run returned no error")
+	}
+	if offered == "" {
+		t.Error("OnViolation got no recording")
+	}
+	if data, _ := os.ReadFile(f.Record); !strings.Contains(string(data), "CreateKey") {
+		t.Errorf("the recording %q lacks the failed request", data)
+	}
 }
 
 func TestJanitorKeepsTheUsersRules(t *testing.T) {

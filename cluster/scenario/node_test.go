@@ -31,7 +31,11 @@ kill us-east-1/follower`)
 
 	var got []map[string][]string
 	for _, step := range report.Steps {
-		got = append(got, step.Roles)
+		var roles map[string][]string
+		if step.Roles != nil {
+			roles = *step.Roles
+		}
+		got = append(got, roles)
 	}
 	want := []map[string][]string{
 		{"us-east-1/follower": {"us-east-1/2"}},

@@ -18,7 +18,9 @@ import (
 // The releases whose saved key rings are inherited after an upgrade, and those whose rings stay the cluster's own.
 var (
 	inheritedRings = []string{"442e7668", "9a707b2e", "3f97ea68"}
-	ownRings       = []string{"17b5f415", "5ef8f145", "777dca57", "d841ae60", "ca85c116", "77083e82", "dd8f8557", "808d4c7f"}
+	ownRings       = []string{
+		"17b5f415", "5ef8f145", "777dca57", "d841ae60", "ca85c116", "77083e82", "dd8f8557", "808d4c7f", "0eb74f4d",
+	}
 )
 
 // upgrade starts the data directory with the given name from each release's keyrings.tar.gz, as if it had not moved.

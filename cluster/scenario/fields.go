@@ -31,10 +31,11 @@ func (c *requestAction) parseFields(words []string) ([]string, error) {
 		return nil, err
 	}
 	for len(words) > 0 && strings.Contains(words[0], "=") {
-		if _, err := language.Fields(c.operation, c.input, words[:1]); err != nil {
+		field := oneLine(words[0])
+		if _, err := language.Fields(c.operation, c.input, []string{field}); err != nil {
 			return nil, err
 		}
-		c.fields = append(c.fields, words[0])
+		c.fields = append(c.fields, field)
 		name, value, _ := strings.Cut(words[0], "=")
 		words = words[1:]
 
@@ -101,7 +102,7 @@ func parseDate(word string) (date time.Time, err error) {
 // continuesList reports whether word is another entry of a list of type t, whose first entry is first. The AWS CLI
 // separates entries with spaces.
 func continuesList(t reflect.Type, first, word string) bool {
-	if !shorthand.IsList(t) || strings.HasPrefix(first, "[") {
+	if !shorthand.IsList(t) || strings.HasPrefix(first, "[") || strings.HasPrefix(word, "#") {
 		return false
 	}
 	name, _, isPair := strings.Cut(word, "=")
@@ -145,7 +146,7 @@ func parseShorthand(words []string, t reflect.Type) (any, error) {
 		date, err := parseDate(words[0])
 		return float64(date.UnixMilli()) / 1000, err
 	case !shorthand.Applies(t): // a policy
-		return text, nil
+		return oneLine(text), nil
 	case isQuoted:
 		return language.Literal(text), nil
 	case language.IsVariable(words[0]): // its type is known only when the step runs
@@ -154,7 +155,11 @@ func parseShorthand(words []string, t reflect.Type) (any, error) {
 		return shorthand.Parse(unquoteShell(words[0]), t)
 	}
 	list := []any{}
-	for _, word := range words {
+	for i, word := range words {
+		escapesSpace := strings.HasSuffix(word, `\`) && i < len(words)-1
+		if escapesSpace || strings.HasSuffix(word, `\,`) {
+			return nil, shorthand.ErrBackslash
+		}
 		entries, err := shorthand.Parse(unquoteShell(strings.TrimSuffix(word, ",")), t)
 		if err != nil {
 			return nil, err

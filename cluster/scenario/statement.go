@@ -19,13 +19,22 @@ type statement struct {
 	errLine int
 }
 
-// text returns the statement as one line.
-func (s statement) text() string { return strings.Join(s.lines, " ") }
+// text returns the statement as one line, except that a request keeps its line breaks, which shorthand needs.
+func (s statement) text() string {
+	verb, _, _ := strings.Cut(strings.TrimLeft(strings.TrimPrefix(s.lines[0], "ask "), " "), " ")
+	if startsRequest(verb) {
+		return strings.Join(s.lines, "\n")
+	}
+	return strings.Join(s.lines, " ")
+}
+
+// oneLine replaces the line breaks in the text of a request with spaces.
+func oneLine(text string) string { return strings.ReplaceAll(text, "\n", " ") }
 
 // heading returns the statement as a transcript shows it, without its inner lines.
 func (s statement) heading() string {
 	if len(s.lines) <= 2 {
-		return s.text()
+		return oneLine(s.text())
 	}
 	return s.lines[0] + " … " + s.lines[len(s.lines)-1]
 }

@@ -75,6 +75,31 @@ func TestOneMistakeGetsOneError(t *testing.T) {
 	}
 }
 
+func TestAmbiguousShorthandIsRejected(t *testing.T) {
+	const untag = "in us-east-1 UntagResource KeyId=$k TagKeys="
+	for steps, want := range map[string]string{
+		untag + "[\n  team\n  env\n]":           "expected a comma",
+		"ask  " + untag + "'[team\n\n  env]'":   "expected a comma",
+		untag + "[\n  team\t# the owner\r\n]":   "a comment needs a line of its own",
+		untag + "team env # the owner and more": "a comment needs a line of its own",
+		untag + `cost\ center`:                  "a backslash",
+		untag + `a\, b`:                         "a backslash",
+	} {
+		if _, err := scenario.Parse("test", withKey+steps); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q\n got  %v\n want %s", steps, err, want)
+		}
+	}
+}
+
+func TestOtherValuesJoinLinesWithSpaces(t *testing.T) {
+	const policy = `{"Statement": [` + "\n" + `{"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"}]}`
+	s := mustParse(t, withKey+"in us-east-1 CreateKey Description=[a\nb] Policy='"+policy+"'")
+	script := strings.Join(s.Script(), "\n")
+	if want := `--description '[a b]' --policy '{"Statement": [ {`; !strings.Contains(script, want) {
+		t.Errorf("the script lacks %q:\n%s", want, script)
+	}
+}
+
 func TestWaitLetsTimePass(t *testing.T) {
 	mustParse(t, withKey+"wait 1h")
 	report, out := runSimulated(t, replicating+"wait 5s\nsleep 1m\ncheck eu-west-1 $k is Enabled")

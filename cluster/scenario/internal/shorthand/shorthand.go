@@ -51,7 +51,7 @@ func Form(t reflect.Type) string {
 }
 
 // Parse parses text as a value of type t, and returns it as decoded JSON. A variable can stand for any part of the
-// value, and is returned as its name.
+// value, and is returned as its name. The text may have several trimmed lines, but each string must end on its line.
 func Parse(text string, t reflect.Type) (any, error) {
 	p := &parser{rest: text}
 	v, err := p.value(t, 0)
@@ -117,8 +117,16 @@ func (p *parser) object(t reflect.Type, depth int) (any, error) {
 		if err != nil {
 			return err
 		}
+		if !Applies(valueType) && p.atEntryOnNextLine() {
+			return missingComma(name + separator)
+		}
+
+		braced := p.startsWith("{")
 		object[name], err = p.value(valueType, depth+1)
-		return err
+		if err != nil || braced {
+			return err
+		}
+		return checkUnbraced(t, name, object[name])
 	})
 	return object, err
 }
@@ -141,6 +149,9 @@ func (p *parser) items(item func() error) error {
 	for {
 		if p.rest == "" || p.startsWith(",") || p.startsWith("]") || p.startsWith("}") {
 			return p.unexpected("an entry")
+		}
+		if p.atComment() {
+			return ErrComment
 		}
 		if err := item(); err != nil {
 			return err
@@ -169,13 +180,16 @@ func (p *parser) scalar(end string) (string, error) {
 	case p.startsWith("'"):
 		p.skip("'")
 		text, rest, closed := strings.Cut(p.rest, "'")
-		if !closed {
-			return "", errors.New("a single quote is not closed")
+		if !closed || strings.Contains(text, "\n") {
+			return "", errors.New("a single quote is not closed on its line")
 		}
 		p.rest = rest
 		return text, nil
 	}
 	text := p.upTo(end)
+	if err := p.checkUnquoted(len(text)); err != nil {
+		return "", err
+	}
 	p.rest = p.rest[len(text):]
 	return strings.TrimSpace(text), nil
 }
@@ -214,6 +228,9 @@ func (p *parser) consume(token string) error {
 func (p *parser) unexpected(want string) error {
 	if p.rest == "" {
 		return fmt.Errorf("expected %s at the end", want)
+	}
+	if p.atComment() {
+		return ErrComment
 	}
 	return fmt.Errorf("expected %s before %.20q", want, p.rest)
 }

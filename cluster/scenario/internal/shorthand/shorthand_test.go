@@ -36,6 +36,15 @@ var valid = []testCase{
 	{constraints, `{EncryptionContextEquals=$context}`, `{"EncryptionContextEquals":"$context"}`},
 	{constraints, `{EncryptionContextEquals={"a": "b"}}`, `{"EncryptionContextEquals":{"a":"b"}}`},
 	{reflect.TypeFor[*kmsapi.RecipientInfo](), `AttestationDocument=text:a`, `{"AttestationDocument":"YQ=="}`},
+	{list, "[\na b\n,c,\nd=e\n]", `["a b","c","d=e"]`},
+	{list, `[a # b, #c]`, `["a # b","#c"]`},
+	{pairs, "{a=order #5\n}", `{"a":"order #5"}`},
+	{pairs, "{a=#fff\n,b=slack #ops,\nc=d # e}", `{"a":"#fff","b":"slack #ops","c":"d # e"}`},
+	{pairs, "{a=\nb,c=\n'd=e',f=\n}", `{"a":"b","c":"d=e","f":""}`},
+	{pairs, `{a=b\c,d='e\',f=C:\}`, `{"a":"b\\c","d":"e\\","f":"C:\\"}`},
+	{tags, "[{TagKey=a # b}\n]", `[{"TagKey":"a # b"}]`},
+	{constraints, "{EncryptionContextSubset=\na=b,c=d}", `{"EncryptionContextSubset":{"a":"b","c":"d"}}`},
+	{constraints, `EncryptionContextSubset={SourceArn=x}`, `{"EncryptionContextSubset":{"SourceArn":"x"}}`},
 	{recursive, `[[[[[[[[[]]]]]]]]]`, `[[[[[[[[[]]]]]]]]]`},
 }
 
@@ -62,6 +71,23 @@ func TestParseErrors(t *testing.T) {
 		{pairs, `{a=b,}`, `expected an entry before "}"`},
 		{tags, `TagKey=a,TagKey=b`, `"TagKey" appears twice`},
 		{tags, `Tagkey=a`, `did you mean "TagKey"?`},
+		{list, "[\nteam\nenv\n]", `expected a comma at the end of the line, after "team"`},
+		{pairs, "{a=b\nc=d}", `expected a comma at the end of the line, after "b"`},
+		{pairs, "{a=\nc=d}", `expected a comma at the end of the line, after "a="`},
+		{list, "['a\nb']", `not closed on its line`},
+		{list, "[a # first\nb]", `a comment needs`},
+		{list, "[a #last\n]", `a comment needs`},
+		{list, "[a #\n]", `a comment needs`},
+		{list, "[a #1 of 2\n]", `a comment needs`},
+		{list, "[a # or b, c\n]", `a comment needs`},
+		{list, "[a, # b,\nc]", `a comment needs`},
+		{list, "['a' # last\n]", `a comment needs`},
+		{pairs, "{a= # empty\n}", `a comment needs`},
+		{tags, "[ # first\n{TagKey=a}]", `a comment needs`},
+		{pairs, `a=b\,c=d`, `a backslash`},
+		{pairs, `a\=b=c`, `a backslash`},
+		{list, "[a \\\n]", `a backslash`},
+		{constraints, `EncryptionContextSubset=a=b,SourceArn=x`, `SourceArn would become an entry`},
 		{recursive, strings.Repeat("[", 1<<20), `nested more than 8 levels`},
 	} {
 		if _, err := Parse(c.text, c.t); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -70,7 +96,7 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that an accepted value without variables has the field's type.
+// FuzzParse checks that an accepted value without variables has the field's type, and no string that spans lines.
 func FuzzParse(f *testing.F) {
 	for _, c := range valid {
 		f.Add(c.text)
@@ -84,6 +110,9 @@ func FuzzParse(f *testing.F) {
 			encoded, _ := json.Marshal(v)
 			if err := json.Unmarshal(encoded, reflect.New(fieldType).Interface()); err != nil {
 				t.Errorf("%q became %s, which is not a %v: %v", text, encoded, fieldType, err)
+			}
+			if !strings.Contains(text, `\`) && strings.Contains(string(encoded), `\n`) {
+				t.Errorf("%q became %s, which has a line break", text, encoded)
 			}
 		}
 	})

@@ -69,7 +69,7 @@ func (c *requestAction) answer(ctx context.Context, r *runner, req world.Call, r
 	if response.Code == "" {
 		lines = responsetext.Lines(req.Operation, response.Output, r.vars)
 	} else {
-		lines = c.describeError(r, req, blameNode(r.backend, req, response))
+		lines = c.describeError(r, req, response)
 	}
 
 	var out any
@@ -91,23 +91,10 @@ func (c *requestAction) describeError(r *runner, req world.Call, response world.
 		lines = append(lines, hint)
 	}
 	op, _ := kmsapi.Lookup(req.Operation)
-	allowsStale := req.Consistency == "eventual" || strings.HasPrefix(req.Consistency, "bounded=")
-	switch {
-	case op.Mutating() && unavailable(response):
+	if op.Mutating() && unavailable(response) {
 		lines = append(lines, "a client cannot tell from this error whether the write takes effect")
-	case allowsStale && response.Code == kmsapi.KMSInternalException && r.backend.Name() == "sim":
-		lines = append(lines, "after a fault, real nodes serve stale reads for longer than sim: try --world inprocess")
 	}
 	return append(lines, roleHints(response)...)
-}
-
-// blameNode corrects sim's error for a request to a single node, which says that no node of the Region is available.
-// --responses keeps that text, because released transcripts have it.
-func blameNode(w world.World, req world.Call, response world.Response) world.Response {
-	if w.Name() == "sim" && req.Node != "" && response.Code == world.Unavailable {
-		response.Text = "no response from " + req.Node
-	}
-	return response
 }
 
 func errWrongPlaintext() error {

@@ -193,23 +193,12 @@ func TestHintsAreNotInTranscript(t *testing.T) {
 		"wait until eu-west-1 $k is Enabled\nisolate eu-west-1\n" + movePrimary: "`wait until converged`",
 		"in us-east-1 DescribeKey KeyId=$k as " + appRole:                       "the key's policy or a grant",
 		"in us-east-1 CreateKey as " + appRole:                                  "omit `as`",
-		"partition us-east-1/leader us-east-1/follower":                         "use `isolate`",
 	} {
 		s := mustParse(t, "nodes 3\n"+replicating+steps)
 		var out, notes bytes.Buffer
 		scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
 		if !strings.Contains(notes.String(), want) || strings.Contains(out.String(), want) {
 			t.Errorf("want %q only in the notes, got:\n%s\nnotes:\n%s", want, &out, &notes)
-		}
-	}
-}
-
-func TestAnswerAdmitsThatSimRejectsStaleReadsEarly(t *testing.T) {
-	for level, want := range map[string]bool{"eventual": true, "bounded=60000": true, "default": false} {
-		_, out := runText(t, "nodes 3\n"+withCiphertext+
-			"isolate us-east-1/3\nask in us-east-1/3 Decrypt CiphertextBlob=$c with "+level)
-		if got := strings.Contains(out, "try --world inprocess"); got != want {
-			t.Errorf("the answer names real nodes: %t, want %t\n%s", got, want, out)
 		}
 	}
 }

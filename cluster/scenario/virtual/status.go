@@ -51,7 +51,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 				Name:  n.name,
 				PID:   10*(i+1) + n.index + 1, // 11, 12, ... in the first Region; 21, 22, ... in the second
 				State: view.Running,
-				Ready: leader != nil && n.reaches(leader),
+				Ready: n.following,
 				Seq:   n.store.Seq(),
 			}
 			switch {

@@ -1,0 +1,95 @@
+package virtual
+
+import (
+	"context"
+	"slices"
+)
+
+// This file stands in for Raft. Its one rule is that a node receives entries, and counts as fresh, only while it
+// reaches the leader.
+
+// applyFaults elects a leader if the Region needs one, and connects only the nodes that the leader reaches to the
+// replicated log. It must follow every change of network faults or node processes.
+func (s *simRegion) applyFaults() {
+	// A real node confirms in the background that it is up to date. Only the last confirmation before a fault matters.
+	for _, n := range s.nodes {
+		if n.following {
+			_ = n.core.CatchUp(context.Background()) // cannot fail: the log does not know of the fault yet
+		}
+	}
+
+	leader := s.chooseLeader()
+	if leader != s.leader() {
+		s.group.Depose()
+	}
+	for _, n := range s.nodes {
+		n.follow(leader)
+	}
+	if leader != s.leader() {
+		s.group.Elect(leader.index)
+		s.relay = nil
+		s.syncClock()
+	}
+}
+
+// chooseLeader returns the current leader as long as it reaches a majority. Otherwise it returns the first node that
+// can win an election, or nil.
+func (s *simRegion) chooseLeader() *node {
+	if leader := s.leader(); leader != nil && s.isMajority(leader.reaches) {
+		return leader
+	}
+	i := slices.IndexFunc(s.nodes, (*node).canWin)
+	if i < 0 {
+		return nil
+	}
+	return s.nodes[i]
+}
+
+// canWin reports whether a majority would vote for n, and connect to it. As in Raft, a node rejects a candidate with
+// an older log.
+func (n *node) canWin() bool {
+	return n.region.isMajority(func(voter *node) bool {
+		return n.reaches(voter) && voter.store.Applied().Index <= n.store.Applied().Index
+	})
+}
+
+// isMajority reports whether more than half of the Region's nodes satisfy f.
+func (s *simRegion) isMajority(f func(*node) bool) bool {
+	count := 0
+	for _, n := range s.nodes {
+		if f(n) {
+			count++
+		}
+	}
+	return count*2 > len(s.nodes)
+}
+
+// follow updates the node's links to its leader, which is nil if the Region has none. The leader opens the connections
+// that carry entries, and the node those that carry requests and read indexes.
+func (n *node) follow(leader *node) {
+	s := n.region
+	receiving := leader != nil && leader.dials(n)
+	if receiving {
+		s.group.Heal(n.index)
+	} else {
+		s.group.Cut(n.index)
+	}
+
+	following := receiving && n.dials(leader)
+	if n.following && !following {
+		n.lostAt = s.world.time()
+	}
+	n.following = following
+	n.caughtUp = n.caughtUp || following
+}
+
+// dials reports whether n can open a connection to other.
+func (n *node) dials(other *node) bool {
+	if n.inactive() || other.inactive() {
+		return false
+	}
+	return n == other || !n.region.world.partitioned(n.name, other.name)
+}
+
+// reaches reports whether each of two nodes can open a connection to the other.
+func (n *node) reaches(other *node) bool { return n.dials(other) && other.dials(n) }

@@ -22,6 +22,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -54,13 +55,15 @@ func nameOf(prev, last eventlog.Link) string {
 // instead, because the nodes delete the records afterwards.
 func (a *Archive) Put(ctx context.Context, s keystore.Segment) error {
 	r, w := io.Pipe()
-	go func() {
+	var writer sync.WaitGroup
+	writer.Go(func() {
 		out := gzip.NewWriter(w)
 		_, err := s.WriteTo(out)
 		w.CloseWithError(errors.Join(err, out.Close())) // a nil error gives the reader io.EOF
-	}()
+	})
 	err := a.place.Put(ctx, nameOf(s.Behind, s.Last), r)
 	r.Close()
+	writer.Wait() // it reads the segment's view, which the caller may close once Put returns
 	if errors.Is(err, fs.ErrExist) {
 		err = a.verify(ctx, s)
 	}

@@ -3,9 +3,12 @@ package archive
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -14,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage"
 	"github.com/meridian-kms/meridian/region/storage/storagetest"
 )
 
@@ -143,6 +147,35 @@ func TestPutVerifiesExistingFile(t *testing.T) {
 		}
 		if err := a.Put(t.Context(), segment); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+// fullDisk is a place that fails once it has read the gzip header, after which the writer turns to the view.
+type fullDisk struct{ storage.Place }
+
+func (fullDisk) String() string { return "a full disk" }
+
+func (fullDisk) Put(_ context.Context, _ string, file io.Reader) error {
+	const gzipHeaderSize = 10
+	if _, err := io.CopyN(io.Discard, file, gzipHeaderSize); err != nil {
+		return err
+	}
+	return syscall.ENOSPC
+}
+
+// Pebble panics if a goroutine reads a view that has been closed.
+func TestFailedPutStopsReadingTheView(t *testing.T) {
+	r := open(t)
+	r.add("a", 20)
+	a := &Archive{fullDisk{}}
+	for range 50 {
+		v := r.View()
+		s, _ := v.OldestSegment(200)
+		err := a.Put(t.Context(), s)
+		v.Close()
+		if !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("Put returned %v, want %v", err, syscall.ENOSPC)
 		}
 	}
 }

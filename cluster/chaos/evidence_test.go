@@ -125,9 +125,6 @@ func TestUnsettledRunNamesAKey(t *testing.T) {
 		const from, to = "us-east-1", "eu-west-1"
 		r := newRecordedRun(t, from, to)
 		c := r.factory.newClient("c1", "", 0, r.keys)
-		// A new node reloads its NATS server, which waits on a mutex for any TLS handshake that a partition has
-		// interrupted. That would stall virtual time.
-		time.Sleep(10 * time.Second)
 		// The partition comes first, because createKey may already replicate the key.
 		kmstest.OK(t, r.c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: from, B: to}))
 		key := c.createKey(t.Context(), newSlots(Mobile)[0], from, "")

@@ -148,10 +148,6 @@ func TestCloseKeepsManualFaults(t *testing.T) {
 // TestFaultsActAsTheirCommands checks expiry, replacement, leaders and several targets on both backends.
 func TestFaultsActAsTheirCommands(t *testing.T) {
 	s, err := scenario.Parse("test", "regions us-east-1 eu-west-1\nnodes 3\n"+withKey+`
-# Once the Regions have met, each NATS server reloads its options. It would wait for the mutex of a delayed TLS
-# handshake, and so stop virtual time.
-wait until converged
-hold 2s us-east-1 answers
 partition us-east-1 eu-west-1
 meridian partition eu-west-1 us-east-1 --for 10s  # replaces the first
 delay us-east-1 eu-west-1 --latency 100ms --jitter 20ms

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -50,7 +49,7 @@ type ServerConfig struct {
 	Silent bool        // send nothing before TLS; clients below feature level 14 cannot connect
 	Logger *slog.Logger
 	// Listener, if set, is used instead of listening on Addr, for example on an in-memory network.
-	// The Server takes ownership of it.
+	// The Server takes ownership of it. Silent has no effect on its connections.
 	Listener net.Listener
 }
 
@@ -99,7 +98,7 @@ func StartServer(c ServerConfig) (*Server, error) {
 	// (see createClientEx in nats-server).
 	go s.conn()
 	if s.listener != nil { // the caller's listener is already open; accept proxies its connections to NATS
-		go s.accept()
+		go s.accept(c.TLS)
 		return s, nil
 	}
 	if err := s.ready(); err != nil {
@@ -137,29 +136,6 @@ func (s *Server) conn() (*nats.Conn, <-chan struct{}, error) {
 	return s.own, s.closed, nil
 }
 
-// accept proxies each connection from ServerConfig.Listener to the NATS server, until the listener
-// is closed.
-func (s *Server) accept() {
-	for {
-		client, err := fdlimit.Accept(s.listener)
-		if err != nil {
-			return
-		}
-		conn, err := s.nats.InProcessConn()
-		if err != nil {
-			client.Close()
-			continue
-		}
-		for _, pipe := range [][2]net.Conn{{client, conn}, {conn, client}} {
-			go func() {
-				_, _ = io.Copy(pipe[1], pipe[0]) // an error or EOF in either direction closes both
-				client.Close()
-				conn.Close()
-			}()
-		}
-	}
-}
-
 // SetUsers replaces the Regions that may connect, and disconnects any others. It must not be called
 // concurrently with itself or RequireTLSFirst.
 func (s *Server) SetUsers(users []User) error {
@@ -174,7 +150,7 @@ func (s *Server) SetUsers(users []User) error {
 // RequireTLSFirst stops the server from sending its INFO line before the TLS handshake. It must not
 // be called concurrently with itself or SetUsers.
 func (s *Server) RequireTLSFirst() error {
-	if s.config.Silent {
+	if s.config.Silent || s.listener != nil {
 		return nil
 	}
 	next := s.config
@@ -245,7 +221,7 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 
 		TLSConfig:         c.TLS,
 		TLSTimeout:        maxRTT.Seconds(),
-		TLSHandshakeFirst: c.Silent && c.TLS != nil, // Silent: do not send the INFO line unencrypted
+		TLSHandshakeFirst: c.Silent && c.TLS != nil && c.Listener == nil, // do not send the INFO line unencrypted
 	}
 	for _, u := range c.Users {
 		o.Nkeys = append(o.Nkeys, &server.NkeyUser{Nkey: u.NKey, Permissions: peerPermissions(u.Region)})

@@ -137,7 +137,7 @@ func (l *Lessor) updateNode(n *node, s Stream, a NodeMessage, now time.Duration)
 // grantDuration returns the longest lease that can safely be granted to a node now.
 func (l *Lessor) grantDuration(id string, now time.Duration) time.Duration {
 	isMember := slices.ContainsFunc(l.members, func(m Member) bool { return m.ID == id })
-	if !isMember || l.nodes[id].leaving || l.nodes[id].pace.slow {
+	if !isMember || l.nodes[id].leaving || l.nodes[id].pace.slow() {
 		return 0
 	}
 	confirmed := l.sortedByVoter(func(n *node) time.Duration { return n.acked })

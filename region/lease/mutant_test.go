@@ -61,7 +61,7 @@ var mutants = []struct {
 		{"lessor.go", "n.stream == s.opened {\n		n.expiry", "n != nil {\n		n.expiry"},
 	}},
 	{"SlowRevoked", "TestWriteWaitsForLastLeaseOfSlowNode", [][3]string{ // a write ignores a slow node's last lease
-		{"lessor.go", "n.unackedExpiry = n.expiry\n", "if !n.pace.slow {\nn.unackedExpiry = n.expiry\n}\n"},
+		{"lessor.go", "n.unackedExpiry = n.expiry\n", "if !n.pace.slow() {\nn.unackedExpiry = n.expiry\n}\n"},
 	}},
 	{"Strangers", "TestNonMemberGetsNoLease", [][3]string{ // non-members are granted leases
 		{"lessor.go", "!isMember || ", "!isMember && false || "},

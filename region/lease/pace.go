@@ -9,15 +9,31 @@ const (
 	lateMargin = 50 * time.Millisecond
 	// slowScore is the surplus of late acknowledgments that makes a node slow, and of prompt ones that ends that.
 	slowScore = 3
+
+	// A node that stalls in bursts, as under a CPU quota, is prompt in between, so its score stays low. Its stalls
+	// fill a leaky bucket, which drains at 1/stallShare of the elapsed time. Only a node that stalls for more than
+	// that share of the time can fill it, which spares a healthy node on a busy machine.
+	stallShare = 4
+	// stallCapacity is the size of the bucket. A node is slow from when it is full until it is half empty.
+	stallCapacity = 2 * Length
 )
 
 // pace tracks how promptly a node acknowledges the leader's messages.
 type pace struct {
 	known uint64        // latest announced log record that it has acknowledged
 	rtt   time.Duration // latest round-trip time
-	score int           // from 0 to slowScore
-	slow  bool          // score has reached slowScore since it was last 0
+	timed time.Duration // when rtt was measured
+	late  bool          // rtt was late
+
+	score   int  // from 0 to slowScore
+	lagging bool // score has reached slowScore since it was last 0
+
+	stalled  time.Duration // level of the leaky bucket
+	stalling bool          // the bucket has been full since it was last half empty
 }
+
+// slow reports whether the node must get no lease.
+func (p *pace) slow() bool { return p.lagging || p.stalling }
 
 // updatePace takes a round-trip time from a, if the node sent a as soon as it received the message that a echoes.
 func (l *Lessor) updatePace(p *pace, a NodeMessage, now time.Duration) {
@@ -29,6 +45,11 @@ func (l *Lessor) updatePace(p *pace, a NodeMessage, now time.Duration) {
 	p.rtt = now - a.Echo
 
 	late := p.rtt > lateMargin && p.rtt > 2*l.majorityRTT(now)+lateMargin // the first test spares most writes a sort
+	p.updateScore(late)
+	p.updateStalls(late, now)
+}
+
+func (p *pace) updateScore(late bool) {
 	if late {
 		p.score = min(p.score+1, slowScore)
 	} else {
@@ -36,9 +57,28 @@ func (l *Lessor) updatePace(p *pace, a NodeMessage, now time.Duration) {
 	}
 	switch p.score {
 	case 0:
-		p.slow = false
+		p.lagging = false
 	case slowScore:
-		p.slow = true
+		p.lagging = true
+	}
+}
+
+// updateStalls counts only the first of consecutive late acknowledgments as a stall. The others were queued behind
+// it, or come from a node that is always slow, which must regain its lease as soon as its score allows.
+func (p *pace) updateStalls(late bool, now time.Duration) {
+	p.stalled = max(p.stalled-(now-p.timed)/stallShare, 0)
+	if late && !p.late {
+		writeDelay := min(p.rtt, Length) // a write waits no longer than the lease lasts
+		p.stalled = min(p.stalled+writeDelay, stallCapacity)
+	}
+	p.timed = now
+	p.late = late
+
+	switch {
+	case p.stalled == stallCapacity:
+		p.stalling = true
+	case p.stalled <= stallCapacity/2:
+		p.stalling = false
 	}
 }
 

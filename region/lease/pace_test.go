@@ -48,7 +48,7 @@ func TestSlowNodeGetsNoLease(t *testing.T) {
 
 func TestSlowNodeRecovers(t *testing.T) {
 	l := newLeader()
-	l.write(10, 0, 0, 100*time.Millisecond)
+	l.write(100, 0, 0, 100*time.Millisecond) // enough to fill the bucket, if each counted as a stall
 	for i := range slowScore {
 		if l.grants("c") {
 			t.Fatalf("c got a lease after %d prompt acknowledgments, want %d", i, slowScore)
@@ -84,5 +84,65 @@ func TestLateAcknowledgmentWithRenewalCounts(t *testing.T) {
 	}
 	if l.grants("c") {
 		t.Error("the slow node got a lease")
+	}
+}
+
+// writeBesideStalls writes for the given time, while c alternates between stalling and running. It returns how long
+// it took until c was refused a lease: 0 if it never was, and -1 if it got one again.
+func (l *leader) writeBesideStalls(total, stall, run time.Duration) (refusedAfter time.Duration) {
+	start := l.now
+	for l.now-start < total {
+		l.write(1, 0, 0, -1)
+		queued := NodeMessage{Echo: l.stamp, Known: l.seq}
+		l.write(int(stall/time.Millisecond), 0, 0, -1)
+		l.Receive(l.streams["c"], queued, l.now)
+		l.write(int(run/time.Millisecond), 0, 0, 0)
+		granted := l.grants("c")
+		if granted && refusedAfter > 0 {
+			return -1
+		}
+		if !granted && refusedAfter == 0 {
+			refusedAfter = l.now - start
+		}
+	}
+	return refusedAfter
+}
+
+func TestStallingNodeGetsNoLease(t *testing.T) {
+	const ms = time.Millisecond
+	for name, tc := range map[string]struct {
+		stall, run time.Duration
+		wantLease  bool
+	}{
+		"CPU quota":            {80 * ms, 20 * ms, false},
+		"bursts":               {400 * ms, 150 * ms, false},
+		"half of the time":     {200 * ms, 200 * ms, false},
+		"longer than a lease":  {1500 * ms, 150 * ms, false},
+		"busy machine":         {100 * ms, 350 * ms, true},
+		"rare, but very long":  {5 * time.Second, 5 * time.Second, true},
+		"too short to be late": {lateMargin, 10 * ms, true},
+	} {
+		got := newLeader().writeBesideStalls(time.Minute, tc.stall, tc.run)
+		switch {
+		case got < 0:
+			t.Errorf("%s: c regained its lease while it kept stalling", name)
+		case tc.wantLease && got != 0:
+			t.Errorf("%s: c lost its lease after %v", name, got)
+		case !tc.wantLease && (got == 0 || got > 10*time.Second):
+			t.Errorf("%s: c lost its lease after %v (0 means never), want at most 10s", name, got)
+		}
+	}
+}
+
+func TestStallingNodeRecovers(t *testing.T) {
+	l := newLeader()
+	l.writeBesideStalls(time.Minute, 400*time.Millisecond, 10*time.Millisecond)
+	l.write(3900, 0, 0, 0) // each takes a millisecond
+	if l.grants("c") {
+		t.Error("c got a lease 3.9s after its last stall")
+	}
+	l.write(100, 0, 0, 0)
+	if !l.grants("c") {
+		t.Error("c got no lease 4s after its last stall")
 	}
 }

@@ -183,7 +183,7 @@ accounts:
 		{op: "ListGrants", key: "aws:ViaAWSService", want: "false"},
 		{op: "ListGrants", key: "aws:CalledVia"},
 		{op: "ListGrants", key: "kms:ViaService"},
-		{op: "ListGrants", key: "kms:GrantIsForAWSResource", want: "false"},
+		{op: "ListGrants", key: "kms:GrantIsForAWSResource"},
 		{op: "ListGrants", via: "s3", key: "aws:ViaAWSService", want: "true"},
 		{op: "ListGrants", via: "s3", key: "aws:ViaAWSMCPService", want: "false"},
 		{op: "ListGrants", via: "s3", key: "aws:CalledVia", want: "s3.amazonaws.com"},

@@ -36,7 +36,12 @@ func (c *conditionContext) viaValues(key string) (values []string, ok bool) {
 		}
 		return one(c.view.place.serviceHost(via, c.view.place.Region)), true
 	case "kms:grantisforawsresource":
-		return one(strconv.FormatBool(via != "" || c.f.Asker.Who.Kind == policy.Service)), true
+		// A direct request lacks this key, so Bool "false" does not match it. See "Rules without a source" in
+		// policy/DESIGN.md.
+		if via == "" && c.f.Asker.Who.Kind != policy.Service {
+			return nil, true
+		}
+		return one("true"), true
 	}
 	return nil, false
 }

@@ -19,14 +19,16 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // errTestsFailed needs no message, because the output already ends with the failures.
 var errTestsFailed = errors.New("tests failed")
 
 func main() {
-	// An interrupt also reaches `go test`. Outlive it, to report what has failed so far.
-	signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	// Ctrl-C and Ctrl-\ also reach `go test` and the tests. Outlive them, to report what has failed so far, and the
+	// goroutines that a test prints on SIGQUIT.
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGQUIT)
 
 	err := run(os.Args[1:], os.Getenv("TEST_RESULTS"), os.Stdout)
 	if err == nil {

@@ -169,8 +169,8 @@ func (r *recorder) finishPackage(log *packageLog, e event) error {
 	return err
 }
 
-// crashLine matches the first line that a test binary prints when it crashes or times out.
-var crashLine = regexp.MustCompile(`(?m)^(panic|fatal error): `)
+// crashLine matches the first line that a test binary prints when it crashes, times out or gets SIGQUIT.
+var crashLine = regexp.MustCompile(`(?m)^(panic|fatal error|SIGQUIT): `)
 
 // fromCrash removes the output that precedes a crash, if there is one.
 func fromCrash(output string) string {

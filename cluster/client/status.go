@@ -80,13 +80,15 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 	for i := range regions {
 		wg.Go(func() {
 			regions[i] = c.regionStatus(ctx, &c.File.Regions[i])
-			wg.Go(func() { regions[i].Halted = c.haltedKeys(ctx, regions[i].Leader) })
 			for j, n := range regions[i].Nodes {
 				if n.KnownLevel > 0 { // the node has responded
 					wg.Go(func() { regions[i].Nodes[j].KeyRingDamage = c.ringDamage(ctx, n.Name) })
 				}
+				if n.Name == regions[i].Leader && !n.Unresponsive { // another request would only time out too
+					wg.Go(func() { regions[i].Halted = c.haltedKeys(ctx, n.Name) })
+					wg.Go(func() { lags[i] = c.lagsOf(ctx, n.Name) })
+				}
 			}
-			lags[i] = c.lagsOf(ctx, regions[i].Leader)
 		})
 	}
 	wg.Wait()
@@ -121,12 +123,8 @@ func (c *Client) addBackupStatus(s *view.Status) error {
 	return nil
 }
 
-// lagsOf fetches the outgoing replication lag from a leader. It returns nil if leader is empty or
-// does not respond.
+// lagsOf fetches the outgoing replication lag from a leader. It returns nil if that does not respond.
 func (c *Client) lagsOf(ctx context.Context, leader string) view.Lags {
-	if leader == "" {
-		return nil
-	}
 	node, err := control.Connect(c.Network, c.Dir, leader)
 	if err != nil {
 		return nil
@@ -145,7 +143,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 		Endpoint: "http://" + c.File.RegionAddr(r),
 		Awaited:  r.Awaits, // planned nodes whose hosts have not joined yet
 	}
-	s.Leader, s.Term = LeaderOf(statuses)
+	s.Leader, s.Term = c.leaderOf(r, statuses)
 	s.RecentElections = recentElections(statuses)
 	for _, n := range r.Nodes {
 		node := c.nodeStatus(n)
@@ -162,6 +160,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 				node.State = view.Paused
 			}
 		}
+		node.Unresponsive = !responded && node.State == view.Running && node.Sealed == ""
 		if responded && node.State == view.Running {
 			node.Role = reported.Role
 			node.Ready = reported.Ready
@@ -189,6 +188,40 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 		s.Nodes = append(s.Nodes, node)
 	}
 	return s
+}
+
+// leaderOf is like [LeaderOf], but also finds a running local leader that does not respond, through its followers.
+func (c *Client) leaderOf(r *layout.Region, statuses map[string]control.Status) (name string, term uint64) {
+	name, term = LeaderOf(statuses)
+	for _, n := range r.Nodes {
+		if _, responded := statuses[n.Name]; responded {
+			continue
+		}
+		followedTerm := majorityTerm(r, statuses, n.Name)
+		if followedTerm > term && c.nodeStatus(n).State == view.Running {
+			name, term = n.Name, followedTerm
+		}
+	}
+	return name, term
+}
+
+// majorityTerm returns the term of a leader that forms a majority of the voters with those that follow it, or else 0.
+func majorityTerm(r *layout.Region, statuses map[string]control.Status, leader string) (term uint64) {
+	voters, votes := 0, 1 // the leader's own
+	for _, n := range r.Nodes {
+		if n.ReadReplica {
+			continue
+		}
+		voters++
+		if s := statuses[n.Name]; s.Role == control.Follower && s.Leader == leader {
+			votes++
+			term = max(term, s.Term)
+		}
+	}
+	if votes <= voters/2 {
+		return 0
+	}
+	return term
 }
 
 // recentElections returns the number of recent elections that all the responding nodes have seen.

@@ -11,7 +11,8 @@ import (
 
 // regionOf builds a RegionStatus with one node per letter: r running, l leader, p paused, s
 // stopped, f failed, x files lost, d diverged, a unreachable remote host, k sealed, h one store
-// damaged, i files not accessible, o on another node's directory. An uppercase letter makes the node a read replica.
+// damaged, i files not accessible, o on another node's directory, u unresponsive, m unresponsive leader.
+// An uppercase letter makes the node a read replica.
 func regionOf(name, nodes string) RegionStatus {
 	r := RegionStatus{Region: name}
 	for i, letter := range nodes {
@@ -19,6 +20,10 @@ func regionOf(name, nodes string) RegionStatus {
 		switch strings.ToLower(string(letter)) {
 		case "l":
 			r.Leader = n.Name
+		case "u":
+			n.Unresponsive = true
+		case "m":
+			r.Leader, n.Unresponsive = n.Name, true
 		case "p":
 			n.State = Paused
 		case "s":
@@ -62,6 +67,12 @@ func TestAdvice(t *testing.T) {
 	}{
 		{"healthy cluster", "lrr", nil, ""},
 		{"election in progress", "rrr", nil, "|restart east"},
+		{"a follower does not respond", "lru", nil, "|logs east/3"},
+		{"the leader does not respond", "mrr", nil, "|logs east/1"},
+		{"a node does not respond during an election", "rru", nil, "; |logs east/3"},
+		{"most nodes do not respond", "ruu", nil, "|logs east/2; |logs east/3"},
+		{"the only node does not respond", "u", nil, "|logs east/1"},
+		{"a node does not respond, and one was killed", "rus", nil, "start east/3; |logs east/2"},
 		{"a node was killed", "lrs", nil, "start east/3"},
 		{"a node crashed", "lrf", nil, "start east/3|replace east/3"},
 		{

@@ -150,6 +150,8 @@ type NodeStatus struct {
 	Seq        uint64 `json:"seq"`
 	Digest     string `json:"digest,omitempty"`
 	Endpoint   string `json:"endpoint"`
+	// Unresponsive means that the node's process runs and is not sealed, but has not reported its status.
+	Unresponsive bool `json:"unresponsive,omitempty"`
 	// Unregistered means that an interrupted recover-region left the node's files. The node cannot
 	// start with them, but the next recover-region continues from them.
 	Unregistered bool `json:"unregistered,omitempty"`
@@ -221,7 +223,7 @@ func (s *Status) nodeTable() string {
 			for _, n := range r.Nodes {
 				ready := map[bool]string{true: "yes", false: "no"}[n.Ready]
 				row("  %s\t%s\t%s\t%s\t%s\t%s\t%s",
-					n.Name, n.state(), orDash(n.Role), ready, orDash(n.Seq), n.process(), hostPort(n.Endpoint))
+					n.Name, n.state(), n.role(), ready, orDash(n.Seq), n.process(), hostPort(n.Endpoint))
 			}
 		}
 	})
@@ -342,11 +344,13 @@ func (s *Status) Nodes(states ...string) (names []string) {
 	return names
 }
 
-// state returns the Region's STATE column: "up", "no leader" or "down".
+// state returns the Region's STATE column: "up", "unknown", "no leader" or "down".
 func (r *RegionStatus) state() string {
 	switch {
 	case r.Leader != "":
 		return "up"
+	case r.leaderUnknown():
+		return "unknown"
 	case slices.ContainsFunc(r.Nodes, func(n NodeStatus) bool { return n.State == Running }):
 		return "no leader"
 	}
@@ -362,6 +366,14 @@ func (n *NodeStatus) state() string {
 		return fmt.Sprintf("%s (%d)", n.State, *n.ExitCode)
 	}
 	return fmt.Sprintf("%s (%d: %s)", n.State, *n.ExitCode, n.ExitReason)
+}
+
+// role returns the node's ROLE column.
+func (n *NodeStatus) role() string {
+	if n.Unresponsive {
+		return "unresponsive"
+	}
+	return orDash(n.Role)
 }
 
 // levels returns a line for each Region that is partway through an upgrade: some nodes support a

@@ -474,7 +474,7 @@ func (n *Node) newRelay(of replication.Region) region.Relay {
 		Tracer:     c.Tracer,
 		Logger:     c.Logger,
 		SameBinary: c.Machine.Colocated,
-		Lazy:       c.Machine.Colocated && c.Cluster.Ephemeral,
+		Lazy:       c.Machine.Colocated && c.Cluster.Ephemeral && !c.EagerLinks,
 		Running:    n.reloader.regionRuns,
 		Impaired:   n.isImpaired,
 	})

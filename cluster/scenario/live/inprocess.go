@@ -2,18 +2,28 @@ package live
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
 )
+
+// connectTimeout limits the wait for [Options.ConnectRegions].
+const connectTimeout = time.Minute
 
 // Options configures an in-process cluster.
 type Options struct {
 	Regions []string // nil selects the default Regions
 	Nodes   int      // nodes per Region; 0 means 1
+	// ConnectRegions connects the Regions at the start instead of on first use. A scenario that checks Raft logs needs
+	// that: a leader that is cut off steps down after half a second, which a first connection can use up.
+	ConnectRegions bool
 	// Console, if not nil, creates the handler that serves the web console on the gateway's port.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
 }
@@ -22,6 +32,7 @@ type Options struct {
 func InProcess(ctx context.Context, o Options) (*World, error) {
 	config := &embedded.Config{Console: o.Console}
 	config.Regions, config.Nodes = o.Regions, o.Nodes
+	config.RunNode = embedded.RunNode(func(c *node.Config) { c.EagerLinks = o.ConnectRegions })
 	if len(o.Regions) == 0 {
 		config.Regions = cluster.DefaultRegions()
 	}
@@ -31,5 +42,20 @@ func InProcess(ctx context.Context, o Options) (*World, error) {
 	}
 	w := Running(c.Cluster, true)
 	w.name, w.cleanup = "inprocess", c.Close
+	if o.ConnectRegions {
+		if err := w.awaitLinks(ctx); err != nil {
+			return nil, errors.Join(err, w.Close())
+		}
+	}
 	return w, nil
+}
+
+// awaitLinks waits until the links between the Regions of a new cluster are up.
+func (w *World) awaitLinks(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	if _, err := w.c.Client().AwaitConverged(ctx); err != nil {
+		return fmt.Errorf("connect the Regions: %w", err)
+	}
+	return nil
 }

@@ -35,8 +35,11 @@ func scriptLines(steps []step) (lines []string) {
 		case *taskAction:
 			lines = append(append(lines, scriptLines(a.steps)...), waitCommands(a.until)...)
 		case *pollAction:
-			if strings.HasPrefix(st.text, "wait") {
+			switch a.verb {
+			case "wait":
 				lines = append(lines, waitCommands(a.condition)...)
+			case "hold": // the next steps may depend on what happens meanwhile, such as an election
+				lines = append(lines, sleepCommand(a.limit))
 			}
 		case *importAction:
 			lines = append(lines, importLines(a)...)

@@ -28,7 +28,7 @@ func shellCommand(st step) string {
 		}
 		return awsCommand(a, a.fields)
 	case *sleepAction:
-		return fmt.Sprint("sleep ", a.d.Seconds())
+		return sleepCommand(a.d)
 	case *faultAction:
 		return "meridian " + faultCommand(a.fault)
 	case *isolateAction:
@@ -56,6 +56,8 @@ func shellCommand(st step) string {
 	}
 	return ""
 }
+
+func sleepCommand(d time.Duration) string { return fmt.Sprint("sleep ", d.Seconds()) }
 
 // saveNodeCommand returns a command that assigns a node's name to a shell variable. For a role, it waits for a leader.
 func saveNodeCommand(a *saveNodeAction) string {

@@ -111,10 +111,10 @@ func TestWaitLetsTimePass(t *testing.T) {
 
 func TestScriptOfQuestions(t *testing.T) {
 	s := mustParse(t, withKey+"ask in us-east-1 UntagResource KeyId=$k TagKeys=[\na,\nb\n]\nexpect error\n"+
-		"wait 1m\nwait until us-east-1 alias/a is PRIMARY")
+		"wait 1m\nhold 5s us-east-1 answers\nwait until us-east-1 alias/a is PRIMARY")
 	script := strings.Join(s.Script(), "\n")
 	for _, want := range []string{
-		`--key-id "$k" --tag-keys '["a","b"]' # fails` + "\nsleep 60\n",
+		`--key-id "$k" --tag-keys '["a","b"]' # fails` + "\nsleep 60\nsleep 5\n",
 		"MultiRegionKeyType --output text 2>&1 | grep -qw PRIMARY",
 	} {
 		if !strings.Contains(script, want) {

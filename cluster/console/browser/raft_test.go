@@ -146,7 +146,8 @@ func TestStaleNodeLosesTheElection(t *testing.T) {
 	played("Does it win")
 	p.click("#guesses button")
 	p.waitText(".typed", "us-east-1/leader was "+old)
-	p.waitText("#logs", "seeks votes")
+	p.until("both followers seek votes", `[...document.querySelectorAll('#logs .node')]
+		.filter((node) => node.textContent.includes('seeks votes')).length === 2`)
 	played("The leader is dead")
 
 	p.click("#next")

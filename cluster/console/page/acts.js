@@ -107,7 +107,8 @@ export function menu() {
   return tags.div({
     id: 'menu', popover: 'auto', role: 'group', 'aria-label': title,
     ref: (e) => { if (e && state.menu && !e.matches(':popover-open')) e.showPopover(); },
-    onToggle: (e) => { if (e.newState === 'closed') draw({ menu: null }); },
+    // The toggle event would come too late: a redraw before it would open the menu again.
+    onBeforeToggle: (e) => { if (e.newState === 'closed') draw({ menu: null }); },
     onKeyDown: (e) => {
       const step = { ArrowDown: 1, ArrowUp: -1 }[e.key];
       if (!step) return;

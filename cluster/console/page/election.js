@@ -1,7 +1,7 @@
 // Tells an ordinary election from a lost majority.
 
 /**
- * @typedef {{ name: string, state: string, role?: string, readReplica?: boolean }} Node
+ * @typedef {{ name: string, state: string, role?: string, readReplica?: boolean, unresponsive?: boolean }} Node
  * @typedef {{ kind: string, a: string, b: string, oneWay?: boolean, latencyNanos?: number, p?: number }} Fault
  * @typedef {{ faults: Fault[], electionTimeoutMillis?: number }} Cluster
  */
@@ -29,6 +29,18 @@ function unreachable({ faults, electionTimeoutMillis = defaultTimeoutMillis }, f
   const both = [...outgoing, ...faultsFrom(faults, to, from)];
   const roundTripNanos = both.reduce((sum, { latencyNanos = 0 }) => sum + latencyNanos, 0);
   return roundTripNanos >= electionTimeoutMillis * 1e6;
+}
+
+/**
+ * Reports whether a Region's unresponsive nodes may have a leader that no other node knows of.
+ * @param {{ leader: string, nodes: Node[] }} region
+ * @returns {boolean}
+ */
+export function leaderUnknown({ leader, nodes }) {
+  const voters = nodes.filter((n) => !n.readReplica);
+  const running = voters.filter((n) => n.state === 'running');
+  const responding = running.filter((n) => !n.unresponsive);
+  return !leader && running.length > voters.length / 2 && responding.length <= voters.length / 2;
 }
 
 /**

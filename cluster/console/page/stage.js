@@ -1,6 +1,6 @@
 // The stage: links between the Regions, the Regions, and what each has of the keys. A Region is a line from its links down to its keys.
 import { advised, choose, commandLine, perform } from './acts.js';
-import { electing } from './election.js';
+import { electing, leaderUnknown } from './election.js';
 import { faultMarks } from './injected.js';
 import { faultText, linksOf } from './links.js';
 import { breakable } from './output.js';
@@ -83,7 +83,7 @@ function nodeChoices(n, alone) {
 function region(r, i, status) {
   const down = r.nodes.filter(broken);
   const wait = at() ? undefined : state.beats.at(-1)?.waits[i];
-  const nodes = r.nodes.map((n) => [`Node ${n.name.split('/')[1]}: ${broken(n) ? n.state : n.name === r.leader ? 'leader' : n.ready ? 'follower' : 'not ready'}`, choose(n.name, nodeChoices(n, n.pid !== status.frontPid))]);
+  const nodes = r.nodes.map((n) => [`Node ${n.name.split('/')[1]}: ${broken(n) ? n.state : n.unresponsive ? 'not responding' : n.name === r.leader ? 'leader' : n.ready ? 'follower' : 'not ready'}`, choose(n.name, nodeChoices(n, n.pid !== status.frontPid))]);
   const together = r.nodes.some((n) => n.pid && n.pid === status.frontPid);
   const now = part();
   const start = advised(status, 'start', r.region);
@@ -97,7 +97,7 @@ function region(r, i, status) {
       ].filter(Boolean)),
     }, place(r.region))),
     state.status.places[r.region] === r.region ? null : code(state.status.places[r.region]),
-    r.leader ? null : electing(status, r) ? p({ class: 'wait' }, 'electing a leader') : p({ class: 'fail' }, 'unavailable'),
+    r.leader ? null : electing(status, r) ? p({ class: 'wait' }, 'electing a leader') : p({ class: 'fail' }, leaderUnknown(r) ? 'not responding' : 'unavailable'),
     down.length && r.leader ? p(`${count(down.length, 'node')} down`) : null,
     at() ? null : faultMarks(r.region),
     mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: () => perform(start) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,

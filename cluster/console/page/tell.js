@@ -1,6 +1,6 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, commandLine, copies, perform } from './acts.js';
-import { electing } from './election.js';
+import { electing, leaderUnknown } from './election.js';
 import { faultHeadline, faultList, outageHeadline } from './injected.js';
 import { lessonList } from './lessonlist.js';
 import { foldOnPhone, showsLogs } from './lessonview.js';
@@ -109,17 +109,24 @@ function nextLesson() {
 }
 const next = () => play(nextLesson().name);
 
+/** @type {(regions: Array<{nodes: import('./election.js').Node[]}>) => object | undefined} Names an unresponsive node. */
+function unresponsiveProblem(regions) {
+  const node = regions.flatMap((r) => r.nodes).find((n) => n.unresponsive);
+  return node && { says: `${node.name} is not responding.`, why: 'Its process is running.', kind: 'wait', ends: [node.name.split('/')[0]] };
+}
+
 // judge says what is the matter, the worst first: the sentence, why, and what mends it.
 function judge(status) {
   const { diagnosis = [] } = status;
   const lost = diagnosis.find((x) => x.next?.startsWith('recover-region'));
   if (lost) return { says: `${place(lost.about)} has lost its disks.`, why: 'Restarting it will not help. Recover it as follows:', kind: 'fail', ends: [lost.about] };
   const fix = (name, act) => act && { name, act, ends: act.at };
-  const dark = status.regions.filter((r) => !r.leader && !electing(status, r)).map((r) => r.region);
+  const dark = status.regions.filter((r) => !r.leader && !electing(status, r) && !leaderUnknown(r)).map((r) => r.region);
   if (dark.length) {
     const mends = fix(`Start ${place(dark[0])}`, advised(status, 'start', dark[0])) ?? fix(`Resume ${place(dark[0])}`, advised(status, 'resume', dark[0])) ?? fix('Heal the links', advised(status, 'heal'));
     return { says: `${places(dark)} ${dark.length === 1 ? 'is' : 'are'} unavailable.`, why: 'Too few nodes can reach each other to form a Raft quorum. Acknowledged writes are safe on disk.', kind: 'fail', ends: dark, fix: mends };
   }
+  if (status.regions.some(leaderUnknown)) return unresponsiveProblem(status.regions.filter(leaderUnknown));
   const election = status.regions.find((r) => !r.leader);
   if (election) return { says: `${place(election.region)} is electing a leader.`, why: 'A majority of its nodes is running. Requests wait for the result.', kind: 'wait', ends: [election.region] };
   const links = linksOf(status);
@@ -142,6 +149,8 @@ function judge(status) {
     return { says: `${count(down.length, 'node')} in ${place(where)} ${down.length === 1 ? 'is' : 'are'} down.`, why: 'The Region stays available while a majority of its nodes is running.', ends: [where], fix: mends && { ...mends, ends: [] } };
   }
   if (status.faults.length) return { says: 'A Region has an internal network fault.', why: 'It stays available while a majority of its nodes can communicate.', ends: status.faults.map((f) => f.a.split('/')[0]), fix: fix('Heal it', advised(status, 'heal')) };
+  const unresponsive = unresponsiveProblem(status.regions);
+  if (unresponsive) return unresponsive;
   return byHand(status).length ? { says: 'The cluster needs operator action.', why: 'The Regions keep serving requests.', ends: [] } : null;
 }
 
@@ -183,7 +192,8 @@ function step(now) {
   const failed = steps.find((s) => !s.ok);
   if (failed || (verdict && verdict !== 'passed')) {
     const why = failed ? `“${failed.text}”: expected ${failed.want || 'success'}, got ${failed.got || reason}.` : `The lesson ended as ${verdict}: ${reason}.`;
-    return { words: [big('This step failed.', 'fail'), p(withCode(why))], acts: [main('Restart the lesson', () => play(state.lesson.name))] };
+    const hints = failed?.hint?.split('\n').map((hint) => p(withCode(`Hint: ${hint}.`)));
+    return { words: [big('This step failed.', 'fail'), p(withCode(why)), hints], acts: [main('Restart the lesson', () => play(state.lesson.name))] };
   }
   const here = parts.indexOf(now);
   const asked = parts[here - 1];

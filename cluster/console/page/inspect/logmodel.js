@@ -199,9 +199,9 @@ export function remarkOf({ log, isolated, faults, behind }) {
   if (log.lastSeen) return 'as last seen';
   if (!log.current) return 'log not seen';
   if (isolated) return 'isolated';
+  if (log.candidate) return 'seeks votes'; // the node's hatching still shows a fault
   if (faults.length && faults.every((f) => f.kind === 'partition' && f.oneWay)) return 'partly cut off';
   if (faults.length) return faultWords[faults[0].kind] ?? faults[0].kind;
-  if (log.candidate) return 'seeks votes';
   return behind > stragglerCells ? `${behind.toLocaleString('en')} behind` : '';
 }
 
@@ -299,6 +299,8 @@ function latestChange(leader, { messages, records }) {
 
 /** @type {(logs: Logs, group: Pick<RaftGroup, 'nodes'>) => Caption} Says why a Region has no leader. */
 export function leaderlessCaption(logs, group) {
+  const silent = group.nodes.find((n) => n.state === 'silent');
+  if (silent) return { text: `No leader is known, and ${silent.name} is not responding.`, tone: 'wait' };
   if (electing(logs, group)) return { text: 'The nodes are electing a leader.', tone: 'wait' };
   return { text: 'There is no leader, because no node can reach a majority of the voters.', tone: 'fail' };
 }

@@ -196,3 +196,13 @@ func (r *runner) followLogs(ctx context.Context) {
 func (s *Scenario) catchesUncommittedEntry() bool {
 	return slices.ContainsFunc(s.logConditions, func(c logCondition) bool { return c.stage == stageUncommitted })
 }
+
+// racesLeader reports whether only timing can keep the scenario from catching its uncommitted entry. A leader that is
+// cut off can append one only if a one-way partition has let the followers' read leases expire.
+func (s *Scenario) racesLeader() bool {
+	expiresLeases := slices.ContainsFunc(flatten(s.steps), func(st step) bool {
+		a, isFault := st.action.(*faultAction)
+		return isFault && a.fault.Kind == world.Partition && a.fault.OneWay
+	})
+	return expiresLeases && s.catchesUncommittedEntry()
+}

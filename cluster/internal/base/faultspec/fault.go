@@ -58,6 +58,11 @@ func (f Fault) Validate(where Where) error {
 	if err := noderole.CheckCommand(s.Name, f.Targets...); err != nil {
 		return err
 	}
+	if s.TakesLists() && len(f.Targets) == 2 {
+		if err := CheckEnds(f.Targets[0], f.Targets[1]); err != nil {
+			return err
+		}
+	}
 	for _, p := range s.Params {
 		given := f.Values.Has(p.Name)
 		switch {
@@ -91,7 +96,7 @@ func (s *Spec) usageError(format string, args ...any) error {
 	return fmt.Errorf("%s %s; usage: %s", s.Spelling(), fmt.Sprintf(format, args...), s.Usage())
 }
 
-// NetworkRule returns the rule of a fault between two targets, without an expiry.
+// NetworkRule returns the rule of a fault between two targets, without an expiry. Its ends are as they were written.
 func (f Fault) NetworkRule() fault.Rule {
 	return fault.Rule{
 		Kind:    f.Spec.Network,
@@ -102,6 +107,15 @@ func (f Fault) NetworkRule() fault.Rule {
 		Jitter:  f.Values.Duration("jitter"),
 		P:       f.Values.Float("probability"),
 	}
+}
+
+// ValidateRule is like [fault.Rule.Validate] for a rule whose ends may be lists.
+func ValidateRule(r fault.Rule) error {
+	if err := CheckEnds(r.A, r.B); err != nil {
+		return err
+	}
+	r.A, r.B = Members(r.A)[0], Members(r.B)[0] // Expand resolves the other members
+	return r.Validate()
 }
 
 // Rule returns the fault rule of a kind with IsRule, without an expiry.

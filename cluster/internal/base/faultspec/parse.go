@@ -64,9 +64,17 @@ func Parse(words []string, where Where) (Fault, error) {
 		return Fault{}, err
 	}
 	words, keywords := spec.cutKeywords(words)
+	if err := spec.checkLists(words); err != nil {
+		return Fault{}, err
+	}
 	targets, positional, err := spec.cutPositional(words)
 	if err != nil {
 		return Fault{}, err
+	}
+	if spec.TakesLists() {
+		for i, end := range targets {
+			targets[i] = strings.Join(Members(end), ",") // without the spaces that quotes allow
+		}
 	}
 	f := Fault{Spec: spec, Targets: targets, Values: Values{}}
 	for _, s := range slices.Concat(positional, flags, keywords) {
@@ -174,6 +182,22 @@ func (s *Spec) cutKeywords(words []string) (rest []string, settings []setting) {
 		}
 	}
 	return rest, settings
+}
+
+// checkLists checks the lists among the words after the kind's name, and rejects them in the network faults that have
+// none.
+func (s *Spec) checkLists(words []string) error {
+	hasComma := slices.ContainsFunc(words, func(word string) bool { return strings.Contains(word, ",") })
+	switch {
+	case s.TakesLists():
+		return CheckLists(words...)
+	case s.Name == "flap" && hasComma:
+		return errors.New("flap takes no list: write one line for each link, or use partition")
+	case s.Name == "isolate" && hasComma:
+		return errors.New("isolate takes no list: write one line for each target or, to keep the nodes together, " +
+			"use partition, as in `partition us-east-1/1,us-east-1/2 us-east-1`")
+	}
+	return nil
 }
 
 // cutPositional separates the targets from the values that follow them.

@@ -179,6 +179,9 @@ func (s *Spec) Usage() string {
 	return strings.Join(words, " ")
 }
 
+// TakesLists reports whether each of the kind's targets can be a list; see [Expand].
+func (s *Spec) TakesLists() bool { return s.Network != "" || s.Name == "heal" }
+
 // Takes reports whether the kind has the named parameter.
 func (s *Spec) Takes(name string) bool {
 	return slices.ContainsFunc(s.Params, func(p Param) bool { return p.Name == name })

@@ -45,6 +45,7 @@ var ErrNoLeader = errors.New("no leader")
 // Resolve returns the nodes that have the role which target names, and adds them to the context's [Trace].
 func Resolve(ctx context.Context, target string, f Facts) ([]string, error) {
 	region, role, _ := strings.Cut(target, "/")
+	f = firstFacts(ctx, region, f)
 	if f.Leader == "" {
 		return nil, errkind.Conflict.Errorf("%s currently has %w", region, ErrNoLeader)
 	}
@@ -69,7 +70,7 @@ func Resolve(ctx context.Context, target string, f Facts) ([]string, error) {
 	return nodes, nil
 }
 
-// CheckSingle rejects a role of several nodes, for a caller that takes only one, such as for the end of a link.
+// CheckSingle rejects a role of several nodes, for a caller that takes only one.
 func CheckSingle(target string) error {
 	region, role, _ := strings.Cut(target, "/")
 	if role != Majority {

@@ -2,7 +2,10 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,12 +27,15 @@ func (a *app) faultCommand(kind fault.Kind, short, long, example string) *cobra.
 		Short: short,
 		Long: long + `
 
-A and B are Regions (us-east-1), nodes (us-east-1/2) or roles (us-east-1/leader,
-us-east-1/follower). The fault is active when the command returns, and lasts until
-` + "`meridian heal`" + ` or until --for expires. Running the command again replaces the fault.`,
+A and B are Regions (us-east-1), nodes (us-east-1/2), roles (us-east-1/leader, us-east-1/follower,
+us-east-1/majority), or lists of them with commas. A list injects one fault for each link, all at
+once. If one end names a Region and the other lists its nodes, the Region means the rest of it.
+
+The fault is active when the command returns, and lasts until ` + "`meridian heal`" + ` or until --for
+expires. Running the command again replaces the fault.`,
 		Example:           example,
-		Args:              exactly(2),
-		ValidArgsFunction: a.completeTargets(noderole.Leader, noderole.Follower),
+		Args:              cobra.MatchAll(wellFormedLists, exactly(2)),
+		ValidArgsFunction: a.completeTargets(noderole.All()...),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			values := faultspec.Values{}
 			for _, p := range spec.Params {
@@ -42,7 +48,7 @@ us-east-1/follower). The fault is active when the command returns, and lasts unt
 				}
 			}
 			r := faultspec.Fault{Spec: spec, Targets: args, Values: values}.NetworkRule()
-			if err := r.Validate(); err != nil {
+			if err := faultspec.ValidateRule(r); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
 			request := controlapi.NetworkFault{Kind: kind, A: r.A, B: r.B, OneWay: r.OneWay, Probability: r.P}
@@ -70,6 +76,43 @@ us-east-1/follower). The fault is active when the command returns, and lasts unt
 	return cmd
 }
 
+// wellFormedLists checks the syntax of the arguments that are lists.
+func wellFormedLists(_ *cobra.Command, args []string) error {
+	if err := faultspec.CheckLists(args...); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	return nil
+}
+
+// explainRejectedList replaces the error of a server that took a list for the name of one Region or node.
+func explainRejectedList(ctx context.Context, api *controlapi.Client, err error, ends ...string) error {
+	_, rejected := errors.AsType[*controlapi.Error](err)
+	if rejected && faultspec.HasList(ends...) && api.LacksLists(ctx) {
+		return errors.New("the server runs an earlier release, which takes no list: " +
+			"upgrade it, or run one command for each link")
+	}
+	return err
+}
+
+// noteInjected names each link of a fault. For a list, it adds the command that heals them, which cannot have roles.
+func (a *app) noteInjected(added controlapi.Fault) {
+	if len(added.Links) == 0 {
+		a.note("injected: %s", added.Text)
+		return
+	}
+	var from, to []string
+	for _, link := range added.Links {
+		a.note("injected: %s", link.Text)
+		if !slices.Contains(from, link.A) {
+			from = append(from, link.A)
+		}
+		if !slices.Contains(to, link.B) {
+			to = append(to, link.B)
+		}
+	}
+	a.note("remove with `meridian heal %s %s`", strings.Join(from, ","), strings.Join(to, ","))
+}
+
 func (a *app) inject(ctx context.Context, request controlapi.NetworkFault) error {
 	api, err := a.controlPlane(ctx)
 	if err != nil {
@@ -77,9 +120,9 @@ func (a *app) inject(ctx context.Context, request controlapi.NetworkFault) error
 	}
 	added, err := api.AddFault(ctx, request)
 	if err != nil {
-		return err
+		return explainRejectedList(ctx, api, err, request.A, request.B)
 	}
-	a.note("injected: %s", added.Text)
+	a.noteInjected(added)
 	if !a.json {
 		return nil
 	}

@@ -23,6 +23,9 @@ func (a *app) heal() *cobra.Command {
 		Long: `Removes the network faults between two Regions or nodes. Without arguments, removes all
 network faults, fault rules and Region outages. It then names everything that is still injected.
 
+A and B can be lists, as in ` + "`meridian partition`" + `, but without roles: after an election, those
+would match only some of the links.
+
 --all also starts stopped nodes, resumes paused nodes and replication, and returns the lag profile,
 request quotas, eventual consistency and fault rules to those that the server started with. Keys
 and the clock stay as they are.`,
@@ -30,6 +33,9 @@ and the clock stay as they are.`,
   meridian heal us-east-1 eu-west-1
   meridian heal --all`,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if err := wellFormedLists(cmd, args); err != nil {
+				return err
+			}
 			if len(args) == 1 {
 				return fmt.Errorf("%w: heal takes either two Regions or nodes, or no arguments", cluster.ErrUsage)
 			}
@@ -76,7 +82,7 @@ func (a *app) sendHeal(ctx context.Context, request controlapi.Heal) error {
 	if err != nil {
 		return err
 	}
-	return send(api)
+	return explainRejectedList(ctx, api, send(api), request.Between...)
 }
 
 // noteLeft names the faults that heal left, and the commands that repair the cluster.

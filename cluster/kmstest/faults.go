@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 )
 
@@ -109,6 +110,9 @@ func (k *KMS) partition(a, b string, oneWay bool) {
 	k.t.Helper()
 	if a == b {
 		k.t.Fatalf("a partition needs two different Regions, got %s twice", a)
+	}
+	if faultspec.HasList(a, b) { // it would inject several faults, and only one would be undone
+		k.t.Fatalf("a partition takes no list, got %s and %s: partition each link by itself", a, b)
 	}
 	before, err := k.api.Faults(k.t.Context())
 	OK(k.t, err)

@@ -105,6 +105,7 @@ func TestOneWayPartition(t *testing.T) {
 		service.For(t).Partition(west, east)
 	})
 	wantFailure(t, "two different Regions", func(t testing.TB) { service.For(t).Partition(east, east) })
+	wantFailure(t, "takes no list", func(t testing.TB) { service.For(t).Partition(east+"/majority", east) })
 	var active controlapi.Partitions
 	api := controlapi.Client{URL: service.URL, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
 	kmstest.OK(t, api.Do(t.Context(), http.MethodGet, "/partitions", nil, &active))

@@ -104,6 +104,10 @@ async function createHandle(server, account, owner, log) {
   async function partition(a, b, options = {}) {
     checkOptions(options, ["oneWay"]);
     if (a === b) throw new ControlError(`a partition needs two different Regions, got ${a} twice`, 400);
+    // A list would inject several faults, and only one would be undone.
+    if ([a, b].some((end) => /,|\/majority$/.test(end))) {
+      throw new ControlError(`a partition takes no list, got ${a} and ${b}: partition each link by itself`, 400);
+    }
     /** @type {{id: string, until?: string}[]} */
     const before = (await api("GET", "/faults")).faults;
     const { id } = await api("POST", "/faults", { kind: "partition", a, b, ...options });

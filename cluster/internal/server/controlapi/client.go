@@ -162,6 +162,17 @@ func (c *Client) AddFault(ctx context.Context, f NetworkFault) (Fault, error) {
 	return call[Fault](ctx, c, http.MethodPost, "/faults", f)
 }
 
+// LacksLists reports whether the server is of a release in which the end of a network fault cannot be a list. It
+// returns false if the server does not describe its API.
+func (c *Client) LacksLists(ctx context.Context) bool {
+	type schema struct{ Properties map[string]json.RawMessage }
+	type document struct {
+		Components struct{ Schemas map[string]schema }
+	}
+	api, err := call[document](ctx, c, http.MethodGet, "/openapi.json", nil)
+	return err == nil && api.Components.Schemas["Fault"].Properties["links"] == nil
+}
+
 // RemoveFault removes one fault of any kind, and returns it.
 func (c *Client) RemoveFault(ctx context.Context, id string) (Fault, error) {
 	return call[Fault](ctx, c, http.MethodDelete, "/faults/"+url.PathEscape(id), nil)

@@ -55,6 +55,8 @@ type Fault struct {
 	Remove string `json:"remove"`
 	// the command that removes the fault
 	Command string `json:"command"`
+	// only from POST /faults with a list: the fault of each link. The other fields repeat the first
+	Links []Fault `json:"links,omitempty"`
 
 	remove func(request) error
 }
@@ -67,7 +69,7 @@ type Faults struct {
 // Heal selects what to heal. By default, that is all network faults, fault rules and Regions that
 // were stopped with POST /regions/{region}/stop.
 type Heal struct {
-	// remove only the network faults between these two Regions or nodes
+	// remove only the network faults between these two Regions, nodes or lists of them
 	Between []string `json:"between,omitempty"`
 	// also start and resume all nodes and replication, and restore the settings from startup
 	All bool `json:"all,omitempty"`
@@ -274,11 +276,7 @@ func (s *Server) heal(r request, h Heal) (none, error) {
 		if len(h.Between) != 2 || h.All {
 			return none{}, invalid("between must list two Regions or nodes, and cannot be used with all")
 		}
-		r, a, b, err := s.resolvePair(r, h.Between[0], h.Between[1])
-		if err != nil {
-			return none{}, err
-		}
-		return none{}, r.cluster.Heal(r.Context(), a, b)
+		return none{}, s.healBetween(r, h.Between[0], h.Between[1])
 	}
 	// Heal the network first, because a node is not ready until it can reach its leader.
 	const anywhere = ""

@@ -102,6 +102,7 @@ func TestRoutesStartRegionsOnDemand(t *testing.T) {
 	a.want("POST /faults", `{"kind": "delay", "a": "us-east-1", "b": "us-west-1"}`, 400, "latency")
 	for region, c := range map[string][2]string{
 		"us-west-1":      {"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "REGION/1"}`},
+		"ca-central-1":   {"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "eu-west-1,REGION"}`},
 		"us-west-2":      {"POST /partitions", `{"regions": ["REGION", "us-east-1"]}`},
 		"us-east-2":      {"DELETE /partitions?regions=us-east-1,REGION", ""},
 		"eu-west-2":      {"POST /heal", `{"between": ["us-east-1", "REGION"]}`},

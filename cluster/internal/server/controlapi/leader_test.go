@@ -61,10 +61,6 @@ func TestRolesNameNodes(t *testing.T) {
 			}
 		}
 
-		_, err := direct.AddFault(ctx, controlapi.NetworkFault{Kind: "partition", A: east + "/majority", B: east})
-		if err == nil || !strings.Contains(err.Error(), "several nodes") {
-			t.Errorf("a partition of a majority returned %v, want a rejection", err)
-		}
 		for _, command := range []string{"start", "resume"} {
 			_, err := direct.OnNodes(ctx, command, east+"/follower")
 			if err == nil || !strings.Contains(err.Error(), "write "+east) {
@@ -72,7 +68,7 @@ func TestRolesNameNodes(t *testing.T) {
 			}
 		}
 
-		_, err = direct.AddFault(ctx, controlapi.NetworkFault{Kind: "partition", A: east + "/follower", B: east})
+		_, err := direct.AddFault(ctx, controlapi.NetworkFault{Kind: "partition", A: east + "/follower", B: east})
 		kmstest.OK(t, err)
 		kill("/follower", l.Followers[0]) // although it is isolated
 		if got, err := c.Client().ResolveLeader(ctx, east+"/follower"); got != l.Followers[1] {

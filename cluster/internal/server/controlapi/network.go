@@ -12,10 +12,11 @@ import (
 )
 
 // NetworkFault disturbs the traffic between two Regions or nodes. It replaces an earlier fault of
-// the same kind, endpoints and direction.
+// the same kind, endpoints and direction. Each end can be a list with commas, or REGION/majority,
+// which injects one fault for each link. A Region then means its nodes that the other end does not name.
 type NetworkFault struct {
 	Kind        fault.Kind `json:"kind"`                  // partition, delay, drop or duplicate
-	A           string     `json:"a"`                     // a Region, or a node: us-east-1/2, /leader or /follower
+	A           string     `json:"a"`                     // a Region, a node (us-east-1/2), a role, or a list
 	B           string     `json:"b"`                     // like a
 	OneWay      bool       `json:"oneWay,omitempty"`      // affect only traffic from a to b
 	Latency     string     `json:"latency,omitempty"`     // for delay: the latency to add
@@ -25,7 +26,7 @@ type NetworkFault struct {
 }
 
 // rule validates f, a network fault to inject between A and B, and converts it to a rule that begins at now. The
-// rule expires after f.For, if that is set.
+// rule expires after f.For, if that is set, and has the ends as they were written.
 func (f NetworkFault) rule(now time.Time) (fault.Rule, error) {
 	rule := fault.Rule{Kind: f.Kind, A: f.A, B: f.B, OneWay: f.OneWay, P: f.Probability}
 	var lifetime time.Duration
@@ -51,7 +52,7 @@ func (f NetworkFault) rule(now time.Time) (fault.Rule, error) {
 	if lifetime > 0 {
 		rule.Until = now.Add(lifetime)
 	}
-	if err := rule.Validate(); err != nil {
+	if err := faultspec.ValidateRule(rule); err != nil {
 		return rule, invalid("%v", err)
 	}
 	spec := faultspec.Lookup(string(f.Kind))
@@ -70,90 +71,102 @@ func (s *Server) addNetworkFault(r request, f NetworkFault) (Fault, error) {
 	if _, err := f.rule(time.Now()); err != nil { // before a Region is started for it
 		return Fault{}, err
 	}
-	r, a, b, err := s.resolvePair(r, f.A, f.B)
+	r, ends, err := s.expand(r, f.A, f.B)
 	if err != nil {
 		return Fault{}, err
 	}
-	f.A, f.B = a, b
-	rule, err := f.rule(time.Now())
+	template, err := f.rule(time.Now())
 	if err != nil {
 		return Fault{}, err
 	}
-	added := networkFault(rule).withRemoval()
-
-	// Repeating another test's two-way fault with its ends swapped must not change how it is listed.
 	active, err := r.cluster.Client().Faults()
 	if err != nil {
 		return Fault{}, err
 	}
-	swapped := rule
-	swapped.A, swapped.B = rule.B, rule.A
-	if !rule.OneWay && slices.Contains(active, swapped) {
-		rule = swapped
+
+	rules := ends.Rules(template)
+	var links []Fault
+	for i, rule := range rules {
+		links = append(links, networkFault(rule).withRemoval())
+		// Repeating another test's two-way fault with its ends swapped must not change how it is listed.
+		swapped := rule
+		swapped.A, swapped.B = rule.B, rule.A
+		if !rule.OneWay && slices.Contains(active, swapped) {
+			rules[i] = swapped
+		}
 	}
-	return added, r.cluster.AddFault(r.Context(), rule)
+	added := links[0]
+	if faultspec.HasList(f.A, f.B) {
+		added.Links = links
+	}
+	return added, r.cluster.AddFaults(r.Context(), rules...)
 }
 
-// resolvePair resolves the two ends of a link to Regions or nodes. It stops at the first error, so
-// that a name given twice is not reported twice.
-func (s *Server) resolvePair(r request, first, second string) (_ request, a, b string, err error) {
-	r, err = s.withRegions(r, first, second)
-	if err != nil {
-		return r, "", "", err
+// expand returns the links between the two ends of a network fault, and starts their Regions on demand.
+func (s *Server) expand(r request, a, b string) (request, faultspec.Expansion, error) {
+	if err := faultspec.CheckEnds(a, b); err != nil {
+		return r, faultspec.Expansion{}, invalid("%v", err)
 	}
-	a, err = r.cluster.Client().ResolveLeader(r.Context(), first)
+	r, err := s.withRegions(r, faultspec.Members(a, b)...)
 	if err != nil {
-		return r, "", "", err
+		return r, faultspec.Expansion{}, err
 	}
-	b, err = r.cluster.Client().ResolveLeader(r.Context(), second)
-	return r, a, b, err
+	ends, err := faultspec.Expand(r.Context(), a, b, r.cluster.Client().Resolve)
+	if _, ok := errors.AsType[faultspec.EndsError](err); ok {
+		err = invalid("%v", err)
+	}
+	return r, ends, err
+}
+
+// healBetween removes the network faults on the links between two ends.
+func (s *Server) healBetween(r request, a, b string) error {
+	if err := faultspec.CheckHeal(a, b); err != nil {
+		return invalid("%v", err)
+	}
+	r, ends, err := s.expand(r, a, b)
+	if err != nil {
+		return err
+	}
+	return r.cluster.RemoveFaults(r.Context(), func(f fault.Rule) bool { return ends.Joins(f.A, f.B) })
 }
 
 func (s *Server) addPartition(r request, p Partition) (Partition, error) {
 	if len(p.Regions) != 2 || p.Regions[0] == p.Regions[1] {
 		return p, invalid("regions must list two different Regions")
 	}
+	if faultspec.HasList(p.Regions...) {
+		return p, invalid("regions must list two single Regions: for a list at either end, use POST /faults")
+	}
 	partition := NetworkFault{Kind: fault.Partition, A: p.Regions[0], B: p.Regions[1], OneWay: p.OneWay}
 	_, err := s.addNetworkFault(r, partition)
 	return p, err
 }
 
-func partitions(r request) ([]fault.Rule, error) {
-	active, err := r.cluster.Client().Faults()
-	return slices.DeleteFunc(active, func(f fault.Rule) bool { return f.Kind != fault.Partition }), err
-}
-
 func listPartitions(r request, _ none) (Partitions, error) {
-	active, err := partitions(r)
+	active, err := r.cluster.Client().Faults()
 	list := []Partition{}
 	for _, f := range active {
-		list = append(list, Partition{Regions: []string{f.A, f.B}, OneWay: f.OneWay})
+		if f.Kind == fault.Partition {
+			list = append(list, Partition{Regions: []string{f.A, f.B}, OneWay: f.OneWay})
+		}
 	}
 	return Partitions{list}, err
 }
 
 // removePartitions leaves the other faults on the same links active.
 func (s *Server) removePartitions(r request, _ none) (none, error) {
-	active, err := partitions(r)
-	if err != nil {
-		return none{}, err
-	}
+	onLink := func(a, b string) bool { return true }
 	if query := r.URL.Query(); query.Has("regions") {
 		pair := strings.Split(query.Get("regions"), ",")
-		if len(pair) != 2 || slices.Contains(pair, "") {
+		if len(pair) != 2 || slices.Contains(pair, "") || faultspec.HasList(pair...) {
 			return none{}, invalid("regions must name two Regions, such as us-east-1,eu-west-1")
 		}
-		var a, b string
-		r, a, b, err = s.resolvePair(r, pair[0], pair[1])
+		reloaded, ends, err := s.expand(r, pair[0], pair[1])
 		if err != nil {
 			return none{}, err
 		}
-		active = slices.DeleteFunc(active, func(f fault.Rule) bool {
-			return (f.A != a || f.B != b) && (f.A != b || f.B != a)
-		})
+		r, onLink = reloaded, ends.Joins
 	}
-	for _, f := range active {
-		err = errors.Join(err, r.cluster.RemoveFault(r.Context(), f.ID()))
-	}
-	return none{}, err
+	matches := func(f fault.Rule) bool { return f.Kind == fault.Partition && onLink(f.A, f.B) }
+	return none{}, r.cluster.RemoveFaults(r.Context(), matches)
 }

@@ -159,7 +159,10 @@ func (g generator) schema(t reflect.Type) object {
 		default: // type names repeat across packages
 			name = strings.ToUpper(pkg[:1]) + pkg[1:] + name
 		}
-		g.schemas[name] = g.structSchema(t)
+		if g.schemas[name] == nil {
+			g.schemas[name] = object{} // ends the recursion of a type that contains itself
+			g.schemas[name] = g.structSchema(t)
+		}
 		return object{"$ref": "#/components/schemas/" + name}
 	default:
 		g.t.Fatalf("cannot describe the type %v", t)

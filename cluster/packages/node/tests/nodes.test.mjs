@@ -75,6 +75,13 @@ test("invalid options of a cluster are rejected", async () => {
   await assert.rejects(start({ nodes: 3, flags: ["--fixed-ids=a"] }), /meridian up exited.*it is a flag of .*serve/s);
 });
 
+test("a partition takes no list", async (t) => {
+  const meridian = await forTest(t, { private: true, regions: [us, "eu-west-1"] });
+  for (const list of [`${us},us-west-2`, `${us}/majority`]) {
+    await assert.rejects(meridian.partition("eu-west-1", list), /takes no list/);
+  }
+});
+
 test("a timed partition does not become permanent", async (t) => {
   const meridian = await forTest(t, { private: true, regions: [us, "eu-west-1"] });
   const before = await meridian.run("faults");

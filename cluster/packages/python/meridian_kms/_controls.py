@@ -116,6 +116,9 @@ class Controls:
         """Block replication between two Regions, or only from a to b. Both keep serving requests."""
         if a == b:
             raise ControlError(f"a partition needs two different Regions, got {a} twice", 400)
+        # A list would inject several faults, and only one would be undone.
+        if any("," in str(end) or str(end).endswith("/majority") for end in (a, b)):
+            raise ControlError(f"a partition takes no list, got {a} and {b}: partition each link by itself", 400)
         # An earlier partition remains, unless it has an expiry, which adding it again removes.
         before = {fault["id"] for fault in self._request("GET", "/faults")["faults"] if "until" not in fault}
         added = self._request("POST", "/faults", {"kind": "partition", "a": a, "b": b, "oneWay": one_way})["id"]

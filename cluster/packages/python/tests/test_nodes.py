@@ -168,6 +168,13 @@ def test_nodes_must_be_a_positive_number(nodes):
 
 
 @pytest.mark.meridian(private=True, regions=[US, EU])
+def test_partition_takes_no_list(meridian):
+    for end in (f"{US},us-west-2", f"{US}/majority"):
+        with pytest.raises(ControlError, match="takes no list"):
+            meridian.partition(EU, end)
+
+
+@pytest.mark.meridian(private=True, regions=[US, EU])
 def test_timed_partition_does_not_become_permanent(meridian):
     before = meridian.run("faults")
     meridian.run("partition", US, EU, "--for", "1h")

@@ -54,6 +54,10 @@ final class Faults {
         if (a.equals(b)) {
             throw new MeridianException("a partition needs two different Regions, got " + a + " twice", 400);
         }
+        if (isList(a) || isList(b)) { // it would inject several faults, and only one would be undone
+            throw new MeridianException(
+                    "a partition takes no list, got " + a + " and " + b + ": partition each link by itself", 400);
+        }
         List<Json> before = api.send("GET", "/faults").get("faults").items();
         Json added = api.send("POST", "/faults", Map.of("kind", "partition", "a", a, "b", b, "oneWay", oneWay));
         String id = added.get("id").text();
@@ -62,6 +66,10 @@ final class Faults {
         if (before.stream().filter(permanent).noneMatch(fault -> fault.has("id", id))) {
             undoNetwork.push(() -> remove(id));
         }
+    }
+
+    private static boolean isList(String end) {
+        return end.contains(",") || end.endsWith("/majority");
     }
 
     private void remove(String faultId) {

@@ -30,6 +30,15 @@ class NodesTest {
 
     @Test
     @MeridianTest(privateServer = true)
+    void partitionTakesNoList(Meridian meridian) {
+        for (String end : List.of(US + ",us-west-2", US + "/majority")) {
+            Executable partition = () -> meridian.partition("eu-west-1", end);
+            assertMentions("takes no list", assertThrows(MeridianException.class, partition));
+        }
+    }
+
+    @Test
+    @MeridianTest(privateServer = true)
     void timedPartitionDoesNotBecomePermanent(Meridian meridian) {
         ControlApi api = new ControlApi(meridian.endpoint() + "/_meridian/v1", "");
         Json before = api.send("GET", "/faults");

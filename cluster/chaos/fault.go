@@ -109,8 +109,12 @@ var placeSyntax = regexp.MustCompile(`^[a-zA-Z][\w-]*(/\w+)?$`)
 // cluster.
 func (f Fault) checkPlaces() error {
 	forms := f.spec().Targets.Forms
+	hasList := f.spec().TakesLists() && faultspec.HasList(f.Places...) // which may repeat a member
+	if hasList {
+		forms = faultspec.AnyForm
+	}
 	takesOneNode := forms&faultspec.Node != 0 && forms&faultspec.Majority == 0
-	for i, p := range f.Places {
+	for i, p := range f.members() {
 		form := faultspec.FormOf(p)
 		switch {
 		case len(p) > 100 || !placeSyntax.MatchString(p):
@@ -122,11 +126,19 @@ func (f Fault) checkPlaces() error {
 			return fmt.Errorf("fault %s cannot target a majority: %w", f.spec().Spelling(), noderole.CheckSingle(p))
 		case form&forms == 0:
 			return fmt.Errorf("fault %s cannot target %s", f.spec().Spelling(), p)
-		case form != faultspec.Region && slices.Contains(f.Places[:i], p):
+		case !hasList && form != faultspec.Region && slices.Contains(f.Places[:i], p):
 			return fmt.Errorf("target %s is given twice: name different nodes", p)
 		}
 	}
 	return nil
+}
+
+// members returns the fault's targets, with each list replaced by its members.
+func (f Fault) members() []string {
+	if !f.spec().TakesLists() {
+		return f.Places
+	}
+	return faultspec.Members(f.Places...)
 }
 
 // splitsRegion reports whether the fault is on the links among all nodes of one Region.
@@ -138,7 +150,7 @@ func (f Fault) splitsRegion() bool {
 // faults on inter-Region links and for cluster-wide faults.
 func (f Fault) regions() (names []string) {
 	exclusive := f.spec().Exclusive || f.splitsRegion()
-	for _, p := range f.Places {
+	for _, p := range f.members() {
 		if exclusive || faultspec.FormOf(p) != faultspec.Region {
 			names = append(names, regionOf(p))
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -89,16 +90,22 @@ func (inj *injector) clog(f Fault, nodes []string) (err error) {
 	return errors.Join(err, inj.during(left, inj.rulesOn(stall, stalled), inj.rulesOff(stall, slow, stalled)))
 }
 
-// linksOfPair returns the links that separate a node and a random other one from the rest of their Region.
-func (inj *injector) linksOfPair(nodes []string) (links []link) {
+// divide partitions a node and a random other one from the rest of their Region, if it has a rest.
+func (inj *injector) divide(f Fault, nodes []string) error {
 	region, _ := inj.c.File.Region(regionOf(nodes[0]))
-	rest := slices.DeleteFunc(region.Names(), func(name string) bool { return name == nodes[0] })
-	r := newRand(inj.a.Fault.seed(), streamLinks)
-	r.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
-	for i := 1; i < len(rest); i++ {
-		links = append(links, link{nodes[0], rest[i]}, link{rest[0], rest[i]})
+	others := slices.DeleteFunc(region.Names(), func(name string) bool { return name == nodes[0] })
+	if len(others) < 2 {
+		sleep(inj.ctx, f.For)
+		return nil
 	}
-	return links
+	r := newRand(f.seed(), streamLinks)
+	r.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	ends, err := faultspec.Expand(inj.cleanupCtx, nodes[0]+","+others[0], region.Name, inj.c.Client().Resolve)
+	if err != nil {
+		return err
+	}
+	partition := fault.Rule{Kind: fault.Partition}
+	return inj.during(f.For, inj.rulesOn(partition, ends.Links...), inj.rulesOff(partition, ends.Links...))
 }
 
 // Limits of a reelect fault. Each election is won by the former leader about half of the time.

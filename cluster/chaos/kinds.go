@@ -10,7 +10,8 @@ import (
 type Kind string
 
 // Fault kinds. A fault's target is a Region, a node (us-east-1/2), the Raft leader (us-east-1/leader), a follower
-// (us-east-1/follower), or the leader plus enough followers to form a majority (us-east-1/majority).
+// (us-east-1/follower), or the leader plus enough followers to form a majority (us-east-1/majority). Each end of
+// Cut, OneWay, Delay, Drop and Duplicate can also be a list of these, with commas.
 const (
 	Kill       Kind = "kill"
 	Pause      Kind = "pause"

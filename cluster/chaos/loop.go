@@ -88,7 +88,7 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 
 func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 	for _, a := range faults {
-		explains := a.Fault.costsQuorum(region, nodes) || a.Fault.failsRequestsIn(region)
+		explains := a.Fault.costsQuorum(region, nodes) || a.halves(region, nodes) || a.Fault.failsRequestsIn(region)
 		explains = explains || overlapsAnother(a, faults, region)
 		over := f.Start > a.End+int64(recoveryGrace)
 		// Later faults can delay the return of an emptied Region's keys.

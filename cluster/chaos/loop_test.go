@@ -49,3 +49,14 @@ func TestSimulatedFaultsExcuseDecryptFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnEvenSplitExcusesDecryptFailures(t *testing.T) {
+	f := Fault{Kind: Cut, Places: []string{"a/1,a/2", "a/3,a/4"}}
+	links := []link{{"a/1", "a/3"}, {"a/1", "a/4"}, {"a/2", "a/3"}, {"a/2", "a/4"}}
+	applied := []Applied{{Fault: f, End: 10, links: links}}
+	for voters, want := range map[int]bool{3: false, 4: true, 5: false} { // of three, a/4 is a read replica
+		if got := isExcused(LoopFailure{Start: 1, End: 2}, "a", applied, voters); got != want {
+			t.Errorf("with %d voters, the failure is excused: %t, want %t", voters, got, want)
+		}
+	}
+}

@@ -112,7 +112,12 @@ func sourceOf(entry Fault, scheduled []scheduledFault) *scheduledFault {
 func (s *scheduledFault) canLog(entry Fault) bool {
 	spec := s.spec()
 	isMissing := func(place string) bool { return place != entry.subject.A && place != entry.subject.B }
+	isNamed := func(end string) bool {
+		return slices.Contains(s.places, end) || slices.Contains(s.places, layout.RegionOf(end))
+	}
 	switch {
+	case spec.Network != "" && len(s.places) > 2: // of the links between two lists
+		return entry.Kind == spec.Network && isNamed(entry.subject.A) && isNamed(entry.subject.B)
 	case spec.IsRule:
 		return entry.Kind == faultlog.Request && entry.subject.Effect == spec.Name
 	case spec.Network != "" || spec.Name == "flap": // of the link between its two places

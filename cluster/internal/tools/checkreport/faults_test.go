@@ -105,6 +105,24 @@ func TestScheduledFaultHasOneNameAndTime(t *testing.T) {
 	}
 }
 
+func TestFaultWithAListIsShownOnce(t *testing.T) {
+	split := history.ScheduledFault{Text: "cut a/1,a/2 a for 5s", Kind: "cut", Targets: []string{"a/1", "a/2", "a"}}
+	h := &history.History{Header: history.Header{Detail: history.Detail}, Marks: []history.Mark{
+		split.Mark(1),
+		{Text: "begun: first link", At: 2, Kind: "partition", ID: 1, Subject: history.Subject{A: "a/1", B: "a/3"}},
+		{Text: "begun: second link", At: 2, Kind: "partition", ID: 2, Subject: history.Subject{A: "a/2", B: "a/3"}},
+		{Text: "begun: another fault", At: 3, Kind: "partition", ID: 3, Subject: history.Subject{A: "a/1", B: "b"}},
+	}}
+	shown, _ := faultsOf(h, 10)
+	var got []string
+	for _, f := range shown {
+		got = append(got, f.Text)
+	}
+	if want := []string{split.Text, "another fault"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestScheduledFaultsEndAtTheirOwnMarks(t *testing.T) {
 	got, _ := faultsOf(reread(t, &history.History{Marks: []history.Mark{
 		{Text: "begun: cut a b", At: 1},

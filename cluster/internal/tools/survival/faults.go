@@ -25,7 +25,7 @@ type injection struct {
 
 // regionsOf returns the Regions that a fault names. There are none if it applies to the whole cluster.
 func regionsOf(f chaos.Fault) (regions []string) {
-	for _, place := range f.Places {
+	for _, place := range faultspec.Members(f.Places...) {
 		region, _, _ := strings.Cut(place, "/")
 		if !slices.Contains(regions, region) {
 			regions = append(regions, region)

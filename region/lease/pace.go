@@ -23,11 +23,11 @@ type pace struct {
 	known uint64        // latest announced log record that it has acknowledged
 	rtt   time.Duration // latest round-trip time
 	timed time.Duration // when rtt was measured
-	late  bool          // rtt was late
 
 	score   int  // from 0 to slowScore
 	lagging bool // score has reached slowScore since it was last 0
 
+	burst    time.Duration // what the late acknowledgments since the last prompt one have added to stalled
 	stalled  time.Duration // level of the leaky bucket
 	stalling bool          // the bucket has been full since it was last half empty
 }
@@ -63,16 +63,19 @@ func (p *pace) updateScore(late bool) {
 	}
 }
 
-// updateStalls counts only the first of consecutive late acknowledgments as a stall. The others were queued behind
-// it, or come from a node that is always slow, which must regain its lease as soon as its score allows.
+// updateStalls adds the time that a write waited for a late acknowledgment to the bucket. Consecutive late ones add at
+// most one lease, so a node that is always slow does not fill it, and regains its lease as soon as its score allows.
 func (p *pace) updateStalls(late bool, now time.Duration) {
-	p.stalled = max(p.stalled-(now-p.timed)/stallShare, 0)
-	if late && !p.late {
-		writeDelay := min(p.rtt, Length) // a write waits no longer than the lease lasts
-		p.stalled = min(p.stalled+writeDelay, stallCapacity)
-	}
+	elapsed := now - p.timed
 	p.timed = now
-	p.late = late
+	p.stalled = max(p.stalled-elapsed/stallShare, 0)
+	if late {
+		wait := min(p.rtt, elapsed, Length-p.burst) // messages that were queued together count once
+		p.burst += wait
+		p.stalled = min(p.stalled+wait, stallCapacity)
+	} else {
+		p.burst = 0
+	}
 
 	switch {
 	case p.stalled == stallCapacity:

@@ -146,3 +146,35 @@ func TestStallingNodeRecovers(t *testing.T) {
 		t.Error("c got no lease 4s after its last stall")
 	}
 }
+
+// Under a tight CPU quota, a node may acknowledge only one or two writes between stalls.
+func TestConsecutiveStallsAddUp(t *testing.T) {
+	l := newLeader()
+	for range 30 {
+		l.write(1, 0, 0, 60*time.Millisecond)
+		l.write(1, 0, 0, 100*time.Millisecond)
+		l.write(100, 0, 0, 0)
+	}
+	if l.grants("c") {
+		t.Error("c got a lease although writes waited for it for 60% of the time")
+	}
+}
+
+// The writes that were announced during one stall are acknowledged together.
+func TestQueuedAcknowledgmentsCountOnce(t *testing.T) {
+	l := newLeader()
+	for range 30 {
+		var queued []NodeMessage
+		for range 200 {
+			l.write(1, 0, 0, -1)
+			queued = append(queued, NodeMessage{Echo: l.stamp, Known: l.seq})
+		}
+		for _, ack := range queued {
+			l.Receive(l.streams["c"], ack, l.now)
+		}
+		l.write(800, 0, 0, 0)
+	}
+	if !l.grants("c") {
+		t.Error("c got no lease although it stalled for only 20% of the time")
+	}
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node"
 )
 
 // connectTimeout limits the wait for [Options.ConnectRegions].
@@ -30,9 +29,8 @@ type Options struct {
 
 // InProcess starts a temporary cluster inside the current process. Close stops and deletes it.
 func InProcess(ctx context.Context, o Options) (*World, error) {
-	config := &embedded.Config{Console: o.Console}
+	config := &embedded.Config{Console: o.Console, EagerLinks: o.ConnectRegions}
 	config.Regions, config.Nodes = o.Regions, o.Nodes
-	config.RunNode = embedded.RunNode(func(c *node.Config) { c.EagerLinks = o.ConnectRegions })
 	if len(o.Regions) == 0 {
 		config.Regions = cluster.DefaultRegions()
 	}

@@ -53,6 +53,8 @@ type Config struct {
 
 	// RunNode runs a node until ctx is canceled. Nil means [RunNode].
 	RunNode func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error
+	// EagerLinks sets [node.Config.EagerLinks], if RunNode is nil.
+	EagerLinks bool
 	// Network, if not nil, replaces TCP and the socket for commands. Virtual-time tests set it.
 	Network network.Network
 
@@ -129,7 +131,7 @@ func (c *Config) load() (err error) {
 		c.Note = func(string, ...any) {}
 	}
 	if c.RunNode == nil {
-		c.RunNode = RunNode(func(*node.Config) {})
+		c.RunNode = RunNode(func(n *node.Config) { n.EagerLinks = c.EagerLinks })
 	}
 	return nil
 }

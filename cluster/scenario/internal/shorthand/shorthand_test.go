@@ -45,6 +45,7 @@ var valid = []testCase{
 	{tags, "[{TagKey=a # b}\n]", `[{"TagKey":"a # b"}]`},
 	{constraints, "{EncryptionContextSubset=\na=b,c=d}", `{"EncryptionContextSubset":{"a":"b","c":"d"}}`},
 	{constraints, `EncryptionContextSubset={SourceArn=x}`, `{"EncryptionContextSubset":{"SourceArn":"x"}}`},
+	{reflect.TypeFor[map[string]map[string]string](), `a=b=c`, `{"a":{"b":"c"}}`},
 	{recursive, `[[[[[[[[[]]]]]]]]]`, `[[[[[[[[[]]]]]]]]]`},
 }
 

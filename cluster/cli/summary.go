@@ -18,6 +18,7 @@ const (
 	maxSummaryLines = 10
 	summaryWidth    = 120
 	maxDetailLines  = 4 // for one checker
+	minCauseLines   = 2 // of details for the first checker, however many have failed
 	detailIndent    = "    "
 	maxNamedNodes   = 3  // for one checker
 	shortKeyWidth   = 13 // in the details, whose heading has the whole ID
@@ -41,21 +42,25 @@ func (a *app) showWithSummary(v any, body string, summary []string, closing stri
 }
 
 // summarize returns the findings of the checkers that did not pass, followed by footer, in at most maxSummaryLines.
-// Each checker gets a heading, and the lines that are left go to their details.
+// The first checker, which is the likeliest cause, gets a heading and details. The others get headings while those
+// fit, and the lines that are left go to details too.
 func summarize(verdicts []clients.Verdict, footer ...string) (lines []string) {
 	findings := findingsOf(verdicts)
 	room := maxSummaryLines - len(footer)
-	if len(findings) > room {
-		shown := room - 1
+	if len(findings)+minCauseLines > room {
+		room-- // for the list of the other checkers
+		shown := room - minCauseLines
 		footer = append([]string{listCheckers(findings[shown:])}, footer...)
 		findings = findings[:shown]
-		room = shown
 	}
 
 	spare := room - len(findings)
 	for i, f := range findings {
 		remaining := len(findings) - i
 		share := min((spare+remaining-1)/remaining, maxDetailLines) // rounds up, in favor of the first
+		if i == 0 {
+			share = max(share, minCauseLines)
+		}
 		detail := wrapDetail(f.text, share)
 		spare -= len(detail)
 		lines = append(lines, f.heading())

@@ -107,6 +107,18 @@ func TestSummaryFitsAndNamesEveryChecker(t *testing.T) {
 	}
 }
 
+func TestSummaryKeepsTextOfFirstFinding(t *testing.T) {
+	cause := strings.Repeat("long ", 30) + "cause"
+	verdicts := []clients.Verdict{{Judge: "exits", Violation: cause}}
+	for n := range 20 {
+		verdicts = append(verdicts, clients.Verdict{Judge: fmt.Sprintf("c%02d", n), Violation: "a symptom"})
+		lines := summarize(verdicts, "one footer", "another")
+		if got := strings.Join(strings.Fields(lines[1]+lines[2]), " "); got != cause {
+			t.Errorf("with %d checkers, the first has the text %q, want %q", len(verdicts), got, cause)
+		}
+	}
+}
+
 func TestSummaryPrecedesTheLastLine(t *testing.T) {
 	var both, stdout, stderr strings.Builder
 	show := func(a *app) {

@@ -4,7 +4,7 @@
 // The log has the order and the exact Region time of every write, so this checker needs no knowledge of the faults.
 // It replays each Region's log, and checks that:
 //   - right after a write, its key is as the request asked (requests.go);
-//   - a client received the response that the log has (response.go);
+//   - a client received the response that the log has, and a session token that covers the write (response.go);
 //   - a Region does what another asks of it, unless it has a cause to refuse (crossregion.go);
 //   - a Region consents to nothing that its key policy certainly denies (consent.go);
 //   - scheduled work is never early, and none is overdue once the Regions have converged (scheduled.go).
@@ -94,6 +94,7 @@ type trackedWrite struct {
 // An execution is a place in the log at which a write was applied.
 type execution struct {
 	seq   uint64 // of the log record
+	life  uint64 // the Region's recovery epoch at that record
 	reply []byte
 }
 
@@ -149,7 +150,8 @@ func (r *replay) applyCommand(record *Record, c command) {
 		return
 	}
 
-	w.executions = append(w.executions, execution{record.Seq, c.reply})
+	life := keyengine.NewView(&r.state, r.place).Life()
+	w.executions = append(w.executions, execution{record.Seq, life, c.reply})
 	effect, err := r.newEffect(w, record, c.reply)
 	r.applyEvents(record, c)
 	r.noteRequestedMove(w, c)

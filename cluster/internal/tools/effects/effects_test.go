@@ -2,6 +2,7 @@ package effects
 
 import (
 	"bytes"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -95,6 +96,42 @@ func TestResponseDiffersFromLog(t *testing.T) {
 		"that a recovery discarded":      {unjudged: lostRecord, edit: recovery(2, 0)},
 		"before the discarded records":   {violation: differs, edit: recovery(2, 1)},
 		"in the life after the recovery": {violation: differs, edit: recovery(1, 0)},
+	})
+}
+
+func TestSessionTokenCoversWrite(t *testing.T) {
+	const precedes = `response to DisableKey of key \S+ has the session token us-east-1.1.\d+, which precedes its log record`
+	shift := func(by int) func(*editor) {
+		return func(e *editor) {
+			record, _ := e.first("DisableKey")
+			e.write("DisableKey").attempts[0].position.Seq = uint64(int(record.Seq) + by)
+		}
+	}
+	// retry adds a second attempt, and shifts the token of one of the two.
+	retry := func(shifted int) func(*editor) {
+		return func(e *editor) {
+			w := e.write("DisableKey")
+			w.attempts = append(w.attempts, w.attempts[0])
+			w.attempts[shifted].position.Seq = 1
+		}
+	}
+	runCases(t, map[string]testCase{
+		"before the record":   {violation: precedes, edit: shift(-1)},
+		"at the record":       {edit: shift(0)},
+		"after the record":    {edit: shift(1)},
+		"of a retry":          {violation: precedes, edit: retry(1)},
+		"from before a reset": {edit: retry(0)},
+		"without a response":  {edit: func(e *editor) { e.write("DisableKey").attempts[0] = attempt{} }},
+		"of a rejected retry": {edit: func(e *editor) {
+			retry(1)(e)
+			e.write("DisableKey").attempts[1].status = http.StatusBadRequest
+		}},
+		"from before a recovery": {edit: func(e *editor) {
+			shift(-1)(e)
+			record, _ := e.first("DisableKey")
+			begin := &e.Logs[east][record.Seq-2]
+			begin.commands = append(begin.commands, command{events: []keyengine.Event{keyengine.LifeBegun{Life: 2}}})
+		}},
 	})
 }
 

@@ -21,6 +21,7 @@ func (r *replay) checkResponses(w *trackedWrite) {
 	if len(w.executions) == 0 { // whether that is right is a question for the checker "logged"
 		return
 	}
+	r.checkToken(w)
 	for _, a := range w.attempts {
 		explains := func(e execution) bool { return sameResult(e.reply, a.response) }
 		if a.status != http.StatusOK || slices.ContainsFunc(w.executions, explains) {
@@ -34,6 +35,20 @@ func (r *replay) checkResponses(w *trackedWrite) {
 		r.report(a.end, "the response to %s differs from that in log record %d", w.named(a.response), seq)
 	}
 	r.verdict.Checked++
+}
+
+// checkToken checks that the session token of a success covers the write's log record. Otherwise a node that lags
+// would accept the token, and the client would not read its own write.
+//
+// If a recovery or a reset discards the record, another attempt can write it again at a later position. So this checks
+// only the last attempt, whose token the client keeps, and no token of an earlier life.
+func (r *replay) checkToken(w *trackedWrite) {
+	a, first := w.attempts[len(w.attempts)-1], w.executions[0]
+	sameLog := a.position.Life >= first.life
+	if a.status == http.StatusOK && sameLog && a.position.Seq < first.seq {
+		r.report(a.end, "the response to %s has the session token %s, which precedes its log record %d",
+			w.named(a.response), a.position, first.seq)
+	}
 }
 
 // checkUnidentified checks a command that matches no recorded write. If a client of the run sent it, it is stored

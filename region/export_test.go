@@ -86,3 +86,6 @@ func (r *Region) WhileUsing(call *kmsapi.Call, keyID string, f func()) error {
 		return m.Use(func([]byte) error { f(); return nil })
 	})
 }
+
+// ShareStripe reports whether a read of one subject waits for the announced writes to the other.
+func ShareStripe(a, b keyengine.Subject) bool { return stripe(a) == stripe(b) }

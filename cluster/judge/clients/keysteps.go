@@ -124,8 +124,9 @@ func (a *analysis) addError(r *request, m *member) {
 		return
 	}
 	m.object.add(s)
-	if need == missing && a.detailed && r.strong() && r.End < m.family.guaranteedUntil { // aliases go with their key
+	if need == missing && a.detailed && r.strong() && r.End < m.family.guaranteedUntil { // they go with their key
 		a.aliasesOf(m.family.owner, m).addOmissionOfAll(r)
+		a.grantsOf(m).addOmissionOfAll(r)
 	}
 }
 
@@ -279,6 +280,9 @@ func (a *analysis) addReplications(m *member) {
 			wasAbsent := stepOf(r).needing(missing)
 			wasAbsent.position = noPosition
 			m.object.add(wasAbsent)
+			if a.detailed { // unlike grants and tags, an alias belongs to the Region, so the birth does not reset it
+				a.aliasesOf(m.family.owner, m).addOmissionOfAll(r)
+			}
 		}
 		creation := stepOf(r).writing(r.Ask.Description)
 		creation.effect = replicate // changes the key state to Creating

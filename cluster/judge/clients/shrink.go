@@ -61,6 +61,10 @@ func dropReads(steps []*step, fails func([]*step) bool) []*step {
 func (f *findings) reportFailure(o *object, steps []*step) {
 	last := lastObservation(steps)
 	text := "no order of them explains why " + o.showStep(last, last.need != 0)
+	showsBoth := last.need != 0 && last.read != nil && last.read.value != ""
+	if showsBoth { // either the key state or the description may be the wrong one
+		text += " and " + o.showRead(last.read)
+	}
 	if write := lastWriteBefore(steps, last); write != nil {
 		text += " after " + o.showStep(write, last.need != 0)
 	}

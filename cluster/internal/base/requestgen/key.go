@@ -48,6 +48,7 @@ type Key struct {
 	added    []string            // the IDs of the materials that NewMaterial has imported, whose numbers count from 1
 	saved    map[string][]string // values from responses, oldest first, by the request field that takes them
 	wrapping map[string]Response // of GetParametersForImport, by Region
+	granted  map[string]string   // the Region of each grant, by its ID
 }
 
 // Primary returns the key's last known primary Region.
@@ -103,11 +104,32 @@ func (k *Key) saveOutputs(response Response) {
 func (k *Key) value(field string, pick int) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	values := k.saved[field]
+	return fromLatest(k.saved[field], pick)
+}
+
+func fromLatest(values []string, pick int) string {
 	if len(values) == 0 {
 		return ""
 	}
 	return values[len(values)-1-pick%len(values)]
+}
+
+// noteGrant notes the Region in which a grant was created.
+func (k *Key) noteGrant(id, region string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.granted == nil {
+		k.granted = map[string]string{}
+	}
+	k.granted[id] = region
+}
+
+// grantIn is like value for the saved IDs of one Region's grants.
+func (k *Key) grantIn(region string, pick int) string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	isForeign := func(id string) bool { return k.granted[id] != region }
+	return fromLatest(slices.DeleteFunc(slices.Clone(k.saved["GrantId"]), isForeign), pick)
 }
 
 func (k *Key) forget(field, value string) {

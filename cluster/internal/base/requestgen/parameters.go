@@ -25,8 +25,15 @@ var prerequisites = map[string]struct{ field, producer string }{
 // madeUp is well-formed as base64, as a grant ID and as a key material ID.
 var madeUp = strings.Repeat("a", 64)
 
-// saved returns the step's saved value of a field, or else a made-up one.
-func (b *builder) saved(field string) string { return cmp.Or(b.key.value(field, b.step.Pick), madeUp) }
+// saved returns the step's saved value of a field, or else a made-up one. A grant exists in one Region, so a request
+// names another Region's only if its own has none.
+func (b *builder) saved(field string) string {
+	value := cmp.Or(b.key.value(field, b.step.Pick), madeUp)
+	if field == "GrantId" {
+		return cmp.Or(b.key.grantIn(b.Region, b.step.Pick), value)
+	}
+	return value
+}
 
 // chooseOperation adapts the step's operation to the key (see [Step.Operation]), and adds the value that it needs.
 func (b *builder) chooseOperation() {
@@ -137,7 +144,7 @@ func (b *builder) addListing() {
 	case "ListKeys":
 		delete(in, "KeyId")
 	case "ListAliases":
-		if b.chance(0.5) {
+		if b.step.Variant != OneKey && b.chance(0.5) {
 			delete(in, "KeyId")
 		}
 	case "ListRetirableGrants":

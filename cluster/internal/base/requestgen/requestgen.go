@@ -83,6 +83,7 @@ const (
 	LatestMaterial                    // ImportKeyMaterial, DeleteImportedKeyMaterial: the material that was added last
 	AnyMaterial                       // ImportKeyMaterial: any material that was added
 	WithSettings                      // CreateKey, ReplicateKey: a description, tags and a policy
+	OneKey                            // ListAliases: only the key's aliases
 )
 
 // maxPages limits the requests for one list, which is long in a cluster that has other keys.
@@ -197,6 +198,9 @@ func (b *builder) send(ctx context.Context) Response {
 	name, _ := b.Input["KeyId"].(string)
 	if !strings.Contains(name, "alias/") || b.g.Unusual {
 		b.key.saveOutputs(response)
+	}
+	if b.Operation == "CreateGrant" {
+		b.key.noteGrant(response.Text("GrantId"), b.Region)
 	}
 	removesGrant := b.Operation == "RevokeGrant" || b.Operation == "RetireGrant"
 	if removesGrant && b.chance(0.75) { // a few stay, so that some requests name a grant that is gone

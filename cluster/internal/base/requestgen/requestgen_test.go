@@ -250,3 +250,21 @@ func TestByARN(t *testing.T) {
 		t.Errorf("the key has %d ciphertexts, want %d, because the alias may name another key", got, saved)
 	}
 }
+
+func TestRequestPrefersGrantOfItsRegion(t *testing.T) {
+	var named any
+	g := Generator{Send: func(_ context.Context, r Request) Response {
+		named = r.Input["GrantId"]
+		return Response{OK: r.Operation == "CreateGrant", Output: object{"GrantId": "of " + r.Region}}
+	}}
+	key := &Key{ID: "mrk-1"}
+	for _, region := range []string{"a", "b"} {
+		g.Do(t.Context(), key, Step{Operation: "CreateGrant", Region: region})
+	}
+	for region, want := range map[string]string{"a": "of a", "b": "of b", "c": "of b"} {
+		g.Do(t.Context(), key, Step{Operation: "RevokeGrant", Region: region})
+		if named != want {
+			t.Errorf("RevokeGrant in %s names the grant %q, want %q", region, named, want)
+		}
+	}
+}

@@ -77,10 +77,10 @@ type readBackClient struct {
 }
 
 // newReadBackClients returns a client for each node of a Region. They do not retry, because a retry comes too late.
-func (r *run) newReadBackClients(region layout.Region) (clients []readBackClient) {
+func (r *run) newReadBackClients(name string, region layout.Region) (clients []readBackClient) {
 	const defaultConsistency = ""
 	for i, node := range region.Names() {
-		c := r.factory.newClient("read-back "+node, defaultConsistency, directlyTo(i), r.keys)
+		c := r.factory.newClient(name+" "+node, defaultConsistency, directlyTo(i), r.keys)
 		c.generator.Unpaged = true
 		c.addOption(func(o *kms.Options) { o.RetryMaxAttempts = 1 })
 		clients = append(clients, readBackClient{c, make(chan struct{}, 1)})
@@ -106,6 +106,7 @@ type readBackWriter struct {
 	*client
 	number  int              // of its node in the Region, from 0
 	readers []readBackClient // one for each node of the Region
+	finders []readBackClient // the same for a second, concurrent read of a new key
 	reading sync.WaitGroup
 
 	own    *requestgen.Key // nil between two cycles
@@ -164,11 +165,13 @@ func (w *readBackWriter) changeOwnKey(ctx context.Context, s Step) {
 	}
 }
 
-// create is like [client.createKey], but reads the key back.
+// create is like [client.createKey], but reads the key back in two ways. Under a read lease, ListKeys waits for every
+// write, but a request that names the key only for those that the leader has announced for it.
 func (w *readBackWriter) create(ctx context.Context, at *slot, s Step) *requestgen.Key {
 	key := w.createKey(ctx, at, s.Region, s.Text)
 	if key != nil {
-		w.readBack(ctx, key, s, read{op: "ListKeys"})
+		w.readBack(ctx, w.finders, key, s, read{op: "DescribeKey"})
+		w.readBack(ctx, w.readers, key, s, read{op: "ListKeys"})
 	}
 	return key
 }
@@ -180,12 +183,14 @@ func (w *readBackWriter) change(ctx context.Context, key *requestgen.Key, s Step
 	defer cancel()
 	response := w.generator.Do(limit, key, write)
 	if response.OK {
-		w.readBack(ctx, key, s, r)
+		w.readBack(ctx, w.readers, key, s, r)
 	}
 }
 
 // readBack starts a read at every node, after the acknowledgment of a write to key.
-func (w *readBackWriter) readBack(ctx context.Context, key *requestgen.Key, write Step, r read) {
+func (w *readBackWriter) readBack(
+	ctx context.Context, readers []readBackClient, key *requestgen.Key, write Step, r read,
+) {
 	step := requestgen.Step{
 		Operation: r.op,
 		Region:    write.Region,
@@ -195,7 +200,7 @@ func (w *readBackWriter) readBack(ctx context.Context, key *requestgen.Key, writ
 		Plaintext: []byte(write.Text),
 		Seed:      uint64(write.Pick),
 	}
-	for _, reader := range w.readers {
+	for _, reader := range readers {
 		w.reading.Go(func() { reader.read(ctx, key, step) })
 	}
 }

@@ -82,6 +82,21 @@ func TestWritesAreReadBackAtEveryNode(t *testing.T) {
 		}
 	}
 
+	for _, creation := range entriesOf(h, "writer ") {
+		if creation.Operation != "CreateKey" {
+			continue
+		}
+		finders := map[string]bool{}
+		for _, read := range entriesOf(h, "finder ") {
+			if read.Ask.Key == creation.Answer.Key && time.Duration(read.Start-creation.End) < time.Microsecond {
+				finders[read.Client] = true
+			}
+		}
+		if len(finders) != 3 {
+			t.Errorf("%d of 3 nodes got a read by ID at the end of %v", len(finders), creation)
+		}
+	}
+
 	kinds := map[string]bool{}
 	for _, read := range reads {
 		if read.Ask.Alias != "" {

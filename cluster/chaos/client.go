@@ -285,26 +285,37 @@ func (c *client) createKey(ctx context.Context, at *slot, region, description st
 // readEverything reads all properties of a slot's key in one Region, and decrypts or verifies what any Region has
 // made with it. The recorder captures the responses.
 func (c *client) readEverything(ctx context.Context, region string, at *slot) {
-	generator := c.generator
-	generator.Unpaged = true
-	send := func(operation string, pick int) requestgen.Response {
-		return generator.Do(ctx, at.key, requestgen.Step{Operation: operation, Region: region, Pick: pick})
-	}
-	if !send("DescribeKey", 0).OK {
+	if !c.readProperties(ctx, region, at.key) {
 		return
 	}
-	operations := []string{"ListResourceTags"}
-	if at.class == Local || at.class == Mobile {
-		operations = append(operations, "GetKeyPolicy", "GetKeyRotationStatus", "GenerateDataKey")
+	send := func(operation string, pick int) {
+		c.generator.Do(ctx, at.key, requestgen.Step{Operation: operation, Region: region, Pick: pick})
 	}
-	for _, operation := range operations {
-		send(operation, 0)
+	if at.class == Local || at.class == Mobile {
+		send("GetKeyRotationStatus", 0)
+		send("GenerateDataKey", 0)
 	}
 	if at.class.multiRegion() {
 		for pick := range at.key.Ciphertexts() {
 			send("Decrypt", pick)
 		}
 	}
+}
+
+// readProperties reads what a key in one Region shares with no other: its state, description, tags, policy, grants
+// and aliases. It returns false if DescribeKey fails, and then sends nothing else.
+func (c *client) readProperties(ctx context.Context, region string, key *requestgen.Key) bool {
+	generator := c.generator
+	generator.Unpaged = true
+	step := requestgen.Step{Operation: "DescribeKey", Region: region, Variant: requestgen.OneKey}
+	if !generator.Do(ctx, key, step).OK {
+		return false
+	}
+	for _, operation := range []string{"ListResourceTags", "GetKeyPolicy", "ListGrants", "ListAliases"} {
+		step.Operation = operation
+		generator.Do(ctx, key, step)
+	}
+	return true
 }
 
 // errorCode returns the code of an AWS API error, or "" for any other error.

@@ -38,6 +38,7 @@ func TestPlansMakeProgress(t *testing.T) {
 				client: factory.newClient(p.client, "", 0, newKeyPool(regions)),
 				plan:   &p,
 				slot:   p.newSlot(0),
+				alias:  aliasOf(p.client),
 				random: newRand(1, streamFamilyClients),
 			}
 			c.generator.Send = func(ctx context.Context, r requestgen.Request) requestgen.Response {

@@ -138,3 +138,19 @@ func TestOtherClientsWriteIsUnjudged(t *testing.T) {
 		t.Errorf("effects has the notes %q, want one write of another client", notes)
 	}
 }
+
+func TestLifeCyclesGiveReplicasGrantsAndAliases(t *testing.T) {
+	t.Parallel()
+	_, h := runLifeCycles(t, chaos.Options{For: 2 * time.Second}, "", nil)
+	for _, operation := range []string{"CreateGrant", "CreateAlias"} {
+		regions := map[string]bool{}
+		for _, e := range entriesOf(h, "customizer 1") {
+			if e.Operation == operation && e.Outcome == history.OK {
+				regions[e.Region] = true
+			}
+		}
+		if len(regions) != 2 {
+			t.Errorf("%s succeeded in %d Regions of a key, want 2", operation, len(regions))
+		}
+	}
+}

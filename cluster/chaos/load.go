@@ -52,6 +52,7 @@ func (r *run) startClients(ctx context.Context, wg *sync.WaitGroup, n *nemesis) 
 	if r.LifeCycles {
 		r.startLifeCycles(ctx, wg)
 		r.startRetriers(ctx, wg, n)
+		r.startCustomizers(ctx, wg)
 	}
 }
 

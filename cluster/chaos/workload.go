@@ -97,6 +97,18 @@ type weighted struct {
 	alias  bool
 }
 
+// allowsGuest reports whether the account that does not own the key sends some of these requests. Its access shows
+// which policy and grants a Region applies.
+func (w weighted) allowsGuest() bool {
+	switch w.op {
+	case "DescribeKey":
+		return !w.alias && w.class == Local
+	case "Encrypt":
+		return !w.alias && (w.class == Local || w.class == Mobile)
+	}
+	return false
+}
+
 // mix returns the workload's operations. Each row has a relative frequency, a class of keys, an
 // operation, and whether the request names an alias.
 //
@@ -187,6 +199,31 @@ func mix() []weighted {
 		{1, agreementKeys, "DeriveSharedSecret", false},
 		{1, kemKeys, "Encapsulate", false},
 		{1, kemKeys, "Decapsulate", false},
+
+		{1, Local, "GenerateDataKeyWithoutPlaintext", false},
+		{1, Local, "ReEncrypt", false},
+		{1, Local, "ListKeyRotations", false},
+		{1, Mobile, "GenerateDataKey", false},
+		{1, Mobile, "GenerateDataKeyPair", false},
+		{1, Mobile, "GenerateDataKeyPairWithoutPlaintext", false},
+		{1, Mobile, "ListKeyPolicies", false},
+		{1, Mobile, "GetKeyLastUsage", false},
+
+		{1, Mobile, "CreateAlias", true},
+		{1, Mobile, "UpdateAlias", true},
+		{1, Mobile, "ListAliases", false},
+		{2, Mobile, "CreateGrant", false},
+		{1, Mobile, "RevokeGrant", false},
+		{1, Mobile, "RetireGrant", false},
+		{2, Mobile, "ListGrants", false},
+
+		{1, Churn, "UpdateAlias", true},
+		{1, Churn, "ListAliases", false},
+		{1, Churn, "CreateGrant", false},
+		{1, Churn, "ListGrants", false},
+		{1, Churn, "UpdateKeyDescription", false},
+		{1, Churn, "PutKeyPolicy", false},
+		{1, Churn, "GetKeyPolicy", false},
 	}
 }
 
@@ -244,8 +281,7 @@ func (c *Script) Next() Step {
 		Text:  fmt.Sprintf("client %d step %d", c.client+1, c.n),
 		Pause: time.Duration(c.r.Float64() * 2 * float64(c.pace)),
 	}
-	guestMayCall := w.class == Local && !w.alias && (w.op == "DescribeKey" || w.op == "Encrypt")
-	s.Guest = guestMayCall && c.guestEvery > 0 && s.Pick%c.guestEvery == 0
+	s.Guest = w.allowsGuest() && c.guestEvery > 0 && s.Pick%c.guestEvery == 0
 	if c.firstKeys {
 		s.Slot = 0
 	}

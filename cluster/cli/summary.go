@@ -97,9 +97,13 @@ func findingsOf(verdicts []clients.Verdict) (findings []finding) {
 // placeInText matches a Region, and the number of one of its nodes if that follows.
 var placeInText = regexp.MustCompile(`\b([a-z]{2,4}(?:-[a-z]{2,12}){1,2}-\d+)\b(/\d+)?`)
 
+// grantID matches the ID of a grant, which would fill half of a line.
+var grantID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
+
 // newFinding takes the place from the verdict's subject, or its wrong response, or else its text and its requests.
 func newFinding(v clients.Verdict) finding {
 	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
+	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return truncate(id, shortKeyWidth) })
 	if keys := keysOf(v); len(keys) > 0 {
 		f.key = keys[0]
 		f.text = strings.ReplaceAll(f.text, f.key, truncate(f.key, shortKeyWidth))

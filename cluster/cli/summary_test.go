@@ -119,6 +119,13 @@ func TestSummaryKeepsTextOfFirstFinding(t *testing.T) {
 	}
 }
 
+func TestSummaryShortensGrantID(t *testing.T) {
+	got := summarize([]clients.Verdict{{Judge: "fresh", Violation: "grant " + strings.Repeat("ab", 32) + " is stale"}})
+	if want := "    grant abababababab… is stale"; got[1] != want {
+		t.Errorf("got the details %q, want %q", got[1], want)
+	}
+}
+
 func TestSummaryPrecedesTheLastLine(t *testing.T) {
 	var both, stdout, stderr strings.Builder
 	show := func(a *app) {

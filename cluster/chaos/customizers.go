@@ -65,6 +65,9 @@ func (r *run) startCustomizers(ctx context.Context, wg *sync.WaitGroup) {
 }
 
 // follow tests keys until ctx is done. It creates them in each Region in turn, starting at index first.
+//
+// A run has only one or two clock advances. So every other key whose replicas are to be deleted skips the move, and is
+// ready for an early one.
 func (c *customizer) follow(ctx context.Context, regions []string, first int) {
 	for n := 0; ctx.Err() == nil; n++ {
 		home := (first + n) % len(regions)
@@ -72,16 +75,17 @@ func (c *customizer) follow(ctx context.Context, regions []string, first int) {
 		c.key = c.createKey(ctx, c.slot, c.members[0], c.step("CreateKey", c.members[0]).Text)
 		if c.key != nil {
 			c.slot.setKey(c.key)
-			c.testKey(ctx)
+			moves := !c.deletes || (first+n)%2 == 1
+			c.testKey(ctx, moves)
 		}
 		sleep(ctx, time.Duration(n)*customizerSlowdown)
 	}
 }
 
 // testKey takes a new key through its life cycle. It gives up if a stage does not complete.
-func (c *customizer) testKey(ctx context.Context) {
-	home, successor := c.members[0], c.members[1]
-	c.customize(ctx, home)
+func (c *customizer) testKey(ctx context.Context, moves bool) {
+	primary := c.members[0]
+	c.customize(ctx, primary)
 	if !c.replicate(ctx, c.members[1:]) {
 		return
 	}
@@ -92,12 +96,15 @@ func (c *customizer) testKey(ctx context.Context) {
 	}
 	c.inspect(ctx) // nothing has reached the primary
 
-	if !c.movePrimary(ctx, successor) {
-		return
+	if moves {
+		primary = c.members[1]
+		if !c.movePrimary(ctx, primary) {
+			return
+		}
+		c.changePrimary(ctx, primary)
 	}
-	c.changePrimary(ctx, successor)
 
-	replicas := slices.Delete(slices.Clone(c.members), 1, 2)
+	replicas := slices.DeleteFunc(slices.Clone(c.members), func(region string) bool { return region == primary })
 	if c.deletes && c.deleteReplicas(ctx, replicas) && c.replicate(ctx, replicas) {
 		c.inspect(ctx) // nothing is left of the deleted replicas
 	}

@@ -52,7 +52,7 @@ func TestCustomizerReadsAfterEachChange(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		c.follow(ctx, regions, 0)
+		c.follow(ctx, regions, len(regions)) // an odd number, for a key that moves
 	})
 
 	// require checks that a read follows the last of some requests, and precedes the next write of its property there.

@@ -22,7 +22,7 @@ import (
 const (
 	// maxMembers limits the Regions of a customizer's key. The third takes no part in a move.
 	maxMembers = 3
-	// maxPolls is how often a customizer reads a key that has not reached a state, before it starts over with a new key.
+	// maxPolls limits the reads of a key that has not reached a state. A customizer then starts over with a new key.
 	maxPolls = 60
 	// pollPaces is the pause between two such reads, in multiples of the run's pace.
 	pollPaces = 8

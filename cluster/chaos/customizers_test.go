@@ -48,7 +48,8 @@ func TestCustomizerReadsAfterEachChange(t *testing.T) {
 			return response
 		}
 		time.AfterFunc(5*time.Second, func() {
-			if err := server.AdvanceClock(t.Context(), extraAdvance, func(view.DueEvent) error { return nil }); err != nil {
+			err := server.AdvanceClock(t.Context(), extraAdvance, func(view.DueEvent) error { return nil })
+			if err != nil {
 				t.Error(err)
 			}
 		})

@@ -100,7 +100,7 @@ func TestResponseDiffersFromLog(t *testing.T) {
 }
 
 func TestSessionTokenCoversWrite(t *testing.T) {
-	const precedes = `response to DisableKey of key \S+ has the session token us-east-1.1.\d+, which precedes its log record`
+	const precedes = `DisableKey of key \S+ has the session token us-east-1.1.\d+, which precedes its log record`
 	shift := func(by int) func(*editor) {
 		return func(e *editor) {
 			record, _ := e.first("DisableKey")

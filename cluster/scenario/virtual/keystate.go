@@ -9,10 +9,33 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// KeyStates returns the state of every multi-Region key in each Region that has a leader.
-func (w *World) KeyStates(context.Context) ([]control.KeyState, error) {
-	all, _ := w.AllKeyStates()
+// KeyStates returns the state of every multi-Region key in each Region that has a running node.
+func (w *World) KeyStates(context.Context) (all []control.KeyState, _ error) {
+	for _, s := range w.regions {
+		if running := slices.DeleteFunc(slices.Clone(s.nodes), (*node).inactive); len(running) > 0 {
+			all = append(all, newest(running).keyStates()...)
+		}
+	}
 	return slices.DeleteFunc(all, func(s control.KeyState) bool { return !s.Shared.MultiRegion }), nil
+}
+
+// newest returns the node that has applied the most log records.
+func newest(nodes []*node) *node {
+	return slices.MaxFunc(nodes, func(a, b *node) int { return cmp.Compare(a.store.Seq(), b.store.Seq()) })
+}
+
+// keyStates returns the node's state of every key.
+func (n *node) keyStates() (all []control.KeyState) {
+	n.repl.View(func(v *keyengine.View) {
+		for ref := range v.Families() {
+			if inspection, ok := v.Inspect(ref); ok {
+				state := control.KeyState{Region: n.region.name, KeyID: ref.KeyID}
+				state.Fill(&inspection)
+				all = append(all, state)
+			}
+		}
+	})
+	return all
 }
 
 // Members returns a key's state in every Region, including those that lack the key. It also reads stopped nodes,
@@ -20,8 +43,7 @@ func (w *World) KeyStates(context.Context) ([]control.KeyState, error) {
 func (w *World) Members(_ context.Context, keyID string) (all []control.KeyState) {
 	for _, s := range w.regions {
 		state := control.KeyState{Region: s.name, KeyID: keyID}
-		newest := slices.MaxFunc(s.nodes, func(a, b *node) int { return cmp.Compare(a.store.Seq(), b.store.Seq()) })
-		newest.repl.View(func(v *keyengine.View) {
+		newest(s.nodes).repl.View(func(v *keyengine.View) {
 			for ref := range v.Families() {
 				if ref.KeyID != keyID {
 					continue

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -85,15 +84,7 @@ func (w *World) AllKeyStates() (all []control.KeyState, unreachable []string) {
 			unreachable = append(unreachable, s.name)
 			continue
 		}
-		l.repl.View(func(v *keyengine.View) {
-			for ref := range v.Families() {
-				if i, ok := v.Inspect(ref); ok {
-					state := control.KeyState{Region: s.name, KeyID: ref.KeyID}
-					state.Fill(&i)
-					all = append(all, state)
-				}
-			}
-		})
+		all = append(all, l.keyStates()...)
 	}
 	return all, unreachable
 }

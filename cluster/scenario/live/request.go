@@ -8,6 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
 // maxResponseBytes limits how much of a response body is read.
@@ -36,7 +37,10 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) 
 		addr = n.KMS
 	}
 	r, err := client.NewSignedRequest(ctx, addr, c.Region, c.Operation, c.Input, client.DevelopmentKey(c.Account),
-		"Amz-Sdk-Invocation-Id", c.Invocation, "X-Meridian-Consistency", c.Consistency, "User-Agent", c.Agent)
+		"Amz-Sdk-Invocation-Id", c.Invocation,
+		awsjson.ConsistencyHeader, c.Consistency,
+		awsjson.SessionHeader, c.Session,
+		"User-Agent", c.Agent)
 	if err != nil {
 		return world.Response{}, err
 	}
@@ -52,5 +56,7 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) 
 	if err != nil {
 		return world.Response{Code: world.Unavailable, Text: err.Error()}, ctx.Err()
 	}
-	return world.ParseResponse(resp.StatusCode, body), nil
+	response := world.ParseResponse(resp.StatusCode, body)
+	response.Session = resp.Header.Get(awsjson.SessionHeader)
+	return response, nil
 }

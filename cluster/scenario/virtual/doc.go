@@ -4,10 +4,10 @@
 //	w, err := virtual.New(virtual.Options{Seed: 1, Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 3})
 //
 // Each node runs the production code of package region (proposer, key engine and codec) with an
-// in-memory store. Raft is replaced by package memlog, a model of a replicated log in which leaders
-// can be deposed and nodes can lag. Cross-Region replication uses the production protocol of
-// package relay, over a simulated network instead of the broker. The network delays each message
-// and drops it if the link is partitioned on arrival. Messages are not encrypted: the sender
+// in-memory store. Raft is replaced by package memlog, a model of a replicated log in which a node
+// receives entries only while it reaches the leader. Cross-Region replication uses the production
+// protocol of package relay, over a simulated network instead of the broker. The network delays each
+// message and drops it if the link is partitioned on arrival. Messages are not encrypted: the sender
 // unwraps key material and the receiver wraps it again.
 //
 // Requests are signed and pass through the production API handler (package awsjson), without a

@@ -18,12 +18,13 @@ func (s *simRegion) applyFaults() {
 		}
 	}
 
-	leader := s.chooseLeader()
-	if leader != s.leader() {
+	old, leader := s.leader(), s.chooseLeader()
+	if leader != old {
+		s.noteElection()
 		s.group.Depose()
 	}
 	for _, n := range s.nodes {
-		n.follow(leader)
+		n.follow(leader, n == old)
 	}
 	if leader != s.leader() {
 		s.group.Elect(leader.index)
@@ -66,9 +67,12 @@ func (s *simRegion) isMajority(f func(*node) bool) bool {
 
 // follow updates the node's links to its leader, which is nil if the Region has none. The leader opens the connections
 // that carry entries, and the node those that carry requests and read indexes.
-func (n *node) follow(leader *node) {
-	s := n.region
+func (n *node) follow(leader *node, wasLeader bool) {
+	s, w := n.region, n.region.world
 	receiving := leader != nil && leader.dials(n)
+	if receiving && n.caughtUp && n.isBehind() {
+		n.realCaughtUpAt = w.realTime() + electionTime
+	}
 	if receiving {
 		s.group.Heal(n.index)
 	} else {
@@ -77,7 +81,8 @@ func (n *node) follow(leader *node) {
 
 	following := receiving && n.dials(leader)
 	if n.following && !following {
-		n.lostAt = s.world.time()
+		n.lostAt, n.realLostAt = w.time(), w.realTime()
+		n.led = wasLeader
 	}
 	n.following = following
 	n.caughtUp = n.caughtUp || following

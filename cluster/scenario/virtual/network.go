@@ -1,6 +1,7 @@
 package virtual
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -54,12 +55,7 @@ func (w *World) link(src, dst string) (l link) {
 
 // endpoint returns the name of the leader, which sends and receives all of the Region's replication messages.
 // Without a leader, it returns the Region's name, which only the faults of the whole Region cover.
-func (s *simRegion) endpoint() string {
-	if l := s.leader(); l != nil {
-		return l.name
-	}
-	return s.name
-}
+func (s *simRegion) endpoint() string { return cmp.Or(s.leaderName(), s.name) }
 
 // chance returns true with probability p.
 func (w *World) chance(p float64) bool { return p > 0 && w.random.Float64() < p }

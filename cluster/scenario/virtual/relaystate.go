@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/scenario/internal/caveat"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -173,7 +174,7 @@ func (r relayNotifier) Lag() []relay.Lag {
 
 // Owed counts the keys that a Region has yet to replicate, plus its links that are down. It
 // implements world.World.
-func (w *World) Owed(_ context.Context, region string) (pending int, err error) {
+func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
 		return 0, errUnreachable
@@ -183,6 +184,9 @@ func (w *World) Owed(_ context.Context, region string) (pending int, err error) 
 		if !lag.LinkUp {
 			pending++
 		}
+	}
+	if pending == 0 && caveat.From(ctx) == nil { // unlike a question, any other step waits for this
+		s.noteConverged()
 	}
 	return pending, nil
 }

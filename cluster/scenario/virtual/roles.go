@@ -6,15 +6,19 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
+	"github.com/meridian-kms/meridian/cluster/scenario/internal/caveat"
 )
 
 // Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
 func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
 	region, _, _ := strings.Cut(target, "/")
-	if w.region(region) != nil && noderole.Of(target) != "" {
-		leader, _ := w.ConfirmedLeader(ctx, region)
+	s := w.region(region)
+	if s != nil && (noderole.Of(target) != "" || target == s.leaderName()) {
+		s.reportElection(ctx)
+	}
+	if s != nil && noderole.Of(target) != "" {
 		return noderole.Resolve(ctx, target, noderole.Facts{
-			Leader:         leader,
+			Leader:         s.leaderName(),
 			Nodes:          w.Nodes(region),
 			IsRunningVoter: func(name string) bool { return !w.nodesIn(name)[0].inactive() },
 		})
@@ -32,12 +36,23 @@ func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
 
 // ConfirmedLeader returns the Region's leader, or "" if it has none. A simulated leader steps down as soon as it loses
 // its majority. The term is always 0, because the simulation does not run Raft.
-func (w *World) ConfirmedLeader(_ context.Context, region string) (name string, term uint64) {
+func (w *World) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
 		return "", 0
 	}
-	return s.leader().name, 0
+	if caveat.From(ctx) == nil { // unlike a question, any other step waits for the leader
+		w.waitUntil(s.realElectedAt)
+	}
+	return s.leaderName(), 0
+}
+
+// leaderName returns the name of the Region's leader, or "" if it has none.
+func (s *simRegion) leaderName() string {
+	if l := s.leader(); l != nil {
+		return l.name
+	}
+	return ""
 }
 
 // resolvePlace replaces a role with the name of its node. It returns any other place, or a role that no single node

@@ -29,6 +29,8 @@ type Call struct {
 	Input     json.RawMessage
 	// Consistency is the read consistency level. Empty selects the cluster's default.
 	Consistency string
+	// Session is the optional session token of an earlier response, which this one must be at least as new as.
+	Session string
 	// Invocation is the optional SDK invocation ID, which a request shares with its retries.
 	Invocation string
 	// Agent is the optional User-Agent header.
@@ -46,6 +48,8 @@ type Response struct {
 	Output json.RawMessage // JSON body; nil if the request failed or has no output
 	Code   string          // error code; empty on success
 	Text   string          // error message
+	// Session is the response's session token. It is empty if no node read the Region's state.
+	Session string
 }
 
 // ParseResponse converts an HTTP status and body to a Response. A failure without a KMS error body

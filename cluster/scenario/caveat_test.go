@@ -1,0 +1,96 @@
+package scenario_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/scenario"
+)
+
+// TestCaveats checks which hint the last step gets. TestSimAnswersLikeRealNodes checks that the hints are needed.
+func TestCaveats(t *testing.T) {
+	const (
+		nodes = "nodes 3\n" + withCiphertext + "save $l = us-east-1/leader\nsave $f = us-east-1/follower\n"
+		multi = "title t\nin us-east-1 CreateKey MultiRegion=true\nsave $k = KeyId\n"
+
+		replicate  = "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1\n"
+		replicated = multi + replicate + "wait until converged\n"
+		rotate     = "in us-east-1 RotateKeyOnDemand KeyId=$k\n"
+		move       = "ask in us-east-1 UpdatePrimaryRegion KeyId=$k PrimaryRegion=eu-west-1\n"
+		isBehind   = "ask eu-west-1 is behind us-east-1 in $k"
+		converge   = "heal\nwait until converged\n"
+
+		loseQuorum  = nodes + "kill us-east-1/follower\nkill us-east-1/follower\n"
+		failedWrite = "in $l DisableKey KeyId=$k\nexpect unavailable\nheal\nstart us-east-1\n"
+		describe    = "ask in us-east-1 DescribeKey KeyId=$k"
+		decrypt     = "ask in $f Decrypt CiphertextBlob=$c"
+		bounded     = "ask in $f DescribeKey KeyId=$k with bounded=9000"
+
+		none = ""
+	)
+	for name, c := range map[string]struct{ steps, want string }{
+		"no fault":                 {nodes + describe, none},
+		"read under a lease":       {loseQuorum + describe, "under its lease"},
+		"condition under a lease":  {nodes + "isolate $f\nask $c decrypts in $f", "under its lease"},
+		"strong read":              {loseQuorum + describe + " with strong", none},
+		"expired lease":            {loseQuorum + "wait 2s\n" + describe, none},
+		"write outwaits the lease": {nodes + "isolate $f\nin $l DisableKey KeyId=$k\n" + decrypt, none},
+		"no question":              {loseQuorum + "in $l DescribeKey KeyId=$k\nexpect unavailable", none},
+
+		"fresh node":             {nodes + "isolate $f\n" + decrypt + " with eventual", none},
+		"stale node":             {nodes + "isolate $f\nwait 7s\n" + decrypt + " with eventual", none},
+		"just too stale":         {nodes + "isolate $f\nwait 2500ms\n" + decrypt + " with bounded=2000", "its limit"},
+		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", "its limit"},
+		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded, none},
+		"stale after a pause":    {nodes + "isolate $f\npause $l\ncheck $l silent\n" + bounded, "its limit"},
+
+		"election":          {nodes + "isolate $l\nask us-east-1/leader is leader", "no leader yet"},
+		"old leader":        {nodes + "isolate $l\nask $l is leader", none},
+		"awaited election":  {nodes + "isolate $l\nwait until $f answers\nask us-east-1/leader is leader", none},
+		"saved new leader":  {nodes + "isolate $l\nsave $l = us-east-1/leader\nask $l is leader", none},
+		"finished failover": {nodes + "kill $l\nwait 1s\nask us-east-1/leader is leader", none},
+
+		"catching up":       {nodes + "isolate $f\nin $l DisableKey KeyId=$k\nheal\n" + decrypt + " with eventual", "behind"},
+		"nothing missed":    {nodes + "isolate $f\nheal\n" + decrypt + " with eventual", none},
+		"expiring fault":    {nodes + "isolate $f --for 2s\nask $f answers", "may expire"},
+		"fault that lasts":  {nodes + "isolate $f --for 9s\nask $f answers", none},
+		"first connection":  {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait 2s\n" + describe, "connecting"},
+		"awaited handshake": {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait until converged\n" + describe, none},
+
+		"failed write":       {loseQuorum + failedWrite + describe, "the failed DisableKey in line"},
+		"late failed write":  {loseQuorum + "wait 2s\n" + failedWrite + describe, none},
+		"isolated leader":    {nodes + "isolate $l\n" + failedWrite + describe, none},
+		"overwritten write":  {loseQuorum + failedWrite + "in $l EnableKey KeyId=$k\n" + describe, none},
+		"another key":        {loseQuorum + failedWrite + "in $l CreateKey\nsave $k = KeyId\n" + describe, none},
+		"another property":   {loseQuorum + failedWrite + "ask in $l ListAliases", none},
+		"availability alone": {loseQuorum + "ask in $l CreateKey\nstart us-east-1\nask us-east-1 answers", none},
+
+		"two rotations":         {replicated + rotate + rotate + converge + "ask us-east-1 $k rotations 2", "ran before"},
+		"rotations in a fault":  {replicated + "isolate eu-west-1\n" + rotate + rotate + converge + "ask us-east-1 $k rotations 2", none},
+		"early move":            {multi + replicate + "isolate eu-west-1\n" + move + converge + describe, "ran before"},
+		"move in time":          {replicated + move + converge + describe, none},
+		"convergence":           {multi + replicate + "ask converged", "no time passes"},
+		"one working direction": {replicated + "partition eu-west-1 -> us-east-1\n" + rotate + isBehind, "no time passes"},
+		"one blocked direction": {replicated + "partition us-east-1 -> eu-west-1\n" + rotate + isBehind, none},
+		"blocked convergence":   {multi + "isolate eu-west-1\n" + replicate + "ask converged", none},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := mustParse(t, c.steps)
+			var out, notes bytes.Buffer
+			report := scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
+			checkPassed(t, report, &out)
+
+			hint := finalStep(report).Hint
+			if (hint == "") != (c.want == none) || !strings.Contains(hint, c.want) {
+				t.Errorf("got the hint %q, want %q\n%s", hint, c.want, &out)
+			}
+			if !strings.Contains(notes.String(), c.want) {
+				t.Errorf("the notes lack the hint:\n%s", &notes)
+			}
+			if strings.Contains(out.String(), "on sim") {
+				t.Errorf("the transcript has a hint:\n%s", &out)
+			}
+		})
+	}
+}

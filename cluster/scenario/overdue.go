@@ -1,0 +1,144 @@
+package scenario
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/scenario/internal/caveat"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+// On sim, no time passes between two steps, whereas real nodes replicate a write in milliseconds. An update is overdue
+// if it is pending on sim although its link works, or worked at the time of the write.
+
+// An update is one that a Region has yet to receive from another. Its ends have their Regions' state of the key.
+type update struct{ from, to control.KeyState }
+
+// A regionLink is one direction between two Regions.
+type regionLink struct{ from, to string }
+
+// decides reports whether a write could have had another result after the update's arrival.
+func (u update) decides(write caveat.Request) bool {
+	if !write.Rejected {
+		joinsRotation := write.Operation == "RotateKeyOnDemand" && u.from.Shared.Pending != ""
+		return joinsRotation && !write.Failed
+	}
+
+	// UpdatePrimaryRegion also depends on the state of its target, and on the target's latest status report.
+	if write.Operation == "UpdatePrimaryRegion" && write.Region == u.from.Shared.Primary {
+		return true
+	}
+	if write.Region != u.from.Region && write.Region != u.to.Region {
+		return false
+	}
+	if !u.to.Known {
+		return write.Region == u.to.Region
+	}
+	movesPrimary := u.from.Shared.Primary != u.to.Shared.Primary
+	return movesPrimary || isInTransition(u.from) || isInTransition(u.to)
+}
+
+func isInTransition(member control.KeyState) bool {
+	state := kmsapi.KeyState(member.Own.State)
+	return state == kmsapi.KeyStateCreating || state == kmsapi.KeyStateUpdating
+}
+
+// dependsOnTiming reports whether a condition is about replication that real nodes may have finished.
+func (r *runner) dependsOnTiming(ctx context.Context, c condition) bool {
+	isOverdue := func(name string) bool {
+		key := multiRegionKeyID.FindString(fmt.Sprint(r.vars[name]))
+		return len(r.trackOverdueUpdates(ctx, key)) > 0
+	}
+	return slices.ContainsFunc(operands(c), func(operand condition) bool {
+		switch c := operand.(type) {
+		case behindCondition:
+			return isOverdue(c.key)
+		case caughtUpCondition:
+			return isOverdue(c.key)
+		case convergedCondition:
+			hasOverdue := slices.ContainsFunc(r.keys, func(k createdKey) bool { return isOverdue(k.name) })
+			return !*r.answer.Holds && (hasOverdue || r.awaitsOnlyLinks(ctx))
+		}
+		return false
+	})
+}
+
+// awaitsOnlyLinks reports whether every Region has a leader and every update. Convergence then depends only on when
+// the Regions probe their links.
+func (r *runner) awaitsOnlyLinks(ctx context.Context) bool {
+	for _, region := range r.backend.Regions() {
+		if _, err := r.backend.Owed(ctx, region); err != nil {
+			return false
+		}
+		if slices.ContainsFunc(r.keys, func(k createdKey) bool { return len(r.pending(ctx, region, k.id)) > 0 }) {
+			return false
+		}
+	}
+	return true
+}
+
+// multiRegionKeyWrittenBy returns the ID of the multi-Region key that a request changes, or "". c may be nil.
+func (r *runner) multiRegionKeyWrittenBy(c *requestAction) string {
+	if c == nil || !isWrite(c.operation) {
+		return ""
+	}
+	key, _ := json.Marshal(c.resolveInput(r.vars)["KeyId"]) // the step itself reports an error
+	return multiRegionKeyID.FindString(string(key))
+}
+
+// simBackend has the methods that show sim's state without a request.
+type simBackend interface {
+	memberSource
+	Status(ctx context.Context) (view.Status, error)
+}
+
+// trackOverdueUpdates returns the overdue updates of a key, and remembers their links for its next call.
+func (r *runner) trackOverdueUpdates(ctx context.Context, key string) (overdue []update) {
+	backend, ok := r.backend.(simBackend)
+	if !ok || key == "" {
+		return nil
+	}
+	status, _ := backend.Status(ctx) // cannot fail on sim
+	members := backend.Members(ctx, key)
+
+	delivers := func(l regionLink) bool {
+		return slices.Contains(r.caveats.deliverable[key], l) || r.linkWorks(status, l)
+	}
+	var links []regionLink
+	for _, from := range members {
+		for _, to := range members {
+			out, back := regionLink{from.Region, to.Region}, regionLink{to.Region, from.Region}
+			if !hasUpdateFor(from, to) || !delivers(out) {
+				continue
+			}
+			overdue = append(overdue, update{from, to})
+			links = append(links, out)
+			if delivers(back) { // for the update that this one will cause
+				links = append(links, back)
+			}
+		}
+	}
+	r.caveats.deliverable[key] = links
+	return overdue
+}
+
+// linkWorks reports whether nothing delays replication over a link.
+func (r *runner) linkWorks(status view.Status, l regionLink) bool {
+	isEnd := func(region string) bool { return region == l.from || region == l.to }
+	hasFault := slices.ContainsFunc(status.Faults, func(f fault.Rule) bool {
+		a, _, _ := strings.Cut(f.A, "/")
+		b, _, _ := strings.Cut(f.B, "/")
+		return l == regionLink{a, b} || (!f.OneWay && l == regionLink{b, a})
+	})
+	lacksLeader := slices.ContainsFunc(status.Regions, func(s view.RegionStatus) bool {
+		return isEnd(s.Region) && s.Leader == ""
+	})
+	lags := r.lagSet && !r.lag.Instant()
+	return !hasFault && !lacksLeader && !lags && !slices.ContainsFunc(status.SyncPaused, isEnd)
+}

@@ -1,0 +1,242 @@
+package virtual
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/scenario/internal/caveat"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/lease"
+)
+
+// Requests, elections and connections take no time in the simulation, and users' scenarios rely on that. This file
+// estimates how long they would take on real nodes, and reports each response that the difference can change. The
+// estimates never change a response.
+
+// Approximate durations on real nodes.
+const (
+	leaderTimeout      = 3 * time.Second        // until a request fails for lack of a leader
+	clientTimeout      = 15 * time.Second       // until a scenario gives up on a paused node
+	maxCryptoStaleness = 5 * time.Second        // until a node without a leader rejects cryptographic operations
+	electionTime       = 2 * time.Second        // to elect a leader, or to find one again
+	failoverTime       = 200 * time.Millisecond // to replace a leader whose process has exited
+	stalenessSlack     = 800 * time.Millisecond // by how much timers move a limit on staleness, either way
+
+	// handshakeTrips is how many one-way trips it takes to connect two Regions, and then to create a replica.
+	handshakeTrips = 16
+)
+
+// A realClock estimates the time that real nodes would have reached after the same steps.
+type realClock struct {
+	ahead       time.Duration // of virtual time
+	lastTimeout time.Duration // virtual time at which a request last timed out
+}
+
+func (w *World) realTime() time.Duration { return w.time() + w.real.ahead }
+
+// waitUntil notes that the current step would last until the real time t.
+func (w *World) waitUntil(t time.Duration) { w.real.ahead += max(t-w.realTime(), 0) }
+
+// noteTimeout notes that a request would have failed only after d. The polls of one condition count once, because a
+// condition is polled for a fixed time.
+func (w *World) noteTimeout(c world.Call, d time.Duration) {
+	isNextPoll := c.Agent == world.ProbeAgent && w.time()-w.real.lastTimeout == tick
+	if !isNextPoll {
+		w.real.ahead += d
+	}
+	w.real.lastTimeout = w.time()
+}
+
+// noteElection notes when real nodes would have replaced the Region's current leader, or its lack of one.
+func (s *simRegion) noteElection() {
+	s.realElectedAt = s.world.realTime() + electionTime
+	if old := s.leader(); old != nil && old.down {
+		s.realElectedAt = s.world.realTime() + failoverTime
+	}
+}
+
+// reportElection reports a step that depends on who leads the Region, if real nodes may still be voting.
+func (s *simRegion) reportElection(ctx context.Context) {
+	if s.leader() != nil && s.world.realTime() < s.realElectedAt {
+		caveat.Report(ctx, caveat.Election)
+	}
+}
+
+// noteNoResponse notes how long a request would have waited that no running node can receive.
+func (s *simRegion) noteNoResponse(c world.Call, name string) {
+	isPausedTarget := func(n *node) bool { return n.name == name && n.paused }
+	switch {
+	case name == "": // the gateway waits for a ready node
+		s.world.noteTimeout(c, leaderTimeout)
+	case slices.ContainsFunc(s.nodes, isPausedTarget):
+		s.world.noteTimeout(c, clientTimeout)
+	}
+}
+
+// An exchange is a request that a node has received, and whether the node could serve it.
+type exchange struct {
+	world.Call
+	kind   kmsapi.Kind
+	want   region.Consistency
+	failed bool // for lack of a leader
+}
+
+// usesLease reports whether a read lease suffices for the request, which no mere limit on staleness does.
+func (x exchange) usesLease() bool {
+	flappingCrypto := x.want.Level == region.Flapping && x.kind == kmsapi.DataPlane
+	return x.kind != kmsapi.Mutation && (x.want.Level == region.Default || flappingCrypto)
+}
+
+func (x exchange) needsLeader() bool {
+	return x.kind == kmsapi.Mutation || x.want.Level == region.Strong
+}
+
+// stalenessLimit returns for how long after the loss of its leader a node serves a read that allows stale state.
+func (x exchange) stalenessLimit() (limit time.Duration, limited bool) {
+	var limits []time.Duration
+	if x.Node == "" {
+		limits = append(limits, readyWithoutLeader)
+	}
+	if x.want.Level == region.Bounded {
+		limits = append(limits, x.want.Age)
+	}
+	if x.kind == kmsapi.DataPlane {
+		limits = append(limits, maxCryptoStaleness)
+	}
+	if len(limits) == 0 {
+		return 0, false
+	}
+	return slices.Min(limits), true
+}
+
+// reportCaveats reports why a real node may not have responded to c with the given status and body.
+func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body []byte) {
+	op, isKnown := kmsapi.Lookup(c.Operation)
+	want, err := region.ParseConsistency(c.Consistency)
+	if !isKnown || err != nil {
+		return
+	}
+
+	x := exchange{Call: c, kind: op.Kind, want: want, failed: status >= http.StatusInternalServerError}
+	if n.following {
+		n.reportWithLeader(ctx, x)
+	} else {
+		n.reportWithoutLeader(ctx, x)
+	}
+	caveat.Record(ctx, caveat.Request{
+		Region:    c.Region,
+		Operation: c.Operation,
+		Text:      string(c.Input) + string(body),
+		Failed:    x.failed,
+		Rejected:  status != http.StatusOK && !x.failed,
+	})
+}
+
+func (n *node) reportWithLeader(ctx context.Context, x exchange) {
+	s, w := n.region, n.region.world
+	if !x.needsLeader() && !x.usesLease() && w.realTime() < n.realCaughtUpAt {
+		caveat.Report(ctx, caveat.CatchUp)
+	}
+	for _, peer := range w.regions {
+		if s.latencyTo(peer) > 0 && w.time() < w.connectedAt[pairOf(s, peer)] {
+			caveat.Report(ctx, caveat.Handshake)
+		}
+	}
+
+	if x.needsLeader() {
+		w.waitUntil(s.realElectedAt)
+	}
+	if x.kind == kmsapi.Mutation { // the leader waits for the leases of the nodes that it cannot reach
+		for _, other := range s.nodes {
+			if !other.following && !other.down {
+				w.waitUntil(other.realLostAt + lease.Length)
+			}
+		}
+	}
+}
+
+func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
+	w := n.region.world
+	elapsed := w.realTime() - n.realLostAt
+	limit, limited := x.stalenessLimit()
+	switch {
+	case !n.caughtUp:
+	case x.usesLease():
+		if elapsed < lease.Length {
+			caveat.Report(ctx, caveat.Lease)
+			return // a real node responds at once
+		}
+	case x.kind == kmsapi.Mutation:
+		if elapsed < lease.Length && !n.awaitsLeases() {
+			caveat.Report(ctx, caveat.LateWrite)
+		}
+	case x.needsLeader(), !limited:
+	case x.failed:
+		if w.time()-n.lostAt >= limit && elapsed < limit+stalenessSlack {
+			caveat.Report(ctx, caveat.Staleness)
+		}
+	case elapsed > limit-stalenessSlack:
+		caveat.Report(ctx, caveat.Staleness)
+	}
+
+	if x.failed {
+		w.noteTimeout(x.Call, leaderTimeout)
+	}
+	if (x.failed || n.isBehind()) && n.region.hasExpiredPartition() {
+		caveat.Report(ctx, caveat.Expiry)
+	}
+}
+
+// awaitsLeases reports whether n is a former leader that cannot reach a node which may hold its read lease. Such a
+// leader steps down before it may append an entry.
+func (n *node) awaitsLeases() bool {
+	holdsLease := func(other *node) bool { return !other.down && !n.reaches(other) }
+	return n.led && slices.ContainsFunc(n.region.nodes, holdsLease)
+}
+
+// isBehind reports whether another node has applied a log record that n has not.
+func (n *node) isBehind() bool {
+	return slices.ContainsFunc(n.region.nodes, func(other *node) bool { return other.store.Seq() > n.store.Seq() })
+}
+
+// hasExpiredPartition reports whether a partition inside the Region would have expired on real nodes.
+func (s *simRegion) hasExpiredPartition() bool {
+	return slices.ContainsFunc(s.world.faults, func(f activeFault) bool {
+		inside := covers(s.name, f.From) && covers(s.name, f.To)
+		return inside && f.Kind == world.Partition && f.For > 0 && s.world.realTime() >= f.realSince+f.For
+	})
+}
+
+// A regionPair names the connection between two Regions.
+type regionPair [2]string
+
+func pairOf(a, b *simRegion) regionPair { return regionPair{min(a.name, b.name), max(a.name, b.name)} }
+
+// latencyTo returns the injected delay between two Regions, in the slower direction.
+func (s *simRegion) latencyTo(peer *simRegion) time.Duration {
+	if s == peer {
+		return 0
+	}
+	return max(s.world.link(s.endpoint(), peer.endpoint()).latency, s.world.link(peer.endpoint(), s.endpoint()).latency)
+}
+
+// noteUse notes that the Region has an update for peer. Real Regions in one process connect only then.
+func (s *simRegion) noteUse(peer *simRegion) {
+	w, pair := s.world, pairOf(s, peer)
+	if _, used := w.connectedAt[pair]; !used {
+		w.connectedAt[pair] = w.time() + handshakeTrips*s.latencyTo(peer)
+	}
+}
+
+// noteConverged notes that a step has waited for the Region's replication, and so for its connections.
+func (s *simRegion) noteConverged() {
+	for _, peer := range s.world.regions {
+		if _, used := s.world.connectedAt[pairOf(s, peer)]; used {
+			s.world.connectedAt[pairOf(s, peer)] = 0
+		}
+	}
+}

@@ -28,6 +28,7 @@ FUZZ_TIME     ?= 10s
 HOSTILE_TIME  ?= 60s
 SEARCH_TIME   ?= 10m
 SEARCH_SEED   ?= $(shell date +%s)
+ANSWER_SEEDS  ?= 300
 LINEAR_CALLS  ?= 100000
 RECORDINGS    ?= 200
 FRESH_CHANGES ?= 10000
@@ -112,7 +113,7 @@ check: ## run what must pass before a merge: the steps of .ci/run that need only
 soak: ## run what must also pass before a release: mutants, the model checker, fuzzing, fresh seeds and repeated tests
 	status=0; \
 	$(MAKE) --no-print-directory --keep-going modelcheck mutants $(if $(filter 0,$(FUZZ_TIME)),,fuzz) \
-		sim search linear lasting || status=1; \
+		sim answers search linear lasting || status=1; \
 	for run in $$(seq $(REPEATS)); do \
 		GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test || status=1; \
 	done; \
@@ -332,6 +333,11 @@ sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
 scenarios: ## run every scenario of the library on all three backends
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess|TestSlowReaderOnRealNodes)$$' -timeout 20m ./cluster/scenario
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
+
+.PHONY: answers
+answers: ## compare the answers of sim and of real nodes in ANSWER_SEEDS generated scenarios, from SEARCH_SEED
+	MERIDIAN_TEST_SIZE=$(ANSWER_SEEDS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
+		$(GOTEST) -count=1 -timeout 0 -run '^TestSimAnswersLikeRealNodes$$' ./cluster/scenario
 
 .PHONY: slowlink
 slowlink: ## hand off a primary over a link with 12 s of latency, on real processes

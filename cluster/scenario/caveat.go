@@ -8,45 +8,73 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/internal/caveat"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// This file has the hints for an answer of sim that real nodes may not give. TestSimAnswersLikeRealNodes requires each.
+// This file has the hints for an answer of sim that real nodes may not give. TestSimAnswersLikeRealNodes finds the
+// answers that need one.
 
-// caveatHints has the hint for each caveat that concerns an answer itself.
-var caveatHints = map[caveat.Kind]string{
-	caveat.Lease: "on sim, a node knows at once that it has lost its leader, but a real one serves reads under its " +
-		"lease for up to a second: add `wait 2s` after the fault, or use --world inprocess",
-	caveat.Staleness: "on sim, a node's staleness is exact, and failed requests take no time, but a real node may be " +
-		"on the other side of its limit by now: use --world inprocess",
-	caveat.Election: "on sim, an election takes no time, but real nodes may have no leader yet: " +
-		"add `wait until REGION answers` after the fault",
-	caveat.CatchUp: "on sim, a node catches up at once, but a real one may still be behind: " +
-		"add `wait until NODE answers` and `wait 1s` after the end of the fault",
-	caveat.Expiry: "on sim, a request fails at once, but real nodes retry for seconds, and the partition may expire " +
-		"meanwhile: end it with `heal` instead of --for, or use --world inprocess",
-	caveat.Handshake: "on sim, Regions are always connected, but real ones may still be connecting over the slow " +
-		"link: add `wait until converged within 1h`, or use --world inprocess",
+// A difference says how sim differs from real nodes, and how a scenario can avoid that, if it can.
+type difference struct{ cause, remedy string }
+
+const waitAfterFault = "add `wait 2s` after the fault"
+
+// answerDifferences has the difference for each caveat that concerns an answer itself.
+var answerDifferences = map[caveat.Kind]difference{
+	caveat.Lease: {
+		"a node knows at once that it has lost its leader, but a real one serves reads under its lease for a second",
+		waitAfterFault,
+	},
+	caveat.Staleness: {
+		"timers are exact and failed requests take no time, but a real node may be on the other side of its limit " +
+			"on staleness by now",
+		"",
+	},
+	caveat.Election: {
+		"an election takes no time, but real nodes may have no leader yet",
+		"add `wait 3s` after the fault",
+	},
+	caveat.CatchUp: {
+		"a node catches up at once, but a real one may still be behind",
+		"add `wait 3s` after the end of the fault",
+	},
+	caveat.Expiry: {
+		"a request fails at once, but real nodes retry for seconds, and the partition may expire meanwhile",
+		"end it with `heal` instead of --for",
+	},
+	caveat.Handshake: {
+		"Regions are always connected, but real ones may still be connecting over the slow link",
+		"add `wait until converged within 1h`",
+	},
 }
 
-// timingHint is the hint for a question about replication itself, whose answer has no line for pending updates.
-const timingHint = "on sim, no time passes between steps, but real Regions replicate and reconnect meanwhile: " +
-	"write `wait until` instead of `ask`, or use --world inprocess"
+// replicationTiming is the difference for a question about replication itself, which has no line for pending updates.
+var replicationTiming = difference{
+	"no time passes between steps, but real Regions replicate and reconnect meanwhile",
+	"write `wait until` instead of `ask`",
+}
 
-// The hints for an answer that depends on an earlier write. Each takes that write's operation and line.
-const (
-	lateWriteHint = "on sim, the failed %s in line %d never takes effect, but on real nodes it may have: " +
-		"add `wait 2s` after the fault, or use --world inprocess"
-	earlyWriteHint = "on sim, the %s in line %d ran before replication that real nodes would have finished, " +
-		"so its result may differ: add `wait until converged` after the change before it"
-	uncertainWriteHint = "on sim, the %s in line %d may have had another result than on real nodes, where " +
-		"requests and elections take time: use --world inprocess"
+// The differences for an answer that depends on an earlier write. Each cause takes that write's operation and line.
+var (
+	lateWrite = difference{
+		"the failed %s in line %d never takes effect, but on real nodes it may have",
+		waitAfterFault,
+	}
+	earlyWrite = difference{
+		"the %s in line %d ran before replication that real nodes would have finished, so its result may differ",
+		"add `wait until converged` after the change before it",
+	}
+	slowWrite = difference{
+		"the %s in line %d may have had another result than on real nodes, where a request can outlast a fault",
+		"",
+	}
 )
 
 // An uncertainWrite is a write that may have had another effect on real nodes.
 type uncertainWrite struct {
 	caveat.Request
-	hint string
+	difference difference
 }
 
 // caveats is the runner's memory for these hints.
@@ -77,7 +105,7 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 		r.hintAtCaveats(a, &trace)
 	}
 	if question, ok := a.(*askAction); ok && r.dependsOnTiming(ctx, question.condition) {
-		r.addHint(timingHint)
+		r.hintAtDifference(replicationTiming)
 	}
 	if request != nil && len(trace.Requests) > 0 {
 		r.noteUncertainWrite(&trace, overdue)
@@ -89,8 +117,8 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 func (r *runner) hintAtCaveats(a action, trace *caveat.Trace) {
 	for _, kind := range trace.Kinds {
 		isExplained := kind == caveat.Handshake && r.answer.Pending
-		if hint, ok := caveatHints[kind]; ok && !isExplained {
-			r.addHint(hint)
+		if d, ok := answerDifferences[kind]; ok && !isExplained {
+			r.hintAtDifference(d)
 		}
 	}
 	for _, request := range trace.Requests {
@@ -100,12 +128,20 @@ func (r *runner) hintAtCaveats(a action, trace *caveat.Trace) {
 		// The first is enough: the result of every later write may depend on it.
 		i := slices.IndexFunc(r.caveats.writes, func(w uncertainWrite) bool { return w.affects(request) })
 		if i >= 0 {
-			r.addHint(r.caveats.writes[i].hint)
+			r.hintAtDifference(r.caveats.writes[i].difference)
 		}
 	}
 }
 
-func (r *runner) addHint(hint string) {
+func (r *runner) hintAtDifference(d difference) {
+	advice := "use --world inprocess"
+	if slices.Contains(r.scenario.Needs(), world.Pauses) {
+		advice = "use `meridian up` and --world cluster"
+	}
+	if d.remedy != "" {
+		advice = d.remedy + ", or " + advice
+	}
+	hint := "on sim, " + d.cause + ": " + advice
 	if !slices.Contains(r.hints, hint) {
 		r.hints = append(r.hints, hint)
 	}
@@ -119,14 +155,15 @@ func (r *runner) noteUncertainWrite(trace *caveat.Trace, overdue []update) {
 		return
 	}
 
-	var format string
+	isEarly := slices.ContainsFunc(overdue, func(u update) bool { return u.decides(write) })
+	var d difference
 	switch {
 	case slices.Contains(trace.Kinds, caveat.LateWrite):
-		format = lateWriteHint
+		d = lateWrite
 	case len(trace.Kinds) > 0:
-		format = uncertainWriteHint
-	case slices.ContainsFunc(overdue, func(u update) bool { return u.decides(write) }):
-		format = earlyWriteHint
+		d = slowWrite
+	case isEarly:
+		d = earlyWrite
 	default:
 		r.caveats.writes = slices.DeleteFunc(r.caveats.writes, func(w uncertainWrite) bool {
 			return w.isOverwrittenBy(write)
@@ -134,10 +171,10 @@ func (r *runner) noteUncertainWrite(trace *caveat.Trace, overdue []update) {
 		return
 	}
 
-	hint := fmt.Sprintf(format, write.Operation, r.line)
-	r.caveats.writes = append(r.caveats.writes, uncertainWrite{write, hint})
-	if format == earlyWriteHint && r.answer != nil && !r.answer.Pending {
-		r.addHint(hint)
+	d.cause = fmt.Sprintf(d.cause, write.Operation, r.line)
+	r.caveats.writes = append(r.caveats.writes, uncertainWrite{write, d})
+	if isEarly && r.answer != nil && !r.answer.Pending { // the update is pending for another Region
+		r.hintAtDifference(d)
 	}
 }
 

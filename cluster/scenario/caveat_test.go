@@ -23,6 +23,7 @@ func TestCaveats(t *testing.T) {
 
 		loseQuorum  = nodes + "kill us-east-1/follower\nkill us-east-1/follower\n"
 		failedWrite = "in $l DisableKey KeyId=$k\nexpect unavailable\nheal\nstart us-east-1\n"
+		viaGateway  = "ask in us-east-1 DisableKey KeyId=$k\nresume us-east-1\n"
 		describe    = "ask in us-east-1 DescribeKey KeyId=$k"
 		decrypt     = "ask in $f Decrypt CiphertextBlob=$c"
 		bounded     = "ask in $f DescribeKey KeyId=$k with bounded=9000"
@@ -64,6 +65,10 @@ func TestCaveats(t *testing.T) {
 		"overwritten write":  {loseQuorum + failedWrite + "in $l EnableKey KeyId=$k\n" + describe, none},
 		"another key":        {loseQuorum + failedWrite + "in $l CreateKey\nsave $k = KeyId\n" + describe, none},
 		"another property":   {loseQuorum + failedWrite + "ask in $l ListAliases", none},
+		"paused node":        {nodes + "pause $l\n" + failedWrite + describe, "use `meridian up`"},
+		"paused Region":      {nodes + "pause us-east-1\n" + viaGateway + describe, "can outlast a fault"},
+		"long paused Region": {nodes + "pause us-east-1\nwait 2s\n" + viaGateway + describe, none},
+		"killed node":        {nodes + "kill $l\n" + failedWrite + describe, none},
 		"availability alone": {loseQuorum + "ask in $l CreateKey\nstart us-east-1\nask us-east-1 answers", none},
 
 		"two rotations":         {replicated + rotate + rotate + converge + "ask us-east-1 $k rotations 2", "ran before"},

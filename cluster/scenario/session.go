@@ -22,7 +22,8 @@ func (s sessions) keep(token string) {
 	}
 }
 
-// tokenFor returns the token to send with a request. A node obeys a token at every level, so only `with session` has one.
+// tokenFor returns the token to send with a request. A node obeys a token at every level, so only a request
+// `with session` has one.
 func (s sessions) tokenFor(req world.Call) string {
 	token, ok := s[req.Region]
 	if !ok || req.Consistency != "session" {

@@ -66,15 +66,22 @@ func (s *simRegion) reportElection(ctx context.Context) {
 	}
 }
 
-// noteNoResponse notes how long a request would have waited that no running node can receive.
-func (s *simRegion) noteNoResponse(c world.Call, name string) {
-	isPausedTarget := func(n *node) bool { return n.name == name && n.paused }
+// reportNoResponse is reportCaveats for a request that no running node can receive. name is that of the node which
+// the request names, if any.
+func (s *simRegion) reportNoResponse(ctx context.Context, c world.Call, name string) {
+	w := s.world
+	isQueued := slices.ContainsFunc(s.nodes, func(n *node) bool {
+		gatewayUsesIt := name == "" && w.realTime()-n.realLostAt < readyWithoutLeader+stalenessSlack
+		return n.paused && (n.name == name || gatewayUsesIt)
+	})
 	switch {
+	case isQueued:
+		caveat.Report(ctx, caveat.Queued)
+		w.noteTimeout(c, clientTimeout)
 	case name == "": // the gateway waits for a ready node
-		s.world.noteTimeout(c, leaderTimeout)
-	case slices.ContainsFunc(s.nodes, isPausedTarget):
-		s.world.noteTimeout(c, clientTimeout)
+		w.noteTimeout(c, leaderTimeout)
 	}
+	caveat.Record(ctx, caveat.Request{Region: c.Region, Operation: c.Operation, Text: string(c.Input), Failed: true})
 }
 
 // An exchange is a request that a node has received, and whether the node could serve it.

@@ -26,6 +26,8 @@ const (
 	Handshake
 	// LateWrite marks a failed write that real nodes may apply.
 	LateWrite
+	// Queued marks a failed request that a paused node may execute when it resumes.
+	Queued
 )
 
 // A Trace collects what the backend reports during one step. It is not safe for concurrent use.
@@ -34,7 +36,7 @@ type Trace struct {
 	Requests []Request
 }
 
-// A Request is one that a node has received.
+// A Request is one that the step has sent.
 type Request struct {
 	Region, Operation string
 	// Text has the request's body and the response's, and thus the IDs of the keys involved.

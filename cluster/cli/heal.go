@@ -31,6 +31,7 @@ request quotas, eventual consistency and fault rules to those that the server st
 and the clock stay as they are.`,
 		Example: `  meridian heal
   meridian heal us-east-1 eu-west-1
+  meridian heal us-east-1/1,us-east-1/2 us-east-1
   meridian heal --all`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := wellFormedLists(cmd, args); err != nil {

@@ -15,5 +15,7 @@ With --one-way, it blocks only the connections that A opens to B, as a firewall 
 opens still work, and carry A's responses. So a leader that no follower can dial still commits.`,
 		`  meridian partition us-east-1 eu-west-1
   meridian partition us-east-1/1 us-east-1 --for 10s
+  meridian partition us-east-1/leader,us-east-1/follower us-east-1
+  meridian partition us-east-1 eu-west-1,ap-southeast-2
   meridian partition us-east-1 eu-west-1 --one-way`)
 }

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,12 @@ func (p *parser) parseFault(words []string) (action, error) {
 	}
 	for i, target := range f.Targets {
 		f.Targets[i] = p.qualify(target)
+		if f.Spec.TakesLists() {
+			f.Targets[i] = mapMembers(target, p.qualify)
+		}
+	}
+	if f.Spec.Name == "heal" && len(f.Targets) == 1 {
+		return nil, errors.New("usage: heal, or heal A B")
 	}
 	if err := p.checkFault(f); err != nil {
 		return nil, err
@@ -38,7 +45,7 @@ func (p *parser) parseFault(words []string) (action, error) {
 	case "flap":
 		return newFlap(f)
 	case "heal":
-		return newHeal(f.Targets)
+		return newHeal(f.Targets), nil
 	case "wipe-broker":
 		return &wipeAction{}, nil
 	case "clock":
@@ -58,17 +65,8 @@ func (p *parser) parseFault(words []string) (action, error) {
 
 // checkFault checks a fault's targets and durations against the limits of a scenario.
 func (p *parser) checkFault(f faultspec.Fault) error {
-	check := p.checkPlace
-	if f.Spec.Targets.Forms&faultspec.Majority != 0 {
-		check = p.checkTarget
-	}
-	for i, target := range f.Targets {
-		if err := check(target); err != nil {
-			return err
-		}
-		if noderole.Of(target) == noderole.Follower && slices.Contains(f.Targets[:i], target) {
-			return fmt.Errorf("%s means the same node both times: it moves on only once that node is down", target)
-		}
+	if err := p.checkTargets(f); err != nil {
+		return err
 	}
 	expires := f.Spec.Network != "" || f.Spec.Name == "isolate"
 	longest := max(f.For, f.Values.Duration("latency"), f.Values.Duration("by"))
@@ -81,6 +79,37 @@ func (p *parser) checkFault(f faultspec.Fault) error {
 		return fmt.Errorf("invalid duration %v: must be at most 20 years", longest)
 	}
 	return nil
+}
+
+func (p *parser) checkTargets(f faultspec.Fault) error {
+	if f.Spec.TakesLists() && faultspec.HasList(f.Targets...) {
+		_, err := faultspec.Expand(context.Background(), f.Targets[0], f.Targets[1], p.resolveStatically)
+		return err
+	}
+	check := p.checkPlace
+	if f.Spec.Targets.Forms&faultspec.Majority != 0 {
+		check = p.checkTarget
+	}
+	for i, target := range f.Targets {
+		if err := check(target); err != nil {
+			return err
+		}
+		if noderole.Of(target) == noderole.Follower && slices.Contains(f.Targets[:i], target) {
+			return fmt.Errorf("%s means the same node both times: it moves on only once that node is down", target)
+		}
+	}
+	return nil
+}
+
+// resolveStatically is a [faultspec.Resolver] for the time before the run. A role or variable stands for itself.
+func (p *parser) resolveStatically(_ context.Context, target string) (nodes []string, _ error) {
+	if faultspec.FormOf(target) != faultspec.Region {
+		return []string{target}, p.checkTarget(target)
+	}
+	for i := range p.s.Nodes {
+		nodes = append(nodes, fmt.Sprint(target, "/", i+1))
+	}
+	return nodes, p.checkTarget(target)
 }
 
 func networkFault(f faultspec.Fault) world.Fault {
@@ -128,14 +157,11 @@ func newFlap(f faultspec.Fault) (action, error) {
 	return a, nil
 }
 
-func newHeal(targets []string) (action, error) {
-	switch len(targets) {
-	case 0:
-		return &healAction{}, nil
-	case 2:
-		return &healAction{targets[0], targets[1]}, nil
+func newHeal(ends []string) action {
+	if len(ends) == 0 {
+		return &healAction{}
 	}
-	return nil, errors.New("usage: heal, or heal A B")
+	return &healAction{ends[0], ends[1]}
 }
 
 func (p *parser) newLag(f faultspec.Fault) (action, error) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
@@ -34,11 +35,7 @@ func actionLabel(a action) string {
 	case *wipeAction:
 		return "drop all messages in flight"
 	case *processAction:
-		var places []string
-		for _, target := range a.targets {
-			places = append(places, placeLabel(target))
-		}
-		return string(a.act) + " " + strings.Join(places, " and ")
+		return string(a.act) + " " + placesLabel(a.targets)
 	case *advanceAction:
 		return "advance the clock by " + humanDuration(a.d)
 	case *lagAction:
@@ -90,14 +87,38 @@ func regionOrAllLabel(region string) string {
 	return region
 }
 
+func placesLabel(places []string) string {
+	var labels []string
+	for _, place := range places {
+		labels = append(labels, placeLabel(place))
+	}
+	return strings.Join(labels, " and ")
+}
+
+// endLabel returns the display name of one end of a network fault.
+func endLabel(end string) string {
+	members := faultspec.Members(end)
+	if len(members) == 1 {
+		return placeLabel(end)
+	}
+	return "(" + placesLabel(members) + ")"
+}
+
+func linkNoun(a, b string) string {
+	if faultspec.HasList(a, b) {
+		return "the links"
+	}
+	return "the link"
+}
+
 func linkLabel(a, b string) string {
-	return "the link between " + placeLabel(a) + " and " + placeLabel(b)
+	return linkNoun(a, b) + " between " + endLabel(a) + " and " + endLabel(b)
 }
 
 func faultLabel(f world.Fault) string {
 	link := linkLabel(f.From, f.To)
 	if f.OneWay {
-		link = "the link from " + placeLabel(f.From) + " to " + placeLabel(f.To)
+		link = linkNoun(f.From, f.To) + " from " + endLabel(f.From) + " to " + endLabel(f.To)
 	}
 	switch f.Kind {
 	case world.Partition:

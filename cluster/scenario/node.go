@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -16,7 +17,16 @@ import (
 
 // A place is a Region, or a node as REGION/NUMBER, REGION/ROLE or REGION/$variable. A scenario writes the last as just
 // $variable, and the parser adds the Region, because labels, shell commands and the choice of a backend need it before
-// the run.
+// the run. Each end of a network fault is a place or a list of places, which the backend expands to links.
+
+// mapMembers applies f to a place, or to each place of a list.
+func mapMembers(list string, f func(place string) string) string {
+	members := faultspec.Members(list)
+	for i, place := range members {
+		members[i] = f(place)
+	}
+	return strings.Join(members, ",")
+}
 
 // qualify returns the place for a variable that holds a node, and any other word unchanged.
 func (p *parser) qualify(word string) string {
@@ -26,20 +36,24 @@ func (p *parser) qualify(word string) string {
 	return word
 }
 
-// asWritten is the inverse of qualify.
-func asWritten(place string) string {
-	if _, node, _ := strings.Cut(place, "/"); language.IsVariable(node) {
-		return node
-	}
-	return place
+// asWritten is the inverse of qualify, for a place or a list.
+func asWritten(list string) string {
+	return mapMembers(list, func(place string) string {
+		if _, node, _ := strings.Cut(place, "/"); language.IsVariable(node) {
+			return node
+		}
+		return place
+	})
 }
 
-// expand returns the name by which the backend knows a place. It leaves a role for the backend to resolve.
-func (r *runner) expand(place string) string {
-	if node, ok := r.vars[asWritten(place)].(string); ok {
-		return node
-	}
-	return place
+// expand returns the name by which the backend knows a place or a list. It leaves a role for the backend to resolve.
+func (r *runner) expand(list string) string {
+	return mapMembers(list, func(place string) string {
+		if node, ok := r.vars[asWritten(place)].(string); ok {
+			return node
+		}
+		return place
+	})
 }
 
 func (r *runner) expandAll(places []string) (names []string) {

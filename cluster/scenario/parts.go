@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 )
 
 // Part is one page of a lesson: a narration or a task, and the steps that follow it. In a scenario
@@ -127,7 +129,7 @@ func hasExplicitFocus(all []step, line int) bool {
 // without the "$". The result is nil if there is nothing to highlight.
 func focusOf(a action) []string {
 	regionOf := func(place string) string { // a place is a Region, or a node such as "us-east-1/2"
-		region, _, _ := strings.Cut(place, "/")
+		region, _, _ := strings.Cut(faultspec.Members(place)[0], "/") // of a list, the first stands for all
 		return region
 	}
 	switch a := a.(type) {

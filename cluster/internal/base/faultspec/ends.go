@@ -116,7 +116,7 @@ func (l Link) Joins(a, b string) bool { return l == Link{a, b} || l == Link{b, a
 
 // An Expansion is what the ends of a network fault meant at one moment.
 type Expansion struct {
-	Links   []Link              // from the first end to the second; never empty
+	Links   []Link              // from the first end to the second; empty only after an error
 	Members []string            // of both ends, with each role replaced by its nodes
 	Roles   map[string][]string // the nodes of each role
 }

@@ -38,6 +38,13 @@ func Record(ctx context.Context, target string, nodes ...string) {
 	t.nodes[target] = append(earlier, nodes...)
 }
 
+// RecordAll calls [Record] for each target and its nodes.
+func RecordAll(ctx context.Context, nodes map[string][]string) {
+	for target, names := range nodes {
+		Record(ctx, target, names...)
+	}
+}
+
 // Nodes returns the distinct nodes that each target meant, with the most recent last. It is nil if there are none.
 func (t *Trace) Nodes() map[string][]string {
 	t.mu.Lock()

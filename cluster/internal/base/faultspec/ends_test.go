@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -133,7 +134,46 @@ func TestKeyIgnoresOrderAndRepetition(t *testing.T) {
 	}
 }
 
+func TestExpansionAddsAndFindsRules(t *testing.T) {
+	e := Expansion{Links: []Link{{"a", "b"}, {"a", "c"}}}
+	want := []fault.Rule{{Kind: fault.Drop, A: "a", B: "b"}, {Kind: fault.Drop, A: "a", B: "c"}}
+	if got := e.Rules(fault.Rule{Kind: fault.Drop, A: "a", B: "b,c"}); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	for link, want := range map[Link]bool{{"a", "c"}: true, {"c", "a"}: true, {"b", "c"}: false} {
+		if got := e.Joins(link[0], link[1]); got != want {
+			t.Errorf("Joins%q = %t, want %t", link, got, want)
+		}
+	}
+}
+
+func TestReach(t *testing.T) {
+	type reach struct{ inside, between bool }
+	for ends, want := range map[Link]reach{
+		{"a/1,a/2", "a"}: {inside: true},
+		{"a", "b,c/1"}:   {between: true},
+		{"b,a/1", "a"}:   {inside: true, between: true},
+	} {
+		var got reach
+		got.inside, got.between = Reach(ends[0], ends[1])
+		if got != want {
+			t.Errorf("%q: got %+v, want %+v", ends, got, want)
+		}
+	}
+}
+
+func TestValidateRuleAcceptsLists(t *testing.T) {
+	if err := ValidateRule(fault.Rule{Kind: fault.Partition, A: "a/1,a/2", B: "a/3,a/4"}); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestParseLists(t *testing.T) {
+	for _, line := range []string{"heal", "isolate a/1", "flap a/1 a --count 1"} {
+		if _, err := parseLine(line, Scenario); err != nil {
+			t.Errorf("%s, which has no list: %v", line, err)
+		}
+	}
 	if got, want := mustParse(t, `delay "a/1, a/2" a 2s`).String(), "delay a/1,a/2 a by 2s"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

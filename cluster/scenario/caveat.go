@@ -27,8 +27,7 @@ var answerDifferences = map[caveat.Kind]difference{
 		waitAfterFault,
 	},
 	caveat.Staleness: {
-		"timers are exact and failed requests take no time, but a real node may be on the other side of its limit " +
-			"on staleness by now",
+		"timers are exact, but a real node may be on the other side of its limit on staleness by now",
 		"",
 	},
 	caveat.Election: {

@@ -42,9 +42,10 @@ func TestCaveats(t *testing.T) {
 		"fresh node":             {nodes + "isolate $f\n" + decrypt + " with eventual", none},
 		"stale node":             {nodes + "isolate $f\nwait 7s\n" + decrypt + " with eventual", none},
 		"just too stale":         {nodes + "isolate $f\nwait 2500ms\n" + decrypt + " with bounded=2000", "its limit"},
-		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", "its limit"},
-		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded, none},
-		"stale after a pause":    {nodes + "isolate $f\npause $l\ncheck $l silent\n" + bounded, "its limit"},
+		"almost too stale":       {nodes + "isolate $f\nwait 8500ms\n" + bounded, "its limit"},
+		"stale by an estimate":   {nodes + "isolate $f\nwait 7500ms\ncheck $f silent\n" + bounded, "its limit"},
+		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", none},
+		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded + "\nexpect KeyState = Enabled", none},
 
 		"election":          {nodes + "isolate $l\nask us-east-1/leader is leader", "no leader yet"},
 		"old leader":        {nodes + "isolate $l\nask $l is leader", none},

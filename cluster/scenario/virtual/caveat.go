@@ -14,12 +14,14 @@ import (
 )
 
 // Requests, elections and connections take no time in the simulation, and users' scenarios rely on that. This file
-// estimates how long they would take on real nodes, and reports each response that the difference can change. The
-// estimates never change a response.
+// estimates how long they would take on real nodes. A node without a leader grows stale by that estimate. Any other
+// response that the difference can change is only reported.
 
 // Approximate durations on real nodes.
 const (
 	leaderTimeout      = 3 * time.Second        // until a request fails for lack of a leader
+	sessionTimeout     = 2 * time.Second        // before that, to wait for the records of a session token
+	catchUpTimeout     = 500 * time.Millisecond // until a stale node fails a cryptographic operation
 	clientTimeout      = 15 * time.Second       // until a scenario gives up on a paused node
 	maxCryptoStaleness = 5 * time.Second        // until a node without a leader rejects cryptographic operations
 	electionTime       = 2 * time.Second        // to elect a leader, or to find one again
@@ -37,6 +39,22 @@ type realClock struct {
 }
 
 func (w *World) realTime() time.Duration { return w.time() + w.real.ahead }
+
+// timeWithoutLeader returns for how long a real node would have lacked a leader. n must not be following one.
+func (n *node) timeWithoutLeader() time.Duration { return n.region.world.realTime() - n.realLostAt }
+
+// isTooStale reports whether the node has lacked a leader for longer than a read allows, although its own clock,
+// which stands still while requests time out, does not show that yet.
+func (n *node) isTooStale(op *kmsapi.Operation, level string) bool {
+	want, err := region.ParseConsistency(level)
+	if err != nil || n.following {
+		return false
+	}
+	x := exchange{Call: world.Call{Node: n.name}, kind: op.Kind, want: want}
+	limit, limited := x.stalenessLimit()
+	allowsStale := !x.needsLeader() && !x.usesLease()
+	return allowsStale && limited && n.region.world.time()-n.lostAt <= limit && n.timeWithoutLeader() > limit
+}
 
 // waitUntil notes that the current step would last until the real time t.
 func (w *World) waitUntil(t time.Duration) { w.real.ahead += max(t-w.realTime(), 0) }
@@ -71,7 +89,7 @@ func (s *simRegion) reportElection(ctx context.Context) {
 func (s *simRegion) reportNoResponse(ctx context.Context, c world.Call, name string) {
 	w := s.world
 	isQueued := slices.ContainsFunc(s.nodes, func(n *node) bool {
-		gatewayUsesIt := name == "" && w.realTime()-n.realLostAt < readyWithoutLeader+stalenessSlack
+		gatewayUsesIt := name == "" && n.timeWithoutLeader() < readyWithoutLeader+stalenessSlack
 		return n.paused && (n.name == name || gatewayUsesIt)
 	})
 	switch {
@@ -100,6 +118,19 @@ func (x exchange) usesLease() bool {
 
 func (x exchange) needsLeader() bool {
 	return x.kind == kmsapi.Mutation || x.want.Level == region.Strong
+}
+
+// timeout returns how long a real node without a leader takes to fail the request.
+func (x exchange) timeout() time.Duration {
+	switch {
+	case x.needsLeader(), x.usesLease(), x.Node == "":
+		return leaderTimeout
+	case x.want.Level == region.SessionOnly && x.kind == kmsapi.Metadata:
+		return sessionTimeout + leaderTimeout
+	case x.want.Level == region.Eventual:
+		return catchUpTimeout
+	}
+	return leaderTimeout
 }
 
 // stalenessLimit returns for how long after the loss of its leader a node serves a read that allows stale state.
@@ -168,7 +199,7 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 
 func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 	w := n.region.world
-	elapsed := w.realTime() - n.realLostAt
+	elapsed := n.timeWithoutLeader()
 	limit, limited := x.stalenessLimit()
 	switch {
 	case !n.caughtUp:
@@ -183,7 +214,11 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 		}
 	case x.needsLeader(), !limited:
 	case x.failed:
-		if w.time()-n.lostAt >= limit && elapsed < limit+stalenessSlack {
+		slack := stalenessSlack
+		if w.time()-n.lostAt < limit { // only the estimate exceeds the limit
+			slack = electionTime
+		}
+		if elapsed >= limit && elapsed < limit+slack {
 			caveat.Report(ctx, caveat.Staleness)
 		}
 	case elapsed > limit-stalenessSlack:
@@ -191,7 +226,7 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 	}
 
 	if x.failed {
-		w.noteTimeout(x.Call, leaderTimeout)
+		w.noteTimeout(x.Call, x.timeout())
 	}
 	if (x.failed || n.isBehind()) && n.region.hasExpiredPartition() {
 		caveat.Report(ctx, caveat.Expiry)

@@ -54,6 +54,12 @@ var replicationTiming = difference{
 	"write `wait until` instead of `ask`",
 }
 
+// overdueHandoff is the difference for a question to a Region that is no party to a handoff, and so waits for nothing.
+var overdueHandoff = difference{
+	"no time passes between steps, but real Regions would have finished moving the primary",
+	"add `wait until converged` after UpdatePrimaryRegion",
+}
+
 // The differences for an answer that depends on an earlier write. Each cause takes that write's operation and line.
 var (
 	lateWrite = difference{
@@ -102,6 +108,9 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 
 	if r.answer != nil {
 		r.hintAtCaveats(a, &trace)
+	}
+	if r.answer != nil && !r.answer.Pending && r.dependsOnHandoff(ctx, trace.Requests) {
+		r.hintAtDifference(overdueHandoff)
 	}
 	if question, ok := a.(*askAction); ok && r.dependsOnTiming(ctx, question.condition) {
 		r.hintAtDifference(replicationTiming)

@@ -16,6 +16,7 @@ func TestCaveats(t *testing.T) {
 
 		replicate  = "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1\n"
 		replicated = multi + replicate + "wait until converged\n"
+		third      = "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2\nwait until converged\n"
 		rotate     = "in us-east-1 RotateKeyOnDemand KeyId=$k\n"
 		move       = "ask in us-east-1 UpdatePrimaryRegion KeyId=$k PrimaryRegion=eu-west-1\n"
 		isBehind   = "ask eu-west-1 is behind us-east-1 in $k"
@@ -54,6 +55,7 @@ func TestCaveats(t *testing.T) {
 		"finished failover": {nodes + "kill $l\nwait 1s\nask us-east-1/leader is leader", none},
 
 		"catching up":       {nodes + "isolate $f\nin $l DisableKey KeyId=$k\nheal\n" + decrypt + " with eventual", "behind"},
+		"stale before heal": {nodes + "isolate $f\nwait 6s\nheal\n" + decrypt + " with eventual", "behind"},
 		"nothing missed":    {nodes + "isolate $f\nheal\n" + decrypt + " with eventual", none},
 		"expiring fault":    {nodes + "isolate $f --for 2s\nask $f answers", "may expire"},
 		"fault that lasts":  {nodes + "isolate $f --for 9s\nask $f answers", none},
@@ -75,6 +77,7 @@ func TestCaveats(t *testing.T) {
 		"two rotations":         {replicated + rotate + rotate + converge + "ask us-east-1 $k rotations 2", "ran before"},
 		"rotations in a fault":  {replicated + "isolate eu-west-1\n" + rotate + rotate + converge + "ask us-east-1 $k rotations 2", none},
 		"early move":            {multi + replicate + "isolate eu-west-1\n" + move + converge + describe, "ran before"},
+		"third Region":          {replicated + third + move + "kill eu-west-1\nwait 9s\nask in ap-southeast-2 DescribeKey KeyId=$k", "moving"},
 		"move in time":          {replicated + move + converge + describe, none},
 		"convergence":           {multi + replicate + "ask converged", "no time passes"},
 		"one working direction": {replicated + "partition eu-west-1 -> us-east-1\n" + rotate + isBehind, "no time passes"},

@@ -186,7 +186,7 @@ func (g *generator) askAboutRegions() {
 		}
 
 		g.add(o.repair)
-		if g.chance(25) {
+		if g.chance(25) && !o.has("delay") { // a question would race with the messages that heal releases
 			g.readKey()
 		}
 		g.add("wait until converged within 2m")

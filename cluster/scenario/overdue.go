@@ -49,6 +49,19 @@ func isInTransition(member control.KeyState) bool {
 	return state == kmsapi.KeyStateCreating || state == kmsapi.KeyStateUpdating
 }
 
+// dependsOnHandoff reports whether a request is about a key whose primary has moved on real nodes, but not on sim.
+func (r *runner) dependsOnHandoff(ctx context.Context, requests []caveat.Request) bool {
+	return slices.ContainsFunc(requests, func(request caveat.Request) bool {
+		if request.Operation != "DescribeKey" || request.Failed || request.Rejected {
+			return false
+		}
+		overdue := r.trackOverdueUpdates(ctx, multiRegionKeyID.FindString(request.Text))
+		return slices.ContainsFunc(overdue, func(u update) bool {
+			return u.from.Shared.Handoff != "" || u.from.Own.State == string(kmsapi.KeyStateUpdating)
+		})
+	})
+}
+
 // dependsOnTiming reports whether a condition is about replication that real nodes may have finished.
 func (r *runner) dependsOnTiming(ctx context.Context, c condition) bool {
 	isOverdue := func(name string) bool {

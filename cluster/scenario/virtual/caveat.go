@@ -52,8 +52,7 @@ func (n *node) isTooStale(op *kmsapi.Operation, level string) bool {
 	}
 	x := exchange{Call: world.Call{Node: n.name}, kind: op.Kind, want: want}
 	limit, limited := x.stalenessLimit()
-	allowsStale := !x.needsLeader() && !x.usesLease()
-	return allowsStale && limited && n.region.world.time()-n.lostAt <= limit && n.timeWithoutLeader() > limit
+	return x.allowsStale() && limited && n.region.world.time()-n.lostAt <= limit && n.timeWithoutLeader() > limit
 }
 
 // waitUntil notes that the current step would last until the real time t.
@@ -120,6 +119,8 @@ func (x exchange) needsLeader() bool {
 	return x.kind == kmsapi.Mutation || x.want.Level == region.Strong
 }
 
+func (x exchange) allowsStale() bool { return !x.needsLeader() && !x.usesLease() }
+
 // timeout returns how long a real node without a leader takes to fail the request.
 func (x exchange) timeout() time.Duration {
 	switch {
@@ -176,7 +177,7 @@ func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body
 
 func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 	s, w := n.region, n.region.world
-	if !x.needsLeader() && !x.usesLease() && w.realTime() < n.realCaughtUpAt {
+	if x.allowsStale() && w.realTime() < n.rejoin.realDoneAt && n.rejoin.matters(x) {
 		caveat.Report(ctx, caveat.CatchUp)
 	}
 	for _, peer := range w.regions {
@@ -231,6 +232,27 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 	if (x.failed || n.isBehind()) && n.region.hasExpiredPartition() {
 		caveat.Report(ctx, caveat.Expiry)
 	}
+}
+
+// A rejoin describes the last time that a running node found its leader again.
+type rejoin struct {
+	realDoneAt time.Duration // when a real node would have caught up
+	outage     time.Duration // how long the node had no leader
+	wasBehind  bool
+}
+
+func (n *node) noteRejoin() {
+	n.rejoin = rejoin{
+		realDoneAt: n.region.world.realTime() + electionTime,
+		outage:     n.timeWithoutLeader(),
+		wasBehind:  n.isBehind(),
+	}
+}
+
+// matters reports whether a node that had not rejoined yet could give another response to a read.
+func (r rejoin) matters(x exchange) bool {
+	limit, limited := x.stalenessLimit()
+	return r.wasBehind || (limited && r.outage > limit)
 }
 
 // awaitsLeases reports whether n is a former leader that cannot reach a node which may hold its read lease. Such a

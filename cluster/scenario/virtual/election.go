@@ -70,8 +70,8 @@ func (s *simRegion) isMajority(f func(*node) bool) bool {
 func (n *node) follow(leader *node, wasLeader bool) {
 	s, w := n.region, n.region.world
 	receiving := leader != nil && leader.dials(n)
-	if receiving && n.caughtUp && n.isBehind() {
-		n.realCaughtUpAt = w.realTime() + electionTime
+	if receiving && !n.following && n.caughtUp {
+		n.noteRejoin()
 	}
 	if receiving {
 		s.group.Heal(n.index)

@@ -2,11 +2,13 @@ package scenario_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
 const fiveNodes = "title t\nregions us-east-1\nnodes 5\n"
@@ -39,5 +41,28 @@ func TestLessonShowsAList(t *testing.T) {
 	const label = "partition the links from (node $a of us-east-1 and a follower of us-east-1) to us-east-1"
 	if got := s.Parts()[0].Next; got != label {
 		t.Errorf("the button says %q, want %q", got, label)
+	}
+}
+
+func TestLessonHealsRolesOfAListWithAValidCommand(t *testing.T) {
+	s, err := scenario.Parse("test", fiveNodes+"heal us-east-1/majority us-east-1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := s.Script()
+	if got := script[len(script)-1]; !strings.HasPrefix(got, "meridian heal #") {
+		t.Errorf("got %q, want heal without arguments", got)
+	}
+}
+
+func TestListNeedsTheFeaturesOfAllItsLinks(t *testing.T) {
+	s, err := scenario.Parse("test", "title t\nnodes 3\npartition eu-west-1,us-east-1/1 us-east-1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []world.Feature{world.Links, world.IntraRegionFaults} {
+		if !slices.Contains(s.Needs(), want) {
+			t.Errorf("the scenario needs %q, want %q among them", s.Needs(), want)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/responsepath"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
@@ -43,7 +44,12 @@ func shellCommand(st step) string {
 		return "meridian clock advance " + a.text
 	case *lagAction:
 		return lagCommand(a)
-	case *syncAction, *healAction, *processAction:
+	case *healAction:
+		if faultspec.CheckHeal(a.from, a.to) != nil {
+			return "meridian heal # all faults, because the command takes no role in a list"
+		}
+		return "meridian " + strings.TrimPrefix(st.text, "meridian ")
+	case *syncAction, *processAction:
 		return "meridian " + strings.TrimPrefix(st.text, "meridian ")
 	case *fenceAction:
 		return strings.TrimSpace("meridian fence " + a.region + " --lost" + forceFlag(a.operatorOptions))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -44,7 +45,7 @@ type World struct {
 	stoppedNodes []string                  // killed or paused nodes, which Close restarts
 	shutdown     <-chan struct{}           // see SkipRestartsAfter; may be nil
 	faults       []fault.Rule              // injected faults, which Close removes
-	roleFaults   map[[2]string][]roleFault // by linkName
+	roleFaults   map[[2]string][]roleFault // by the faultspec.Key of their ends as given
 	lag          *lagChange                // nil if the scenario has set no lag profile
 	wasPaused    map[string]bool           // earlier state of the Regions that PauseSync changed
 	proxies      xksproxy.Fleet
@@ -52,8 +53,8 @@ type World struct {
 
 // A roleFault is a network fault that was injected with a role at one end or both.
 type roleFault struct {
-	fault.Rule
-	from, to string // the ends as given
+	rules []fault.Rule        // one for each link
+	roles map[string][]string // the nodes that its roles meant
 }
 
 var _ world.World = (*World)(nil)
@@ -122,14 +123,12 @@ func (w *World) Can(f world.Feature) error {
 
 // Fault injects a network fault. It implements world.World.
 func (w *World) Fault(ctx context.Context, f world.Fault) error {
-	a, b, err := w.resolveLink(ctx, f.From, f.To)
+	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
 	if err != nil {
 		return err
 	}
 	r := fault.Rule{
 		Kind:    fault.Kind(f.Kind),
-		A:       a,
-		B:       b,
 		OneWay:  f.OneWay,
 		Latency: f.Latency,
 		Jitter:  f.Jitter,
@@ -139,12 +138,13 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 	if f.For > 0 {
 		r.Until = time.Now().Add(f.For)
 	}
-	w.faults = append(w.faults, r)
-	if a != f.From || b != f.To {
-		link := linkName(f.From, f.To)
-		w.roleFaults[link] = append(w.roleFaults[link], roleFault{r, f.From, f.To})
+	rules := ends.Rules(r)
+	w.faults = append(w.faults, rules...)
+	if len(ends.Roles) > 0 {
+		key := faultspec.Key(f.From, f.To)
+		w.roleFaults[key] = append(w.roleFaults[key], roleFault{rules, ends.Roles})
 	}
-	return w.c.AddFault(ctx, r)
+	return w.c.AddFaults(ctx, rules...)
 }
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
@@ -155,36 +155,32 @@ func (w *World) Heal(ctx context.Context, a, b string) error {
 		return w.c.Heal(ctx, a, b)
 	}
 	// A role may have meant another node when the fault was injected.
-	named := w.roleFaults[linkName(a, b)]
-	delete(w.roleFaults, linkName(a, b))
-	for _, r := range named {
-		noderole.Record(ctx, r.from, r.A)
-		noderole.Record(ctx, r.to, r.B)
-		if err := w.c.RemoveFault(ctx, r.ID()); err != nil {
+	named := w.roleFaults[faultspec.Key(a, b)]
+	delete(w.roleFaults, faultspec.Key(a, b))
+	for _, f := range named {
+		noderole.RecordAll(ctx, f.roles)
+		if err := w.removeRules(ctx, f.rules); err != nil {
 			return err
 		}
 	}
-	a, b, err := w.resolveLink(ctx, a, b)
-	if err != nil && len(named) > 0 { // the Region has not elected another leader yet
+	ends, err := faultspec.Expand(ctx, a, b, w.Resolve)
+	if err != nil && len(named) > 0 { // the Region has not elected another leader yet, or the roles now overlap
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return w.c.Heal(ctx, a, b)
+	return w.c.RemoveFaults(ctx, func(r fault.Rule) bool { return ends.Joins(r.A, r.B) })
 }
 
-// linkName is the same for both directions of a link.
-func linkName(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
-
-// resolveLink replaces a role at either end of a link with the name of that node.
-func (w *World) resolveLink(ctx context.Context, from, to string) (a, b string, err error) {
-	a, err = w.c.Client().ResolveLeader(ctx, from)
-	if err != nil {
-		return "", "", err
+// removeRules removes network faults at once, and leaves the others on their links.
+func (w *World) removeRules(ctx context.Context, rules []fault.Rule) error {
+	if len(rules) == 0 {
+		return nil
 	}
-	b, err = w.c.Client().ResolveLeader(ctx, to)
-	return a, b, err
+	return w.c.RemoveFaults(ctx, func(active fault.Rule) bool {
+		return slices.ContainsFunc(rules, func(r fault.Rule) bool { return r.ID() == active.ID() })
+	})
 }
 
 // WipeBroker implements world.World by briefly dropping all cross-Region messages.
@@ -318,9 +314,7 @@ func (w *World) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	err := w.proxies.Close()
-	for _, r := range w.faults { // faults that users injected remain
-		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
-	}
+	err = errors.Join(err, w.removeRules(ctx, w.faults)) // faults that users injected remain
 	err = errors.Join(err, w.restoreSettings(ctx))
 	err = errors.Join(err, w.restartNodes(ctx))
 	w.client.CloseIdleConnections()

@@ -80,8 +80,9 @@ const (
 	Duplicate FaultKind = "duplicate" // delivers each message twice with probability Fault.P
 )
 
-// Fault is an injected network fault between two endpoints, each a Region, a node, REGION/leader or
-// REGION/follower. It replaces an earlier fault of the same kind, endpoints and direction.
+// Fault is an injected network fault between two endpoints, each a Region, a node, a role such as REGION/leader,
+// or a list of them with commas, which stands for one fault on each link.
+// It replaces an earlier fault of the same kind, endpoints and direction.
 type Fault struct {
 	Kind    FaultKind
 	From    string

@@ -279,7 +279,8 @@ func TestInThisProcess(t *testing.T) {
 			if s.Name != "promote-during-a-partition" {
 				sizetest.Long(t, "scenarios")
 			}
-			w, err := live.InProcess(t.Context(), live.Options{Regions: s.Regions, Nodes: s.Nodes})
+			checksLogs := slices.Contains(s.Needs(), world.RaftLogs)
+			w, err := live.InProcess(t.Context(), live.Options{Regions: s.Regions, Nodes: s.Nodes, ConnectRegions: checksLogs})
 			if err != nil {
 				t.Fatal(err)
 			}

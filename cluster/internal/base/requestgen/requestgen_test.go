@@ -268,3 +268,25 @@ func TestRequestPrefersGrantOfItsRegion(t *testing.T) {
 		}
 	}
 }
+
+func TestListAliasesNamesKeyOnRequest(t *testing.T) {
+	const steps = 20
+	countNamed := func(variant Variant) (named int) {
+		g := Generator{Send: func(_ context.Context, r Request) Response {
+			if r.Input["KeyId"] != nil {
+				named++
+			}
+			return Response{}
+		}}
+		for seed := range uint64(steps) {
+			g.Do(t.Context(), &Key{ID: "k"}, Step{Operation: "ListAliases", Seed: seed, Variant: variant})
+		}
+		return named
+	}
+	if n := countNamed(OneKey); n != steps {
+		t.Errorf("with OneKey, %d of %d requests name the key, want all", n, steps)
+	}
+	if n := countNamed(0); n == 0 || n == steps {
+		t.Errorf("without a variant, %d of %d requests name the key, want some", n, steps)
+	}
+}

@@ -48,11 +48,12 @@ func TestCaveats(t *testing.T) {
 		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", none},
 		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded + "\nexpect KeyState = Enabled", none},
 
-		"election":          {nodes + "isolate $l\nask us-east-1/leader is leader", "no leader yet"},
-		"old leader":        {nodes + "isolate $l\nask $l is leader", none},
-		"awaited election":  {nodes + "isolate $l\nwait until $f answers\nask us-east-1/leader is leader", none},
-		"saved new leader":  {nodes + "isolate $l\nsave $l = us-east-1/leader\nask $l is leader", none},
-		"finished failover": {nodes + "kill $l\nwait 1s\nask us-east-1/leader is leader", none},
+		"election":                 {nodes + "isolate $l\nask us-east-1/leader is leader", "no leader yet"},
+		"rejection in an election": {nodes + "in $l DisableKey KeyId=$k\nisolate $l\n" + decrypt + " with session", "no leader yet"},
+		"old leader":               {nodes + "isolate $l\nask $l is leader", none},
+		"awaited election":         {nodes + "isolate $l\nwait until $f answers\nask us-east-1/leader is leader", none},
+		"saved new leader":         {nodes + "isolate $l\nsave $l = us-east-1/leader\nask $l is leader", none},
+		"finished failover":        {nodes + "kill $l\nwait 1s\nask us-east-1/leader is leader", none},
 
 		"catching up":       {nodes + "isolate $f\nin $l DisableKey KeyId=$k\nheal\n" + decrypt + " with eventual", "behind"},
 		"stale before heal": {nodes + "isolate $f\nwait 6s\nheal\n" + decrypt + " with eventual", "behind"},
@@ -82,6 +83,7 @@ func TestCaveats(t *testing.T) {
 		"convergence":           {multi + replicate + "ask converged", "no time passes"},
 		"one working direction": {replicated + "partition eu-west-1 -> us-east-1\n" + rotate + isBehind, "no time passes"},
 		"one blocked direction": {replicated + "partition us-east-1 -> eu-west-1\n" + rotate + isBehind, none},
+		"duplicates":            {replicated + "duplicate us-east-1 eu-west-1 1\n" + rotate + "ask converged", "no time passes"},
 		"blocked convergence":   {multi + "isolate eu-west-1\n" + replicate + "ask converged", none},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -147,7 +147,8 @@ func (r *runner) linkWorks(status view.Status, l regionLink) bool {
 	hasFault := slices.ContainsFunc(status.Faults, func(f fault.Rule) bool {
 		a, _, _ := strings.Cut(f.A, "/")
 		b, _, _ := strings.Cut(f.B, "/")
-		return l == regionLink{a, b} || (!f.OneWay && l == regionLink{b, a})
+		covers := l == regionLink{a, b} || (!f.OneWay && l == regionLink{b, a})
+		return covers && f.Kind != fault.Duplicate
 	})
 	lacksLeader := slices.ContainsFunc(status.Regions, func(s view.RegionStatus) bool {
 		return isEnd(s.Region) && s.Leader == ""

@@ -104,9 +104,10 @@ func (s *simRegion) reportNoResponse(ctx context.Context, c world.Call, name str
 // An exchange is a request that a node has received, and whether the node could serve it.
 type exchange struct {
 	world.Call
-	kind   kmsapi.Kind
-	want   region.Consistency
-	failed bool // for lack of a leader
+	kind     kmsapi.Kind
+	want     region.Consistency
+	failed   bool // for lack of a leader
+	rejected bool // with any other error
 }
 
 // usesLease reports whether a read lease suffices for the request, which no mere limit on staleness does.
@@ -161,6 +162,7 @@ func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body
 	}
 
 	x := exchange{Call: c, kind: op.Kind, want: want, failed: status >= http.StatusInternalServerError}
+	x.rejected = status != http.StatusOK && !x.failed
 	if n.following {
 		n.reportWithLeader(ctx, x)
 	} else {
@@ -171,7 +173,7 @@ func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body
 		Operation: c.Operation,
 		Text:      string(c.Input) + string(body),
 		Failed:    x.failed,
-		Rejected:  status != http.StatusOK && !x.failed,
+		Rejected:  x.rejected,
 	})
 }
 
@@ -179,6 +181,10 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 	s, w := n.region, n.region.world
 	if x.allowsStale() && w.realTime() < n.rejoin.realDoneAt && n.rejoin.matters(x) {
 		caveat.Report(ctx, caveat.CatchUp)
+	}
+	// Except at eventual, a node asks its leader before it rejects a cryptographic operation on stale state.
+	if x.allowsStale() && x.rejected && x.kind == kmsapi.DataPlane && x.want.Level != region.Eventual {
+		s.reportElection(ctx)
 	}
 	for _, peer := range w.regions {
 		if s.latencyTo(peer) > 0 && w.time() < w.connectedAt[pairOf(s, peer)] {

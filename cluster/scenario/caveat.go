@@ -173,9 +173,6 @@ func (r *runner) noteUncertainWrite(trace *caveat.Trace, overdue []update) {
 	case isEarly:
 		d = earlyWrite
 	default:
-		r.caveats.writes = slices.DeleteFunc(r.caveats.writes, func(w uncertainWrite) bool {
-			return w.isOverwrittenBy(write)
-		})
 		return
 	}
 
@@ -218,16 +215,6 @@ func (w uncertainWrite) affects(later caveat.Request) bool {
 	}
 	namesKeys := anyKeyID.MatchString(w.Text) && anyKeyID.MatchString(later.Text) // an alias can stand for any key
 	return !namesKeys || sharesMatch(anyKeyID, w.Text, later.Text)
-}
-
-// isOverwrittenBy reports whether a later write leaves the same state whether or not w took effect.
-func (w uncertainWrite) isOverwrittenBy(later caveat.Request) bool {
-	setsProperty := func(operations ...string) bool {
-		return slices.Contains(operations, w.Operation) && slices.Contains(operations, later.Operation)
-	}
-	sameProperty := setsProperty("EnableKey", "DisableKey") || setsProperty("UpdateKeyDescription")
-	sameKey := later.Region == w.Region && sharesMatch(anyKeyID, w.Text, later.Text)
-	return sameProperty && sameKey && !later.Failed && !later.Rejected
 }
 
 // sharesMatch reports whether two texts have a match of pattern in common.

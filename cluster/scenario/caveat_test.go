@@ -25,6 +25,7 @@ func TestCaveats(t *testing.T) {
 		loseQuorum  = nodes + "kill us-east-1/follower\nkill us-east-1/follower\n"
 		failedWrite = "in $l DisableKey KeyId=$k\nexpect unavailable\nheal\nstart us-east-1\n"
 		viaGateway  = "ask in us-east-1 DisableKey KeyId=$k\nresume us-east-1\n"
+		inEurope    = "ask in eu-west-1 DescribeKey KeyId=$k"
 		describe    = "ask in us-east-1 DescribeKey KeyId=$k"
 		decrypt     = "ask in $f Decrypt CiphertextBlob=$c"
 		bounded     = "ask in $f DescribeKey KeyId=$k with bounded=9000"
@@ -60,13 +61,13 @@ func TestCaveats(t *testing.T) {
 		"nothing missed":    {nodes + "isolate $f\nheal\n" + decrypt + " with eventual", none},
 		"expiring fault":    {nodes + "isolate $f --for 2s\nask $f answers", "may expire"},
 		"fault that lasts":  {nodes + "isolate $f --for 9s\nask $f answers", none},
-		"first connection":  {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait 2s\n" + describe, "connecting"},
-		"awaited handshake": {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait until converged\n" + describe, none},
+		"first connection":  {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait 2s\n" + inEurope, "connecting"},
+		"awaited handshake": {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait until converged\n" + inEurope, none},
 
 		"failed write":       {loseQuorum + failedWrite + describe, "the failed DisableKey in line"},
 		"late failed write":  {loseQuorum + "wait 2s\n" + failedWrite + describe, none},
 		"isolated leader":    {nodes + "isolate $l\n" + failedWrite + describe, none},
-		"overwritten write":  {loseQuorum + failedWrite + "in $l EnableKey KeyId=$k\n" + describe, none},
+		"overtaken write":    {loseQuorum + failedWrite + "in $l EnableKey KeyId=$k\n" + describe, "the failed"},
 		"another key":        {loseQuorum + failedWrite + "in $l CreateKey\nsave $k = KeyId\n" + describe, none},
 		"another property":   {loseQuorum + failedWrite + "ask in $l ListAliases", none},
 		"paused node":        {nodes + "pause $l\n" + failedWrite + describe, "use `meridian up`"},

@@ -40,7 +40,7 @@ func TestSimAnswersLikeRealNodes(t *testing.T) {
 	t.Logf("%+v", total)
 
 	// A hint on every answer would pass the comparison.
-	const enoughAnswers = 1000
+	const enoughAnswers = 3000 // one uncertain write marks many answers, so the share of a few seeds varies
 	if total.Agree >= enoughAnswers && total.AgreeWithHint*20 > total.Agree {
 		t.Errorf("%d of %d correct answers have a hint, want at most 5%%", total.AgreeWithHint, total.Agree)
 	}

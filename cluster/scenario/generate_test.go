@@ -209,9 +209,13 @@ func (g *generator) regionOutage() outage {
 		newOutage("heal", pick(g, "partition us-east-1 -> eu-west-1", "partition eu-west-1 -> us-east-1")),
 		newOutage("heal", pick(g, "partition us-east-1 eu-west-1 --for 5s", "flap us-east-1 eu-west-1 2", "wipe-broker")),
 		newOutage("heal", pick(g, "drop us-east-1 eu-west-1 1", "duplicate us-east-1 eu-west-1 1")),
-		newOutage("heal", "delay us-east-1 eu-west-1 "+pick(g, "200ms", "2s")),
-		newOutage("heal", "delay us-east-1 ap-southeast-2 400ms",
-			"ask in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2", "wait 3s"),
+		pick(
+			g,
+			newOutage("heal", "delay us-east-1 eu-west-1 200ms"),
+			newOutage("heal", "delay us-east-1 eu-west-1 2s"),
+			newOutage("heal", "delay us-east-1 ap-southeast-2 400ms",
+				"ask in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2", "wait 3s"),
+		),
 		newOutage("sync resume "+region, "sync pause "+region),
 		newOutage("lag instant", "lag all 10s"),
 	)

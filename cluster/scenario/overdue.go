@@ -30,6 +30,9 @@ func (u update) decides(write caveat.Request) bool {
 		return joinsRotation && !write.Failed
 	}
 
+	if write.Code == kmsapi.DisabledException { // only this Region can change that
+		return false
+	}
 	// UpdatePrimaryRegion also depends on the state of its target, and on the target's latest status report.
 	if write.Operation == "UpdatePrimaryRegion" && write.Region == u.from.Shared.Primary {
 		return true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/internal/caveat"
@@ -22,6 +23,7 @@ const (
 	leaderTimeout      = 3 * time.Second        // until a request fails for lack of a leader
 	sessionTimeout     = 2 * time.Second        // before that, to wait for the records of a session token
 	catchUpTimeout     = 500 * time.Millisecond // until a stale node fails a cryptographic operation
+	stepDownTime       = 500 * time.Millisecond // until a leader notices that it has lost its majority
 	clientTimeout      = 15 * time.Second       // until a scenario gives up on a paused node
 	maxCryptoStaleness = 5 * time.Second        // until a node without a leader rejects cryptographic operations
 	electionTime       = 2 * time.Second        // to elect a leader, or to find one again
@@ -172,6 +174,7 @@ func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body
 		Region:    c.Region,
 		Operation: c.Operation,
 		Text:      string(c.Input) + string(body),
+		Code:      world.ParseResponse(status, body).Code,
 		Failed:    x.failed,
 		Rejected:  x.rejected,
 	})
@@ -186,8 +189,10 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 	if x.allowsStale() && x.rejected && x.kind == kmsapi.DataPlane && x.want.Level != region.Eventual {
 		s.reportElection(ctx)
 	}
+	needsReplicas := strings.Contains(x.Operation, "Rotat") || x.Operation == "UpdatePrimaryRegion"
 	for _, peer := range w.regions {
-		if s.latencyTo(peer) > 0 && w.time() < w.connectedAt[pairOf(s, peer)] {
+		c := w.connections[pairOf(s, peer)]
+		if s.latencyTo(peer) > 0 && w.time() < c.openAt && (c.receiver == s || needsReplicas) {
 			caveat.Report(ctx, caveat.Handshake)
 		}
 	}
@@ -284,6 +289,12 @@ func (s *simRegion) hasExpiredPartition() bool {
 // A regionPair names the connection between two Regions.
 type regionPair [2]string
 
+// A connection is one that real Regions open for their first update.
+type connection struct {
+	receiver *simRegion    // of that update
+	openAt   time.Duration // virtual time
+}
+
 func pairOf(a, b *simRegion) regionPair { return regionPair{min(a.name, b.name), max(a.name, b.name)} }
 
 // latencyTo returns the injected delay between two Regions, in the slower direction.
@@ -297,16 +308,16 @@ func (s *simRegion) latencyTo(peer *simRegion) time.Duration {
 // noteUse notes that the Region has an update for peer. Real Regions in one process connect only then.
 func (s *simRegion) noteUse(peer *simRegion) {
 	w, pair := s.world, pairOf(s, peer)
-	if _, used := w.connectedAt[pair]; !used {
-		w.connectedAt[pair] = w.time() + handshakeTrips*s.latencyTo(peer)
+	if _, used := w.connections[pair]; !used {
+		w.connections[pair] = connection{receiver: peer, openAt: w.time() + handshakeTrips*s.latencyTo(peer)}
 	}
 }
 
 // noteConverged notes that a step has waited for the Region's replication, and so for its connections.
 func (s *simRegion) noteConverged() {
 	for _, peer := range s.world.regions {
-		if _, used := s.world.connectedAt[pairOf(s, peer)]; used {
-			s.world.connectedAt[pairOf(s, peer)] = 0
+		if _, used := s.world.connections[pairOf(s, peer)]; used {
+			s.world.connections[pairOf(s, peer)] = connection{}
 		}
 	}
 }

@@ -38,7 +38,15 @@ func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
 // its majority. The term is always 0, because the simulation does not run Raft.
 func (w *World) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
 	s := w.region(region)
-	if s == nil || s.leader() == nil {
+	if s == nil {
+		return "", 0
+	}
+	if s.leader() == nil {
+		for _, n := range s.nodes {
+			if n.led && !n.down { // a real one would try to confirm its leadership
+				w.waitUntil(n.realLostAt + stepDownTime)
+			}
+		}
 		return "", 0
 	}
 	if caveat.From(ctx) == nil { // unlike a question, any other step waits for the leader

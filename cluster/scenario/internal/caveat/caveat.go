@@ -41,8 +41,9 @@ type Request struct {
 	Region, Operation string
 	// Text has the request's body and the response's, and thus the IDs of the keys involved.
 	Text     string
-	Failed   bool // with a server-side error
-	Rejected bool // with any other error
+	Failed   bool   // with a server-side error
+	Rejected bool   // with any other error
+	Code     string // of the error, if any
 }
 
 type traceKey struct{}

@@ -50,7 +50,7 @@ var answerDifferences = map[caveat.Kind]difference{
 
 // replicationTiming is the difference for a question about replication itself, which has no line for pending updates.
 var replicationTiming = difference{
-	"no time passes between steps, but real Regions replicate and reconnect meanwhile",
+	"no time passes between steps, so real Regions may be at another point of their replication",
 	"write `wait until` instead of `ask`",
 }
 

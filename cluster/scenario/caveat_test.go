@@ -85,6 +85,7 @@ func TestCaveats(t *testing.T) {
 		"one working direction": {replicated + "partition eu-west-1 -> us-east-1\n" + rotate + isBehind, "no time passes"},
 		"one blocked direction": {replicated + "partition us-east-1 -> eu-west-1\n" + rotate + isBehind, none},
 		"duplicates":            {replicated + "duplicate us-east-1 eu-west-1 1\n" + rotate + "ask converged", "no time passes"},
+		"slow link":             {replicated + "delay us-east-1 eu-west-1 2s\n" + rotate + isBehind, "no time passes"},
 		"blocked convergence":   {multi + "isolate eu-west-1\n" + replicate + "ask converged", none},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -74,15 +74,26 @@ func (r *runner) dependsOnTiming(ctx context.Context, c condition) bool {
 	return slices.ContainsFunc(operands(c), func(operand condition) bool {
 		switch c := operand.(type) {
 		case behindCondition:
-			return isOverdue(c.key)
+			return isOverdue(c.key) || r.isSlowed(ctx)
 		case caughtUpCondition:
-			return isOverdue(c.key)
+			return isOverdue(c.key) || r.isSlowed(ctx)
 		case convergedCondition:
 			hasOverdue := slices.ContainsFunc(r.keys, func(k createdKey) bool { return isOverdue(k.name) })
-			return !*r.answer.Holds && (hasOverdue || r.awaitsOnlyLinks(ctx))
+			return r.isSlowed(ctx) || (!*r.answer.Holds && (hasOverdue || r.awaitsOnlyLinks(ctx)))
 		}
 		return false
 	})
+}
+
+// isSlowed reports whether a delay or a lag profile is active. The end of replication then depends on exact timing.
+func (r *runner) isSlowed(ctx context.Context) bool {
+	backend, ok := r.backend.(simBackend)
+	if !ok {
+		return false
+	}
+	status, _ := backend.Status(ctx) // cannot fail on sim
+	isDelay := func(f fault.Rule) bool { return f.Kind == fault.Delay }
+	return slices.ContainsFunc(status.Faults, isDelay) || (r.lagSet && !r.lag.Instant())
 }
 
 // awaitsOnlyLinks reports whether every Region has a leader and every update. Convergence then depends only on when

@@ -220,6 +220,9 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 			caveat.Report(ctx, caveat.Lease)
 			return // a real node responds at once
 		}
+		if n.region.leader() == nil && elapsed < lease.Length+stepDownTime { // the last leader may have renewed it
+			caveat.Report(ctx, caveat.Lease)
+		}
 	case x.kind == kmsapi.Mutation:
 		if elapsed < lease.Length && !n.awaitsLeases() {
 			caveat.Report(ctx, caveat.LateWrite)

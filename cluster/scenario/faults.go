@@ -18,6 +18,10 @@ func (p *parser) parseFault(words []string) (action, error) {
 	if err != nil {
 		return nil, err
 	}
+	if setsQuotas(words) {
+		return nil, errors.New("a scenario has no request quotas: to get them, run `meridian throttle aws` on your " +
+			"cluster, and then the scenario with --world cluster")
+	}
 	f, err := faultspec.Parse(words, faultspec.Scenario)
 	if err != nil {
 		return nil, err
@@ -61,6 +65,15 @@ func (p *parser) parseFault(words []string) (action, error) {
 		return a, p.checkRegion(a.region)
 	}
 	return nil, fmt.Errorf("no backend can inject %s", f.Spec.Spelling())
+}
+
+// setsQuotas reports whether a step is the command throttle, which a schedule's rule of that name is not.
+func setsQuotas(words []string) bool {
+	if len(words) > 1 && words[0] == "meridian" {
+		return words[1] == "throttle"
+	}
+	namesRegion := len(words) > 1 && regionPattern.MatchString(words[1])
+	return len(words) > 0 && words[0] == "throttle" && !namesRegion
 }
 
 // checkFault checks a fault's targets and durations against the limits of a scenario.

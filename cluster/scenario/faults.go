@@ -18,11 +18,11 @@ func (p *parser) parseFault(words []string) (action, error) {
 	if err != nil {
 		return nil, err
 	}
-	if setsQuotas(words) {
-		return nil, errors.New("a scenario has no request quotas: to get them, run `meridian throttle aws` on your " +
-			"cluster, and then the scenario with --world cluster")
-	}
 	f, err := faultspec.Parse(words, faultspec.Scenario)
+	if err != nil && isThrottle(words) {
+		return nil, fmt.Errorf("%w. A scenario has no request quotas: to get them, run `meridian throttle aws` on "+
+			"your cluster, and then the scenario with --world cluster", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -67,13 +67,12 @@ func (p *parser) parseFault(words []string) (action, error) {
 	return nil, fmt.Errorf("no backend can inject %s", f.Spec.Spelling())
 }
 
-// setsQuotas reports whether a step is the command throttle, which a schedule's rule of that name is not.
-func setsQuotas(words []string) bool {
-	if len(words) > 1 && words[0] == "meridian" {
-		return words[1] == "throttle"
+// isThrottle reports whether a step is the command throttle, or a schedule's rule of that name.
+func isThrottle(words []string) bool {
+	if len(words) > 0 && words[0] == "meridian" {
+		words = words[1:]
 	}
-	namesRegion := len(words) > 1 && regionPattern.MatchString(words[1])
-	return len(words) > 0 && words[0] == "throttle" && !namesRegion
+	return len(words) > 0 && words[0] == "throttle"
 }
 
 // checkFault checks a fault's targets and durations against the limits of a scenario.

@@ -198,11 +198,20 @@ var (
 	minorProperty = regexp.MustCompile(`Rotat|Descri|Alias`)
 )
 
+// unconditionalWrites have the same result whichever of them preceded them.
+var unconditionalWrites = []string{"EnableKey", "DisableKey", "UpdateKeyDescription"}
+
+func ignoresUnconditionalWrites(operation string) bool {
+	return operation == "CreateAlias" || slices.Contains(unconditionalWrites, operation)
+}
+
 // affects reports whether the response to a later request can depend on the write.
 func (w uncertainWrite) affects(later caveat.Request) bool {
 	isShared := multiRegionKeyID.MatchString(w.Text) && sharedProperty.MatchString(w.Operation)
 	switch property := minorProperty.FindString(w.Operation); {
 	case later.Failed, later.Region != w.Region && !isShared:
+		return false
+	case slices.Contains(unconditionalWrites, w.Operation) && ignoresUnconditionalWrites(later.Operation):
 		return false
 	case later.Operation == "ListKeys":
 		return w.Operation == "CreateKey" || w.Operation == "ReplicateKey"

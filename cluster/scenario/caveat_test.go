@@ -46,6 +46,7 @@ func TestCaveats(t *testing.T) {
 		"just too stale":         {nodes + "isolate $f\nwait 2500ms\n" + decrypt + " with bounded=2000", "its limit"},
 		"almost too stale":       {nodes + "isolate $f\nwait 8500ms\n" + bounded, "its limit"},
 		"stale by an estimate":   {nodes + "isolate $f\nwait 7500ms\ncheck $f silent\n" + bounded, "its limit"},
+		"immediate failure":      {nodes + "isolate $f\nwait 7s\n" + decrypt + " with bounded=9000\n" + bounded + "\nexpect KeyState = Enabled", none},
 		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", none},
 		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded + "\nexpect KeyState = Enabled", none},
 
@@ -64,10 +65,13 @@ func TestCaveats(t *testing.T) {
 		"first connection":  {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait 2s\n" + inEurope, "connecting"},
 		"awaited handshake": {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait until converged\n" + inEurope, none},
 
+		"unnoticed partition": {replicated + "partition us-east-1 eu-west-1\nask converged", "another point of their replication"},
+
 		"failed write":       {loseQuorum + failedWrite + describe, "the failed DisableKey in line"},
 		"late failed write":  {loseQuorum + "wait 2s\n" + failedWrite + describe, none},
 		"isolated leader":    {nodes + "isolate $l\n" + failedWrite + describe, none},
 		"overtaken write":    {loseQuorum + failedWrite + "in $l EnableKey KeyId=$k\n" + describe, "the failed"},
+		"independent write":  {loseQuorum + failedWrite + "ask in $l EnableKey KeyId=$k", none},
 		"another key":        {loseQuorum + failedWrite + "in $l CreateKey\nsave $k = KeyId\n" + describe, none},
 		"another property":   {loseQuorum + failedWrite + "ask in $l ListAliases", none},
 		"paused node":        {nodes + "pause $l\n" + failedWrite + describe, "use `meridian up`"},

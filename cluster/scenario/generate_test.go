@@ -179,7 +179,8 @@ func (g *generator) askAboutRegions() {
 		for range 1 + g.IntN(2) {
 			g.changeKey()
 			if g.chance(50) {
-				g.add(pick(g, "wait 2s", "wait 15s"))
+				// No sum is near 30 s, where the repair would race with the timeout of a handoff.
+				g.add(pick(g, "wait 2s", "wait 2s", "wait 11s", "wait 11s", "wait 40s"))
 			}
 			g.readKey()
 			g.readKey()

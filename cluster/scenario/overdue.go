@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/scenario/internal/caveat"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -79,7 +80,10 @@ func (r *runner) dependsOnTiming(ctx context.Context, c condition) bool {
 			return isOverdue(c.key) || r.isSlowed(ctx)
 		case convergedCondition:
 			hasOverdue := slices.ContainsFunc(r.keys, func(k createdKey) bool { return isOverdue(k.name) })
-			return r.isSlowed(ctx) || (!*r.answer.Holds && (hasOverdue || r.awaitsOnlyLinks(ctx)))
+			if *r.answer.Holds { // real Regions may have noticed the fault already
+				return r.isSlowed(ctx) || r.hasFaultBetweenRegions(ctx)
+			}
+			return r.isSlowed(ctx) || hasOverdue || r.awaitsOnlyLinks(ctx)
 		}
 		return false
 	})
@@ -87,13 +91,26 @@ func (r *runner) dependsOnTiming(ctx context.Context, c condition) bool {
 
 // isSlowed reports whether a delay or a lag profile is active. The end of replication then depends on exact timing.
 func (r *runner) isSlowed(ctx context.Context) bool {
+	isDelay := func(f fault.Rule) bool { return f.Kind == fault.Delay }
+	return slices.ContainsFunc(r.activeFaults(ctx), isDelay) || (r.lagSet && !r.lag.Instant())
+}
+
+// activeFaults returns the network faults of sim.
+func (r *runner) activeFaults(ctx context.Context) []fault.Rule {
 	backend, ok := r.backend.(simBackend)
 	if !ok {
-		return false
+		return nil
 	}
 	status, _ := backend.Status(ctx) // cannot fail on sim
-	isDelay := func(f fault.Rule) bool { return f.Kind == fault.Delay }
-	return slices.ContainsFunc(status.Faults, isDelay) || (r.lagSet && !r.lag.Instant())
+	return status.Faults
+}
+
+// hasFaultBetweenRegions reports whether a network fault is active on a link between two Regions.
+func (r *runner) hasFaultBetweenRegions(ctx context.Context) bool {
+	return slices.ContainsFunc(r.activeFaults(ctx), func(f fault.Rule) bool {
+		_, between := faultspec.Reach(f.A, f.B)
+		return between
+	})
 }
 
 // awaitsOnlyLinks reports whether every Region has a leader and every update. Convergence then depends only on when

@@ -22,7 +22,6 @@ import (
 const (
 	leaderTimeout      = 3 * time.Second        // until a request fails for lack of a leader
 	sessionTimeout     = 2 * time.Second        // before that, to wait for the records of a session token
-	catchUpTimeout     = 500 * time.Millisecond // until a stale node fails a cryptographic operation
 	stepDownTime       = 500 * time.Millisecond // until a leader notices that it has lost its majority
 	clientTimeout      = 15 * time.Second       // until a scenario gives up on a paused node
 	maxCryptoStaleness = 5 * time.Second        // until a node without a leader rejects cryptographic operations
@@ -124,15 +123,17 @@ func (x exchange) needsLeader() bool {
 
 func (x exchange) allowsStale() bool { return !x.needsLeader() && !x.usesLease() }
 
-// timeout returns how long a real node without a leader takes to fail the request.
-func (x exchange) timeout() time.Duration {
+// timeToFail returns how long a real node without a leader takes to fail a request. It follows the routes of package
+// region.
+func (n *node) timeToFail(x exchange) time.Duration {
+	exceedsBound := x.want.Level == region.Bounded && n.timeWithoutLeader() > x.want.Age
 	switch {
-	case x.needsLeader(), x.usesLease(), x.Node == "":
+	case x.needsLeader(), x.usesLease(), x.Node == "", exceedsBound:
 		return leaderTimeout
-	case x.want.Level == region.SessionOnly && x.kind == kmsapi.Metadata:
+	case x.want.Level == region.SessionOnly && n.isBehind():
 		return sessionTimeout + leaderTimeout
-	case x.want.Level == region.Eventual:
-		return catchUpTimeout
+	case x.kind == kmsapi.DataPlane: // the node is too stale, and knows of no leader to catch up with
+		return 0
 	}
 	return leaderTimeout
 }
@@ -241,7 +242,7 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 	}
 
 	if x.failed {
-		w.noteTimeout(x.Call, x.timeout())
+		w.noteTimeout(x.Call, n.timeToFail(x))
 	}
 	if (x.failed || n.isBehind()) && n.region.hasExpiredPartition() {
 		caveat.Report(ctx, caveat.Expiry)

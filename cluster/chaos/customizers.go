@@ -85,6 +85,7 @@ func (c *customizer) follow(ctx context.Context, regions []string, first int) {
 // testKey takes a new key through its life cycle. It gives up if a stage does not complete.
 func (c *customizer) testKey(ctx context.Context, moves bool) {
 	primary := c.members[0]
+	c.do(ctx, primary, "CreateGrant", "RevokeGrant") // no later step may bring it back, in any Region
 	c.customize(ctx, primary)
 	if !c.replicate(ctx, c.members[1:]) {
 		return

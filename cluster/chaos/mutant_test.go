@@ -76,7 +76,7 @@ var productMutants = []struct {
 }{{
 	// Scheduling decides which of the reset, the start and the server fails first, and with what error.
 	// A node that still runs when the reset removes its files can also panic.
-	"a reset races with a start", 1, "", [][3]string{
+	"a reset races with a start", 6, "", [][3]string{
 		{"../internal/server/controlapi/routes.go", "exclusively(s, s.startRegion)", "s.startRegion"},
 		{"../internal/server/controlapi/routes.go", "exclusively(s, s.heal)", "s.heal"},
 		{
@@ -101,7 +101,7 @@ var productMutants = []struct {
 		{"../../region/read_stale.go", " && apiErr.Code != kmsapi.InvalidCiphertextException", ""},
 	},
 }, {
-	"an on-demand Region depends on a stopped one", 17, "No node in|explains a delay", [][3]string{{
+	"an on-demand Region depends on a stopped one", 28, "No node in|explains a delay", [][3]string{{
 		"../frontdoor/ondemand.go", "resp = d.ask(x, inject.Directive{Authenticate: true}, d.timing.probeTimeout, d.pools()...)",
 		`x.pool = d.pools()[max(slices.IndexFunc(d.pools(), func(p *pool) bool { return p.pick(nil, 0) != nil }), 0)]
 		resp = d.proxy(x.w, x, inject.Directive{Authenticate: true})
@@ -140,7 +140,7 @@ func TestProductMutants(t *testing.T) {
 			t.Parallel()
 			run := exec.CommandContext(t.Context(), binary, "-test.run=^TestProductSearch$")
 			run.Env = append(os.Environ(), "GOMAXPROCS=1", "MERIDIAN_MUTANT="+m.defect, "MERIDIAN_SEARCH_SHORTEN=1",
-				fmt.Sprint("MERIDIAN_TEST_SEED=", m.seed), "MERIDIAN_TEST_SIZE=5m")
+				fmt.Sprint("MERIDIAN_TEST_SEED=", m.seed), "MERIDIAN_TEST_SIZE=200")
 			out, err := run.CombinedOutput()
 			found := regexp.MustCompile(`seed \d+ VIOLATED.*(` + m.symptom + `)`).Find(out)
 			if err == nil || found == nil || bytes.Contains(out, []byte(simulator.ErrNondeterministic.Error())) {

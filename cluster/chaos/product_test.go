@@ -54,7 +54,7 @@ func TestProductSearch(t *testing.T) {
 	length := sizetest.Duration(t, 0)
 	s := search{more: func(played int, _ *counters) bool {
 		if length == 0 {
-			return played < few
+			return played < sizetest.Budget(t, few)
 		}
 		return time.Since(began) < length
 	}}

@@ -5,9 +5,11 @@ import (
 	"crypto/ed25519"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"math/big"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,7 +19,7 @@ import (
 )
 
 // greetedClient starts a server with TLS on a listener of its own, connects to it, and reads the INFO line.
-func greetedClient(t *testing.T) (*natsbus.Server, net.Conn) {
+func greetedClient(t *testing.T, silent bool) (*natsbus.Server, net.Conn) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -38,6 +40,7 @@ func greetedClient(t *testing.T) (*natsbus.Server, net.Conn) {
 		Region:   west,
 		Addr:     "127.0.0.1:0",
 		Listener: listener,
+		Silent:   silent,
 		TLS:      &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: private}}},
 	})
 	must(err)
@@ -56,7 +59,7 @@ func greetedClient(t *testing.T) (*natsbus.Server, net.Conn) {
 
 func TestReloadWaitsForNoHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, conn := greetedClient(t)
+		server, conn := greetedClient(t, false)
 		if _, err := conn.Write([]byte{0x16, 3, 1, 2, 0, 1}); err != nil { // the start of a ClientHello
 			t.Fatal(err)
 		}
@@ -78,7 +81,7 @@ func TestReloadWaitsForNoHandshake(t *testing.T) {
 
 func TestListenerRequiresTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, conn := greetedClient(t)
+		_, conn := greetedClient(t, false)
 		if _, err := io.WriteString(conn, "CONNECT {}\r\nPING\r\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +93,7 @@ func TestListenerRequiresTLS(t *testing.T) {
 
 func TestUnfinishedHandshakeIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, conn := greetedClient(t)
+		_, conn := greetedClient(t, false)
 		if err := conn.SetReadDeadline(time.Now().Add(5 * time.Minute)); err != nil {
 			t.Fatal(err)
 		}
@@ -98,4 +101,26 @@ func TestUnfinishedHandshakeIsDisconnected(t *testing.T) {
 			t.Errorf("the server kept the connection open: %v", err)
 		}
 	})
+}
+
+func TestTLSFirstHasNoEffectOnListener(t *testing.T) {
+	for _, silent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			server, conn := greetedClient(t, silent)
+			if waited := time.Since(start); waited > 0 {
+				t.Errorf("silent=%t: the INFO line came after %v of virtual time, want none", silent, waited)
+			}
+
+			if err := server.RequireTLSFirst(); err != nil {
+				t.Fatal(err)
+			}
+			if err := conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("silent=%t: a read returned %v, want the client to stay connected", silent, err)
+			}
+		})
+	}
 }

@@ -3,12 +3,18 @@ package natsbus
 import (
 	"bufio"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/meridian-kms/meridian/internal/fdlimit"
 )
+
+// greetingDelay is how long a TLS-first proxy waits for the handshake before it sends the INFO line unencrypted, as
+// NATS does for an in-process client. Over a slow link, that saves a round trip.
+const greetingDelay = 50 * time.Millisecond
 
 // accept proxies each connection from ServerConfig.Listener to the NATS server, until the listener is closed.
 func (s *Server) accept(settings *tls.Config) {
@@ -35,18 +41,21 @@ func (s *Server) proxy(client net.Conn, settings *tls.Config) {
 	defer server.Close()
 	fromServer := bufio.NewReader(server)
 
-	// Sending the INFO line before the handshake saves a round trip.
-	info, err := fromServer.ReadSlice('\n')
+	info, err := fromServer.ReadBytes('\n')
 	if err != nil {
 		return
 	}
-	if _, err := client.Write(info); err != nil {
-		return
+	fromClient := bufio.NewReader(client)
+	encryptInfo := settings != nil && s.tlsFirst.Load() && speaksFirst(client, fromClient)
+	if !encryptInfo {
+		if _, err := client.Write(info); err != nil {
+			return
+		}
 	}
 
-	stream := client
+	var stream net.Conn = replayConn{client, fromClient}
 	if settings != nil {
-		stream = tls.Server(client, settings)
+		stream = tls.Server(stream, settings)
 	}
 	var established atomic.Bool
 	go func() {
@@ -60,10 +69,33 @@ func (s *Server) proxy(client net.Conn, settings *tls.Config) {
 
 	if secure, ok := stream.(*tls.Conn); ok {
 		if err := secure.Handshake(); err != nil {
-			s.log.Warnf("TLS handshake: %v", err)
+			s.logHandshakeError(err)
 			return
 		}
 	}
 	established.Store(true)
+	if encryptInfo {
+		if _, err := stream.Write(info); err != nil {
+			return
+		}
+	}
 	_, _ = io.Copy(server, stream)
+}
+
+// logHandshakeError logs as NATS does: a warning, unless the client was a probe that never started TLS, or too slow.
+func (s *Server) logHandshakeError(err error) {
+	header, isHeader := errors.AsType[tls.RecordHeaderError](err)
+	notTLS := isHeader && header.Conn != nil
+	if notTLS || errors.Is(err, net.ErrClosed) { // the proxy closes a client that exceeds the time to log in
+		return
+	}
+	s.log.Errorf("TLS handshake error: %v", err)
+}
+
+// speaksFirst reports whether client sends anything within greetingDelay. It leaves the bytes in fromClient.
+func speaksFirst(client net.Conn, fromClient *bufio.Reader) bool {
+	_ = client.SetReadDeadline(time.Now().Add(greetingDelay)) // if client is closed, Peek fails too
+	_, err := fromClient.Peek(1)
+	_ = client.SetReadDeadline(time.Time{})
+	return err == nil
 }

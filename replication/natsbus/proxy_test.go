@@ -5,11 +5,10 @@ import (
 	"crypto/ed25519"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"io"
+	"log/slog"
 	"math/big"
 	"net"
-	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,8 +17,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// greetedClient starts a server with TLS on a listener of its own, connects to it, and reads the INFO line.
-func greetedClient(t *testing.T, silent bool) (*natsbus.Server, net.Conn) {
+// proxiedServer starts a server with TLS on a listener of its own, and returns a function that connects to it.
+func proxiedServer(t *testing.T, silent bool, log io.Writer) (*natsbus.Server, func() net.Conn) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -41,25 +40,43 @@ func greetedClient(t *testing.T, silent bool) (*natsbus.Server, net.Conn) {
 		Addr:     "127.0.0.1:0",
 		Listener: listener,
 		Silent:   silent,
+		Logger:   slog.New(slog.NewTextHandler(log, nil)),
 		TLS:      &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: private}}},
 	})
 	must(err)
 	t.Cleanup(server.Close)
 
-	conn, err := n.DialContext(t.Context(), "tcp", server.Addr())
-	must(err)
-	t.Cleanup(func() { conn.Close() })
+	return server, func() net.Conn {
+		conn, err := n.DialContext(t.Context(), "tcp", server.Addr())
+		must(err)
+		t.Cleanup(func() { conn.Close() })
+		return conn
+	}
+}
+
+// greetedClient connects to a new proxiedServer, and reads the INFO line.
+func greetedClient(t *testing.T) (*natsbus.Server, net.Conn) {
+	t.Helper()
+	server, dial := proxiedServer(t, false, io.Discard)
+	conn := dial()
+	wantInfo(t, conn)
+	return server, conn
+}
+
+func wantInfo(t *testing.T, conn net.Conn) {
+	t.Helper()
 	line, err := bufio.NewReader(conn).ReadString('\n')
-	must(err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	if !strings.HasPrefix(line, "INFO ") {
 		t.Fatalf("the server sent %q, want its INFO line", line)
 	}
-	return server, conn
 }
 
 func TestReloadWaitsForNoHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, conn := greetedClient(t, false)
+		server, conn := greetedClient(t)
 		if _, err := conn.Write([]byte{0x16, 3, 1, 2, 0, 1}); err != nil { // the start of a ClientHello
 			t.Fatal(err)
 		}
@@ -81,7 +98,7 @@ func TestReloadWaitsForNoHandshake(t *testing.T) {
 
 func TestListenerRequiresTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, conn := greetedClient(t, false)
+		_, conn := greetedClient(t)
 		if _, err := io.WriteString(conn, "CONNECT {}\r\nPING\r\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +110,7 @@ func TestListenerRequiresTLS(t *testing.T) {
 
 func TestUnfinishedHandshakeIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, conn := greetedClient(t, false)
+		_, conn := greetedClient(t)
 		if err := conn.SetReadDeadline(time.Now().Add(5 * time.Minute)); err != nil {
 			t.Fatal(err)
 		}
@@ -103,24 +120,50 @@ func TestUnfinishedHandshakeIsDisconnected(t *testing.T) {
 	})
 }
 
-func TestTLSFirstHasNoEffectOnListener(t *testing.T) {
-	for _, silent := range []bool{false, true} {
+func TestTLSFirstOnListener(t *testing.T) {
+	for _, fromStart := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			start := time.Now()
-			server, conn := greetedClient(t, silent)
-			if waited := time.Since(start); waited > 0 {
-				t.Errorf("silent=%t: the INFO line came after %v of virtual time, want none", silent, waited)
+			server, dial := proxiedServer(t, fromStart, io.Discard)
+			if !fromStart {
+				if err := server.RequireTLSFirst(); err != nil {
+					t.Fatal(err)
+				}
 			}
+			wantInfo(t, tls.Client(dial(), &tls.Config{InsecureSkipVerify: true}))
 
-			if err := server.RequireTLSFirst(); err != nil {
-				t.Fatal(err)
-			}
-			if err := conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("silent=%t: a read returned %v, want the client to stay connected", silent, err)
+			// The handshake of a client behind a slow link arrives late.
+			slow := dial()
+			wantInfo(t, slow)
+			if err := tls.Client(slow, &tls.Config{InsecureSkipVerify: true}).Handshake(); err != nil {
+				t.Errorf("a handshake after the INFO line: %v", err)
 			}
 		})
 	}
+}
+
+func TestListenerLogsFailedHandshakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		_, dial := proxiedServer(t, true, &log)
+		for _, probe := range []string{"", "CONNECT {}\r\n"} {
+			conn := dial()
+			wantInfo(t, conn)
+			if _, err := io.WriteString(conn, probe); err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.ReadAll(conn) // waits until the server disconnects
+		}
+		synctest.Wait()
+		if strings.Contains(log.String(), "handshake") {
+			t.Errorf("a client that never started TLS caused a warning:\n%s", &log)
+		}
+
+		if err := tls.Client(dial(), &tls.Config{ServerName: "another"}).Handshake(); err == nil {
+			t.Fatal("the client accepted a certificate for another name")
+		}
+		synctest.Wait()
+		if !strings.Contains(log.String(), `level=WARN msg="TLS handshake error`) {
+			t.Errorf("the log has no warning about the handshake:\n%s", &log)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -49,7 +50,7 @@ type ServerConfig struct {
 	Silent bool        // send nothing before TLS; clients below feature level 14 cannot connect
 	Logger *slog.Logger
 	// Listener, if set, is used instead of listening on Addr, for example on an in-memory network.
-	// The Server takes ownership of it. Silent has no effect on its connections.
+	// The Server takes ownership of it. With Silent, it still greets a client that does not start TLS at once.
 	Listener net.Listener
 }
 
@@ -61,6 +62,7 @@ type Server struct {
 	log      *serverLog
 	listener net.Listener // ServerConfig.Listener; nil if NATS listens itself
 	config   ServerConfig
+	tlsFirst atomic.Bool // config.Silent, for the proxy's goroutines
 
 	// sem serializes configuration reloads with opening the in-process connection, because a reload
 	// closes connections that are still authenticating.
@@ -82,6 +84,7 @@ func StartServer(c ServerConfig) (*Server, error) {
 		config:   c,
 		sem:      make(chan struct{}, 1), // used as a mutex
 	}
+	s.tlsFirst.Store(c.Silent)
 	o, err := s.options(c)
 	if err != nil {
 		return nil, fmt.Errorf("nats server: %w", err)
@@ -150,7 +153,8 @@ func (s *Server) SetUsers(users []User) error {
 // RequireTLSFirst stops the server from sending its INFO line before the TLS handshake. It must not
 // be called concurrently with itself or SetUsers.
 func (s *Server) RequireTLSFirst() error {
-	if s.config.Silent || s.listener != nil {
+	s.tlsFirst.Store(true)
+	if s.config.Silent || s.listener != nil { // the proxy needs no reload
 		return nil
 	}
 	next := s.config

@@ -46,7 +46,7 @@ func (c *infoStripper) Read(p []byte) (int, error) {
 	return c.from.Read(p)
 }
 
-// replayConn is a TLS connection whose reads first return the saved NATS INFO line.
+// replayConn is a connection whose reads first return bytes that were read ahead, such as the NATS INFO line.
 type replayConn struct {
 	net.Conn
 	from io.Reader

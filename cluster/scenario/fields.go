@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -125,10 +126,11 @@ func (c *requestAction) expandShorthand() error {
 	for _, name := range slices.Sorted(maps.Keys(c.shorthand)) {
 		t := fieldType(c.operation, name)
 		v, err := parseShorthand(c.shorthand[name], t)
+		_, isAmbiguous := errors.AsType[shorthand.AmbiguityError](err)
 		switch {
 		case err == nil:
 			c.input[name] = v
-		case slices.Contains(c.expectedCodes, language.Unavailable): // no node may ever read the value
+		case slices.Contains(c.expectedCodes, language.Unavailable) && !isAmbiguous: // no node may ever read the value
 			delete(c.shorthand, name)
 		default:
 			return fmt.Errorf("%s must be JSON or %s: %w", name, shorthand.Form(t), err)

@@ -82,6 +82,7 @@ func TestAmbiguousShorthandIsRejected(t *testing.T) {
 		"ask  " + untag + "'[team\n\n  env]'":   "expected a comma",
 		untag + "[\n  team\t# the owner\r\n]":   "a comment needs a line of its own",
 		untag + "team env # the owner and more": "a comment needs a line of its own",
+		untag + "[a\nb]\nexpect unavailable":    "expected a comma",
 		untag + `cost\ center`:                  "a backslash",
 		untag + `a\, b`:                         "a backslash",
 	} {

@@ -51,7 +51,7 @@ func Form(t reflect.Type) string {
 }
 
 // Parse parses text as a value of type t, and returns it as decoded JSON. A variable can stand for any part of the
-// value, and is returned as its name. The text may have several trimmed lines, but each string must end on its line.
+// value, and is returned as its name. The text may have several trimmed lines, but only quotes can continue a string.
 func Parse(text string, t reflect.Type) (any, error) {
 	p := &parser{rest: text}
 	v, err := p.value(t, 0)
@@ -122,11 +122,12 @@ func (p *parser) object(t reflect.Type, depth int) (any, error) {
 		}
 
 		braced := p.startsWith("{")
+		firstKey := strings.Trim(p.upTo("="), " \n\"'")
 		object[name], err = p.value(valueType, depth+1)
 		if err != nil || braced {
 			return err
 		}
-		return checkUnbraced(t, name, object[name])
+		return checkUnbraced(t, name, firstKey, object[name])
 	})
 	return object, err
 }
@@ -180,11 +181,11 @@ func (p *parser) scalar(end string) (string, error) {
 	case p.startsWith("'"):
 		p.skip("'")
 		text, rest, closed := strings.Cut(p.rest, "'")
-		if !closed || strings.Contains(text, "\n") {
-			return "", errors.New("a single quote is not closed on its line")
+		if !closed {
+			return "", errors.New("a single quote is not closed")
 		}
 		p.rest = rest
-		return text, nil
+		return strings.ReplaceAll(text, "\n", " "), nil
 	}
 	text := p.upTo(end)
 	if err := p.checkUnquoted(len(text)); err != nil {

@@ -45,6 +45,10 @@ var valid = []testCase{
 	{tags, "[{TagKey=a # b}\n]", `[{"TagKey":"a # b"}]`},
 	{constraints, "{EncryptionContextSubset=\na=b,c=d}", `{"EncryptionContextSubset":{"a":"b","c":"d"}}`},
 	{constraints, `EncryptionContextSubset={SourceArn=x}`, `{"EncryptionContextSubset":{"SourceArn":"x"}}`},
+	{constraints, `EncryptionContextSubset='SourceArn'=x,a=b`, `{"EncryptionContextSubset":{"SourceArn":"x","a":"b"}}`},
+	{list, "['a\nb']", `["a b"]`},
+	{pairs, "{color = #fff\n}", `{"color":"#fff"}`},
+	{pairs, "{path=C:\\dir\\\n}", `{"path":"C:\\dir\\"}`},
 	{reflect.TypeFor[map[string]map[string]string](), `a=b=c`, `{"a":{"b":"c"}}`},
 	{recursive, `[[[[[[[[[]]]]]]]]]`, `[[[[[[[[[]]]]]]]]]`},
 }
@@ -75,7 +79,6 @@ func TestParseErrors(t *testing.T) {
 		{list, "[\nteam\nenv\n]", `expected a comma at the end of the line, after "team"`},
 		{pairs, "{a=b\nc=d}", `expected a comma at the end of the line, after "b"`},
 		{pairs, "{a=\nc=d}", `expected a comma at the end of the line, after "a="`},
-		{list, "['a\nb']", `not closed on its line`},
 		{list, "[a # first\nb]", `a comment needs`},
 		{list, "[a #last\n]", `a comment needs`},
 		{list, "[a #\n]", `a comment needs`},

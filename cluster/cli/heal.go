@@ -23,8 +23,8 @@ func (a *app) heal() *cobra.Command {
 		Long: `Removes the network faults between two Regions or nodes. Without arguments, removes all
 network faults, fault rules and Region outages. It then names everything that is still injected.
 
-A and B can be lists, as in ` + "`meridian partition`" + `, but without roles: after an election, those
-would match only some of the links.
+A and B can be lists, as in ` + "`meridian partition`" + `, but no list can have a role: after an election,
+it would match only some of the links.
 
 --all also starts stopped nodes, resumes paused nodes and replication, and returns the lag profile,
 request quotas, eventual consistency and fault rules to those that the server started with. Keys

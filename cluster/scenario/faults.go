@@ -39,6 +39,9 @@ func (p *parser) parseFault(words []string) (action, error) {
 		return nil, err
 	}
 	if f.Spec.Network != "" {
+		p.faultEnds = append(p.faultEnds, faultspec.Key(f.Targets[0], f.Targets[1]))
+	}
+	if f.Spec.Network != "" {
 		return &faultAction{networkFault(f)}, nil
 	}
 	switch name := f.Spec.Name; name {
@@ -49,7 +52,7 @@ func (p *parser) parseFault(words []string) (action, error) {
 	case "flap":
 		return newFlap(f)
 	case "heal":
-		return newHeal(f.Targets), nil
+		return p.newHeal(f.Targets)
 	case "wipe-broker":
 		return &wipeAction{}, nil
 	case "clock":
@@ -169,11 +172,17 @@ func newFlap(f faultspec.Fault) (action, error) {
 	return a, nil
 }
 
-func newHeal(ends []string) action {
+// newHeal accepts roles in a list only as the name of an earlier fault; see [faultspec.CheckHeal].
+func (p *parser) newHeal(ends []string) (action, error) {
 	if len(ends) == 0 {
-		return &healAction{}
+		return &healAction{}, nil
 	}
-	return &healAction{ends[0], ends[1]}
+	a, b := ends[0], ends[1]
+	if faultspec.CheckHeal(a, b) != nil && !slices.Contains(p.faultEnds, faultspec.Key(a, b)) {
+		return nil, errors.New("no earlier fault has these roles, which an election moves: " +
+			"write the ends as that fault did, name the nodes, or write heal alone")
+	}
+	return &healAction{a, b}, nil
 }
 
 func (p *parser) newLag(f faultspec.Fault) (action, error) {

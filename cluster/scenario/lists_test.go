@@ -45,13 +45,21 @@ func TestLessonShowsAList(t *testing.T) {
 }
 
 func TestLessonHealsRolesOfAListWithAValidCommand(t *testing.T) {
-	s, err := scenario.Parse("test", fiveNodes+"heal us-east-1/majority us-east-1")
+	s, err := scenario.Parse("test", fiveNodes+"partition us-east-1/majority us-east-1\nheal us-east-1/majority us-east-1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	script := s.Script()
 	if got := script[len(script)-1]; !strings.HasPrefix(got, "meridian heal #") {
 		t.Errorf("got %q, want heal without arguments", got)
+	}
+}
+
+func TestHealRejectsRolesThatNoFaultHad(t *testing.T) {
+	_, err := scenario.Parse("test", fiveNodes+`partition us-east-1/1,us-east-1/2 us-east-1
+heal us-east-1/leader,us-east-1/follower us-east-1`)
+	if err == nil || !strings.Contains(err.Error(), "no earlier fault has these roles") {
+		t.Errorf("got %v, want an error about the roles", err)
 	}
 }
 

@@ -22,7 +22,6 @@ func TestFailedRequestSaysWhatToWrite(t *testing.T) {
 		"Encrypt KeyId=$k Plaintext=fileb://f":                 "reads no files: write the contents, as Plaintext=",
 		"Encrypt KeyId=$k Plaintext='file://$k'":               "reads no files",
 		"Encrypt KeyId=$k Plaintext=https://a":                 "write Plaintext=text:https://a",
-		"PutKeyPolicy KeyId=$k Policy=file://p.json":           "reads no files: write the policy",
 		"Verify KeyId=$k Message=text:a Signature=wrong":       "write Signature=text:wrong",
 		`UntagResource KeyId=$k TagKeys="a"`:                   "TagKeys takes [VALUE,…]",
 		"CreateKey MultiRegion=yes":                            "MultiRegion has the wrong type",

@@ -44,6 +44,14 @@ func TestMenuClosesDuringRedraw(t *testing.T) {
 	}
 }
 
+func TestSingleRegionHasAColumn(t *testing.T) {
+	address, _ := startBinary(t, "serve", []string{east}, 1)
+	for _, width := range []int{390, 1280} {
+		p := open(t, address+"/_meridian/console/#/overview", width, 800)
+		p.until("the Region has half the width", `document.querySelector('.regions article')?.offsetWidth > innerWidth / 2`)
+	}
+}
+
 // editState applies a statement to the page's state before every frame, so that no update undoes it.
 func editState(p *page, statement string) {
 	p.Helper()

@@ -313,7 +313,7 @@ func TestElectionIsNotALostMajority(t *testing.T) {
 		const real = fetch;
 		const respond = () => {
 			const nodes = [1, 2, 3].map((n) => (n > globalThis.running
-				? { name: 'us-east-1/' + n, state: 'stopped', role: '' }
+				? { name: 'us-east-1/' + n, state: n === globalThis.silent ? 'silent' : 'stopped', role: '' }
 				: { name: 'us-east-1/' + n, state: 'running', role: 'follower', term: 2 }));
 			const log = { entries: [], commit: 0, applied: 0, current: true, candidate: true };
 			const logs = Object.fromEntries(nodes.map((n) => [n.name, log]));
@@ -349,6 +349,12 @@ func TestElectionIsNotALostMajority(t *testing.T) {
 	}
 	value[int](p.page, `globalThis.electionTimeoutMillis = 5000`)
 	p.waitText(caption(east), electing)
+
+	// A silent node matters only if its vote could make a majority.
+	value[int](p.page, `globalThis.running = 1; globalThis.silent = 3`)
+	p.waitText(caption(east), "us-east-1/3 is not responding")
+	value[int](p.page, `globalThis.running = 0`)
+	p.waitText(caption(east), lost)
 }
 
 // TestRaftPicture checks the picture of one ReplicateKey. If MERIDIAN_DIAGRAMS names a directory, it saves the picture

@@ -23,7 +23,7 @@ const linkChoices = (ends) => [
 function columns(n) {
   const wide = state.wide ?? 900;
   const names = wide < 560 ? 0 : wide < 800 ? 84 : 124;
-  const last = n > 1 ? Math.min(wide < 560 ? 104 : 180, (wide - names) / n) : wide - names;
+  const last = n > 1 ? Math.min(wide < 560 ? 104 : 180, (wide - names) / n) : 0; // a single Region takes the flexible column
   const each = (wide - names - last) / Math.max(1, n - 1);
   return { names, last, x: (i) => names + i * each + 6 };
 }

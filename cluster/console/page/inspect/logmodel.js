@@ -299,8 +299,12 @@ function latestChange(leader, { messages, records }) {
 
 /** @type {(logs: Logs, group: Pick<RaftGroup, 'nodes'>) => Caption} Says why a Region has no leader. */
 export function leaderlessCaption(logs, group) {
-  const silent = group.nodes.find((n) => n.state === 'silent');
-  if (silent) return { text: `No leader is known, and ${silent.name} is not responding.`, tone: 'wait' };
+  const voters = group.nodes.filter((n) => !n.readReplica);
+  const mayVote = voters.filter((n) => n.state === 'running' || n.state === 'silent');
+  const silent = voters.find((n) => n.state === 'silent');
+  if (silent && mayVote.length > voters.length / 2) {
+    return { text: `No leader is known, and ${silent.name} is not responding.`, tone: 'wait' };
+  }
   if (electing(logs, group)) return { text: 'The nodes are electing a leader.', tone: 'wait' };
   return { text: 'There is no leader, because no node can reach a majority of the voters.', tone: 'fail' };
 }

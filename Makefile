@@ -183,7 +183,8 @@ drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed no
 		MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestExamples$$//slow' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
-RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/server/controlapi ./cluster/inprocess \
+RACE_PACKAGES := ./eventlog/raftlog ./cluster/integration/frontdoor ./cluster/integration/controlapi \
+	./cluster/frontdoor ./cluster/internal/server/controlapi ./cluster/inprocess \
 	./cluster/kmstest ./cluster/internal/base/rules ./region/httpserver ./region/audit ./region/fault ./region/forward \
 	./region/mux ./region/network/memnet ./replication/membus ./eventlog/memlog ./eventlog/seldom
 

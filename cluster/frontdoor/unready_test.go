@@ -8,13 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -31,7 +31,12 @@ func TestUnreadyResponseIsRetried(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- door.Run(ctx) }()
-		defer func() { stop(); kmstest.OK(t, <-ended) }()
+		defer func() {
+			stop()
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		}()
 		time.Sleep(45 * time.Second) // the probes after this one follow at 82 seconds
 
 		leader, follower := c.Leader("us-east-1"), "us-east-1/1"
@@ -43,11 +48,15 @@ func TestUnreadyResponseIsRetried(t *testing.T) {
 		}
 		readyNodes := func() []string {
 			o, err := frontdoor.FetchOverview(ctx, &client.Client{File: &file, Network: c.Network})
-			kmstest.OK(t, err)
+			if err != nil {
+				t.Fatal(err)
+			}
 			return o.Regions[0].Ready
 		}
 		// A consistency header makes the gateway rotate through the nodes.
-		us := kmstest.At(t, c.HTTP, "us-east-1", file.Addr(file.Port)).Trying(1).With(func(o *kms.Options) {
+		us := kms.New(c.Client(leader).Options(), func(o *kms.Options) {
+			o.BaseEndpoint = new("http://" + file.Addr(file.Port))
+			o.Retryer = aws.NopRetryer{}
 			o.APIOptions = append(o.APIOptions, smithyhttp.SetHeaderValue("X-Meridian-Consistency", "default"))
 		})
 		c.Faults(isolate(follower))
@@ -57,7 +66,9 @@ func TestUnreadyResponseIsRetried(t *testing.T) {
 		}
 		for range 3 {
 			out, err := us.ListKeys(ctx, nil)
-			kmstest.OK(t, err)
+			if err != nil {
+				t.Fatal(err)
+			}
 			if middleware.GetRawResponse(out.ResultMetadata).(*smithyhttp.Response).Header[region.HeaderUnready] != nil {
 				t.Error("the response has a header of the failed attempt")
 			}

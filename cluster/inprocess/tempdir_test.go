@@ -1,4 +1,4 @@
-package inprocess
+package inprocess_test
 
 import (
 	"os"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -20,7 +21,7 @@ func TestDetachedListsOnlyLiveBackgroundServers(t *testing.T) {
 	}
 	t.Setenv("TMPDIR", t.TempDir())
 	for _, tc := range []struct{ background, alive bool }{{true, true}, {true, false}, {false, true}} {
-		path, remove, err := datadir.NewTemp(os.TempDir(), prefix)
+		path, remove, err := datadir.NewTemp(os.TempDir(), "meridian-serve-")
 		must(err)
 		t.Cleanup(func() { must(remove()) })
 		dir := layout.Dir(path)
@@ -31,7 +32,7 @@ func TestDetachedListsOnlyLiveBackgroundServers(t *testing.T) {
 		if tc.alive {
 			must(process.Supervisor(dir).Share())
 		}
-		if got, want := slices.Contains(Detached(), string(dir)), tc.background && tc.alive; got != want {
+		if got, want := slices.Contains(inprocess.Detached(), string(dir)), tc.background && tc.alive; got != want {
 			t.Errorf("%+v: listed %t, want %t", tc, got, want)
 		}
 	}

@@ -55,11 +55,12 @@ func currentSize(t testing.TB) size {
 	return size{}
 }
 
-// Slow marks a test that takes more than a few seconds, such as a search or a walk through a manual
+// Slow marks a test that takes seconds, such as a search or a walk through a manual
 // page. `make test` skips it, but `go test`, `make check` and CI run it.
 func Slow(t testing.TB) {
 	t.Helper()
 	if currentSize(t).quick {
+		t.Attr("size", "slow") // scripts/testlog counts these
 		t.Skip("slow; run `make test ALL_TESTS=1`")
 	}
 }

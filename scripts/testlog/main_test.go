@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // sampleModule has a package for each way in which `go test` can end.
@@ -112,6 +114,20 @@ Failed: p
 `
 	if !strings.HasSuffix(out.String(), want) {
 		t.Errorf("got:\n%swant it to end with:%s", &out, want)
+	}
+}
+
+func TestSlowTestsAreCounted(t *testing.T) {
+	sizetest.TrackSources(t)
+	t.Setenv("MERIDIAN_TEST_SIZE", "quick")
+	t.Chdir("testdata")
+	var out strings.Builder
+	if err := goTest([]string{"-vet=off", "./sizes"}, &out, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	const want = "1 passed, 0 failed, 3 skipped\nLeft out as slow: 2. `make test ALL_TESTS=1` runs them too.\n"
+	if !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got:\n%swant it to end with:\n%s", &out, want)
 	}
 }
 

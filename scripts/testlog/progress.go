@@ -98,6 +98,9 @@ func (r *recorder) printEnd(rerun string) {
 		}
 	}
 	fmt.Fprintf(r.out, "\n%d passed, %d failed, %d skipped\n", r.outcomes["pass"], r.outcomes["fail"], r.outcomes["skip"])
+	if r.slow > 0 {
+		fmt.Fprintf(r.out, "Left out as slow: %d. `make test ALL_TESTS=1` runs them too.\n", r.slow)
+	}
 }
 
 func (f failure) makeVariables() string {

@@ -22,6 +22,9 @@ type event struct {
 	Test    string // empty for an event of the package itself
 	Output  string
 
+	Key   string // of an attribute; see testing.T.Attr
+	Value string
+
 	ImportPath  string // the package that build output is about
 	FailedBuild string // the ImportPath whose build made this package fail
 }
@@ -36,6 +39,7 @@ type packageLog struct {
 	started     time.Time
 	failed      []string        // top-level tests
 	unfinished  map[string]bool // tests that have started, and have no outcome yet
+	slow        map[string]bool // tests that sizetest.Slow has marked
 }
 
 // recorder follows one run of `go test -json`.
@@ -51,6 +55,7 @@ type recorder struct {
 	finished    int               // packages
 	matched     bool              // a package has passed in which -run selected a test
 	outcomes    map[string]int    // the number of tests, by action
+	slow        int               // how many of the skipped tests are slow
 	buildOutput map[string]string // by event.ImportPath
 	failures    []failure
 	silence     *time.Timer // fires after maxSilence without output
@@ -109,12 +114,17 @@ func (r *recorder) handle(line []byte) error {
 			lastMessage: map[string]string{},
 			started:     time.Now(),
 			unfinished:  map[string]bool{},
+			slow:        map[string]bool{},
 		}
 	}
 	log := r.running[e.Package]
 	switch e.Action {
 	case "run":
 		log.unfinished[e.Test] = true
+	case "attr":
+		if e.Key == "size" {
+			log.slow[e.Test] = e.Value == "slow"
+		}
 	case "output":
 		log.add(e)
 	case "pass", "fail", "skip":
@@ -128,6 +138,9 @@ func (r *recorder) handle(line []byte) error {
 
 func (r *recorder) finishTest(log *packageLog, e event) error {
 	r.outcomes[e.Action]++
+	if e.Action == "skip" && log.slow[e.Test] {
+		r.slow++
+	}
 	delete(log.unfinished, e.Test)
 	if e.Action == "fail" && !strings.Contains(e.Test, "/") {
 		log.failed = append(log.failed, e.Test)

@@ -43,6 +43,16 @@ var nonPortable = func() *regexp.Regexp {
 	return regexp.MustCompile(`(?:^|[^\w./-])/(?:` + dirs + `)/|(?:` + hosts + `)\.(?:org|io)`)
 }()
 
+// mayBeNonPortable is a filter for [nonPortable], which has no literal prefix and so is slow on every line.
+func mayBeNonPortable(line []byte) bool {
+	for _, clue := range []string{"work/", "root/", "home/", "Users/", ".org", ".io"} {
+		if bytes.Contains(line, []byte(clue)) {
+			return true
+		}
+	}
+	return false
+}
+
 // NoLocalPathsOrRegistries rejects machine-specific paths and package registry hosts in any text
 // file.
 func NoLocalPathsOrRegistries(t *Tree) []string {
@@ -57,6 +67,9 @@ func NoLocalPathsOrRegistries(t *Tree) []string {
 			continue // skip AWS's service model, which quotes addresses, and binary files
 		}
 		for i, line := range bytes.Split(text, []byte("\n")) {
+			if !mayBeNonPortable(line) {
+				continue
+			}
 			if word := nonPortable.Find(line); word != nil {
 				violations = append(violations, fmt.Sprintf(
 					"%s:%d: %q is a machine-specific path or a package registry host",

@@ -9,12 +9,14 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
 func ignoreDueEvent(view.DueEvent) error { return nil }
 
 func TestAbortedHandoffIsReportedWhileRepeatable(t *testing.T) {
+	sizetest.Slow(t)
 	disable := func(e *evacuation, region string) {
 		must(e.t, second(e.c.KMS(region).DisableKey(e.t.Context(), &kms.DisableKeyInput{KeyId: &e.keys[0]})))
 	}

@@ -25,6 +25,7 @@ import (
 // TestAuditLogSurvivesNodeRemoval checks that audit queries still return the records of nodes that
 // were removed or replaced.
 func TestAuditLogSurvivesNodeRemoval(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx := t.Context()
 		want := map[string]int{}
@@ -60,6 +61,7 @@ func TestAuditLogSurvivesNodeRemoval(t *testing.T) {
 }
 
 func TestVerifyDetectsTruncatedLogOfReplacedNode(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx := t.Context()
 		for range 3 {
@@ -223,6 +225,7 @@ func TestAuditWarnsOfHiddenGaps(t *testing.T) {
 }
 
 func TestVerifyAfterRecoveryOfOlderCopy(t *testing.T) {
+	sizetest.Slow(t)
 	for _, ranFromCopy := range []bool{false, true} {
 		withSingleNodes(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 			write := func() {

@@ -14,12 +14,14 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
 // TestAdvanceClock checks that scheduled events fire in order across Regions, that a slow primary
 // handoff does not time out, and that a stopped Region is reported and catches up after a restart.
 func TestAdvanceClock(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, eu := t.Context(), c.KMS(east), c.KMS(west)
 		key, moving := us.Make(true), us.Make(true)
@@ -70,6 +72,7 @@ func TestAdvanceClock(t *testing.T) {
 // A new leader to which no other node can connect cannot write, because it cannot tell whether the read leases of its
 // predecessor have ended. Here its handovers do not help, because no other node can win an election.
 func TestAdvanceClockGivesUpOnLeaderThatCannotWrite(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		key := us.Make(true)

@@ -112,6 +112,7 @@ func flipBit(offset int) func(string) error {
 
 // TestAdviceKeepsKeysAfterDamage damages one file on some nodes, which leaves a complete copy of the keys.
 func TestAdviceKeepsKeysAfterDamage(t *testing.T) {
+	sizetest.Slow(t)
 	for _, size := range []struct{ damaged, nodes int }{{1, 1}, {1, 3}, {3, 3}} {
 		t.Run(fmt.Sprintf("%d of %d", size.damaged, size.nodes), func(t *testing.T) {
 			if size.nodes > 1 {
@@ -149,6 +150,7 @@ func TestAdviceKeepsKeysAfterDamage(t *testing.T) {
 }
 
 func TestAdviceKeepsInaccessibleFiles(t *testing.T) {
+	sizetest.Slow(t)
 	// File modes do not stop root, but a symbolic link to itself does.
 	hide := func(path string) error {
 		if err := os.Rename(path, path+".hidden"); err != nil {
@@ -194,6 +196,7 @@ func TestAdviceKeepsInaccessibleFiles(t *testing.T) {
 }
 
 func TestAdviceNamesOwnerOfForeignDirectory(t *testing.T) {
+	sizetest.Slow(t)
 	const name, owner = east + "/2", east + "/3"
 	for _, repair := range []string{"put back", "replace"} {
 		withAgedRegion(t, repair, 3, func(t *testing.T, r *agedRegion) {
@@ -230,6 +233,7 @@ func TestAdviceNamesOwnerOfForeignDirectory(t *testing.T) {
 }
 
 func TestAdviceComparesSurvivorWithBackup(t *testing.T) {
+	sizetest.Slow(t)
 	const survivor = east + "/3"
 	for _, tc := range []struct{ lags, runs bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
 		withAgedRegion(t, fmt.Sprintf("lags %t runs %t", tc.lags, tc.runs), 3, func(t *testing.T, r *agedRegion) {
@@ -269,6 +273,7 @@ func (r *agedRegion) backUpAndLoseMajority() (file, rings string) {
 }
 
 func TestRecoveryComparesSurvivorWithBackup(t *testing.T) {
+	sizetest.Slow(t)
 	withAgedRegion(t, "moved backup", 3, func(t *testing.T, r *agedRegion) {
 		file, rings := r.backUpAndLoseMajority()
 		must(t, os.Rename(file, file+"-moved"))

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -63,6 +64,7 @@ func TestForcePromoteNamesRegionsToFence(t *testing.T) {
 
 // The two surviving Regions are partitioned, so any wait for their replication lasts until its timeout.
 func TestFenceWaitsOnlyForUnrecoveredKeys(t *testing.T) {
+	sizetest.Slow(t)
 	const third = "ap-southeast-2"
 	for name, recovered := range map[string]bool{"after the recovery": true, "during the recovery": false} {
 		t.Run(name, func(t *testing.T) {
@@ -103,6 +105,7 @@ func TestFenceWaitsOnlyForUnrecoveredKeys(t *testing.T) {
 // A recovered Region lacks a key either because it has lost it, or because the replica is new. A new leader does not
 // know whether its predecessor has compared the keys.
 func TestFenceWaitsOnlyForLostReplicas(t *testing.T) {
+	sizetest.Slow(t)
 	const third = "ap-southeast-2"
 	for name, tt := range map[string]struct{ newReplica, newLeader, newPrimary, lost bool }{
 		"new replica":                   {newReplica: true},

@@ -26,6 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -113,6 +114,7 @@ func describeKey(view *keyengine.View, ref keyengine.Ref) described {
 }
 
 func TestHeadingsMatchDescribeKey(t *testing.T) {
+	sizetest.Slow(t)
 	library, err := scenario.Library()
 	must(t, err)
 	for _, s := range library {
@@ -200,6 +202,7 @@ func briefHeadings(
 }
 
 func TestCausePrecedesEffectAcrossRecovery(t *testing.T) {
+	sizetest.Slow(t)
 	afterRecoveries(t, func(t *testing.T, c *bubbletest.Cluster, key string) {
 		want := []string{
 			west + " replica is Creating",

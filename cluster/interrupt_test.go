@@ -36,6 +36,7 @@ func withLoop(t *testing.T, keep func(context.Context), do func()) {
 // TestSupervisorCompletesAddition checks that the supervisor finishes an interrupted Add, but does
 // not restart a node that an operator killed.
 func TestSupervisorCompletesAddition(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		wantError(t, second(c.Add(cancelAtNonvoter(t, c), east, false)), cluster.ErrUnknown, "not a voter yet")
 		must(t, c.Kill(t.Context(), east+"/2"))
@@ -189,6 +190,7 @@ func (g *remoteMachine) lose() {
 // TestMachineWithLostDiskGetsNewID loses a machine's disk before the coordinator has contacted its
 // node. The machine must get a new node ID, because the old one may have voted.
 func TestMachineWithLostDiskGetsNewID(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		token := trust.NewToken("127.0.0.1:5566")
 		t.Setenv(cluster.TokenVariable, token.String())
@@ -216,6 +218,7 @@ func TestMachineWithLostDiskGetsNewID(t *testing.T) {
 // TestInterruptedInviteRollsBack cancels Invite at each progress message and checks that the node
 // is removed again. The last iteration runs to completion.
 func TestInterruptedInviteRollsBack(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		g := &remoteMachine{t: t, coordinator: c}
 		defer g.lose()

@@ -131,6 +131,7 @@ func TestLeaderKilledDuringKeyStoreConnect(t *testing.T) {
 
 // TestKeysStayInHSMs checks that no node can use a CloudHSM key while the HSMs are unavailable.
 func TestKeysStayInHSMs(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, password := t.Context(), c.KMS(east), "a password of kmsuser"
 		made, err := hsm.Create(c.Dir.HSMs(), east, "", password, 2)

@@ -192,6 +192,7 @@ var healthyMajorities = []lastingKind{
 }
 
 func TestLastingFaultsBesideHealthyMajority(t *testing.T) {
+	sizetest.Slow(t)
 	for _, k := range healthyMajorities {
 		k.run(t, func(t *testing.T, c *faultyRegion) {
 			limit := 30 * time.Second
@@ -212,6 +213,7 @@ func TestLastingFaultsBesideHealthyMajority(t *testing.T) {
 
 // No leader may be able to write, but handovers must not become an election storm.
 func TestLastingFaultsWithoutHealthyMajority(t *testing.T) {
+	sizetest.Slow(t)
 	for _, k := range []lastingKind{
 		{name: "only voter", nodes: 1, terms: 0, cases: []string{"hide L; wait 10s; heal"}},
 		{name: "all distant", nodes: 3, election: 5 * time.Second, terms: 0, cases: []string{

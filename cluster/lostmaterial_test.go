@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -94,6 +95,7 @@ func TestRestoredReplicaFetchesShreddedMaterial(t *testing.T) {
 }
 
 func TestPrimaryRecoversWithoutShreddedMaterial(t *testing.T) {
+	sizetest.Slow(t)
 	withFamily(t, []string{east, west}, func(f *shreddedFamily) {
 		f.user(east).Replicate(f.key, f.user(west))
 		backups := []string{f.backup(east), f.backup(west)}
@@ -106,6 +108,7 @@ func TestPrimaryRecoversWithoutShreddedMaterial(t *testing.T) {
 }
 
 func TestReplicaRecoversWithoutShreddedMaterial(t *testing.T) {
+	sizetest.Slow(t)
 	withFamily(t, []string{east, west, thirdRegion}, func(f *shreddedFamily) {
 		beforeReplica := f.backup(west)
 		f.user(east).Replicate(f.key, f.user(west))
@@ -124,6 +127,7 @@ func TestReplicaRecoversWithoutShreddedMaterial(t *testing.T) {
 // TestLastCopyOutranksShreddedMaterial lets a recovering primary hear first from a Region that lost the
 // material, and only later from the one that still has it.
 func TestLastCopyOutranksShreddedMaterial(t *testing.T) {
+	sizetest.Slow(t)
 	withFamily(t, []string{east, west, thirdRegion}, func(f *shreddedFamily) {
 		ctx := f.t.Context()
 		f.user(east).Replicate(f.key, f.user(west))
@@ -149,6 +153,7 @@ func TestLastCopyOutranksShreddedMaterial(t *testing.T) {
 // TestSecondRecoveryFetchesReturnedMaterial follows docs/backup.md: west has resumed without the bytes, because the
 // only Region that has them was declared lost.
 func TestSecondRecoveryFetchesReturnedMaterial(t *testing.T) {
+	sizetest.Slow(t)
 	withFamily(t, []string{east, west}, func(f *shreddedFamily) {
 		ctx := f.t.Context()
 		f.user(east).Replicate(f.key, f.user(west))

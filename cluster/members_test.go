@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -105,6 +106,7 @@ func second[T any](_ T, err error) error { return err }
 // TestAddAndRemoveNodes adds a voter and a read replica and removes the leader, all under write
 // load. A removal that would lose the quorum must be rejected.
 func TestAddAndRemoveNodes(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		key := us.Make(true)
@@ -175,6 +177,7 @@ func TestAddAndRemoveNodes(t *testing.T) {
 // quorum. After a long partition it must reject cryptographic requests, because a key may have been
 // disabled.
 func TestReadReplica(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx := t.Context()
 		added, err := c.Add(ctx, east, true)
@@ -244,6 +247,7 @@ func TestAddAndRemoveErrors(t *testing.T) {
 
 // TestAddAndRemoveAreRepeatable checks that repeating an interrupted Add or Remove completes it.
 func TestAddAndRemoveAreRepeatable(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		name := east + "/4"
 		first, err := c.Add(cancelAtNonvoter(t, c), east, false)

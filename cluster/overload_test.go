@@ -118,6 +118,7 @@ func TestElectionsDuringStalls(t *testing.T) {
 
 // TestReadLeaseIgnoresElectionTimeout isolates a leader that Raft keeps in office for much longer than a read lease.
 func TestReadLeaseIgnoresElectionTimeout(t *testing.T) {
+	sizetest.Slow(t)
 	o := cluster.Options{Regions: []string{east}, Nodes: 3, ElectionTimeout: layout.MaxElectionTimeout}
 	withOptions(t, o, func(t *testing.T, c *bubbletest.Cluster) {
 		key, leader := c.KMS(east).Make(false), c.Leader(east)
@@ -142,6 +143,7 @@ func TestElectionTimeoutIsChecked(t *testing.T) {
 // TestSlowLeaderStaysWithoutSuccessor slows down the disks of the leader and of enough followers to prevent an
 // election.
 func TestSlowLeaderStaysWithoutSuccessor(t *testing.T) {
+	sizetest.Slow(t)
 	for _, tc := range []struct {
 		op        string
 		delay     time.Duration
@@ -169,6 +171,7 @@ func TestSlowLeaderStaysWithoutSuccessor(t *testing.T) {
 // TestWritersWaitForBusyRegion queues more writes than a Region commits in the time that a request gets to find
 // a leader, or a node. All of them must succeed at their first attempt.
 func TestWritersWaitForBusyRegion(t *testing.T) {
+	sizetest.Slow(t)
 	for _, nodes := range []int{1, 3} {
 		withOptions(t, cluster.Options{Regions: []string{east}, Nodes: nodes}, func(t *testing.T, c *bubbletest.Cluster) {
 			us := c.KMS(east).Trying(1)
@@ -199,6 +202,7 @@ func TestWritersWaitForBusyRegion(t *testing.T) {
 
 // TestOverloadIsNamed checks the error for a write that a working leader cannot finish in time.
 func TestOverloadIsNamed(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		leader := c.Leader(east)
 		slowDown(c, "write", 14*time.Second, leader, followers(leader)[0], followers(leader)[1])
@@ -215,6 +219,7 @@ func TestOverloadIsNamed(t *testing.T) {
 
 // TestFollowerTellsUnreachableLeaderFromSlowOne sends one write to the port of the follower A.
 func TestFollowerTellsUnreachableLeaderFromSlowOne(t *testing.T) {
+	sizetest.Slow(t)
 	const unreachable = "cannot reach its Region's leader"
 	for _, tc := range []struct {
 		name           string
@@ -403,6 +408,7 @@ func TestAbortedHandoffsAreReported(t *testing.T) {
 
 // TestReplicasSendEachOtherNothing counts the requests of a Region that has one replica, in an in-memory server.
 func TestReplicasSendEachOtherNothing(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const third = "us-west-2"
 		regions := []string{east, west, third, "eu-west-2", "eu-west-3"}

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
@@ -22,6 +23,7 @@ import (
 // TestChangeAddresses restarts a cluster with different ports and a different peer address,
 // although its Raft logs contain the old addresses.
 func TestChangeAddresses(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		at := cluster.Options{Regions: []string{east, west}, Nodes: 3, Port: 4566}
 		c := bubbletest.New(t, bubbletest.Options{Options: at})

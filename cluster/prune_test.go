@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func backUpNow(t *testing.T, c *bubbletest.Cluster) (file string) {
@@ -51,6 +52,7 @@ func wantInherited(t *testing.T, c *bubbletest.Cluster, notice string) {
 // TestCancelledDeletionSurvivesOlderBackup goes back to a backup in which a key was pending deletion.
 // That deletes the key, which must stay intact in the newer backup until the operator prunes.
 func TestCancelledDeletionSurvivesOlderBackup(t *testing.T) {
+	sizetest.Slow(t)
 	for _, how := range []string{"restore", "recover-region"} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -36,6 +36,7 @@ func loseDisk(t *testing.T, c *bubbletest.Cluster, name string) (dir string) {
 // TestRecoverFromMinority loses two of three disks. The Region must recover from the third,
 // converge with its peer, and reject an old node directory that reappears.
 func TestRecoverFromMinority(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, eu := t.Context(), c.KMS(east), c.KMS(west)
 		key := us.Make(true)
@@ -83,6 +84,7 @@ func TestRecoverFromMinority(t *testing.T) {
 // TestRecoverFromRemoteNode recovers from a rebooted remote node. Without a leader, that node
 // cannot tell which log entries are committed, so the recovery must keep them all.
 func TestRecoverFromRemoteNode(t *testing.T) {
+	sizetest.Slow(t)
 	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, machines ...*bubbletest.Guest) {
 		us := c.KMS(east)
 		blob := us.Seal(us.Make(false), "kept by one")
@@ -174,6 +176,7 @@ func TestRecoveryReportsHungNode(t *testing.T) {
 // TestRecoverFromReadReplica loses every voter's disk and recovers from a read replica, which must
 // remain a non-voter afterwards.
 func TestRecoverFromReadReplica(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		replica, err := c.Add(ctx, east, true)
@@ -245,6 +248,7 @@ func TestRestoreAfterEmptyRecovery(t *testing.T) {
 // TestRecoverLostRegion loses all disks of a Region twice. An empty recovery gets the multi-Region
 // keys back from the peer, and a recovery from a backup also restores the single-Region keys.
 func TestRecoverLostRegion(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, eu := t.Context(), c.KMS(east), c.KMS(west)
 		shared, theirs, private := us.Make(true), eu.Make(true), us.Make(false)
@@ -292,6 +296,7 @@ func TestRecoverLostRegion(t *testing.T) {
 
 // A leader that has just lost its quorum stays leader for up to two election timeouts.
 func TestRecoveryWaitsForSlowLeaderToStepDown(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		o := cluster.Options{Regions: []string{east}, Nodes: 3, ElectionTimeout: layout.MaxElectionTimeout}
 		c := bubbletest.New(t, bubbletest.Options{Options: o})

@@ -11,11 +11,13 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
 // A clone of the data directory backs up a replica's Region, and the original recovers that Region from the backup.
 func TestRecoverFromBackupOfClone(t *testing.T) {
+	sizetest.Slow(t)
 	nothing := func(*shreddedFamily) {}
 	rotate := func(f *shreddedFamily) {
 		must(f.t, second(f.user(east).RotateKeyOnDemand(f.t.Context(), &kms.RotateKeyOnDemandInput{KeyId: &f.key})))

@@ -310,6 +310,7 @@ func (d *disaster) namesRunningMachine(a view.Advice) bool {
 // TestAdviceAfterInterruptedRecovery stops recover-region after it has installed the new node
 // directories, which cluster.json does not know yet. The advice must continue from them.
 func TestAdviceAfterInterruptedRecovery(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ciphertext := c.KMS(east).Seal(c.KMS(east).Make(false), "kept")
 		c.Verify()

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/trust"
@@ -27,6 +28,7 @@ func reload(t *testing.T, c *bubbletest.Cluster) {
 
 // A machine returns with an empty disk just as the other one fails, so the leader refuses to evict its old node.
 func TestJoinWaitsIfOldNodeCannotBeEvicted(t *testing.T) {
+	sizetest.Slow(t)
 	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
 		reload(t, c)
 		token, err := trust.ParseToken(os.Getenv(cluster.TokenVariable))
@@ -56,6 +58,7 @@ func TestJoinWaitsIfOldNodeCannotBeEvicted(t *testing.T) {
 
 // A leader rejects an address that its own cluster.json lacks, and a remote leader has only a copy of that file.
 func TestAddUnderRemoteLeader(t *testing.T) {
+	sizetest.Slow(t)
 	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
 		reload(t, c)
 		const local = east + "/1"

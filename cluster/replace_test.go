@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -25,6 +26,7 @@ func countLostDirs(t *testing.T, c *bubbletest.Cluster) int {
 // TestReplaceDamagedNode corrupts a node's Raft log, key ring and state in turn, under write load.
 // Each time, Start must advise a replacement, and the new node must become a working voter.
 func TestReplaceDamagedNode(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		blob := us.Seal(us.Make(false), "before the loss")
@@ -118,6 +120,7 @@ func TestReplaceErrors(t *testing.T) {
 // TestReplaceIsRepeatable interrupts the forced replacement of a leader at several points, and
 // checks that repeating it restores the node.
 func TestReplaceIsRepeatable(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		name := c.Leader(east)
 		place := c.Dir.Node(name)

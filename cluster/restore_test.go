@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node"
@@ -80,6 +81,7 @@ func TestPruneLeavesRingWithoutIndex(t *testing.T) {
 // TestRetainedRingAfterEmptyRecovery deletes a replica that came back from a peer under an unrelated
 // ring.
 func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1}})
 		ctx, file, rings := t.Context(), filepath.Join(t.TempDir(), "backup"), t.TempDir()

@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/region/rootlock"
@@ -113,6 +114,7 @@ func TestRestoreReportsMissingRegions(t *testing.T) {
 // TestPartialRestore uses a key ring that was exported before a recovery, and so cannot decrypt the key
 // created after it.
 func TestPartialRestore(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 1}})
 		ctx, dir := t.Context(), t.TempDir()

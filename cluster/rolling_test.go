@@ -11,12 +11,14 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
 // TestRollingRestart checks that clients with default SDK retries see no errors during a rolling
 // restart, even if nodes start slowly.
 func TestRollingRestart(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{
 			Options: cluster.Options{Regions: []string{east}, Nodes: 3},

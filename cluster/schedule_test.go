@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
@@ -18,6 +19,7 @@ import (
 // TestScheduledBackups checks that retention removes only expired backups, and restores from a
 // single backup with a packed key ring and from the whole backup directory.
 func TestScheduledBackups(t *testing.T) {
+	sizetest.Slow(t)
 	safe := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		to := filepath.Join(safe, "backups")

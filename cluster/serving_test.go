@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node"
@@ -33,6 +34,7 @@ func (c *faultyRegion) readers(options ...func(*kms.Options)) []string {
 }
 
 func TestGatewayAvoidsSlowFollower(t *testing.T) {
+	sizetest.Slow(t)
 	level := func(name string) func(*kms.Options) {
 		return kms.WithAPIOptions(smithyhttp.AddHeaderValue(awsjson.ConsistencyHeader, name))
 	}
@@ -86,6 +88,7 @@ func TestGatewayLeavesFollowerThatCannotForward(t *testing.T) {
 }
 
 func TestStopDoesNotWaitForSilentPeer(t *testing.T) {
+	sizetest.Slow(t)
 	// An RPC is in flight at first, and a dial once that has timed out.
 	for _, steps := range []string{"cut A *; wait 1s", "cut B *; wait 10s"} {
 		o := cluster.Options{Nodes: 3, ElectionTimeout: 2 * time.Second}
@@ -117,6 +120,7 @@ func warns(t *testing.T, c *bubbletest.Cluster, subject, text string) bool {
 }
 
 func TestStatusNamesLeaderThatCannotWrite(t *testing.T) {
+	sizetest.Slow(t)
 	withFaultyRegion(t, cluster.Options{Nodes: 3}, func(t *testing.T, c *faultyRegion) {
 		const text = "cannot write"
 		c.do("oneway A B; kill L")
@@ -136,6 +140,7 @@ func TestStatusNamesLeaderThatCannotWrite(t *testing.T) {
 }
 
 func TestStatusNamesLinkThatStaysDown(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		firewall := fault.New("firewall", func(addr string) string { return addr }, 1)
 		c := bubbletest.New(t, bubbletest.Options{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -33,6 +34,7 @@ func wantLost(t *testing.T, dir, file string, want int) {
 }
 
 func TestSupervisorShredsRingCopies(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		scheduled, first, second, removed := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
@@ -78,6 +80,7 @@ func TestSupervisorShredsRingCopies(t *testing.T) {
 }
 
 func TestPruneShredsOldNodeDirectories(t *testing.T) {
+	sizetest.Slow(t)
 	for name, empty := range map[string]bool{"from a survivor": false, "empty": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

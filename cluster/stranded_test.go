@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -97,6 +98,7 @@ func TestForcePromoteReachesReplicaAfterRestart(t *testing.T) {
 }
 
 func TestForcePromoteReachesRecreatedReplica(t *testing.T) {
+	sizetest.Slow(t)
 	withPromotion(t, []string{thirdRegion}, func(p *promotion) {
 		p.replicate(thirdRegion)
 		destroyKey(p.t, p.c, thirdRegion, p.key)
@@ -133,6 +135,7 @@ func TestForcePromoteReachesIncompleteReplica(t *testing.T) {
 }
 
 func TestForcePromoteNamesNoNeedlessRepair(t *testing.T) {
+	sizetest.Slow(t)
 	t.Run("a survivor knows the replica", func(t *testing.T) {
 		withPromotion(t, []string{thirdRegion, fourthRegion}, func(p *promotion) {
 			p.replicate(fourthRegion)

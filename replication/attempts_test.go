@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -48,6 +49,7 @@ func TestWaitingForSealingKeyIsNotAnAttempt(t *testing.T) {
 }
 
 func TestAttemptsAreBoundedAndReportBatches(t *testing.T) {
+	sizetest.Slow(t)
 	withFixture(t, reliable, func(fx *fixture) {
 		fx.upgrade()
 		fx.replicateMany(16, time.Minute)

@@ -9,6 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/replication/membus"
 )
 
@@ -182,6 +183,7 @@ func TestThirdRegionForwardsHandoffOffer(t *testing.T) {
 // TestLeaderChangeDuringReplicaCreation restarts the relays, discarding their in-memory state, at 5
 // ms steps throughout a replica's creation.
 func TestLeaderChangeDuringReplicaCreation(t *testing.T) {
+	sizetest.Slow(t)
 	for moment := range 40 {
 		withFixture(t, reliable, func(fx *fixture) {
 			ref := fx.create(east)

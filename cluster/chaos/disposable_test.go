@@ -62,6 +62,7 @@ func oneAdvance() (chaos.Options, chaos.Schedule) {
 }
 
 func TestOnlyDisposableClusterGetsLongAdvances(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o, printed := oneAdvance()
 	for _, test := range []struct {
@@ -95,6 +96,7 @@ func TestOnlyDisposableClusterGetsLongAdvances(t *testing.T) {
 }
 
 func TestSlowLongAdvanceJumps(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o, printed := oneAdvance()
 	// Each deletion is a step of the advance, which then waits for the slow link.
@@ -124,6 +126,7 @@ func TestSlowLongAdvanceJumps(t *testing.T) {
 }
 
 func TestAdvanceThatMissesARegionIsIncomplete(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	schedule, err := chaos.ParseSchedule("0s kill eu-west-1 --for 3s\n1s clock advance 1h")
 	kmstest.OK(t, err)

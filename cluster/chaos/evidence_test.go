@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -121,6 +122,7 @@ func TestDeliberateTimeoutsAreNotUnexplained(t *testing.T) {
 }
 
 func TestUnsettledRunNamesAKey(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const from, to = "us-east-1", "eu-west-1"
 		r := newRecordedRun(t, from, to)

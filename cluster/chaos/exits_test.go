@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // logPanic returns a setup after which the log of node us-east-1/1 has a recovered panic from the start of the run.
@@ -30,6 +31,7 @@ func logPanic(t *testing.T) func(*bubbletest.Cluster) {
 const loggedPanic = "node us-east-1/1 recovered from a panic: oops"
 
 func TestRecoveredPanicIsFoundAfterItsLogIsDeleted(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	report := runSchedule(t, 3, chaos.Options{For: 2 * time.Second}, "1s remove us-east-1/1 --for 1s", logPanic(t))
 	wantVerdict(t, report, "exits", "VIOLATED", loggedPanic, "exits_test.go:")

@@ -18,11 +18,13 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestRequestAndKeyFaults checks that rules and lag are active during their faults and gone afterwards,
 // that primaries move, and that the checkers accept all of it.
 func TestRequestAndKeyFaults(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	schedule, err := chaos.ParseSchedule(`
 0s move-primary eu-west-1

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // runLifeCycles runs the life-cycle clients and the checker "effects" in two Regions, beside one client of the random
@@ -53,6 +54,7 @@ func runLifeCycles(
 }
 
 func TestLifeCyclesRunThroughPartition(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	report, h := runLifeCycles(t, chaos.Options{For: 9 * time.Second}, "2s partition us-east-1 eu-west-1 --for 6s", nil)
 	partition := report.Faults[0]
@@ -87,6 +89,7 @@ func TestLifeCyclesRunThroughPartition(t *testing.T) {
 }
 
 func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	_, h := runLifeCycles(t, chaos.Options{For: 3 * time.Second}, "", nil)
 	succeeded := slices.DeleteFunc(h.Entries, func(e history.Entry) bool { return e.Outcome != history.OK })
@@ -113,6 +116,7 @@ func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
 }
 
 func TestLifeCyclesObeyPace(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	const pace = 700 * time.Millisecond
 	_, h := runLifeCycles(t, chaos.Options{For: 6 * time.Second, Pace: pace}, "", nil)
@@ -140,6 +144,7 @@ func TestOtherClientsWriteIsUnjudged(t *testing.T) {
 }
 
 func TestLifeCyclesGiveReplicasGrantsAndAliases(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	_, h := runLifeCycles(t, chaos.Options{For: 2 * time.Second}, "", nil)
 	for _, operation := range []string{"CreateGrant", "CreateAlias"} {

@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -239,6 +240,7 @@ func TestWarningOfUnappliedRecordsStartsOnlyGoodNodes(t *testing.T) {
 }
 
 func TestVerifyAdvisesStoppingANodeThatRuns(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := stopWithKey(t)
 		state, saved := c.Dir.Node(damagedNode).State(), t.TempDir()

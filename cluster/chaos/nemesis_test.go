@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/cachetest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -60,6 +61,7 @@ func startFakeCluster(t *testing.T) *cluster.Cluster {
 // TestFaultsAreReverted checks that faults are reported with their resolved targets and that none
 // stays active, whether the schedule completes or is canceled.
 func TestFaultsAreReverted(t *testing.T) {
+	sizetest.Slow(t)
 	c := startFakeCluster(t)
 	for _, run := range []struct {
 		name, faults string

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // A rejectingTransport fails every request of one operation.
@@ -26,6 +28,7 @@ func (t rejectingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestFailedSetupGivesServersError(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	for _, operation := range []string{"CreateKey", "ReplicateKey", "Encrypt"} {
 		synctest.Test(t, func(t *testing.T) {

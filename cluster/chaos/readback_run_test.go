@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/disposable"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // runNodeClients returns the history of a run in one Region of three nodes, which must pass.
@@ -66,6 +67,7 @@ func isWriteOfNode(e history.Entry) bool {
 }
 
 func TestWritesAreReadBackAtEveryNode(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	h := runNodeClients(t, true, 8*time.Second, "")
 	reads := entriesOf(h, "read-back ")
@@ -115,6 +117,7 @@ func TestWritesAreReadBackAtEveryNode(t *testing.T) {
 }
 
 func TestSilentNodeDelaysNoWriter(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	h := runNodeClients(t, true, 6*time.Second, "0s partition us-east-1/3 us-east-1 --for 6s")
 	const longestPause = 700*time.Millisecond + time.Microsecond
@@ -137,6 +140,7 @@ func TestSilentNodeDelaysNoWriter(t *testing.T) {
 }
 
 func TestOnlyDisposableClusterReadsBack(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	h := runNodeClients(t, false, 2*time.Second, "")
 	if reads := entriesOf(h, "read-back "); len(reads) > 0 {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 var update = flag.Bool("update", false, "update the golden files")
@@ -75,6 +76,7 @@ func TestSeedsKeepReleasedSchedules(t *testing.T) {
 // TestGeneratedSchedules checks that generated schedules are valid, varied and within the time
 // limit, and that node faults never overlap.
 func TestGeneratedSchedules(t *testing.T) {
+	sizetest.Slow(t)
 	for seed := range uint64(300) {
 		shape, length := threeRegions(), 25*time.Second+time.Duration(seed)*time.Second
 		if seed%3 == 1 {

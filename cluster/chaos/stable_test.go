@@ -20,6 +20,7 @@ const maxStableRTT = 240 * time.Millisecond
 
 // TestLeaderIsStableOnSlowLinks runs the stability check at its limit.
 func TestLeaderIsStableOnSlowLinks(t *testing.T) {
+	sizetest.Slow(t)
 	t.Run("idle", func(t *testing.T) { checkLeaderIsStable(t, 0, maxStableRTT, 0) })
 	t.Run("busy", func(t *testing.T) { checkLeaderIsStable(t, 0, maxStableRTT, 2) })
 }
@@ -27,6 +28,7 @@ func TestLeaderIsStableOnSlowLinks(t *testing.T) {
 // TestStabilitySearch runs the stability check with random round-trip times and loads: once, or once for
 // each minute of MERIDIAN_TEST_SIZE.
 func TestStabilitySearch(t *testing.T) {
+	sizetest.Slow(t)
 	minutes := int(sizetest.Duration(t, 0).Minutes())
 	s := search{more: func(played int, _ *counters) bool { return played <= minutes }}
 	s.play = func(t *testing.T, a attempt, _ *counters) *violation {

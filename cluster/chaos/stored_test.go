@@ -49,6 +49,7 @@ func deleteMaterial(
 }
 
 func TestAuditAndShreddingPass(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	verdicts := deleteMaterial(t, bubbletest.Options{}, "0s kill us-east-1/1 for 1s\n3s replace us-east-1/2")
 	for _, judge := range []string{"audit", "shredding"} {

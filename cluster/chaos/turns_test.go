@@ -92,6 +92,7 @@ func TestScheduleRunsAsWritten(t *testing.T) {
 }
 
 func TestFaultsThatDidNotRunAreNamed(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	report := runSchedule(t, 1, chaos.Options{For: 4 * time.Second}, `
 1s restart --rolling
@@ -112,6 +113,7 @@ func TestFaultsThatDidNotRunAreNamed(t *testing.T) {
 }
 
 func TestFaultThatTimesOutHasFailed(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	killNode := func(c *bubbletest.Cluster) { kmstest.OK(t, c.Kill(context.Background(), "us-east-1/3")) }
 	report := runSchedule(t, 3, chaos.Options{For: time.Second}, "0s restart --rolling", killNode)
@@ -119,6 +121,7 @@ func TestFaultThatTimesOutHasFailed(t *testing.T) {
 }
 
 func TestRotateNeedsOnlyALeader(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	report := runSchedule(t, 3, chaos.Options{For: 8 * time.Second}, `
 0s kill us-east-1/1 --for 5s
@@ -158,6 +161,7 @@ func TestOutageNeedsAnExcuse(t *testing.T) {
 }
 
 func TestCrashIsFoundAfterItsLogIsDeleted(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	crash := func(c *bubbletest.Cluster) {
 		// The file's real date is later than any in virtual time.
@@ -169,6 +173,7 @@ func TestCrashIsFoundAfterItsLogIsDeleted(t *testing.T) {
 }
 
 func TestRetryWaitsForElection(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := chaos.Options{For: 6 * time.Second, LifeCycles: true, History: filepath.Join(t.TempDir(), "run.jsonl")}
 	report := runSchedule(t, 3, o, "2s kill us-east-1/leader --for 2s", nil)

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestScenarioCommandsAreValid checks that every command suggested by a built-in scenario parses.
@@ -88,6 +89,7 @@ func manualCommands(t *testing.T) map[string]string {
 // TestMessageCommandsAreValid checks that every command quoted in a string literal of the module
 // parses. Missing arguments are allowed.
 func TestMessageCommandsAreValid(t *testing.T) {
+	sizetest.Slow(t)
 	advice := regexp.MustCompile("`(?:meridian )?([a-z][a-z-]*)((?: [^`[]*)?)`")
 	verbs := strings.NewReplacer("%s", "us-east-1/1", "%[1]s", "us-east-1/1", "%d", "1", "%q", "name", "%.80q", "name")
 	root, tried := (&app{}).root(), 0

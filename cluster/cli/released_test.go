@@ -42,6 +42,7 @@ var removed = map[string]string{
 // flags, -o json fields, environment variables, non-KMS HTTP routes, and the example commands in
 // the manual and help. To record a new release's interface, run `make released`.
 func TestReleasedInterfaceIsPreserved(t *testing.T) {
+	sizetest.Slow(t)
 	now := surface(t)
 	if *release != "" {
 		text := strings.Join(slices.Sorted(maps.Keys(now)), "\n") + "\n"

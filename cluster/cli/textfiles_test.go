@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // textInput is a command line that reads the text file FILE. The file has a mistake on a later line,
@@ -101,6 +102,7 @@ func savedForms(text string) map[string][]byte {
 // TestTextFilesInEveryEncoding checks that each command reads a text file the same way, however an
 // editor saved it.
 func TestTextFilesInEveryEncoding(t *testing.T) {
+	sizetest.Slow(t)
 	t.Chdir(t.TempDir())
 	noCluster := func(name string) string {
 		return map[string]string{"AWS_ENDPOINT_URL_KMS": "http://127.0.0.1:1"}[name]

@@ -241,6 +241,7 @@ func TestInterruptDuringCreation(t *testing.T) {
 
 // One transient failure must neither fail a claim nor leak a key.
 func TestRunSurvivesTransientFailure(t *testing.T) {
+	sizetest.Slow(t)
 	a := newAccount(t)
 	for _, tc := range []struct {
 		name, claim, region, operation string

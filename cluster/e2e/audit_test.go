@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -14,6 +15,7 @@ import (
 // report the record, and the cluster must still start.
 func TestAttackAuditLogTampering(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := start(t, []string{east, west}, 1)
 	for range 3 {

@@ -257,6 +257,7 @@ func (tt faultCase) run(t *testing.T, c *cluster) {
 // TestFaultCommandsWithoutGateway checks the commands that act on the data directory directly.
 func TestFaultCommandsWithoutGateway(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := start(t, []string{east, west}, 1)
 	s := c.status(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -56,6 +57,7 @@ const (
 )
 
 func TestDetachedClusterHoldsNoDescriptor(t *testing.T) {
+	sizetest.Slow(t)
 	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
 		lockPath := filepath.Join(t.TempDir(), "lock")
 		lock, err := os.Create(lockPath)
@@ -87,6 +89,7 @@ func TestDetachedClusterHoldsNoDescriptor(t *testing.T) {
 
 // The server's first line of output already finds the pipe closed.
 func TestServerOutlivesTerminalAndReader(t *testing.T) {
+	sizetest.Slow(t)
 	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
 		reader, writer, err := os.Pipe()
 		ok(t, err)
@@ -151,6 +154,7 @@ func TestCheckKeepsExitCodeWithoutReader(t *testing.T) {
 }
 
 func TestFailingGatewayIsReported(t *testing.T) {
+	sizetest.Slow(t)
 	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
 		const host, cause = "127.0.0.2", "address already in use"
 		taken, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(c.port)))
@@ -174,6 +178,7 @@ func TestFailingGatewayIsReported(t *testing.T) {
 
 func TestDeletedBinaryIsReported(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 1, 1)
 	c.binary = filepath.Join(t.TempDir(), "meridian")
@@ -195,6 +200,7 @@ func TestDeletedBinaryIsReported(t *testing.T) {
 
 // The node's directory is a link to a disk that is not mounted, so the supervisor cannot create its process.
 func TestUnstartedNodeIsReported(t *testing.T) {
+	sizetest.Slow(t)
 	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
 		args = append(args, "--detach")
 		c.do(t, args...)
@@ -228,6 +234,7 @@ func (c *cluster) wantFailedGateway(t *testing.T, cause string) {
 
 func TestMountedNodeIsLeftAlone(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root may mount")
@@ -261,6 +268,7 @@ func TestMountedNodeIsLeftAlone(t *testing.T) {
 }
 
 func TestStopWithoutPermission(t *testing.T) {
+	sizetest.Slow(t)
 	forEachServer(t, func(t *testing.T, c *cluster, args []string) {
 		const nobody = 65534
 		asNobody := &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}

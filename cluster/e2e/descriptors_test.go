@@ -15,12 +15,14 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestIdleConnectionsLeaveDescriptors opens more connections than the server has file descriptors. Each must be
 // served, and the store must still be able to create files.
 func TestIdleConnectionsLeaveDescriptors(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	gateway := address(clustertest.FreePort(t, 1, 1))
 	const script = `ulimit -n 256 && exec "$0" serve --listen "$1" --data "$2" --regions us-east-1 -o json`
@@ -46,6 +48,7 @@ func TestIdleConnectionsLeaveDescriptors(t *testing.T) {
 // Another Region must serve a client without displacing any of them.
 func TestHeldRequestsLeaveOtherRegionsReachable(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := &cluster{t: t, port: clustertest.FreePort(t, 2, 1)}
 	const script = `ulimit -n 512 && exec "$0" serve --listen "$1" --data "$2" --regions us-east-1,eu-west-1 -o json`

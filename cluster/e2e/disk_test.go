@@ -93,6 +93,7 @@ func injectSyscallFault(t *testing.T, pid int, calls, inject string) (detach fun
 // could not start. That node is no child of the supervisor, so it must record the code itself.
 func TestFailedStartIsDiagnosed(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := start(t, []string{east}, 1)
 	name := east + "/1"

@@ -14,12 +14,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // A key that is re-created with the same ID and material must decrypt its earlier ciphertexts.
 // ece314d1.json holds those of release ece314d1, for the key in keys.yaml and the tagged key below.
 func TestChosenKeysDecryptAfterRecreation(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	const tagged, material = "22222222-2222-4333-8444-555555555555", "a2tra2tra2tra2tra2tra2tra2tra2tra2tra2tra2s="
 	s := serve(t, "--drop-in", "--seed-file", "testdata/chosen/keys.yaml")
@@ -60,6 +62,7 @@ func TestChosenKeysDecryptAfterRecreation(t *testing.T) {
 
 func TestDropInServesUnsignedRequests(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	s := serve(t, "--drop-in")
 	for _, tt := range []struct{ method, authorization string }{

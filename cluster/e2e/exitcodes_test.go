@@ -9,6 +9,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -30,6 +31,7 @@ func exitCode(t *testing.T, err error) int {
 // after a policy denies access and with --as-of, and of `meridian loss`.
 func TestExplainAndLossExitCodes(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := serve(t)
 	client := c.retryingClient(east)

@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -24,6 +25,7 @@ import (
 // as the death of a test runner does. The shell is not reaped, so its process ID remains in use.
 func TestServeExitsWithItsParent(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	const script = `"$0" serve --port 0 --regions us-east-1 --log-level info -o json --exit-with $$ & wait`
 	shell := exec.Command("sh", "-c", script, program)
@@ -39,6 +41,7 @@ func TestServeExitsWithItsParent(t *testing.T) {
 
 func TestServeExitsWithAnotherProcess(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	owner := exec.CommandContext(t.Context(), "sleep", "3600")
 	ok(t, owner.Start())
@@ -147,6 +150,7 @@ func (c *ownedCluster) awaitExitAfter(kill func()) {
 }
 
 func TestTemporaryClusterEndsWithItsOwner(t *testing.T) {
+	sizetest.Slow(t)
 	c := startOwnedCluster(t, "--port=0")
 	ok(t, c.command("pause", "us-east-1/1", "--data", string(c.dir)).Run())
 
@@ -157,6 +161,7 @@ func TestTemporaryClusterEndsWithItsOwner(t *testing.T) {
 }
 
 func TestTemporaryClusterEndsWithItsSupervisor(t *testing.T) {
+	sizetest.Slow(t)
 	c := startOwnedCluster(t, "--port=0")
 	ok(t, c.command("pause", "us-east-1/1", "--data", string(c.dir)).Run())
 	supervisor, running := process.Supervisor(c.dir).Find()
@@ -169,6 +174,7 @@ func TestTemporaryClusterEndsWithItsSupervisor(t *testing.T) {
 }
 
 func TestExitWithKeepsTheGivenDirectory(t *testing.T) {
+	sizetest.Slow(t)
 	c := startOwnedCluster(t, "--port=0", "--data=kept")
 	c.killOwner()
 	_, err := layout.ReadCluster(layout.Dir(filepath.Join(c.workDir, "kept")))
@@ -176,6 +182,7 @@ func TestExitWithKeepsTheGivenDirectory(t *testing.T) {
 }
 
 func TestExitWithKeepsTheDefaultDirectory(t *testing.T) {
+	sizetest.Slow(t)
 	c := startOwnedCluster(t, "--port", strconv.Itoa(clustertest.FreePort(t, 1, 1)))
 	out, _ := c.command("up", "--detach", "--exit-with", strconv.Itoa(os.Getpid())).CombinedOutput()
 	if want := "cannot take over the running cluster"; !strings.Contains(string(out), want) {

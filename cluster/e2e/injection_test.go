@@ -22,6 +22,7 @@ import (
 // The node is continued by a bare signal, so no request tells it what it has missed.
 func TestContinuedNodeObeysMissedFaults(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	const name = east + "/1"
 	c := start(t, []string{east, west}, 1)
@@ -48,6 +49,7 @@ func TestContinuedNodeObeysMissedFaults(t *testing.T) {
 // A write to a node's directory would block while its disk hangs.
 func TestFaultsMarkOnlyPausedNodes(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := start(t, []string{east, west}, 1)
 	c.do(t, "stop", west)
@@ -342,6 +344,7 @@ func TestForegroundUpSeedsAfterHeal(t *testing.T) {
 
 func TestForegroundServeEndsWithItsDirectory(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 1, 1)
 	server := c.startUntil(t, "Ready.", "serve", "--regions", east, "--port", fmt.Sprint(c.port))

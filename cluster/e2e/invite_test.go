@@ -27,6 +27,7 @@ import (
 // must reject its certificate.
 func TestRemoteNode(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	coordinator := startSingleNode(t)
 	name := layout.NodeName(east, 2)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/leak"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -54,6 +55,7 @@ func scanMemory(t *testing.T, pid int, canary leak.Canary) (places []string) {
 // encrypted under the key must be gone, except in the buffers of open connections.
 func TestAttackMemoryAfterDeletion(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("reads a process's memory through Linux's /proc")
 	}

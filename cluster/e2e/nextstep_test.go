@@ -33,6 +33,7 @@ func (c *cluster) followNextStep(t *testing.T) {
 
 func TestNextStepResumesGateway(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	for name, launch := range map[string]func(*testing.T) *cluster{
 		"up": func(t *testing.T) *cluster { return start(t, regions()[:1], 1) },
 		"serve": func(t *testing.T) *cluster {
@@ -64,6 +65,7 @@ func TestNextStepResumesGateway(t *testing.T) {
 
 func TestStatusNamesTakenPort(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	c := start(t, regions()[:1], 1)
 	file, err := layout.ReadCluster(layout.Dir(c.data))
 	ok(t, err)

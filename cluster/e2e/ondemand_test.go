@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -16,6 +17,7 @@ import (
 // cluster.json assigns to nodes belong to another program.
 func TestServeKeepsOnDemandRegions(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	const oregon = "us-west-2"
 	port := clustertest.FreePort(t, len(regions())+1, 1)

@@ -19,6 +19,7 @@ import (
 // that reached the disk. After a restart from the copy, every acknowledged key must exist.
 func TestRealPowerLoss(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	dir := t.TempDir()
 	d := &disk{image: filepath.Join(dir, "disk.img"), at: filepath.Join(dir, "mnt")}
 	if err := d.make(); err != nil {

@@ -7,11 +7,14 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // Two builds with uncommitted changes have the same version, and differ only in their build IDs.
 func TestRebuildIsNoticed(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("macOS does not run a binary that was edited after it was signed")
 	}

@@ -9,12 +9,14 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/leak"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestRestart stops and restarts a whole cluster. All data must survive, each log must replay to
 // the stored state, and no file may contain a plaintext secret.
 func TestRestart(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := start(t, regions(), nodes)
 	us, eu := c.client(east), c.client(west)

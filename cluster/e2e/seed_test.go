@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/keyengine/attestation/attestationtest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -56,6 +57,7 @@ func startSeeded(t *testing.T, roots []byte) (c *cluster, up []string) {
 
 func TestSeedFileAndRecipient(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	ca, enclave := attestationtest.NewAuthority(time.Now()), attestationtest.NewEnclave()
 	c, up := startSeeded(t, ca.Root())

@@ -198,6 +198,7 @@ func TestServeIsDeterministic(t *testing.T) {
 // Data written by `meridian serve --data` must survive a kill and must open with `meridian up`.
 func TestServePersistsData(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	port := clustertest.FreePort(t, len(regions()), 1)
 	data := filepath.Join(t.TempDir(), "cluster")

@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/gate"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -36,6 +37,7 @@ func writeFile(t *testing.T, text string) string {
 
 // A lag profile does not delay seeding, and applies to the first request after it.
 func TestSeedingIgnoresLag(t *testing.T) {
+	sizetest.Slow(t)
 	slow := writeFile(t, "name: slow\nclasses: {appearance: 24h, creation: 24h, status: 24h}")
 	for _, flags := range [][]string{{"--lag=aws-like", "--fixed-clock=2026-01-31"}, {"--lag", slow}} {
 		synctest.Test(t, func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -39,6 +40,7 @@ func controlAPI(c *bubbletest.Cluster) *controlapi.Client {
 }
 
 func TestResetOverlapsStartsAndStops(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.Serve(t, bubbletest.Options{})
 		api := controlAPI(c)
@@ -112,6 +114,7 @@ func TestFixedIDsContinueAfterRestart(t *testing.T) {
 
 // A write without an invocation ID is no retry, even if it has the body and the request ID of an earlier one.
 func TestWritesWithOneFixedIDAreBothExecuted(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		o := bubbletest.Options{Options: cluster.Options{Nodes: 3}}
 		o.Door.Rules = new(rules.Set)
@@ -215,6 +218,7 @@ func TestRegionsLearnOfANewOneAtOnce(t *testing.T) {
 }
 
 func TestOnDemandRegionSurvivesRestart(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		o := bubbletest.Options{Folder: nodetest.TempDir(t)}
 		c := bubbletest.Serve(t, o)

@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/network"
 )
@@ -52,6 +53,7 @@ func (c breakingConn) Read(b []byte) (int, error) {
 
 // The first node's snapshot is truncated. Other nodes are then killed, after the backup has listed them.
 func TestBackupTriesEachNode(t *testing.T) {
+	sizetest.Slow(t)
 	const region, first, second, third = "us-east-1", "us-east-1/1", "us-east-1/2", "us-east-1/3"
 	all := []string{first, second, third}
 	for name, tc := range map[string]struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -23,6 +24,7 @@ import (
 // TestKeyHistoryAcrossPartition follows one key through a partition and a change of primary. It
 // checks the per-Region comparison, point-in-time states and the merged event stream.
 func TestKeyHistoryAcrossPartition(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const east, west = "us-east-1", "eu-west-1"
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1}})

@@ -216,6 +216,7 @@ func TestRebuiltRegionIsNotBehind(t *testing.T) {
 
 // TestKeyWaitIgnoresOtherWork checks that a paused Region holds up only the keys that it lacks.
 func TestKeyWaitIgnoresOtherWork(t *testing.T) {
+	sizetest.Slow(t)
 	withServer(t, func(t *testing.T, s server) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

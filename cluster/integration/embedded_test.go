@@ -8,9 +8,11 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestWaitForReplicas(t *testing.T) {
+	sizetest.Slow(t)
 	for _, tc := range []struct {
 		name   string
 		args   []string

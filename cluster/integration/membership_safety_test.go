@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/lease"
@@ -16,6 +17,7 @@ import (
 // Node 3 sleeps while the Region grows, and so takes nodes 1 and 3 for a majority. The empty replacement of node 1
 // has that node's address, but must not vote in its name.
 func TestReplacementDoesNotVoteForPredecessor(t *testing.T) {
+	sizetest.Slow(t)
 	withNodes(t, 3, func(t *testing.T, c *realCluster) {
 		const replaced, sleeper = east + "/1", east + "/3"
 		kmstest.OK(t, c.Stop(t.Context(), sleeper))

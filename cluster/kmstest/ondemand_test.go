@@ -18,6 +18,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // wantAdded checks which Regions run in addition to the three default ones.
@@ -39,6 +40,7 @@ func wantAdded(t *testing.T, service *kmstest.KMS, want ...string) {
 }
 
 func TestRegionsStartOnDemand(t *testing.T) {
+	sizetest.Slow(t)
 	service := kmstest.Start(t)
 	service.Advance(48 * time.Hour)
 
@@ -108,6 +110,7 @@ func TestExplicitRegionsAreTheOnlyOnes(t *testing.T) {
 }
 
 func TestSeedFileStartsRegions(t *testing.T) {
+	sizetest.Slow(t)
 	const key = "mrk-0123456789abcdef0123456789abcdef"
 	path := filepath.Join(t.TempDir(), "keys.yaml")
 	kmstest.OK(t, os.WriteFile(path, []byte("keys:\n  - keyId: "+key+"\n    region: us-west-2\n    replicas: [{region: eu-west-2}]\n"), 0o600))
@@ -122,6 +125,7 @@ func TestSeedFileStartsRegions(t *testing.T) {
 // TestRegionsAreIndependent uses a Region for the first time right after others have stopped, while
 // the gateway may still believe that they are ready.
 func TestRegionsAreIndependent(t *testing.T) {
+	sizetest.Slow(t)
 	service := kmstest.Start(t)
 	service.StopRegion("us-east-1")
 	// An unsigned request names no Region, and any that is up can serve it.

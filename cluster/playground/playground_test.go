@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // visitor simulates a user of the web console.
@@ -111,6 +112,7 @@ func (v visitor) advanceTo(to int) {
 // TestLesson starts a lesson while another scenario is running, completes its task manually, and
 // checks that the simulation stays usable afterwards.
 func TestLesson(t *testing.T) {
+	sizetest.Slow(t)
 	visit(t, func(v visitor) {
 		v.request("play?name=three-hours-behind", "", nil)
 		v.waitFor("the scenario has started", func(s *liveState) bool { return len(s.Lesson.Value.Steps) > 0 })

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -96,6 +97,7 @@ func TestSharedRoleIgnoresCopiedDir(t *testing.T) {
 // WatchDir must cancel its context, with a cause, when the process's data directory is deleted or
 // when the node is replaced by one with a different ID.
 func TestWatchDirDetectsRemoval(t *testing.T) {
+	sizetest.Slow(t)
 	const name = "us-east-1/1"
 	for _, tt := range []struct {
 		what      string

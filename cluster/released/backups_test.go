@@ -96,7 +96,7 @@ func afterRetention(t *testing.T, test func(*testing.T)) {
 // Before there were manifests, a key ring directory held root.key, keystore and, from ece314d1 on,
 // cluster.json. A cluster that is restored from such a directory and backs up to it must leave it alone.
 func TestFlatRingDirectorySurvives(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, releaseDir string) {
+	forEachCluster(t, func(t *testing.T, releaseDir string) {
 		data, backups, rings := t.TempDir(), t.TempDir(), t.TempDir()
 		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), data)
 		backup := filepath.Join(backups, east+".20261101T000000Z")

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -61,6 +62,7 @@ func keepOwner(t *testing.T, dir string) {
 
 // The key rings of an earlier release keep deleted keys until one prune.
 func TestUpgradeShredsOwnKeyRings(t *testing.T) {
+	sizetest.Slow(t)
 	upgrade(t, inheritedRings, "data", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
 		destroyKey(t, c, key)
@@ -112,6 +114,7 @@ func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
 
 // A saved key ring that the data directory has on record needs no prune, and a rollback loses no later key.
 func TestUpgradeKeepsRecordOfKeyRings(t *testing.T) {
+	sizetest.Slow(t)
 	for name, wantShredded := range map[string]bool{"data": true, "older": false} {
 		upgrade(t, ownRings, name, func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 			destroyKey(t, c, key)

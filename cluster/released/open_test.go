@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,10 +43,22 @@ func forEachRelease(t *testing.T, test func(t *testing.T, releaseDir string)) {
 	}
 }
 
+// forEachCluster is like forEachRelease, for a test that starts nodes. Only the first and the last release are quick.
+func forEachCluster(t *testing.T, test func(t *testing.T, releaseDir string)) {
+	dirs := releaseDirs(t)
+	slices.SortFunc(dirs, func(a, b string) int { return recordedAt(t, a).Compare(recordedAt(t, b)) })
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
+		if releaseDir != dirs[0] && releaseDir != dirs[len(dirs)-1] {
+			sizetest.Slow(t)
+		}
+		test(t, releaseDir)
+	})
+}
+
 // Each release's data directory must open in the current version with the same responses and
 // events.
 func TestReleasedDataOpens(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, releaseDir string) {
+	forEachCluster(t, func(t *testing.T, releaseDir string) {
 		dir := nodetest.TempDir(t)
 		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), dir)
 		checkCluster(t, releaseDir, dir)
@@ -54,7 +67,7 @@ func TestReleasedDataOpens(t *testing.T) {
 
 // Each release's backup must restore in the current version with the same responses and events.
 func TestReleasedBackupRestores(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, releaseDir string) {
+	forEachCluster(t, func(t *testing.T, releaseDir string) {
 		keys, dir := t.TempDir(), filepath.Join(nodetest.TempDir(t), "restored")
 		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), keys)
 		o := cluster.RestoreOptions{Backups: []string{filepath.Join(releaseDir, "us.backup")}, Keys: []string{keys}, Nodes: 1}

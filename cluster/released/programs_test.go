@@ -13,6 +13,7 @@ import (
 
 // The gate may omit a test of the last release only if `make examples` runs the same test.
 func TestSelectTests(t *testing.T) {
+	sizetest.Slow(t)
 	sizetest.Needs(t, "git")
 	script, err := os.ReadFile("select-tests.sh")
 	kmstest.OK(t, err)

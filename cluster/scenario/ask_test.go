@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const (
@@ -143,6 +144,7 @@ func TestAnswerNamesPendingReplication(t *testing.T) {
 
 // The advice of an answer works: after `wait until converged`, nothing is pending.
 func TestNothingIsPendingAfterConvergence(t *testing.T) {
+	sizetest.Slow(t)
 	checked := 0
 	for _, s := range library(t) {
 		s = mustParse(t, s.Text+"\nwait until converged within 5s")

@@ -12,10 +12,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestBackendsAgree runs the scenarios in testdata/backends on sim and on real nodes, both in virtual time.
 func TestBackendsAgree(t *testing.T) {
+	sizetest.Slow(t)
 	const dir = "testdata/backends"
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -41,6 +43,7 @@ func TestBackendsAgree(t *testing.T) {
 }
 
 func TestStartWaitsForExpiringPartition(t *testing.T) {
+	sizetest.Slow(t)
 	s, err := scenario.Parse("test", `title t
 regions us-east-1
 nodes 3

@@ -21,6 +21,7 @@ import (
 // step, predicts which data and operations would survive the loss of a Region, kills that Region
 // and checks the predictions. With MERIDIAN_TEST_SIZE=long it covers every step and every Region.
 func TestLossPredictionsMatchOutcome(t *testing.T) {
+	sizetest.Slow(t)
 	all := sizetest.IsLong(t)
 	tried := map[string]int{}
 	for i, s := range simLibrary(t) {

@@ -97,6 +97,7 @@ expect unavailable`
 
 // TestRaftLessonsInARow runs the lessons that check logs as a reader does: on one cluster, whichever node leads.
 func TestRaftLessonsInARow(t *testing.T) {
+	sizetest.Slow(t)
 	for _, nodes := range []int{3, 5} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			if nodes > 3 {
@@ -118,6 +119,7 @@ func TestRaftLessonsInARow(t *testing.T) {
 // TestLogConditionsOutlastTheTail appends more entries than a node reports at once, as other clients do while
 // the reader of a lesson looks at a page.
 func TestLogConditionsOutlastTheTail(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		report, transcript := runOnCluster(t, newCluster(t, 3, "us-east-1"), `in us-east-1 CreateKey
 save $k = KeyMetadata.KeyId

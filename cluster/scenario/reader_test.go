@@ -96,6 +96,7 @@ func runOn(t *testing.T, w world.World, steps string) {
 // TestSlowReader plays each lesson in the simulation or, if it cannot run there, on real nodes in virtual time.
 // If it fails, put the steps that must follow each other quickly on one page, with `say` lines.
 func TestSlowReader(t *testing.T) {
+	sizetest.Slow(t)
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			if strings.Contains(s.Text, "\nmeanwhile ") { // it keeps decrypting during the pauses

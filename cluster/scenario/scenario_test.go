@@ -105,6 +105,7 @@ func TestLessons(t *testing.T) {
 // TestRerunOnSameBackend checks that scenarios still pass when keys and aliases from an earlier run
 // exist.
 func TestRerunOnSameBackend(t *testing.T) {
+	sizetest.Slow(t)
 	for _, s := range simLibrary(t) {
 		if s.Nodes > 1 || !slices.Contains(scenario.Lessons(), s.Name) && !strings.Contains(s.Text, "AliasName=") {
 			continue
@@ -147,6 +148,7 @@ func TestCloseKeepsManualFaults(t *testing.T) {
 
 // TestFaultsActAsTheirCommands checks expiry, replacement, leaders and several targets on both backends.
 func TestFaultsActAsTheirCommands(t *testing.T) {
+	sizetest.Slow(t)
 	s, err := scenario.Parse("test", "regions us-east-1 eu-west-1\nnodes 3\n"+withKey+`
 partition us-east-1 eu-west-1
 meridian partition eu-west-1 us-east-1 --for 10s  # replaces the first
@@ -210,6 +212,7 @@ func TestLibraryInTheSimulation(t *testing.T) {
 // TestSeedDeterminesMessageLoss checks that a seed reproduces its transcript, that seeds differ
 // from each other, and that the scenario passes with all of them.
 func TestSeedDeterminesMessageLoss(t *testing.T) {
+	sizetest.Slow(t)
 	s, err := scenario.Find("lossy-links")
 	if err != nil {
 		t.Fatal(err)

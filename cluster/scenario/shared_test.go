@@ -37,6 +37,7 @@ in us-east-1 ScheduleKeyDeletion KeyId=$mine PendingWindowInDays=7`)
 }
 
 func TestKeyStoreScenariosDoNotUseUpQuota(t *testing.T) {
+	sizetest.Slow(t)
 	for _, s := range library(t) {
 		if !slices.Contains(s.Needs(), world.Proxies) {
 			continue
@@ -62,6 +63,7 @@ func builtIn(t *testing.T, name string) *scenario.Scenario {
 }
 
 func TestLessonKeepsLagProfile(t *testing.T) {
+	sizetest.Slow(t)
 	s := builtIn(t, "one-replicate-key")
 	rotation := builtIn(t, "rotation-while-a-replica-is-away")
 	synctest.Test(t, func(t *testing.T) {

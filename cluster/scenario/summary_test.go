@@ -9,11 +9,13 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestShownOutputIsPartOfResponse runs every built-in scenario and checks that each line that the
 // console shows under a command is the response's error or one of its fields.
 func TestShownOutputIsPartOfResponse(t *testing.T) {
+	sizetest.Slow(t)
 	for _, s := range simLibrary(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			requests := 0

@@ -185,6 +185,7 @@ func TestApplyManyKeysIsIdempotent(t *testing.T) {
 
 // Each run must generate the same IDs as seeding the keys one by one.
 func TestApplyWithFixedIDs(t *testing.T) {
+	sizetest.Slow(t)
 	const keys = 12
 	idsAfter := func(counts ...int) (ids []string) {
 		synctest.Test(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // fragments are strings that YAML, JSON, text decoding or a terminal treats specially.
@@ -98,6 +99,7 @@ func checkKey(t *testing.T, id string, got, want hostileKey, left []string) {
 }
 
 func TestFromRoundTripsThroughParse(t *testing.T) {
+	sizetest.Slow(t)
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			want, a := hostileAccount(rand.New(rand.NewPCG(seed, 1)), 25)
@@ -118,6 +120,7 @@ func TestFromRoundTripsThroughParse(t *testing.T) {
 }
 
 func TestFromRoundTripsThroughCluster(t *testing.T) {
+	sizetest.Slow(t)
 	want, a := hostileAccount(rand.New(rand.NewPCG(0, 2)), 60)
 	exported := export(t, a, east)
 	user := serve(t, exported.File, east).In(east).As(owner, "test")

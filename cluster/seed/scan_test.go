@@ -156,6 +156,7 @@ func TestFromInconsistentLists(t *testing.T) {
 }
 
 func TestFromImportedKeys(t *testing.T) {
+	sizetest.Slow(t)
 	specs := map[string]string{firstKey: "ECC_NIST_P521", secondKey: "RSA_2048", sharedKey: "ECC_NIST_P256"}
 	exported := export(t, func(_, operation, key string) object {
 		return map[string]object{
@@ -192,6 +193,7 @@ func replicated(origin, primaryState, replicaState string) mockAccount {
 }
 
 func TestFromImportedReplicas(t *testing.T) {
+	sizetest.Slow(t)
 	for _, states := range [][]string{{"Enabled", "Enabled"}, {"PendingImport", "Disabled"}, {"Disabled", "PendingImport"}} {
 		t.Run(strings.Join(states, "-"), func(t *testing.T) {
 			service := serve(t, export(t, replicated("EXTERNAL", states[0], states[1]), east, west).File, east, west)
@@ -205,6 +207,7 @@ func TestFromImportedReplicas(t *testing.T) {
 }
 
 func TestFromKeysPendingDeletion(t *testing.T) {
+	sizetest.Slow(t)
 	for _, c := range [][3]string{
 		{"AWS_KMS", "PendingReplicaDeletion", "Enabled"},
 		{"AWS_KMS", "Enabled", "PendingDeletion"},

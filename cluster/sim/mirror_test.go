@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // mirrorSeeds is the number of simulated histories replayed through the key engine.
@@ -27,6 +28,7 @@ const mirrorSeeds = 150
 // The engine must produce the same events as package family, leave the local settings untouched,
 // and end with the same key record in all Regions.
 func TestEngineMatchesProtocol(t *testing.T) {
+	sizetest.Slow(t)
 	seen := map[string]int{}
 	for seed := range uint64(mirrorSeeds) {
 		m := newMirror(t, seed, seen)

@@ -55,7 +55,7 @@ func currentSize(t testing.TB) size {
 	return size{}
 }
 
-// Slow marks a test that takes seconds, such as a search or a walk through a manual
+// Slow marks a test that takes about a second or more, such as a search or a walk through a manual
 // page. `make test` skips it, but `go test`, `make check` and CI run it.
 func Slow(t testing.TB) {
 	t.Helper()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestStorageFails checks that the first failed disk read or write calls Config.Fatal, and that the
@@ -129,6 +130,7 @@ func applyUntilFailure(s *Store) {
 // TestPowerLoss checks that a power loss leaves a consistent earlier state, and that replaying the
 // log then reproduces the state of a store that never crashed.
 func TestPowerLoss(t *testing.T) {
+	sizetest.Slow(t)
 	entries := history(20, 300)
 	whole := open(t, vfs.NewMem())
 	whole.Apply(entries)

@@ -167,6 +167,7 @@ func (w *simulation) heal() (unavailable []string) {
 // TestSearch runs seeded fault simulations. It checks safety (no stale reads) and liveness (after
 // healing, writes succeed and every member serves reads locally).
 func TestSearch(t *testing.T) {
+	sizetest.Slow(t)
 	reads, writes, leaseMisses := 0, 0, 0
 	seeds := uint64(sizetest.Budget(t, 300))
 	for seed := range seeds {

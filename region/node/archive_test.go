@@ -14,6 +14,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/archive"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -27,6 +28,7 @@ import (
 // records, and that event listing, replay and verification read them from the archive. If an
 // archive file is missing, listing reports the gap and returns the remaining events.
 func TestOldRecordsAreArchived(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		place := t.TempDir()
 		archived := must(archive.Open(t.Context(), place, "us-east-1"))(t)

@@ -59,6 +59,7 @@ func populatedDir(t *testing.T) layout.Dir {
 // node three times. Either every start fails with a one-line error and changes no file, or every start
 // ends with all writes and with a key ring that unwraps all keys.
 func TestFileCorruption(t *testing.T) {
+	sizetest.Slow(t)
 	seeds := sizetest.Budget(t, 48)
 	dir := populatedDir(t)
 	want, err := keystore.Verify(nil, dir.Node(east).State(), domain(), nil)

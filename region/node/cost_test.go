@@ -18,6 +18,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -35,6 +36,7 @@ func (c cost) least(other cost) cost {
 // cheaper. CPU time depends on the machine, so `make bench` measures it instead. The test is excluded
 // from race builds, which allocate more.
 func TestRequestCost(t *testing.T) {
+	sizetest.Slow(t)
 	c := nodetest.New(t, 1, "us-east-1")
 	c.Ready()
 	id := *create(c, kms.CreateKeyInput{}).KeyId

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/replication"
@@ -35,6 +36,7 @@ func awsLikeCluster(t *testing.T) *nodetest.Cluster {
 // The primary learns of a replica's changes at least 100 ms late here. A client that has seen a
 // change in the replica's Region must still be able to rely on it in the primary's.
 func TestPrimaryDoesNotRejectFromDelayedStatus(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := awsLikeCluster(t)
 		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)

@@ -114,6 +114,7 @@ func frequentSnapshots(c *node.Config) {
 // discards its old log. A new leader then sends the entries after the snapshot. In this regression,
 // the node restarted once and failed on every later start.
 func TestCrashAfterSnapshotInstall(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const victim = "us-east-1/3"
 		c := nodetest.NewWith(t, frequentSnapshots, 3, "us-east-1")
@@ -197,6 +198,7 @@ func timeUntilWritable(t *testing.T, client *kms.Client) time.Duration {
 // TestSnapshotToSlowDisk checks that writes resume when the quorum depends on a node that must
 // install a snapshot on a disk with 150 ms delays before and after each write.
 func TestSnapshotToSlowDisk(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const slow = "us-east-1/3"
 		c := nodetest.NewWith(t, frequentSnapshots, 3, "us-east-1")

@@ -8,11 +8,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
 func TestFollowersLagOnlyAtStaleLevels(t *testing.T) {
+	sizetest.Slow(t)
 	for level, wantStale := range map[string]bool{"eventual": true, "flapping": true, "default": false, "session": false} {
 		t.Run(level, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -89,6 +90,7 @@ func TestAccessKeys(t *testing.T) {
 // TestSessions checks that temporary credentials work in every Region, unless they are altered or
 // expired.
 func TestSessions(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newIdentityCluster(t)
 		role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(east, staffAlice)), auditor, func(o *stscreds.AssumeRoleOptions) { o.RoleSessionName = "night-shift" })

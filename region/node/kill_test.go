@@ -8,6 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -15,6 +16,7 @@ import (
 // TestKeysSurviveCrashes stops, kills or cuts power to each node in turn and then to all three, and
 // checks that no acknowledged key is lost.
 func TestKeysSurviveCrashes(t *testing.T) {
+	sizetest.Slow(t)
 	const stopped, killed = -2, -1
 	for what, kept := range map[string]int{"stopped": stopped, "killed": killed, "without power": 0, "without power, and half of the blocks kept": 50} {
 		t.Run(what, func(t *testing.T) {

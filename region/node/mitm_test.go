@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"
@@ -25,6 +26,7 @@ import (
 // corrupts, repeats, reorders, drops and truncates TLS records. Connections may break, but every
 // request must succeed and all nodes must converge.
 func TestManInTheMiddle(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		var m mitmProxy
 		c := nodetest.NewWith(t, func(c *node.Config) {

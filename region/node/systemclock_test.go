@@ -12,6 +12,7 @@ import (
 	"unsafe"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -135,6 +136,7 @@ func TestRestartWithOneNodeDown(t *testing.T) {
 
 // The links are nearly so slow that Raft's RPCs time out. The second is also too slow to dial.
 func TestSleepOnSlowestLinks(t *testing.T) {
+	sizetest.Slow(t)
 	const ms = time.Millisecond
 	for _, link := range []struct{ election, rtt time.Duration }{{500 * ms, 1800 * ms}, {2000 * ms, 6000 * ms}} {
 		synctest.Test(t, func(t *testing.T) {

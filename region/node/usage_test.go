@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -17,6 +18,7 @@ import (
 // TestKeyUsageReachesEveryNode checks that GetKeyLastUsage on every node eventually reflects a use
 // on any node, leader or follower.
 func TestKeyUsageReachesEveryNode(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
@@ -55,6 +57,7 @@ func TestKeyUsageReachesEveryNode(t *testing.T) {
 
 // TestKeyUsageSurvivesRestart ends every node of a Region while each has an unreported use.
 func TestKeyUsageSurvivesRestart(t *testing.T) {
+	sizetest.Slow(t)
 	// stop leaves no node a quorum for its final report, like a shutdown of the whole cluster.
 	stop := func(c *nodetest.Cluster, names []string) {
 		c.Kill(names[0])

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/internal/argon2cost"
 )
 
@@ -81,6 +82,7 @@ func TestPassphrase(t *testing.T) {
 
 // TestPassphraseHasFullCost checks the parameters that ship, after another test has lowered them.
 func TestPassphraseHasFullCost(t *testing.T) {
+	sizetest.Slow(t)
 	t.Run("lowered", func(t *testing.T) { argon2cost.Lower(t) })
 	lock, err := New(t.Context(), "passphrase", Secrets{Passphrase: phrase})
 	if err != nil {

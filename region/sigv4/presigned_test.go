@@ -152,6 +152,7 @@ func TestPublishedPresignedExamples(t *testing.T) {
 
 // botocore serves as an independent implementation of both header and query signing.
 func TestBotocoreSignatures(t *testing.T) {
+	sizetest.Slow(t)
 	python := sizetest.Needs(t, "python3")
 	const script = `
 import sys

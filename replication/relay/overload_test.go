@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // isolated returns a Region of a test cluster whose messages the test delivers itself.
@@ -207,6 +208,7 @@ func TestFencedRegionLosesItsKeys(t *testing.T) {
 // TestLargeBacklogIsSentOnce lets a peer acknowledge every message, but send no update of its own, as when it is
 // recovering. Keys that wait for the peer must not hold up the others, and no acknowledgment may be forgotten too soon.
 func TestLargeBacklogIsSentOnce(t *testing.T) {
+	sizetest.Slow(t)
 	const keys = maxAcks + 1000
 	for name, tc := range map[string]struct {
 		from, to string

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // mentionedFile matches the path of a page, example or deployment file, relative to the root.
@@ -14,6 +16,7 @@ var mentionedFile = regexp.MustCompile(`\b(?:docs|cluster/examples|cluster/deplo
 
 // TestMentionedFilesExist checks the paths that messages, help, the console and comments send a reader to.
 func TestMentionedFilesExist(t *testing.T) {
+	sizetest.Slow(t)
 	repository := os.DirFS(root)
 	found := 0
 	visit := func(name string, entry fs.DirEntry, err error) error {

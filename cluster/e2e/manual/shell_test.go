@@ -196,6 +196,7 @@ func (s *session) stopServers(t *testing.T, env []string) {
 }
 
 func TestRunExample(t *testing.T) {
+	sizetest.Slow(t)
 	if testing.Short() {
 		t.Skip("needs the meridian binary")
 	}

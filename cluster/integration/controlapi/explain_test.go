@@ -195,6 +195,7 @@ func (x explainer) wantExplained(request, want string) {
 
 // TestExplainNamesTheCause explains each denial after the key's policy has come to allow everything.
 func TestExplainNamesTheCause(t *testing.T) {
+	sizetest.Slow(t)
 	for name, c := range map[string]struct {
 		deny func(x explainer)
 		want string

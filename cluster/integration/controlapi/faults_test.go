@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/access/accesscode"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -98,6 +99,7 @@ func TestOverlappingFaultsEndSeparately(t *testing.T) {
 }
 
 func TestRoutesStartRegionsOnDemand(t *testing.T) {
+	sizetest.Slow(t)
 	a := api{t, kmstest.Start(t).URL, http.DefaultClient}
 	a.want("POST /faults", `{"kind": "delay", "a": "us-east-1", "b": "us-west-1"}`, 400, "latency")
 	for region, c := range map[string][2]string{

@@ -22,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -115,6 +116,7 @@ func withNodes(t *testing.T, nodes int, test func(*testing.T, *bubbletest.Cluste
 }
 
 func TestFollowMovesToNewLeaderAndNodes(t *testing.T) {
+	sizetest.Slow(t)
 	withNodes(t, 3, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx := t.Context()
 		events := startFollower(t, overHTTP(t, c), readEvents)
@@ -141,6 +143,7 @@ func TestFollowMovesToNewLeaderAndNodes(t *testing.T) {
 }
 
 func TestViewsWarnOncePerOutage(t *testing.T) {
+	sizetest.Slow(t)
 	withNodes(t, 3, func(t *testing.T, c *bubbletest.Cluster) {
 		local, remote := controlapi.Inspect(c.Client()), overHTTP(t, c)
 		f := startFollower(t, remote, readEvents)
@@ -208,6 +211,7 @@ func TestVerifyWarnsOfUnappliedRecords(t *testing.T) {
 }
 
 func TestFollowResumesAfterRecovery(t *testing.T) {
+	sizetest.Slow(t)
 	withNodes(t, 1, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx := t.Context()
 		events := startFollower(t, overHTTP(t, c), readEvents)
@@ -236,6 +240,7 @@ func TestFollowResumesAfterRecovery(t *testing.T) {
 }
 
 func TestFollowAddsRegionsUntilReset(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.Serve(t, bubbletest.Options{})
 		var followers []*follower

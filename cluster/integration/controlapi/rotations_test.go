@@ -10,9 +10,11 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestConvergeNotesRotations(t *testing.T) {
+	sizetest.Slow(t)
 	withServe(t, bubbletest.Options{}, func(t *testing.T, c *bubbletest.Cluster, a api) {
 		note := func(body string) string {
 			resp, _ := a.send("POST /converge", body)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const east, west = "us-east-1", "eu-west-1"
@@ -86,6 +87,7 @@ func listKeys(t *testing.T, server *kmstest.KMS, region, code string) {
 }
 
 func TestRoutes(t *testing.T) {
+	sizetest.Slow(t)
 	server := kmstest.Start(t, kmstest.Regions(east, west))
 	run := func(name string, test func(*testing.T, api)) {
 		t.Run(name, func(t *testing.T) { test(t, api{t, server.URL, http.DefaultClient}) })

@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -198,6 +199,7 @@ func inspect(ctx context.Context, in controlapi.Inspector, id string) string {
 }
 
 func TestReplicationOfKeys(t *testing.T) {
+	sizetest.Slow(t)
 	withServe(t, bubbletest.Options{}, func(t *testing.T, c *bubbletest.Cluster, a api) {
 		done, pending := c.KMS(east).Make(true), c.KMS(east).Make(true)
 		c.KMS(east).Replicate(done, c.KMS(west))

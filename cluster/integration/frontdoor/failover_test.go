@@ -20,6 +20,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -247,6 +248,7 @@ func TestRetryAtSameNodeAfterTCPTimeout(t *testing.T) {
 // A node whose connection breaks after it received a request may have executed it, so only idempotent
 // requests may be retried.
 func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
+	sizetest.Slow(t)
 	const requests = 4
 	for _, tc := range []struct {
 		name, operation string
@@ -373,6 +375,7 @@ func TestNoNode(t *testing.T) {
 
 // The gateway forwards malformed signatures, so that clients get the same error as from a node's own port.
 func TestMalformedSignatureIsForwarded(t *testing.T) {
+	sizetest.Slow(t)
 	withFailover(t, 3, []string{firstRegion, "eu-west-1"}, func(t *testing.T, f *failover) {
 		isolated := f.follower()
 		f.Faults(fault.Rule{Kind: fault.Partition, A: isolated, B: firstRegion})

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // items joins copies of format, with # replaced by a counter, until the text has size bytes.
@@ -47,6 +48,7 @@ type largeRequest struct {
 // TestRequestCostIsLinear sends each kind of large request at two sizes, through a gateway with
 // fault rules to a node, and compares the allocated bytes. Unlike time, they do not depend on load.
 func TestRequestCostIsLinear(t *testing.T) {
+	sizetest.Slow(t)
 	const (
 		head   = 28 << 10 // twice this fits the limit on headers
 		body   = 256 << 10

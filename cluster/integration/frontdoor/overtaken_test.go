@@ -16,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -149,6 +150,7 @@ func (f *lateWrites) describe() *types.KeyMetadata {
 }
 
 func TestOvertakenWriteHasNoEffect(t *testing.T) {
+	sizetest.Slow(t)
 	for name, overtake := range map[string]func(*lateWrites){
 		"by a write": func(f *lateWrites) { f.createKey() },
 		"by a rejected write": func(f *lateWrites) {
@@ -192,6 +194,7 @@ func TestLateWriteTakesEffectUnlessOvertaken(t *testing.T) {
 // EnableKey times out while the leader waits for a follower's read lease to end. ReplicateKey checks the key's state
 // before it proposes anything, and must not be rejected for a state that EnableKey then changes.
 func TestRejectionWaitsForAbandonedWrite(t *testing.T) {
+	sizetest.Slow(t)
 	withLateWrites(t, []string{firstRegion, "eu-west-1"}, func(t *testing.T, f *lateWrites) {
 		_, err := f.kms.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: f.key})
 		kmstest.OK(t, err)
@@ -213,6 +216,7 @@ func TestRejectionWaitsForAbandonedWrite(t *testing.T) {
 }
 
 func TestTimeoutsCostOtherClientsNothing(t *testing.T) {
+	sizetest.Slow(t)
 	withLateWrites(t, []string{firstRegion, "eu-west-1"}, func(t *testing.T, f *lateWrites) {
 		f.Faults(fault.Rule{Kind: fault.Delay, A: firstRegion, B: "eu-west-1", Latency: 400 * time.Millisecond})
 		defer f.Faults()

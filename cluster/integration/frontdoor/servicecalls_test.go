@@ -24,6 +24,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const (
@@ -141,6 +142,7 @@ func (f *forwarding) session() string {
 }
 
 func TestForwardedRequestsGoToTheCallersAccount(t *testing.T) {
+	sizetest.Slow(t)
 	withForwarding(t, func(t *testing.T, f *forwarding) {
 		expect := func(credentials, want string) {
 			t.Helper()

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // A stall delays a node's responses to the gateway.
@@ -67,6 +69,7 @@ func (c *tappedConn) awaitDial(ctx context.Context) error {
 }
 
 func TestSilentNodeIsLeft(t *testing.T) {
+	sizetest.Slow(t)
 	const stallTime = 4 * time.Second
 	one := []string{firstRegion + "/1"}
 	both := []string{firstRegion + "/1", firstRegion + "/2"}

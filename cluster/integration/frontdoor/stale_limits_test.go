@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
@@ -36,6 +37,7 @@ func (f *staleFixture) neverStale(code string, q staleRequest) {
 }
 
 func TestStaleReadsKeepCiphertextsValid(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newStaleFixture(t, cluster.Options{StaleReads: allowStale, Regions: []string{staleEast, staleWest}}, nil)
 		single := f.createKey("{}")

@@ -6,9 +6,11 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestRejectedCiphertextAfterTakeover(t *testing.T) {
+	sizetest.Slow(t)
 	create := func(s server) (key string) {
 		key, _ = s.create(input{"MultiRegion": true})
 		s.replicate(key)

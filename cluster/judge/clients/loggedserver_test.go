@@ -31,6 +31,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
@@ -108,6 +109,7 @@ func (s server) forget(region string, writes func()) {
 }
 
 func TestLoggedOnServer(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	identities := filepath.Join(t.TempDir(), "identity.yaml")
 	kmstest.OK(t, os.WriteFile(identities, []byte(`

@@ -19,12 +19,14 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
 // TestReplicaUnderFaults uses a replica while a follower lags, the leader changes and the replica is
 // deleted. It ignores the responses, and leaves the verdict to the checkers.
 func TestReplicaUnderFaults(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	var text bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {

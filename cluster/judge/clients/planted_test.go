@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -113,6 +114,7 @@ func editAt(n int, edit func(*history.Entry)) func(*history.History) {
 }
 
 func TestScheduledWorkIsOnTime(t *testing.T) {
+	sizetest.Slow(t)
 	schedule := func(s server, region, key string, days int) {
 		s.ok(region, "ScheduleKeyDeletion", input{"KeyId": key, "PendingWindowInDays": days})
 	}
@@ -257,6 +259,7 @@ func TestScheduledWorkIsOnTime(t *testing.T) {
 }
 
 func TestResponsesFitTheirRequests(t *testing.T) {
+	sizetest.Slow(t)
 	describe := func(s server) {
 		_, in := s.create(input{})
 		s.ok(east, "DescribeKey", in)
@@ -311,6 +314,7 @@ func TestResponsesFitTheirRequests(t *testing.T) {
 }
 
 func TestRejectedCiphertextOfImportedKey(t *testing.T) {
+	sizetest.Slow(t)
 	create := func(s server) (key string) {
 		key, _ = s.create(input{"Origin": "EXTERNAL", "MultiRegion": true})
 		s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
@@ -389,6 +393,7 @@ func TestRejectedCiphertextOfImportedKey(t *testing.T) {
 }
 
 func TestIsolation(t *testing.T) {
+	sizetest.Slow(t)
 	leak := func(use func(s server, in input)) func(server) {
 		return func(s server) {
 			_, in := s.create(input{})

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const account = "000000000000"
@@ -110,6 +111,7 @@ func (g *logs) audit(t *testing.T) protocol.Report {
 // with operator errors and restores. It reads the logs in three ways: afterwards, incrementally,
 // and with one log missing. Only the last may leave decisions unchecked.
 func TestSimulatedHistories(t *testing.T) {
+	sizetest.Slow(t)
 	for seed := range uint64(histories) {
 		g := newLogs("A", "B", "C", "D")
 		follower, n := g.reader(t), 0

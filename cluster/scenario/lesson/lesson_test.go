@@ -12,11 +12,13 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestViewerAheadOfScenario checks that a lesson runs to completion when the viewer requests pages
 // before the earlier ones have finished.
 func TestViewerAheadOfScenario(t *testing.T) {
+	sizetest.Slow(t)
 	for _, name := range scenario.Lessons() {
 		s, err := scenario.Find(name)
 		if err != nil {

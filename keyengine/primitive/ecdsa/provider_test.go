@@ -10,9 +10,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/ecdsa"
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestConformance(t *testing.T) {
+	sizetest.Slow(t)
 	for _, p := range provider.Providers() {
 		t.Run(p.Spec(), func(t *testing.T) { primitivetest.Run(t, p) })
 	}

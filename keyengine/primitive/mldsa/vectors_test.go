@@ -12,12 +12,14 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/mldsa"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestAccumulated uses the ML-DSA accumulated test vectors of C2SP's CCTV: a hash over 100 public
 // keys and their deterministic signatures of the empty message. Each signature must verify both as
 // a raw message and as an external mu.
 func TestAccumulated(t *testing.T) {
+	sizetest.Slow(t)
 	for _, c := range []struct {
 		set        int
 		parameters library.Parameters

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/rsa"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // cached is a provider that returns the pregenerated keys of package rsatest, because RSA key
@@ -38,6 +39,7 @@ func (k cached) Generate(rand io.Reader) (primitive.Material, error) {
 func newCached(bits int) cached { return cached{provider.Provider{Bits: bits}} }
 
 func TestConformance(t *testing.T) {
+	sizetest.Slow(t)
 	primitivetest.Run(t, provider.Provider{Bits: 2048})
 }
 

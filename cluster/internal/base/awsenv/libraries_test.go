@@ -18,6 +18,7 @@ const packagesDir = "../../../packages"
 
 // TestLibrariesFollowTable redirects an environment that has every setting.
 func TestLibrariesFollowTable(t *testing.T) {
+	sizetest.Slow(t)
 	sizetest.TrackSources(t)
 	before := environment{"AWS_KMS_KEY_ID": "mine", "NO_PROXY": "mine", "no_proxy": "mine"}
 	for _, s := range settings {

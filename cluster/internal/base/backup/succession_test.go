@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -53,6 +54,7 @@ func wantAdoptable(t *testing.T, c *testCluster, want string) {
 
 // TestWhichDirectoryStaysTheOwner moves the data directory in different ways, and then deletes a key.
 func TestWhichDirectoryStaysTheOwner(t *testing.T) {
+	sizetest.Slow(t)
 	copyTo := func(t *testing.T, from, to string) string {
 		must(t, os.CopyFS(to, os.DirFS(from)))
 		return to

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -69,6 +70,7 @@ func TestEntriesBeginAndEnd(t *testing.T) {
 }
 
 func TestConcurrentWritersCompactWithoutLoss(t *testing.T) {
+	sizetest.Slow(t)
 	const writers, each = 4, MaxEnded / 2
 	dir := layout.Dir(t.TempDir())
 	Open(dir, t.Errorf).Begin(Node(Stopped, "oldest", "stopped"))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const (
@@ -424,6 +425,7 @@ func TestBusyAccountKeepsOthersCalls(t *testing.T) {
 
 // TestLogReportsEveryLoss compares a Log with a complete list, for few and for many accounts.
 func TestLogReportsEveryLoss(t *testing.T) {
+	sizetest.Slow(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	for _, accounts := range []int{3, 30, 30000} {
 		var l Log

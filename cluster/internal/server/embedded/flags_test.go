@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/network/memnet"
@@ -166,6 +167,7 @@ func TestEveryFlagHasACase(t *testing.T) {
 }
 
 func TestFlagsTakeEffectOrWarn(t *testing.T) {
+	sizetest.Slow(t)
 	nodetest.CheapPassphrases(t)
 	t.Setenv(rootlock.PassphraseVariable, "a passphrase for tests")
 	for _, c := range flagCases {

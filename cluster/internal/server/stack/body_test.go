@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
@@ -30,6 +31,7 @@ func serveProxy(t *testing.T, p *Proxy) string {
 
 // TestInspectedBodies checks that any text up to maxControlBody is forwarded, but not any number of values.
 func TestInspectedBodies(t *testing.T) {
+	sizetest.Slow(t)
 	backend := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 	}))

@@ -3,9 +3,12 @@ package stack
 import (
 	"net/http"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestChangingTheKeyOfASecret(t *testing.T) {
+	sizetest.Slow(t)
 	const usable, gone, denied = "usable", "pending deletion", "denied"
 	for name, c := range map[string]struct {
 		during   string // the old key's state during UpdateSecret

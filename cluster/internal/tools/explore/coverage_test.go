@@ -9,6 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // callSTS calls STS in set-up code, in both Regions, and while it fails over.
@@ -34,6 +36,7 @@ func (p pair) callSTS() {
 }
 
 func TestPassNamesWhatWasNotTried(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "call-sts", "fixed")
 	o.SurviveOutage = []string{east}

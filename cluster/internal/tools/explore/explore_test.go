@@ -62,6 +62,7 @@ func wantVerdicts(t *testing.T, o Options, want map[string]Verdict) *Report {
 }
 
 func TestFindsProvisioningBugs(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	const staleAlias = "stale-read:Encrypt,region=us-east-1,after=CreateAlias,error=NotFoundException"
 	r := wantVerdicts(t, testOptions(t, program("provision")), map[string]Verdict{
@@ -94,12 +95,14 @@ func TestCarefulProgramHasNoFindings(t *testing.T) {
 }
 
 func TestStatesCompareAcrossAccountsAndRandomNames(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := testOptions(t, program("grant"), "lost-response:CreateGrant", "transient-error:CreateGrant", "lost-response:DisableKey")
 	wantVerdicts(t, o, map[string]Verdict{"lost-response:CreateGrant": Leak, "lost-response:DisableKey": NotReached})
 }
 
 func TestRepeatedStaleReadOutlastsShortPolling(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	const once = "stale-read:DescribeKey,region=eu-west-1,after=ReplicateKey"
 	o := testOptions(t, program("poll-replica", globalKey), once, once+",repeat")
@@ -108,6 +111,7 @@ func TestRepeatedStaleReadOutlastsShortPolling(t *testing.T) {
 }
 
 func TestSetupIsExemptAndOutageMustBeSurvived(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := testOptions(t, program("describe", "alias/release"))
 	o.Setup, o.SurviveOutage = shellquote.Script(program("provision")...), o.Regions
@@ -116,6 +120,7 @@ func TestSetupIsExemptAndOutageMustBeSurvived(t *testing.T) {
 }
 
 func TestLastingFaultEndsSDKRetries(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := testOptions(t, program("describe-persistently", globalKey), "lasting-error:DescribeKey", "outage:us-east-1")
 	for _, run := range wantVerdicts(t, o, nil).Runs {

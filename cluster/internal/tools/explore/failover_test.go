@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func addressFile() string { return filepath.Join(os.Getenv("MERIDIAN_EXPLORE_DIR"), "address") }
@@ -73,6 +74,9 @@ func TestServiceInAnOutage(t *testing.T) {
 		{"alias", "[{region: eu-west-1}]", "alias-not-replicated", "The load exited with code 1."},
 	} {
 		t.Run(c.bug, func(t *testing.T) {
+			if c.bug != "replica" {
+				sizetest.Slow(t)
+			}
 			t.Parallel()
 			o := pairOptions(t, "service", c.bug, Outage)
 			o.Load, o.SurviveOutage = shellquote.Script(program("load")...), []string{east}

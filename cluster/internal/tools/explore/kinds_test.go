@@ -157,6 +157,7 @@ func TestMovedAliasKeepsReplicasAndGrants(t *testing.T) {
 }
 
 func TestMarkedSetupGetsNoFaults(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "marked-round-trip", "buggy")
 	o.Exclude = []Kind{TransientError, LastingError, Outage}
@@ -194,6 +195,7 @@ running the command without faults (2 of 2)
 }
 
 func TestHeldRequestBlocksNoOther(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "hedge", "")
 	withFault("transient-error:Encrypt,region=eu-west-1")(&o)
@@ -201,6 +203,7 @@ func TestHeldRequestBlocksNoOther(t *testing.T) {
 }
 
 func TestCommandCannotRemoveTheFault(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := pairOptions(t, "heal-and-stop", "")
 	withFault("transient-error:DescribeKey")(&o)

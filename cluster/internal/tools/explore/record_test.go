@@ -12,10 +12,12 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
 func TestStaleReadRespectsPrecautions(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	const id = "stale-read:Encrypt,after=CreateAlias"
 	change := func(f *fixture) { f.send(east, "CreateAlias", addAlias) }

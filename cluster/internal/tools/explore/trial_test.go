@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/internal/shellquote"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // shellSearch returns a search of a shell script, as if its baseline had no calls.
@@ -37,6 +38,7 @@ func TestOnlyLastingFaultsTurnOffSDKRetries(t *testing.T) {
 }
 
 func TestUnmatchedFaultIsTriedAFewTimes(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		id       string
@@ -59,6 +61,7 @@ func TestUnmatchedFaultIsTriedAFewTimes(t *testing.T) {
 }
 
 func TestOnlyAFailedIdempotentCommandIsRerun(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		id               string
@@ -81,6 +84,7 @@ func TestOnlyAFailedIdempotentCommandIsRerun(t *testing.T) {
 }
 
 func TestBaselineOfACommandThatKeepsFiles(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	o := replicated(t)
 	o.Env = append(o.Env, "COUNTER="+filepath.Join(t.TempDir(), "counter"))

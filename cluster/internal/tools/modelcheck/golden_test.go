@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 var update = flag.Bool("update", false, "regenerate the golden files")
@@ -35,6 +37,7 @@ func checkGolden(t *testing.T, name, got string) {
 // events they reach. A search that skips states still passes, so nothing else would notice. The
 // file should change only with the protocol or with a deliberate reduction.
 func TestSearchesKeepTheirReach(t *testing.T) {
+	sizetest.Slow(t)
 	const imported = "A create-external; A import 1; A replicate B; B import 1"
 	var out strings.Builder
 	for _, tc := range []struct {

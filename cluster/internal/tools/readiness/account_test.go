@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // checkAccount is like check, but reads the keys through the KMS API.
@@ -32,6 +33,7 @@ func (f *fixture) runAccount(records ...object) (*Report, error) {
 }
 
 func TestAccountGivesTheClustersReport(t *testing.T) {
+	sizetest.Slow(t)
 	const third = "ap-south-1"
 	describe := allow(ownerRoot, nil)
 	describe["Action"] = "kms:DescribeKey"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -66,6 +67,7 @@ func TestKeyAndAliasCauses(t *testing.T) {
 }
 
 func TestLoggedSuccessStandsInForIAM(t *testing.T) {
+	sizetest.Slow(t)
 	inCluster(t, nil, func(f *fixture) {
 		id := f.keyWith(delegate, delegate)
 		r := f.check(trailRecord("Encrypt", id), trailRecord("Decrypt", id, "requestParameters.keyId", nil))
@@ -94,6 +96,7 @@ func TestLoggedSuccessStandsInForIAM(t *testing.T) {
 }
 
 func TestFactsOfTheRecord(t *testing.T) {
+	sizetest.Slow(t)
 	viaEast := when("StringEquals", "kms:ViaService", "s3.us-east-1.amazonaws.com")
 	office := when("IpAddress", "aws:SourceIp", "192.0.2.0/24")
 	ownersCopy := object{"type": "AWSAccount", "principalId": "AROAPARTNERPARTNER123:s", "accountId": partner}
@@ -319,6 +322,7 @@ func deny(principal string, condition object) object {
 }
 
 func TestSuccessShowsFactsAboutTheCaller(t *testing.T) {
+	sizetest.Slow(t)
 	outside := deny("*", when("StringNotEquals", "aws:PrincipalOrgID", "o-1"))
 	team := func(name string) object { return allow(appRole, when("StringEquals", "aws:PrincipalTag/team", name)) }
 	outsideAnd := func(key string) object {

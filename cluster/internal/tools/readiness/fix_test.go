@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/keyengine/policy"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestCommandsCopyTheKey(t *testing.T) {
@@ -44,6 +45,7 @@ func TestCommandsCopyTheKey(t *testing.T) {
 // TestRiskyFixesAreDescribed gives a disabled replica that lacks an alias and a grant one further difference.
 // That concerns bob, whom the replica allows, and not the grantee of the missing grant.
 func TestRiskyFixesAreDescribed(t *testing.T) {
+	sizetest.Slow(t)
 	iam := func(effect, resource string, condition object) object {
 		s := object{"Effect": effect, "Action": "kms:*", "Resource": resource}
 		if condition != nil {
@@ -140,6 +142,7 @@ func TestTagThatTheKeyPolicyTests(t *testing.T) {
 }
 
 func TestOnlyAffectedCallersMakeAFixRisky(t *testing.T) {
+	sizetest.Slow(t)
 	inRegion := func(effect, action, region string) object {
 		condition := when("StringEquals", "aws:RequestedRegion", region)
 		return object{"Effect": effect, "Action": action, "Resource": "*", "Condition": condition}

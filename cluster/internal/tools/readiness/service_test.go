@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestCreateGrant(t *testing.T) {
+	sizetest.Slow(t)
 	create := func(id, operation string, changes ...any) object {
 		parameters := object{
 			"keyId": id, "granteePrincipal": "ec2." + east + ".amazonaws.com", "operations": []string{operation},
@@ -54,6 +57,7 @@ func TestCreateGrant(t *testing.T) {
 }
 
 func TestServicesOwnRequests(t *testing.T) {
+	sizetest.Slow(t)
 	const global, inEast, inWest = "logs.amazonaws.com", "logs." + east + ".amazonaws.com", "logs." + west + ".amazonaws.com"
 	logGroup := func(region string) string { return "arn:aws:logs:" + region + ":" + owner + ":log-group:app" }
 	service := func(name, key, region string) []object {
@@ -133,6 +137,7 @@ func TestOnlyCloudTrailLacksFactsOfAService(t *testing.T) {
 }
 
 func TestLostBucketIsAMissingFact(t *testing.T) {
+	sizetest.Slow(t)
 	const key = "kms:EncryptionContext:aws:s3:arn"
 	pair := object{"aws:s3:arn": "arn:aws:s3:::orders/a"}
 	read := func(id string) object {

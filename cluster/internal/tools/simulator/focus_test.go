@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func kindOfRun(t Trial) string {
@@ -44,6 +45,7 @@ func TestShortSearchHasEveryKindOfRun(t *testing.T) {
 
 // TestChoicesAreIndependent requires every pair of values of two choices, among the seeds with several Regions.
 func TestChoicesAreIndependent(t *testing.T) {
+	sizetest.Slow(t)
 	type choice struct{ name, value string }
 	values := map[choice]bool{}
 	pairs := map[[2]choice]bool{}

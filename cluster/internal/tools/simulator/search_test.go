@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // fakeWorker returns a runner whose worker is a shell script. The script runs in the job's directory.
@@ -77,6 +79,7 @@ func TestSearchStopsOrKeepsGoing(t *testing.T) {
 }
 
 func TestLongSearchMustReachWhatItAimsAt(t *testing.T) {
+	sizetest.Slow(t)
 	runner := fakeWorker(t, `echo '{"situations": {"`+CrashInAppend+`": 2}}' >result.json`)
 	settings := Settings{Regions: []string{"us-east-1"}, Nodes: 1} // allows only three situations
 	for seeds, want := range map[int][]string{enoughAims - 1: nil, 20 * enoughAims: {PowerLossInRing, CrashInSnapshot}} {

@@ -17,10 +17,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
+	sizetest.Slow(t)
 	seen := map[chaos.Kind]bool{}
 	for seed := range uint64(1000) { // some kinds occur only in the few seeds with several Regions and no focus
 		trial := Settings{}.Trial(seed)
@@ -43,6 +45,7 @@ func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
 
 // TestSeedsWidenTheSearch checks for what the seeds must generate for some bugs to show at all.
 func TestSeedsWidenTheSearch(t *testing.T) {
+	sizetest.Slow(t)
 	seen := map[string]int{}
 	note := func(what string, happened bool) {
 		seen[what] += 0

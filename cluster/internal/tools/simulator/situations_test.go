@@ -7,9 +7,11 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestSeedsAimAtEverySituation(t *testing.T) {
+	sizetest.Slow(t)
 	aimed := map[string]int{}
 	for seed := range uint64(200) {
 		trial := Settings{Regions: cluster.DefaultRegions(), Nodes: 3}.Trial(4*seed + 1) // these have no focus

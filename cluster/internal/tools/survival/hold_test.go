@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // A symptom is what a client sees of one attempt.
@@ -215,6 +216,7 @@ func outagesWith(r *Report, result Result) string {
 const allForms = "closed connections, errors, killed nodes, silence"
 
 func TestMishandlingAnyFormOfOutageFails(t *testing.T) {
+	sizetest.Slow(t)
 	// Each reaction reports whether the program goes on.
 	reactions := map[string]func(retry func() symptom) bool{
 		"crashes":  func(func() symptom) bool { return false },
@@ -326,6 +328,7 @@ func TestProgramsWithoutAFailoverPassWithoutMaxOutage(t *testing.T) {
 }
 
 func TestOutagesExceedALongMaxOutage(t *testing.T) {
+	sizetest.Slow(t)
 	waits := func(s *simulation) bool { return s.call("Encrypt", east, time.Second, 1000) == success }
 	for hangLimit, want := range map[time.Duration]Verdict{0: ProgramFailed, 20 * time.Second: Passed} {
 		r := simulate(t, 1, 1, waits, func(o *Options) { o.MaxOutage, o.HangLimit = time.Minute, hangLimit })

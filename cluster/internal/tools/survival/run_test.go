@@ -222,6 +222,7 @@ func (f *fixture) beginNextPart(ctx context.Context) error {
 }
 
 func TestRunStopsAServiceAfterItsLastFault(t *testing.T) {
+	sizetest.Slow(t)
 	f := newFixture(t, os.Args[0], forever)
 	f.For, f.Service, f.Check = time.Hour, true, "echo lost an order; false"
 	f.Schedule = schedule(t, "0s error us-east-1 count 1 for 1s;0s latency us-east-1 by 1ms for 1s")
@@ -233,6 +234,7 @@ func TestRunStopsAServiceAfterItsLastFault(t *testing.T) {
 }
 
 func TestRunKeepsAServiceForItsLeastLength(t *testing.T) {
+	sizetest.Slow(t)
 	f := newFixture(t, os.Args[0], forever)
 	f.MinLength, f.Service, f.Check = 2*aftermath, true, "true"
 	f.Schedule = schedule(t, "0s error us-east-1 count 1 for 100ms")

@@ -48,12 +48,62 @@ func (n *node) timeWithoutLeader() time.Duration { return n.region.world.realTim
 // which stands still while requests time out, does not show that yet.
 func (n *node) isTooStale(op *kmsapi.Operation, level string) bool {
 	want, err := region.ParseConsistency(level)
-	if err != nil || n.following {
+	if err != nil || n.following || n.passesReadBarrier() {
 		return false
 	}
 	x := exchange{Call: world.Call{Node: n.name}, kind: op.Kind, want: want}
-	limit, limited := x.stalenessLimit()
+	limit, limited := n.stalenessLimit(x)
 	return x.allowsStale() && limited && n.region.world.time()-n.lostAt <= limit && n.timeWithoutLeader() > limit
+}
+
+// passesReadBarrier reports whether a real node could confirm that it is up to date. Under a one-way partition that
+// blocks only the leader's connections, it can until it misses a log record.
+func (n *node) passesReadBarrier() bool {
+	leader := n.region.leader()
+	return leader != nil && n.dials(leader) && !n.isBehind()
+}
+
+// awaitExpiry reports whether a real node would hold a read until its partition expires, and then serve the leader's
+// state. If so, it notes the wait. This concerns the reads that fail only for their session token or for isTooStale.
+func (n *node) awaitExpiry(c world.Call) bool {
+	s, w := n.region, n.region.world
+	op, isKnown := kmsapi.Lookup(c.Operation)
+	want, err := region.ParseConsistency(c.Consistency)
+	if !isKnown || err != nil || !n.caughtUp {
+		return false
+	}
+
+	x := exchange{Call: c, kind: op.Kind, want: want}
+	token, _ := region.ParseSession(c.Session) // zero if there is none
+	lacksToken := x.allowsStale() && token.Seq > n.store.Seq()
+	if !lacksToken && !n.isTooStale(op, c.Consistency) {
+		return false
+	}
+
+	expiry, expires := n.realExpiry(s.leader())
+	if !expires || expiry > w.realTime()+n.timeToFail(x) {
+		return false
+	}
+	w.waitUntil(expiry)
+	return true
+}
+
+// realExpiry returns the real time at which the last partition between n and leader expires. leader may be nil.
+func (n *node) realExpiry(leader *node) (at time.Duration, expires bool) {
+	if leader == nil {
+		return 0, false
+	}
+	for _, f := range n.region.world.faults {
+		separates := f.applies(n.name, leader.name) || f.applies(leader.name, n.name)
+		if f.Kind != world.Partition || !separates {
+			continue
+		}
+		if f.For == 0 {
+			return 0, false
+		}
+		at = max(at, f.realSince+f.For)
+	}
+	return at, true
 }
 
 // waitUntil notes that the current step would last until the real time t.
@@ -139,10 +189,10 @@ func (n *node) timeToFail(x exchange) time.Duration {
 }
 
 // stalenessLimit returns for how long after the loss of its leader a node serves a read that allows stale state.
-func (x exchange) stalenessLimit() (limit time.Duration, limited bool) {
+func (n *node) stalenessLimit(x exchange) (limit time.Duration, limited bool) {
 	var limits []time.Duration
 	if x.Node == "" {
-		limits = append(limits, readyWithoutLeader)
+		limits = append(limits, n.readyLimit())
 	}
 	if x.want.Level == region.Bounded {
 		limits = append(limits, x.want.Age)
@@ -183,7 +233,7 @@ func (n *node) reportCaveats(ctx context.Context, c world.Call, status int, body
 
 func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 	s, w := n.region, n.region.world
-	if x.allowsStale() && w.realTime() < n.rejoin.realDoneAt && n.rejoin.matters(x) {
+	if x.allowsStale() && w.realTime() < n.rejoin.realDoneAt && n.rejoinMatters(x) {
 		caveat.Report(ctx, caveat.CatchUp)
 	}
 	// Except at eventual, a node asks its leader before it rejects a cryptographic operation on stale state.
@@ -213,7 +263,7 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 	w := n.region.world
 	elapsed := n.timeWithoutLeader()
-	limit, limited := x.stalenessLimit()
+	limit, limited := n.stalenessLimit(x)
 	switch {
 	case !n.caughtUp:
 	case x.usesLease():
@@ -241,7 +291,8 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 		caveat.Report(ctx, caveat.Staleness)
 	}
 
-	if x.failed {
+	servedAtOnce := !x.needsLeader() && n.passesReadBarrier()
+	if x.failed && !servedAtOnce {
 		w.noteTimeout(x.Call, n.timeToFail(x))
 	}
 	if (x.failed || n.isBehind()) && n.region.hasExpiredPartition() {
@@ -264,10 +315,10 @@ func (n *node) noteRejoin() {
 	}
 }
 
-// matters reports whether a node that had not rejoined yet could give another response to a read.
-func (r rejoin) matters(x exchange) bool {
-	limit, limited := x.stalenessLimit()
-	return r.wasBehind || (limited && r.outage > limit)
+// rejoinMatters reports whether the node could give another response to a read if it had not rejoined yet.
+func (n *node) rejoinMatters(x exchange) bool {
+	limit, limited := n.stalenessLimit(x)
+	return n.rejoin.wasBehind || (limited && n.rejoin.outage > limit)
 }
 
 // awaitsLeases reports whether n is a former leader that cannot reach a node which may hold its read lease. Such a

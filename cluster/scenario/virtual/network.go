@@ -32,9 +32,7 @@ type link struct {
 // link combines faults as real nodes do: delays add up, and probabilities are independent.
 func (w *World) link(src, dst string) (l link) {
 	for _, f := range w.faults {
-		forward := covers(f.From, src) && covers(f.To, dst)
-		backward := !f.OneWay && covers(f.From, dst) && covers(f.To, src)
-		if !forward && !backward {
+		if !f.applies(src, dst) {
 			continue
 		}
 		switch f.Kind {
@@ -51,6 +49,13 @@ func (w *World) link(src, dst string) (l link) {
 		}
 	}
 	return l
+}
+
+// applies reports whether the fault affects the traffic from one node to another.
+func (f activeFault) applies(src, dst string) bool {
+	forward := covers(f.From, src) && covers(f.To, dst)
+	backward := !f.OneWay && covers(f.From, dst) && covers(f.To, src)
+	return forward || backward
 }
 
 // endpoint returns the name of the leader, which sends and receives all of the Region's replication messages.

@@ -70,6 +70,10 @@ var (
 		"the %s in line %d ran before replication that real nodes would have finished, so its result may differ",
 		"add `wait until converged` after the change before it",
 	}
+	abortedHandoff = difference{
+		"the %s in line %d was aborted, but real Regions would have moved the primary before the next step",
+		"add `wait until converged` after it",
+	}
 	slowWrite = difference{
 		"the %s in line %d may have had another result than on real nodes, where a request can outlast a fault",
 		"",
@@ -88,6 +92,8 @@ type caveats struct {
 	// deliverable has, by key ID, the links that worked when a write left an update waiting on them. Real nodes have
 	// delivered that update, even if the next step injected a fault.
 	deliverable map[string][]regionLink
+	// handoffs has those that are still in progress on sim, but that real Regions would have finished.
+	handoffs []handoff
 }
 
 // runWithCaveats runs a step's action, and adds a hint to its answer for each reason why real nodes may give another.
@@ -97,6 +103,7 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 		return a.run(ctx, r)
 	}
 
+	r.noteAbortedHandoffs(ctx)
 	key := r.multiRegionKeyWrittenBy(request)
 	overdue := r.trackOverdueUpdates(ctx, key)
 	var trace caveat.Trace
@@ -104,7 +111,7 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 	if err := a.run(ctx, r); err != nil {
 		return err
 	}
-	r.trackOverdueUpdates(ctx, key) // those of this write
+	caused := r.trackOverdueUpdates(ctx, key) // those of this write
 
 	if r.answer != nil {
 		r.hintAtCaveats(a, &trace)
@@ -117,6 +124,7 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 	}
 	if request != nil && len(trace.Requests) > 0 {
 		r.noteUncertainWrite(&trace, overdue)
+		r.noteHandoff(trace.Requests[len(trace.Requests)-1], caused)
 	}
 	return nil
 }

@@ -66,6 +66,51 @@ func (r *runner) dependsOnHandoff(ctx context.Context, requests []caveat.Request
 	})
 }
 
+// A handoff is a successful UpdatePrimaryRegion between two Regions that reached each other at the time.
+type handoff struct {
+	request caveat.Request
+	line    int
+	key     string
+}
+
+// noteHandoff remembers the step's request if it began a handoff that real Regions finish before the next step.
+// overdue has the updates of its key after the request.
+func (r *runner) noteHandoff(request caveat.Request, overdue []update) {
+	if request.Operation != "UpdatePrimaryRegion" || request.Code != "" {
+		return
+	}
+	for _, u := range overdue {
+		isProposal := u.from.Region == request.Region && u.from.Shared.Handoff == u.to.Region
+		canRespond := slices.Contains(r.caveats.deliverable[u.from.KeyID], regionLink{u.to.Region, u.from.Region})
+		if isProposal && canRespond {
+			r.caveats.handoffs = append(r.caveats.handoffs, handoff{request, r.line, u.from.KeyID})
+		}
+	}
+}
+
+// noteAbortedHandoffs forgets the handoffs that have ended. One that a later step has made sim abort becomes an
+// uncertain write.
+func (r *runner) noteAbortedHandoffs(ctx context.Context) {
+	backend, ok := r.backend.(simBackend)
+	if !ok {
+		return
+	}
+	var unfinished []handoff
+	for _, h := range r.caveats.handoffs {
+		members := backend.Members(ctx, h.key)
+		source := members[slices.Index(r.backend.Regions(), h.request.Region)]
+		switch {
+		case source.Shared.Handoff != "":
+			unfinished = append(unfinished, h)
+		case source.Shared.Primary == source.Region:
+			d := abortedHandoff
+			d.cause = fmt.Sprintf(d.cause, h.request.Operation, h.line)
+			r.caveats.writes = append(r.caveats.writes, uncertainWrite{h.request, d})
+		}
+	}
+	r.caveats.handoffs = unfinished
+}
+
 // dependsOnTiming reports whether a condition is about replication that real nodes may have finished.
 func (r *runner) dependsOnTiming(ctx context.Context, c condition) bool {
 	isOverdue := func(name string) bool {

@@ -74,9 +74,7 @@ func (n *node) awaitExpiry(c world.Call) bool {
 	}
 
 	x := exchange{Call: c, kind: op.Kind, want: want}
-	token, _ := region.ParseSession(c.Session) // zero if there is none
-	lacksToken := x.allowsStale() && token.Seq > n.store.Seq()
-	if !lacksToken && !n.isTooStale(op, c.Consistency) {
+	if !n.lacksSession(x) && !n.isTooStale(op, c.Consistency) {
 		return false
 	}
 
@@ -180,7 +178,7 @@ func (n *node) timeToFail(x exchange) time.Duration {
 	switch {
 	case x.needsLeader(), x.usesLease(), x.Node == "", exceedsBound:
 		return leaderTimeout
-	case x.want.Level == region.SessionOnly && n.isBehind():
+	case n.lacksSession(x):
 		return sessionTimeout + leaderTimeout
 	case x.kind == kmsapi.DataPlane: // the node is too stale, and knows of no leader to catch up with
 		return 0
@@ -275,7 +273,9 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 			caveat.Report(ctx, caveat.Lease)
 		}
 	case x.kind == kmsapi.Mutation:
-		if elapsed < lease.Length && !n.awaitsLeases() {
+		// An earlier write may have waited for this node's lease, which takes real nodes a little less than its length.
+		isRecent := w.time()-n.lostAt < lease.Length && elapsed <= lease.Length
+		if isRecent && !n.awaitsLeases() {
 			caveat.Report(ctx, caveat.LateWrite)
 		}
 	case x.needsLeader(), !limited:
@@ -331,6 +331,12 @@ func (n *node) awaitsLeases() bool {
 // isBehind reports whether another node has applied a log record that n has not.
 func (n *node) isBehind() bool {
 	return slices.ContainsFunc(n.region.nodes, func(other *node) bool { return other.store.Seq() > n.store.Seq() })
+}
+
+// lacksSession reports whether n has not applied the log records that a request's session token covers.
+func (n *node) lacksSession(x exchange) bool {
+	token, _ := region.ParseSession(x.Session) // zero if there is none
+	return token.Seq > n.store.Seq()
 }
 
 // hasExpiredPartition reports whether a partition inside the Region would have expired on real nodes.

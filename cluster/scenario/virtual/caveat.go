@@ -21,6 +21,7 @@ import (
 // Approximate durations on real nodes.
 const (
 	leaderTimeout      = 3 * time.Second        // until a request fails for lack of a leader
+	forwardTimeout     = 10 * time.Second       // the same, if the node knows its leader but cannot connect to it
 	sessionTimeout     = 2 * time.Second        // before that, to wait for the records of a session token
 	stepDownTime       = 500 * time.Millisecond // until a leader notices that it has lost its majority
 	clientTimeout      = 15 * time.Second       // until a scenario gives up on a paused node
@@ -175,7 +176,11 @@ func (x exchange) allowsStale() bool { return !x.needsLeader() && !x.usesLease()
 // region.
 func (n *node) timeToFail(x exchange) time.Duration {
 	exceedsBound := x.want.Level == region.Bounded && n.timeWithoutLeader() > x.want.Age
+	leader := n.region.leader()
+	knowsLeader := leader != nil && leader.dials(n)
 	switch {
+	case knowsLeader && (x.needsLeader() || exceedsBound):
+		return forwardTimeout
 	case x.needsLeader(), x.usesLease(), x.Node == "", exceedsBound:
 		return leaderTimeout
 	case n.lacksSession(x):

@@ -106,6 +106,7 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 	r.noteAbortedHandoffs(ctx)
 	key := r.multiRegionKeyWrittenBy(request)
 	overdue := r.trackOverdueUpdates(ctx, key)
+	joinsRotation := r.joinsDelayedRotation(ctx, request, key)
 	var trace caveat.Trace
 	ctx = caveat.WithTrace(ctx, &trace)
 	if err := a.run(ctx, r); err != nil {
@@ -123,8 +124,10 @@ func (r *runner) runWithCaveats(ctx context.Context, a action) error {
 		r.hintAtDifference(replicationTiming)
 	}
 	if request != nil && len(trace.Requests) > 0 {
-		r.noteUncertainWrite(&trace, overdue)
-		r.noteHandoff(trace.Requests[len(trace.Requests)-1], caused)
+		last := trace.Requests[len(trace.Requests)-1]
+		isEarly := slices.ContainsFunc(overdue, func(u update) bool { return u.decides(last) })
+		r.noteUncertainWrite(&trace, isEarly || (joinsRotation && last.Code == ""))
+		r.noteHandoff(last, caused)
 	}
 	return nil
 }
@@ -164,14 +167,13 @@ func (r *runner) hintAtDifference(d difference) {
 }
 
 // noteUncertainWrite remembers the step's request if it is a write that may have had another effect on real nodes.
-// overdue has the updates of its key that real nodes would have delivered before it.
-func (r *runner) noteUncertainWrite(trace *caveat.Trace, overdue []update) {
+// isEarly means that its result depends on an update that real nodes would have delivered before it.
+func (r *runner) noteUncertainWrite(trace *caveat.Trace, isEarly bool) {
 	write := trace.Requests[len(trace.Requests)-1]
 	if !isWrite(write.Operation) {
 		return
 	}
 
-	isEarly := slices.ContainsFunc(overdue, func(u update) bool { return u.decides(write) })
 	var d difference
 	switch {
 	case slices.Contains(trace.Kinds, caveat.LateWrite):

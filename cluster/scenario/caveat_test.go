@@ -19,6 +19,8 @@ func TestCaveats(t *testing.T) {
 		third      = "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=ap-southeast-2\nwait until converged\n"
 		rotate     = "in us-east-1 RotateKeyOnDemand KeyId=$k\n"
 		move       = "ask in us-east-1 UpdatePrimaryRegion KeyId=$k PrimaryRegion=eu-west-1\n"
+		delay      = "delay us-east-1 eu-west-1 200ms\n"
+		rotations  = "ask in us-east-1 ListKeyRotations KeyId=$k"
 		isBehind   = "ask eu-west-1 is behind us-east-1 in $k"
 		converge   = "heal\nwait until converged\n"
 
@@ -81,22 +83,25 @@ func TestCaveats(t *testing.T) {
 		"killed node":              {nodes + "kill $l\n" + failedWrite + describe, none},
 		"availability alone":       {loseQuorum + "ask in $l CreateKey\nstart us-east-1\nask us-east-1 answers", none},
 
-		"two rotations":         {replicated + rotate + rotate + converge + "ask us-east-1 $k rotations 2", "ran before"},
-		"rotations in a fault":  {replicated + "isolate eu-west-1\n" + rotate + rotate + converge + "ask us-east-1 $k rotations 2", none},
-		"early move":            {multi + replicate + "isolate eu-west-1\n" + move + converge + describe, "ran before"},
-		"early write elsewhere": {multi + replicate + move, "ran before"},
-		"third Region":          {replicated + third + move + "kill eu-west-1\nwait 9s\nask in ap-southeast-2 DescribeKey KeyId=$k", "moving"},
-		"aborted move":          {replicated + move + "isolate eu-west-1\nask converged\nwait 40s\n" + describe, "was aborted"},
-		"move in a fault":       {replicated + "isolate eu-west-1\n" + move + "wait 40s\n" + describe, none},
-		"move without response": {replicated + "partition eu-west-1 -> us-east-1\n" + move + "wait 40s\n" + converge + describe, none},
-		"move in time":          {replicated + move + converge + describe, none},
-		"convergence":           {multi + replicate + "ask converged", "no time passes"},
-		"one working direction": {replicated + "partition eu-west-1 -> us-east-1\n" + rotate + isBehind, "no time passes"},
-		"one blocked direction": {replicated + "partition us-east-1 -> eu-west-1\n" + rotate + isBehind, none},
-		"duplicates":            {replicated + "duplicate us-east-1 eu-west-1 1\n" + rotate + "ask converged", "no time passes"},
-		"paused replication":    {replicated + "sync pause eu-west-1\n" + rotate + isBehind, none},
-		"slow link":             {replicated + "delay us-east-1 eu-west-1 2s\n" + rotate + isBehind, "no time passes"},
-		"blocked convergence":   {multi + "isolate eu-west-1\n" + replicate + "ask converged", none},
+		"two rotations":            {replicated + rotate + rotate + converge + "ask us-east-1 $k rotations 2", "ran before"},
+		"rotations in a fault":     {replicated + "isolate eu-west-1\n" + rotate + rotate + converge + "ask us-east-1 $k rotations 2", none},
+		"delayed rotations":        {replicated + delay + rotate + rotate + converge + rotations, "ran before"},
+		"one delayed rotation":     {replicated + delay + rotate + converge + rotations, none},
+		"write at the old primary": {replicated + move + "in us-east-1 EnableKeyRotation KeyId=$k\n" + converge + rotations, "ran before"},
+		"early move":               {multi + replicate + "isolate eu-west-1\n" + move + converge + describe, "ran before"},
+		"early write elsewhere":    {multi + replicate + move, "ran before"},
+		"third Region":             {replicated + third + move + "kill eu-west-1\nwait 9s\nask in ap-southeast-2 DescribeKey KeyId=$k", "moving"},
+		"aborted move":             {replicated + move + "isolate eu-west-1\nask converged\nwait 40s\n" + describe, "was aborted"},
+		"move in a fault":          {replicated + "isolate eu-west-1\n" + move + "wait 40s\n" + describe, none},
+		"move without response":    {replicated + "partition eu-west-1 -> us-east-1\n" + move + "wait 40s\n" + converge + describe, none},
+		"move in time":             {replicated + move + converge + describe, none},
+		"convergence":              {multi + replicate + "ask converged", "no time passes"},
+		"one working direction":    {replicated + "partition eu-west-1 -> us-east-1\n" + rotate + isBehind, "no time passes"},
+		"one blocked direction":    {replicated + "partition us-east-1 -> eu-west-1\n" + rotate + isBehind, none},
+		"duplicates":               {replicated + "duplicate us-east-1 eu-west-1 1\n" + rotate + "ask converged", "no time passes"},
+		"paused replication":       {replicated + "sync pause eu-west-1\n" + rotate + isBehind, none},
+		"slow link":                {replicated + "delay us-east-1 eu-west-1 2s\n" + rotate + isBehind, "no time passes"},
+		"blocked convergence":      {multi + "isolate eu-west-1\n" + replicate + "ask converged", none},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := mustParse(t, c.steps)

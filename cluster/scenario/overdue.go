@@ -28,7 +28,9 @@ type regionLink struct{ from, to string }
 func (u update) decides(write caveat.Request) bool {
 	if !write.Rejected {
 		joinsRotation := write.Operation == "RotateKeyOnDemand" && u.from.Shared.Pending != ""
-		return joinsRotation && !write.Failed
+		atOldPrimary := write.Region == u.from.Region && u.from.Shared.Handoff != ""
+		needsPrimary := strings.Contains(write.Operation, "Rotat")
+		return !write.Failed && (joinsRotation || (atOldPrimary && needsPrimary))
 	}
 
 	if write.Code == kmsapi.DisabledException { // only this Region can change that
@@ -66,6 +68,19 @@ func (r *runner) dependsOnHandoff(ctx context.Context, requests []caveat.Request
 	})
 }
 
+// joinsDelayedRotation reports whether a request would join a rotation that waits for a slow link. A real
+// RotateKeyOnDemand waits briefly for the replicas, so the earlier one may have finished. key is "" unless
+// c writes a multi-Region key.
+func (r *runner) joinsDelayedRotation(ctx context.Context, c *requestAction, key string) bool {
+	backend, ok := r.backend.(simBackend)
+	if !ok || key == "" || c.operation != "RotateKeyOnDemand" {
+		return false
+	}
+	isRotating := func(m control.KeyState) bool { return m.Known && m.Shared.Pending != "" }
+	hasDelay := slices.ContainsFunc(r.activeFaults(ctx), isDelay)
+	return hasDelay && slices.ContainsFunc(backend.Members(ctx, key), isRotating)
+}
+
 // A handoff is a successful UpdatePrimaryRegion between two Regions that reached each other at the time.
 type handoff struct {
 	request caveat.Request
@@ -100,6 +115,7 @@ func (r *runner) noteAbortedHandoffs(ctx context.Context) {
 		members := backend.Members(ctx, h.key)
 		source := members[slices.Index(r.backend.Regions(), h.request.Region)]
 		switch {
+		case !source.Known:
 		case source.Shared.Handoff != "":
 			unfinished = append(unfinished, h)
 		case source.Shared.Primary == source.Region:
@@ -136,9 +152,10 @@ func (r *runner) dependsOnTiming(ctx context.Context, c condition) bool {
 
 // isSlowed reports whether a delay or a lag profile is active. The end of replication then depends on exact timing.
 func (r *runner) isSlowed(ctx context.Context) bool {
-	isDelay := func(f fault.Rule) bool { return f.Kind == fault.Delay }
 	return slices.ContainsFunc(r.activeFaults(ctx), isDelay) || (r.lagSet && !r.lag.Instant())
 }
+
+func isDelay(f fault.Rule) bool { return f.Kind == fault.Delay }
 
 // activeFaults returns the network faults of sim.
 func (r *runner) activeFaults(ctx context.Context) []fault.Rule {

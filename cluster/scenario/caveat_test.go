@@ -49,6 +49,7 @@ func TestCaveats(t *testing.T) {
 		"almost too stale":       {nodes + "isolate $f\nwait 8500ms\n" + bounded, "its limit"},
 		"stale by an estimate":   {nodes + "isolate $f\nwait 7500ms\ncheck $f silent\n" + bounded, "its limit"},
 		"immediate failure":      {nodes + "isolate $f\nwait 7s\n" + decrypt + " with bounded=9000\n" + bounded + "\nexpect KeyState = Enabled", none},
+		"gateway after a lease":  {loseQuorum + describe + "\n" + describe + " with eventual", "its limit"},
 		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", none},
 		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded + "\nexpect KeyState = Enabled", none},
 
@@ -71,6 +72,7 @@ func TestCaveats(t *testing.T) {
 
 		"failed write":             {loseQuorum + failedWrite + describe, "the failed DisableKey in line"},
 		"write after a lease wait": {nodes + "partition $l $f\nin $l CreateKey\nask in $f DisableKey KeyId=$k\nheal\n" + describe, "the failed"},
+		"write after one second":   {nodes + "isolate $f\nwait 1s\nask in $f DisableKey KeyId=$k\nheal\n" + describe, "the failed"},
 		"late failed write":        {loseQuorum + "wait 2s\n" + failedWrite + describe, none},
 		"isolated leader":          {nodes + "isolate $l\n" + failedWrite + describe, none},
 		"overtaken write":          {loseQuorum + failedWrite + "in $l EnableKey KeyId=$k\n" + describe, "the failed"},

@@ -272,15 +272,15 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 	case x.usesLease():
 		if elapsed < lease.Length {
 			caveat.Report(ctx, caveat.Lease)
-			return // a real node responds at once
+			n.triedLease = true
+			return // a real node usually responds at once
 		}
 		if n.region.leader() == nil && elapsed < lease.Length+stepDownTime { // the last leader may have renewed it
 			caveat.Report(ctx, caveat.Lease)
 		}
 	case x.kind == kmsapi.Mutation:
-		// An earlier write may have waited for this node's lease, which takes real nodes a little less than its length.
-		isRecent := w.time()-n.lostAt < lease.Length && elapsed <= lease.Length
-		if isRecent && !n.awaitsLeases() {
+		mayForward := elapsed <= lease.Length && n.region.leader() != nil // a real node may still know its leader
+		if (elapsed < lease.Length || mayForward) && !n.awaitsLeases() {
 			caveat.Report(ctx, caveat.LateWrite)
 		}
 	case x.needsLeader(), !limited:
@@ -292,7 +292,7 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 		if elapsed >= limit && elapsed < limit+slack {
 			caveat.Report(ctx, caveat.Staleness)
 		}
-	case elapsed > limit-stalenessSlack:
+	case elapsed > limit-stalenessSlack, x.Node == "" && n.triedLease:
 		caveat.Report(ctx, caveat.Staleness)
 	}
 

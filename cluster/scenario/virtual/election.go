@@ -83,6 +83,7 @@ func (n *node) follow(leader *node, wasLeader bool) {
 	if n.following && !following {
 		n.lostAt, n.realLostAt = w.time(), w.realTime()
 		n.led = wasLeader
+		n.triedLease = false
 	}
 	n.following = following
 	n.caughtUp = n.caughtUp || following

@@ -52,6 +52,13 @@ func TestCaveats(t *testing.T) {
 		"gateway after a lease":  {loseQuorum + describe + "\n" + describe + " with eventual", "its limit"},
 		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", none},
 		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded + "\nexpect KeyState = Enabled", none},
+		"bound of zero":          {nodes + "isolate $f\nin $f ListKeys with bounded=0\nexpect unavailable", none},
+		"clock advance":          {nodes + "isolate $f\nclock advance 1d\nask in $f ListKeys with bounded=3000", "its limit"},
+		"stale before the clock": {nodes + "isolate $f\nwait 9s\nclock advance 1d\nask in $f ListKeys with bounded=3000", none},
+		"usual election":         {nodes + "isolate $l\nsave $n = us-east-1/leader\nin $l ListKeys with bounded=1900", none},
+		"restarts elsewhere":     {nodes + "isolate $f\nkill eu-west-1\nstart eu-west-1\nin $f ListKeys with bounded=1900", none},
+		"unready node elsewhere": {nodes + "kill eu-west-1\nstart eu-west-1/1\nisolate $f\nask in eu-west-1/1 ListKeys\n" +
+			"in $f ListKeys with bounded=1900", none},
 
 		"election":                 {nodes + "isolate $l\nask us-east-1/leader is leader", "no leader yet"},
 		"rejection in an election": {nodes + "in $l DisableKey KeyId=$k\nisolate $l\n" + decrypt + " with session", "no leader yet"},
@@ -102,6 +109,7 @@ func TestCaveats(t *testing.T) {
 		"one blocked direction":    {replicated + "partition us-east-1 -> eu-west-1\n" + rotate + isBehind, none},
 		"duplicates":               {replicated + "duplicate us-east-1 eu-west-1 1\n" + rotate + "ask converged", "no time passes"},
 		"paused replication":       {replicated + "sync pause eu-west-1\n" + rotate + isBehind, none},
+		"isolated follower":        {"nodes 3\n" + replicated + "isolate us-east-1/follower\n" + rotate + isBehind, "no time passes"},
 		"slow link":                {replicated + "delay us-east-1 eu-west-1 2s\n" + rotate + isBehind, "no time passes"},
 		"blocked convergence":      {multi + "isolate eu-west-1\n" + replicate + "ask converged", none},
 	} {

@@ -63,6 +63,13 @@ heal us-east-1/leader,us-east-1/follower us-east-1`)
 	}
 }
 
+func TestHealRejectsNodeAtBothEnds(t *testing.T) {
+	report, out := runSimulated(t, fiveNodes+"save $a = us-east-1/1\nheal $a,us-east-1/2 us-east-1/1,us-east-1/3")
+	if report.Verdict == scenario.Passed || !strings.Contains(out.String(), "at both ends") {
+		t.Errorf("got the verdict %v, want an error about the ends:\n%s", report.Verdict, out)
+	}
+}
+
 func TestListNeedsTheFeaturesOfAllItsLinks(t *testing.T) {
 	s, err := scenario.Parse("test", "title t\nnodes 3\npartition eu-west-1,us-east-1/1 us-east-1")
 	if err != nil {

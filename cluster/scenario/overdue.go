@@ -237,9 +237,16 @@ func (r *runner) trackOverdueUpdates(ctx context.Context, key string) (overdue [
 // linkWorks reports whether nothing delays replication over a link.
 func (r *runner) linkWorks(status view.Status, l regionLink) bool {
 	isEnd := func(region string) bool { return region == l.from || region == l.to }
+	// Only leaders replicate, so the fault of another node does not matter.
+	regionLedBy := func(place string) string {
+		i := slices.IndexFunc(status.Regions, func(s view.RegionStatus) bool { return s.Leader == place })
+		if i < 0 {
+			return place
+		}
+		return status.Regions[i].Region
+	}
 	hasFault := slices.ContainsFunc(status.Faults, func(f fault.Rule) bool {
-		a, _, _ := strings.Cut(f.A, "/")
-		b, _, _ := strings.Cut(f.B, "/")
+		a, b := regionLedBy(f.A), regionLedBy(f.B)
 		covers := l == regionLink{a, b} || (!f.OneWay && l == regionLink{b, a})
 		return covers && f.Kind != fault.Duplicate
 	})

@@ -26,8 +26,9 @@ const (
 	stepDownTime       = 500 * time.Millisecond // until a leader notices that it has lost its majority
 	clientTimeout      = 15 * time.Second       // until a scenario gives up on a paused node
 	maxCryptoStaleness = 5 * time.Second        // until a node without a leader rejects cryptographic operations
-	electionTime       = 2 * time.Second        // to elect a leader, or to find one again
-	failoverTime       = 200 * time.Millisecond // to replace a leader whose process has exited
+	electionTime       = 2 * time.Second        // at most, to elect a leader, or to find one again
+	usualElectionTime  = 1200 * time.Millisecond
+	failoverTime       = 200 * time.Millisecond // to replace a leader whose process has exited, or to start a Region
 	stalenessSlack     = 800 * time.Millisecond // by how much timers move a limit on staleness, either way
 
 	// handshakeTrips is how many one-way trips it takes to connect two Regions, and then to create a replica.
@@ -54,7 +55,8 @@ func (n *node) isTooStale(op *kmsapi.Operation, level string) bool {
 	}
 	x := exchange{Call: world.Call{Node: n.name}, kind: op.Kind, want: want}
 	limit, limited := n.stalenessLimit(x)
-	return x.allowsStale() && limited && n.region.world.time()-n.lostAt <= limit && n.timeWithoutLeader() > limit
+	exceeded := n.timeWithoutLeader() > limit || limit == 0 // on real nodes, some time has always passed
+	return x.allowsStale() && limited && n.region.world.time()-n.lostAt <= limit && exceeded
 }
 
 // passesReadBarrier reports whether a real node could confirm that it is up to date. Under a one-way partition that
@@ -120,9 +122,34 @@ func (w *World) noteTimeout(c world.Call, d time.Duration) {
 
 // noteElection notes when real nodes would have replaced the Region's current leader, or its lack of one.
 func (s *simRegion) noteElection() {
-	s.realElectedAt = s.world.realTime() + electionTime
+	now := s.world.realTime()
+	s.realElectedAt, s.usuallyElectedAt = now+electionTime, now+usualElectionTime
 	if old := s.leader(); old != nil && old.down {
-		s.realElectedAt = s.world.realTime() + failoverTime
+		s.realElectedAt, s.usuallyElectedAt = now+failoverTime, now+failoverTime
+	}
+}
+
+// awaitElection notes that the current step would wait for the Region's leader, but for no longer than limit. It
+// counts the usual time, because an overestimate would fail reads that real nodes serve.
+func (s *simRegion) awaitElection(limit time.Duration) {
+	w := s.world
+	w.waitUntil(min(s.usuallyElectedAt, w.realTime()+limit))
+	s.realElectedAt = min(s.realElectedAt, w.realTime())
+}
+
+// discountIdle notes that a clock advance has spent d of virtual time on waiting, which real nodes do not. It leaves
+// a node without a leader enough time to have noticed that.
+func (w *World) discountIdle(d time.Duration) {
+	lacksLeader := func(s *simRegion) bool { return s.leader() == nil }
+	if slices.ContainsFunc(w.regions, lacksLeader) { // a real advance waits for it
+		return
+	}
+	for _, s := range w.regions {
+		for _, n := range s.nodes {
+			if !n.following {
+				n.realLostAt += min(d, max(n.timeWithoutLeader()-electionTime, 0))
+			}
+		}
 	}
 }
 
@@ -179,6 +206,8 @@ func (n *node) timeToFail(x exchange) time.Duration {
 	leader := n.region.leader()
 	knowsLeader := leader != nil && leader.dials(n)
 	switch {
+	case !n.caughtUp && x.Node != "":
+		return 0
 	case knowsLeader && (x.needsLeader() || exceedsBound):
 		return forwardTimeout
 	case x.needsLeader(), x.usesLease(), x.Node == "", exceedsBound:
@@ -252,7 +281,7 @@ func (n *node) reportWithLeader(ctx context.Context, x exchange) {
 	}
 
 	if x.needsLeader() {
-		w.waitUntil(s.realElectedAt)
+		s.awaitElection(electionTime)
 	}
 	if x.kind == kmsapi.Mutation { // the leader waits for the leases of the nodes that it cannot reach
 		for _, other := range s.nodes {
@@ -284,6 +313,9 @@ func (n *node) reportWithoutLeader(ctx context.Context, x exchange) {
 			caveat.Report(ctx, caveat.LateWrite)
 		}
 	case x.needsLeader(), !limited:
+	case x.failed && elapsed <= limit && w.time()-n.lostAt > limit: // see discountIdle
+		caveat.Report(ctx, caveat.Staleness)
+		return // a real node responds at once
 	case x.failed:
 		slack := stalenessSlack
 		if w.time()-n.lostAt < limit { // only the estimate exceeds the limit

@@ -50,7 +50,7 @@ func (w *World) ConfirmedLeader(ctx context.Context, region string) (name string
 		return "", 0
 	}
 	if caveat.From(ctx) == nil { // unlike a question, any other step waits for the leader
-		w.waitUntil(s.realElectedAt)
+		s.awaitElection(electionTime)
 	}
 	return s.leaderName(), 0
 }

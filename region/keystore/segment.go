@@ -16,8 +16,14 @@ type Segment struct {
 	Behind eventlog.Link // the record preceding the segment
 	Last   eventlog.Link
 	At     int64 // Region time of the segment's last record
-	view   *View
+	view   rowScanner
 	header Meta
+}
+
+// rowScanner is the part of a [View] that a Segment reads. With a *View, node.Config would refer to Pebble's types,
+// and the compiler would instantiate Pebble's generic code again in every package that uses it.
+type rowScanner interface {
+	between(lower, upper []byte) iter.Seq2[[]byte, []byte]
 }
 
 // OldestRecordTime returns the Region time of the oldest retained log record, in Unix milliseconds.

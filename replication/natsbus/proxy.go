@@ -68,8 +68,8 @@ func (s *Server) proxy(client net.Conn, settings *tls.Config) {
 	}()
 
 	if secure, ok := stream.(*tls.Conn); ok {
-		if err := secure.Handshake(); err != nil {
-			s.logHandshakeError(err)
+		succeeded := s.handshake(secure, fromClient)
+		if !succeeded {
 			return
 		}
 	}
@@ -82,14 +82,19 @@ func (s *Server) proxy(client net.Conn, settings *tls.Config) {
 	_, _ = io.Copy(server, stream)
 }
 
-// logHandshakeError logs as NATS does: a warning, unless the client was a probe that never started TLS, or too slow.
-func (s *Server) logHandshakeError(err error) {
-	header, isHeader := errors.AsType[tls.RecordHeaderError](err)
-	notTLS := isHeader && header.Conn != nil
-	if notTLS || errors.Is(err, net.ErrClosed) { // the proxy closes a client that exceeds the time to log in
-		return
+// handshake reports whether the TLS handshake succeeds. As NATS does, it logs a failure, unless the client was a probe
+// that never started TLS, or too slow.
+func (s *Server) handshake(secure *tls.Conn, fromClient *bufio.Reader) bool {
+	const handshakeRecord = 0x16
+	first, err := fromClient.Peek(1)
+	if err != nil || first[0] != handshakeRecord {
+		return false
 	}
-	s.log.Errorf("TLS handshake error: %v", err)
+	err = secure.Handshake()
+	if err != nil && !errors.Is(err, net.ErrClosed) { // the proxy closes a client that exceeds the time to log in
+		s.log.Errorf("TLS handshake error: %v", err)
+	}
+	return err == nil
 }
 
 // speaksFirst reports whether client sends anything within greetingDelay. It leaves the bytes in fromClient.

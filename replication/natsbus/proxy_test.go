@@ -153,6 +153,9 @@ func TestListenerLogsFailedHandshakes(t *testing.T) {
 			}
 			_, _ = io.ReadAll(conn) // waits until the server disconnects
 		}
+		closed := dial()
+		wantInfo(t, closed)
+		closed.Close()
 		synctest.Wait()
 		if strings.Contains(log.String(), "handshake") {
 			t.Errorf("a client that never started TLS caused a warning:\n%s", &log)

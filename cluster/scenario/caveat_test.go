@@ -67,13 +67,15 @@ func TestCaveats(t *testing.T) {
 		"saved new leader":         {nodes + "isolate $l\nsave $l = us-east-1/leader\nask $l is leader", none},
 		"finished failover":        {nodes + "kill $l\nwait 1s\nask us-east-1/leader is leader", none},
 
-		"catching up":       {nodes + "isolate $f\nin $l DisableKey KeyId=$k\nheal\n" + decrypt + " with eventual", "behind"},
-		"stale before heal": {nodes + "isolate $f\nwait 6s\nheal\n" + decrypt + " with eventual", "behind"},
-		"nothing missed":    {nodes + "isolate $f\nheal\n" + decrypt + " with eventual", none},
-		"expiring fault":    {nodes + "isolate $f --for 2s\nask $f answers", "may expire"},
-		"fault that lasts":  {nodes + "isolate $f --for 9s\nask $f answers", none},
-		"first connection":  {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait 2s\n" + inEurope, "connecting"},
-		"awaited handshake": {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait until converged\n" + inEurope, none},
+		"catching up":                {nodes + "isolate $f\nin $l DisableKey KeyId=$k\nheal\n" + decrypt + " with eventual", "behind"},
+		"stale before heal":          {nodes + "isolate $f\nwait 6s\nheal\n" + decrypt + " with eventual", "behind"},
+		"nothing missed":             {nodes + "isolate $f\nheal\n" + decrypt + " with eventual", none},
+		"expiring fault":             {nodes + "isolate $f --for 2s\nask $f answers", "may expire"},
+		"write in an expiring fault": {nodes + "isolate $f --for 4s\nin $l CreateKey\nin $f DisableKey KeyId=$k with session\nexpect unavailable", none},
+		"expiry at the timeout":      {nodes + "isolate $f --for 6s\nin $l CreateKey\nin $f ListKeys with session\nexpect unavailable", none},
+		"fault that lasts":           {nodes + "isolate $f --for 9s\nask $f answers", none},
+		"first connection":           {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait 2s\n" + inEurope, "connecting"},
+		"awaited handshake":          {multi + "delay us-east-1 eu-west-1 200ms\n" + replicate + "wait until converged\n" + inEurope, none},
 
 		"unnoticed partition": {replicated + "partition us-east-1 eu-west-1\nask converged", "another point of their replication"},
 

@@ -77,12 +77,13 @@ func (n *node) awaitExpiry(c world.Call) bool {
 	}
 
 	x := exchange{Call: c, kind: op.Kind, want: want}
-	if !n.lacksSession(x) && !n.isTooStale(op, c.Consistency) {
+	onlyStale := n.lacksSession(x) || n.isTooStale(op, c.Consistency)
+	if x.needsLeader() || !onlyStale {
 		return false
 	}
 
 	expiry, expires := n.realExpiry(s.leader())
-	if !expires || expiry > w.realTime()+n.timeToFail(x) {
+	if !expires || expiry >= w.realTime()+n.timeToFail(x) {
 		return false
 	}
 	w.waitUntil(expiry)

@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -20,8 +19,8 @@ var StartCluster func(t *testing.T, p *Proxy) Nodes
 // Nodes is the cluster that StartCluster starts.
 type Nodes interface {
 	Client() *client.Client
-	Start(ctx context.Context, names ...string) error
-	Stop(ctx context.Context, names ...string) error
+	Start(name string)
+	Stop(name string)
 }
 
 // withRealKMS runs test in virtual time, with a gateway and real nodes in place of fakeKMS.

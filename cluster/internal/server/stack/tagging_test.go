@@ -153,9 +153,7 @@ func TestTaggingErrors(t *testing.T) {
 		wantError(`GetResources {"PaginationToken":"meridian-x"}`, "InvalidParameterException")
 		wantError(`GetResources {"TagFilters":7}`, "InvalidParameterException")
 
-		if err := s.proxy.cluster.(*fixture).Stop(t.Context(), "us-east-1/1"); err != nil {
-			t.Fatal(err)
-		}
+		s.proxy.cluster.(*fixture).Stop("us-east-1/1")
 		wantError(`GetResources {}`, "InternalServiceException")
 		wantError(`GetResources {"ResourceTypeFilters":["s3"]}`, "")
 	})
@@ -166,15 +164,14 @@ func TestGetResourcesWaitsForLeader(t *testing.T) {
 	s.withRealKMS(func(t *testing.T) {
 		key := s.taggedKey("us-east-1", "a=b")
 		nodes := s.proxy.cluster.(*fixture)
-		if err := nodes.Stop(t.Context(), "us-east-1/1"); err != nil {
-			t.Fatal(err)
-		}
-		started := make(chan error)
-		time.AfterFunc(time.Second, func() { started <- nodes.Start(t.Context(), "us-east-1/1") })
+		nodes.Stop("us-east-1/1")
+		started := make(chan struct{})
+		time.AfterFunc(time.Second, func() {
+			nodes.Start("us-east-1/1")
+			close(started)
+		})
 		w := s.send("tagging GetResources {}")
-		if err := <-started; err != nil {
-			t.Fatal(err)
-		}
+		<-started
 		if !strings.Contains(w.Body.String(), key) {
 			t.Errorf("got %s, want the key %s", w.Body, key)
 		}
@@ -241,9 +238,7 @@ func TestTaggingReportsKeysAsFailures(t *testing.T) {
 			map[string]string{east: "kms:TagResource", west: "kms:TagResource", missingKey: "Backend"})
 		expect("UntagResources", []string{east, east}, "", map[string]string{east: "kms:UntagResource"})
 
-		if err := s.proxy.cluster.(*fixture).Stop(t.Context(), "eu-west-1/1"); err != nil {
-			t.Fatal(err)
-		}
+		s.proxy.cluster.(*fixture).Stop("eu-west-1/1")
 		expect("TagResources", []string{east, west, missingKey}, `{"ResourceARNList":["`+missingKey+`"],"Tags":7}`,
 			map[string]string{east: "InvalidParameterException", west: "InternalServiceException", missingKey: "Backend"})
 	})

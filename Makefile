@@ -115,7 +115,7 @@ soak: ## run what must also pass before a release: mutants, the model checker, f
 	$(MAKE) --no-print-directory --keep-going modelcheck mutants $(if $(filter 0,$(FUZZ_TIME)),,fuzz) \
 		sim answers search linear lasting || status=1; \
 	for run in $$(seq $(REPEATS)); do \
-		GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test || status=1; \
+		GOFLAGS="$$GOFLAGS -count=1" $(MAKE) --no-print-directory test ALL_TESTS=1 || status=1; \
 	done; \
 	exit $$status
 

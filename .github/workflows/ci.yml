@@ -121,7 +121,7 @@ jobs:
         with:
           version: "1.27"
           cache: next-go
-      - run: make test replay TEST_TIMEOUT=20m
+      - run: make test replay ALL_TESTS=1 TEST_TIMEOUT=20m
         env:
           GOFLAGS: -count=1 # the restored cache also holds test results
 
@@ -139,7 +139,7 @@ jobs:
           ./scripts/cluster.sh up --detach
           bin/meridian status
           bin/meridian down --purge
-      - run: make test TEST_TIMEOUT=20m
+      - run: GOTMPDIR=$(scripts/testdir.sh) make test ALL_TESTS=1 TEST_TIMEOUT=20m
         env:
           GOFLAGS: -count=1
 

@@ -84,6 +84,7 @@ func (f *shreddedFamily) wantDeletable() {
 }
 
 func TestRestoredReplicaFetchesShreddedMaterial(t *testing.T) {
+	sizetest.Slow(t)
 	withFamily(t, []string{east, west}, func(f *shreddedFamily) {
 		f.user(east).Replicate(f.key, f.user(west))
 		backups := []string{f.backup(east), f.backup(west)}

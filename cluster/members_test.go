@@ -221,6 +221,7 @@ func TestReadReplica(t *testing.T) {
 }
 
 func TestAddAndRemoveErrors(t *testing.T) {
+	sizetest.Slow(t)
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		add := func(place string) error { return second(c.Add(t.Context(), place, false)) }
 		remove := func(name string) error { return second(c.Remove(t.Context(), name, false)) }

@@ -172,6 +172,7 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 // TestCopiedDataDirectoryKeepsLaterKeys starts an old copy of a data directory, which has the same
 // cluster ID. Its key ring must not replace the one that the original saved later.
 func TestCopiedDataDirectoryKeepsLaterKeys(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		rings := t.TempDir()
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{

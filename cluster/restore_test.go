@@ -45,6 +45,7 @@ func destroyKey(t *testing.T, c *bubbletest.Cluster, region, key string) {
 // TestPruneLeavesRingWithoutIndex uses a ring directory as earlier releases wrote it, which has no
 // material index, so nothing shows which leaf the deleted key has there.
 func TestPruneLeavesRingWithoutIndex(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
@@ -147,6 +148,7 @@ func TestRestoreKeepsSettings(t *testing.T) {
 }
 
 func TestRestoreWarnsOfOmittedReadReplicas(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{

@@ -71,6 +71,7 @@ func (p *promotion) wantRejoined(regions ...string) {
 }
 
 func TestForcePromoteReachesOmittedReplicas(t *testing.T) {
+	sizetest.Slow(t)
 	withPromotion(t, []string{thirdRegion, fourthRegion}, func(p *promotion) {
 		p.partition(east, west)
 		p.replicate(thirdRegion)
@@ -83,6 +84,7 @@ func TestForcePromoteReachesOmittedReplicas(t *testing.T) {
 }
 
 func TestForcePromoteReachesReplicaAfterRestart(t *testing.T) {
+	sizetest.Slow(t)
 	withPromotion(t, []string{thirdRegion}, func(p *promotion) {
 		ctx := p.t.Context()
 		p.partition(east, west)

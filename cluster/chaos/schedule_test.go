@@ -55,6 +55,7 @@ func TestSeedIsDeterministic(t *testing.T) {
 // TestSeedsKeepReleasedSchedules compares 100 seeds with a digest of the faults that a release printed for them,
 // with `chaos --print` and then with `--faults all`.
 func TestSeedsKeepReleasedSchedules(t *testing.T) {
+	sizetest.Slow(t)
 	const released = "7c96772aec3d28e7ef5771c963a3b4a343e93c8c1697ccaa55267b3683bf377a"
 	digest := sha256.New()
 	for seed := uint64(1); seed <= 100; seed++ {

@@ -23,6 +23,7 @@ import (
 
 // TestScenarioCommandsAreValid checks that every command suggested by a built-in scenario parses.
 func TestScenarioCommandsAreValid(t *testing.T) {
+	sizetest.Slow(t)
 	library, err := scenario.Library()
 	if err != nil {
 		t.Fatal(err)

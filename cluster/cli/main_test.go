@@ -16,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 )
@@ -45,8 +46,11 @@ func TestTranscripts(t *testing.T) {
 		UpdateScripts:       *update,
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
-		Cmds:                map[string]func(*testscript.TestScript, bool, []string){"exit": exit, "next": next, "waitfor": waitFor},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"exit": exit, "next": next, "slow": slow, "waitfor": waitFor,
+		},
 		Setup: func(e *testscript.Env) error {
+			e.Values[testKey{}] = e.T()
 			port := clustertest.FreePort(e.T().(testing.TB), 2, 2)
 			e.Setenv("PORT", strconv.Itoa(port))
 			e.Setenv("OTHERPORT", strconv.Itoa(port+50))           // in the same reserved port block, for testing a port change
@@ -58,6 +62,14 @@ func TestTranscripts(t *testing.T) {
 			return nil
 		},
 	})
+}
+
+// testKey is the key of a transcript's test among its values.
+type testKey struct{}
+
+// slow marks a transcript with sizetest.Slow.
+func slow(ts *testscript.TestScript, _ bool, _ []string) {
+	sizetest.Slow(ts.Value(testKey{}).(testing.TB))
 }
 
 // exit implements the script command "exit CODE COMMAND...", which runs COMMAND and checks its exit

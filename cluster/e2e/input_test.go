@@ -7,11 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestBadInput sends malformed requests. Each must get a clear error, and no process may crash.
 func TestBadInput(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := start(t, []string{east, west}, nodes)
 	pids := c.pids(t)

@@ -9,12 +9,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestShare shares a key with another account, which can list and use it until the share is
 // revoked.
 func TestShare(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	c := serve(t)
 	owner := c.retryingClient(east)

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -179,6 +180,7 @@ func TestCheckOfNothingFails(t *testing.T) {
 }
 
 func TestFailuresKeepEvidence(t *testing.T) {
+	sizetest.Slow(t)
 	const node = east + "/1"
 	cluster := kmstest.Start(t, kmstest.Nodes(1), kmstest.Regions(east))
 	server, err := frontdoor.FetchOverviewAt(t.Context(), cluster.URL)

@@ -25,6 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/throttle"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -45,6 +46,7 @@ var parsers = map[string]func(text []byte) (any, error){
 
 // Each release's configuration files must still parse, and its scenario must still pass.
 func TestReleasedConfigFilesParse(t *testing.T) {
+	sizetest.Slow(t)
 	forEachRelease(t, func(t *testing.T, releaseDir string) {
 		for name, read := range parsers {
 			text, err := os.ReadFile(filepath.Join(releaseDir, name))

@@ -92,6 +92,7 @@ func TestUpgradeShredsOwnKeyRings(t *testing.T) {
 
 // The older copy lacks a key that a later backup has.
 func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
+	sizetest.Slow(t)
 	upgrade(t, inheritedRings, "older", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
 		destroyKey(t, c, key)

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -37,6 +38,7 @@ func slowLog(d time.Duration) func(string) time.Duration {
 }
 
 func TestReplicateKeyWaitsForReplica(t *testing.T) {
+	sizetest.Slow(t)
 	const ms = time.Millisecond
 	lagOf := func(class lagprofile.Class) lagprofile.Profile {
 		return lagprofile.Profile{Classes: map[lagprofile.Class]lagprofile.Dist{class: lagprofile.Fixed(500 * ms)}}

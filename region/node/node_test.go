@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -63,6 +64,7 @@ func TestEveryNodeServesRequests(t *testing.T) {
 // TestFastFailover checks that after the leader is stopped or killed, a new leader takes over
 // before Raft's election timeout.
 func TestFastFailover(t *testing.T) {
+	sizetest.Slow(t)
 	for what, end := range map[string]func(*nodetest.Cluster, string){"stopped": (*nodetest.Cluster).Stop, "killed": (*nodetest.Cluster).Kill} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

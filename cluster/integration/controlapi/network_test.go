@@ -83,6 +83,7 @@ func TestListIsInjectedWholeOrNotAtAll(t *testing.T) {
 }
 
 func TestListThatOverfillsTheTableInjectsNothing(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 3}})
 		var others []fault.Rule

@@ -54,6 +54,7 @@ func TestOnlyActiveRulesAreFaults(t *testing.T) {
 }
 
 func TestOutageEndsHoweverTheRegionStarts(t *testing.T) {
+	sizetest.Slow(t)
 	withServe(t, bubbletest.Options{}, func(t *testing.T, c *bubbletest.Cluster, a api) {
 		for name, start := range map[string]func(){
 			"another process": func() { kmstest.OK(t, c.Start(t.Context(), west+"/1")) },

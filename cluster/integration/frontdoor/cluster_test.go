@@ -25,6 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -48,6 +49,7 @@ func (slowGenerator) Generate(ctx context.Context, _, spec string) (primitive.Ma
 // TestSlowKeyGeneration checks that a 20-second RSA key generation succeeds on the first attempt
 // through any node.
 func TestSlowKeyGeneration(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{
 			Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3}, Change: func(c *node.Config) { c.Generator = slowGenerator{} },

@@ -31,6 +31,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/inject"
@@ -138,6 +139,7 @@ func TestInjectedErrors(t *testing.T) {
 }
 
 func TestRetryAfterLostResponseIsNewRequest(t *testing.T) {
+	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaultFixture(t, cluster.Options{Nodes: 3}, nil)
 		for i := range 3 { // reach each node, so that followers forward the directive

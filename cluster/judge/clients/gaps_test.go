@@ -8,9 +8,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestDeletionDateFitsItsPeriod(t *testing.T) {
+	sizetest.Slow(t)
 	scheduleAfter := func(d time.Duration, region string) func(server) {
 		return func(s server) {
 			key, _ := s.create(input{"MultiRegion": region == west})

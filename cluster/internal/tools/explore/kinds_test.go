@@ -220,6 +220,7 @@ func TestUnreachedFaultIsTriedAgain(t *testing.T) {
 }
 
 func TestSearchWithoutFaultsIsInconclusive(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	r, err := Explore(t.Context(), pairOptions(t, "round-trip", "fixed", ShortPage))
 	must(t, err)

@@ -268,6 +268,7 @@ func TestUnusedKeysAreCompared(t *testing.T) {
 
 // The audit log and the event log, which holds key usage, stay as they are.
 func TestCheckLeavesNoTrace(t *testing.T) {
+	sizetest.Slow(t)
 	inCluster(t, nil, func(f *fixture) {
 		id := f.keyWith(direct, direct)
 		traces := func() (n uint64) {

@@ -14,14 +14,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestRelease packages the test binary twice, in place of meridian, and checks that the archives
 // are identical and complete.
 func TestRelease(t *testing.T) {
-	sizetest.Slow(t)
 	binary, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/attestation/attestationtest"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -95,7 +94,6 @@ func (tc testCase) do(t *testing.T, fx *fixture) {
 
 // TestSDK runs the suite and checks its coverage of the KMS service model.
 func TestSDK(t *testing.T) {
-	sizetest.Slow(t)
 	fx := newFixture(t)
 	t.Run("parallel", func(t *testing.T) {
 		for _, p := range testCases() {

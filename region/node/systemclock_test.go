@@ -253,6 +253,7 @@ func TestSleepBesidePausedMachine(t *testing.T) {
 		others := slices.DeleteFunc(names, func(name string) bool { return name == woken })
 		down, paused := others[0], others[1]
 		c.Stop(down)
+		synctest.Wait() // a clock sample that is due now would otherwise see the change, and the leader would hand over
 		clocks.Delete(woken)
 
 		created, err := c.Client(woken).CreateKey(t.Context(), nil, noRetry)
@@ -288,6 +289,7 @@ func TestShortSleepsBesidePausedMachine(t *testing.T) {
 		c.Stop(down)
 		clocks.Store(woken, -4*time.Minute)
 		time.Sleep(3 * time.Second)
+		synctest.Wait() // a clock sample that is due now would otherwise see the change, and the leader would hand over
 		clocks.Delete(woken)
 
 		created, err := c.Client(woken).CreateKey(t.Context(), nil, noRetry)

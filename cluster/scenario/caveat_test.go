@@ -79,6 +79,11 @@ func TestCaveats(t *testing.T) {
 
 		"unnoticed partition": {replicated + "partition us-east-1 eu-west-1\nask converged", "another point of their replication"},
 
+		"session in a lasting fault": {nodes + "isolate $f\nin $l CreateKey\nin $f ListKeys with session\nexpect unavailable", none},
+		"write awaits the election":  {nodes + "isolate $l\nin $f CreateKey\nask us-east-1/leader is leader", none},
+		"lease of an earlier outage": {loseQuorum + describe + "\nstart us-east-1\nwait 3s\n" +
+			"kill us-east-1/follower\nkill us-east-1/follower\n" + describe + " with eventual", none},
+
 		"failed write":             {loseQuorum + failedWrite + describe, "the failed DisableKey in line"},
 		"write after a lease wait": {nodes + "partition $l $f\nin $l CreateKey\nask in $f DisableKey KeyId=$k\nheal\n" + describe, "the failed"},
 		"write after one second":   {nodes + "isolate $f\nwait 1s\nask in $f DisableKey KeyId=$k\nheal\n" + describe, "the failed"},

@@ -170,3 +170,28 @@ restart us-east-1/follower`)
 		t.Errorf("script (-want +got):\n%s", diff)
 	}
 }
+
+// TestLeaderNeedNotAcceptConnections has one-way partitions that leave real nodes a leader which sim does not elect.
+// The reads that this leader serves must not fail on sim.
+func TestLeaderNeedNotAcceptConnections(t *testing.T) {
+	const (
+		start       = "nodes 3\n" + withCiphertext + "save $l = us-east-1/leader\n"
+		oneDialer   = start + "partition us-east-1/1 -> us-east-1\npartition us-east-1/2 -> us-east-1\n"
+		decrypt     = " Decrypt CiphertextBlob=$c with eventual\n"
+		unavailable = "expect unavailable\n"
+	)
+	for name, steps := range map[string]string{
+		"gateway": oneDialer + "wait 3s\nin us-east-1" + decrypt,
+		"timeout": oneDialer + "wait 3s\nask in us-east-1 CreateKey\nin us-east-1/3" + decrypt,
+		"former leader": start + "partition us-east-1 -> $l\nsave $n = us-east-1/leader\n" +
+			"wait 4500ms\nin $l" + decrypt,
+		"no dialer": oneDialer + "partition us-east-1/3 -> us-east-1\nwait 3s\nin us-east-1" + decrypt + unavailable,
+		"former leader that cannot dial": start + "isolate $l\nsave $n = us-east-1/leader\n" +
+			"wait 4500ms\nin $l" + decrypt + unavailable,
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := mustParse(t, steps)
+			runWithResponses(t, s, simulated(t, s, 1))
+		})
+	}
+}

@@ -50,7 +50,7 @@ func (n *node) timeWithoutLeader() time.Duration { return n.region.world.realTim
 // which stands still while requests time out, does not show that yet.
 func (n *node) isTooStale(op *kmsapi.Operation, level string) bool {
 	want, err := region.ParseConsistency(level)
-	if err != nil || n.following || n.passesReadBarrier() {
+	if err != nil || n.following || n.passesReadBarrier() || n.keepsRealLeader() {
 		return false
 	}
 	x := exchange{Call: world.Call{Node: n.name}, kind: op.Kind, want: want}
@@ -64,6 +64,17 @@ func (n *node) isTooStale(op *kmsapi.Operation, level string) bool {
 func (n *node) passesReadBarrier() bool {
 	leader := n.region.leader()
 	return leader != nil && n.dials(leader) && !n.isBehind()
+}
+
+// keepsRealLeader reports whether real nodes could have a leader that serves in n's place, although n follows none.
+// Under one-way partitions, a real leader needs only to connect to a majority, and not the majority to it.
+func (n *node) keepsRealLeader() bool {
+	s := n.region
+	dialsMajority := func(candidate *node) bool { return s.isMajority(candidate.dials) }
+	if s.leader() == nil {
+		return slices.ContainsFunc(s.nodes, dialsMajority)
+	}
+	return n.led && dialsMajority(n)
 }
 
 // awaitExpiry reports whether a real node would hold a read until its partition expires, and then serve the leader's

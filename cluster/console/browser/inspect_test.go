@@ -5,6 +5,7 @@ package browser
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -74,9 +75,16 @@ func (p inspector) post(route string, body any) json.RawMessage {
 // kms sends a KMS request to the first Region and decodes the response into out, unless it is nil.
 func (p inspector) kms(operation string, in map[string]any, out any) {
 	p.Helper()
-	exchange := struct{ Output any }{out}
+	exchange := struct {
+		Status int
+		Answer string
+		Output any
+	}{Output: out}
 	if err := json.Unmarshal(p.post("try", map[string]any{"region": east, "call": operation, "input": in}), &exchange); err != nil {
 		p.Fatal(err)
+	}
+	if exchange.Status >= http.StatusInternalServerError {
+		p.Fatalf("%s failed:\n%s", operation, exchange.Answer)
 	}
 }
 

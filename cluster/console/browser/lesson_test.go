@@ -3,11 +3,13 @@
 package browser
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
 
+	cdp "github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
@@ -162,5 +164,37 @@ func (p *page) use(v visit, selector, key string) {
 	default:
 		p.do("find "+selector, chromedp.WaitEnabled(selector, chromedp.ByQuery))
 		p.press(key)
+	}
+}
+
+// slowLessonList holds up the list of lessons until releaseLessons is called, and counts the requests to play one.
+const slowLessonList = `{
+	const { promise, resolve } = Promise.withResolvers();
+	const send = fetch;
+	globalThis.releaseLessons = resolve;
+	globalThis.plays = 0;
+	globalThis.fetch = async (url, options) => {
+		if (url.includes('/play?')) globalThis.plays++;
+		const response = await send(url, options);
+		if (url.endsWith('/lessons')) await promise;
+		return response;
+	};
+}`
+
+func TestLinkPlaysItsLessonOnce(t *testing.T) {
+	address := startServer(t, "serve")
+	p := open(t, address+"/_meridian/#/overview", 1280, 900)
+	p.do("delay the list of lessons", chromedp.ActionFunc(func(ctx context.Context) error {
+		_, err := cdp.AddScriptToEvaluateOnNewDocument(slowLessonList).Do(ctx)
+		return err
+	}))
+	p.load(address + "/_meridian/?story=one-replicate-key")
+	p.until("its state can be read", exposeState)
+	p.until("several updates have arrived", "(globalThis.updates ??= new Set()).add(state.beats).size > 3")
+
+	p.do("release the list", chromedp.Evaluate("releaseLessons()", nil))
+	p.waitText(caption(east), "has applied CreateKey")
+	if plays := value[int](p, "plays"); plays != 1 {
+		t.Errorf("the page played the lesson %d times, want once", plays)
 	}
 }

@@ -66,7 +66,7 @@ async function follow() {
     try {
       for await (const news of listen(`live?${new URLSearchParams(marks)}`)) {
         silent = 0;
-        if (!state.stories.length) ask('lessons').then((stories) => { draw({ stories }); begin(); });
+        if (!state.stories.length) loadLessons();
         for (const [name, { mark, value, error }] of Object.entries(news)) {
           marks[name] = mark;
           if (value) take[name]?.(value);
@@ -81,6 +81,19 @@ async function follow() {
       else if (Date.now() - silent >= patience) draw({ lost: ['Meridian is not responding.', `There has been no response for ${span(Date.now() - silent)}, so this page is stale. Run \`meridian status\` in a terminal for details.`] });
       await new Promise((done) => { setTimeout(done, 1000); });
     }
+  }
+}
+
+// loadLessons keeps at most one request in flight, because each response would start the lesson of the address.
+let loadingLessons = false;
+async function loadLessons() {
+  if (loadingLessons) return;
+  loadingLessons = true;
+  try {
+    draw({ stories: await ask('lessons') });
+    begin();
+  } finally {
+    loadingLessons = false;
   }
 }
 

@@ -46,6 +46,8 @@ func Closed(conn net.Conn) (closed, known bool) {
 	switch c := conn.(type) {
 	case interface{ Closed() bool }:
 		return c.Closed(), true
+	case interface{ NetConn() net.Conn }:
+		return Closed(c.NetConn())
 	case syscall.Conn:
 		raw, err := c.SyscallConn()
 		return err != nil || raw.Control(func(uintptr) {}) != nil, true

@@ -14,11 +14,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
 // proxiedServer starts a server with TLS on a listener of its own, and returns a function that connects to it.
-func proxiedServer(t *testing.T, silent bool, log io.Writer) (*natsbus.Server, func() net.Conn) {
+func proxiedServer(
+	t *testing.T, silent bool, log io.Writer, options ...func(*tls.Config),
+) (*natsbus.Server, func() net.Conn) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -31,6 +34,10 @@ func proxiedServer(t *testing.T, silent bool, log io.Writer) (*natsbus.Server, f
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	certificate, err := x509.CreateCertificate(nil, template, template, public, private)
 	must(err)
+	settings := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: private}}}
+	for _, option := range options {
+		option(settings)
+	}
 	n := memory()
 	listener, err := n.Listen("127.0.0.1:0")
 	must(err)
@@ -41,7 +48,7 @@ func proxiedServer(t *testing.T, silent bool, log io.Writer) (*natsbus.Server, f
 		Listener: listener,
 		Silent:   silent,
 		Logger:   slog.New(slog.NewTextHandler(log, nil)),
-		TLS:      &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: private}}},
+		TLS:      settings,
 	})
 	must(err)
 	t.Cleanup(server.Close)
@@ -104,6 +111,30 @@ func TestListenerRequiresTLS(t *testing.T) {
 		}
 		if response, _ := io.ReadAll(conn); len(response) > 0 {
 			t.Errorf("a plaintext client got the response %q", response)
+		}
+	})
+}
+
+// TestHandshakeExposesConnectionState checks what trust.Gate needs in order to disconnect a removed node.
+func TestHandshakeExposesConnectionState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		accepted := make(chan net.Conn, 1)
+		_, dial := proxiedServer(t, true, io.Discard, func(settings *tls.Config) {
+			settings.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+				accepted <- hello.Conn
+				return nil, nil
+			}
+		})
+		client := tls.Client(dial(), &tls.Config{InsecureSkipVerify: true})
+		wantInfo(t, client)
+
+		conn := <-accepted
+		if closed, known := network.Closed(conn); closed || !known {
+			t.Errorf("open connection: closed = %t, known = %t", closed, known)
+		}
+		conn.Close()
+		if closed, _ := network.Closed(conn); !closed {
+			t.Error("the closed connection counts as open")
 		}
 	})
 }

@@ -54,3 +54,6 @@ type replayConn struct {
 
 // Read implements net.Conn.
 func (c replayConn) Read(p []byte) (int, error) { return c.from.Read(p) }
+
+// NetConn returns the underlying connection, so that a TLS configuration that tracks c can tell when it has closed.
+func (c replayConn) NetConn() net.Conn { return c.Conn }

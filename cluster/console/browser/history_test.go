@@ -3,10 +3,13 @@
 package browser
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
@@ -67,9 +70,13 @@ func TestTimelineEndsAtItsEdge(t *testing.T) {
 func TestHistoryFollowsNewLeader(t *testing.T) {
 	address, _ := startBinary(t, "up", []string{"us-east-1"}, 3)
 	p := inspector{open(t, address+"/_meridian/#/overview", 1280, 900)}
+	// The request goes to the leader itself, because the gateway can keep using a paused node after the election.
 	showsNewKey := func() {
-		p.until("History has the new key", fmt.Sprintf("state.lines.some((l) => l.key === %q)", p.createKey()))
+		endpoint := value[string](p.page, "state.status.regions.map((r) => r.nodes.find((n) => n.name === r.leader))[0].endpoint")
+		key := createKeyAt(t, endpoint)
+		p.until("History has the new key", fmt.Sprintf("state.lines.some((l) => l.key === %q)", key))
 	}
+	p.until("a node leads", "state.status?.regions[0].leader")
 	showsNewKey()
 
 	for _, fault := range []string{
@@ -84,6 +91,33 @@ func TestHistoryFollowsNewLeader(t *testing.T) {
 		showsNewKey()
 		control(t, address, `POST /heal {"all": true}`)
 	}
+}
+
+// createKeyAt creates a key in the first Region through the given endpoint, and returns its ID.
+func createKeyAt(t *testing.T, endpoint string) string {
+	t.Helper()
+	addr := strings.TrimPrefix(endpoint, "http://")
+	request, err := client.NewSignedRequest(t.Context(), addr, east, "CreateKey", []byte("{}"), client.DevelopmentKey(""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+
+	var body struct {
+		KeyMetadata struct{ KeyID string }
+		Message     string
+	}
+	if err := json.NewDecoder(response.Body).Decode(&body); err != nil {
+		t.Fatal(err)
+	}
+	if response.StatusCode != http.StatusOK {
+		t.Fatalf("CreateKey at %s: %s: %s", endpoint, response.Status, body.Message)
+	}
+	return body.KeyMetadata.KeyID
 }
 
 func TestHistorySaysThatItStartsOver(t *testing.T) {

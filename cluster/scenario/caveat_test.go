@@ -50,7 +50,7 @@ func TestCaveats(t *testing.T) {
 		"stale by an estimate":   {nodes + "isolate $f\nwait 7500ms\ncheck $f silent\n" + bounded, "its limit"},
 		"immediate failure":      {nodes + "isolate $f\nwait 7s\n" + decrypt + " with bounded=9000\n" + bounded + "\nexpect KeyState = Enabled", none},
 		"gateway after a lease":  {loseQuorum + describe + "\n" + describe + " with eventual", "its limit"},
-		"gateway after a second": {loseQuorum + "wait 1s\n" + describe + " with eventual\nexpect KeyState = Enabled", "its limit"},
+		"gateway after a second": {nodes + "kill us-east-1/majority\nwait 1s\nask in us-east-1 ListKeys with eventual", "its limit"},
 		"stale after a timeout":  {loseQuorum + "check us-east-1 silent\n" + describe + " with eventual", none},
 		"polls are not timeouts": {nodes + "isolate $f\nhold 2s $f silent\n" + bounded + "\nexpect KeyState = Enabled", none},
 		"bound of zero":          {nodes + "isolate $f\nin $f ListKeys with bounded=0\nexpect unavailable", none},

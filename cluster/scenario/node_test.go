@@ -171,23 +171,35 @@ restart us-east-1/follower`)
 	}
 }
 
-// TestLeaderNeedNotAcceptConnections has one-way partitions that leave real nodes a leader which sim does not elect.
-// The reads that this leader serves must not fail on sim.
-func TestLeaderNeedNotAcceptConnections(t *testing.T) {
+// TestStaleReadsWithoutALeader checks the reads that depend on how soon real nodes notice the loss of their leader, and
+// on whether one-way partitions leave them a leader that sim does not elect.
+func TestStaleReadsWithoutALeader(t *testing.T) {
 	const (
-		start       = "nodes 3\n" + withCiphertext + "save $l = us-east-1/leader\n"
-		oneDialer   = start + "partition us-east-1/1 -> us-east-1\npartition us-east-1/2 -> us-east-1\n"
+		start       = "nodes 3\n" + withCiphertext + "save $l = us-east-1/leader\nsave $f = us-east-1/follower\n"
+		oneDialer   = start + "partition us-east-1/1 -> us-east-1\npartition us-east-1/2 -> us-east-1\nwait 3s\n"
+		timeout     = "in us-east-1 ListKeys with strong\nexpect unavailable\n"
+		newLeader   = "save $n = us-east-1/leader\nwait 4500ms\n"
 		decrypt     = " Decrypt CiphertextBlob=$c with eventual\n"
+		list        = "in us-east-1 ListKeys with eventual\n"
 		unavailable = "expect unavailable\n"
 	)
 	for name, steps := range map[string]string{
-		"gateway": oneDialer + "wait 3s\nin us-east-1" + decrypt,
-		"timeout": oneDialer + "wait 3s\nask in us-east-1 CreateKey\nin us-east-1/3" + decrypt,
-		"former leader": start + "partition us-east-1 -> $l\nsave $n = us-east-1/leader\n" +
-			"wait 4500ms\nin $l" + decrypt,
-		"no dialer": oneDialer + "partition us-east-1/3 -> us-east-1\nwait 3s\nin us-east-1" + decrypt + unavailable,
-		"former leader that cannot dial": start + "isolate $l\nsave $n = us-east-1/leader\n" +
-			"wait 4500ms\nin $l" + decrypt + unavailable,
+		"follower after a second": start + "kill us-east-1/majority\nwait 1s\n" + list,
+		"leader after a second":   start + "kill us-east-1/2\nkill us-east-1/3\nwait 1s\n" + list + unavailable,
+
+		"gateway":                 oneDialer + list,
+		"gateway after a timeout": oneDialer + timeout + "in us-east-1" + decrypt,
+		"dialer after a timeout":  oneDialer + timeout + "in us-east-1/3" + decrypt,
+		"another after a timeout": oneDialer + timeout + "in us-east-1/2" + decrypt + unavailable,
+		"no dialer":               oneDialer + "partition us-east-1/3 -> us-east-1\n" + list + unavailable,
+
+		"dialer with an old log": start + "partition us-east-1 -> $f\nin $l CreateKey\nkill $l\nwait 3s\n" + list + unavailable,
+		"stopped leader":         start + "partition us-east-1 -> $f\nstop $l\nwait 5s\n" + list + unavailable,
+
+		"former leader that dials": start + "partition us-east-1 -> $l\n" + newLeader + "in $l" + decrypt,
+		"isolated former leader":   start + "isolate $l\n" + newLeader + "in $l" + decrypt + unavailable,
+		"follower that dials": start + "partition $l -> $f\nin $l CreateKey\nwait 4500ms\n" +
+			"in $f" + decrypt + unavailable,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := mustParse(t, steps)

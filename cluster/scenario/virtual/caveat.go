@@ -48,9 +48,12 @@ func (n *node) timeWithoutLeader() time.Duration { return n.region.world.realTim
 
 // isTooStale reports whether the node has lacked a leader for longer than a read allows, although its own clock,
 // which stands still while requests time out, does not show that yet.
-func (n *node) isTooStale(op *kmsapi.Operation, level string) bool {
+func (n *node) isTooStale(op *kmsapi.Operation, level string, viaGateway bool) bool {
 	want, err := region.ParseConsistency(level)
-	if err != nil || n.following || n.passesReadBarrier() || n.keepsRealLeader() {
+	if err != nil || n.following || n.passesReadBarrier() {
+		return false
+	}
+	if leader := n.region.overlookedLeader(); leader != nil && (viaGateway || n.reaches(leader)) {
 		return false
 	}
 	x := exchange{Call: world.Call{Node: n.name}, kind: op.Kind, want: want}
@@ -66,15 +69,17 @@ func (n *node) passesReadBarrier() bool {
 	return leader != nil && n.dials(leader) && !n.isBehind()
 }
 
-// keepsRealLeader reports whether real nodes could have a leader that serves in n's place, although n follows none.
-// Under one-way partitions, a real leader needs only to connect to a majority, and not the majority to it.
-func (n *node) keepsRealLeader() bool {
-	s := n.region
-	dialsMajority := func(candidate *node) bool { return s.isMajority(candidate.dials) }
-	if s.leader() == nil {
-		return slices.ContainsFunc(s.nodes, dialsMajority)
+// overlookedLeader returns a node that could lead real nodes although it neither leads nor follows here, or nil. Under
+// one-way partitions, a real leader needs only to connect to a majority, and not the majority to it.
+func (s *simRegion) overlookedLeader() *node {
+	for _, n := range s.nodes {
+		staysInOffice := n.led && s.isMajority(n.dials)
+		wins := s.leader() == nil && n.winsAmong(n.dials)
+		if !n.following && (staysInOffice || wins) {
+			return n
+		}
 	}
-	return n.led && dialsMajority(n)
+	return nil
 }
 
 // awaitExpiry reports whether a real node would hold a read until its partition expires, and then serve the leader's
@@ -88,7 +93,7 @@ func (n *node) awaitExpiry(c world.Call) bool {
 	}
 
 	x := exchange{Call: c, kind: op.Kind, want: want}
-	onlyStale := n.lacksSession(x) || n.isTooStale(op, c.Consistency)
+	onlyStale := n.lacksSession(x) || n.isTooStale(op, c.Consistency, c.Node == "")
 	if x.needsLeader() || !onlyStale {
 		return false
 	}

@@ -46,11 +46,14 @@ func (s *simRegion) chooseLeader() *node {
 	return s.nodes[i]
 }
 
-// canWin reports whether a majority would vote for n, and connect to it. As in Raft, a node rejects a candidate with
-// an older log.
-func (n *node) canWin() bool {
+// canWin reports whether a majority would vote for n, and connect to it.
+func (n *node) canWin() bool { return n.winsAmong(n.reaches) }
+
+// winsAmong reports whether the nodes that satisfy canVote would give n a majority. As in Raft, a node rejects a
+// candidate with an older log.
+func (n *node) winsAmong(canVote func(*node) bool) bool {
 	return n.region.isMajority(func(voter *node) bool {
-		return n.reaches(voter) && voter.store.Applied().Index <= n.store.Applied().Index
+		return canVote(voter) && voter.store.Applied().Index <= n.store.Applied().Index
 	})
 }
 

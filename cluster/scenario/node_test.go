@@ -193,8 +193,13 @@ func TestStaleReadsWithoutALeader(t *testing.T) {
 		"another after a timeout": oneDialer + timeout + "in us-east-1/2" + decrypt + unavailable,
 		"no dialer":               oneDialer + "partition us-east-1/3 -> us-east-1\n" + list + unavailable,
 
-		"dialer with an old log": start + "partition us-east-1 -> $f\nin $l CreateKey\nkill $l\nwait 3s\n" + list + unavailable,
-		"stopped leader":         start + "partition us-east-1 -> $f\nstop $l\nwait 5s\n" + list + unavailable,
+		"dialer with an old log":   start + "partition us-east-1 -> $f\nin $l CreateKey\nkill $l\nwait 3s\n" + list + unavailable,
+		"stopped leader":           start + "partition us-east-1 -> $f\nstop $l\nwait 3s\n" + list + unavailable,
+		"heir of a stopped leader": start + "partition $f -> us-east-1\nstop $l\nwait 3s\n" + list,
+		"deposed leader": start + "partition us-east-1 -> $l\npartition $l -> us-east-1 --for 2s\nwait 3s\n" +
+			"in us-east-1 CreateKey\nkill us-east-1/leader\nwait 3s\n" + list + unavailable,
+		"leader without a successor": start + "partition us-east-1 -> $l\nin us-east-1 CreateKey\n" +
+			"kill us-east-1/leader\nwait 3s\n" + list,
 
 		"former leader that dials": start + "partition us-east-1 -> $l\n" + newLeader + "in $l" + decrypt,
 		"isolated former leader":   start + "isolate $l\n" + newLeader + "in $l" + decrypt + unavailable,

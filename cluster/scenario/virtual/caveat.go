@@ -73,13 +73,20 @@ func (n *node) passesReadBarrier() bool {
 // one-way partitions, a real leader needs only to connect to a majority, and not the majority to it.
 func (s *simRegion) overlookedLeader() *node {
 	for _, n := range s.nodes {
-		staysInOffice := n.led && s.isMajority(n.dials)
-		wins := s.leader() == nil && n.winsAmong(n.dials)
-		if !n.following && (staysInOffice || wins) {
+		wins := s.leader() == nil && n.winsAmong(n.dials) && !n.missedHandover()
+		if n.staysInOffice || wins {
 			return n
 		}
 	}
 	return nil
+}
+
+// missedHandover reports whether a leader that has stopped could not connect to n. Unless it crashed, a real one has
+// handed over to another node, whose first entry makes n's log too old.
+func (n *node) missedHandover() bool {
+	return slices.ContainsFunc(n.region.nodes, func(other *node) bool {
+		return other.led && other.down && n.region.world.partitioned(other.name, n.name)
+	})
 }
 
 // awaitExpiry reports whether a real node would hold a read until its partition expires, and then serve the leader's

@@ -89,6 +89,7 @@ func (n *node) follow(leader *node, wasLeader bool) {
 		n.triedLease = false
 	}
 	n.following = following
+	n.staysInOffice = (wasLeader || n.staysInOffice) && !following && s.isMajority(n.dials)
 	n.caughtUp = n.caughtUp || following
 }
 

@@ -193,9 +193,12 @@ func TestStaleReadsWithoutALeader(t *testing.T) {
 		"another after a timeout": oneDialer + timeout + "in us-east-1/2" + decrypt + unavailable,
 		"no dialer":               oneDialer + "partition us-east-1/3 -> us-east-1\n" + list + unavailable,
 
-		"dialer with an old log":   start + "partition us-east-1 -> $f\nin $l CreateKey\nkill $l\nwait 3s\n" + list + unavailable,
-		"stopped leader":           start + "partition us-east-1 -> $f\nstop $l\nwait 3s\n" + list + unavailable,
-		"heir of a stopped leader": start + "partition $f -> us-east-1\nstop $l\nwait 3s\n" + list,
+		"dialer with an old log":      start + "partition us-east-1 -> $f\nin $l CreateKey\nkill $l\nwait 3s\n" + list + unavailable,
+		"stopped leader":              start + "partition us-east-1 -> $f\nstop $l\nwait 3s\n" + list + unavailable,
+		"heir of a stopped leader":    start + "partition $f -> us-east-1\nstop $l\nwait 3s\n" + list,
+		"leader that stopped earlier": start + "stop $l\nsave $g = us-east-1/follower\npartition us-east-1 -> $g\nwait 3s\n" + list,
+		"stopped leader in office": start + "partition us-east-1 -> $f\npartition us-east-1 -> $l\nstop $l\nwait 3s\n" +
+			list + unavailable,
 		"deposed leader": start + "partition us-east-1 -> $l\npartition $l -> us-east-1 --for 2s\nwait 3s\n" +
 			"in us-east-1 CreateKey\nkill us-east-1/leader\nwait 3s\n" + list + unavailable,
 		"leader without a successor": start + "partition us-east-1 -> $l\nin us-east-1 CreateKey\n" +

@@ -73,7 +73,7 @@ func (n *node) passesReadBarrier() bool {
 // one-way partitions, a real leader needs only to connect to a majority, and not the majority to it.
 func (s *simRegion) overlookedLeader() *node {
 	for _, n := range s.nodes {
-		wins := s.leader() == nil && n.winsAmong(n.dials) && !n.missedHandover()
+		wins := s.leader() == nil && n.winsAmong(n.dials) && !n.missedHandover
 		if n.staysInOffice || wins {
 			return n
 		}
@@ -81,12 +81,14 @@ func (s *simRegion) overlookedLeader() *node {
 	return nil
 }
 
-// missedHandover reports whether a leader that has stopped could not connect to n. Unless it crashed, a real one has
-// handed over to another node, whose first entry makes n's log too old.
-func (n *node) missedHandover() bool {
-	return slices.ContainsFunc(n.region.nodes, func(other *node) bool {
-		return other.led && other.down && n.region.world.partitioned(other.name, n.name)
-	})
+// noteHandover marks the nodes that a leader, which has just stopped, could not connect to. Unless it crashed, a real
+// one hands over to another node, whose first entry makes their logs too old to win an election.
+func (s *simRegion) noteHandover(stopped *node) {
+	for _, n := range s.nodes {
+		if s.world.partitioned(stopped.name, n.name) {
+			n.missedHandover = true
+		}
+	}
 }
 
 // awaitExpiry reports whether a real node would hold a read until its partition expires, and then serve the leader's

@@ -24,6 +24,11 @@ func (s *simRegion) applyFaults() {
 		s.group.Depose()
 	}
 	for _, n := range s.nodes {
+		if n.down && (n == old || n.staysInOffice) {
+			s.noteHandover(n)
+		}
+	}
+	for _, n := range s.nodes {
 		n.follow(leader, n == old)
 	}
 	if leader != s.leader() {
@@ -78,6 +83,7 @@ func (n *node) follow(leader *node, wasLeader bool) {
 	}
 	if receiving {
 		s.group.Heal(n.index)
+		n.missedHandover = false
 	} else {
 		s.group.Cut(n.index)
 	}

@@ -207,7 +207,7 @@ func TestStaleReadsWithoutALeader(t *testing.T) {
 		"leader that became a follower": start + "partition us-east-1 -> $l\nheal\npartition us-east-1 -> $l\n" +
 			"in us-east-1 CreateKey\nkill us-east-1/leader\nwait 3s\n" + list + unavailable,
 		"dialer that caught up after a handover": start + "partition us-east-1 -> us-east-1/3\nstop $l\nheal\nstart $l\n" +
-			"partition us-east-1/1,us-east-1/2 -> us-east-1\nwait 3s\n" + list,
+			"partition us-east-1/1 -> us-east-1\npartition us-east-1/2 -> us-east-1\nwait 3s\n" + list,
 		"read that outlasts its partition": start + "isolate $f --for 6s\nwait 2s\nin $f ListKeys with strong\n" +
 			unavailable + "in $f ListKeys with bounded=3000\n",
 

@@ -54,3 +54,32 @@ func TestAliasEventualConsistency(t *testing.T) {
 	w.now += 5000
 	leads("update visible", second)
 }
+
+// A request reads the clock before the state, so an alias or a grant can be newer than its clock.
+func TestChangeAfterRequestClockHasAgeZero(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
+	w.must(t, "us-east-1", "CreateKey", `{}`)
+	w.must(t, "us-east-1", "CreateAlias", `{"AliasName":"alias/a","TargetKeyId":"$k1"}`)
+	w.must(t, "us-east-1", "CreateGrant",
+		`{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/u","Operations":["Encrypt"]}`)
+
+	for _, c := range []struct {
+		aliasLag, grantLag int64
+		want               string
+	}{
+		{0, 0, ""},
+		{1, 0, kmsapi.NotFoundException},
+		{0, 1, kmsapi.AccessDeniedException},
+	} {
+		f := w.caller(t, policy.User, "user/u", account, nil, allow("kms:DescribeKey", "*"))
+		f.Now = w.now - 5
+		f.Asker.UnseenAlias = func(_, _ string, age int64) bool { return age < c.aliasLag }
+		f.Asker.Unseen = func(_ keyengine.GrantRef, age int64) bool { return age < c.grantLag }
+		err := w.try(t, s, f, "Encrypt", `{"KeyId":"alias/a","Plaintext":"eA=="}`)
+		if got := codeOf(err); got != c.want {
+			t.Errorf("with lags of %d ms for aliases and %d ms for grants: error %q, want %q",
+				c.aliasLag, c.grantLag, got, c.want)
+		}
+	}
+}

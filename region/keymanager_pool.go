@@ -62,7 +62,7 @@ func (st *state) acquireManager(ref keyengine.StoreRef, s *keyengine.CustomStore
 	if m != nil || err != nil {
 		return m, err
 	}
-	login, err := st.credential(ref, s) // outside the pool lock, which applying a log record also takes
+	login, err := st.credential(ref, s.Credential) // outside the pool lock, which applying a log record also takes
 	if err != nil {
 		return nil, err
 	}

@@ -50,14 +50,15 @@ func (cr *cryptographer) decrypt(
 	if err != nil {
 		return nil, err
 	}
-	dec, err := cr.prepareDecrypt(call, decryptRequest{
+	req := decryptRequest{
 		op:        "Decrypt",
 		keyID:     in.KeyId,
 		blob:      in.CiphertextBlob,
 		algorithm: in.EncryptionAlgorithm,
 		dryRun:    dryRun(in.DryRun),
 		modifiers: in.DryRunModifiers,
-	})
+	}
+	dec, err := readKeys(cr, call, func(r keyReader) (*decryption, error) { return r.prepareDecrypt(req) })
 	if err != nil {
 		return nil, err
 	}
@@ -93,19 +94,23 @@ func (cr *cryptographer) decrypt(
 func (cr *cryptographer) reEncrypt(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.ReEncryptRequest,
 ) (*kmsapi.ReEncryptResponse, error) {
-	dec, err := cr.prepareDecrypt(call, decryptRequest{
+	source := decryptRequest{
 		op:        "ReEncryptFrom",
 		keyID:     in.SourceKeyId,
 		blob:      in.CiphertextBlob,
 		algorithm: in.SourceEncryptionAlgorithm,
 		dryRun:    dryRun(in.DryRun),
 		modifiers: in.DryRunModifiers,
-	})
-	if err != nil {
-		return nil, err
 	}
-	enc, err := cr.prepareEncrypt(call, "ReEncryptTo",
-		*in.DestinationKeyId, in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
+	var dec *decryption
+	enc, err := readKeys(cr, call, func(r keyReader) (_ *encryption, err error) {
+		dec, err = r.prepareDecrypt(source)
+		if err != nil {
+			return nil, err
+		}
+		return r.prepareEncrypt("ReEncryptTo",
+			*in.DestinationKeyId, in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -75,10 +75,13 @@ func (p *pastState) run(
 
 // decideInPast evaluates a write against an earlier state without proposing it. It returns the
 // error that the write would have received, or errNotExecuted if it would have succeeded.
-func (w *writer) decideInPast(call *kmsapi.Call, c keyengine.Command) error {
-	facts := w.facts(call)
-	facts.HandoffTimeout = w.handoffTimeout()
-	if _, err := keyengine.Decide(w.view(), facts, c); err != nil {
+func (w *writer) decideInPast(call *kmsapi.Call, pr *proposal) error {
+	pr.facts = w.facts(call)
+	pr.facts.HandoffTimeout = w.handoffTimeout()
+	if err := pr.checkPremise(w.view()); err != nil {
+		return err
+	}
+	if _, err := keyengine.Decide(w.view(), pr.facts, pr.command); err != nil {
 		return err
 	}
 	return errNotExecuted

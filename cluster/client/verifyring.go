@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/survivor"
@@ -94,15 +95,44 @@ func nameOwners(problems []diagnosis.Problem, statePath string, place keyengine.
 		return nil
 	}
 	return keystore.Read(statePath, func(state rows.Reader) {
+		var emptyRotations []keyengine.Ref
 		for owner, id := range keyengine.NewView(state, place).Materials() {
 			p := unowned[id]
-			if p != nil && arn.ValidKeyID(owner.KeyID) { // otherwise a custom key store's credential
+			switch {
+			case p == nil, !arn.ValidKeyID(owner.KeyID): // the latter is a custom key store's credential
+			case id.IsZero():
+				emptyRotations = append(emptyRotations, owner)
+			default:
 				p.Text += " from key " + owner.KeyID
 				p.Keys = []string{owner.KeyID}
 				delete(unowned, id)
 			}
 		}
+		if len(emptyRotations) > 0 {
+			describeEmptyRotations(unowned[[32]byte{}], emptyRotations, place)
+		}
 	})
+}
+
+// blamesNode reports whether p makes a node's files a worse copy than those of its peers. A rotation without key
+// material does not, because the log records it.
+func blamesNode(p diagnosis.Problem) bool {
+	return p.MissingMaterial == nil || *p.MissingMaterial != [32]byte{}
+}
+
+// describeEmptyRotations rewrites the problem of missing material with the zero ID. No material is lost then: releases
+// up to 1.9.0 could start a rotation without any. Every node and every later backup has the same damage.
+func describeEmptyRotations(p *diagnosis.Problem, keys []keyengine.Ref, place keyengine.Place) {
+	var arns []string
+	for _, ref := range keys {
+		p.Keys = append(p.Keys, ref.KeyID)
+		key := arn.Key{Partition: place.Partition, Region: place.Region, Account: ref.Account, ID: ref.KeyID}
+		arns = append(arns, key.String())
+	}
+	p.Text = "an earlier release started a rotation without key material for " + strings.Join(arns, ", ")
+	p.Advice = "No key material is lost, and replacing a node does not help. Upgrade all nodes to 1.10.0 or later, " +
+		"and rotate each key again at its primary: `aws kms rotate-key-on-demand --key-id ARN`. " +
+		"The key must be Enabled; one that is Updating repairs itself when its handoff times out"
 }
 
 // ringDamage returns why a running node cannot open its key ring's files. The result is empty if it can, does not

@@ -272,6 +272,9 @@ func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
 func (w *rewriter) copySecrets() error {
 	from := reader{w.old, panicOnRead}
 	for id := range w.options.Domain.Materials(reader{w.new, panicOnRead}) {
+		if id == [32]byte{} { // marks a rotation that never had key material, so nothing is lost
+			continue
+		}
 		value, ok := from.Get(SecretKey(id))
 		if ok && w.options.Opens != nil {
 			leaf, err := leafOf(value)

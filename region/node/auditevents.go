@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -272,7 +273,8 @@ func (a *auditor) auditEvent(
 		// Only the expiry of imported material is audited here. Either the event says so, or the key's
 		// scheduled work (RunDue) has caused it.
 		scheduled := command.Operation == keyengine.RunDue{}.Operation()
-		return e, event.Expired || scheduled
+		isRepair := slices.ContainsFunc(event.Materials, family.MaterialID.IsZero) // of an empty rotation
+		return e, event.Expired || (scheduled && !isRepair)
 	default:
 		return e, false
 	}

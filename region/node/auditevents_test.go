@@ -41,6 +41,7 @@ func TestEventsOf(t *testing.T) {
 		{due, family.KeyDeleted{}, "DeleteKey " + local + "  "},
 		{due, family.MaterialErased{Materials: []family.MaterialID{current}}, "DeleteExpiredKeyMaterial " + local + "  "},
 		{"DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{current}}, ""},
+		{due, family.MaterialErased{Materials: []family.MaterialID{{}}}, ""}, // ends a rotation without key material
 		{"EnableKey", family.KeyEnabled{}, ""},
 	}
 	record := eventlog.Record{Version: eventlog.RecordVersion, Term: 3, At: 1_700_000_000_000}

@@ -34,7 +34,8 @@ func SurveyState(state rows.Reader, region string) Survey {
 	}
 	var lost []keyengine.Ref
 	for ref, id := range v.Materials() {
-		if _, _, ok := v.Secret(id); !ok {
+		_, _, stored := v.Secret(id)
+		if !stored && !id.IsZero() { // the zero ID marks a rotation that never had key material
 			lost = append(lost, ref)
 		}
 	}

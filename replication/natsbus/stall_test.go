@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,6 +34,53 @@ func TestLeaderResubscribesAfterDisconnect(t *testing.T) {
 			t.Errorf("after the term has ended: %v", err)
 		}
 	})
+}
+
+// timedOutConn is a connection whose writes all fail once timedOut is set, as those of TLS do after one timeout.
+type timedOutConn struct {
+	net.Conn
+	timedOut *atomic.Bool
+}
+
+func (c timedOutConn) Write(p []byte) (int, error) {
+	if c.timedOut.Load() {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return c.Conn.Write(p)
+}
+
+func TestWriteTimeoutEndsConnection(t *testing.T) {
+	// nats.go writes a small message in the background, and a large one in the caller's goroutine.
+	for name, size := range map[string]int{"small": 1, "large": 100_000} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var latest atomic.Pointer[atomic.Bool]
+				a, b := pair(t, memory(), 1, func(c *natsbus.Config) {
+					dial := c.Dial
+					c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+						conn, err := dial(ctx, network, addr)
+						latest.Store(new(atomic.Bool))
+						return timedOutConn{conn, latest.Load()}, err
+					}
+				})
+				bustest.Serve(t, b.buses[0], respondWith("here"))
+				if _, err := request(t, a.buses[0], west); err != nil {
+					t.Fatal(err)
+				}
+
+				latest.Load().Store(true)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				if _, err := a.buses[0].Request(ctx, west, replication.KindStatus, make([]byte, size)); err == nil {
+					t.Fatal("a request succeeded although its write timed out")
+				}
+				synctest.Wait()
+				if _, err := request(t, a.buses[0], west); err != nil {
+					t.Errorf("the next request failed: %v", err)
+				}
+			})
+		})
+	}
 }
 
 // fullConn is a connection whose writes block until Close once full is set, as they do in a partition.

@@ -31,6 +31,7 @@ SEARCH_SEED   ?= $(shell date +%s)
 ANSWER_SEEDS  ?= 300
 LINEAR_CALLS  ?= 100000
 RECORDINGS    ?= 200
+LASTING_SEEDS ?= 50
 FRESH_CHANGES ?= 10000
 FAILOVERS     ?= 50
 REPLICAS      ?= 10000
@@ -378,8 +379,11 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
 
 .PHONY: lasting
-lasting: build ## check that writes and replication continue under faults that last
+lasting: build ## check that writes and replication continue under faults that last, with LASTING_SEEDS from SEARCH_SEED
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLastingFaults' -timeout 0 ./cluster
+	MERIDIAN_TEST_SIZE=$(LASTING_SEEDS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
+		$(GOTEST) -count=1 -run '^TestLastingReplication' -timeout 0 ./cluster/integration
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLastingPartitionWithBacklog$$' -timeout $(TEST_TIMEOUT) $(E2E)
 	bin/meridian chaos --schedule cluster/chaos/testdata/lasting.txt --for 145s --regions us-east-1,eu-west-1
 
 .PHONY: reach

@@ -68,7 +68,8 @@ func TestBusyKeyReachesReplica(t *testing.T) {
 			fx.checkArrival("the record", busyLag, func() { fx.changeRecord(east, ref) }, func() bool {
 				return fx.member(west, ref).Shared.Version != before
 			})
-			if got, newest := fx.member(west, ref).Shared.Version, fx.member(east, ref).Shared.Version; got.Seq < newest.Seq-1 {
+			got, newest := fx.member(west, ref).Shared.Version, fx.member(east, ref).Shared.Version
+			if got.Seq < newest.Seq-1 {
 				fx.t.Errorf("the replica got record %v, but the newest is %v", got, newest)
 			}
 		}

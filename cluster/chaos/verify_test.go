@@ -1,0 +1,126 @@
+package chaos
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+)
+
+type transportFunc func(*http.Request) (*http.Response, error)
+
+func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// failWith returns a transport that responds with an API error.
+func failWith(status int, code string) transportFunc {
+	return func(*http.Request) (*http.Response, error) {
+		body := io.NopCloser(strings.NewReader(`{"__type":"` + code + `"}`))
+		return &http.Response{StatusCode: status, Header: http.Header{}, Body: body}, nil
+	}
+}
+
+// interceptOperation sends the requests of one operation to a transport in place of the cluster.
+func (r *recordedRun) interceptOperation(operation string, to http.RoundTripper) {
+	r.factory.wrap = func(next http.RoundTripper) http.RoundTripper {
+		return transportFunc(func(request *http.Request) (*http.Response, error) {
+			if request.Header.Get("X-Amz-Target") == "TrentService."+operation {
+				return to.RoundTrip(request)
+			}
+			return next.RoundTrip(request)
+		})
+	}
+}
+
+// newRunWithKeys returns a run of one Region, with a key in each slot.
+func newRunWithKeys(t *testing.T) *recordedRun {
+	const region = "us-east-1"
+	r := newRecordedRun(t, region)
+	c := r.factory.newClient("maker", "", 0, r.keys)
+	key := c.createKey(t.Context(), newSlots(Local)[0], region, "")
+	for _, at := range r.keys.in(region) {
+		at.setKey(key)
+	}
+	return r
+}
+
+func TestFinalReadsMustBeServed(t *testing.T) {
+	const operation = "GetKeyPolicy"
+	rejectSlowly := func(request *http.Request) (*http.Response, error) {
+		sleep(request.Context(), finalReadTimeout-time.Second)
+		if err := request.Context().Err(); err != nil {
+			return nil, err
+		}
+		return failWith(http.StatusBadRequest, "AccessDeniedException")(request)
+	}
+	for name, test := range map[string]struct {
+		transport http.RoundTripper
+		undecided string
+	}{
+		"internal error":  {failWith(http.StatusInternalServerError, "KMSInternalException"), "KMSInternalException"},
+		"other 5xx error": {failWith(http.StatusServiceUnavailable, "DependencyTimeoutException"), "DependencyTimeout"},
+		"no response":     {silentTransport{}, "deadline exceeded"},
+		"slow rejections": {transportFunc(rejectSlowly), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRunWithKeys(t)
+				r.interceptOperation(operation, test.transport)
+				r.finalReads(t.Context())
+
+				got := r.settled.Undecided
+				if (got == "") != (test.undecided == "") || !strings.Contains(got, test.undecided) {
+					t.Errorf("the run is undecided because of %q, want %q", got, test.undecided)
+				}
+				want := len(r.keys.in("us-east-1"))
+				if test.undecided != "" {
+					want = 1
+				}
+				if sent := countOperation(r.history(t), operation); sent != want {
+					t.Errorf("sent %s %d times, want %d", operation, sent, want)
+				}
+			})
+		})
+	}
+}
+
+func countOperation(h *history.History, operation string) (n int) {
+	for _, e := range h.Entries {
+		if e.Operation == operation {
+			n++
+		}
+	}
+	return n
+}
+
+func TestUnservedProbeMakesRunUndecided(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRunWithKeys(t)
+		r.report = &Report{Shape: ShapeOf(r.c)}
+		r.keys.planned = r.keys.in("us-east-1")
+		r.interceptOperation("DescribeKey", silentTransport{})
+		r.probeReplicas(t.Context())
+
+		want := "DescribeKey of key "
+		if !strings.HasPrefix(r.settled.Undecided, want) {
+			t.Errorf("the run is undecided because of %q, want %q", r.settled.Undecided, want)
+		}
+	})
+}
+
+func TestUnservedReadKeepsEarlierReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reason = "some nodes were still not ready"
+		r := newRunWithKeys(t)
+		r.settled.Undecided = reason
+		r.interceptOperation("DescribeKey", silentTransport{})
+		r.finalReads(t.Context())
+
+		if r.settled.Undecided != reason {
+			t.Errorf("the run is undecided because of %q, want %q", r.settled.Undecided, reason)
+		}
+	})
+}

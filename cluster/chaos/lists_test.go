@@ -68,3 +68,16 @@ func TestBadListFailsBeforeTheRun(t *testing.T) {
 		}
 	})
 }
+
+func TestMajorityOmitsReadReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		_, err := c.Add(t.Context(), "us-east-1", true)
+		kmstest.OK(t, err)
+		majority, err := c.Client().Resolve(t.Context(), "us-east-1/majority")
+		kmstest.OK(t, err)
+		if want := []string{"us-east-1/1"}; !slices.Equal(majority, want) {
+			t.Errorf("the majority is %q, want %q", majority, want)
+		}
+	})
+}

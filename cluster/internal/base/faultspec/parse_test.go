@@ -65,6 +65,8 @@ func TestParseErrors(t *testing.T) {
 		"meridian throttle aws":         "only as a command",
 		"lag set ./mine.yaml":           "only as a command",
 		"flap a b 3":                    "flap with --count is available only in a scenario",
+		"kill a/1,a/2":                  "separate the nodes with spaces",
+		"pause a/1, a/2":                "separate the nodes with spaces",
 		"rule add fail":                 "or rule add short-page",
 		"delay a b":                     "delay needs --latency; usage: delay A B --latency D [--jitter D]",
 		"delay a b --latncy 1s":         "did you mean --latency?",

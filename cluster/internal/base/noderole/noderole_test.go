@@ -11,7 +11,7 @@ import (
 )
 
 func TestResolve(t *testing.T) {
-	for _, c := range []struct{ target, leader, nodes, down, want, wantErr string }{
+	for _, c := range []struct{ target, leader, nodes, replicas, down, want, wantErr string }{
 		{target: "r/leader", leader: "r/2", nodes: "r/1 r/2 r/3", want: "r/2"},
 		{target: "r/follower", leader: "r/1", nodes: "r/1 r/2 r/3", want: "r/2"},
 		{target: "r/follower", leader: "r/2", nodes: "r/1 r/2 r/3", down: "r/1", want: "r/3"},
@@ -21,10 +21,14 @@ func TestResolve(t *testing.T) {
 		{target: "r/majority", leader: "r/1", nodes: "r/1", want: "r/1"},
 		{target: "r/majority", leader: "r/3", nodes: "r/1 r/2 r/3", down: "r/1", want: "r/3 r/1"},
 		{target: "r/majority", leader: "r/2", nodes: "r/1 r/2 r/3 r/4", want: "r/2 r/1 r/3"},
+		{target: "r/majority", leader: "r/1", nodes: "r/1 r/2 r/3 r/4", replicas: "r/4", want: "r/1 r/2"},
+		{target: "r/majority", leader: "r/4", nodes: "r/1 r/2 r/3 r/4 r/5", replicas: "r/1 r/2", want: "r/4 r/3"},
+		{target: "r/majority", leader: "r/1", nodes: "r/1 r/2", replicas: "r/2", want: "r/1"},
 	} {
 		got, err := noderole.Resolve(t.Context(), c.target, noderole.Facts{
 			Leader:         c.leader,
 			Nodes:          strings.Fields(c.nodes),
+			ReadReplicas:   strings.Fields(c.replicas),
 			IsRunningVoter: func(node string) bool { return node != c.down },
 		})
 		if !slices.Equal(got, strings.Fields(c.want)) {

@@ -159,8 +159,8 @@ func (f Fault) regions() (names []string) {
 	return slices.Compact(names)
 }
 
-// costsQuorum reports whether a Region of the given size can lose its Raft quorum while the fault is active. With
-// fewer than three nodes, the quorum needs all of them, so any fault of one can cost it.
+// costsQuorum reports whether a Region with this many voters can lose its Raft quorum while the fault is active. With
+// fewer than three, the quorum needs all of them, so any fault of one can cost it.
 func (f Fault) costsQuorum(region string, nodes int) bool {
 	switch {
 	case !slices.Contains(f.regions(), region):

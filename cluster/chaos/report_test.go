@@ -199,7 +199,8 @@ func TestCheckLoops(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := &Loop{Region: "us-east-1", Calls: 9, Failures: []LoopFailure{{Start: c.at, End: c.at + 1e8, Says: "no"}}}
-			v := checkLoops([]*Loop{l}, []Applied{c.fault}, c.nodes)
+			c.fault.voters = numberedVoters("us-east-1", c.nodes)
+			v := checkLoops([]*Loop{l}, []Applied{c.fault})
 			if l.Failures[0].Excused != c.excused || c.excused != (v.Violation == "") {
 				t.Errorf("excused %t, violation %q", l.Failures[0].Excused, v.Violation)
 			}

@@ -80,3 +80,63 @@ func TestFailedLessonShowsItsHints(t *testing.T) {
 	editState(p, `state.lesson.steps = [{ text: 'check', got: 'no', hint: 'one\ntwo' }]`)
 	p.waitText(`#tell`, "Hint: one.Hint: two.")
 }
+
+func TestOverviewHealsListsOfNodes(t *testing.T) {
+	address, _ := startBinary(t, "up", []string{east, west}, 3)
+	p := open(t, address+"/_meridian/console/#/overview", 1280, 800)
+	inject := func(fields, a, b string) {
+		control(t, address, fmt.Sprintf(`POST /faults {%s, "a": %q, "b": %q}`, fields, a, b))
+	}
+	awaitFaults := func(n int) {
+		p.Helper()
+		p.until(fmt.Sprint("the page shows ", n, " faults"), fmt.Sprint("state.status?.faults.length === ", n))
+	}
+	awaitLabel := func(text string) {
+		p.Helper()
+		p.until("the label is "+text, fmt.Sprintf(`document.querySelector('.map li p')?.textContent === %q`, text))
+	}
+	choose := func(name string) {
+		p.Helper()
+		item := fmt.Sprintf(`[...document.querySelectorAll('#menu b')].find((e) => e.textContent.startsWith(%q))`, name)
+		p.until("the menu offers "+name, item)
+		value[bool](p, item+`.click() ?? true`)
+	}
+	const (
+		partition = `"kind": "partition"`
+		oneWay    = `"kind": "partition", "oneWay": true`
+		twoNodes  = east + "/1," + east + "/2"
+	)
+
+	inject(partition, twoNodes, west)
+	inject(`"kind": "delay", "latency": "10ms"`, east+"/1", west)
+	inject(`"kind": "delay", "latency": "20ms"`, east+"/2", west)
+	awaitLabel("partial partition, delays")
+	p.waitText("#sentence", "has a fault: partial partition, delays.")
+	inject(oneWay, east+"/3", west)
+	awaitFaults(5)
+	awaitLabel("partial partition, delays")
+	inject(oneWay, west, east+"/3")
+	awaitLabel("partition, delays")
+	p.waitText("#sentence", "are partitioned.")
+	p.click(link("Heal"))
+	awaitFaults(0)
+
+	inject(oneWay, west, twoNodes)
+	awaitFaults(2)
+	awaitLabel("partial partition towards " + east)
+	p.click(link("More faults for"))
+	choose("Heal")
+	awaitFaults(0)
+
+	// Of these faults, only the one between node 2 and the other Region is not on a link of node 1.
+	const delay = `"kind": "delay", "latency": "1ms"`
+	inject(delay, east+"/1", east+"/2,"+east+"/3")
+	inject(delay, east, east)
+	inject(delay, twoNodes, west)
+	awaitFaults(5)
+	awaitLabel("1 ms delay")
+	p.click(`.regions h2 button`)
+	choose("Node 1")
+	choose("Heal its links")
+	p.until("only the fault of node 2 is left", `state.status.faults.map((f) => f.a).join() === '`+east+`/2'`)
+}

@@ -23,9 +23,10 @@ func (a *app) record() *cobra.Command {
 Regions' endpoints. Without a subcommand, shows the status of the current recording.
 
 The file contains key IDs, aliases, descriptions and tags, and marks for faults, operator actions and
-writes that bypassed the gateway. Plaintexts, ciphertexts, policies and grant tokens appear only as
-keyed hashes, and the hash key is discarded. If the gateway restarts, recording continues in a
-new file with a numeric suffix.`,
+writes that bypassed the gateway. It also has the callers' ARNs, and the principals and actions of
+policies and grants, in plain text. Plaintexts, ciphertexts, grant tokens and the rest of a policy
+appear only as keyed hashes, and the hash key is discarded. If the gateway restarts, recording
+continues in a new file with a numeric suffix.`,
 		Example: `  meridian record start run.jsonl
   meridian record
   meridian record stop && meridian check run.jsonl

@@ -115,8 +115,8 @@ func (w *World) Can(f world.Feature) error {
 			world.ErrUnsupported, f)
 	}
 	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.Pauses {
-		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process",
-			world.ErrUnsupported, f)
+		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process, "+
+			"and pass --world cluster", world.ErrUnsupported, f)
 	}
 	return nil
 }

@@ -68,14 +68,18 @@ func (c lossCondition) holds(ctx context.Context, r *runner) (bool, string, erro
 	if !slices.ContainsFunc(states, func(s control.KeyState) bool { return s.Region == c.region }) {
 		return false, fmt.Sprintf("%s reported no state for key %s", c.region, c.key), nil
 	}
+	loss := view.LossesOf([]string{c.region}, r.backend.Regions(), nil, states, nil)[0]
 	var kinds, details []string
-	for _, l := range view.LossesOf([]string{c.region}, r.backend.Regions(), nil, states, nil)[0].Lost {
+	for _, l := range loss.Lost {
 		kinds, details = append(kinds, l.What), append(details, l.What+": "+l.Says)
 	}
 	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
 	got := fmt.Sprintf("the loss of %s would destroy no data of key %s", c.region, c.key)
 	if len(details) > 0 {
 		got = strings.Join(details, "; ")
+	}
+	if len(loss.Reimport) > 0 {
+		got += fmt.Sprintf("; key material that only %s has must be imported again", c.region)
 	}
 	return slices.Equal(kinds, c.kinds), got, nil
 }

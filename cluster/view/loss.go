@@ -27,6 +27,10 @@ type Loss struct {
 	Keys    int       `json:"keys"`         // number of multi-Region keys in the Region
 	Lost    []Lost    `json:"lost"`
 	Without []Ability `json:"without"` // one entry per multi-Region key and surviving member
+
+	// Reimport has the IDs of the keys with imported material that no other Region holds. That is not in Lost,
+	// because the key's owner can import it into a replica again.
+	Reimport []string `json:"reimport,omitempty"`
 }
 
 // Lost describes one part of a key that would be lost with a Region.
@@ -123,6 +127,9 @@ func LossesOf(targets, all, silent []string, states []control.KeyState, single m
 				lost.Key = key.key
 				l.Lost = append(l.Lost, lost)
 			}
+			if key.needsReimport(region) {
+				l.Reimport = append(l.Reimport, key.key)
+			}
 			l.Without = append(l.Without, key.abilitiesWithout(region, all)...)
 		}
 		losses = append(losses, l)
@@ -136,8 +143,7 @@ func (f *keyFamily) lost(region string) (list []Lost) {
 	if !live(local) || (local.Own.Role == "ORPHAN" && len(local.Own.Held) == 0) {
 		return nil
 	}
-	notAReplica := func(s *control.KeyState) bool { return s == local || !live(s) }
-	others := slices.DeleteFunc(slices.Clone(f.states), notAReplica)
+	others := f.membersBeside(local)
 	if !usableElsewhere(local, others) {
 		const impact = "no other Region has a usable replica: the key could no longer decrypt or sign"
 		return []Lost{{What: LostKey, Says: impact}}
@@ -150,6 +156,28 @@ func (f *keyFamily) lost(region string) (list []Lost) {
 		list = append(list, Lost{What: LostVersions, Says: impact})
 	}
 	return append(list, f.lostHandoff(local)...)
+}
+
+// membersBeside returns the key's states in the Regions that have it, except local.
+func (f *keyFamily) membersBeside(local *control.KeyState) []*control.KeyState {
+	return slices.DeleteFunc(slices.Clone(f.states), func(s *control.KeyState) bool { return s == local || !live(s) })
+}
+
+// needsReimport reports whether the key would outlive region, but some of its imported material would not.
+func (f *keyFamily) needsReimport(region string) bool {
+	local := f.at(region)
+	if !live(local) || local.Shared.Origin != external {
+		return false
+	}
+	others := f.membersBeside(local)
+	return len(others) > 0 && len(heldOnlyBy(local, others)) > 0
+}
+
+// heldOnlyBy returns the IDs of the key materials that local holds, and none of the others.
+func heldOnlyBy(local *control.KeyState, others []*control.KeyState) []string {
+	return slices.DeleteFunc(slices.Clone(local.Own.Held), func(id string) bool {
+		return slices.ContainsFunc(others, func(s *control.KeyState) bool { return slices.Contains(s.Own.Held, id) })
+	})
 }
 
 // usableElsewhere reports whether the key could still be used in one of the other Regions.
@@ -165,10 +193,7 @@ func lostMaterials(local *control.KeyState, others []*control.KeyState) (list []
 	if local.Shared.Origin == external {
 		return nil
 	}
-	for _, id := range local.Own.Held {
-		if slices.ContainsFunc(others, func(s *control.KeyState) bool { return slices.Contains(s.Own.Held, id) }) {
-			continue
-		}
+	for _, id := range heldOnlyBy(local, others) {
 		impact := "data encrypted under it could no longer be decrypted"
 		switch id {
 		case local.Shared.Current:

@@ -73,11 +73,9 @@ func TestFlagSynonyms(t *testing.T) {
 
 func TestCommandListsNameCommands(t *testing.T) {
 	root := (&app{out: io.Discard, err: io.Discard}).root()
-	for _, j := range jobs() {
-		for _, name := range j.commands {
-			if cmd, _, err := root.Find([]string{name}); err != nil || cmd.Name() != name {
-				t.Errorf("%q lists %s, which is not a command", j.title, name)
-			}
+	for _, name := range commonCommands() {
+		if cmd, _, err := root.Find([]string{name}); err != nil || cmd.Name() != name || cmd.GroupID == "" {
+			t.Errorf("the help lists %s, which is not a command in a group", name)
 		}
 	}
 }

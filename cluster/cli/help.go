@@ -2,23 +2,19 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
 
-// job is a section of `meridian --help`: something that users come to do, with the commands that
-// they need first. `meridian commands` lists all commands.
-type job struct {
-	title    string
-	commands []string
-}
-
-func jobs() []job {
-	return []job{
-		{"Run a cluster", []string{"up", "env", "status", "kill", "start", "down"}},
-		{"Run chaos and consistency tests", []string{"chaos", "record", "check"}},
-		{"Study multi-Region keys", []string{"scenario", "console", "partition", "lag", "keys", "describe", "events"}},
-		{"Test your application", []string{"serve", "rule", "calls", "faults", "heal", "clock", "explore"}},
+// commonCommands names the commands that `meridian --help` shows, in the order in which users need them. Each appears
+// in its own group, as in `meridian commands`, which lists all commands.
+func commonCommands() []string {
+	return []string{
+		"up", "env", "status", "kill", "start", "down",
+		"chaos", "record", "check",
+		"scenario", "console", "partition", "lag", "keys", "describe", "events",
+		"serve", "rule", "calls", "faults", "heal", "clock", "explore",
 	}
 }
 
@@ -31,12 +27,16 @@ func (a *app) setRootHelp(root *cobra.Command) {
 			return
 		}
 		fmt.Fprintln(a.out, root.Long)
-		for _, j := range jobs() {
-			fmt.Fprintf(a.out, "\n%s:\n", j.title)
-			for _, name := range j.commands {
-				if c, _, err := root.Find([]string{name}); err == nil {
-					fmt.Fprintf(a.out, "  %-10s %s\n", c.Name(), c.Short)
+		for _, group := range root.Groups() {
+			var lines strings.Builder
+			for _, name := range commonCommands() {
+				c, _, err := root.Find([]string{name})
+				if err == nil && c.GroupID == group.ID {
+					fmt.Fprintf(&lines, "  %-10s %s\n", c.Name(), c.Short)
 				}
+			}
+			if lines.Len() > 0 {
+				fmt.Fprintf(a.out, "\n%s\n%s", group.Title, lines.String())
 			}
 		}
 		fmt.Fprintf(a.out, "\nGetting started:\n%s\n\n%s", root.Example, rootHelpFooter)

@@ -277,7 +277,7 @@ func (r *recoverer) recoveredLayout(restored backup.Restored) layout.Region {
 }
 
 // keepLocalNodes copies the Region's local nodes to next, and marks the remote ones as waiting for
-// their machines to rejoin. If no node is local, it adds a temporary stand-in node to hold the
+// their machines to rejoin. If no voter is local, it adds a temporary stand-in node to hold the
 // state.
 func (r *recoverer) keepLocalNodes(next *layout.Region) {
 	next.Nodes = nil
@@ -290,7 +290,7 @@ func (r *recoverer) keepLocalNodes(next *layout.Region) {
 		}
 		next.Nodes = append(next.Nodes, n)
 	}
-	if len(next.Nodes) == 0 {
+	if len(next.Voters()) == 0 {
 		membership.AddStandIn(r.snapshot(), next)
 	}
 }

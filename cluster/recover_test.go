@@ -105,6 +105,41 @@ func TestRecoverFromRemoteNode(t *testing.T) {
 	})
 }
 
+// TestRecoverFromLocalReadReplica loses the disks of all voters, which are on other machines. The only local node
+// cannot vote, so the Region needs a temporary voter until those machines have rejoined.
+func TestRecoverFromLocalReadReplica(t *testing.T) {
+	sizetest.Slow(t)
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, machines ...*bubbletest.Guest) {
+		reload(t, c)
+		us := c.KMS(east).Trying(testkit.ElectionAttempts)
+		blob := us.Seal(us.Make(false), "kept by the read replica")
+		must(t, second(c.Remove(t.Context(), east+"/1", true)))
+		must(t, second(c.Add(t.Context(), east+"/1", true)))
+		for _, m := range machines {
+			m.Off()
+			m.Wipe()
+		}
+		time.Sleep(10 * time.Second)
+
+		must(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})))
+		us.Opens(blob, "kept by the read replica")
+
+		for _, m := range machines {
+			m.On()
+		}
+		time.Sleep(time.Minute)
+		reload(t, c)
+		region := c.File.Regions[0]
+		if got, want := region.Names(), []string{east + "/1", east + "/2", east + "/3"}; !slices.Equal(got, want) {
+			t.Fatalf("nodes after the machines rejoined = %v, want %v", got, want)
+		}
+		if !region.Nodes[0].ReadReplica {
+			t.Error("the read replica became a voter")
+		}
+		us.Opens(blob, "kept by the read replica")
+	})
+}
+
 // TestInterruptedRecoveryKeepsUnreadSurvivor interrupts a recovery that has read a stale local node, but not
 // yet the remote node with the latest write. The recovery must not continue from the stale node.
 func TestInterruptedRecoveryKeepsUnreadSurvivor(t *testing.T) {

@@ -118,6 +118,11 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 // register lists n in region, in place of any node or reserved slot of the same name.
 func register(region *layout.Region, n layout.Node) {
 	region.Bootstrapped = true // see checkBootstrapped
+	insertNode(region, n)
+}
+
+// insertNode is like register, but does not mark the Region as bootstrapped.
+func insertNode(region *layout.Region, n layout.Node) {
 	region.Awaits = slices.DeleteFunc(region.Awaits, func(slot layout.Awaited) bool { return slot.Name == n.Name })
 	region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
 	region.Nodes = append(region.Nodes, n)

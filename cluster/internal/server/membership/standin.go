@@ -8,24 +8,27 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// A restored or recovered Region whose nodes are all remote starts with one temporary local node,
+// A restored or recovered Region whose voters are all remote starts with one temporary local node,
 // the stand-in, which holds its state. The remote nodes replicate from the stand-in as their
 // machines join, and it is removed once they are all voters.
 
-// AddStandIn gives a Region without nodes a temporary local node.
+// AddStandIn gives a Region without voters a temporary local one. Its read replicas stay.
 func AddStandIn(c *layout.Cluster, r *layout.Region) {
-	taken := func(number int) bool {
-		name := layout.NodeName(r.Name, number)
-		return slices.ContainsFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == name })
-	}
-	number := 1
-	for number < layout.MaxNodes && taken(number) {
-		number++
+	number := 0
+	for candidate := 1; candidate <= layout.MaxNodes; candidate++ {
+		name := layout.NodeName(r.Name, candidate)
+		if slices.Contains(r.Names(), name) {
+			continue
+		}
+		number = candidate
+		if !slices.ContainsFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == name }) {
+			break
+		}
 	}
 	n := PlanNode(c, r, number, "")
-	// If all node numbers are reserved, the stand-in takes over the last one.
-	r.Awaits = slices.DeleteFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == n.Name })
-	r.Nodes, r.StandIn = []layout.Node{n}, ""
+	// If all unused node numbers are reserved, the stand-in takes over the last one.
+	insertNode(r, n)
+	r.StandIn = ""
 	if len(r.Awaits) > 0 {
 		r.StandIn = n.Name
 	}

@@ -89,3 +89,19 @@ func TestAnyChangeEndsEmptyRotation(t *testing.T) {
 		t.Errorf("the key still refers to the missing material %v", missing)
 	}
 }
+
+// A recovering key takes no command, so a rotation must not claim to have repaired it.
+func TestRecoveringKeyRejectsRepair(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
+	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
+	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
+	startEmptyRotation(s, ref)
+	suspended := family.FamilySuspended{Awaits: []string{"eu-west-1"}}
+	keyengine.Evolve(s.rows, s.place, keyengine.FamilyEvent{Ref: ref, Event: suspended})
+
+	_, _, err := w.call(s, account, "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
+	if err == nil {
+		t.Error("RotateKeyOnDemand succeeded, although the key is still damaged")
+	}
+}

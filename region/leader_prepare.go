@@ -34,7 +34,8 @@ func proposePrepared[Reply any, Input comparable](
 	unprepared keyengine.Command, steps preparation[Input],
 ) (*Reply, error) {
 	input, rejection := runRead(w.state, call, (*state).snapshot, steps.read)
-	prepared := rejection == nil && !w.isCommitted(call, unprepared)
+	replays := !w.past && w.isCommitted(call, unprepared) // an earlier state has no proposer to replay a response
+	prepared := rejection == nil && !replays
 
 	pr := &proposal{command: unprepared}
 	if prepared {

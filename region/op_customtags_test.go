@@ -4,9 +4,12 @@ import (
 	"log/slog"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/memlog"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/lease"
 )
 
 // A leader that is re-elected during CreateKey serves the same request again, and must see its tags again.
@@ -54,6 +57,24 @@ func TestFlociTagChoosesKeyID(t *testing.T) {
 			if len(kept.Tags) != 0 {
 				t.Errorf("%s: the key has %d tags, want none", tags, len(kept.Tags))
 			}
+		})
+	}
+}
+
+// A follower that lags cannot derive the ID of a new key until it has caught up.
+func TestLaggingFollowerFindsChosenID(t *testing.T) {
+	const uuid = "1234abcd-12ab-34cd-56ef-1234567890ab" // a multi-Region key gets another ID
+	for _, id := range []string{"orders", uuid} {
+		t.Run(id, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const follower = 2
+				fx := newLeasedFixture(t, func(c *region.Config) { c.Choosable = true })
+				fx.group.Hold(follower)
+				fx.do(0, "CreateKey", `{"MultiRegion":true,"Tags":[{"TagKey":"_custom_id_","TagValue":"`+id+`"}]}`, nil)
+
+				time.AfterFunc(lease.Renew/2, func() { fx.group.Release(follower) })
+				fx.do(follower, "DescribeKey", input("KeyId", id), nil)
+			})
 		})
 	}
 }

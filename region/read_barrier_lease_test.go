@@ -17,11 +17,14 @@ import (
 
 // newLeasedFixture returns a fixture whose first node leads, and whose nodes all hold read leases. It needs a synctest
 // bubble.
-func newLeasedFixture(t *testing.T) *fixture {
+func newLeasedFixture(t *testing.T, edits ...func(*region.Config)) *fixture {
 	host := memnet.New().Host()
 	members := []lease.Member{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}, {ID: "n3", Voter: true}}
 	addrs := map[string]string{}
 	addLeases := func(i int, c *region.Config) {
+		for _, edit := range edits {
+			edit(c)
+		}
 		listener, err := host.Listen("127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

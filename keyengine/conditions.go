@@ -288,7 +288,12 @@ func (c *conditionContext) sameKey() []string {
 	if !ok {
 		return nil
 	}
-	to, err := c.view.locate(c.f, reEncryptTo, val(in.DestinationKeyId), byKeyOrAlias)
+	// locate evaluates the caller's policies to word the error for a missing key of another account, and they may
+	// use this condition key. Leave them out, or the lookup would recurse without end.
+	f, auth := c.f, c.f.Asker
+	f.Asker = &AuthRequest{Who: auth.Who, Policies: new(policy.Policies), Input: in, UnseenAlias: auth.UnseenAlias}
+
+	to, err := c.view.locate(f, reEncryptTo, val(in.DestinationKeyId), byKeyOrAlias)
 	if err != nil {
 		return nil
 	}
@@ -298,7 +303,7 @@ func (c *conditionContext) sameKey() []string {
 	if in.SourceKeyId == nil {
 		return nil
 	}
-	from, err := c.view.locate(c.f, reEncryptFrom, *in.SourceKeyId, byKeyOrAlias)
+	from, err := c.view.locate(f, reEncryptFrom, *in.SourceKeyId, byKeyOrAlias)
 	if err != nil {
 		return nil
 	}

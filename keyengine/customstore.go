@@ -184,11 +184,10 @@ func (v *View) CustomStores(account string) iter.Seq2[StoreRef, *CustomStore] {
 	}
 	return func(yield func(StoreRef, *CustomStore) bool) {
 		for k, value := range v.rows.Scan([]byte(prefix), nil) {
-			ref := parseStore(k[len(prefixStore):])
-			if ref.Account > "9999" { // index rows sort after the numeric account IDs
+			if !IsStoreRow(k) { // index rows sort after the numeric account IDs
 				return
 			}
-			if !yield(ref, decode[CustomStore](k, value)) {
+			if !yield(parseStore(k[len(prefixStore):]), decode[CustomStore](k, value)) {
 				return
 			}
 		}

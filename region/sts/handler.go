@@ -320,22 +320,22 @@ func checkUserSession(
 	}
 	seconds := options.seconds
 	outcome.Seconds = seconds
-	defaultSeconds, maxSeconds := int32(defaultUserSeconds), int32(maxUserSeconds)
 	switch {
 	case caller.Temporary:
 		return options, kmsapi.Errorf(identity.AccessDenied,
 			"Cannot call %s with session credentials", outcome.Operation)
 	case caller.IsService():
 		return options, kmsapi.Errorf(identity.AccessDenied, "Services cannot call %s", outcome.Operation)
-	case caller.IsRoot():
-		defaultSeconds, maxSeconds = maxRootSeconds, maxRootSeconds
 	}
-	if seconds != 0 && (seconds < minSessionSeconds || seconds > maxSeconds) {
+	if seconds != 0 && (seconds < minSessionSeconds || seconds > maxUserSeconds) {
 		return options, kmsapi.Errorf(identity.ValidationError,
 			"1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: "+
-				"Member must have value between %d and %d", seconds, minSessionSeconds, maxSeconds)
+				"Member must have value between %d and %d", seconds, minSessionSeconds, maxUserSeconds)
 	}
-	options.seconds = cmp.Or(seconds, defaultSeconds)
+	options.seconds = cmp.Or(seconds, defaultUserSeconds)
+	if caller.IsRoot() { // AWS shortens the session instead of rejecting the request
+		options.seconds = min(options.seconds, maxRootSeconds)
+	}
 	return options, nil
 }
 

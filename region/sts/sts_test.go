@@ -206,3 +206,26 @@ func TestJSONResponses(t *testing.T) {
 		}
 	}
 }
+
+func TestRootSessionIsShortenedToAnHour(t *testing.T) {
+	h := handler(t)
+	root, err := h.config.Sessions.Find("AKIAROOT000000000001", "", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.config.Verifier = fixedVerifier{root.Caller}
+	h.config.Now = func() time.Time { return time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC) }
+	for _, action := range []string{"Action=GetSessionToken", "Action=GetFederationToken&Name=bob"} {
+		for seconds, want := range map[string]string{
+			"":       "<Expiration>2030-01-01T01:00:00Z",
+			"900":    "<Expiration>2030-01-01T00:15:00Z",
+			"129600": "<Expiration>2030-01-01T01:00:00Z",
+			"129601": "<Code>ValidationError",
+		} {
+			w := post(h, "", action+v+"&DurationSeconds="+seconds)
+			if !strings.Contains(w.Body.String(), want) {
+				t.Errorf("%s for %q seconds: got %s, want %s", action, seconds, w.Body, want)
+			}
+		}
+	}
+}

@@ -67,3 +67,16 @@ func TestOnlyAWSManagedPoliciesExceedQuotas(t *testing.T) {
 		}
 	}
 }
+
+func TestTagLimitsCountCharacters(t *testing.T) {
+	for _, tt := range []struct {
+		key, value int // lengths
+		accepted   bool
+	}{{128, 256, true}, {129, 0, false}, {1, 257, false}} {
+		in := AssumeRole{Tags: []Tag{{strings.Repeat("鍵", tt.key), strings.Repeat("値", tt.value)}}}
+		if _, apiErr := in.checkSession(); (apiErr == nil) != tt.accepted {
+			t.Errorf("a key of %d and a value of %d characters: got %v, want accepted: %t",
+				tt.key, tt.value, apiErr, tt.accepted)
+		}
+	}
+}

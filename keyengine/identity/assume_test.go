@@ -80,3 +80,41 @@ func TestTagLimitsCountCharacters(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritedTagsCountTowardLimit(t *testing.T) {
+	const file = `
+accounts:
+- id: "111122223333"
+  users: [{name: ann, policies: [AdministratorAccess]}]
+  roles:
+  - name: first
+    policies: [AdministratorAccess]
+    trustPolicy: &trust {Statement: {Effect: Allow, Principal: {AWS: "111122223333"}, Action: "sts:*"}}
+  - {name: second, trustPolicy: *trust}
+`
+	const iam = "arn:aws:iam::111122223333:"
+	d, err := Parse([]byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := RequestContext{Partition: "aws"}
+	ann, _ := d.Principal("aws", iam+"user/ann")
+	in := AssumeRole{RoleARN: iam + "role/first", SessionName: "one", Tags: []Tag{{"a", "b"}}, Transitive: []string{"a"}}
+	s, apiErr := d.AssumeRole(m, ann, in)
+	if apiErr != nil {
+		t.Fatal(apiErr)
+	}
+	first := caller(t, d, s)
+
+	in = AssumeRole{RoleARN: iam + "role/second", SessionName: "two"}
+	for i := range maxTags - 1 {
+		in.Tags = append(in.Tags, Tag{Key: fmt.Sprint("key", i)})
+	}
+	if _, apiErr := d.AssumeRole(m, first, in); apiErr != nil {
+		t.Errorf("a session at the limit: %v", apiErr)
+	}
+	in.Tags = append(in.Tags, Tag{Key: "last"})
+	if _, apiErr := d.AssumeRole(m, first, in); apiErr == nil || apiErr.Code != PackedPolicyTooLarge {
+		t.Errorf("a session over the limit: got %v, want %s", apiErr, PackedPolicyTooLarge)
+	}
+}

@@ -39,7 +39,7 @@ func (s *Settings) Validate() error {
 	if err := s.Lag.Validate(); err != nil {
 		return fmt.Errorf("lag profile: %w", err)
 	}
-	return nil
+	return s.checkFileSize()
 }
 
 // Pauses reports whether replication between Regions a and b is paused.

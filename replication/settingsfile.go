@@ -12,6 +12,19 @@ import (
 // maxSettings is the maximum size of the settings file, in bytes.
 const maxSettings = 1 << 20
 
+// checkFileSize returns an error if s, once stored as indented JSON, would be too large to load. YAML aliases let a
+// small lag profile expand that far.
+func (s *Settings) checkFileSize() error {
+	b, err := json.MarshalIndent(s, "", "  ")
+	if err != nil {
+		return fmt.Errorf("replication settings: %w", err)
+	}
+	if size := len(b) + len("\n"); size > maxSettings {
+		return fmt.Errorf("lag profile is too large: storing it takes %d bytes; the limit is %d", size, maxSettings)
+	}
+	return nil
+}
+
 // ParseSettings decodes and validates replication settings from untrusted JSON.
 func ParseSettings(b []byte) (Settings, error) {
 	var s Settings

@@ -5,10 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // settingsFiles maps the contents of a settings file to the expected error text, or "" if it is
@@ -50,6 +53,35 @@ func TestLoadSettings(t *testing.T) {
 	}
 	if _, err := replication.LoadSettings(path); err == nil || !strings.Contains(err.Error(), "more than 1048576 bytes") {
 		t.Errorf("oversized file: %v", err)
+	}
+}
+
+// Settings are validated before they are stored, and no node starts if it cannot load them.
+func TestValidSettingsFitTheirFile(t *testing.T) {
+	delay := lagprofile.Dist{Shape: lagprofile.Percentiles}
+	for point := 0.0; point <= 100; point += 4 {
+		delay.Points = append(delay.Points, point)
+		delay.Values = append(delay.Values, time.Hour)
+	}
+	rule := lagprofile.Rule{From: lagprofile.Any, To: lagprofile.Any, Classes: map[lagprofile.Class]lagprofile.Dist{}}
+	for _, class := range lagprofile.Classes() {
+		rule.Classes[class] = delay
+	}
+
+	for _, links := range []int{100, 150, lagprofile.MaxLinks} {
+		settings := replication.Settings{Format: replication.SettingsFormat}
+		settings.Lag.Links = slices.Repeat([]lagprofile.Rule{rule}, links)
+		text, err := json.MarshalIndent(settings, "", "  ")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, loadErr := replication.ParseSettings(text)
+		if err := settings.Validate(); (err == nil) != (loadErr == nil) {
+			t.Errorf("%d links: Validate returned %v, but loading returned %v", links, err, loadErr)
+		}
+		if links == 100 && loadErr != nil {
+			t.Errorf("%d links: %v", links, loadErr)
+		}
 	}
 }
 

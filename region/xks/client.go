@@ -54,6 +54,9 @@ type Client struct {
 	transport *http.Transport
 	timedOut  atomic.Bool   // the last request timed out
 	probes    chan struct{} // semaphore that limits concurrent requests while timedOut is set
+	// freshProbe is one more slot, for which no request waits. Under load, a request leaves the queue for probes
+	// just before its deadline, and so times out even if the proxy has recovered.
+	freshProbe chan struct{}
 }
 
 var _ keymanager.Manager = (*Client)(nil)
@@ -77,7 +80,8 @@ func New(store keymanager.Settings, o Options) *Client {
 			Region:      store.Region,
 			Service:     Service,
 		},
-		probes: make(chan struct{}, maxProbes), // limits concurrent requests while the proxy is timing out
+		probes:     make(chan struct{}, maxProbes-1), // limits concurrent requests while the proxy is timing out
+		freshProbe: make(chan struct{}, 1),
 	}
 	c.transport = &http.Transport{ // HTTP/1.1, so that a stalled request blocks only its own connection
 		DialTLSContext:         c.dial,
@@ -212,7 +216,16 @@ func metadataOf(use keymanager.Use) Metadata {
 func (c *Client) call(ctx context.Context, path string, request, response any) error {
 	ctx, cancel := c.options.Within(ctx)
 	defer cancel()
+	queued := false
 	if c.timedOut.Load() {
+		select {
+		case c.freshProbe <- struct{}{}:
+			defer func() { <-c.freshProbe }()
+		default:
+			queued = true
+		}
+	}
+	if queued {
 		select {
 		case c.probes <- struct{}{}:
 			defer func() { <-c.probes }()
@@ -220,8 +233,14 @@ func (c *Client) call(ctx context.Context, path string, request, response any) e
 			return failure(ctx, ctx.Err(), keymanager.TimedOut)
 		}
 	}
+
 	err := c.exchange(ctx, path, request, response)
-	c.timedOut.Store(keymanager.KindOf(err) == keymanager.TimedOut)
+	switch {
+	case keymanager.KindOf(err) != keymanager.TimedOut:
+		c.timedOut.Store(false)
+	case !queued: // a queued request may have left the proxy too little time
+		c.timedOut.Store(true)
+	}
 	return err
 }
 

@@ -456,3 +456,42 @@ func TestUnresponsiveProxyLimitsConcurrency(t *testing.T) {
 		all("")
 	})
 }
+
+// TestRecoveryUnderSteadyLoad checks that requests succeed again after a proxy has timed out, although they never
+// pause and need more than the eight connections that the client allows a proxy that is timing out.
+func TestRecoveryUnderSteadyLoad(t *testing.T) {
+	for _, latency := range []time.Duration{95 * time.Millisecond, 245 * time.Millisecond} {
+		t.Run(latency.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				recovery := time.Now().Add(600 * time.Millisecond)
+				client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
+					_, _ = io.Copy(io.Discard, r.Body)
+					var ready <-chan time.Time // never, until the proxy has recovered
+					if time.Now().After(recovery) {
+						ready = time.After(latency)
+					}
+					select {
+					case <-ready:
+						fmt.Fprint(w, `{"plaintext":"AAAA"}`)
+					case <-r.Context().Done():
+					}
+				})
+				sealed := append([]byte{1, 0, 12}, make([]byte, 12+16+3)...)
+
+				const requests, checked = 200, 50
+				errs := make([]error, requests)
+				var callers sync.WaitGroup
+				for i := range errs {
+					callers.Go(func() { _, errs[i] = client.Decrypt(t.Context(), use("Decrypt", "k"), sealed, nil) })
+					time.Sleep(10 * time.Millisecond)
+				}
+				callers.Wait()
+
+				want(t, "the first request", errs[0], keymanager.TimedOut)
+				for i := requests - checked; i < requests && !t.Failed(); i++ {
+					want(t, fmt.Sprintf("request %d", i), errs[i], "")
+				}
+			})
+		})
+	}
+}

@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/meridian-kms/meridian/keyengine/identity"
 )
 
 // Files maps paths relative to a cluster directory to file contents.
@@ -36,7 +38,11 @@ func (d Dir) shared() []string {
 func (d Dir) Shared() (Files, error) {
 	f := Files{}
 	for _, path := range d.shared() {
-		text, err := readBounded(path, maxFile)
+		limit := maxFile
+		if path == d.IdentityFile() {
+			limit = identity.MaxBytes
+		}
+		text, err := readBounded(path, limit)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

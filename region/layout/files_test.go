@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/identity"
 )
 
 // TestSharedFilesSync checks that a remote copy tracks changes to the shared files and keeps its
@@ -43,5 +45,20 @@ func TestSharedFilesSync(t *testing.T) {
 	}
 	if err := remote.Install(Files{filepath.Join("..", "elsewhere"): nil}); err == nil {
 		t.Error("a file was written outside of the folder")
+	}
+}
+
+// TestSharedFilesIncludeLargestIdentityFile checks that any identity file that a node accepts can reach other machines.
+func TestSharedFilesIncludeLargestIdentityFile(t *testing.T) {
+	d := Dir(t.TempDir())
+	if err := os.WriteFile(d.IdentityFile(), make([]byte, identity.MaxBytes), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	files, err := d.Shared()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := len(files["identity.yaml"]); got != identity.MaxBytes {
+		t.Errorf("the shared identity file has %d bytes, want %d", got, identity.MaxBytes)
 	}
 }

@@ -85,7 +85,11 @@ func decryptZeroMasked(key *sm2.PrivateKey, ciphertext []byte) ([]byte, error) {
 		X, Y         *big.Int
 		Hash, Masked []byte
 	}
-	if rest, err := asn1.Unmarshal(ciphertext, &c); err != nil || len(rest) > 0 {
+	if _, err := asn1.Unmarshal(ciphertext, &c); err != nil {
+		return nil, primitive.ErrOpen
+	}
+	// Unmarshal ignores data after the last field, both inside and after the sequence.
+	if der, err := asn1.Marshal(c); err != nil || !bytes.Equal(der, ciphertext) {
 		return nil, primitive.ErrOpen
 	}
 	isZero := len(c.Masked) > 0 && bytes.Equal(c.Masked, make([]byte, len(c.Masked)))

@@ -53,6 +53,7 @@ func TestDecryptZeroMaskedText(t *testing.T) {
 		"point off the curve": encode(t, parts{x, x, hash, []byte{0}}),
 		"point at infinity":   encode(t, parts{new(big.Int), new(big.Int), hash, []byte{0}}),
 		"negative coordinate": encode(t, parts{x, new(big.Int).Neg(y), hash, []byte{0}}),
+		"extra element":       encode(t, []any{x, y, hash, []byte{0}, 1}),
 		"trailing data":       append(bytes.Clone(valid), 0),
 	} {
 		if _, err := enc.Decrypt("SM2PKE", ciphertext); err != primitive.ErrOpen {

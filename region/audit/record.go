@@ -260,12 +260,24 @@ func (r *recorder) messageOf(c *Call) string {
 	if c.Input == nil {
 		return message
 	}
-	for _, secret := range r.members.secretsOf(nil, reflect.ValueOf(c.Input).Elem()) {
-		if secret != "" {
-			message = strings.ReplaceAll(message, secret, "HIDDEN_DUE_TO_SECURITY_REASONS")
+	return redact(message, r.members.secretsOf(nil, reflect.ValueOf(c.Input).Elem()))
+}
+
+// redact replaces the secrets in message with a marker. It makes one pass, because a short secret can also
+// occur in the marker, and the message would then grow with each further pass.
+func redact(message string, secrets []string) string {
+	// A Replacer prefers its earlier arguments, and one secret may be a prefix of another.
+	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) })
+	var pairs []string
+	for _, secret := range secrets {
+		if secret != "" && strings.Contains(message, secret) {
+			pairs = append(pairs, secret, "HIDDEN_DUE_TO_SECURITY_REASONS")
 		}
 	}
-	return message
+	if len(pairs) == 0 {
+		return message
+	}
+	return strings.NewReplacer(pairs...).Replace(message)
 }
 
 // append appends the CloudTrail record for the recipient account as one line of JSON. The extra field

@@ -166,3 +166,29 @@ func TestEveryFieldIsClassified(t *testing.T) {
 		}
 	}
 }
+
+func TestRedactionReplacesEachSecretOnce(t *testing.T) {
+	const hidden = "HIDDEN_DUE_TO_SECURITY_REASONS"
+	for _, test := range []struct {
+		name, message string
+		tokens        []string
+		want          string
+	}{
+		{"no token", "not good", nil, "not good"},
+		{"empty token", "not good", []string{""}, "not good"},
+		{"two tokens", "[AQp1, AQp2] AQp1", []string{"AQp1", "AQp2"}, "[" + hidden + ", " + hidden + "] " + hidden},
+		{"repeated token in the marker", "[E]", []string{"E", "E"}, "[" + hidden + "]"},
+		{"later token in the marker", "[AQp1]", []string{"AQp1", "DUE"}, "[" + hidden + "]"},
+		{"prefix of another token", "[AQp, AQp1]", []string{"AQp", "AQp1"}, "[" + hidden + ", " + hidden + "]"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			call := &Call{
+				Input: &kmsapi.DescribeKeyRequest{GrantTokens: test.tokens},
+				Fault: kmsapi.Errorf(kmsapi.ValidationException, "%s", test.message),
+			}
+			if got := testRecorder().messageOf(call); got != test.want {
+				t.Errorf("the recorded message is %q, want %q", got, test.want)
+			}
+		})
+	}
+}

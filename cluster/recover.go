@@ -120,8 +120,8 @@ type recoverer struct {
 
 // run performs the recovery. It stops the Region's local nodes, chooses the state to recover from,
 // rebuilds the nodes from it, and starts them if the cluster is running. Remote nodes are stopped only
-// after the choice, because they must run to serve their state. The caller holds the Region's membership
-// lock.
+// after the local ones are rebuilt, because they must run to serve their state, also to a second attempt.
+// The caller holds the Region's membership lock.
 func (r *recoverer) run(ctx context.Context) error {
 	// The operator may ask for the state at an earlier time or log record, instead of the latest one.
 	restorePoints, err := parsePoints(r.from.Until, []string{r.region.Name})
@@ -152,13 +152,6 @@ func (r *recoverer) run(ctx context.Context) error {
 			return err
 		}
 		until.Past = archived.Past(ctx)
-	}
-	for _, n := range r.region.Nodes {
-		if n.Remote { // it is not rebuilt here: its machine receives a new node when it rejoins
-			if err := r.Stop(ctx, n.Name); err != nil {
-				r.Note("stop node %s manually on its machine: %v", n.Name, err)
-			}
-		}
 	}
 	if err := r.rebuild(ctx, source, until); err != nil {
 		return err
@@ -192,6 +185,18 @@ func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 	return r.Stop(ctx, local...)
 }
 
+// stopRemoteNodes stops the Region's nodes on other machines, which receive new nodes when they rejoin.
+func (r *recoverer) stopRemoteNodes(ctx context.Context) {
+	for _, n := range r.region.Nodes {
+		if !n.Remote {
+			continue
+		}
+		if err := r.Stop(ctx, n.Name); err != nil {
+			r.Note("stop node %s manually on its machine: %v", n.Name, err)
+		}
+	}
+}
+
 // replay writes to file the snapshot from which the Region starts its next life (recovery epoch).
 func (r *recoverer) replay(s candidate, file string, o keystore.RewriteOptions) (done backup.Restored, err error) {
 	o.ClusterID, o.Domain = r.snapshot().ID, rebirth.Domain(r.region.Name)
@@ -219,8 +224,8 @@ func (c *Cluster) crashPoint(name string) error {
 }
 
 // rebuild replays the source's log up to the recovery point until, creates new directories for all local
-// nodes from the resulting snapshot, and swaps them in. It then updates the Region in cluster.json. The
-// outcome goes into r.result.
+// nodes from the resulting snapshot, and swaps them in. It then stops the remote nodes, and updates the
+// Region in cluster.json. The outcome goes into r.result.
 func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystore.RewriteOptions) error {
 	snapshotFile := filepath.Join(r.temp, "reborn")
 	restored, err := r.replay(source, snapshotFile, until)
@@ -256,6 +261,9 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 	if err := r.crashPoint("write cluster file"); err != nil { // fails only in tests
 		return err
 	}
+	// Stop the remote nodes while cluster.json still has their addresses. An interruption no longer ends the
+	// recovery, so it must not leave them running either.
+	r.stopRemoteNodes(context.WithoutCancel(ctx))
 	return r.replaceRegion(next)
 }
 

@@ -346,3 +346,33 @@ func TestRecoveryWaitsForSlowLeaderToStepDown(t *testing.T) {
 		must(t, second(c.KMS(east).Trying(testkit.ElectionAttempts).Describe(key)))
 	})
 }
+
+// TestFailedRecoveryKeepsRemoteSurvivor fails a recovery whose source is a remote node. That node must keep running,
+// or the next attempt would take it for lost.
+func TestFailedRecoveryKeepsRemoteSurvivor(t *testing.T) {
+	sizetest.Slow(t)
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, machines ...*bubbletest.Guest) {
+		us := c.KMS(east).Trying(testkit.ElectionAttempts)
+		loseDisk(t, c, east+"/1")
+		time.Sleep(10 * time.Second)
+		blob := us.Seal(us.Make(false), "only on the machines")
+		machines[0].Off()
+		time.Sleep(10 * time.Second)
+		reload(t, c)
+		survivors := c.Client().Statuses(t.Context(), &c.File.Regions[0])
+		if len(survivors) != 1 {
+			t.Fatalf("%d nodes respond, want 1", len(survivors))
+		}
+
+		pastEnd := cluster.RecoverOptions{Until: []string{east + "=9999"}}
+		wantError(t, second(c.RecoverRegion(t.Context(), east, pastEnd)), nil, "before the requested record")
+		for name, before := range survivors {
+			now, err := c.Client().NodeStatus(t.Context(), name)
+			if err != nil || now.StartedAt != before.StartedAt { // this machine restarts its node, but not all do
+				t.Fatalf("the failed recovery stopped its source, %s (status error: %v)", name, err)
+			}
+		}
+		must(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})))
+		us.Opens(blob, "only on the machines")
+	})
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/trust"
 )
 
 // loseDisk kills a node, moves its directory away, and returns the new path.
@@ -374,5 +375,28 @@ func TestFailedRecoveryKeepsRemoteSurvivor(t *testing.T) {
 		}
 		must(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})))
 		us.Opens(blob, "only on the machines")
+	})
+}
+
+// TestRecoveryIgnoresEmptyRemoteNode loses the only voter before a new remote node has received anything from it.
+func TestRecoveryIgnoresEmptyRemoteNode(t *testing.T) {
+	withMachines(t, []string{east}, 0, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+		c.KMS(east).Make(false)
+		token, err := trust.ParseToken(os.Getenv(cluster.TokenVariable))
+		must(t, err)
+		machine := c.Guest("10.0.0.2", token)
+		defer machine.Off()
+		for len(c.File.Regions[0].Nodes) < 2 {
+			time.Sleep(time.Millisecond)
+			reload(t, c)
+		}
+		loseDisk(t, c, east+"/1")
+		time.Sleep(10 * time.Second)
+
+		result, err := c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})
+		if err == nil {
+			t.Fatalf("recovered log record %d from %s, want an error", result.Seq, result.Source)
+		}
+		wantError(t, err, nil, "no node of "+east+" can be read")
 	})
 }

@@ -100,8 +100,50 @@ func TestRecoveringKeyRejectsRepair(t *testing.T) {
 	suspended := family.FamilySuspended{Awaits: []string{"eu-west-1"}}
 	keyengine.Evolve(s.rows, s.place, keyengine.FamilyEvent{Ref: ref, Event: suspended})
 
-	_, _, err := w.call(s, account, "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
-	if err == nil {
-		t.Error("RotateKeyOnDemand succeeded, although the key is still damaged")
+	_, _, err := w.call(s, account, "RotateKeyOnDemand", `{"KeyId":"`+ref.KeyID+`"}`)
+	if codeOf(err) != kmsapi.KMSInvalidStateException {
+		t.Errorf("RotateKeyOnDemand returned the error %v, want KMSInvalidStateException", err)
+	}
+}
+
+// The key record of a recovering or halted key may be stale, so it cannot show that a request needs no change.
+func TestStaleKeyRejectsRotationRequests(t *testing.T) {
+	conditions := map[string]family.Event{
+		"recovering": family.FamilySuspended{Awaits: []string{"eu-west-1"}},
+		"halted":     family.AlarmRaised{Reason: "a record in this Region's name that it did not write"},
+	}
+	for name, condition := range conditions {
+		for _, op := range []string{"EnableKeyRotation", "DisableKeyRotation", "RotateKeyOnDemand"} {
+			t.Run(name+"/"+op, func(t *testing.T) {
+				w := newFixture("us-east-1", "eu-west-1")
+				s := w.byRegion["us-east-1"]
+				w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
+				w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
+				w.must(t, "us-east-1", op, `{"KeyId":"$k1"}`)
+				ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
+				keyengine.Evolve(s.rows, s.place, keyengine.FamilyEvent{Ref: ref, Event: condition})
+
+				_, _, err := w.call(s, account, op, `{"KeyId":"`+ref.KeyID+`"}`)
+				if codeOf(err) != kmsapi.KMSInvalidStateException {
+					t.Errorf("the repeated request returned the error %v, want KMSInvalidStateException", err)
+				}
+			})
+		}
+	}
+}
+
+// A recovery with no Region to wait for ends with the next command, which must first repair the key.
+func TestResumingKeyAcceptsRepair(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
+	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
+	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
+	startEmptyRotation(s, ref)
+	keyengine.Evolve(s.rows, s.place, keyengine.FamilyEvent{Ref: ref, Event: family.FamilySuspended{}})
+
+	w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
+	member, _ := s.view().Family(ref)
+	if got, want := member.Shared.Current.String(), w.names["$m2"]; got != want {
+		t.Errorf("the key has the current material %s, want %s", got, want)
 	}
 }

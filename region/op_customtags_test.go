@@ -6,9 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/memlog"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/lease"
 )
 
@@ -77,4 +79,52 @@ func TestLaggingFollowerFindsChosenID(t *testing.T) {
 			})
 		})
 	}
+}
+
+// firstTermLog reports its term without the lock that memlog holds while the nodes apply a log record.
+type firstTermLog struct{ eventlog.Log }
+
+func (firstTermLog) Term() uint64 { return 1 }
+
+// A follower can apply a CreateKey before the leader does. A client that has seen the key there can write to it.
+func TestWriteFindsChosenIDThatFollowerServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const follower, slowFollower, leader = 0, 1, 2 // in the order in which they apply a log record
+		pauses := make(chan chan struct{}, 1)
+		fx := newFixtureWith(t, fixtureConfig{
+			place:     place,
+			regions:   []string{place.Region},
+			logger:    slog.New(slog.DiscardHandler),
+			choosable: true,
+			wrap:      func(log eventlog.Log) eventlog.Log { return firstTermLog{log} },
+			applied: func(i int, _ keystore.Change) {
+				if i == slowFollower && len(pauses) > 0 {
+					resume := <-pauses
+					<-resume
+				}
+			},
+		})
+		fx.lead(leader)
+		synctest.Wait()
+
+		resume := make(chan struct{})
+		pauses <- resume
+		go fx.call(leader, "CreateKey", "", `{"Tags":[{"TagKey":"_custom_id_","TagValue":"orders"}]}`)
+		synctest.Wait()
+		body := input("KeyId", "orders")
+		if _, _, err := fx.callAt(follower, "DescribeKey", "eventual", body); err != nil {
+			t.Errorf("DescribeKey failed on the follower: %v", err)
+		}
+
+		disabled := make(chan error)
+		go func() {
+			_, _, err := fx.call(leader, "DisableKey", "", body)
+			disabled <- err
+		}()
+		synctest.Wait()
+		close(resume)
+		if err := <-disabled; err != nil {
+			t.Errorf("DisableKey failed: %v", err)
+		}
+	})
 }

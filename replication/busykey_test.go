@@ -7,6 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -161,4 +162,42 @@ func TestLateStatusDoesNotRestartDelay(t *testing.T) {
 			return len(fx.member(west, ref).Held) == 2
 		})
 	})
+}
+
+// The old primary acknowledges each key record, but its status arrives much later.
+func TestChangesAreDelayedBeforeFirstStatus(t *testing.T) {
+	for name, prepare := range map[string]func(*fixture, keyengine.Ref){
+		"same leader": func(*fixture, keyengine.Ref) {},
+		"new leader": func(fx *fixture, ref keyengine.Ref) {
+			fx.regions[west].relay.Stop()
+			fx.changeRecord(west, ref) // as far as this node knows, another leader sends this record
+			time.Sleep(2 * busyLag)
+			fx.changeRecord(west, ref)
+			fx.lead(fx.regions[west])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, quick, func(fx *fixture) {
+				ref := fx.replicated()
+				fx.updateSettings(func(s *replication.Settings) {
+					s.Lag = s.Lag.With(lagprofile.Link{}, false, lagprofile.Primary, lagprofile.Fixed(busyLag))
+					toWest := lagprofile.Link{From: east, To: west}
+					s.Lag = s.Lag.With(toWest, false, lagprofile.Status, lagprofile.Fixed(time.Hour))
+				})
+				fx.handOff(east, ref, west)
+				fx.within(4*busyLag, "the handoff is complete", func() bool {
+					return fx.member(east, ref).Shared.Writer == west
+				})
+
+				for range 2 {
+					time.Sleep(2 * busyLag)
+					prepare(fx, ref)
+					before := fx.member(east, ref).Shared.Version
+					fx.checkArrival("the record", busyLag, func() { fx.changeRecord(west, ref) }, func() bool {
+						return fx.member(east, ref).Shared.Version != before
+					})
+				}
+			})
+		})
+	}
 }

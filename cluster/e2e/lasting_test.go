@@ -36,17 +36,21 @@ func TestLastingPartitionWithBacklog(t *testing.T) {
 
 	c.do(t, "partition", east, west)
 	var requests sync.WaitGroup
+	pace := time.NewTicker(80 * time.Millisecond) // so that the client writes one precheck at a time
+	defer pace.Stop()
 	for _, key := range keys {
+		<-pace.C
 		requests.Go(func() {
 			in := &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: new(west), Policy: &policy}
 			if _, err := primary.ReplicateKey(t.Context(), in); err != nil {
 				t.Error(err)
 			}
 		})
-		time.Sleep(80 * time.Millisecond) // so that the client writes one precheck at a time
 	}
 	requests.Wait()
-	time.Sleep(writeTimeout + 5*time.Second)
+	if _, err := c.run("lag", "--wait-converged", "--timeout", (writeTimeout + 5*time.Second).String()); err == nil {
+		t.Fatal("the Regions converged during the partition")
+	}
 	c.do(t, "heal")
 
 	// A dead connection would last two more minutes, until its pings run out.

@@ -104,3 +104,27 @@ func TestSessionTokenCoversRetry(t *testing.T) {
 		}
 	})
 }
+
+// A life can begin in the log, so a lagging node may get a token from a life that it does not know yet.
+func TestSessionTokenOfLaterLife(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const follower = 2
+		fx := newFixture(t)
+		fx.lead(0)
+		fx.syncNodes()
+		fx.group.Hold(follower)
+		if err := fx.nodes[0].BeginLifeAfter(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		out, write, err := fx.call(0, "CreateKey", "", `{}`)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		token := write.ResponseHeader(region.HeaderSession)
+		body := input("KeyId", *out.(*kmsapi.CreateKeyResponse).KeyMetadata.KeyId)
+		if _, err := fx.inSession(follower, "session", token, body); err != nil {
+			t.Errorf("DescribeKey with the token %s of the key's creation returned %v", token, err)
+		}
+	})
+}

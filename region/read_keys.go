@@ -14,12 +14,26 @@ type keyReader struct {
 }
 
 // readKeys calls read with a keyReader. It may call it twice, so the cryptography itself must follow afterwards.
+//
+// It works like cachedSnapshot, but keeps the snapshot in a function of its own, whose variables escape to the heap.
 func readKeys[Out any](cr *cryptographer, call *kmsapi.Call, read func(keyReader) (Out, error)) (out Out, err error) {
-	facts := cr.facts(call)
+	r := keyReader{cr: cr, call: call, facts: cr.facts(call)}
 	used := call.Used
-	cr.cachedSnapshot(func(v *keyengine.View) {
-		call.Used = used // an earlier call may have reported another key
-		out, err = read(keyReader{cr: cr, call: call, view: v, facts: facts})
+	consistent := cr.tryLiveView(func(v *keyengine.View) {
+		r.view = v
+		out, err = read(r)
+	})
+	if consistent {
+		return out, err
+	}
+	call.Used = used // the first call may have reported another key
+	return readKeysInSnapshot(r, read)
+}
+
+func readKeysInSnapshot[Out any](r keyReader, read func(keyReader) (Out, error)) (out Out, err error) {
+	r.cr.snapshot(func(v *keyengine.View) {
+		r.view = v
+		out, err = read(r)
 	})
 	return out, err
 }

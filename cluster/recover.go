@@ -245,6 +245,10 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 	if err := writeSeededNodes(staged, r.snapshot(), next, restored.Ring, snapshotFile, restored.Meta); err != nil {
 		return err
 	}
+	// The remote nodes have kept running. A leader among them may have acknowledged writes that the source lacks.
+	if leader, _ := client.LeaderOf(r.Client().Statuses(ctx, &r.region)); leader != "" {
+		return fmt.Errorf("%s has elected a leader (%s) meanwhile, and needs no recovery", r.region.Name, leader)
+	}
 	r.result.Source = cmp.Or(source.name, source.backup.File)
 	r.result.Life, r.result.Seq = next.Life, restored.Meta.Seq
 	// Replace the source node last, so that an interrupted recovery can start over from it.

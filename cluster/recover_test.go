@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
 )
@@ -398,5 +400,33 @@ func TestRecoveryIgnoresEmptyRemoteNode(t *testing.T) {
 			t.Fatalf("recovered log record %d from %s, want an error", result.Seq, result.Source)
 		}
 		wantError(t, err, nil, "no node of "+east+" can be read")
+	})
+}
+
+// With Force, a recovery begins although a remote majority runs. It must not discard what that majority commits.
+func TestForcedRecoveryYieldsToNewLeader(t *testing.T) {
+	sizetest.Slow(t)
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+		us := c.KMS(east).Trying(testkit.ElectionAttempts)
+		key := us.Make(false)
+		reload(t, c)
+		nodes := c.File.Regions[0].Names()
+		must(t, c.AddFaults(t.Context(),
+			fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[1]},
+			fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[2]},
+			fault.Rule{Kind: fault.Partition, A: nodes[1], B: nodes[2]},
+		))
+		time.Sleep(10 * time.Second)
+
+		var once sync.Once
+		c.Note = func(string, ...any) { // the recovery has begun
+			once.Do(func() {
+				must(t, c.Heal(t.Context(), nodes[1], nodes[2]))
+				time.Sleep(10 * time.Second)
+			})
+		}
+		_, err := c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{Force: true})
+		wantError(t, err, nil, "has elected a leader")
+		must(t, second(us.Describe(key)))
 	})
 }

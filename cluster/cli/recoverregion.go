@@ -28,7 +28,7 @@ Region. Every node gets a new ID and directory, so a lost node that reappears is
 old directories are renamed to NODE.lost-TIME and still contain keys.
 
 Nodes on other machines are re-created when those machines join again. If the Region has no
-local node, a temporary one substitutes until then.
+local voter, a temporary one substitutes until then.
 
 The command changes nothing if the Region still has a leader; ` + "`meridian status`" + ` shows which
 repair a Region needs. If the command is interrupted, run it again.`,

@@ -411,7 +411,8 @@ func TestForcedRecoveryYieldsToNewLeader(t *testing.T) {
 		key := us.Make(false)
 		reload(t, c)
 		nodes := c.File.Regions[0].Names()
-		must(t, c.AddFaults(t.Context(),
+		must(t, c.AddFaults(
+			t.Context(),
 			fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[1]},
 			fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[2]},
 			fault.Rule{Kind: fault.Partition, A: nodes[1], B: nodes[2]},

@@ -356,6 +356,7 @@ func (e *execution) latest() observedRows { return observedRows{e, e.state.rows[
 // The methods of region.Store.
 
 func (e *execution) Get(key []byte) ([]byte, bool) { return e.latest().Get(key) }
+
 func (e *execution) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return e.latest().Scan(prefix, after)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
@@ -69,7 +70,7 @@ func TestRotationRepairsKeyWithoutMaterial(t *testing.T) {
 			t.Errorf("the end of the handoff did not repair its key:\n%s", text)
 		}
 
-		primary, replica := c.KMS(east).Patient(), c.KMS("eu-west-1").Patient()
+		primary, replica := c.KMS(east).Trying(testkit.ElectionAttempts), c.KMS("eu-west-1").Trying(testkit.ElectionAttempts)
 		rotateAndUse(t, keys["single"], primary, primary)
 		rotateAndUse(t, keys["replicated"], primary, replica)
 		rotateAndUse(t, keys["automatic"], primary, replica)
@@ -102,7 +103,7 @@ func TestRotationRepairsRestoredKeyWithoutMaterial(t *testing.T) {
 			t.Errorf("restore reports lost key material of %q", lostKeys)
 		}
 		c := bubbletest.New(t, bubbletest.Options{Folder: dir})
-		user := c.KMS(east).Patient()
+		user := c.KMS(east).Trying(testkit.ElectionAttempts)
 		rotateAndUse(t, keys["single"], user, user)
 
 		v, err := c.Client().Verify(t.Context())

@@ -317,6 +317,21 @@ func TestExternalKeyStore(t *testing.T) {
 	}
 }
 
+func TestUpdateStoreChecksCredential(t *testing.T) {
+	fx, _ := newStoreFixture(t)
+	store := fx.store(xksStore)
+	update := func(secret string) string {
+		return fx.code(0, "UpdateCustomKeyStore", `{"CustomKeyStoreId":"`+store+`","XksProxyAuthenticationCredential":
+			{"AccessKeyId":"ABCDEFGHIJKLMNOPQRST","RawSecretAccessKey":"`+secret+`"}}`)
+	}
+	if got, want := update("9"+xksSecret[1:]), "XksProxyIncorrectAuthenticationCredentialException"; got != want {
+		t.Errorf("an update with a wrong credential returned %q, want %s", got, want)
+	}
+	if got := update(xksSecret); got != "" {
+		t.Errorf("an update with the right credential returned %s", got)
+	}
+}
+
 // TestHSMKeyStore checks that the HSM key is created and deleted together with its KMS key.
 func TestHSMKeyStore(t *testing.T) {
 	fx, ms := newStoreFixture(t)

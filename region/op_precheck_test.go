@@ -18,15 +18,33 @@ import (
 // agreeingRelay is a fake Relay whose peer agrees to every precheck.
 type agreeingRelay struct {
 	recordingRelay
-	asked func()
+	asked func(replication.ConsentRequest)
 }
 
-func (r *agreeingRelay) Consent(context.Context, string, replication.ConsentRequest) (bool, *kmsapi.Error) {
-	r.asked()
+func (r *agreeingRelay) Consent(_ context.Context, _ string, q replication.ConsentRequest) (bool, *kmsapi.Error) {
+	r.asked(q)
 	return true, nil
 }
 
 func (*agreeingRelay) Lag() []relay.Lag { return nil }
+
+func TestPrecheckNamesKey(t *testing.T) {
+	var got replication.ConsentRequest
+	peer := &agreeingRelay{asked: func(q replication.ConsentRequest) { got = q }}
+	fx := newFixtureWith(t, fixtureConfig{
+		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
+		relay: func(replication.Region) region.Relay { return peer },
+	})
+	fx.lead(0)
+	var created kmsapi.CreateKeyResponse
+	fx.do(0, "CreateKey", `{"MultiRegion":true}`, &created)
+	key := created.KeyMetadata
+	fx.do(0, "ReplicateKey", input("KeyId", *key.KeyId, "ReplicaRegion", "eu-west-1"), nil)
+
+	if got.Partition != place.Partition || got.Account != *key.AWSAccountId || got.KeyID != *key.KeyId {
+		t.Errorf("the precheck %+v does not name the key %s", got, *key.Arn)
+	}
+}
 
 // A replica that shows Enabled can be promoted, at whichever point of the request its status reaches the primary.
 func TestStatusArrivesDuringTrialRun(t *testing.T) {
@@ -44,7 +62,7 @@ func TestStatusArrivesDuringTrialRun(t *testing.T) {
 func promoteWithStatusAtRead(t *testing.T, n int) (arrived bool) {
 	var beforeRead func(row string)
 	var primary replication.Region
-	peer := &agreeingRelay{asked: func() { beforeRead = nil }}
+	peer := &agreeingRelay{asked: func(replication.ConsentRequest) { beforeRead = nil }}
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(r replication.Region) region.Relay {

@@ -128,3 +128,27 @@ func TestSessionTokenOfLaterLife(t *testing.T) {
 		}
 	})
 }
+
+// After a restore, or in a new cluster, a client's token can name a life that the Region has never had.
+func TestSessionTokenOfAnotherLogIsIgnored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newFixture(t)
+		fx.lead(0)
+		if err := fx.nodes[0].BeginLifeAfter(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		fx.syncNodes()
+
+		for _, token := range []string{place.Region + ".1.1000", place.Region + ".3.1000", "sa-east-1.2.1000"} {
+			for node := range fx.nodes {
+				begun := time.Now()
+				if _, err := fx.sendInSession(node, "ListKeys", "session", token, `{}`); err != nil {
+					t.Errorf("node %d, token %s: ListKeys returned %v", node, token, err)
+				}
+				if took := time.Since(begun); took >= time.Second {
+					t.Errorf("node %d, token %s: ListKeys waited %v for a record of another log", node, token, took)
+				}
+			}
+		}
+	})
+}

@@ -246,7 +246,9 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 		return err
 	}
 	// The remote nodes have kept running. A leader among them may have acknowledged writes that the source lacks.
-	if leader, _ := client.LeaderOf(r.Client().Statuses(ctx, &r.region)); leader != "" {
+	// An interruption must not make them look leaderless.
+	statuses := r.Client().Statuses(context.WithoutCancel(ctx), &r.region)
+	if leader, _ := client.LeaderOf(statuses); leader != "" {
 		return fmt.Errorf("%s has elected a leader (%s) meanwhile, and needs no recovery", r.region.Name, leader)
 	}
 	r.result.Source = cmp.Or(source.name, source.backup.File)

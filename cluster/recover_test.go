@@ -409,15 +409,7 @@ func TestForcedRecoveryYieldsToNewLeader(t *testing.T) {
 	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
 		us := c.KMS(east).Trying(testkit.ElectionAttempts)
 		key := us.Make(false)
-		reload(t, c)
-		nodes := c.File.Regions[0].Names()
-		must(t, c.AddFaults(
-			t.Context(),
-			fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[1]},
-			fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[2]},
-			fault.Rule{Kind: fault.Partition, A: nodes[1], B: nodes[2]},
-		))
-		time.Sleep(10 * time.Second)
+		nodes := partitionNodes(t, c)
 
 		var once sync.Once
 		c.Note = func(string, ...any) { // the recovery has begun
@@ -430,4 +422,44 @@ func TestForcedRecoveryYieldsToNewLeader(t *testing.T) {
 		wantError(t, err, nil, "has elected a leader")
 		must(t, second(us.Describe(key)))
 	})
+}
+
+// An interruption after the source is chosen does not end a recovery, so it must not hide a new leader either.
+func TestInterruptedRecoveryYieldsToNewLeader(t *testing.T) {
+	sizetest.Slow(t)
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+		us := c.KMS(east).Trying(testkit.ElectionAttempts)
+		key, doomed := us.Make(false), us.Make(false)
+		must(t, second(us.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &doomed})))
+		nodes := partitionNodes(t, c)
+		file := *c.File
+		file.ClockOffsetSeconds = 31 * 24 * 60 * 60 // makes the recovery warn of the deletion, just before its last check
+		must(t, layout.WriteCluster(c.Dir, &file))
+
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		c.Note = func(format string, _ ...any) {
+			if strings.HasPrefix(format, "warning:") {
+				must(t, c.Heal(t.Context(), nodes[1], nodes[2]))
+				time.Sleep(10 * time.Second)
+				interrupt()
+			}
+		}
+		_, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{Force: true})
+		wantError(t, err, nil, "has elected a leader")
+		must(t, second(us.Describe(key)))
+	})
+}
+
+// partitionNodes separates the three nodes of the first Region, waits until it has no leader, and returns their names.
+func partitionNodes(t *testing.T, c *bubbletest.Cluster) []string {
+	reload(t, c)
+	nodes := c.File.Regions[0].Names()
+	must(t, c.AddFaults(t.Context(),
+		fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[1]},
+		fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[2]},
+		fault.Rule{Kind: fault.Partition, A: nodes[1], B: nodes[2]},
+	))
+	time.Sleep(10 * time.Second)
+	return nodes
 }

@@ -267,8 +267,8 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 	if err := r.crashPoint("write cluster file"); err != nil { // fails only in tests
 		return err
 	}
-	// Stop the remote nodes while cluster.json still has their addresses. An interruption no longer ends the
-	// recovery, so it must not leave them running either.
+	// Stop the remote nodes while cluster.json still has their addresses. Do so even after an interruption,
+	// because the local nodes have already been replaced.
 	r.stopRemoteNodes(context.WithoutCancel(ctx))
 	return r.replaceRegion(next)
 }

@@ -455,7 +455,8 @@ func TestInterruptedRecoveryYieldsToNewLeader(t *testing.T) {
 func partitionNodes(t *testing.T, c *bubbletest.Cluster) []string {
 	reload(t, c)
 	nodes := c.File.Regions[0].Names()
-	must(t, c.AddFaults(t.Context(),
+	must(t, c.AddFaults(
+		t.Context(),
 		fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[1]},
 		fault.Rule{Kind: fault.Partition, A: nodes[0], B: nodes[2]},
 		fault.Rule{Kind: fault.Partition, A: nodes[1], B: nodes[2]},

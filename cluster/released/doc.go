@@ -11,6 +11,7 @@
 //	*.yaml, *.txt    configuration files, as documented for that release
 //	scheduled.tar.gz scheduled backups and their key ring directory (6fb8673d only; see scheduled.sh)
 //	keyrings.tar.gz  saved key rings, their data directory, and an older copy of it (see keyrings.sh)
+//	pending.tar.gz   Regions of three nodes that were killed with work pending (61d121b0 only; see pending.sh)
 //
 // Where a release's response was wrong, corrections_test.go states the right one and the reason.
 //

@@ -27,8 +27,7 @@ func TestReleasedPendingWorkFinishes(t *testing.T) {
 	killedAt, err := time.Parse(time.RFC3339, recorded("killed.time"))
 	kmstest.OK(t, err)
 
-	// A much later start would roll the handoff back.
-	runAt(t, killedAt.Add(2*time.Second), func(t *testing.T) {
+	runAt(t, killedAt.Add(time.Hour), func(t *testing.T) {
 		options := bubbletest.Options{Folder: filepath.Join(root, "data"), Options: cluster.Options{Port: 21000}}
 		c := bubbletest.New(t, options)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -35,7 +35,7 @@ tests_in() { (cd "$root" && cluster/released/select-tests.sh "$release" "$1"); }
 # repeated LANGUAGE reports that no test is left to run.
 repeated() { echo "the $1 programs of ${release:0:8} are today's, which \`make examples\` runs"; }
 
-# corrected LANGUAGE prints the tests of the release that expect a wrong result.
+# corrected LANGUAGE prints the tests of the release that fail on purpose.
 corrected() {
   awk -F ' [|] ' -v release="$release" -v language="$1" '
     /^(#|$)/ { next }
@@ -64,6 +64,7 @@ check() {
 }
 
 cd "$in_module/cluster/examples/gotest"
+rm -f handling_test.go # tests the recipes with packages that are not public, and is no recipe itself
 files=$(tests_in cluster/examples/gotest)
 if [ -n "$files" ]; then
   check Go 's/^--- FAIL: ([^ ]+) .*/\1/p' go test -vet=off -count=1 .

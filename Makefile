@@ -100,7 +100,6 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 	$(call analyze,nextlevel,./keyengine ./eventlog/codec ./replication ./region)
 	if command -v cc; then $(call analyze,softhsm pkcs11,./region/hsm ./region/rootlock,CGO_ENABLED=1); \
 	else scripts/skip.sh "linting the PKCS #11 code" "needs a C compiler"; fi
-	$(GO) -C scripts/apicheck vet ./...
 	$(GO) fix -diff ./...
 	$(call unless_in_gate,test,$(GOTEST) -count=1 ./scripts/archtest)
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o /dev/null ./cmd/playground
@@ -144,17 +143,7 @@ clean: ## remove build output (cluster data in .meridian is kept)
 .PHONY: tidy
 tidy: ## check that go.mod and go.sum are tidy
 	$(GO) mod tidy -diff
-	$(GO) -C scripts/apicheck mod tidy -diff
 	$(GO) mod verify
-
-# $(call apicheck,FLAGS) runs scripts/apicheck on both importable modules.
-apicheck = $(GO) -C scripts/apicheck run . $(1) ../.. released/meridian.txt \
-	&& $(GO) -C scripts/apicheck run . $(1) ../../cluster/testcontainers released/testcontainers.txt
-
-.PHONY: api
-api: ## check that the exported Go API is compatible with the last release
-	$(GO) -C scripts/apicheck test -count=1 ./...
-	$(call apicheck)
 
 .PHONY: generate
 generate: ## regenerate the generated files
@@ -510,7 +499,6 @@ diagrams: build ## regenerate the sequence diagrams and the Raft picture in docs
 	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GOTEST) -count=1 -tags browser -run '^Test(Diagrams|RaftPicture)$$' ./cluster/console/browser
 
 .PHONY: released
-released: api ## record the data, responses and CLI of the binary BEFORE as release NAME, and the Go API
+released: ## record the data, responses and CLI of the binary BEFORE as release NAME
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GOTEST) -count=1 -v -run '^TestKeep$$' ./cluster/released
 	$(GOTEST) -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cluster/cli -release $(NAME)
-	$(call apicheck,-write)

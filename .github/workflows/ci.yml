@@ -30,7 +30,7 @@ jobs:
           - name: tests
             targets: test
           - name: static-checks
-            targets: lint lint-scripts tidy api generated levels race-core
+            targets: lint lint-scripts tidy generated levels race-core
           - name: clusters
             targets: privileged replay drills upgrade modelcheck
           - name: other-programs

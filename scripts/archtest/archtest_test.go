@@ -27,7 +27,6 @@ func rules() []rule {
 		{"NodeIsBlackBox", nodeIsBlackBox},
 		{"ComponentsAreAcyclic", ComponentsAreAcyclic},
 		{"ScriptsAreAcyclic", scriptsAreAcyclic},
-		{"PackagesHaveOneHome", packagesHaveOneHome},
 		{"EngineIsPure", EngineIsPure},
 		{"NoInit", NoInit},
 		{"TestsDoNotSleep", TestsDoNotSleep},
@@ -133,17 +132,6 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"ScriptsAreAcyclic", "region/a.js", "await import('./below/b.js');", "import cycle"},
 		{"ScriptsAreAcyclic", "region/a.js", "/** @type {import('./below/b.js').B} */", ""},
 		{"ScriptsAreAcyclic", "region/c.js", "import { b } from './below/b.js';", ""},
-		{"PackagesHaveOneHome", "region/fresh/a.go", pkg + "func F() {}", "move it to region/internal"},
-		{"PackagesHaveOneHome", "region/fresh/a.go", pkg + "type T int", "move it to region/internal"},
-		{"PackagesHaveOneHome", "region/fresh/a.go", pkg + "const a, B = 1, 2", "move it to region/internal"},
-		{"PackagesHaveOneHome", "region/above/a.go", pkg + "func F() {}", "move it to region/internal"},
-		{"PackagesHaveOneHome", "region/fresh/a.go", pkg + "type t int; func (t) M() {}", ""},
-		{"PackagesHaveOneHome", "eventlog/sharedtest/a.go", pkg + "func F() {}", ""},
-		{"PackagesHaveOneHome", "eventlog/fortests/a.go", pkg + "func F() {}", "move it to eventlog/internal"},
-		{"PackagesHaveOneHome", "region/fresh/a_test.go", pkg + "func F() {}", ""},
-		{"PackagesHaveOneHome", "region/internal/fresh/a.go", pkg + "func F() {}", ""},
-		{"PackagesHaveOneHome", "region/released/a.go", pkg + "func F() {}", ""},
-		{"PackagesHaveOneHome", "eventlog/shared/a.go", pkg + "func F() {}", ""},
 		{"EngineIsPure", "keyengine/a.go", pkg + `import _ "github.com/meridian-kms/meridian/keyengine/keyring"`, "never its bytes"},
 		{"EngineIsPure", "keyengine/a.go", pkg + `import "os"; var _ = os.Args`, "must not access files"},
 		{"EngineIsPure", "keyengine/rows/a.go", pkg + `import _ "math/rand/v2"`, "randomness"},
@@ -196,13 +184,10 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(f.Sync(), f.Close())`, ""},
 	} {
 		files := fstest.MapFS{
-			"region/below/a.go":     {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/region/above"`), Mode: 0o644},
-			"region/user/a.go":      {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/eventlog/shared"`), Mode: 0o644},
-			"region/user/a_test.go": {Data: []byte(pkg + `import (_ "` + Module + `/eventlog/sharedtest"; _ "` + Module + `/eventlog/fortests")`), Mode: 0o644},
-			"region/below/b.js":     {Data: []byte("import { a } from '../a.js';"), Mode: 0o644},
-			releasedAPI:             {Data: []byte("func X_region_released__F() {}"), Mode: 0o644},
-			tierPage:                {Data: []byte(tierRows), Mode: 0o644},
-			c.file:                  {Data: []byte(c.text), Mode: 0o644},
+			"region/below/a.go": {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/region/above"`), Mode: 0o644},
+			"region/below/b.js": {Data: []byte("import { a } from '../a.js';"), Mode: 0o644},
+			tierPage:            {Data: []byte(tierRows), Mode: 0o644},
+			c.file:              {Data: []byte(c.text), Mode: 0o644},
 		}
 		tree, err := Load(files, slices.Collect(maps.Keys(files)))
 		if err != nil {

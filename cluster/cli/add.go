@@ -13,7 +13,6 @@ import (
 
 func (a *app) addNode() *cobra.Command {
 	var readReplica bool
-	var region string // the deprecated --region flag
 	maxNodes := strconv.Itoa(layout.MaxNodes)
 	cmd := &cobra.Command{
 		Use:   "add REGION|NODE",
@@ -29,19 +28,10 @@ The command prints the node's name and ID when the node is ready. If it is inter
 again to resume.`,
 		Example: `  meridian add us-east-1
   meridian add us-east-1/4 --read-replica`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if region != "" && len(args) == 0 {
-				return nil
-			}
-			return exactly(1)(cmd, args)
-		},
+		Args:              exactly(1),
 		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			target := region
-			if len(args) > 0 {
-				target = args[0]
-			}
-			done, err := c.Add(ctx, target, readReplica)
+			done, err := c.Add(ctx, args[0], readReplica)
 			if err != nil {
 				return err
 			}
@@ -49,10 +39,5 @@ again to resume.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
-	const advice = "is deprecated: pass the Region as an argument, as in: meridian add us-east-1"
-	a.addDeprecatedFlag(cmd, "region", "string", advice, func(value string) error {
-		region = value
-		return nil
-	})
 	return cmd
 }

@@ -83,8 +83,6 @@ The benchmark creates keys in each cluster.`,
 	f.StringSliceVar(&o.beside, "beside", nil,
 		"background workloads to run during the benchmark: "+strings.Join(backgroundLoadNames(), ", "))
 	f.BoolVar(&o.front, "gateway", false, "send requests through the gateway and include its cost")
-	a.addRenamedFlag(cmd, "calls", "operation")
-	a.addRenamedFlag(cmd, "front", "gateway")
 	f.StringVar(&o.report, "report", "", "write an HTML report with tables and charts to this file")
 	f.IntVar(&o.Connections, "clients", 64, "number of concurrent clients")
 	f.IntVar(&o.Rounds, "rounds", 5, "number of measurement rounds per server")

@@ -44,7 +44,6 @@ Sequence numbers and clocks are per Region.
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
-	a.addIgnoredFlag(cmd, "all-regions", "bool", "all Regions are queried unless --region is set")
 	f.StringVar(&asOf, "as-of", "",
 		"show the key as of a log sequence number or a time (RFC 3339, or UTC as printed by events)")
 	return cmd

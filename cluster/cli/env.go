@@ -47,8 +47,6 @@ container, as another user or on another machine.`,
 			return a.showScript(vars, view.Exports(found)+changeScript(changes))
 		},
 	}
-	// This repeats the global --endpoint, because earlier releases had it as a flag of this command.
-	cmd.Flags().StringVar(&a.endpoint, "endpoint", "", endpointUsage)
 	cmd.Flags().BoolVar(&secure, "tls", false, "configure clients to use HTTPS")
 	return cmd
 }

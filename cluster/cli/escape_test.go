@@ -46,7 +46,7 @@ type textCase struct {
 // textCases lists the commands that can show text from a caller, a file or another server.
 var textCases = map[string][]textCase{
 	"audit":           {{"", "CreateGrant"}, {"--failed", "CreateAlias"}},
-	"bench":           {{"--against SERVER --calls Encrypt --clients 1 --rounds 1 --turn 10ms", "Z9"}},
+	"bench":           {{"--against SERVER --operation Encrypt --clients 1 --rounds 1 --turn 10ms", "Z9"}},
 	"calls":           {{"", `Z9\nforged`}},
 	"chaos":           {{"--running --schedule TEXTFILE", "Z9"}},
 	"check":           {{"RECORDING --report REPORT", "linearizable"}, {"HISTORY --report REPORT", `Z9\nforged`}},

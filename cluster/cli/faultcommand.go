@@ -70,7 +70,6 @@ expires. Running the command again replaces the fault.`,
 			cmd.Flags().Duration(p.Name, 0, p.Help)
 		case faultspec.Probability:
 			cmd.Flags().Float64(p.Name, 0, p.Help)
-			a.addRenamedFlag(cmd, "p", p.Name)
 		}
 	}
 	return cmd

@@ -42,7 +42,7 @@ func TestFaultsDeclareTheirCommands(t *testing.T) {
 	for cmd, specs := range kinds {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			declared := slices.ContainsFunc(specs, func(s *faultspec.Spec) bool { return s.Takes(f.Name) })
-			if !declared && !f.Hidden && f.Name != "for" && f.Name != "after" { // --after is for stale-read
+			if !declared && f.Name != "for" && f.Name != "after" { // --after is for stale-read
 				t.Errorf("package faultspec lacks %s --%s", commandName(cmd), f.Name)
 			}
 		})

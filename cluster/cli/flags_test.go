@@ -26,7 +26,7 @@ func TestEveryDurationFlagAcceptsDays(t *testing.T) {
 		if err := f.Value.Set("1d12h"); err != nil {
 			t.Errorf("%s --%s: %v", cmd.CommandPath(), f.Name, err)
 		}
-		if got, _ := cmd.Flags().GetDuration(f.Name); !f.Hidden && got != 36*time.Hour {
+		if got, _ := cmd.Flags().GetDuration(f.Name); got != 36*time.Hour {
 			t.Errorf("%s --%s 1d12h is %v", cmd.CommandPath(), f.Name, got)
 		}
 		if f.Value.Set("1w") == nil {
@@ -38,7 +38,7 @@ func TestEveryDurationFlagAcceptsDays(t *testing.T) {
 	}
 }
 
-// TestSameThingHasSameFlag keeps other spellings of a common flag out of the help.
+// TestSameThingHasSameFlag keeps other spellings of a common flag out of the CLI.
 func TestSameThingHasSameFlag(t *testing.T) {
 	standard := map[string]string{
 		"calls": "operation", "op": "operation",
@@ -50,9 +50,8 @@ func TestSameThingHasSameFlag(t *testing.T) {
 		"url":    "endpoint",
 	}
 	forEachFlag(func(cmd *cobra.Command, f *pflag.Flag) {
-		name, ok := standard[f.Name]
-		if ok && (!f.Hidden || cmd.Flags().Lookup(name) == nil) {
-			t.Errorf("%s --%s must be a hidden alias of --%s", cmd.CommandPath(), f.Name, name)
+		if name, ok := standard[f.Name]; ok {
+			t.Errorf("%s --%s must be named --%s", cmd.CommandPath(), f.Name, name)
 		}
 	})
 }

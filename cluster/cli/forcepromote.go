@@ -48,7 +48,6 @@ fails if a node in the old primary's Region still responds, unless you add --for
 	f.StringVar(&region, "region", "", "Region of the replica to promote (required)")
 	f.BoolVar(&accept, "accept-data-loss", false,
 		"confirm that changes the old primary has not replicated will be lost")
-	a.addIgnoredFlag(cmd, "account", "string", "the key's ID determines the account")
 	f.BoolVar(&force, "force", false, "promote even if a node in the old primary's Region still responds")
 	return cmd
 }

@@ -38,8 +38,5 @@ func (a *app) profile() *cobra.Command {
 	}
 	cmd.Flags().DurationVar(&duration, "for", duration,
 		fmt.Sprintf("duration of a cpu or trace profile, from 1s to %ds", control.MaxProfileSeconds))
-	setSeconds := func(value string) error { return cmd.Flags().Set("for", value+"s") }
-	a.addDeprecatedFlag(cmd, "seconds", "int", "is deprecated: use --for with a duration, such as --for 30s",
-		setSeconds)
 	return cmd
 }

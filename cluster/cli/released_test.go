@@ -31,49 +31,47 @@ import (
 
 var release = flag.String("release", "", "record the current interface in testdata/released under this release name")
 
-// removed lists the released interface elements that were deliberately dropped, with the reason for
-// each.
-var removed = map[string]string{
-	"json chaos .verdicts.example.stale": "the field was optional, and every stale response now reveals its staleness in its session token",
-	"json check .example.stale":          "as above",
-}
+// removed lists the elements of the last release's interface that were deliberately dropped, with the reason for
+// each. The changelog has their upgrade steps.
+var removed = map[string]string{}
 
-// TestReleasedInterfaceIsPreserved checks backward compatibility with every release: commands,
-// flags, -o json fields, environment variables, non-KMS HTTP routes, and the example commands in
-// the manual and help. To record a new release's interface, run `make released`.
+// TestReleasedInterfaceIsPreserved checks backward compatibility with the last release: commands,
+// visible flags, -o json fields, environment variables, non-KMS HTTP routes, and the example commands in
+// the manual and help. `make released` replaces the list with that of a new release.
 func TestReleasedInterfaceIsPreserved(t *testing.T) {
 	sizetest.Slow(t)
+	lists, err := filepath.Glob("testdata/released/*.txt")
+	if err != nil || len(lists) != 1 {
+		t.Fatalf("want only the list of the last release, got %q, %v", lists, err)
+	}
+	text, err := os.ReadFile(lists[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	now := surface(t)
-	if *release != "" {
+	version := strings.TrimSuffix(filepath.Base(lists[0]), ".txt")
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSuffix(line, "\n")
+		if removed[line] != "" {
+			continue
+		}
+		if words, ok := strings.CutPrefix(line, "typed meridian "); ok {
+			if err := validateCommandLine(shellWords(words)); err != nil {
+				t.Errorf("release %s documented `meridian %s`, which now fails: %v", version, words, err)
+			}
+		} else if !now[line] {
+			t.Errorf("missing since release %s: %s", version, line)
+		}
+	}
+
+	if *release != "" && !t.Failed() {
+		if err := os.Remove(lists[0]); err != nil {
+			t.Fatal(err)
+		}
 		text := strings.Join(slices.Sorted(maps.Keys(now)), "\n") + "\n"
 		if err := os.WriteFile(filepath.Join("testdata", "released", *release+".txt"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
-		}
-	}
-	lists, err := filepath.Glob("testdata/released/*.txt")
-	if err != nil || len(lists) < 2 {
-		t.Fatalf("lists of releases: %q, %v", lists, err)
-	}
-	checked := map[string]bool{} // most lines are in several releases
-	for _, list := range lists {
-		text, err := os.ReadFile(list)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(text)) {
-			line = strings.TrimSuffix(line, "\n")
-			if checked[line] {
-				continue
-			}
-			checked[line] = true
-			version := strings.TrimSuffix(filepath.Base(list), ".txt")
-			if words, ok := strings.CutPrefix(line, "typed meridian "); ok {
-				if err := validateCommandLine(shellWords(words)); err != nil {
-					t.Errorf("release %s documented `meridian %s`, which now fails: %v", version, words, err)
-				}
-			} else if !now[line] && removed[line] == "" {
-				t.Errorf("missing since release %s: %s", version, line)
-			}
 		}
 	}
 }
@@ -92,8 +90,7 @@ func surface(t *testing.T) map[string]bool {
 	return found
 }
 
-// collectCommands adds c and its subcommands to found, with their examples and flags, including
-// hidden ones.
+// collectCommands adds c and its subcommands to found, with their examples and visible flags.
 func collectCommands(c *cobra.Command, found map[string]bool) {
 	found["command "+c.CommandPath()] = true
 	commandLine := regexp.MustCompile(`(?m)^ *(meridian (?:'[^'\n]*'|[^#|&;<>$"'\n])+)`)
@@ -101,6 +98,9 @@ func collectCommands(c *cobra.Command, found map[string]bool) {
 		found["typed "+strings.TrimSpace(example[1])] = true
 	}
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
 		found[fmt.Sprintf("flag %s --%s %s", c.CommandPath(), f.Name, f.Value.Type())] = true
 		if f.Shorthand != "" {
 			found[fmt.Sprintf("flag %s -%s", c.CommandPath(), f.Shorthand)] = true

@@ -42,6 +42,5 @@ command is interrupted, run it again to resume.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the node's data")
-	a.addRenamedFlag(cmd, "delete", "purge")
 	return cmd
 }

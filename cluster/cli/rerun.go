@@ -15,7 +15,7 @@ import (
 // notRepeated lists the flags that a rerun of one seed leaves out besides searchFlags. The output files would replace
 // those of the failure.
 var notRepeated = []string{
-	"seed", "seeds", "shrink", "record", "history", "report", "logs", "trace", "trace-from", "trace-to", "trace-key",
+	"seed", "seeds", "shrink", "record", "report", "logs", "trace", "trace-from", "trace-to", "trace-key",
 }
 
 // newRerun keeps the flags that describe the run, in the user's order and with the user's values. schedule is what

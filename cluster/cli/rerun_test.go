@@ -21,7 +21,7 @@ func TestRerunCommand(t *testing.T) {
 		"chaos":                                 "m chaos --seed 7",
 		"chaos --for=90s --seed=3 --region a,b": "m chaos --seed 7 --for 90s --regions a,b",
 		"chaos --plant --running=false":         "m chaos --seed 7 --plant --running=false",
-		"--data d chaos --running --history=h --report --plant":      "m chaos --seed 7 --data d --running",
+		"--data d chaos --running --record=h --report --plant":       "m chaos --seed 7 --data d --running",
 		"chaos --seeds 9 --keep-going --stop-after 1h --nodes 1":     "m chaos --seed 7 --nodes 1",
 		"chaos --simulate --shrink --trace t --trace-key k --logs l": "m chaos --seed 7 --simulate",
 		"chaos --replay saved.json --record r":                       "m chaos --replay saved.json",

@@ -60,7 +60,6 @@ restore, which gives the same warnings about keys.`,
 	f.StringSliceVar(&o.Keys, "keyring", nil,
 		"key ring source: a node or cluster directory, a directory written by backup --keyring, "+
 			"or a file written by the keyring command (repeatable)")
-	a.addRenamedFlag(cmd, "keys", "keyring")
 	f.StringSliceVar(&o.Until, "until", nil,
 		"restore up to a time (RFC 3339), "+
 			"or up to and including a log record given as REGION=SEQ (repeat for each Region)")

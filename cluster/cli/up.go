@@ -89,7 +89,6 @@ Exit codes:
 	f.StringToStringVar(&o.Hosts, "host", nil,
 		"place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
 	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
-	a.addIgnoredFlag(cmd, "transport", "string", "Regions always communicate over NATS")
 	o.processFlags.register(f, "cluster")
 	f.DurationVar(&o.timeout, "timeout", 0,
 		"how long to wait for the cluster to become ready; without --detach or --exit-with, it keeps running "+

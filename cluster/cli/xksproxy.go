@@ -95,7 +95,6 @@ Available faults:
 	}
 	cmd.Flags().StringVar(&change.fault, "fault", "", "fault to inject, or none to clear it")
 	cmd.Flags().DurationVar(&change.delay, "latency", 0, "delay before each response; KMS times out after 250ms")
-	a.addRenamedFlag(cmd, "delay", "latency")
 	cmd.Flags().StringVar(&change.client, "client", "",
 		"require the TLS client certificate of KMS in this Region, or anyone to require no certificate")
 	cmd.Flags().StringSliceVar(&change.add, "add", nil, "create keys with these IDs")

@@ -65,7 +65,7 @@ func faultCases(quotaFile string) map[string]faultCase {
 		},
 		"duplicate": {
 			kind:   fault.Duplicate,
-			inject: []string{"duplicate us-east-1 eu-west-1 --p 0.1", `POST /faults {"kind": "duplicate", "probability": 0.1, ` + link + `}`},
+			inject: []string{"duplicate us-east-1 eu-west-1 --probability 0.1", `POST /faults {"kind": "duplicate", "probability": 0.1, ` + link + `}`},
 			remove: heals,
 		},
 		"rule": {

@@ -65,7 +65,7 @@ func TestReports(t *testing.T) {
 	t.Run("check", func(t *testing.T) { report(t, 1, "check", "run.jsonl") })
 	t.Run("bench", func(t *testing.T) {
 		_, data := startCluster(t, 1, east)
-		report(t, 0, "bench", "--data", string(data), "--calls", "Encrypt,Decrypt", "--clients", "2", "--rounds", "2", "--turn", "1s")
+		report(t, 0, "bench", "--data", string(data), "--operation", "Encrypt,Decrypt", "--clients", "2", "--rounds", "2", "--turn", "1s")
 	})
 	t.Run("compare", func(t *testing.T) {
 		w, _ := startCluster(t, 1, east, west)

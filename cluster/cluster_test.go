@@ -365,15 +365,6 @@ func TestUnrelatedProcessIsNotSignaled(t *testing.T) {
 	}
 }
 
-func TestDeprecatedCheckSeesAddedRegions(t *testing.T) {
-	o := options(t)
-	c := prepare(t, o)
-	o.Regions = append(o.Regions, "sa-east-1")
-	o.Check = func(regions []string) error { return fmt.Errorf("rejected %v", regions) }
-	_, err := cluster.Prepare(string(c.Dir), o, program(t), t.Logf)
-	wantError(t, err, cluster.ErrUsage, fmt.Sprint("rejected ", o.Regions))
-}
-
 func TestPortConflictWritesNothing(t *testing.T) {
 	o := options(t)
 	taken := layout.NodePort(o.Port, 2, 1) + layout.InternalOffset

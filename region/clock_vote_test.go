@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/region/forward"
 )
 
-// Clocks is the optional method of region.Peers. Each direction takes the node's clockDelay.
+// Clocks implements region.Peers. Each direction takes the node's clockDelay.
 func (fx *fixture) Clocks(ctx context.Context, addr string) (forward.Clocks, error) {
 	if fx.down.Load() {
 		return forward.Clocks{}, errDown

@@ -396,6 +396,10 @@ func (*execution) Lag() []relay.Lag                { return nil }
 func (*execution) TimeMoved()                      {}
 func (*execution) LevelRaised()                    {}
 
+func (*execution) AwaitDelivery(context.Context, string, keyengine.Ref) {}
+func (*execution) HandoffProgress(keyengine.Ref) (int64, bool)          { return 0, true }
+func (*execution) LinkTrace(string, ...string)                          {}
+
 func (e *execution) Consent(ctx context.Context, dst string, query replication.ConsentRequest) (bool, *kmsapi.Error) {
 	index := slices.Index(interleavedRegions, dst)
 	if index == absentRegion {

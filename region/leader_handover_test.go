@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -56,6 +55,8 @@ func newHandoverRegion(t *testing.T, change func(*region.Config)) *handoverRegio
 				h.campaigns.Add(1)
 				log.Campaign()
 			},
+			RespondingVoters: log.RespondingVoters,
+			Invite:           func(_ context.Context, id string, term uint64) error { return h.invite(log.AddrOf(id), term) },
 		}
 		change(c)
 	}
@@ -92,14 +93,16 @@ func (p handoverPeers) Position(ctx context.Context, addr string) (forward.Posit
 // lostInvitations is how many of the first invitations fail, as on a lossy link.
 const lostInvitations = 4
 
-func (p handoverPeers) Invite(_ context.Context, addr string, term uint64) error {
-	sent := p.h.invitations.Add(1)
+func (h *handoverRegion) invite(addr string, term uint64) error {
+	sent := h.invitations.Add(1)
 	if sent <= lostInvitations {
 		return errDown
 	}
-	p.nodes[p.index(addr)].Invite(term)
+	h.nodes[h.index(addr)].Invite(term)
 	return nil
 }
+
+func noVoters() []string { return nil }
 
 type firewalledConn struct {
 	net.Conn
@@ -113,22 +116,10 @@ func (c firewalledConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// transferLog has the methods with which release 1.5.0 handed over.
-type transferLog interface {
-	eventlog.Log
-	RespondingVoters() []string
-	TransferTo(ctx context.Context, id string) error
-}
-
-func withoutInvite(c *region.Config) { c.Peers = struct{ region.Peers }{c.Peers} }
-
 func TestEveryConfigHandsOver(t *testing.T) {
 	for name, change := range map[string]func(*region.Config){
 		"complete":                     func(*region.Config) {},
 		"feature level without leases": func(c *region.Config) { c.Able = nil },
-		"Peers without Invite":         withoutInvite,
-		"Log without AddrOf":           func(c *region.Config) { c.Log = struct{ transferLog }{c.Log.(transferLog)} },
-		"Leases without Campaign":      func(c *region.Config) { c.Leases.Campaign = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -146,29 +137,6 @@ func TestEveryConfigHandsOver(t *testing.T) {
 				}
 				if got := h.term() - term; got != 1 {
 					t.Errorf("got %d new terms, want 1", got)
-				}
-			})
-		})
-	}
-}
-
-// A voter cannot decline a transfer, so the leader must see for itself that a successor could do no better.
-func TestNoUselessTransfer(t *testing.T) {
-	for name, inject := range map[string]func(*handoverRegion){
-		"no prompt majority": func(h *handoverRegion) { h.down.Store(true) },
-		"two voters": func(h *handoverRegion) {
-			h.nodes[h.leader()].SetNeighbours(region.Neighbours{Voters: 2, OtherVoters: others(h.leader())[:1]})
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				h := newHandoverRegion(t, withoutInvite)
-				term := h.term()
-				inject(h)
-				h.firewalled[h.leader()].Store(true)
-				time.Sleep(10 * time.Second)
-				if got := h.term() - term; got != 0 {
-					t.Errorf("got %d new terms, want none", got)
 				}
 			})
 		})
@@ -196,8 +164,8 @@ func TestSimultaneousInvitations(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				// With such a log, the leader sends no invitations of its own.
-				h := newHandoverRegion(t, func(c *region.Config) { c.Log = struct{ eventlog.Log }{c.Log} })
+				// Without candidates, the leader sends no invitations of its own.
+				h := newHandoverRegion(t, func(c *region.Config) { c.Leases.RespondingVoters = noVoters })
 				h.firewalled[h.leader()].Store(true)
 				time.Sleep(lease.Length)
 				for _, addr := range others(h.leader()) {

@@ -25,6 +25,10 @@ func (*recordingRelay) Start(uint64) error { return nil }
 func (*recordingRelay) Stop()              {}
 func (*recordingRelay) LevelRaised()       {}
 
+func (*recordingRelay) AwaitDelivery(context.Context, string, keyengine.Ref) {}
+func (*recordingRelay) HandoffProgress(keyengine.Ref) (int64, bool)          { return 0, true }
+func (*recordingRelay) LinkTrace(string, ...string)                          {}
+
 func (r *recordingRelay) Changed(_ int64, refs ...keyengine.Ref) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,8 +62,8 @@ type precheckRelay struct {
 	ask func() *kmsapi.Error
 }
 
-func (r *precheckRelay) Precheck(context.Context, string, replication.ConsentRequest) *kmsapi.Error {
-	return r.ask()
+func (r *precheckRelay) Consent(context.Context, string, replication.ConsentRequest) (bool, *kmsapi.Error) {
+	return false, r.ask()
 }
 
 // A request's earlier attempt can commit while its retry waits for the replica Region, which then reports

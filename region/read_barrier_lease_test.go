@@ -37,6 +37,7 @@ func newLeasedFixture(t *testing.T, edits ...func(*region.Config)) *fixture {
 			Dial: func(ctx context.Context, id string) (net.Conn, error) {
 				return host.DialContext(ctx, "tcp", addrs[id])
 			},
+			RespondingVoters: noVoters,
 		}
 	}
 	fx := newFixtureWith(t, fixtureConfig{

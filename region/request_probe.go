@@ -16,12 +16,6 @@ const (
 // errLeaderUnreachable is the cause of a request's end if the leader responds to none of its node's probes.
 var errLeaderUnreachable = errors.New("the leader does not respond to this node")
 
-// boundedPeers are [Peers] that know the longest round trip over which Raft still replicates. Without that bound, a
-// cut link cannot be told from a slow one.
-type boundedPeers interface {
-	MaxRoundTrip() time.Duration
-}
-
 // A leaderProbe tells a busy leader from one that this node cannot reach. Raft does not, because it needs only the
 // connections that the leader opens. All of a node's waiting requests share the probes.
 type leaderProbe struct {
@@ -32,11 +26,10 @@ type leaderProbe struct {
 // whileLeaderResponds returns a context that ends with errLeaderUnreachable once the leader has been silent for
 // longer than a brief outage and a slow link can explain.
 func (r *Region) whileLeaderResponds(ctx context.Context) (context.Context, func()) {
-	peers, ok := r.Peers.(boundedPeers)
-	if !ok {
+	if r.MaxRoundTrip == 0 {
 		return ctx, func() {}
 	}
-	limit := min(toleratedSilence+peers.MaxRoundTrip(), maxRequestTime-leaderProbeInterval)
+	limit := min(toleratedSilence+r.MaxRoundTrip, maxRequestTime-leaderProbeInterval)
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(leaderProbeInterval, func() { cancel(r.awaitSilence(ctx, limit)) })
 	return ctx, func() {

@@ -113,14 +113,14 @@ func TestPrecheckFallsBackForOlderRegion(t *testing.T) {
 		pre.Init.Caller = make([]byte, family.MaxCaller+1) // over the limit at every feature level
 		no := &kmsapi.Error{Code: kmsapi.AccessDeniedException, Message: "not this one"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
-		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
+		if _, f := relay.Consent(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("precheck at an older Region: got %v, want its denial", f)
 		}
 		for _, region := range []string{east, west} {
 			fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
 		}
 		time.Sleep(10 * time.Second)
-		if f := relay.Precheck(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
+		if _, f := relay.Consent(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
 			t.Errorf("precheck at the same level: got %v, want KMSInternalException", f)
 		}
 	})

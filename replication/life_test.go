@@ -33,7 +33,7 @@ func TestResponseOfEarlierLifeIsWithheld(t *testing.T) {
 			s.precheckErr = kmsapi.Errorf(kmsapi.AccessDeniedException, "decided in life 1")
 			s.afterPrecheck = func() { s.life, s.precheckErr = 2, nil }
 		})
-		if denial := fx.regions[east].relay.Precheck(fx.t.Context(), west, preOf(fx.create(east))); denial != nil {
+		if _, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, preOf(fx.create(east))); denial != nil {
 			fx.t.Errorf("the response of life 2 was %v", denial)
 		}
 	})

@@ -354,20 +354,20 @@ func TestPrecheck(t *testing.T) {
 		ref := fx.create(east)
 		pre := preOf(ref)
 		relay := fx.regions[east].relay
-		if f := relay.Precheck(context.Background(), west, pre); f != nil {
+		if _, f := relay.Consent(context.Background(), west, pre); f != nil {
 			t.Errorf("refused: %v", f)
 		}
 		no := &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
-		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
+		if _, f := relay.Consent(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("a denied precheck returned %v", f)
 		}
 		fx.network.Cut(east, west, true)
 		begin := time.Now()
-		if f := relay.Precheck(context.Background(), west, pre); f != nil || time.Since(begin) > time.Second {
+		if _, f := relay.Consent(context.Background(), west, pre); f != nil || time.Since(begin) > time.Second {
 			t.Errorf("unreachable Region: got %v after %v", f, time.Since(begin))
 		}
-		if f := relay.Precheck(context.Background(), "mars-north-1", pre); f != nil {
+		if _, f := relay.Consent(context.Background(), "mars-north-1", pre); f != nil {
 			t.Errorf("no such Region: %v", f)
 		}
 	})
@@ -411,7 +411,7 @@ func TestPanicInHandlerDropsOnlyThatMessage(t *testing.T) {
 		time.Sleep(time.Second)
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckPanics = true })
 		ref := fx.create(east)
-		if f := fx.regions[east].relay.Precheck(context.Background(), west, preOf(ref)); f != nil {
+		if _, f := fx.regions[east].relay.Consent(context.Background(), west, preOf(ref)); f != nil {
 			t.Errorf("a panic was reported as a denial: %v", f)
 		}
 		fx.replicate(east, ref, west)

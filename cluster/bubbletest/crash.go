@@ -15,12 +15,12 @@ type Rough struct {
 	rand  *rand.Rand
 	Kills int // number of crashes injected so far
 
-	onCrash *func(op string, powerLost bool) // a pointer, because Rough was released as a comparable type
+	onCrash func(op string, powerLost bool)
 }
 
 // OnCrash makes r call f for each crash, with the write that the crash interrupts, if any. It must be
 // called before r is used.
-func (r *Rough) OnCrash(f func(op string, powerLost bool)) { r.onCrash = &f }
+func (r *Rough) OnCrash(f func(op string, powerLost bool)) { r.onCrash = f }
 
 // NewRough returns a crash injector with the given random seed.
 func NewRough(seed uint64) *Rough { return &Rough{rand: rand.New(rand.NewPCG(seed, 0))} }
@@ -60,7 +60,7 @@ func (r *Rough) crash(m *nodetest.Machines, name, op string) error {
 	r.mu.Unlock()
 	powerLost := r.intN(2) > 0
 	if r.onCrash != nil {
-		(*r.onCrash)(op, powerLost)
+		r.onCrash(op, powerLost)
 	}
 	if !powerLost {
 		return m.Kill(name)

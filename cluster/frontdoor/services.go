@@ -68,7 +68,7 @@ func namesBucket(host string) bool {
 func (r response) writeFor(w http.ResponseWriter, req *http.Request) {
 	if r.Status >= http.StatusBadRequest && sts.Matches(req) {
 		if apiErr := kmsapi.ParseError(r.Status, r.Body); apiErr != nil {
-			sts.WriteErrorFor(w, req, w.Header().Get(awsjson.RequestIDHeader), apiErr)
+			sts.WriteError(w, req, w.Header().Get(awsjson.RequestIDHeader), apiErr)
 			return
 		}
 	}

@@ -40,8 +40,8 @@ type KMS struct {
 	after   uint64 // sequence number of the last call before the test began
 
 	mu       sync.Mutex
-	faults   *[]fault // in the order in which they were set; a pointer, so that KMS stays comparable
-	verdicts string   // of the last consistency check, as JSON
+	faults   []fault // in the order in which they were set
+	verdicts string  // of the last consistency check, as JSON
 }
 
 // Start returns a key service that is ready for requests. By default it runs all Regions in the
@@ -72,7 +72,6 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		OK(t, err)
 	}
 	k := &KMS{
-		faults:  new([]fault),
 		URL:     api.URL,
 		api:     api,
 		account: cmp.Or(o.account, defaultAccount),
@@ -93,7 +92,6 @@ func (k *KMS) For(t testing.TB) *KMS {
 	log, err := k.api.Calls(t.Context(), rules.Filter{After: math.MaxUint64})
 	OK(t, err)
 	sub := &KMS{
-		faults:  new([]fault),
 		URL:     k.URL,
 		t:       t,
 		api:     k.api,

@@ -48,5 +48,5 @@
 // Helpers that do not return an error fail the test instead. Helpers that wait share one five-minute
 // timeout, which is meant only to catch a hung test.
 //
-// This is a public package: its API and behavior stay backward compatible.
+// This is a public package: a test that uses it as the manual shows keeps working in the next release.
 package kmstest

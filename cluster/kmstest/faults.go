@@ -32,19 +32,19 @@ const (
 func (k *KMS) track(f fault) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	*k.faults = append(*k.faults, f)
+	k.faults = append(k.faults, f)
 }
 
 // untrack forgets the matching faults, and returns them.
 func (k *KMS) untrack(match func(fault) bool) (matched []fault) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, f := range *k.faults {
+	for _, f := range k.faults {
 		if match(f) {
 			matched = append(matched, f)
 		}
 	}
-	*k.faults = slices.DeleteFunc(*k.faults, match)
+	k.faults = slices.DeleteFunc(k.faults, match)
 	return matched
 }
 

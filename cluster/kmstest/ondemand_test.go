@@ -42,7 +42,7 @@ func wantAdded(t *testing.T, service *kmstest.KMS, want ...string) {
 func TestRegionsStartOnDemand(t *testing.T) {
 	sizetest.Slow(t)
 	service := kmstest.Start(t)
-	service.Advance(48 * time.Hour)
+	service.AdvanceClock(48 * time.Hour)
 
 	// Concurrent first requests share one Region, which starts at the advanced time.
 	oregon := service.In("us-west-2").Trying(1)
@@ -68,7 +68,7 @@ func TestRegionsStartOnDemand(t *testing.T) {
 
 	_, err = sts.NewFromConfig(service.Config("sa-east-1")).GetCallerIdentity(t.Context(), nil)
 	kmstest.OK(t, err)
-	service.Cut("us-west-2", "eu-north-1")
+	service.Partition("us-west-2", "eu-north-1")
 	wantAdded(t, service, "us-west-2", "eu-west-2", "sa-east-1", "eu-north-1")
 
 	service.Reset()

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
@@ -62,7 +60,7 @@ func (o *options) validate() error {
 
 // args returns the flags for the options Flags, SeedFile and IdentityFile.
 func (o *options) args() []string {
-	args := normalizeFlags(o.flags)
+	args := slices.Clone(o.flags)
 	if o.seedFile != "" {
 		args = append(args, "--seed-file", o.seedFile)
 	}
@@ -84,21 +82,4 @@ func (o *options) serverConfig() (*embedded.Config, error) {
 	c.StaleReads.Allow = true                // a test may turn on eventual consistency later, so a seed needs no window
 	c.LogLevel = strings.ToLower(c.LogLevel) // as slog spells its levels
 	return c, nil
-}
-
-// normalizeFlags translates the spellings of package flag: one dash, and "=true" for an optional value.
-func normalizeFlags(args []string) []string {
-	known := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(embedded.Config).Register(known)
-	args = slices.Clone(args)
-	for i, arg := range args {
-		name, _, _ := strings.Cut(arg, "=")
-		if name, ok := strings.CutPrefix(name, "-"); ok && known.Lookup(name) != nil {
-			args[i] = "-" + arg
-		}
-		if args[i] == "--eventual-consistency=true" {
-			args[i] = "--eventual-consistency"
-		}
-	}
-	return args
 }

@@ -21,10 +21,10 @@ heal us-east-1 us-east-1/follower,us-east-1/leader`)
 		t.Fatal(out)
 	}
 	want := map[string][]string{"us-east-1/leader": {"us-east-1/1"}, "us-east-1/follower": {"us-east-1/2"}}
-	if diff := cmp.Diff(&want, report.Steps[0].Roles); diff != "" {
+	if diff := cmp.Diff(want, report.Steps[0].Roles); diff != "" {
 		t.Errorf("roles (-want +got):\n%s", diff)
 	}
-	if healed := (*report.Steps[2].Roles)["us-east-1/leader"]; !slices.Contains(healed, "us-east-1/1") {
+	if healed := report.Steps[2].Roles["us-east-1/leader"]; !slices.Contains(healed, "us-east-1/1") {
 		t.Errorf("heal reports the leader %q, want the former one among them", healed)
 	}
 }

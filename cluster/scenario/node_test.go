@@ -31,11 +31,7 @@ kill us-east-1/follower`)
 
 	var got []map[string][]string
 	for _, step := range report.Steps {
-		var roles map[string][]string
-		if step.Roles != nil {
-			roles = *step.Roles
-		}
-		got = append(got, roles)
+		got = append(got, step.Roles)
 	}
 	want := []map[string][]string{
 		{"us-east-1/follower": {"us-east-1/2"}},

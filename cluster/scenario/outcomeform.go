@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/tools/modelcheck"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/responsepath"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
@@ -22,7 +23,7 @@ func (r *runner) warnOfOutcome(pattern string) {
 		rests = slices.Compact(slices.Sorted(slices.Values(next)))
 	}
 
-	isUsedUp := func(rest string) bool { return language.MatchWildcard("", rest) }
+	isUsedUp := func(rest string) bool { return responsepath.MatchWildcard("", rest) }
 	if !slices.ContainsFunc(rests, isUsedUp) {
 		r.warn(fmt.Sprintf("no outcome can match `%s`; write it like `%s`", pattern, r.race.Outcomes[0].Text))
 	}

@@ -41,31 +41,6 @@ func TestTransferPastUnreachableVoter(t *testing.T) {
 	}
 }
 
-func TestTransferTo(t *testing.T) {
-	for i := range 2 {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, options{})
-			defer c.Close()
-			time.Sleep(5 * time.Second)
-			leader := leaderOf(t, c.servers)
-			for _, id := range []string{leader.addr, "unknown"} {
-				if err := leader.log.TransferTo(t.Context(), id); err == nil {
-					t.Errorf("the transfer to %s succeeded, want an error", id)
-				}
-			}
-
-			want := followersOf(leader, c.servers)[i]
-			if err := leader.log.TransferTo(t.Context(), want.addr); err != nil {
-				t.Error(err)
-			}
-			time.Sleep(time.Second)
-			if got := leaderOf(t, c.servers); got != want {
-				t.Errorf("%s leads, want %s", got.addr, want.addr)
-			}
-		})
-	}
-}
-
 // slowVoteTransport takes a moment to send a request for a vote, and fails it on Close, as the real transport does.
 type slowVoteTransport struct {
 	raftlog.Transport

@@ -90,7 +90,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := h.config.RequestID()
 	body, readErr := awsjson.ReadBody(w, r, maxBody)
 	if readErr != nil {
-		WriteErrorFor(w, r, id, readErr)
+		WriteError(w, r, id, readErr)
 		return
 	}
 	outcome := Outcome{RequestID: id, SourceIP: sourceIP(r), UserAgent: r.UserAgent()}
@@ -105,7 +105,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if apiErr != nil {
 		h.config.Logger.Debug("request rejected",
 			"request", id, "service", Service, "operation", outcome.Operation, "code", apiErr.Code)
-		WriteErrorFor(w, r, id, apiErr)
+		WriteError(w, r, id, apiErr)
 		return
 	}
 	h.config.Logger.Debug("request", "request", id, "service", Service, "operation", outcome.Operation)

@@ -113,13 +113,8 @@ type errorResponse struct {
 	RequestID string `xml:"RequestId" json:"RequestId"`
 }
 
-// WriteError writes an API error in the STS XML format, translating KMS error codes.
-func WriteError(w http.ResponseWriter, requestID string, f *kmsapi.Error) {
-	WriteErrorFor(w, new(http.Request), requestID, f)
-}
-
-// WriteErrorFor is like [WriteError], but writes JSON if r asks for it.
-func WriteErrorFor(w http.ResponseWriter, r *http.Request, requestID string, f *kmsapi.Error) {
+// WriteError writes an API error in the STS format, translating KMS error codes. It writes JSON if r asks for it.
+func WriteError(w http.ResponseWriter, r *http.Request, requestID string, f *kmsapi.Error) {
 	f = toSTSError(f)
 	out := errorResponse{RequestID: requestID}
 	out.Error.Type = "Sender"

@@ -146,7 +146,7 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 		return nil, h.Play(s)
 	case "scenario": // run the editor's text
 		return h.runDraft(ctx, body)
-	case "next", "help": // synonyms: advance the lesson to the page "part", by default the next one
+	case "next": // advance the lesson to the page "part", by default the next one
 		defer h.Expire() // drops the cached state, so that the next poll shows the change
 		part, err := strconv.Atoi(q.Get("part"))
 		if err != nil {

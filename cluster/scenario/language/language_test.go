@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/internal/tools/responsepath"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
@@ -42,7 +43,7 @@ func TestEllipsisWildcard(t *testing.T) {
 		{"ab", "ab…b", false},
 		{"", "…", true},
 	} {
-		if got := language.MatchWildcard(c.text, c.want); got != c.like {
+		if got := responsepath.MatchWildcard(c.text, c.want); got != c.like {
 			t.Errorf("wildcard match of %q against %q = %v", c.text, c.want, got)
 		}
 	}

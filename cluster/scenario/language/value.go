@@ -137,7 +137,7 @@ func Equal(v, want any) bool {
 	switch want := want.(type) {
 	case string:
 		text, ok := v.(string)
-		return ok && MatchWildcard(text, want)
+		return ok && responsepath.MatchWildcard(text, want)
 	case []any:
 		list, ok := v.([]any)
 		return ok && slices.EqualFunc(list, want, Equal)
@@ -147,10 +147,6 @@ func Equal(v, want any) bool {
 	}
 	return reflect.DeepEqual(v, want)
 }
-
-// MatchWildcard reports whether text matches want, in which "…" matches any sequence of
-// characters.
-func MatchWildcard(text, want string) bool { return responsepath.MatchWildcard(text, want) }
 
 // Show formats v for display. It replaces variable values with their names and truncates the result
 // to 200 bytes.

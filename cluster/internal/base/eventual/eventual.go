@@ -45,7 +45,7 @@ func (s Settings) Validate() error {
 // A Switch holds the current Settings and generates the lag of each request. It is safe for
 // concurrent use.
 type Switch struct {
-	onChange *func(Settings) // a pointer, because released types expose Switch as a comparable type
+	onChange func(Settings)
 
 	allowed bool
 	initial Settings
@@ -92,13 +92,13 @@ func (s *Switch) Reset() { s.store(s.initial) }
 
 // OnChange makes s call f, with its lock held, whenever the settings are replaced. It must be called
 // before s is shared.
-func (s *Switch) OnChange(f func(Settings)) { s.onChange = &f }
+func (s *Switch) OnChange(f func(Settings)) { s.onChange = f }
 
 func (s *Switch) store(next Settings) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.onChange != nil {
-		(*s.onChange)(next)
+		s.onChange(next)
 	}
 	s.settings, s.rand = next, rand.New(rand.NewPCG(next.Seed, 0))
 	s.on.Store(next.Window > 0)

@@ -29,9 +29,6 @@ var ErrClosed = errors.New("the server is being reset or is applying its seed fi
 
 // A Gate is open while nobody holds it. The zero value is open.
 type Gate struct {
-	// Deprecated: A killed seeder leaves nothing to repair, so the gate does not call Repair.
-	Repair func()
-
 	mu      sync.Mutex
 	holds   int
 	locked  bool // another process holds the gate

@@ -1,8 +1,0 @@
-package bubbletest
-
-// Sound is the former name of [Cluster.Verify].
-//
-// Deprecated: Use [Cluster.Verify].
-func (c *Cluster) Sound() {
-	c.Verify()
-}

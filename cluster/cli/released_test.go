@@ -33,7 +33,9 @@ var release = flag.String("release", "", "record the current interface in testda
 
 // removed lists the elements of the last release's interface that were deliberately dropped, with the reason for
 // each. The changelog has their upgrade steps.
-var removed = map[string]string{}
+var removed = map[string]string{
+	"flag meridian env --endpoint string": "env uses the global --endpoint",
+}
 
 // TestReleasedInterfaceIsPreserved checks backward compatibility with the last release: commands,
 // visible flags, -o json fields, environment variables, non-KMS HTTP routes, and the example commands in

@@ -8,7 +8,7 @@ import (
 )
 
 // Kind holds the key spec, usage and origin of a key that another Region asks to replicate here.
-// The fields are empty if that Region runs an older release.
+// The fields are empty when a denial is explained whose audit record lacks them.
 type Kind struct{ Spec, Usage, Origin string }
 
 // AuthorizeReplica authorizes ReplicateKey in the destination Region. The caller must be allowed to
@@ -23,7 +23,7 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 		MultiRegion:                    new(true),
 		BypassPolicyLockoutSafetyCheck: new(init.BypassSafety),
 	}
-	if kind.Spec != "" { // empty if the primary's Region runs an older release, which does not send it
+	if kind.Spec != "" {
 		in.KeySpec = new(kmsapi.KeySpec(kind.Spec))
 		in.KeyUsage = new(kmsapi.KeyUsageType(kind.Usage))
 		in.Origin = new(kmsapi.OriginType(kind.Origin))

@@ -37,7 +37,7 @@ func (c *Clock) judgeSystemClockLocked(v *clockVote) {
 	}
 	var others []clockvote.Interval
 	for _, reading := range v.readings[1:] {
-		others = append(others, v.systemClock(reading))
+		others = append(others, reading.system)
 	}
 	var kept time.Time
 	if !c.systemConfirmed.IsZero() {
@@ -50,24 +50,19 @@ func (c *Clock) judgeSystemClockLocked(v *clockVote) {
 		c.health.Disputed = ""
 		c.health.Outvoted = false
 	case clockvote.Outvoted:
-		c.health.Disputed = v.describe(v.systemClock)
+		c.health.Disputed = v.describeSystemClocks()
 		c.health.Outvoted = true
 	case clockvote.Disputed:
 		if v.complete {
-			c.health.Disputed = v.describe(v.systemClock)
+			c.health.Disputed = v.describeSystemClocks()
 		}
 	case clockvote.Unknown:
 	}
 }
 
-// systemClock returns a node's system clock. A node of an earlier release sends only the source of its Region time,
-// which is that clock unless the cluster's time is fixed. Its difference from this node's is harmless in that case.
-func (v *clockVote) systemClock(reading clockReading) clockvote.Interval {
-	if !reading.system.Earliest.IsZero() {
-		return reading.system
-	}
-	own := v.readings[0]
-	return clockvote.At(v.system.Add(reading.ballot.Clock.Latest.Sub(own.ballot.Clock.Latest)))
+// describeSystemClocks lists the clocks by which the nodes check signatures.
+func (v *clockVote) describeSystemClocks() string {
+	return v.describe(func(reading clockReading) clockvote.Interval { return reading.system })
 }
 
 // describeClocks lists the clocks from which Region time is taken.

@@ -143,8 +143,7 @@ func TestEveryConfigHandsOver(t *testing.T) {
 	}
 }
 
-// A leader of release 1.5.0 invites all voters at once.
-func TestSimultaneousInvitations(t *testing.T) {
+func TestInvitedVoterCampaignsOnlyIfItQualifies(t *testing.T) {
 	slowLinks := func(h *handoverRegion) {
 		for i := range h.clockDelay {
 			h.clockDelay[i].Store(int64(600 * time.Millisecond))
@@ -153,10 +152,10 @@ func TestSimultaneousInvitations(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		termsAgo  uint64
-		then      func(*handoverRegion) // runs once the first voter has timed a few round trips
+		then      func(*handoverRegion) // runs once the voter has timed a few round trips
 		campaigns int32
 	}{
-		{name: "voters take turns", campaigns: 1},
+		{name: "prompt majority", campaigns: 1},
 		{name: "earlier term", termsAgo: 1},
 		{name: "leader recovers", then: func(h *handoverRegion) { h.firewalled[h.leader()].Store(false) }},
 		{name: "links become slow", then: slowLinks},
@@ -168,9 +167,8 @@ func TestSimultaneousInvitations(t *testing.T) {
 				h := newHandoverRegion(t, func(c *region.Config) { c.Leases.RespondingVoters = noVoters })
 				h.firewalled[h.leader()].Store(true)
 				time.Sleep(lease.Length)
-				for _, addr := range others(h.leader()) {
-					h.nodes[h.index(addr)].Invite(h.term() - tt.termsAgo)
-				}
+				invitee := h.nodes[h.index(others(h.leader())[0])]
+				invitee.Invite(h.term() - tt.termsAgo)
 				time.Sleep(500 * time.Millisecond)
 				if tt.then != nil {
 					tt.then(h)

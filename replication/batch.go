@@ -63,17 +63,12 @@ func (p *Item) size() int {
 }
 
 // batches groups messages by destination, one group per envelope. Only messages about a key are
-// batched, and only to peers whose feature level supports it. A traced message is sent alone,
-// because an envelope carries a single trace context.
+// batched. A traced message is sent alone, because an envelope carries a single trace context.
 func (s *session) batches(messages []*relay.Message) (out [][]*relay.Message) {
-	open := make(map[string]int) // by peer: index in out of its open batch, or -1 if it cannot batch
+	open := make(map[string]int) // by peer: index in out of its open batch
 	for _, m := range messages {
 		at, seen := open[m.To]
-		if !seen && s.level(m.To) < levelBatches {
-			at = -1
-			open[m.To] = at
-		}
-		alone := at < 0 || m.Ref.KeyID == "" || s.isTraced(m)
+		alone := m.Ref.KeyID == "" || s.isTraced(m)
 		switch {
 		case alone:
 			out = append(out, []*relay.Message{m})

@@ -12,8 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/membus"
 )
 
-// upgrade raises every Region to the feature level that supports batching, and waits for the peers
-// to learn of it.
+// upgrade raises every Region to feature level 12, and waits for the peers to learn of it.
 func (fx *fixture) upgrade() {
 	for region, s := range fx.regions {
 		fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level12})
@@ -45,12 +44,6 @@ func TestBatchingReducesEnvelopes(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		sent := func() (n uint64) { return fx.regions[east].relay.Stats().Sent + fx.regions[west].relay.Stats().Sent }
 		before := sent()
-		fx.replicateMany(keys, time.Minute)
-		if n := sent() - before; n < 4*keys {
-			t.Errorf("Regions without batching sent %d envelopes for %d keys", n, keys)
-		}
-		fx.upgrade()
-		before = sent()
 		refs := fx.replicateMany(keys, time.Minute)
 		if n := sent() - before; n > 3*keys {
 			t.Errorf("%d envelopes for %d keys", n, keys)
@@ -63,7 +56,6 @@ func TestBatchingReducesEnvelopes(t *testing.T) {
 // encrypted to an outdated sealing key.
 func TestBatchesOnLossyNetwork(t *testing.T) {
 	withFixture(t, membus.Options{Seed: 1, Loss: 0.3, Duplicate: 0.2, Delay: 200 * time.Millisecond}, func(fx *fixture) {
-		fx.upgrade()
 		if err := fx.regions[west].ring.AdvanceTo(5); err != nil {
 			t.Fatal(err)
 		}

@@ -102,26 +102,15 @@ func TestRecordsUseLowestClusterLevel(t *testing.T) {
 	})
 }
 
-// TestPrecheckFallsBackForOlderRegion checks that a precheck that an older Region cannot
-// decode is retried with only the client's ARN. A Region at the same feature level is not retried,
-// and the client gets KMSInternalException.
-func TestPrecheckFallsBackForOlderRegion(t *testing.T) {
+// TestUndecodablePrecheckFails checks that the client gets KMSInternalException if the peer cannot decode the precheck.
+func TestUndecodablePrecheckFails(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
 		ref, relay := fx.create(east), fx.regions[east].relay
 		pre := preOf(ref)
-		pre.Init.Caller = make([]byte, family.MaxCaller+1) // over the limit at every feature level
-		no := &kmsapi.Error{Code: kmsapi.AccessDeniedException, Message: "not this one"}
-		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
-		if _, f := relay.Consent(context.Background(), west, pre); f == nil || *f != *no {
-			t.Errorf("precheck at an older Region: got %v, want its denial", f)
-		}
-		for _, region := range []string{east, west} {
-			fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
-		}
-		time.Sleep(10 * time.Second)
+		pre.Init.Caller = make([]byte, family.MaxCaller+1) // over the limit
 		if _, f := relay.Consent(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
-			t.Errorf("precheck at the same level: got %v, want KMSInternalException", f)
+			t.Errorf("got %v, want KMSInternalException", f)
 		}
 	})
 }

@@ -64,7 +64,7 @@ type ConsentRequest struct {
 	From string `cbor:"5,keyasint"`
 	// Init holds the client's identity and, for ReplicateKey, the replica's parameters.
 	Init family.Init `cbor:"6,keyasint"`
-	// Spec, Usage and Origin describe the key to replicate. Older releases omit them.
+	// Spec, Usage and Origin describe the key to replicate.
 	Spec   string `cbor:"7,keyasint,omitempty"`
 	Usage  string `cbor:"8,keyasint,omitempty"`
 	Origin string `cbor:"9,keyasint,omitempty"`

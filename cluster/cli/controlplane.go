@@ -44,8 +44,8 @@ func (a *app) withControlPlane(do func(context.Context, *controlapi.Client, []st
 }
 
 // preferGateway calls do with the gateway's control API, which alone knows the fault rules and the
-// settings from startup. If a local gateway is down, hangs or is too old to have the route, do gets
-// the same API served by this process from the data directory. So do may be called twice.
+// settings from startup. If a local gateway is down or hangs, do gets the same API served by this
+// process from the data directory.
 func (a *app) preferGateway(ctx context.Context, do func(*controlapi.Client) error) error {
 	t, err := a.findTarget(ctx)
 	if err != nil {
@@ -60,13 +60,7 @@ func (a *app) preferGateway(ctx context.Context, do func(*controlapi.Client) err
 	}
 	gateway, whyUnusable := a.controlAPI(ctx)
 	if whyUnusable == nil {
-		err := do(gateway)
-		apiErr, ok := errors.AsType[*controlapi.Error](err)
-		gatewayTooOld := ok && apiErr.IsUnknownRoute()
-		if !gatewayTooOld {
-			return err
-		}
-		whyUnusable = errors.New("it runs an earlier release")
+		return do(gateway)
 	}
 	if !errors.Is(whyUnusable, errNoGateway) { // a gateway that is not running has no rules to warn about
 		a.note("ignoring the gateway's fault rules and stale reads: %v", whyUnusable)

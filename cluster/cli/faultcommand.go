@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,16 +82,6 @@ func wellFormedLists(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// explainRejectedList replaces the error of a server that took a list for the name of one Region or node.
-func explainRejectedList(ctx context.Context, api *controlapi.Client, err error, ends ...string) error {
-	_, rejected := errors.AsType[*controlapi.Error](err)
-	if rejected && faultspec.HasList(ends...) && api.LacksLists(ctx) {
-		return errors.New("the server runs an earlier release, which takes no list: " +
-			"upgrade it, or run one command for each link")
-	}
-	return err
-}
-
 // noteInjected names each link of a fault. For a list, it adds the command that heals them, which cannot have roles.
 func (a *app) noteInjected(added controlapi.Fault) {
 	if len(added.Links) == 0 {
@@ -119,7 +108,7 @@ func (a *app) inject(ctx context.Context, request controlapi.NetworkFault) error
 	}
 	added, err := api.AddFault(ctx, request)
 	if err != nil {
-		return explainRejectedList(ctx, api, err, request.A, request.B)
+		return err
 	}
 	a.noteInjected(added)
 	if !a.json {

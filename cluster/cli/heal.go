@@ -83,7 +83,7 @@ func (a *app) sendHeal(ctx context.Context, request controlapi.Heal) error {
 	if err != nil {
 		return err
 	}
-	return explainRejectedList(ctx, api, send(api), request.Between...)
+	return send(api)
 }
 
 // noteLeft names the faults that heal left, and the commands that repair the cluster.

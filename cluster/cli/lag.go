@@ -251,7 +251,7 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 	}
 	switch {
 	case len(args) == 1 && slices.Contains(lagprofile.Presets(), args[0]):
-		// Send the name: this release's definition may have classes that an older server rejects.
+		// Send the name, so that the server uses its own release's definition.
 		request = controlapi.Lag{Profile: args[0]}
 	case len(args) == 1:
 		p, err := clusterflags.ReadProfile(args[0])

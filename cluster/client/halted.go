@@ -49,8 +49,7 @@ func checkNotHalted(round converge.Round) error {
 	return advice.Append(err, ": "+haltedNextStep)
 }
 
-// haltedKeys fetches a Region's halted keys from its leader. It returns nil if leader is empty, does not respond, or
-// runs an earlier release.
+// haltedKeys fetches a Region's halted keys from its leader. It returns nil if leader is empty or does not respond.
 func (c *Client) haltedKeys(ctx context.Context, leader string) []keyengine.HaltedKey {
 	if leader == "" {
 		return nil

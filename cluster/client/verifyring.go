@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -135,8 +134,8 @@ func describeEmptyRotations(p *diagnosis.Problem, keys []keyengine.Ref, place ke
 		"The key must be Enabled; one that is Updating repairs itself when its handoff times out"
 }
 
-// ringDamage returns why a running node cannot open its key ring's files. The result is empty if it can, does not
-// respond, or runs an earlier release.
+// ringDamage returns why a running node cannot open its key ring's files. The result is empty if it can, or does
+// not respond.
 func (c *Client) ringDamage(ctx context.Context, name string) string {
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
@@ -149,7 +148,7 @@ func (c *Client) ringDamage(ctx context.Context, name string) string {
 }
 
 // repairRing has a running node rewrite its key ring's files from memory if they are damaged. The result is zero if
-// the node does not respond, or runs an earlier release.
+// the node does not respond.
 func (c *Client) repairRing(ctx context.Context, name string) control.RingRepair {
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
@@ -169,8 +168,8 @@ func ringOnlyInMemory(name, cause string) diagnosis.Problem {
 	return diagnosis.Problem{
 		Text: "its key ring cannot be opened: " + cause,
 		Advice: "Keep " + name + " running, unless another node or a saved key ring has a good copy. " +
-			"The node rewrites the files at the next `meridian verify`, if it runs this release, can write to its " +
-			"directory, and finds a file named keystore of mode 0600 there, even an empty one",
+			"The node rewrites the files at the next `meridian verify`, if it can write to its " +
+			"directory and finds a file named keystore of mode 0600 there, even an empty one",
 	}
 }
 
@@ -182,11 +181,6 @@ func (c *verifier) verifyRingOnNode(ctx context.Context, n *view.NodeVerificatio
 	ctx, cancel := node.WhileReady(ctx, ringCheckTimeout)
 	defer cancel()
 	check, err := node.CheckRing(ctx)
-	if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusNotFound {
-		c.Note("%s: key material was not checked, because the node runs an earlier release; "+
-			"verify again after its upgrade", n.Name)
-		return nil
-	}
 	if err != nil {
 		return fmt.Errorf("check key ring: %w", err)
 	}

@@ -21,6 +21,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -179,6 +180,7 @@ func (n *node) admin() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.status()) })
 	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.lag()) })
+	mux.HandleFunc("GET /v1/backlog", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.backlog()) })
 	mux.HandleFunc("PUT /v1/faults", func(w http.ResponseWriter, r *http.Request) {
 		var t fault.Table
 		err := json.NewDecoder(r.Body).Decode(&t)
@@ -282,6 +284,13 @@ func (n *node) lag() []relay.Lag {
 		lags = append(lags, l)
 	}
 	return lags
+}
+
+// backlog reports the same work as lag, for a wait for convergence. The pending keys have no IDs to list.
+func (n *node) backlog() relay.Backlog {
+	links := n.lag()
+	hasPending := slices.ContainsFunc(links, func(l relay.Lag) bool { return l.PendingKeys > 0 })
+	return relay.Backlog{Mark: 1, ReceivedAll: true, PendingAll: !hasPending, Links: links}
 }
 
 // events serves two fixed KeyCreated events an hour apart, the same on every node of the Region.

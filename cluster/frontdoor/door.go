@@ -416,10 +416,11 @@ type Overview struct {
 	Recording Recording        `json:"recording,omitzero"`
 	// Holding means that client requests wait for a reset or a seed file, and that none of those is at a node.
 	Holding bool `json:"holding,omitempty"`
-	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys. The
-	// gateway of an older release can only hold all requests.
+	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys.
+	// It is always true. The CLI of 1.10.0 reads it.
 	ScopedHolds bool `json:"scopedHolds,omitempty"`
 	// NodeRoutes means that the gateway sends a request for /_meridian/nodes/NAME to that node alone.
+	// It is always true. The test libraries of 1.10.0 require it.
 	NodeRoutes bool `json:"nodeRoutes,omitempty"`
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -25,8 +24,6 @@ const (
 	maxStoredBytes  = 32 << 20        // of one query's responses
 	namesPerQuery   = 200
 )
-
-var errOldNode = errors.New("its leader runs a release before 1.3.0")
 
 // readStartingState records the keys that each Region has now, in about maxBytes at most. It does not wait for a
 // Region to recover.
@@ -80,9 +77,6 @@ func (m *monitor) readFinalState(c *client.Client, region *layout.Region) error 
 		result, err := m.recordStored(ctx, c, region, "at end", storedkey.Query{Names: batch, MaxBytes: maxStoredBytes})
 		cancel()
 		switch {
-		case errors.Is(err, errOldNode):
-			m.caveat("part of the final state of the keys in %s: %v", region.Name, err)
-			return nil
 		case err != nil:
 			return fmt.Errorf("the stored keys of %s: %w", region.Name, err)
 		case result.Omitted > 0:
@@ -107,9 +101,6 @@ func (m *monitor) recordStored(
 
 	read := history.Entry{Client: reader, Region: region.Name, Node: name, Start: m.rec.Now()}
 	result, err := leader.StoredKeys(ctx, query)
-	if rejected, ok := errors.AsType[*control.ResponseError](err); ok && rejected.Status == http.StatusNotFound {
-		return result, errOldNode
-	}
 	if err != nil {
 		return result, err
 	}

@@ -2,7 +2,6 @@ package kmstest
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,11 +9,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
-	netfault "github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -52,11 +49,6 @@ func (k *KMS) NodeConfig(node string) aws.Config {
 // [KMS.CheckConsistency] judges them.
 func (k *KMS) PinnedConfig(node string) aws.Config {
 	k.t.Helper()
-	server, err := frontdoor.FetchOverviewAt(k.t.Context(), k.URL)
-	OK(k.t, err)
-	if !server.NodeRoutes {
-		k.t.Fatal("PinnedConfig needs a server of Meridian 1.3.0 or later")
-	}
 	config := k.Config(layout.RegionOf(node))
 	config.BaseEndpoint = aws.String(k.URL + "/_meridian/nodes/" + k.node(node).Name)
 	return config
@@ -135,35 +127,11 @@ func (k *KMS) awaitLeader(region string) (leader string, followers []string) {
 	return "", nil
 }
 
-// leadership asks the server for a Region's leader. For a server before 1.3.0, it infers that from the status.
+// leadership asks the server for a Region's leader.
 func (k *KMS) leadership(region string) (l controlapi.Leadership) {
 	k.t.Helper()
-	err := k.api.Do(k.t.Context(), http.MethodGet, "/regions/"+url.PathEscape(region)+"/leader", nil, &l)
-	if rejection, ok := errors.AsType[*controlapi.Error](err); !ok || rejection.Status != http.StatusNotFound {
-		OK(k.t, err)
-		return l
-	}
-
-	status := k.status()
-	r := k.region(status, region) // an unknown Region is not found either
-	voters := activeVoters(r, status.Faults)
-	if i := slices.Index(voters, r.Leader); i >= 0 {
-		l.Leader = r.Leader
-		l.Followers = slices.Delete(voters, i, i+1)
-	}
+	OK(k.t, k.api.Do(k.t.Context(), http.MethodGet, "/regions/"+url.PathEscape(region)+"/leader", nil, &l))
 	return l
-}
-
-// activeVoters returns the Region's voters that are running and not partitioned from it.
-func activeVoters(r view.RegionStatus, faults []netfault.Rule) (names []string) {
-	for _, n := range r.Nodes {
-		isolation := netfault.Rule{Kind: netfault.Partition, A: n.Name, B: r.Region}
-		isolated := slices.ContainsFunc(faults, func(f netfault.Rule) bool { return f.ID() == isolation.ID() })
-		if n.State == view.Running && !n.ReadReplica && !isolated {
-			names = append(names, n.Name)
-		}
-	}
-	return names
 }
 
 func (k *KMS) status() *view.Status {
@@ -208,10 +176,12 @@ func (k *KMS) nodeInRole(target string) string {
 	}
 
 	r := k.region(status, region)
+	isRunningVoter := map[string]bool{}
 	for _, n := range r.Nodes {
 		facts.Nodes = append(facts.Nodes, n.Name)
+		isRunningVoter[n.Name] = n.State == view.Running && !n.ReadReplica
 	}
-	facts.IsRunningVoter = func(name string) bool { return slices.Contains(activeVoters(r, nil), name) }
+	facts.IsRunningVoter = func(name string) bool { return isRunningVoter[name] }
 	names, err := noderole.Resolve(k.t.Context(), target, facts)
 	OK(k.t, err)
 	return names[0]

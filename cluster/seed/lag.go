@@ -2,10 +2,7 @@ package seed
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -13,7 +10,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/replication/lagprofile"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -33,8 +29,6 @@ type lagExemptions struct {
 	mu    sync.Mutex
 	keys  map[keyengine.Ref]bool
 	nodes map[*control.Client]string // the leaders that have an exemption, and their Regions
-	// suspended holds the leaders of an older release, which delay no key until close restores the profile.
-	suspended map[*control.Client]bool
 }
 
 // newLagExemptions returns nil if no lag profile delays replication. The methods of nil do nothing.
@@ -44,10 +38,9 @@ func newLagExemptions(l *leaders) *lagExemptions {
 		return nil
 	}
 	return &lagExemptions{
-		leaders:   l,
-		keys:      map[keyengine.Ref]bool{},
-		nodes:     map[*control.Client]string{},
-		suspended: map[*control.Client]bool{},
+		leaders: l,
+		keys:    map[keyengine.Ref]bool{},
+		nodes:   map[*control.Client]string{},
 	}
 }
 
@@ -67,41 +60,16 @@ func (e *lagExemptions) renew(ctx context.Context, k *Key) {
 			e.keys[ref] = true
 			e.nodes[leader] = region
 			e.mu.Unlock()
-			err := leader.ExemptFromLag(ctx, ref, exemptionLease)
-			rejection, ok := errors.AsType[*control.ResponseError](err)
-			if ok && rejection.Status == http.StatusNotFound {
-				return e.suspend(ctx, region, leader)
-			}
-			return err
+			return leader.ExemptFromLag(ctx, ref, exemptionLease)
 		})
 	}
 }
 
-// suspend removes all delays at a leader of an older release, which cannot exempt one key. It changes only
-// the leader's memory, so a run that is killed cannot lose the stored profile.
-func (e *lagExemptions) suspend(ctx context.Context, region string, leader *control.Client) error {
-	c := e.leaders.client
-	settings, err := c.ReplicationSettings()
-	if err != nil {
-		return err
-	}
-	e.mu.Lock()
-	if !e.suspended[leader] {
-		c.Note("seed: the leader of %s runs an older release, so its lag profile is suspended for all keys "+
-			"until seeding ends; if this command is killed, repeat `meridian lag set`", region)
-	}
-	e.suspended[leader] = true
-	e.mu.Unlock()
-	settings.Lag = lagprofile.Profile{} // the version stays, so a concurrent change of the settings wins
-	_, err = leader.SetReplicationSettings(ctx, settings)
-	return err
-}
-
 // close waits briefly for the exempt keys' last messages, and ends the exemptions even if ctx is canceled.
 // No call of renew may be in progress.
-func (e *lagExemptions) close(ctx context.Context) error {
+func (e *lagExemptions) close(ctx context.Context) {
 	if e == nil || len(e.keys) == 0 {
-		return nil
+		return
 	}
 	settle, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -109,25 +77,9 @@ func (e *lagExemptions) close(ctx context.Context) error {
 
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), electionWait)
 	defer cancel()
-	err := e.restoreSuspended(ctx) // first, because a suspension does not expire
 	for node := range e.nodes {
 		_ = node.EndLagExemptions(ctx) // otherwise they expire
 	}
-	return err
-}
-
-// restoreSuspended undoes every call of suspend.
-func (e *lagExemptions) restoreSuspended(ctx context.Context) (failure error) {
-	for node := range e.suspended {
-		settings, err := e.leaders.client.ReplicationSettings()
-		if err == nil {
-			_, err = node.SetReplicationSettings(ctx, settings)
-		}
-		if err != nil && !notExecuted(err) { // a stopped node reads the stored profile when it starts
-			failure = fmt.Errorf("restore the lag profile: %w; repeat `meridian lag set`", err)
-		}
-	}
-	return failure
 }
 
 // pollBacklogs is a [converge.Poll] for the exempt keys and their Regions.

@@ -2,7 +2,6 @@ package seed
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -64,7 +63,8 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 			s.Left++ // already seeded, so left as it was
 		}
 	}
-	return s, errors.Join(err, replicas.lag.close(ctx))
+	replicas.lag.close(ctx)
+	return s, err
 }
 
 // dependencies returns, for each key, the indexes of earlier keys that must be seeded first because

@@ -50,7 +50,7 @@ func (r *RegionStatus) haltedAdvice() []Advice {
 
 	switch {
 	case !r.needsAlarmRecovery():
-		a.Says += "The Region has been recovered, so the alarm ends shortly, unless a node runs an earlier release"
+		a.Says += "The Region has been recovered, so the alarm ends shortly"
 	case r.any(func(n NodeStatus) bool { return n.State != Running || n.Sealed != "" }):
 		a.Says += "The repair needs all of the Region's nodes. Run `status` again once they are back"
 	case r.any(NodeStatus.keyRingDamaged):

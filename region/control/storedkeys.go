@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/internal/storedkey"
 )
 
-// StoredKeys reads the state of keys for a recording. A node of a release before 1.3.0 responds with status 404.
+// StoredKeys reads the state of keys for a recording.
 func (c *Client) StoredKeys(ctx context.Context, q storedkey.Query) (storedkey.Result, error) {
 	var result storedkey.Result
 	err := c.call(ctx, http.MethodPost, "/v1/stored-keys", q, &result)
@@ -16,7 +16,7 @@ func (c *Client) StoredKeys(ctx context.Context, q storedkey.Query) (storedkey.R
 }
 
 // KeysWithTags is like [Client.EveryKeyWithTags] for a range of keys. The caller must apply the range too, because
-// nodes before release 1.4.0 ignore it, and a long list of IDs is not sent.
+// a long list of IDs is not sent.
 func (c *Client) KeysWithTags(ctx context.Context, keys storedkey.Range) iter.Seq2[Holding, error] {
 	return lines[Holding](ctx, c, "/v1/keys?all=1&tags=1&"+keys.Values().Encode())
 }

@@ -2,13 +2,11 @@ package forward
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"time"
 )
 
-// allClocksQuery asks pathClock for [Clocks]. A node of an earlier release ignores it, and responds with a number.
+// allClocksQuery asks pathClock for [Clocks]. Without it, the response is [Peer.WallClock].
 const allClocksQuery = "all"
 
 // Clocks holds a node's readings for a vote on the time. A time is zero if it is unknown.
@@ -21,33 +19,15 @@ type Clocks struct {
 	System time.Time `json:"system,omitzero"` // the clock by which the node checks signatures
 }
 
-// clocksPeer is a [Peer] that can report all of its clocks.
-type clocksPeer interface {
-	Clocks() Clocks
-}
-
 func serveClocks(w http.ResponseWriter, r *http.Request, peer Peer) {
-	if p, ok := peer.(clocksPeer); ok && r.URL.RawQuery == allClocksQuery {
-		writeJSON(w, p.Clocks())
+	if r.URL.RawQuery == allClocksQuery {
+		writeJSON(w, peer.Clocks())
 		return
 	}
 	writeJSON(w, peer.WallClock())
 }
 
-// Clocks returns the clocks of the node at addr. For a node of an earlier release, only Wall is known, to the
-// millisecond, and Node is addr.
+// Clocks returns the clocks of the node at addr.
 func (c *Client) Clocks(ctx context.Context, addr string) (Clocks, error) {
-	body, err := get[json.RawMessage](ctx, c, addr, pathClock+"?"+allClocksQuery)
-	if err != nil {
-		return Clocks{}, err
-	}
-	var ms int64
-	if err := json.Unmarshal(body, &ms); err == nil {
-		return Clocks{Node: addr, Wall: time.UnixMilli(ms)}, nil
-	}
-	var clocks Clocks
-	if err := json.Unmarshal(body, &clocks); err != nil {
-		return Clocks{}, fmt.Errorf("GET %s: decode response: %w", pathClock, err)
-	}
-	return clocks, nil
+	return get[Clocks](ctx, c, addr, pathClock+"?"+allClocksQuery)
 }

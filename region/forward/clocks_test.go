@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"context"
 	"net/http"
 	"testing"
 	"time"
@@ -15,27 +16,36 @@ type peerWithClocks struct {
 
 func (p peerWithClocks) Clocks() Clocks { return p.clocks }
 
-func TestClocksAcrossReleases(t *testing.T) {
-	all := Clocks{Node: "a/2", Wall: time.Unix(1, 2), Kept: time.Unix(3, 4), Leapt: true, System: time.Unix(5, 6)}
-	newer, older := listen(t, testHello), listen(t, testHello)
-	serve(t, newer, Handler(http.NotFoundHandler(), peerWithClocks{clocks: all}))
-	serve(t, older, Handler(http.NotFoundHandler(), peer{}))
+func (peer) Clocks() Clocks                  { return Clocks{} }
+func (peer) CheckDisk(context.Context) error { return nil }
+func (peer) Invite(uint64)                   {}
+
+func TestClocks(t *testing.T) {
+	want := Clocks{Node: "a/2", Wall: time.Unix(1, 2), Kept: time.Unix(3, 4), Leapt: true, System: time.Unix(5, 6)}
+	node := listen(t, testHello)
+	serve(t, node, Handler(http.NotFoundHandler(), peerWithClocks{clocks: want}))
 	client := NewClient(listen(t, testHello))
 	defer client.Close()
 
-	for addr, want := range map[string]Clocks{
-		newer.Addr().String(): all,
-		older.Addr().String(): {Node: older.Addr().String(), Wall: time.UnixMilli(1234)},
-	} {
-		got, err := client.Clocks(t.Context(), addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("Clocks (-want +got):\n%s", diff)
-		}
-		if ms, err := client.Clock(t.Context(), addr); ms != 1234 {
-			t.Errorf("the request of an earlier release returned %d and %v, want 1234", ms, err)
-		}
+	got, err := client.Clocks(t.Context(), node.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("Clocks (-want +got):\n%s", diff)
+	}
+	if ms, err := client.Clock(t.Context(), node.Addr().String()); ms != 1234 {
+		t.Errorf("Clock returned %d and %v, want 1234", ms, err)
+	}
+}
+
+func TestDiskCheckFailsOnNotFound(t *testing.T) {
+	node := listen(t, testHello)
+	serve(t, node, http.NotFoundHandler())
+	client := NewClient(listen(t, testHello))
+	defer client.Close()
+
+	if err := client.CheckDisk(t.Context(), node.Addr().String()); err == nil {
+		t.Error("a node that responded with 404 passed the disk check")
 	}
 }

@@ -241,8 +241,7 @@ func TestRaftPageDrawsUnusualLogs(t *testing.T) {
 	}
 	type log struct {
 		admin.RaftTail
-		Current     bool `json:"current"`
-		Unsupported bool `json:"unsupported"`
+		Current bool `json:"current"`
 	}
 	tail := func(snapshot uint64, entries ...admin.RaftEntry) admin.RaftTail {
 		last := entries[len(entries)-1].Index
@@ -257,7 +256,6 @@ func TestRaftPageDrawsUnusualLogs(t *testing.T) {
 		{log{RaftTail: tail(20000, record(20001)), Current: true}, "follower", "snapshot"},
 		{log{RaftTail: tail(0, record(7)), Current: true}, "19,994 behind", "CreateKey"},
 		{log{RaftTail: tail(0, record(20000), admin.RaftEntry{Index: 20001, Kind: "corrupt"}), Current: true}, "follower", "corrupt"},
-		{log{RaftTail: none, Unsupported: true}, "earlier release", "does not report its log"},
 		{log{RaftTail: none}, "log not seen", ""},
 	}
 	name := func(i int) string { return fmt.Sprint(east, "/", i+1) }

@@ -66,7 +66,7 @@ func (p *Policy) Observe(c Check) (invitee string) {
 	}
 	if p.alone >= p.turnEnd {
 		p.turnEnd = p.alone + p.Checks
-		p.invitee = Order(c.Candidates, cmp.Or(p.invitee, p.Self))[0]
+		p.invitee = inTurnOrder(c.Candidates, cmp.Or(p.invitee, p.Self))[0]
 	}
 	return p.invitee
 }
@@ -80,9 +80,9 @@ func (p *Policy) beginTerm(term uint64) {
 	p.turnEnd = 0
 }
 
-// Order returns ids in the order of their turns: ascending from the first that is greater than after, and then from the
-// least.
-func Order(ids []string, after string) []string {
+// inTurnOrder returns ids in the order of their turns: ascending from the first that is greater than after, and then
+// from the least.
+func inTurnOrder(ids []string, after string) []string {
 	sorted := slices.Sorted(slices.Values(ids))
 	first := max(0, slices.IndexFunc(sorted, func(id string) bool { return id > after }))
 	return slices.Concat(sorted[first:], sorted[:first])

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -30,7 +29,6 @@ const (
 )
 
 var (
-	errOldNode  = errors.New("its leader runs a release before 1.3.0")
 	errNoNode   = errors.New("none of its nodes responds")
 	errStalled  = errors.New("its leader does not respond")
 	errTooLarge = errors.New("its writes would exceed the recording's size limit")
@@ -95,7 +93,7 @@ func readWithRetries(
 	backoff := client.NewBackoff()
 	for {
 		read, err := readLog(ctx, c, region, writes)
-		isFinal := errors.Is(err, errOldNode) || (errors.Is(err, errNoNode) && !o.AwaitNodes)
+		isFinal := errors.Is(err, errNoNode) && !o.AwaitNodes
 		if err == nil || isFinal || !time.Now().Before(deadline) {
 			return read, err
 		}
@@ -147,9 +145,6 @@ func ConfirmedLeader(
 	}
 
 	result, err := leader.StoredKeys(ctx, storedkey.Query{}) // selects no keys, but passes the read barrier
-	if rejected, ok := errors.AsType[*control.ResponseError](err); ok && rejected.Status == http.StatusNotFound {
-		return nil, "", errOldNode
-	}
 	return leader, result.Session, err
 }
 

@@ -4,8 +4,6 @@ package leadership
 
 import (
 	"context"
-	"errors"
-	"net/http"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
@@ -15,8 +13,7 @@ import (
 // timeout allows for slow links. A leader without a majority fails sooner, when it steps down.
 const timeout = 10 * time.Second
 
-// Confirm has a node ask the voters whether it is their leader. One of an earlier release cannot, so its
-// claim stands.
+// Confirm has a node ask the voters whether it is their leader.
 func Confirm(ctx context.Context, c *client.Client, name string) bool {
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
@@ -24,9 +21,5 @@ func Confirm(ctx context.Context, c *client.Client, name string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err = node.VerifyLeader(ctx)
-	if rejection, ok := errors.AsType[*control.ResponseError](err); ok {
-		return rejection.Status == http.StatusNotFound
-	}
-	return err == nil
+	return node.VerifyLeader(ctx) == nil
 }

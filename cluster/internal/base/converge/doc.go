@@ -35,6 +35,6 @@
 //
 // # Limits
 //
-// A report lists at most 4,096 keys. While a Region has more pending, or runs a release that does
-// not list keys, the wait lasts until that Region's backlog is small enough or empty.
+// A report lists at most 4,096 keys. While a Region has more pending, the wait lasts until that
+// Region's backlog is small enough.
 package converge

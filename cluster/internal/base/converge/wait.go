@@ -2,9 +2,7 @@ package converge
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -97,42 +95,10 @@ func Fetch(ctx context.Context, leader *control.Client, previous *relay.Backlog)
 		since = previous.Mark
 	}
 	report, err := leader.Backlog(ctx, since)
-	if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusNotFound {
-		return fetchUnlisted(ctx, leader, since)
-	}
 	if err != nil {
 		return nil, err
 	}
 	return &report, nil
-}
-
-// fetchUnlisted builds the report of a leader whose release does not list keys. The lists are known
-// only if they are empty: nothing is pending, and the log has not grown. Such a leader reports no
-// links until its relay has started, which [Silent] detects.
-func fetchUnlisted(ctx context.Context, leader *control.Client, since uint64) (*relay.Backlog, error) {
-	status, err := leader.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var overdue []relay.PendingKey
-	if clock, err := leader.Clock(ctx); err == nil && clock.Overdue { // Lag fails too if the node is gone
-		overdue = make([]relay.PendingKey, 1) // stands for all overdue keys
-	}
-	links, err := leader.Lag(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if status.Role != control.Leader {
-		return nil, errors.New("the node is no longer the leader")
-	}
-	mark := status.Term<<40 + status.Seq
-	return &relay.Backlog{
-		Mark:        mark,
-		ReceivedAll: mark == since,
-		Pending:     overdue,
-		PendingAll:  !slices.ContainsFunc(links, func(l relay.Lag) bool { return l.PendingKeys > 0 }),
-		Links:       links,
-	}, nil
 }
 
 // Silent returns the Regions that have not reported, in order. That includes a Region that has

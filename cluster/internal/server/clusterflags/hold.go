@@ -14,8 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// drainTimeout limits the wait for the requests that a gateway has already passed on. The gateway of an
-// older release has no gate, so there the wait always lasts this long.
+// drainTimeout limits the wait for the requests that a gateway has already passed on.
 const drainTimeout = 10 * time.Second
 
 // HoldClients makes the gateway, which may start later, hold client requests until release is called.
@@ -45,9 +44,6 @@ func holdAll(ctx context.Context, c *cluster.Cluster) (release func(), err error
 
 // holdNames is like holdAll for the requests that could see one of names. It follows their release.
 func holdNames(ctx context.Context, c *cluster.Cluster, names *heldNames) (release func(), err error) {
-	if hasOlderGateway(ctx, c) {
-		return holdAll(ctx, c)
-	}
 	lock, err := gate.LockScope(ctx, c.Dir)
 	if err != nil {
 		return nil, err
@@ -69,14 +65,6 @@ func holdNames(ctx context.Context, c *cluster.Cluster, names *heldNames) (relea
 		releaseNodes()
 		lock.Unlock()
 	}, nil
-}
-
-// hasOlderGateway reports whether the running gateway is of a release that ignores [gate.LockScope].
-func hasOlderGateway(ctx context.Context, c *cluster.Cluster) bool {
-	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
-	gateway, err := frontdoor.FetchOverview(ctx, c.Client())
-	return err == nil && !gateway.ScopedHolds
 }
 
 // awaitGateway waits until the gateway has seen a new lock, and the requests that passed it before have ended.

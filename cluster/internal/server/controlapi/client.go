@@ -98,7 +98,6 @@ func readError(r *http.Request, resp *http.Response) *Error {
 	failure := &Error{Status: resp.StatusCode}
 	err := json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(failure)
 	if err != nil || failure.Message == "" {
-		failure.foreign = true
 		failure.Message = fmt.Sprintf("%s %s: status %s; is this a Meridian server with the control API?",
 			r.Method, r.URL.Redacted(), resp.Status)
 	}
@@ -160,17 +159,6 @@ func (c *Client) FaultHistory(ctx context.Context, since time.Time) (faultlog.Hi
 // AddFault injects a network fault.
 func (c *Client) AddFault(ctx context.Context, f NetworkFault) (Fault, error) {
 	return call[Fault](ctx, c, http.MethodPost, "/faults", f)
-}
-
-// LacksLists reports whether the server is of a release in which the end of a network fault cannot be a list. It
-// returns false if the server does not describe its API.
-func (c *Client) LacksLists(ctx context.Context) bool {
-	type schema struct{ Properties map[string]json.RawMessage }
-	type document struct {
-		Components struct{ Schemas map[string]schema }
-	}
-	api, err := call[document](ctx, c, http.MethodGet, "/openapi.json", nil)
-	return err == nil && api.Components.Schemas["Fault"].Properties["links"] == nil
 }
 
 // RemoveFault removes one fault of any kind, and returns it.

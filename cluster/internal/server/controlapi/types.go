@@ -1,9 +1,6 @@
 package controlapi
 
 import (
-	"net/http"
-	"strings"
-
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -18,20 +15,12 @@ type Error struct {
 	Clock   *Clock `json:"clock,omitempty"` // how far a failed advance of the clock got
 	// parts of error that recommend a command, which a test's failure omits because its cluster is gone by then
 	Advice []string `json:"advice,omitempty"`
-
-	foreign bool // the response did not come from a control API
 }
 
 func (e *Error) Error() string { return e.Message }
 
 // AdviceParts lets package advice find the field Advice.
 func (e *Error) AdviceParts() []string { return e.Advice }
-
-// IsUnknownRoute reports whether the server lacks the route, or the whole API, as an
-// earlier release may.
-func (e *Error) IsUnknownRoute() bool {
-	return e.foreign || (e.Status == http.StatusNotFound && strings.HasPrefix(e.Message, "unknown route"))
-}
 
 // Rules lists the fault rules, oldest first.
 type Rules struct {

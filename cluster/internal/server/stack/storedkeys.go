@@ -136,12 +136,6 @@ func (r *keyReader) tryRead(ctx context.Context, keys storedkey.Range) (batch []
 		if state.Shared.Account != keys.Account || !keys.Contains(state.KeyID) {
 			continue
 		}
-		if state.Own.CreatedAt == "" && state.Own.State != "Deleted" { // a leader before release 1.3.0 lists no tags
-			state, err = r.leader.Key(ctx, state.KeyID, control.Point{Account: keys.Account, Grants: true})
-			if err != nil {
-				return nil, err
-			}
-		}
 		batch = append(batch, newStoredKey(state))
 	}
 	return batch, nil

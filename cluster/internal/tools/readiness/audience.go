@@ -193,7 +193,7 @@ func (c *check) testsInTarget(u *Use, key string) []policy.Condition {
 	statements = slices.DeleteFunc(statements, func(s policy.Statement) bool {
 		return !mayApply(s, replica.key) || !covers(s, u.request.Permission)
 	})
-	return slices.DeleteFunc(append(testsOf(statements), c.unattributed...), func(t policy.Condition) bool {
+	return slices.DeleteFunc(testsOf(statements), func(t policy.Condition) bool {
 		asVariable := strings.Contains(strings.ToLower(jsonText(t.Values)), "${"+strings.ToLower(key))
 		return !strings.EqualFold(t.Key, key) && !asVariable
 	})

@@ -46,7 +46,6 @@ type check struct {
 	selected       []*regionalKey // by Options.Key
 	classes        policy.Classifier
 	iam            []iamPolicy
-	unattributed   []policy.Condition  // the tests of IAM policies, if a node does not say whose they are
 	known          map[string]bool     // the account IDs and key IDs of both Regions' keys
 	maybeOmitted   bool                // the keys may be an incomplete copy of those in the records
 	unreadable     map[string]error    // by key ARN
@@ -257,9 +256,6 @@ func (c *check) readKeys(ctx context.Context, name string, in inventory) error {
 	if name == c.ReadyIn { // both Regions have the same identity file
 		for _, a := range response.Attachments {
 			c.iam = append(c.iam, newIAMPolicy(a))
-		}
-		if c.iam == nil { // as from a node of an earlier release
-			c.unattributed = response.Conditions
 		}
 	}
 	equals := func(key, value string) {

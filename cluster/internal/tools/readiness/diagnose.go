@@ -205,7 +205,7 @@ func (d *diagnosis) lackingFacts() string {
 }
 
 // implied reports whether the target allows the request for all unknown facts about the caller with which the source
-// does. Whether the caller's IAM policies allow it can be one of them. A node of an earlier release reports no cases.
+// does. Whether the caller's IAM policies allow it can be one of them.
 func (d *diagnosis) implied() bool {
 	b, a := &d.before, &d.after
 	canCompare := b.Allowed && b.Cases != nil && a.Cases != nil

@@ -103,7 +103,7 @@ func (d *diagnosis) regionalTest(replica *regionalKey, callers audience) string 
 		}
 		return !mayApply(s, replica.key)
 	})
-	for _, t := range slices.Concat(tests, testsOf(iam), d.unattributed) {
+	for _, t := range slices.Concat(tests, testsOf(iam)) {
 		text := strings.ToLower(fmt.Sprint(t.Key, t.Values)) // the values can have policy variables
 		differs := strings.Contains(text, "kms:multiregionkeytype") || strings.Contains(text, "kms:resourcealiases") ||
 			strings.Contains(text, "${aws:requestedregion")

@@ -15,7 +15,7 @@ const CommitFlag = "--commit"
 func (r Runner) CommitWarning(ctx context.Context, commit string) string {
 	output, err := exec.CommandContext(ctx, r.Worker, CommitFlag).Output()
 	builtFrom := strings.TrimSpace(string(output))
-	if err != nil || builtFrom == "" { // workers before release 1.2.0 lack the flag
+	if err != nil || builtFrom == "" {
 		builtFrom = "an unknown commit"
 	}
 	if builtFrom == commit {

@@ -194,7 +194,7 @@ func (a *app) printOutcome(file string, verdicts []clients.Verdict, doubts []str
 	})
 	if len(reasons) == 0 && !judged {
 		a.note("nothing was judged: only requests through the gateway are recorded")
-		err := a.show(verdicts, closingLines(verdicts)) // the checkers' lines would only bury the reason
+		err := a.show(verdicts, clients.Summary(verdicts)) // the checkers' lines would only bury the reason
 		return errors.Join(err, errInconclusive)
 	}
 
@@ -205,7 +205,7 @@ func (a *app) printOutcome(file string, verdicts []clients.Verdict, doubts []str
 	for _, v := range verdicts {
 		fmt.Fprintln(&text, v)
 	}
-	err := a.show(verdicts, text.String()+closingLines(verdicts))
+	err := a.show(verdicts, text.String()+clients.Summary(verdicts))
 	switch {
 	case slices.ContainsFunc(verdicts, func(v clients.Verdict) bool { return v.Violation != "" }):
 		return errors.Join(err, errReported)

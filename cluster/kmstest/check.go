@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
@@ -106,15 +105,13 @@ func (k *KMS) finishRecording(dataDir, file string) (evidence string, err error)
 	return messages.String(), errors.Join(healErr, err, os.RemoveAll(verdictFile))
 }
 
-var writeCount = regexp.MustCompile(`(?m)^\S.* \d+ acknowledged, .* \d+ judged\n`)
-
-// summarize returns the coverage in the output of `record finish`, followed by the counts of writes.
+// summarize returns the end of the output of `record finish`: the coverage and the counts of writes.
 func summarize(output string) string {
 	start := strings.Index(output, "\njudged ") + 1
 	if start == 0 {
 		return ""
 	}
-	return output[start:] + strings.Join(writeCount.FindAllString(output[:start], -1), "")
+	return output[start:]
 }
 
 // Verdicts returns the verdicts of the last [KMS.CheckConsistency], whether it passed or not.

@@ -88,13 +88,11 @@ function withoutAdvice(failure) {
 }
 
 /**
- * Returns the coverage in the output of `record finish`, followed by the counts of writes.
+ * Returns the end of the output of `record finish`: the coverage and the counts of writes.
  * @param {string} output
  */
 function summarize(output) {
-  const start = output.indexOf("\njudged ") + 1;
-  const counts = output.slice(0, start).match(/^\S.* \d+ acknowledged, .* \d+ judged$/gm) ?? [];
-  return [output.slice(start).trimEnd(), ...counts].join("\n");
+  return output.slice(output.indexOf("\njudged ") + 1).trimEnd();
 }
 
 /** @param {string} recording */

@@ -2,13 +2,12 @@
 "use strict";
 
 const { setTimeout: sleep } = require("node:timers/promises");
-const { ControlError, request } = require("./api.js");
+const { ControlError } = require("./api.js");
 
 /**
  * @typedef {{name: string, state: string, endpoint: string, readReplica?: boolean}} NodeStatus
  * @typedef {{region: string, leader: string, nodes: NodeStatus[]}} RegionStatus
- * @typedef {{kind: string, a: string, b: string, oneWay?: boolean}} NetworkFault
- * @typedef {{frontPid?: number, supervisorPid: number, regions: RegionStatus[], faults: NetworkFault[]}} Status
+ * @typedef {{frontPid?: number, supervisorPid: number, regions: RegionStatus[]}} Status
  * @typedef {import("./index.js").Meridian} Meridian
  */
 
@@ -26,27 +25,11 @@ function nodeMethods(api, faults, { url, config, partition }) {
   /** @type {() => Promise<Status>} */
   const fetchStatus = () => api("GET", "/status");
 
-  /**
-   * Asks the server for a Region's leader and followers. For a server before 1.3.0, it infers them from the status.
-   * @type {(region: string) => Promise<{leader: string, followers: string[]}>}
-   */
-  async function fetchLeadership(region) {
-    try {
-      return await api("GET", `/regions/${encodeURIComponent(region)}/leader`);
-    } catch (error) {
-      if (!(error instanceof ControlError) || error.status !== 404) throw error;
-    }
-    const status = await fetchStatus();
-    const { leader } = findRegion(status, region); // an unknown Region is not found either
-    const voters = activeVoters(status, region);
-    return { leader: voters.includes(leader) ? leader : "", followers: voters.filter((name) => name !== leader) };
-  }
-
-  /** @param {string} region */
+  /** @type {(region: string) => Promise<{leader: string, followers: string[]}>} */
   async function awaitLeader(region) {
     const deadline = AbortSignal.timeout(leaderTimeoutMs); // unlike Date.now, it ignores a test's fake timers
     while (!deadline.aborted) {
-      const leadership = await fetchLeadership(region);
+      const leadership = await api("GET", `/regions/${encodeURIComponent(region)}/leader`);
       if (leadership.leader) return leadership;
       await sleep(pollMs);
     }
@@ -101,8 +84,6 @@ function nodeMethods(api, faults, { url, config, partition }) {
     pause: (node) => takeDown("pause", node),
 
     async pinnedConfig(node) {
-      const { nodeRoutes } = await request(url, "GET", "/");
-      if (!nodeRoutes) throw new ControlError("pinnedConfig needs a server of Meridian 1.3.0 or later", 0);
       const { name } = await findNode(node);
       return { ...config(regionOf(name)), endpoint: `${url}/_meridian/nodes/${name}` };
     },
@@ -137,18 +118,6 @@ function findRegion(status, name) {
   const found = status.regions.find(({ region }) => region === name);
   if (!found) throw new ControlError(`there is no Region ${name}: see the option regions`, 0);
   return found;
-}
-
-/**
- * Returns the Region's voters that are running and not partitioned from it.
- * @type {(status: Status, region: string) => string[]}
- */
-function activeVoters(status, region) {
-  const cut = status.faults.filter(({ kind, oneWay }) => kind === "partition" && !oneWay).map(({ a, b }) => [a, b]);
-  return findRegion(status, region)
-    .nodes.filter((node) => node.state === "running" && !node.readReplica)
-    .map((node) => node.name)
-    .filter((name) => !cut.some((link) => link.includes(name) && link.includes(region)));
 }
 
 /** @type {(status: Status, method: string) => void} */

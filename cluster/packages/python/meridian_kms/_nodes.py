@@ -14,7 +14,6 @@ import tempfile
 import time
 import unittest
 from collections.abc import Iterator, Mapping
-from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
 
@@ -24,8 +23,7 @@ from ._controls import Controls
 
 _LEADER_TIMEOUT_SECONDS = 30
 _POLL_SECONDS = 0.05
-_COVERAGE = re.compile("^judged .*", re.MULTILINE | re.DOTALL)
-_WRITE_COUNT = re.compile(r"^\S.* \d+ acknowledged, .* \d+ judged\n", re.MULTILINE)
+_SUMMARY = re.compile("^judged .*", re.MULTILINE | re.DOTALL)  # the coverage and the counts of writes
 
 
 class ConsistencyError(AssertionError):
@@ -114,8 +112,6 @@ class NodeControls(Controls):
 
         verdicts = pathlib.Path(f"{recording}.verdicts")
         result = cli.execute(["record", "finish", recording, f"--verdicts={verdicts}", f"--keep={keep}"])
-        if "unknown flag: --verdicts" in result.stderr:  # PROGRAM is a release before 1.3.0
-            result = cli.execute(["record", "finish", recording])
         self._verdicts.clear()
         with contextlib.suppress(OSError, ValueError):  # the command's output says why it wrote none
             self._verdicts.extend(json.loads(verdicts.read_bytes()))
@@ -124,9 +120,7 @@ class NodeControls(Controls):
         if result.returncode != 0:
             output = (result.stderr + result.stdout).strip()  # standard error begins with the reason
             return failure + (output or f"meridian record finish exited with {result.returncode}")
-        # Release 1.4.0 prints the counts after the coverage, and later releases before it.
-        sys.stderr.writelines(_COVERAGE.findall(_WRITE_COUNT.sub("", result.stdout)))
-        sys.stderr.writelines(_WRITE_COUNT.findall(result.stdout))
+        sys.stderr.writelines(_SUMMARY.findall(result.stdout))
         if failure:
             return (failure + result.stderr).strip()
         sys.stderr.write(result.stderr)
@@ -137,23 +131,11 @@ class NodeControls(Controls):
     def _await_leader(self, region: str) -> Any:
         deadline = time.monotonic() + _LEADER_TIMEOUT_SECONDS
         while time.monotonic() < deadline:
-            leadership = self._leadership(region)
+            leadership = self._request("GET", f"/regions/{quote(region, safe='')}/leader")
             if leadership["leader"]:
                 return leadership
             time.sleep(_POLL_SECONDS)
         raise ControlError(f"{region} has no leader after {_LEADER_TIMEOUT_SECONDS}s: a majority must be running and connected")
-
-    def _leadership(self, region: str) -> Any:
-        """Ask the server for a Region's leader and followers. For a server before 1.3.0, infer them from the status."""
-        try:
-            return self._request("GET", f"/regions/{quote(region, safe='')}/leader")
-        except ControlError as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
-        status = self._request("GET", "/status")
-        leader = _region(status, region)["leader"]  # an unknown Region is not found either
-        voters = _active_voters(status, region)
-        return {"leader": leader if leader in voters else "", "followers": [name for name in voters if name != leader]}
 
     def _node(self, name: str) -> Any:
         region = region_of(name)
@@ -204,13 +186,6 @@ def _region(status: Mapping[str, Any], name: str) -> Any:
     if name not in regions:
         raise ControlError(f"there is no Region {name!r}, only {', '.join(regions)}: see the option regions")
     return regions[name]
-
-
-def _active_voters(status: Mapping[str, Any], region: str) -> list[str]:
-    """Return the Region's voters that are running and not partitioned from it."""
-    cut = [{fault["a"], fault["b"]} for fault in status["faults"] if fault["kind"] == "partition" and not fault.get("oneWay")]
-    voters = [node for node in _region(status, region)["nodes"] if not node.get("readReplica")]
-    return [node["name"] for node in voters if node["state"] == "running" and {node["name"], region} not in cut]
 
 
 def _require_processes(status: Mapping[str, Any], method: str) -> None:

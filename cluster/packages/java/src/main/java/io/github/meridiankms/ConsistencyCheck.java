@@ -12,7 +12,6 @@ final class ConsistencyCheck implements AutoCloseable {
     // A failed assumption throws this. It is only a name here, because JUnit is optional.
     private static final String SKIP_EXCEPTION = "org.opentest4j.TestAbortedException";
     private static final String EXIT_STATUS = "^meridian record exited with status \\d+:\n(?=\\S)";
-    private static final String WRITE_COUNT = "\\S.* \\d+ acknowledged, .* \\d+ judged";
 
     private final String dataDir;
     private final Path directory;
@@ -96,22 +95,11 @@ final class ConsistencyCheck implements AutoCloseable {
     private String finish(boolean keep) {
         Path file = directory.resolve("run.jsonl.verdicts");
         try {
-            return summarize(runRecord("finish", "--verdicts=" + file, "--keep=" + keep));
+            String output = runRecord("finish", "--verdicts=" + file, "--keep=" + keep);
+            return output.substring(output.indexOf("\njudged ") + 1);
         } finally {
             verdicts = takeVerdicts(file);
         }
-    }
-
-    /** Returns the output from the coverage on, followed by the counts of writes that precede it. */
-    private static String summarize(String output) {
-        int start = output.indexOf("\njudged ") + 1;
-        StringBuilder summary = new StringBuilder(output.substring(start));
-        for (String line : output.substring(0, start).split("\n")) {
-            if (line.matches(WRITE_COUNT)) {
-                summary.append(line).append('\n');
-            }
-        }
-        return summary.toString();
     }
 
     private static List<Verdict> takeVerdicts(Path file) {

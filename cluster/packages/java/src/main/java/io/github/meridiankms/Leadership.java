@@ -1,6 +1,5 @@
 package io.github.meridiankms;
 
-import java.net.HttpURLConnection;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -29,16 +28,9 @@ record Leadership(String leader, List<String> followers) {
     }
 
     private static Leadership fetch(ControlApi api, String region) {
-        try {
-            Json json = api.send("GET", "/regions/" + URLEncoder.encode(region, StandardCharsets.UTF_8) + "/leader");
-            return new Leadership(
-                    json.get("leader").text(),
-                    json.get("followers").items().stream().map(Json::text).toList());
-        } catch (MeridianException e) {
-            if (e.status != HttpURLConnection.HTTP_NOT_FOUND) {
-                throw e;
-            }
-            return Status.fetch(api).inferLeadership(region); // a server before 1.3.0, or an unknown Region
-        }
+        Json json = api.send("GET", "/regions/" + URLEncoder.encode(region, StandardCharsets.UTF_8) + "/leader");
+        return new Leadership(
+                json.get("leader").text(),
+                json.get("followers").items().stream().map(Json::text).toList());
     }
 }

@@ -147,7 +147,7 @@ record Server(String endpoint, String accessCode, Process process, String cluste
         return fetchOverview().get("folder").text();
     }
 
-    Json fetchOverview() {
+    private Json fetchOverview() {
         return new ControlApi(endpoint + "/_meridian", accessCode, process).send("GET", "/");
     }
 

@@ -12,15 +12,6 @@ record Status(Json json) {
         return node.split("/", 2)[0];
     }
 
-    /** Goes by the list of faults, because an isolated leader still claims the role for a moment. */
-    Leadership inferLeadership(String region) {
-        String leader = region(region).get("leader").text();
-        List<String> voters = activeVoters(region);
-        return new Leadership(
-                voters.contains(leader) ? leader : "",
-                voters.stream().filter(name -> !name.equals(leader)).toList());
-    }
-
     Json node(String name) {
         return nodes(regionOf(name)).stream()
                 .filter(node -> node.has("name", name))
@@ -60,20 +51,5 @@ record Status(Json json) {
 
     private List<Json> nodes(String region) {
         return region(region).get("nodes").items();
-    }
-
-    private List<String> activeVoters(String region) {
-        return nodes(region).stream()
-                .filter(node -> node.has("state", "running") && !node.has("readReplica", true))
-                .map(node -> node.get("name").text())
-                .filter(name -> !isIsolated(name))
-                .toList();
-    }
-
-    private boolean isIsolated(String node) {
-        return json.get("faults").items().stream()
-                .filter(fault -> fault.has("kind", "partition") && !fault.has("oneWay", true))
-                .map(fault -> List.of(fault.get("a").text(), fault.get("b").text()))
-                .anyMatch(link -> link.contains(node) && link.contains(regionOf(node)));
     }
 }

@@ -202,10 +202,12 @@ replay-tests: build simulator
 LAST_RELEASE := $(firstword $(shell git rev-list --no-walk --ignore-missing $(notdir $(wildcard cluster/released/testdata/*)) -- 2>/dev/null))
 UPGRADE_FROM := $(or $(BEFORE),$(LAST_RELEASE:%=bin/released/%/meridian))
 
+# A release is built with its version, by which a start decides whether it may run beside that release.
 bin/released/%/meridian:
 	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
 	git archive $* | tar -x -C "$$source"; \
-	$(GO) -C "$$source" build -ldflags '-s -w' -o $(abspath $@) ./cmd/meridian
+	version=$$(sed -n 's/^  "version": "\(.*\)",$$/\1/p' "$$source/package.json"); \
+	$(GO) -C "$$source" build -ldflags "-s -w -X main.version=$$version" -o $(abspath $@) ./cmd/meridian
 
 .PHONY: upgrade
 upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE, and run today's commands against it

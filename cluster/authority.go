@@ -16,15 +16,18 @@ func createAuthority(d layout.Dir, c *layout.Cluster) (err error) {
 }
 
 // ensureAuthority adds a certificate authority to a cluster that an earlier release created without
-// one. It does nothing while any process runs, because that process could not talk to peers that
+// one. It fails while any process runs, because that process could not talk to peers that
 // use TLS.
 func (c *Cluster) ensureAuthority(running func() bool) error {
 	if len(c.snapshot().Authority) > 0 {
 		return nil
 	}
 	return c.update(func(file *layout.Cluster) error {
-		if running() || len(file.Authority) > 0 {
+		if len(file.Authority) > 0 {
 			return nil
+		}
+		if running() {
+			return errUnauthenticated(file)
 		}
 		c.Note("creating a certificate authority: the cluster's processes now communicate over TLS")
 		file.DevelopmentKeysStay = true

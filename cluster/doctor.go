@@ -134,11 +134,6 @@ func (c *Cluster) processFindings(ctx context.Context, portsFree bool) (findings
 			findings = append(findings, Finding{Bad, "node " + name, text})
 		}
 	}
-	if len(c.snapshot().Authority) == 0 {
-		text := "this cluster was created by an earlier release, and its processes accept unauthenticated local " +
-			"connections: run `meridian down` and `meridian up` to enable mutual TLS"
-		findings = append(findings, Finding{Warning, "authority", text})
-	}
 	status, err := c.Client().Status(ctx)
 	if err != nil {
 		return append(findings, Finding{Bad, "cluster", err.Error()})

@@ -33,6 +33,9 @@ type JoinRequest = membership.JoinRequest
 //
 // Calling Add again resumes an interrupted addition.
 func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addition, error) {
+	if err := c.admitStart(ctx); err != nil {
+		return Addition{}, err
+	}
 	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, place, "a node is added: "+place))
 	result, err := c.membership().Add(ctx, place, readReplica)
 	end(err)
@@ -61,6 +64,9 @@ func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Remo
 // Replacing a running node requires force. An interruption leaves the Region one voter short, and
 // calling Replace again resumes or restarts the replacement.
 func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replacement, error) {
+	if err := c.admitStart(ctx); err != nil {
+		return Replacement{}, err
+	}
 	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, name, name+" is replaced"))
 	result, err := c.membership().Replace(ctx, name, force)
 	c.recordStarted([]string{name})
@@ -76,6 +82,9 @@ func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replace
 func (c *Cluster) Invite(
 	ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string),
 ) (Addition, error) {
+	if err := c.admitStart(ctx); err != nil {
+		return Addition{}, err
+	}
 	return c.membership().Invite(ctx, place, readReplica, within, onToken)
 }
 

@@ -68,6 +68,9 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 	if from.Empty && from.Backup != "" {
 		return r.result, fmt.Errorf("%w: --empty and --backup cannot be combined", ErrUsage)
 	}
+	if err := c.admitStart(ctx); err != nil {
+		return r.result, err
+	}
 	unlock, err := c.membership().LockRegion(ctx, name)
 	if err != nil {
 		return r.result, err
@@ -277,7 +280,6 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 // (recovery epoch), the public keys of the restored key ring, and only local nodes, with new IDs.
 func (r *recoverer) recoveredLayout(restored backup.Restored) layout.Region {
 	next := r.region
-	next.RingLineage, next.ShredsFromLife = nil, 0 // so that an earlier release would shred no earlier ring either
 	next.NewLife(restored.Life)
 	if public := restored.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
 		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...) // to verify earlier signatures

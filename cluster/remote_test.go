@@ -3,8 +3,9 @@ package cluster
 import (
 	"encoding/json"
 	"errors"
+	"log/slog"
+	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
 )
@@ -123,26 +125,36 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 
 const fakeRemote = "us-east-1/3"
 
-// withFakeRemote returns a cluster whose node fakeRemote is on another machine, and the server that stands for
-// that node's admin API.
-func withFakeRemote(t *testing.T, api http.Handler) (*Cluster, *httptest.Server) {
+// withFakeRemote returns a cluster whose node fakeRemote is on another machine, and the port that serves
+// api as that node's admin API.
+func withFakeRemote(t *testing.T, api http.Handler) (*Cluster, net.Listener) {
 	t.Helper()
 	o := Options{Regions: []string{"us-east-1"}, Hosts: map[string]string{fakeRemote: "c.example.com"}, AnyPort: true}
 	c, err := Prepare(t.TempDir(), o, process.Program{}, t.Logf)
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := httptest.NewServer(api)
-	t.Cleanup(node.Close)
-
-	// Without a certificate authority, clients use plain HTTP at the address in the admin file.
-	c.File.Authority = nil
-	admin := layout.AdminFile{Format: layout.Format, Addr: node.Listener.Addr().String(), Token: "token"}
-	err = errors.Join(layout.WriteCluster(c.Dir, c.File), layout.WriteFile(c.Dir.Node(fakeRemote).Admin(), admin, 0o600))
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c, node
+	node, _ := c.File.Node(fakeRemote)
+	node.Internal = listener.Addr().String()
+	if err := layout.WriteCluster(c.Dir, c.File); err != nil {
+		t.Fatal(err)
+	}
+	self, err := trust.Load(c.Dir, c.File, trust.Name{Role: trust.Node, Node: node.Name, ID: node.ID})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	hello := forward.Hello{Cluster: c.File.ID, Region: "us-east-1"}
+	gate := self.Gate(func(trust.Name) error { return nil })
+	port := forward.Listen(listener, hello, gate, nil, slog.New(slog.DiscardHandler))
+	server := &http.Server{Handler: api}
+	go server.Serve(port.Admin())
+	t.Cleanup(func() { server.Close(); port.Close() })
+	return c, listener
 }
 
 // A remote node can be suspended before it has responded to the request to pause.
@@ -193,9 +205,10 @@ func TestStopWaitsForSlowRemoteNode(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(control.Status{ClusterID: id, Name: fakeRemote})
 	})
 	var stopped atomic.Bool
-	mux.HandleFunc("POST /v1/shutdown", func(http.ResponseWriter, *http.Request) {
+	mux.HandleFunc("POST /v1/shutdown", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "close")
 		stopped.Store(true)
-		node.Listener.Close()
+		node.Close()
 	})
 	if err := c.Stop(t.Context(), fakeRemote); err != nil || !stopped.Load() {
 		t.Errorf("Stop returned %v; the node has stopped: %t", err, stopped.Load())

@@ -15,6 +15,10 @@ import (
 // last, so that the Region stays available. It waits for all nodes to be ready between restarts,
 // and aborts if a node does not come back.
 func (c *Cluster) RollingRestart(ctx context.Context, regions ...string) error {
+	if err := c.admitStart(ctx); err != nil {
+		return err
+	}
+	c.NoteUpgrade(ctx)
 	if err := c.claimBackups(); err != nil { // in an upgrade, this is the first use of the directory
 		return err
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -86,10 +85,6 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	a.warnIfDevKeyRejected(c) // the variables include the built-in development access key
 	gatewayURL, caBundle := "http://"+c.File.Addr(c.File.Port), ""
 	if secure {
-		if len(c.File.Authority) == 0 {
-			return nil, errors.New("this cluster was created by an earlier version and has no TLS certificate: " +
-				"run `meridian down` and `meridian up` to generate one")
-		}
 		gatewayURL, caBundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
 	}
 	return view.Env(gatewayURL, c.File.Regions[0].Name, caBundle), nil

@@ -43,7 +43,6 @@ func (a *app) restartRolling(ctx context.Context, args []string) error {
 	if len(args) == 0 {
 		regions = c.File.Names()
 	}
-	c.NoteUpgrade(ctx)
 	if err := c.RollingRestart(ctx, regions...); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -80,9 +81,9 @@ type Door struct {
 	log          *slog.Logger
 	tracer       *trace.Tracer
 	console      http.Handler
-	newRequestID func() string   // generates request IDs
-	fixedIDs     atomic.Bool     // they follow a seed, and so can repeat
-	trust        *trust.Identity // nil if the cluster has no certificate authority
+	newRequestID func() string                   // generates request IDs
+	fixedIDs     atomic.Bool                     // they follow a seed, and so can repeat
+	identity     func() (*trust.Identity, error) // loads the certificate once
 	timing       timing
 	regions      map[string]*pool        // read-only; excludes on-demand Regions
 	onDemand     atomic.Pointer[[]*pool] // copy-on-write
@@ -172,6 +173,9 @@ func New(c Config) *Door {
 			d.regions[r.Name] = newPool(r, d.dial, c.Near)
 		}
 	}
+	d.identity = sync.OnceValues(func() (*trust.Identity, error) {
+		return trust.Load(c.Dir, c.File, trust.Name{Role: trust.Front})
+	})
 	// Regions that start on demand come and go, so they have a list of their own, which setOnDemand updates.
 	d.onDemand.Store(new([]*pool))
 	d.setOnDemand(c.File)
@@ -181,7 +185,8 @@ func New(c Config) *Door {
 // Run loads the gateway's certificate and its initial fault injection rules, opens its ports and serves until
 // ctx is done. It then shuts down gracefully, and closes the console if that is an [io.Closer].
 func (d *Door) Run(ctx context.Context) (err error) {
-	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
+	self, err := d.identity()
+	if err != nil {
 		return fmt.Errorf("the gateway cannot load its certificate: %w", err)
 	}
 	stopFaultLog := d.startFaultLog() // the history of which injected faults were active when
@@ -194,7 +199,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	}
 	d.followLock() // if `meridian up` is still creating the initial keys, delay requests from the start
 	host := cmp.Or(d.file.Listen, d.file.Host)
-	ports, err := d.openPorts(host)
+	ports, err := d.openPorts(host, self)
 	if err != nil {
 		return err
 	}
@@ -233,7 +238,7 @@ type openPort struct {
 // openPorts listens on the gateway's ports, but does not serve them yet. They are the shared port, which routes
 // to all Regions, one port per Region that is not started on demand, and an optional second shared port. If
 // any but the last fails to open, openPorts closes the others.
-func (d *Door) openPorts(host string) ([]openPort, error) {
+func (d *Door) openPorts(host string, self *trust.Identity) ([]openPort, error) {
 	const allRegions = ""
 	var externalCert *trust.ExternalCert // the operator's own TLS certificate, if any
 	if c := d.file.Certificate; c != nil {
@@ -250,7 +255,7 @@ func (d *Door) openPorts(host string) ([]openPort, error) {
 			return fmt.Errorf("the gateway cannot listen: %w", err)
 		}
 		for _, l := range listeners {
-			l = d.trust.Callers(l, externalCert) // accepts TLS as well as plain HTTP
+			l = self.Callers(l, externalCert) // accepts TLS as well as plain HTTP
 			ports = append(ports, openPort{listener: l, server: d.newServer(region, memory)})
 		}
 		return nil
@@ -306,23 +311,19 @@ func (d *Door) newServer(region string, memory *httpserver.Memory) *httpserver.S
 	})
 }
 
-// dial connects to a node's internal port and authenticates the node by its TLS certificate. If the
-// cluster has no certificate authority, it connects to the node's public KMS port, which does not
-// support multiplexing.
+// dial connects to a node's internal port and authenticates the node by its TLS certificate.
 func (d *Door) dial(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error) {
-	switch {
-	case d.trust != nil:
-		dial := d.trust.Dialer(d.network.DialContext, func(string) string { return n.ID })
-		return forward.DialFront(ctx, dial, d.file.ID, n, multiplexed)
-	case multiplexed:
-		return nil, forward.ErrMuxUnsupported
+	self, err := d.identity()
+	if err != nil {
+		return nil, err
 	}
-	return d.network.DialContext(ctx, "tcp", n.KMS)
+	dial := self.Dialer(d.network.DialContext, func(string) string { return n.ID })
+	return forward.DialFront(ctx, dial, d.file.ID, n, multiplexed)
 }
 
 // Handler returns the HTTP handler for a Region's port. An empty region selects the shared port,
 // which routes to all Regions. Besides the AWS APIs, every port serves health checks, an overview of the
-// cluster and metrics, and the web console and CA certificate if there are any.
+// cluster, metrics, the CA certificate, and the web console if there is one.
 func (d *Door) Handler(region string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /_meridian/health", func(w http.ResponseWriter, _ *http.Request) {
@@ -343,12 +344,10 @@ func (d *Door) Handler(region string) http.Handler {
 	if d.extraRoutes != nil {
 		d.extraRoutes(mux)
 	}
-	if root := d.file.Authority; len(root) > 0 {
-		mux.HandleFunc("GET /_meridian/authority.pem", func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", "application/x-pem-file")
-			_, _ = w.Write(trust.Bundle(root)) // a write fails only if the client has disconnected
-		})
-	}
+	mux.HandleFunc("GET /_meridian/authority.pem", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/x-pem-file")
+		_, _ = w.Write(trust.Bundle(d.file.Authority)) // a write fails only if the client has disconnected
+	})
 	mux.HandleFunc("/_localstack/chaos", rejectLocalStackChaos)
 	mux.HandleFunc("/_localstack/chaos/", rejectLocalStackChaos)
 	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))

@@ -11,23 +11,27 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/trust"
 )
 
 // backendFake is a fake node with a request counter and a replaceable handler. By default it echoes what it
 // received, which no real node does. Nodes that fail are real; see failover_test.go.
 type backendFake struct {
-	*httptest.Server
+	addr  string
 	calls atomic.Int32
 	do    http.HandlerFunc
+	conns sync.Map // has a key for each net.Conn that was accepted
 }
 
-func newBackend(t testing.TB, name string) *backendFake {
+func newBackend(t testing.TB, dir layout.Dir, file *layout.Cluster, name string) *backendFake {
 	b := &backendFake{}
 	b.do = func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -40,22 +44,38 @@ func newBackend(t testing.TB, name string) *backendFake {
 		w.WriteHeader(http.StatusTeapot)
 		w.Write([]byte(name + ":" + string(body)))
 	}
-	b.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/_meridian/ready" {
 			return
 		}
 		b.calls.Add(1)
 		b.do(w, r)
-	}))
-	t.Cleanup(b.Close)
+	})}
+	server.ConnState = func(conn net.Conn, _ http.ConnState) { b.conns.Store(conn, true) }
+
+	self, err := trust.Load(dir, file, trust.Name{Role: trust.Node, Node: name, ID: nodeID(name)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	hello := forward.Hello{Cluster: file.ID, Region: layout.RegionOf(name)}
+	port := forward.Listen(l, hello, self.Gate(func(trust.Name) error { return nil }), nil, slog.New(slog.DiscardHandler))
+	go server.Serve(port.Front())
+	t.Cleanup(func() { server.Close(); port.Close() })
+	b.addr = l.Addr().String()
 	return b
 }
 
 // entry returns the fake node's entry for cluster.json.
 func (b *backendFake) entry(name string) layout.Node {
-	addr := strings.TrimPrefix(b.URL, "http://")
-	return layout.Node{Name: name, ID: name, KMS: addr, Internal: addr, NATS: addr}
+	return layout.Node{Name: name, ID: nodeID(name), KMS: b.addr, Internal: b.addr, NATS: b.addr}
 }
+
+// nodeID returns an ID that is valid as a TLS server name.
+func nodeID(name string) string { return strings.ReplaceAll(name, "/", "-") }
 
 // testDoor is a gateway with fake nodes: two in us-east-1 and one in eu-west-1.
 type testDoor struct {
@@ -70,7 +90,12 @@ const hangTimeout = time.Minute
 func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 	t.Helper()
 	d := &testDoor{nodes: map[string]*backendFake{}}
-	file := &layout.Cluster{Format: layout.Format, ID: "c", Host: "127.0.0.1", Port: 4566}
+	dir := layout.Dir(t.TempDir())
+	authority, err := trust.Create(dir.AuthorityKey())
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := &layout.Cluster{Format: layout.Format, ID: "c", Host: "127.0.0.1", Port: 4566, Authority: authority}
 	for i, r := range []struct {
 		name  string
 		nodes int
@@ -81,12 +106,12 @@ func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 		region := layout.Region{Name: r.name, Port: layout.RegionPort(4566, i+1)}
 		for n := 1; n <= r.nodes; n++ {
 			name := layout.NodeName(r.name, n)
-			d.nodes[name] = newBackend(t, name)
+			d.nodes[name] = newBackend(t, dir, file, name)
 			region.Nodes = append(region.Nodes, d.nodes[name].entry(name))
 		}
 		file.Regions = append(file.Regions, region)
 	}
-	d.front = New(Config{File: file, Dir: layout.Dir(t.TempDir()), Log: slog.New(slog.DiscardHandler)})
+	d.front = New(Config{File: file, Dir: dir, Log: slog.New(slog.DiscardHandler)})
 	d.front.timing = timing{
 		probeInterval: 5 * time.Millisecond, idleAfter: time.Hour, reloadInterval: 5 * time.Millisecond,
 		probeTimeout: hangTimeout, attemptTimeout: hangTimeout, readyWait: hangTimeout,
@@ -373,7 +398,7 @@ func FuzzHostRegion(f *testing.F) {
 // TestMembershipReload checks that an added node receives requests and a removed node does not.
 func TestMembershipReload(t *testing.T) {
 	d := newTestDoor(t, "us-east-1")
-	d.nodes["us-east-1/4"] = newBackend(t, "us-east-1/4")
+	d.nodes["us-east-1/4"] = newBackend(t, d.front.dir, d.front.file, "us-east-1/4")
 	file := *d.front.file
 	file.Regions = slices.Clone(file.Regions)
 	file.Regions[0].Nodes = []layout.Node{file.Regions[0].Nodes[1], d.nodes["us-east-1/4"].entry("us-east-1/4")}

@@ -19,7 +19,6 @@ var internalHeaders = [...]string{
 	forward.SourceHeader,
 	trace.Header,
 	sigv4.SignedPathHeader,
-	"X-Meridian-Authenticate-Only", // nodes of older releases obey it
 }
 
 func isInternalHeader(name string) bool {

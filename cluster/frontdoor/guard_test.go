@@ -32,7 +32,10 @@ func guardedPaths(t *testing.T, test func(t *testing.T, h http.Handler, r *http.
 				}
 			})
 			fakes := newTestDoor(t, "")
-			config := Config{File: fakes.front.file, Log: fakes.front.log, OtherServices: receive, Near: new(forward.LocalNodes)}
+			config := Config{
+				File: fakes.front.file, Dir: fakes.front.dir, Log: fakes.front.log,
+				OtherServices: receive, Near: new(forward.LocalNodes),
+			}
 			if path.inProcess {
 				config.Near.Register("eu-west-1/1", httpserver.New(httpserver.Config{Handler: receive}))
 			} else {
@@ -60,7 +63,7 @@ func TestInternalHeadersAreStripped(t *testing.T) {
 	guardedPaths(t, func(t *testing.T, h http.Handler, r *http.Request, seen func() http.Header) {
 		public := []string{"X-Meridian-Consistency", "X-Meridian-Explain", "X-Meridian-Session", "X-Meridian-Test-Id"}
 		internal := []string{
-			"X-Meridian-Authenticate-Only", "X-Meridian-Request-Id", "X-Meridian-Source", "X-Meridian-Traceparent",
+			"X-Meridian-Request-Id", "X-Meridian-Source", "X-Meridian-Traceparent",
 			"x-meridian-source",
 		}
 		for _, name := range slices.Concat(public, internal) {

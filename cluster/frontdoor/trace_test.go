@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -45,7 +46,13 @@ func newTraced(t *testing.T) *traced {
 		return w.Nodes[n.Name].Status().Role == control.Leader
 	})
 	file.Regions = []layout.Region{east}
-	front := frontdoor.New(frontdoor.Config{File: &file, Network: w.Network, Tracer: tracer, Log: slog.New(slog.DiscardHandler)})
+	dir := layout.Dir(t.TempDir()) // without a cluster.json, which the gateway would reload
+	if err := os.Link(w.Dir.AuthorityKey(), dir.AuthorityKey()); err != nil {
+		t.Fatal(err)
+	}
+	front := frontdoor.New(frontdoor.Config{
+		File: &file, Dir: dir, Network: w.Network, Tracer: tracer, Log: slog.New(slog.DiscardHandler),
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	polled := make(chan struct{})
 	go func() {

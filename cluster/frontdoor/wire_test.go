@@ -2,6 +2,7 @@ package frontdoor
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"testing"
 )
@@ -14,10 +15,14 @@ func TestClosedConnectionIsNotReused(t *testing.T) {
 	d := newTestDoor(t, "eu-west-1")
 	node := d.nodes["eu-west-1/1"]
 	for range 20 {
-		if resp, body := send(t, d.signed(t, "eu-west-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
+		r := d.signed(t, "eu-west-1", "CreateKey")
+		r.URL.Path = "/dedicated" // requests for / share a multiplexed connection
+		if resp, body := send(t, r); resp.StatusCode != http.StatusTeapot {
 			t.Fatalf("response = %d %s, want the node's 418", resp.StatusCode, body)
 		}
-		node.CloseClientConnections()
+		for conn := range node.conns.Range {
+			conn.(net.Conn).Close()
+		}
 	}
 }
 

@@ -10,30 +10,20 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/region/fault"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// connect starts a test server, writes its admin.json and returns a client for it.
+// connect starts a test server and returns a client for it.
 func connect(t *testing.T, h http.HandlerFunc) *Client {
 	t.Helper()
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
-	d := layout.NodeDir(t.TempDir())
-	f := layout.AdminFile{Format: layout.Format, Addr: strings.TrimPrefix(s.URL, "http://"), Token: "secret"}
-	if err := layout.WriteFile(d.Admin(), f, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c, err := connectPlain(d)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
+	return &Client{addr: s.Listener.Addr().String(), http: s.Client()}
 }
 
 func TestClientRequests(t *testing.T) {
 	var requests []string
 	c := connect(t, func(w http.ResponseWriter, r *http.Request) {
-		requests = append(requests, r.Method+" "+r.URL.RequestURI()+" "+r.Header.Get("Authorization"))
+		requests = append(requests, r.Method+" "+r.URL.RequestURI())
 		switch r.URL.Path {
 		case "/v1/status":
 			fmt.Fprint(w, `{"name":"us-east-1/2","term":7}`)
@@ -71,12 +61,12 @@ func TestClientRequests(t *testing.T) {
 		t.Error(err)
 	}
 	want := []string{
-		"GET /v1/status Bearer secret",
-		"PUT /v1/faults Bearer secret",
-		"GET /v1/events?follow=1&from=3&key=a%2Fb Bearer secret",
-		"GET /v1/members Bearer secret",
-		"POST /v1/members Bearer secret",
-		"DELETE /v1/members/..%2Fa%20b Bearer secret",
+		"GET /v1/status",
+		"PUT /v1/faults",
+		"GET /v1/events?follow=1&from=3&key=a%2Fb",
+		"GET /v1/members",
+		"POST /v1/members",
+		"DELETE /v1/members/..%2Fa%20b",
 	}
 	if types.String() != "AB" || strings.Join(requests, "\n") != strings.Join(want, "\n") {
 		t.Errorf("events %q; asked\n%s", types.String(), strings.Join(requests, "\n"))
@@ -87,14 +77,14 @@ func TestClientRequests(t *testing.T) {
 func TestProfile(t *testing.T) {
 	var requests string
 	c := connect(t, func(w http.ResponseWriter, r *http.Request) {
-		requests = r.URL.RequestURI() + " " + r.Header.Get("Authorization")
+		requests = r.URL.RequestURI()
 		fmt.Fprint(w, "a profile")
 	})
 	for kind, path := range map[string]string{
 		"cpu": "/debug/pprof/profile?seconds=7", "heap": "/debug/pprof/heap?gc=1", "goroutine": "/debug/pprof/goroutine", "trace": "/debug/pprof/trace?seconds=7",
 	} {
 		var out strings.Builder
-		if err := c.Profile(t.Context(), kind, 7, &out); err != nil || out.String() != "a profile" || requests != path+" Bearer secret" {
+		if err := c.Profile(t.Context(), kind, 7, &out); err != nil || out.String() != "a profile" || requests != path {
 			t.Errorf("%s: %q from %s, %v", kind, out.String(), requests, err)
 		}
 	}
@@ -141,17 +131,5 @@ func TestErrorAndTruncatedResponses(t *testing.T) {
 	c = connect(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"na`) })
 	if _, err := c.Status(t.Context()); err == nil {
 		t.Error("truncated response was accepted")
-	}
-}
-
-func TestTokenIsSentOnlyToLoopback(t *testing.T) {
-	for _, addr := range []string{"192.0.2.1:80", "example.com:80", "127.0.0.1", ""} {
-		d := layout.NodeDir(t.TempDir())
-		if err := layout.WriteFile(d.Admin(), layout.AdminFile{Format: 1, Addr: addr, Token: "x"}, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := connectPlain(d); err == nil {
-			t.Errorf("connected to %q", addr)
-		}
 	}
 }

@@ -26,15 +26,12 @@ func TestCancelInterruptsExchange(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(arrived); <-hopByHop }))
 	defer node.Close()
 	defer close(hopByHop)
-	w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
-		if multiplex {
-			return nil, ErrMuxUnsupported
-		}
+	w := NewConnPool(func(ctx context.Context, _ bool) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", node.Listener.Addr().String())
 	})
 	ctx, leave := context.WithCancel(t.Context())
 	go func() { <-arrived; leave() }()
-	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, node.URL+"/", nil)
+	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, node.URL+"/dedicated", nil)
 	if sent, err := w.Exchange(ctx, time.Hour, r, nil, nil, &Response{Header: http.Header{}}); !sent || !errors.Is(err, os.ErrDeadlineExceeded) || len(w.idle[false]) > 0 {
 		t.Errorf("sent: %v, %v, kept: %d", sent, err, len(w.idle[false]))
 	}

@@ -32,9 +32,41 @@ func listenOn(t *testing.T, n network.Network, self Hello) *Port {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := Listen(l, self, nil, n.DialContext, slog.New(slog.DiscardHandler))
+	identity := nodeIdentity(t, self)
+	gate := identity.Gate(func(trust.Name) error { return nil })
+	dial := identity.Dialer(n.DialContext, func(string) string { return "n1" })
+	p := Listen(l, self, gate, dial, slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { p.Close() })
 	return p
+}
+
+// authorities maps each running test to the CA of its ports.
+var authorities sync.Map
+
+// nodeIdentity returns credentials for a node of the Region in self. All nodes have the ID n1.
+func nodeIdentity(t *testing.T, self Hello) *trust.Identity {
+	t.Helper()
+	type authority struct {
+		key  string
+		root []byte
+	}
+	stored, ok := authorities.Load(t)
+	if !ok {
+		key := filepath.Join(t.TempDir(), "authority.key")
+		root, err := trust.Create(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored = authority{key, root}
+		authorities.Store(t, stored)
+		t.Cleanup(func() { authorities.Delete(t) })
+	}
+	ca := stored.(authority)
+	identity, err := trust.Open(ca.key, ca.root, trust.Name{Role: trust.Node, Node: self.Region + "/1", ID: "n1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return identity
 }
 
 // TestCertificateAuthorization tries every connection kind with every certificate role.
@@ -168,68 +200,37 @@ func TestForwardAndRPCs(t *testing.T) {
 	}
 }
 
-// TestRequestsAreMultiplexed checks that concurrent API requests share one connection, unless the
-// node does not support multiplexing.
+// TestRequestsAreMultiplexed checks that concurrent API requests share one connection.
 func TestRequestsAreMultiplexed(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		node := listen(t, testHello)
-		var arrived sync.WaitGroup
-		arrived.Add(8)
-		serve(t, node, Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { arrived.Done(); arrived.Wait() }), peer{leads: true}))
-		var dialed atomic.Int32
-		w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
-			if older && multiplex {
-				return nil, ErrMuxUnsupported
+	node := listen(t, testHello)
+	var arrived sync.WaitGroup
+	arrived.Add(8)
+	serve(t, node, Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { arrived.Done(); arrived.Wait() }), peer{leads: true}))
+	var dialed atomic.Int32
+	w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
+		dialed.Add(1)
+		return open(ctx, node.dial, kindByte(kindCall, multiplex), node.self, node.Addr().String())
+	})
+	var calls sync.WaitGroup
+	for range 8 {
+		calls.Go(func() {
+			r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node/", nil)
+			a := &Response{Header: http.Header{}}
+			if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusOK {
+				t.Errorf("%v %v", a, err)
 			}
-			dialed.Add(1)
-			return open(ctx, new(net.Dialer).DialContext, kindByte(kindCall, multiplex), node.self, node.Addr().String())
 		})
-		var calls sync.WaitGroup
-		for range 8 {
-			calls.Go(func() {
-				r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node/", nil)
-				a := &Response{Header: http.Header{}}
-				if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusOK {
-					t.Errorf("older: %v: %v %v", older, a, err)
-				}
-			})
-		}
-		calls.Wait()
-		if want := map[bool]int32{false: 1, true: 8}[older]; dialed.Load() != want {
-			t.Errorf("older: %v: %d connections, want %d", older, dialed.Load(), want)
-		}
-		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node"+pathClock, nil)
-		a := &Response{Header: http.Header{}}
-		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || string(a.Body) != "1234\n" {
-			t.Errorf("clock RPC: %v %v", a, err)
-		}
-		w.Close()
 	}
-}
-
-// TestMuxUnsupported distinguishes an older node, which closes a mux handshake, from one that is
-// down.
-func TestMuxUnsupported(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	calls.Wait()
+	if dialed.Load() != 1 {
+		t.Errorf("%d connections, want 1", dialed.Load())
 	}
-	go func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
-			_, _, _ = readHello(c)
-			c.Close()
-		}
-	}()
-	for _, want := range []bool{true, false} {
-		if _, err := open(t.Context(), new(net.Dialer).DialContext, kindByte(kindCall, true), testHello, l.Addr().String()); errors.Is(err, ErrMuxUnsupported) != want {
-			t.Errorf("got %v; want unsupported multiplexing: %v", err, want)
-		}
-		l.Close()
+	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node"+pathClock, nil)
+	a := &Response{Header: http.Header{}}
+	if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || string(a.Body) != "1234\n" {
+		t.Errorf("clock RPC: %v %v", a, err)
 	}
+	w.Close()
 }
 
 func TestFollowerRejectsReadIndex(t *testing.T) {
@@ -285,7 +286,7 @@ func TestInvalidHandshakeIsRejected(t *testing.T) {
 		n := memnet.New().Host()
 		b := listenOn(t, n, testHello)
 		dial := func() net.Conn {
-			conn, err := n.DialContext(t.Context(), "tcp", b.Addr().String())
+			conn, err := b.dial(t.Context(), "tcp", b.Addr().String())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -298,7 +299,6 @@ func TestInvalidHandshakeIsRejected(t *testing.T) {
 			"another cluster": {sendHello(kindRaft, Hello{Version: Version, Cluster: "c2", Region: testHello.Region}), 0},
 			"another Region":  {sendHello(kindRaft, Hello{Version: Version, Cluster: testHello.Cluster, Region: "eu-west-1"}), 0},
 			"a newer version": {sendHello(kindCall, Hello{Version: Version + 1, Cluster: testHello.Cluster, Region: testHello.Region}), 0},
-			"another Region's bus, as older nodes dial it": {sendHello('B', Hello{Version: Version, Cluster: testHello.Cluster, Region: "eu-west-1"}), 0},
 			"an unknown kind": {sendHello('X', Hello{Version: Version, Cluster: testHello.Cluster, Region: testHello.Region}), 0},
 			"not a hello":     {text("GET / HTTP/1.1\r\n\r\n"), 0},
 			"a huge hello":    {text(string([]byte{kindRaft, 0xff, 0xff})), 0},

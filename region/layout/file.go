@@ -71,13 +71,6 @@ func WriteNode(d NodeDir, f NodeFile) error {
 	return fsync.Dir(string(d))
 }
 
-// ReadAdmin reads a node's admin.json.
-func ReadAdmin(d NodeDir) (AdminFile, error) {
-	var f AdminFile
-	err := ReadFile(d.Admin(), &f)
-	return f, err
-}
-
 // WriteFile atomically replaces path with the JSON encoding of v.
 func WriteFile(path string, v any, mode os.FileMode) error {
 	b, err := json.MarshalIndent(v, "", "  ")

@@ -8,7 +8,5 @@ type StaleReads struct {
 }
 
 // AllowsStaleReads reports whether the gateway may ask nodes to serve requests from an
-// earlier state. That requires a certificate authority, so that nodes can authenticate the gateway.
-func (c *Cluster) AllowsStaleReads() bool {
-	return (c.Ephemeral || c.StaleReads.Allow) && len(c.Authority) > 0
-}
+// earlier state.
+func (c *Cluster) AllowsStaleReads() bool { return c.Ephemeral || c.StaleReads.Allow }

@@ -58,8 +58,8 @@ func TestAttackRemovedMember(t *testing.T) {
 		victim, removed := c.File.Regions[0].Nodes[0], c.File.Regions[0].Nodes[1]
 		c.Stop(removed.Name)
 		self := must(trust.Load(c.Dir, &c.File, trust.Name{Role: trust.Node, Node: removed.Name, ID: removed.ID}))(t)
-		port := forward.Listen(must(c.Network.Listen("127.0.0.1:0"))(t), forward.Hello{Cluster: c.File.ID, Region: "us-east-1", Node: removed.Name}, nil,
-			self.Dialer(c.Network.DialContext, c.File.IDAt), slog.New(slog.DiscardHandler))
+		port := forward.Listen(must(c.Network.Listen("127.0.0.1:0"))(t), forward.Hello{Cluster: c.File.ID, Region: "us-east-1", Node: removed.Name},
+			self.Gate(func(trust.Name) error { return nil }), self.Dialer(c.Network.DialContext, c.File.IDAt), slog.New(slog.DiscardHandler))
 		defer port.Close()
 		client := forward.NewClient(port)
 		defer client.Close()

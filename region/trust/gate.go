@@ -9,8 +9,7 @@ import (
 )
 
 // Gate is the server side of mutual TLS. It accepts peers that have a certificate from the cluster
-// CA and pass the admit check. It is safe for concurrent use, and a nil Gate accepts plain
-// connections.
+// CA and pass the admit check. It is safe for concurrent use.
 type Gate struct {
 	config *tls.Config
 	admit  func(Name) error
@@ -19,11 +18,8 @@ type Gate struct {
 	open map[net.Conn]Name // may include closed connections
 }
 
-// Gate returns a Gate that authorizes peers with admit, or nil if the cluster has no CA.
+// Gate returns a Gate that authorizes peers with admit.
 func (i *Identity) Gate(admit func(Name) error) *Gate {
-	if i == nil {
-		return nil
-	}
 	return &Gate{admit: admit, open: map[net.Conn]Name{}, config: &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		ClientAuth:                  tls.RequireAndVerifyClientCert,
@@ -34,11 +30,8 @@ func (i *Identity) Gate(admit func(Name) error) *Gate {
 	}}
 }
 
-// Config returns the server's TLS configuration, or nil for plain connections.
+// Config returns the server's TLS configuration.
 func (g *Gate) Config() *tls.Config {
-	if g == nil {
-		return nil
-	}
 	c := g.config.Clone()
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		own := g.config.Clone()
@@ -54,9 +47,6 @@ func (g *Gate) Config() *tls.Config {
 
 // Wrap returns a listener that enforces mutual TLS. The handshake runs on the first Read or Write.
 func (g *Gate) Wrap(l net.Listener) net.Listener {
-	if g == nil {
-		return l
-	}
 	return tls.NewListener(l, g.Config())
 }
 
@@ -78,9 +68,6 @@ func (g *Gate) track(conn net.Conn, name Name) {
 
 // Review closes the connections of peers that are no longer authorized, such as removed nodes.
 func (g *Gate) Review() {
-	if g == nil {
-		return
-	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for conn, name := range g.open {

@@ -24,12 +24,8 @@ func Bundle(root []byte) []byte {
 }
 
 // Callers wraps l to accept both plain HTTP and TLS from clients. It serves the given certificate
-// if that matches the requested name, and otherwise one issued by the cluster CA. If both i and
-// given are nil, it returns l.
+// if that matches the requested name, and otherwise one issued by the cluster CA. given may be nil.
 func (i *Identity) Callers(l net.Listener, given *ExternalCert) net.Listener {
-	if i == nil && given == nil {
-		return l
-	}
 	if given != nil {
 		given.newest() // the files may be gone by the first handshake, as a detached server's descriptors are
 	}
@@ -38,9 +34,6 @@ func (i *Identity) Callers(l net.Listener, given *ExternalCert) net.Listener {
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if c := given.find(hello); c != nil {
 				return c, nil
-			}
-			if i == nil {
-				return nil, fmt.Errorf("there is no certificate for %.100q", hello.ServerName)
 			}
 			return i.forCallers(hello)
 		},

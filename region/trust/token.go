@@ -47,16 +47,6 @@ func (i *Identity) Grant(n Name, outside string) (text []byte, err error) {
 	return text, nil
 }
 
-// grantedOutside returns the client certificate for external servers, such as XKS proxies, that a
-// remote node received when it joined. It returns nil if there is none, as when an earlier release
-// issued the node's credentials.
-func (i *Identity) grantedOutside() *tls.Certificate {
-	if i == nil {
-		return nil
-	}
-	return i.outside
-}
-
 // openGranted builds a node's Identity from the PEM output of Grant.
 func openGranted(text, root []byte, self Name) (*Identity, error) {
 	i, err := newIdentity(root, self)

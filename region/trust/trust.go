@@ -12,9 +12,7 @@
 //
 // Certificates are valid for a day. An Identity renews its certificate on the first connection
 // after half that time, without a background goroutine. A node on another machine has no CA key; it
-// joins with a [Token] and receives a long-lived certificate (see [Identity.Grant]). A nil
-// *Identity represents a cluster created by an earlier release, which has no CA and uses plain
-// connections.
+// joins with a [Token] and receives a long-lived certificate (see [Identity.Grant]).
 package trust
 
 import (
@@ -96,8 +94,7 @@ func Create(path string) (root []byte, err error) {
 	return root, layout.WriteText(path, pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: text}), 0o600)
 }
 
-// Identity holds a process's TLS credentials. It is safe for concurrent use. A nil Identity means
-// that the cluster has no CA.
+// Identity holds a process's TLS credentials. It is safe for concurrent use.
 type Identity struct {
 	// Lifetime is the validity period of certificates; 0 means one day. Set it before first use.
 	Lifetime time.Duration
@@ -113,10 +110,14 @@ type Identity struct {
 	outside *tls.Certificate // a joined node's client certificate for external servers, or nil
 }
 
-// Load returns the Identity of a process of the cluster in dir, or nil if the cluster has no CA.
+// ErrNoAuthority means that the data directory comes from the first release, and has not been started since.
+var ErrNoAuthority = errors.New("the cluster was created by an earlier release and has no certificate authority: " +
+	"run `meridian down`, then `meridian up` with this binary")
+
+// Load returns the Identity of a process of the cluster in dir.
 func Load(dir layout.Dir, c *layout.Cluster, self Name) (*Identity, error) {
 	if len(c.Authority) == 0 {
-		return nil, nil
+		return nil, ErrNoAuthority
 	}
 	if text, err := os.ReadFile(dir.Joined()); !errors.Is(err, fs.ErrNotExist) {
 		if err != nil {
@@ -205,11 +206,11 @@ func (i *Identity) certify(n Name, now, until time.Time) (*tls.Certificate, erro
 }
 
 // Outside issues a one-year client certificate for external servers, such as XKS proxies. It has no
-// role, so cluster processes reject it. A joined node returns the certificate from its Grant, and a
-// nil Identity returns nil.
+// role, so cluster processes reject it. A joined node returns the certificate from its Grant, or nil
+// if an earlier release granted none.
 func (i *Identity) Outside(name string) (*tls.Certificate, error) {
-	if i == nil || i.authority == nil {
-		return i.grantedOutside(), nil
+	if i.authority == nil {
+		return i.outside, nil
 	}
 	now := time.Now()
 	return i.outsideUntil(name, now, now.AddDate(1, 0, 0))
@@ -248,9 +249,6 @@ type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 // Dialer wraps dial with mutual TLS. The connection fails unless the server is the node that nodeID
 // returns for the address.
 func (i *Identity) Dialer(dial Dial, nodeID func(addr string) (id string)) Dial {
-	if i == nil {
-		return dial
-	}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
 		if err != nil {
@@ -266,11 +264,8 @@ func (i *Identity) Dialer(dial Dial, nodeID func(addr string) (id string)) Dial 
 }
 
 // Client returns a function that builds the TLS configuration for an address, for callers that dial
-// by themselves. It returns nil if the cluster has no CA.
+// by themselves.
 func (i *Identity) Client(nodeID func(addr string) (id string)) func(addr string) *tls.Config {
-	if i == nil {
-		return nil
-	}
 	return func(addr string) *tls.Config { return i.client(nodeID(addr)) }
 }
 

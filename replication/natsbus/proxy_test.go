@@ -20,7 +20,7 @@ import (
 
 // proxiedServer starts a server with TLS on a listener of its own, and returns a function that connects to it.
 func proxiedServer(
-	t *testing.T, silent bool, log io.Writer, options ...func(*tls.Config),
+	t *testing.T, log io.Writer, options ...func(*tls.Config),
 ) (*natsbus.Server, func() net.Conn) {
 	t.Helper()
 	must := func(err error) {
@@ -46,7 +46,6 @@ func proxiedServer(
 		Region:   west,
 		Addr:     "127.0.0.1:0",
 		Listener: listener,
-		Silent:   silent,
 		Logger:   slog.New(slog.NewTextHandler(log, nil)),
 		TLS:      settings,
 	})
@@ -64,7 +63,7 @@ func proxiedServer(
 // greetedClient connects to a new proxiedServer, and reads the INFO line.
 func greetedClient(t *testing.T) (*natsbus.Server, net.Conn) {
 	t.Helper()
-	server, dial := proxiedServer(t, false, io.Discard)
+	server, dial := proxiedServer(t, io.Discard)
 	conn := dial()
 	wantInfo(t, conn)
 	return server, conn
@@ -119,7 +118,7 @@ func TestListenerRequiresTLS(t *testing.T) {
 func TestHandshakeExposesConnectionState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		accepted := make(chan net.Conn, 1)
-		_, dial := proxiedServer(t, true, io.Discard, func(settings *tls.Config) {
+		_, dial := proxiedServer(t, io.Discard, func(settings *tls.Config) {
 			settings.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 				accepted <- hello.Conn
 				return nil, nil
@@ -152,30 +151,23 @@ func TestUnfinishedHandshakeIsDisconnected(t *testing.T) {
 }
 
 func TestTLSFirstOnListener(t *testing.T) {
-	for _, fromStart := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			server, dial := proxiedServer(t, fromStart, io.Discard)
-			if !fromStart {
-				if err := server.RequireTLSFirst(); err != nil {
-					t.Fatal(err)
-				}
-			}
-			wantInfo(t, tls.Client(dial(), &tls.Config{InsecureSkipVerify: true}))
+	synctest.Test(t, func(t *testing.T) {
+		_, dial := proxiedServer(t, io.Discard)
+		wantInfo(t, tls.Client(dial(), &tls.Config{InsecureSkipVerify: true}))
 
-			// The handshake of a client behind a slow link arrives late.
-			slow := dial()
-			wantInfo(t, slow)
-			if err := tls.Client(slow, &tls.Config{InsecureSkipVerify: true}).Handshake(); err != nil {
-				t.Errorf("a handshake after the INFO line: %v", err)
-			}
-		})
-	}
+		// The handshake of a client behind a slow link arrives late.
+		slow := dial()
+		wantInfo(t, slow)
+		if err := tls.Client(slow, &tls.Config{InsecureSkipVerify: true}).Handshake(); err != nil {
+			t.Errorf("a handshake after the INFO line: %v", err)
+		}
+	})
 }
 
 func TestListenerLogsFailedHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		_, dial := proxiedServer(t, true, &log)
+		_, dial := proxiedServer(t, &log)
 		for _, probe := range []string{"", "CONNECT {}\r\n"} {
 			conn := dial()
 			wantInfo(t, conn)

@@ -14,8 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// TestServerSendsNothingBeforeTLS checks that a TLS-first server sends nothing to a plaintext
-// client, and that peers can connect both before and after the switch.
+// TestServerSendsNothingBeforeTLS checks that peers can connect, and that a plaintext client receives nothing.
 func TestServerSendsNothingBeforeTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // used only for its certificate
 	defer web.Close()
@@ -33,36 +32,25 @@ func TestServerSendsNothingBeforeTLS(t *testing.T) {
 	there := natsbus.New(natsbus.Config{Region: west, NKey: b.nkey, Sign: b.key.Sign, Server: server})
 	defer there.Close()
 	bustest.Serve(t, there, respondWith("here"))
-	connects := func(when string) {
-		t.Helper()
-		here := natsbus.New(natsbus.Config{
-			Region: east, NKey: a.nkey, Sign: a.key.Sign, Peers: map[string][]natsbus.Node{west: b.nodes()},
-			TLS: func(string) *tls.Config {
-				return &tls.Config{RootCAs: trusted, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS13}
-			},
-		})
-		defer here.Close()
-		if got, err := request(t, here, west); err != nil || got != "here" {
-			t.Errorf("%s: response = %q, %v; want %q", when, got, err, "here")
-		}
+	here := natsbus.New(natsbus.Config{
+		Region: east, NKey: a.nkey, Sign: a.key.Sign, Peers: map[string][]natsbus.Node{west: b.nodes()},
+		TLS: func(string) *tls.Config {
+			return &tls.Config{RootCAs: trusted, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS13}
+		},
+	})
+	defer here.Close()
+	if got, err := request(t, here, west); err != nil || got != "here" {
+		t.Errorf("response = %q, %v; want %q", got, err, "here")
 	}
-	readPlaintext := func() (string, error) {
-		conn, err := net.Dial("tcp", server.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		word := make([]byte, 4)
-		_ = conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-		n, err := conn.Read(word)
-		return string(word[:n]), err
-	}
-	connects("before requiring TLS first")
-	if err := server.RequireTLSFirst(); err != nil {
+
+	conn, err := net.Dial("tcp", server.Addr())
+	if err != nil {
 		t.Fatal(err)
 	}
-	connects("after requiring TLS first")
-	if word, err := readPlaintext(); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a plaintext client read %q, %v", word, err)
+	defer conn.Close()
+	word := make([]byte, 4)
+	_ = conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+	if n, err := conn.Read(word); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("a plaintext client read %q, %v", word[:n], err)
 	}
 }

@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -125,12 +124,8 @@ func (r *Rule) CheckRegions(served []string, onDemand bool) error {
 
 // CheckEffect returns an error if a cluster cannot apply the rule's effect.
 func (r *Rule) CheckEffect(file *layout.Cluster) error {
-	switch {
-	case r.Effect == StaleRead && !file.AllowsStaleReads():
+	if r.Effect == StaleRead && !file.AllowsStaleReads() {
 		return eventual.ErrNotAllowed
-	case r.Effect == LostResponse && len(file.Authority) == 0:
-		return errors.New("lost-response needs authenticated connections to the nodes, " +
-			"but this cluster has no certificate authority: create a new cluster")
 	}
 	return nil
 }

@@ -74,14 +74,12 @@ func TestCheckRegions(t *testing.T) {
 }
 
 func TestCheckEffect(t *testing.T) {
-	authority := []byte("certificate")
 	for _, c := range []struct {
 		file     layout.Cluster
 		rejected []Effect
 	}{
-		{layout.Cluster{Authority: authority, Ephemeral: true}, nil},
-		{layout.Cluster{Authority: authority}, []Effect{StaleRead}},
-		{layout.Cluster{}, []Effect{StaleRead, LostResponse}},
+		{layout.Cluster{Ephemeral: true}, nil},
+		{layout.Cluster{}, []Effect{StaleRead}},
 	} {
 		for _, effect := range Effects() {
 			if err := (&Rule{Effect: effect}).CheckEffect(&c.file); (err != nil) != slices.Contains(c.rejected, effect) {

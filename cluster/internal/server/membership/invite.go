@@ -32,11 +32,6 @@ func (m *Manager) Invite(
 	if err != nil {
 		return Addition{}, err
 	}
-	if len(m.File.Authority) == 0 {
-		return Addition{}, errors.New("this cluster was created by an earlier release and has no certificate " +
-			"authority: " +
-			"run `meridian down` and `meridian up` to create one")
-	}
 	token := trust.NewToken(net.JoinHostPort(PeersHost(m.File), strconv.Itoa(region.Port+layout.InternalOffset)))
 	type reply struct {
 		JoinResponse

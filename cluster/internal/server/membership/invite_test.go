@@ -129,12 +129,3 @@ func TestInviteSendsItsErrorToTheMachine(t *testing.T) {
 		}
 	})
 }
-
-func TestInviteNeedsCertificateAuthority(t *testing.T) {
-	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
-		m := c.manager()
-		m.File.Authority = nil
-		_, err := m.Invite(t.Context(), east, false, time.Minute, func(string) { t.Error("got a token") })
-		wantError(t, err, nil, "*has no certificate authority: run `meridian down` and `meridian up`*")
-	})
-}

@@ -188,7 +188,7 @@ func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got J
 	if err != nil || req.Has == "" || len(got.Files) == 0 {
 		return got, err
 	}
-	// A coordinator of an earlier release offers a new node without this check.
+	// A coordinator reports no version, and an old one offers a new node without this check.
 	coordinator, err := layout.ParseCluster(got.Files[layout.Dir("").ClusterFile()])
 	if err != nil {
 		return got, fmt.Errorf("malformed response from the cluster: %w", err)

@@ -85,13 +85,13 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 		if err != nil {
 			return az.unknownPrincipal(callerARN)
 		}
-	case callerARN != "": // older releases send only the ARN
+	case callerARN != "": // a stored key record of an early release has only the ARN
 		var ok bool
 		caller, ok = az.directory().Principal(az.Place.Partition, callerARN)
 		if !ok {
 			return az.unknownPrincipal(callerARN)
 		}
-	default: // still older releases send no caller
+	default: // a key record below feature level 2 has no caller
 		return nil
 	}
 

@@ -25,7 +25,7 @@ const (
 
 // A client requests a multiplexed session by setting muxFlag in the handshake's first byte, the
 // letter that gives the connection kind (the flag makes it lower case). All streams of the session
-// are of that kind. The server replies with muxAck. An older server closes the connection instead.
+// are of that kind. The server replies with muxAck.
 const (
 	muxFlag = 0x20
 	muxAck  = 1

@@ -243,14 +243,14 @@ func TestMutualTLS(t *testing.T) {
 		s.change(t, func(p *xksproxy.Settings) { p.ClientAuthority, p.ClientName = file, "cks.kms.eu-west-1.amazonaws.com" })
 		for _, tt := range []struct {
 			name      string
-			authority *trust.Identity // nil for a cluster without a CA
+			authority *trust.Identity
 			region    string
 			want      keymanager.Kind
 		}{
 			{"KMS", authority, "eu-west-1", ""},
 			{"KMS in another Region", authority, "us-east-1", keymanager.InvalidTLS},
 			{"another authority", stranger, "eu-west-1", keymanager.InvalidTLS},
-			{"no certificate", nil, "", keymanager.InvalidTLS},
+			{"no certificate", new(trust.Identity), "", keymanager.InvalidTLS},
 		} {
 			o, err := s.options, error(nil)
 			if o.Certificate, err = tt.authority.Outside(xks.KMSName(tt.region)); err != nil {

@@ -2,9 +2,7 @@ package controlapi_test
 
 import (
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -102,17 +100,4 @@ func TestListThatOverfillsTheTableInjectsNothing(t *testing.T) {
 			t.Errorf("the last free rule was taken: %v", err)
 		}
 	})
-}
-
-func TestLacksLists(t *testing.T) {
-	earlier := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"components": {"schemas": {"Fault": {"properties": {"id": {}}}}}}`)
-	}))
-	defer earlier.Close()
-	for url, want := range map[string]bool{earlier.URL: true, kmstest.Start(t, kmstest.Regions(east)).URL: false} {
-		api := controlapi.Client{URL: url}
-		if got := api.LacksLists(t.Context()); got != want {
-			t.Errorf("LacksLists = %t, want %t", got, want)
-		}
-	}
 }

@@ -1,55 +1,95 @@
 package httpserver_test
 
 import (
-	"bufio"
-	"bytes"
 	"io"
-	"maps"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// FuzzReadResponse checks that ReadResponse either agrees with net/http or consumes no input.
-func FuzzReadResponse(f *testing.F) {
-	const ok = "HTTP/1.1 200 OK\r\n"
-	for _, seed := range []string{
-		ok + "Content-Length: 2\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nPragma: no-cache\r\nX-Amzn-Requestid: r\r\n\r\n{}",
-		ok + "Content-Length: 2\r\nContent-Length: 1\r\n\r\n{}",
-		ok + "Transfer-Encoding: chunked\r\nContent-Length: 2\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
-		ok + "Connection: close\r\n\r\nto the end",
-		"HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\nmore",
-		"HTTP/1.1 100 Continue\r\n\r\n" + ok + "Content-Length: 0\r\n\r\n",
-		"HTTP/1.1 204 No Content\r\nContent-Length: 5\r\n\r\nthere",
-		"HTTP/1.1 +20 OK\r\nContent-Length: 0\r\n\r\n",
-		ok + "Content-Length: 9\r\n\r\nhalf",
-		ok + "Long: " + strings.Repeat("x", 5000) + "\r\nContent-Length: 0\r\n\r\n",
+// largeBody exceeds net/http's buffer, so writing it blocks until the client reads.
+var largeBody = strings.Repeat("x", 16<<10)
+
+func TestWriteDeadlineStartsAtFirstWrite(t *testing.T) {
+	const delay = 5 * time.Minute
+	for name, respond := range map[string]func(http.ResponseWriter){
+		"no body":    func(http.ResponseWriter) {},
+		"small body": func(w http.ResponseWriter) { _, _ = io.WriteString(w, "{}") },
+		"large body": func(w http.ResponseWriter) { _, _ = io.WriteString(w, largeBody) },
+		"flush":      func(w http.ResponseWriter) { _ = http.NewResponseController(w).Flush() },
 	} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, sent []byte) {
-		in := bufio.NewReader(bytes.NewReader(sent))
-		a := httpserver.Response{Header: http.Header{}}
-		err := httpserver.ReadResponse(in, &a)
-		status, header, body := a.Status, a.Header, a.Body
-		if status == 0 {
-			if rest, _ := io.ReadAll(in); err == nil && !bytes.Equal(rest, sent) || len(header) > 0 {
-				t.Fatalf("unparsed response: %d of %d bytes remain, header %v; want all bytes and no header", len(rest), len(sent), header)
+		slow := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			time.Sleep(delay)
+			respond(w)
+		})
+		inVirtualTime(t, httpserver.Config{Handler: slow}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+			defer s.Close()
+			c := dial()
+			for _, read := range []struct {
+				after time.Duration
+				want  string
+			}{{0, "200 OK"}, {59 * time.Second, "200 OK"}, {61 * time.Second, "end"}} {
+				c.send(small)
+				time.Sleep(delay + read.after)
+				if got := c.receive(); got != read.want {
+					t.Errorf("%s, read %v after the first write: got %q, want %q", name, read.after, got, read.want)
+				}
 			}
-			return
+		})
+	}
+}
+
+func TestHandlerReplacesWriteDeadline(t *testing.T) {
+	for name, prepare := range map[string]func(http.ResponseWriter, *http.Request) io.Writer{
+		"Stream": func(w http.ResponseWriter, r *http.Request) io.Writer {
+			httpserver.Stream(w, r)
+			return w
+		},
+		"WriteAtOwnPace": func(w http.ResponseWriter, _ *http.Request) io.Writer { return httpserver.WriteAtOwnPace(w) },
+	} {
+		inParts := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			out := prepare(w, r)
+			for range 2 {
+				time.Sleep(5 * time.Minute)
+				_, _ = io.WriteString(out, largeBody)
+			}
+		})
+		inVirtualTime(t, httpserver.Config{Handler: inParts}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+			defer s.Close()
+			c := dial()
+			c.send(longRequest(""))
+			if got := c.receive(); got != "200 OK" {
+				t.Errorf("%s: got %q, want 200", name, got)
+			}
+		})
+	}
+}
+
+func TestAttackUnreadResponsesHoldNoSlot(t *testing.T) {
+	large := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if err := httpserver.AcquireSlot(r); err != nil {
+			t.Error(err)
 		}
-		theirs := bufio.NewReader(bytes.NewReader(sent))
-		r, stdErr := http.ReadResponse(theirs, nil)
-		if stdErr != nil {
-			t.Fatalf("accepted a response that net/http rejects: %v", stdErr)
+		_, _ = io.WriteString(w, largeBody)
+	})
+	config := httpserver.Config{Handler: large, Turns: httpserver.NewFairQueue(1)}
+	inVirtualTime(t, config, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+		defer s.Close()
+		for range 10 {
+			dial().send(small)
+			synctest.Wait()
 		}
-		read, stdErr := io.ReadAll(r.Body)
-		same := func(a, b []string) bool { return slices.Equal(a, b) }
-		if (err != nil) != (stdErr != nil) || err == nil && (status != r.StatusCode || !maps.EqualFunc(header, r.Header, same) || !bytes.Equal(body, read)) {
-			t.Fatalf("%d %v %q %v, in net/http %d %v %q %v", status, header, body, err, r.StatusCode, r.Header, read, stdErr)
+		start := time.Now()
+		c := dial()
+		c.send(small)
+		if got, after := c.receive(), time.Since(start); got != "200 OK" || after > 0 {
+			t.Errorf("got %q after %v, want an immediate 200", got, after)
 		}
 	})
 }

@@ -28,7 +28,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -203,7 +202,6 @@ func (s *Server) handler(allow accessRule) http.Handler {
 // s.note if it is set, and otherwise into the response's header.
 func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		paced := httpserver.WriteAtOwnPace(w) // a clock advance can take any time
 		var notes noteList
 		note := notes.add
 		if s.note != nil {
@@ -214,14 +212,14 @@ func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
 		writeNotices(ctx, w.Header())
 		notes.addTo(w.Header())
 		if err != nil {
-			writeError(paced, err)
+			writeError(w, err)
 			return
 		}
 		if lines, ok := result.(stream); ok {
 			lines.writeTo(w)
 			return
 		}
-		writeJSON(paced, rt.status, result)
+		writeJSON(w, rt.status, result)
 	}
 }
 

@@ -75,6 +75,7 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 		// name.
 		if grantee == "" || f.displayPrincipal(g.Grantee, g.GranteeID) == grantee {
 			out.Grants = append(out.Grants, v.grantEntry(&f, r, g))
+			page.textBytes += g.textBytes()
 		}
 	}
 	out.Truncated, out.NextMarker = page.end()
@@ -133,6 +134,7 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 		// principal is displayed as its unique ID, so this comparison skips them.
 		if g := v.indexedGrant(r); f.displayPrincipal(g.Retiring, g.RetiringID) == name {
 			out.Grants = append(out.Grants, v.grantEntry(&f, r, g))
+			page.textBytes += g.textBytes()
 		}
 	}
 	out.Truncated, out.NextMarker = page.end()
@@ -153,6 +155,15 @@ func (v *View) authorizeRetirable(f Facts, name string) error {
 			"User: %s is not authorized to perform: kms:ListRetirableGrants on resource: %s", f.Caller.ARN, name)
 	}
 	return nil
+}
+
+// textBytes returns the size of the text that the creator of g chose.
+func (g *Grant) textBytes() int {
+	n := len(g.Name) + len(g.Grantee) + len(g.Retiring) + len(g.SourceARN)
+	for _, p := range slices.Concat(g.Equals, g.Subset) {
+		n += len(p.Name) + len(p.Value)
+	}
+	return n
 }
 
 // grantEntry converts a grant to its API representation.

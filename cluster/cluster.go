@@ -59,6 +59,9 @@ func Open(dir string, p process.Program, note func(string, ...any)) (*Cluster, e
 	if err != nil {
 		return nil, err
 	}
+	if err := c.Dir.MigrateText(); err != nil {
+		return nil, err
+	}
 	if p.Network == nil {
 		p.Network = c.Network
 	}

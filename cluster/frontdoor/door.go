@@ -195,7 +195,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 		defer func() { err = errors.Join(err, console.Close()) }()
 	}
 	if err := d.startRules(); err != nil {
-		return fmt.Errorf("the gateway cannot load %s: %w", rules.FilePath(d.dir), err)
+		return fmt.Errorf("the gateway cannot load %s: %w", d.dir.StartRules(), err)
 	}
 	d.followLock() // if `meridian up` is still creating the initial keys, delay requests from the start
 	host := cmp.Or(d.file.Listen, d.file.Host)

@@ -116,7 +116,7 @@ func TestRulesAtStart(t *testing.T) {
 	c, _ := mustUp(t, "--rules rules.yaml")
 	wantRules := func(when, want string) {
 		t.Helper()
-		if got, _ := os.ReadFile(rules.FilePath(c.Dir)); string(got) != want {
+		if got, _ := os.ReadFile(c.Dir.StartRules()); string(got) != want {
 			t.Errorf("%s, the gateway's rules are %q, want %q", when, got, want)
 		}
 	}

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,9 +16,6 @@ import (
 
 // MaxFileBytes is the size limit of a file of rules.
 const MaxFileBytes = 1 << 20
-
-// FilePath returns where a cluster keeps the file of its rules at start.
-func FilePath(dir layout.Dir) string { return filepath.Join(string(dir), "start-rules.yaml") }
 
 // ParseFile decodes and validates a YAML or JSON list of rules, which may be the value of a field
 // "rules". It therefore also accepts the output of `meridian rule list -o json` and of the control API.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/base/settings"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -42,7 +41,7 @@ func TestEveryFileIsDeclared(t *testing.T) {
 		"supervisor.json", "supervisor.log", "front.pid", "front.log", // processes
 	}
 	dir := layout.Dir("data")
-	files := []string{rules.FilePath(dir)}
+	files := []string{dir.StartRules()}
 	for _, method := range reflect.ValueOf(dir).Methods() {
 		if path, ok := method.Interface().(func() string); ok {
 			files = append(files, path())

@@ -52,7 +52,7 @@ func (f *rulesFile) checkPlan(planned *cluster.Cluster) error {
 	if f.path == "" || !gatewayRuns(planned) {
 		return nil
 	}
-	stored, _ := textfile.ReadFile(os.Open, rules.FilePath(planned.Dir), rules.MaxFileBytes) // missing without --rules
+	stored, _ := textfile.ReadFile(os.Open, planned.Dir.StartRules(), rules.MaxFileBytes) // missing without --rules
 	if !bytes.Equal(stored, f.text) {
 		return fmt.Errorf("%w: the cluster is running with different rules at start: "+
 			"use `meridian rule add`, or stop it with `meridian down` to change them", cluster.ErrUsage)
@@ -66,7 +66,7 @@ func (f *rulesFile) store(c *cluster.Cluster) error {
 	if gatewayRuns(c) {
 		return nil
 	}
-	path := rules.FilePath(c.Dir)
+	path := c.Dir.StartRules()
 	if f.path != "" {
 		return layout.WriteText(path, f.text, 0o644)
 	}

@@ -116,6 +116,8 @@ func (r *reader) readFile(name string) error {
 		err = errors.New(format)
 	case format != "" && r.records == 0:
 		err = fmt.Errorf("%s; %w", format, errNotCloudTrail)
+	case bytes.ContainsRune(r.start, 0) && recordStart.Match(bytes.ReplaceAll(r.start, []byte{0}, nil)):
+		err = textfile.ErrNUL // a log in UTF-16 without a byte order mark must not be skipped as another kind of file
 	case (tooLarge || errors.As(err, new(*json.SyntaxError))) && !recordStart.Match(r.start):
 		err = errNotCloudTrail // such as a snapshot of AWS Config
 	case tooLarge:
@@ -146,9 +148,10 @@ func (r *reader) read(file io.Reader) (err error) {
 		}
 		in = bufio.NewReader(unzipped)
 	}
-	start, _ := in.Peek(in.Size())                    // the decoder meets any error again
-	r.start = bytes.ReplaceAll(start, []byte{0}, nil) // a copy, in which UTF-16 looks like ASCII
-	r.text = io.LimitedReader{R: textfile.NewReader(in), N: maxRecordBytes}
+	in = textfile.NewReader(in)
+	start, _ := in.Peek(in.Size()) // the decoder meets any error again
+	r.start = bytes.Clone(start)
+	r.text = io.LimitedReader{R: in, N: maxRecordBytes}
 	r.decoder = json.NewDecoder(&r.text)
 	empty := !r.decoder.More()
 	for err == nil && r.decoder.More() {

@@ -96,6 +96,7 @@ func TestDamagedInputIsRejected(t *testing.T) {
 		{`{"eventsource":"kms.amazonaws.com","requestparameters":"{}"}`, "Athena's JSON: convert it with jq"},
 		{`"eventversion","useridentity","eventname","awsregion"` + "\n", "is CSV: download"},
 		{inUTF16("User name,Event time,Event name,AWS region\n"), "is CSV"},
+		{inUTF16(logFile)[2:], "save the file as UTF-8"},
 		{`{"events":[{"logStreamName":"s","message":"{}"}]}`, "CloudWatch Logs output"},
 		{`{"detail-type":"AWS API Call via CloudTrail","detail":` + oneRecord + `}`, "EventBridge"},
 		{"PK\x03\x04\x14\x00\xff", "ZIP archive: unzip it"},

@@ -39,11 +39,16 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 		notes         []string
 		err           error
 	}, len(f.Keys))
+	complete := completeKeys(ctx, leaders, f.Keys)
 	seedOne := func(i int) (ok bool) {
 		k, r := &f.Keys[i], &results[i]
 		note := func(format string, args ...any) { r.notes = append(r.notes, fmt.Sprintf(format, args...)) }
 		worker := seeder{leaders: leaders, replicas: replicas, account: k.Account, note: note, onExisting: f.OnExisting}
-		r.created, r.err = worker.seedKey(ctx, k)
+		if complete[i] {
+			worker.reportComplete(k)
+		} else {
+			r.created, r.err = worker.seedKey(ctx, k)
+		}
 		r.done = r.err == nil
 		return r.done
 	}

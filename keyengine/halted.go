@@ -59,7 +59,7 @@ func (v *View) indexedHalted() iter.Seq[Ref] {
 // scanHalted finds the halted keys without the index.
 func (v *View) scanHalted() iter.Seq[Ref] {
 	return func(yield func(Ref) bool) {
-		for ref, key := range v.families(mayBeHalted) {
+		for ref, key := range v.families([]byte(prefixFamily), mayBeHalted) {
 			if key.Halted != "" && !yield(ref) {
 				return
 			}

@@ -1,6 +1,10 @@
 package keyengine
 
-import "github.com/meridian-kms/meridian/keyengine/family"
+import (
+	"iter"
+
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
 
 // Inspection is a Region's stored state for one key, except usage data, for display to operators.
 type Inspection struct {
@@ -34,19 +38,35 @@ func (v *View) AliasesOf(ref Ref) (names []string) {
 
 // WithID returns the keys with the given key ID across all accounts, at most one per account.
 func (v *View) WithID(keyID string) (found []Ref) {
-	for after := []byte(nil); ; { // skip scan: after is past the last row of the previous account
-		account := ""
-		for row := range v.rows.Scan([]byte(prefixFamily), after) {
-			account = parseRef(row[len(prefixFamily):]).Account
-			break
-		}
-		if account == "" {
-			return found
-		}
+	for account := range v.Accounts() {
 		ref := Ref{Account: account, KeyID: keyID}
 		if _, ok := v.rows.Get(familyRow(ref)); ok {
 			found = append(found, ref)
 		}
-		after = familyRow(Ref{Account: account, KeyID: "\xff"})
 	}
+	return found
+}
+
+// Accounts yields, in order, the accounts that have or had a key in this Region. It reads one row of each.
+func (v *View) Accounts() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		var after []byte // past the last row of the previous account
+		for {
+			account := ""
+			for row := range v.rows.Scan([]byte(prefixFamily), after) {
+				account = parseRef(row[len(prefixFamily):]).Account
+				break
+			}
+			if account == "" || !yield(account) {
+				return
+			}
+			after = familyRow(Ref{Account: account, KeyID: "\xff"})
+		}
+	}
+}
+
+// FamiliesWithPrefix is like [View.Families] for the keys of one account whose IDs start with prefix. It reads
+// no others.
+func (v *View) FamiliesWithPrefix(account, prefix string) iter.Seq2[Ref, *family.MemberState] {
+	return v.families(familyRow(Ref{Account: account, KeyID: prefix}), func([]byte) bool { return true })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -164,8 +165,8 @@ func (a *app) regionNames(ctx context.Context) (names []string) {
 
 // keyNames returns the target's key IDs and aliases.
 func (a *app) keyNames(ctx context.Context) (names []string) {
-	keys, _, _ := a.listKeys(ctx) // offer those of the Regions that responded
-	for _, k := range keys {
+	found, _ := a.fetchKeys(ctx, controlapi.KeyQuery{}) // offer those of the Regions that responded
+	for _, k := range listedKeys(found.States) {
 		names = append(names, k.KeyID)
 		names = append(names, k.Aliases...)
 	}

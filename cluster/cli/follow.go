@@ -170,7 +170,7 @@ func (s *logSource) resolveAlias(ctx context.Context, account string) bool {
 	}
 
 	// FindKey sends DescribeKey, so polling it would fill the audit log with failures.
-	keys, err := s.Keys(ctx)
+	keys, err := s.Keys(ctx, controlapi.KeyQuery{})
 	isNamed := func(alias string) bool { return strings.HasSuffix(s.keyName, alias) }
 	hasAlias := func(k listedKey) bool { return slices.ContainsFunc(k.Aliases, isNamed) }
 	if err != nil || !slices.ContainsFunc(listedKeys(keys.States), hasAlias) {

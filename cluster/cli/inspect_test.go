@@ -76,6 +76,7 @@ func TestInspectionIsTheSameOverHTTP(t *testing.T) {
 	compare("status", 0, "eu-west-1/1")
 	compare("keys", 0, "alias/orders")
 	compare("keys --limit 1", 0, "and 1 more")
+	compare("keys --limit 1 --region eu-west-1,us-east-1,eu-west-1 --account 000000000000", 0, "and 1 more")
 	compare("keys --regions eu-west-1", 0, "REPLICA")
 	compare("keys --region ap-southeast-2", 0, "no keys")
 	compare("keys --account 111122223333", 0, "no keys")

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/region/control"
@@ -42,19 +43,23 @@ func (a *app) keys() *cobra.Command {
 			if err := a.checkRegions(cmd.Context(), regions); err != nil {
 				return err
 			}
-			keys, unreachable, err := a.listKeys(a.warnIfStale(cmd.Context(), regions...))
+			q := controlapi.KeyQuery{Regions: slices.Compact(slices.Sorted(slices.Values(regions))), Account: account}
+			if !a.json {
+				q.Limit = max(limit, 0)
+			}
+			found, err := a.fetchKeys(a.warnIfStale(cmd.Context(), regions...), q)
 			if err != nil {
 				return err
 			}
 			skipped := func(region string) bool { return len(regions) > 0 && !slices.Contains(regions, region) }
-			keys = slices.DeleteFunc(keys, func(k listedKey) bool {
+			keys := slices.DeleteFunc(listedKeys(found.States), func(k listedKey) bool {
 				return skipped(k.Region) || (account != "" && k.Account != account)
 			})
-			unreachable = slices.DeleteFunc(unreachable, skipped)
+			unreachable := slices.DeleteFunc(found.Unreachable, skipped)
 			if len(keys) == 0 && len(unreachable) == 0 && !a.json {
 				a.note("no keys")
 			}
-			return errors.Join(a.unreachableError(unreachable), a.show(keys, keyTable(keys, limit)))
+			return errors.Join(a.unreachableError(unreachable), a.show(keys, keyTable(keys, limit, found.Omitted)))
 		},
 	}
 	f := cmd.Flags()
@@ -79,21 +84,19 @@ func (a *app) checkRegions(ctx context.Context, names []string) error {
 	return nil
 }
 
-// listKeys returns the target's keys, sorted by account, ID and Region, and the Regions that did
-// not respond.
-func (a *app) listKeys(ctx context.Context) (keys []listedKey, unreachable []string, err error) {
+func (a *app) fetchKeys(ctx context.Context, q controlapi.KeyQuery) (controlapi.KeyStates, error) {
 	in, err := a.inspector(ctx)
 	if err != nil {
-		return nil, nil, err
+		return controlapi.KeyStates{}, err
 	}
-	all, err := in.Keys(ctx)
-	return listedKeys(all.States), all.Unreachable, err
+	return in.Keys(ctx, q)
 }
 
+// listedKeys returns the keys that exist, sorted by account, ID and Region.
 func listedKeys(states []control.KeyState) []listedKey {
 	keys := []listedKey{}
 	for _, s := range states {
-		if !s.Known || s.Own.State == "Deleted" {
+		if !s.Known || s.Own.State == "None" || s.Own.State == "Deleted" {
 			continue
 		}
 		keys = append(keys, listedKey{
@@ -112,14 +115,18 @@ func listedKeys(states []control.KeyState) []listedKey {
 	return keys
 }
 
-func keyTable(keys []listedKey, limit int) string {
+// keyTable renders up to limit keys. omitted is the number of further keys that were not fetched.
+func keyTable(keys []listedKey, limit, omitted int) string {
 	if len(keys) == 0 {
 		return ""
 	}
-	footer := ""
 	if limit > 0 && len(keys) > limit {
-		footer = fmt.Sprintf("  and %d more: use --limit 0 or -o json to show all\n", len(keys)-limit)
+		omitted += len(keys) - limit
 		keys = keys[:limit]
+	}
+	footer := ""
+	if omitted > 0 {
+		footer = fmt.Sprintf("  and %d more: use --limit 0 or -o json to show all\n", omitted)
 	}
 	return view.Table(func(row func(string, ...any)) {
 		row("KEY\tACCOUNT\tREGION\tROLE\tSTATE\tSPEC\tALIASES")

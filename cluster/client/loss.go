@@ -3,10 +3,8 @@ package client
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/control"
 )
 
 // Loss reports, for each of the given Regions (all, if empty), which data would be lost if that
@@ -22,14 +20,14 @@ func (c *Client) Loss(
 	if len(regions) == 0 {
 		regions = c.File.Names()
 	}
-	held, silent := c.Holdings(ctx)
 	if keyID != "" {
-		held.States = slices.DeleteFunc(held.States, func(s control.KeyState) bool { return s.KeyID != keyID })
-		held.Rests = nil
-		if len(held.States) == 0 && len(silent) == 0 {
+		states, silent := c.multiRegionStates(ctx, []string{keyID})
+		if len(states) == 0 && len(silent) == 0 {
 			return nil, nil, fmt.Errorf("no Region has a multi-Region key %s", keyID)
 		}
+		return view.LossesOf(regions, c.File.Names(), silent, states, nil), silent, nil
 	}
+	held, silent := c.Holdings(ctx)
 	single := map[string]int{}
 	for _, r := range held.Rests {
 		single[r.Region] = r.SingleRegion

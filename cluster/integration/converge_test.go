@@ -177,6 +177,53 @@ func TestStatusLostInRestart(t *testing.T) {
 	})
 }
 
+// TestPendingKeyLagsMatchAllKeys compares the lags of the keys that the leaders report with those of all keys.
+func TestPendingKeyLagsMatchAllKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := cluster.Options{Regions: []string{east, west}, Nodes: 1}
+		s := server{bubbletest.New(t, bubbletest.Options{Options: options}), t}
+		ctx := t.Context()
+		compare := func(when string, wantKeys int) {
+			t.Helper()
+			time.Sleep(10 * time.Second)
+			all, _, err := s.Client().KeyLags(ctx, nil)
+			kmstest.OK(t, err)
+			pending, _, err := s.Client().PendingKeyLags(ctx)
+			kmstest.OK(t, err)
+			if got, want := pending.Text(0), all.Behind().Text(0); got != want {
+				t.Errorf("%s: got\n%swant\n%s", when, got, want)
+			}
+			keys := map[string]bool{}
+			for _, l := range pending {
+				keys[l.Key] = true
+			}
+			if len(keys) != wantKeys {
+				t.Errorf("%s: %d keys are pending, want %d", when, len(keys), wantKeys)
+			}
+		}
+		var keys []string
+		for i := range 3 {
+			keys = append(keys, s.KMS(east).Make(true))
+			s.replicate(keys[i], west)
+		}
+		s.converge()
+		compare("after convergence", 0)
+
+		kmstest.OK(t, s.PauseSync(ctx, west, true))
+		s.must(s.KMS(east).EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &keys[0]}))
+		compare("with a key record pending", 1)
+		s.must(s.KMS(west).DisableKey(ctx, &kms.DisableKeyInput{KeyId: &keys[1]}))
+		compare("with a status pending too", 2)
+		kmstest.OK(t, s.Kill(ctx, west+"/1"))
+		kmstest.OK(t, s.Start(ctx, west+"/1"))
+		compare("under a leader that does not know of the status", 2)
+
+		kmstest.OK(t, s.PauseSync(ctx, west, false))
+		s.converge()
+		compare("after the pause", 0)
+	})
+}
+
 // TestRebuiltRegionIsNotBehind checks the lag of a key whose former primary is rebuilt without it.
 func TestRebuiltRegionIsNotBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -192,6 +239,9 @@ func TestRebuiltRegionIsNotBehind(t *testing.T) {
 				if err != nil || len(lags.Behind()) != want {
 					t.Errorf("want %d pending, got the error %v and:\n%s", want, err, lags.Text(0))
 				}
+			}
+			if lags, _, err := s.Client().PendingKeyLags(ctx); err != nil || len(lags) != want {
+				t.Errorf("PendingKeyLags: want %d, got the error %v and:\n%s", want, err, lags.Text(0))
 			}
 		}
 		s.replicate(key.ID, west)

@@ -144,3 +144,47 @@ func checkMatchesListing(t *testing.T, node *control.Client, id, at string) {
 		t.Errorf("at %s, among all keys:\n%+v %+v\nalone:\n%+v %+v", at, all, all.Own, one, one.Own)
 	}
 }
+
+func TestFilteredKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.New(t, 1, "us-east-1")
+		c.Ready()
+		node := must(c.Connect(east))(t)
+		var ids []string
+		for range 5 {
+			ids = append(ids, *create(c, kms.CreateKeyInput{}).KeyId)
+		}
+		slices.Sort(ids)
+		deletion := &kms.ScheduleKeyDeletionInput{KeyId: &ids[0], PendingWindowInDays: new(int32(7))}
+		must(c.Client(east).ScheduleKeyDeletion(t.Context(), deletion))(t)
+		must(node.AdvanceClock(t.Context(), 8*dayMillis))(t)
+		time.Sleep(time.Minute)
+
+		for _, tt := range []struct {
+			filter  control.KeyFilter
+			want    []string
+			omitted int
+		}{
+			{control.KeyFilter{}, ids, 0},
+			{control.KeyFilter{First: 1}, ids[1:2], 3},
+			{control.KeyFilter{First: 9}, ids[1:], 0},
+			{control.KeyFilter{Account: "000000000000", First: 2}, ids[1:3], 2},
+			{control.KeyFilter{Account: "111122223333", First: 2}, nil, 0},
+			{control.KeyFilter{Prefixes: []string{ids[0], ids[1][:13]}}, ids[:2], 0},
+		} {
+			var got []string
+			omitted := -1
+			for line, err := range node.FilteredKeys(t.Context(), tt.filter) {
+				ok(t, err)
+				if line.Key != nil {
+					got = append(got, line.Key.KeyID)
+				} else {
+					omitted = line.Rest.Omitted
+				}
+			}
+			if !slices.Equal(got, tt.want) || omitted != tt.omitted {
+				t.Errorf("%+v: got %q and %d omitted, want %q and %d", tt.filter, got, omitted, tt.want, tt.omitted)
+			}
+		}
+	})
+}

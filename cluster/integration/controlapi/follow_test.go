@@ -148,8 +148,8 @@ func TestViewsWarnOncePerOutage(t *testing.T) {
 		local, remote := controlapi.Inspect(c.Client()), overHTTP(t, c)
 		f := startFollower(t, remote, readEvents)
 		views := map[string]func(context.Context) (any, error){
-			"keys":           func(ctx context.Context) (any, error) { return local.Keys(ctx) },
-			"keys over HTTP": func(ctx context.Context) (any, error) { return remote.Keys(ctx) },
+			"keys":           func(ctx context.Context) (any, error) { return local.Keys(ctx, controlapi.KeyQuery{}) },
+			"keys over HTTP": func(ctx context.Context) (any, error) { return remote.Keys(ctx, controlapi.KeyQuery{}) },
 			"invariants":     func(ctx context.Context) (any, error) { return c.Client().NewInspection().Finish(ctx) },
 			"backup": func(ctx context.Context) (any, error) {
 				return c.Backup(ctx, east, filepath.Join(t.TempDir(), "backup"))

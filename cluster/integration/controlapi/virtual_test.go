@@ -184,7 +184,7 @@ func inspect(ctx context.Context, in controlapi.Inspector, id string) string {
 	fmt.Fprintln(&out, key, err)
 	states, err := in.KeyStates(ctx, nil, key, control.Point{})
 	fmt.Fprintln(&out, len(states.States), states.Unreachable, err)
-	states, err = in.Keys(ctx)
+	states, err = in.Keys(ctx, controlapi.KeyQuery{})
 	fmt.Fprintln(&out, len(states.States), states.Unreachable, err)
 	err = in.Events(ctx, []string{east}, control.EventQuery{Key: id}, func(e *timeline.Entry) error {
 		_, err := fmt.Fprintln(&out, e.Region, e.Seq)

@@ -21,8 +21,9 @@ type Inspector interface {
 	// FindKey resolves a full or short key ID, an ARN or an alias. It looks for an alias name in account, if
 	// that is set, and then in the default account.
 	FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error)
-	// Keys returns every key of every Region, without policies, tags and grants.
-	Keys(context.Context) (KeyStates, error)
+	// Keys returns the keys that q selects, without policies, tags and grants. It may return more, as a
+	// server of release 1.10.0 does.
+	Keys(ctx context.Context, q KeyQuery) (KeyStates, error)
 	KeyStates(ctx context.Context, regions []string, key client.KeyName, at control.Point) (KeyStates, error)
 	Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error)
 	Events(ctx context.Context, regions []string, q control.EventQuery, show func(*timeline.Entry) error) error
@@ -35,11 +36,19 @@ type Summary struct {
 	Time    time.Time `json:"time"`    // an estimate of Region time
 }
 
+// A KeyQuery selects keys. The zero value selects every key of every Region.
+type KeyQuery struct {
+	Regions []string
+	Account string
+	Limit   int // if positive, selects only the first keys of each Region by account and ID, and no deleted ones
+}
+
 // KeyStates holds one state per key and Region.
 type KeyStates struct {
 	States      []control.KeyState `json:"states"`
 	Unreachable []string           `json:"unreachable,omitempty"` // Regions that did not respond
 	Stale       []string           `json:"stale,omitempty"`       // Regions that may lack acknowledged writes
+	Omitted     int                `json:"omitted,omitempty"`     // number of states beyond the query's limit
 }
 
 // Inspect returns an Inspector for a cluster whose directory is on this machine. It needs no
@@ -77,14 +86,18 @@ func (l localInspector) Explain(
 	return l.Client.Explain(ctx, region, q)
 }
 
-func (l localInspector) Keys(ctx context.Context) (KeyStates, error) {
-	held, unreachable := l.EveryKey(ctx, 0)
-	return KeyStates{held.States, unreachable, freshness.StaleRegions(ctx)}, nil
+func (l localInspector) Keys(ctx context.Context, q KeyQuery) (KeyStates, error) {
+	held, unreachable, err := l.FilteredKeys(ctx, q.Regions, control.KeyFilter{Account: q.Account, First: q.Limit})
+	keys := KeyStates{States: held.States, Unreachable: unreachable, Stale: freshness.StaleRegions(ctx)}
+	for _, rest := range held.Rests {
+		keys.Omitted += rest.Omitted
+	}
+	return keys, err
 }
 
 func (l localInspector) KeyStates(
 	ctx context.Context, regions []string, key client.KeyName, at control.Point,
 ) (KeyStates, error) {
 	states, unreachable, err := l.Client.KeyStates(ctx, regions, key, at)
-	return KeyStates{states, unreachable, freshness.StaleRegions(ctx)}, err
+	return KeyStates{States: states, Unreachable: unreachable, Stale: freshness.StaleRegions(ctx)}, err
 }

@@ -37,8 +37,17 @@ func (r remoteInspector) FindKey(ctx context.Context, account, name string, regi
 	return client.KeyName{ID: key.ID, Account: key.Account, Region: key.Region}, err
 }
 
-func (r remoteInspector) Keys(ctx context.Context) (KeyStates, error) {
-	return call[KeyStates](ctx, r.api, http.MethodGet, "/keys", nil)
+func (r remoteInspector) Keys(ctx context.Context, q KeyQuery) (KeyStates, error) {
+	query := url.Values{
+		"regions": {strings.Join(q.Regions, ",")},
+		"account": {q.Account},
+		"limit":   {strconv.Itoa(q.Limit)},
+	}
+	keys, err := call[KeyStates](ctx, r.api, http.MethodGet, "/keys?"+query.Encode(), nil)
+	if e, ok := errors.AsType[*Error](err); ok && e.Status == http.StatusBadRequest { // release 1.10.0 takes no query
+		return call[KeyStates](ctx, r.api, http.MethodGet, "/keys", nil)
+	}
+	return keys, err
 }
 
 func (r remoteInspector) KeyStates(

@@ -24,7 +24,8 @@ func (s *Server) inspectRoutes() []route {
 			"Get the names of the Regions and an estimate of Region time", getSummary),
 		newRoute("GET", "/status", "getStatus",
 			"Get the state of Regions and nodes, as in `meridian status`", getStatus),
-		newRoute("GET", "/keys", "listKeys", "List every key's state in every Region", listKeys).afterSeeding(),
+		newRoute("GET", "/keys", "listKeys", "List every key's state in every Region", s.listKeys,
+			"regions", "account", "limit").afterSeeding(),
 		newRoute("GET", "/keys/resolve", "resolveKey", "Resolve a key ID, ARN or alias", s.resolveKey,
 			"name", "account", "regions").afterSeeding(),
 		newRoute("GET", "/keys/state", "getKeyState", "Get a key's state in each Region, as in `meridian describe`",
@@ -102,8 +103,17 @@ func getStatus(r request, _ none) (json.RawMessage, error) {
 	return asJSON(Inspect(r.cluster.Client()).Status(r.Context()))
 }
 
-func listKeys(r request, _ none) (json.RawMessage, error) {
-	return asJSON(Inspect(r.cluster.Client()).Keys(r.Context()))
+func (s *Server) listKeys(r request, _ none) (json.RawMessage, error) {
+	in, err := s.newInspection(r, "regions")
+	if err != nil {
+		return nil, err
+	}
+	q := KeyQuery{Regions: in.regions, Account: in.query.Get("account")}
+	q.Limit = int(min(in.number("limit"), math.MaxInt32))
+	if in.err != nil {
+		return nil, in.err
+	}
+	return asJSON(Inspect(in.Client).Keys(r.Context(), q))
 }
 
 // ResolvedKey is the key that a name refers to.

@@ -63,7 +63,8 @@ func expandKeyID(ctx context.Context, c *client.Client, name string) (string, er
 			}
 		}
 	}
-	current, _ := c.EveryKey(ctx, 0) // Events reports the Regions that do not respond
+	// Events reports the Regions that do not respond.
+	current, _, _ := c.FilteredKeys(ctx, nil, control.KeyFilter{Prefixes: prefixes})
 	for _, state := range current.States {
 		consider(state.KeyID)
 	}

@@ -53,23 +53,23 @@ func lookUpKey(r request, name, account string) (client.KeyName, error) {
 }
 
 func getKeyReplication(r request, _ none) (KeyReplication, error) {
-	var only *client.KeyName
-	if query := r.URL.Query(); query.Get("key") != "" {
-		key, err := lookUpKey(r, query.Get("key"), query.Get("account"))
-		if err != nil {
-			return KeyReplication{}, err
-		}
-		only = &key
-	}
-	settings, err := r.cluster.Client().ReplicationSettings()
+	c := r.cluster.Client()
+	settings, err := c.ReplicationSettings()
 	if err != nil {
 		return KeyReplication{}, err
 	}
-	lags, unreachable, err := r.cluster.Client().KeyLags(r.Context(), only)
-	if only == nil {
-		lags = lags.Behind()
+	result := KeyReplication{Paused: settings.Paused}
+	query := r.URL.Query()
+	if query.Get("key") == "" {
+		result.Keys, result.Unreachable, err = c.PendingKeyLags(r.Context())
+		return result, err
 	}
-	return KeyReplication{Keys: lags, Paused: settings.Paused, Unreachable: unreachable}, err
+	key, err := lookUpKey(r, query.Get("key"), query.Get("account"))
+	if err != nil {
+		return KeyReplication{}, err
+	}
+	result.Keys, result.Unreachable, err = c.KeyLags(r.Context(), &key)
+	return result, err
 }
 
 // setSync returns a handler that pauses or resumes replication.

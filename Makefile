@@ -12,9 +12,9 @@ export GOFLAGS := $(shell MERIDIAN_DEBUG_BUILD=$(MERIDIAN_DEBUG_BUILD) scripts/g
 export RAPID_SEED ?= 1
 
 GO      ?= go
-# CI replaces GOTEST with scripts/testlog, which shows progress and records the skipped tests. `make test` always
+# CI replaces GOTEST with scripts/gotest.sh, which shows progress and records the skipped tests. `make test` always
 # uses it. Only `make lint` runs vet, which has to analyze every dependency.
-TESTLOG := $(or $(GOTEST),$(GO) run ./scripts/testlog test -vet=off)
+GOTESTSUM := $(or $(GOTEST),scripts/gotest.sh -vet=off)
 GOTEST  ?= $(GO) test -vet=off
 INSTALL := scripts/tools/install.sh
 TOOL    := $(GO) tool -modfile=scripts/tools/go.mod
@@ -81,7 +81,7 @@ build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 test: ## run the tests whose inputs have changed; ALL_TESTS=1 adds the slowest
 	@echo "testing $(TEST_PACKAGE) (the first run compiles for several minutes)"
 	@MERIDIAN_TEST_SIZE=$(if $(ALL_TESTS),,quick) $(if $(ALL_TESTS),,GOTMPDIR="$$(scripts/testdir.sh)") \
-		GOGC=400 TEST_RERUN='make test$(if $(ALL_TESTS), ALL_TESTS=1)' scripts/testenv.sh $(TESTLOG) \
+		GOGC=400 TEST_RERUN='make test$(if $(ALL_TESTS), ALL_TESTS=1)' scripts/testenv.sh $(GOTESTSUM) \
 		-timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) \
 		$(if $(TEST_NAME),-run '^$(TEST_NAME)$$') $(TEST_PACKAGE)
 

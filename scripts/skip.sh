@@ -1,6 +1,6 @@
 #!/bin/sh
 # Reports that a check was skipped because the machine lacks something. In CI, it also adds the check to the
-# closing list; see scripts/testlog.
+# closing list; see scripts/testresults.
 #
 # GitHub's runners can install everything, so there a missing tool is a failure. Otherwise a broken
 # installation would leave the workflow green without running the check.

@@ -60,7 +60,6 @@ func currentSize(t testing.TB) size {
 func Slow(t testing.TB) {
 	t.Helper()
 	if currentSize(t).quick {
-		t.Attr("size", "slow") // scripts/testlog counts these
 		t.Skip("slow; run `make test ALL_TESTS=1`")
 	}
 }

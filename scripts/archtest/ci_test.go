@@ -87,8 +87,8 @@ func TestPrivilegedTestsExist(t *testing.T) {
 
 // A step can fail without any failed test, and TEST_RESULTS may be a file that keeps nothing.
 func TestFailedStepFailsTheGate(t *testing.T) {
-	// The go command is asked for its version, and for `build -o DIR/ ./scripts/testlog`.
-	const goStub = `[ "$1" != build ] || { echo '#!/bin/sh' >"$3testlog"; chmod +x "$3testlog"; }`
+	// The go command is asked for its version, for gotestsum, and for `build -o DIR/ ./scripts/testresults`.
+	const goStub = `[ "$1" != build ] || { echo '#!/bin/sh' >"$3testresults"; chmod +x "$3testresults"; }`
 	const makeStub = `[ "$1" != "$FAILING_STEP" ]`
 	bin := t.TempDir()
 	for name, script := range map[string]string{"go": goStub, "make": makeStub} {

@@ -10,7 +10,7 @@ import (
 )
 
 // summarize prints the skipped tests grouped by reason, the failed tests, and the totals. results has the lines
-// that a [recorder] wrote: a test's outcome, name and reason for a skip, separated by tabs.
+// that [record] wrote: a test's outcome, name and reason for a skip, separated by tabs.
 //
 // Several steps of a CI job may report the same test. It counts as failed if it ever failed, and as skipped only
 // if it never ran. Of several reasons for a skip, the last is shown. If any test failed, summarize returns
@@ -50,7 +50,7 @@ func summarize(results io.Reader, out io.Writer) error {
 	if len(failed) > 0 {
 		printList(out, "Failed:", slices.Collect(maps.Keys(failed)))
 	}
-	_, err = fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", len(passed), len(failed), len(skipped))
+	_, err = fmt.Fprintf(out, "%d skipped\n%d passed, %d failed\n", len(skipped), len(passed), len(failed))
 	if len(failed) > 0 {
 		return errTestsFailed
 	}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const module = "github.com/meridian-kms/meridian/"
+
+// event is a line of `go test -json`; see `go doc test2json`.
+type event struct {
+	Action  string
+	Package string
+	Test    string // empty for an event of the package itself
+	Output  string
+}
+
+// logLine captures the first line of a message of t.Log or t.Skip.
+var logLine = regexp.MustCompile(`^\s+\S+\.go:\d+: (.+)`)
+
+// record writes a line to results for each test in the events of `go test -json args...`: its outcome, its name and
+// the reason for a skip, separated by tabs. It prints to out the commands that rerun the failures. It fails if -run
+// selected no test, as after a renaming.
+func record(args []string, events io.Reader, results, out io.Writer) error {
+	lastMessage := map[string]string{} // by test; for a skipped test, this is the reason
+	hasFailure := map[string]bool{}    // by package
+	ranNothing := map[string]bool{}    // by package
+	matched := false
+	for in := json.NewDecoder(events); ; {
+		var e event
+		err := in.Decode(&e)
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return fmt.Errorf("read the events of go test: %w", err)
+		}
+		e.Package = strings.TrimPrefix(e.Package, module)
+		name := e.Package + ": " + e.Test
+
+		reason := ""
+		switch {
+		case e.Action == "output":
+			if message := logLine.FindStringSubmatch(e.Output); message != nil {
+				lastMessage[name] = message[1]
+			}
+			if e.Test == "" && strings.Contains(e.Output, "[no tests to run]") {
+				ranNothing[e.Package] = true
+			}
+			continue
+		case e.Action == "pass" && e.Test == "":
+			matched = matched || !ranNothing[e.Package]
+			continue
+		case e.Action == "pass":
+		case e.Action == "skip" && e.Test != "":
+			reason = lastMessage[name]
+		case e.Action == "fail" && (e.Test != "" || !hasFailure[e.Package]):
+			// A build error, crash or timeout counts as one failed test, without a name.
+			hasFailure[e.Package] = true
+			printRerun(out, e)
+		default:
+			continue
+		}
+		if _, err := fmt.Fprintf(results, "%s\t%s\t%s\n", e.Action, name, reason); err != nil {
+			return err
+		}
+	}
+
+	selectsTests := slices.Contains(args, "-run") && !slices.Contains(args, "-bench")
+	if selectsTests && !matched && len(hasFailure) == 0 {
+		return errors.New("no test matches the pattern of -run: check the name and the package")
+	}
+	return nil
+}
+
+// printRerun prints the command that reruns a failed top-level test or package.
+func printRerun(out io.Writer, failure event) {
+	command := os.Getenv("TEST_RERUN")
+	if command == "" || strings.Contains(failure.Test, "/") {
+		return
+	}
+	command += " TEST_PACKAGE=./" + failure.Package
+	if failure.Test != "" {
+		command += " TEST_NAME=" + failure.Test
+	}
+	fmt.Fprintln(out, "Rerun: "+command)
+}

@@ -105,8 +105,8 @@ func TestBackupAndRestore(t *testing.T) {
 
 		// Fence the Region that was not restored, so that key rotation stops waiting for its
 		// replica.
-		wantError(t, second(then.FenceLost(ctx, "sa-east-1", false)), cluster.ErrUsage, "sa-east-1")
-		must(t, second(then.FenceLost(ctx, west, false)))
+		wantError(t, second(then.FenceLost(ctx, "sa-east-1", cluster.FenceOptions{})), cluster.ErrUsage, "sa-east-1")
+		must(t, second(then.FenceLost(ctx, west, cluster.FenceOptions{})))
 		_, err = then.KMS(east).Trying(testkit.ElectionAttempts).RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
 		must(t, err)
 	})

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func TestFenceNamesUnpromotableReplicas(t *testing.T) {
 		must(t, second(eu.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &pending})))
 		must(t, c.Stop(ctx, east+"/1"))
 
-		fencing, err := c.FenceLost(ctx, east, false)
+		fencing, err := c.FenceLost(ctx, east, cluster.FenceOptions{AcceptDataLoss: true})
 		must(t, err)
 		if len(fencing.Headless) != 2 {
 			t.Errorf("Headless = %q, want both replicas", fencing.Headless)
@@ -89,7 +90,7 @@ func TestFenceWaitsOnlyForUnrecoveredKeys(t *testing.T) {
 				must(t, c.Stop(ctx, east+"/1"))
 
 				start := time.Now()
-				fencing, err := c.FenceLost(ctx, east, false)
+				fencing, err := c.FenceLost(ctx, east, cluster.FenceOptions{AcceptDataLoss: true})
 				must(t, err)
 				if len(fencing.Keys) == 0 {
 					t.Error("no key was fenced")
@@ -149,11 +150,36 @@ func TestFenceWaitsOnlyForLostReplicas(t *testing.T) {
 				must(t, c.Stop(ctx, east+"/1"))
 
 				start := time.Now()
-				must(t, second(c.FenceLost(ctx, east, false)))
+				must(t, second(c.FenceLost(ctx, east, cluster.FenceOptions{AcceptDataLoss: true})))
 				if waited := time.Since(start) > 5*time.Second; waited != tt.lost {
 					t.Errorf("the fence took %v of virtual time, want a wait: %t", time.Since(start), tt.lost)
 				}
 			})
 		})
 	}
+}
+
+// A Region that was fenced before the recovery counts too, and only a fence that accepts the loss ends the wait.
+func TestFenceDuringRecoveryMustAcceptLoss(t *testing.T) {
+	withSingleNodes(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+		ctx, us := t.Context(), c.KMS(east)
+		key := us.Make(true)
+		us.Replicate(key, c.KMS(west))
+		must(t, awaitConverged(t, c))
+		must(t, c.Stop(ctx, west+"/1"))
+		must(t, second(c.FenceLost(ctx, west, cluster.FenceOptions{})))
+		must(t, c.Stop(ctx, east+"/1"))
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Force: true})))
+
+		_, err := c.FenceLost(ctx, west, cluster.FenceOptions{Force: true})
+		wantError(t, err, cluster.ErrNotLost, "--accept-data-loss")
+		status, err := c.Client().Status(ctx)
+		must(t, err)
+		if wait := status.Regions[0].RecoveryWait; wait == nil || !slices.Equal(wait.Awaited, []string{west}) {
+			t.Errorf("status shows the recovery waiting for %v, want %s", wait, west)
+		}
+
+		must(t, second(c.FenceLost(ctx, west, cluster.FenceOptions{AcceptDataLoss: true})))
+		must(t, second(us.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key})))
+	})
 }

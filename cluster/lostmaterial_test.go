@@ -164,7 +164,7 @@ func TestSecondRecoveryFetchesReturnedMaterial(t *testing.T) {
 		f.converge()
 		must(f.t, f.c.Stop(ctx, east+"/1"))
 		f.recoverRegion(west, cluster.RecoverOptions{Backup: old, Keys: []string{f.rings}})
-		must(f.t, second(f.c.FenceLost(ctx, east, false)))
+		must(f.t, second(f.c.FenceLost(ctx, east, cluster.FenceOptions{AcceptDataLoss: true})))
 		must(f.t, f.c.Start(ctx, east+"/1"))
 		f.converge()
 		if _, err := f.user(west).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: f.blob}); err == nil {

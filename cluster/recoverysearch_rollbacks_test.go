@@ -228,7 +228,7 @@ func (s *rollbackSearch) backUp(regions []string) cluster.RestoreOptions {
 func (s *rollbackSearch) takeOver(lost []string) {
 	var headless []string
 	for _, region := range lost {
-		fencing, err := s.c.FenceLost(s.t.Context(), region, false)
+		fencing, err := s.c.FenceLost(s.t.Context(), region, cluster.FenceOptions{AcceptDataLoss: true})
 		must(s.t, err)
 		s.t.Logf("fence: %+v", fencing)
 		headless = append(headless, fencing.Headless...)

@@ -1,6 +1,8 @@
 package keyengine_test
 
 import (
+	"errors"
+	"slices"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine"
@@ -77,30 +79,33 @@ func TestReplicaRegions(t *testing.T) {
 	}
 }
 
-// TestRestoreWithAllPeersFenced checks a restored Region that has no peer left to query. RunDue
-// must resume the key in a new version generation, because a fenced Region may still be running
-// with newer key records.
-func TestRestoreWithAllPeersFenced(t *testing.T) {
-	w, us, _, ref := replicated(t)
-	for _, c := range []keyengine.Command{
-		keyengine.RaiseLevel{Level: keyengine.FeatureLevel}, keyengine.FenceLost{Ref: ref, Region: "eu-west-1"}, keyengine.BeginLife{Life: 2},
-	} {
-		if _, err := w.decide(us, "", c); err != nil {
-			t.Fatal(err)
+// A Region that the backup marks as lost may have rejoined since. The life starts at the backup's feature level.
+func TestRecoveryWaitsForFencedRegion(t *testing.T) {
+	for _, level := range []uint32{1, keyengine.Level20, keyengine.FeatureLevel} {
+		w, us, _, ref := replicated(t)
+		w.cluster = []string{"us-east-1", "eu-west-1"}
+		fence := keyengine.FenceLost{Ref: ref, Region: "eu-west-1"}
+		for _, c := range []keyengine.Command{keyengine.RaiseLevel{Level: level}, fence, keyengine.BeginLife{Life: 2}} {
+			if _, err := w.decide(us, "", c); err != nil {
+				t.Fatal(err)
+			}
 		}
+		if wait := us.view().RecoveryWait(); wait == nil || !slices.Contains(wait.Awaited, fence.Region) {
+			t.Fatalf("level %d: the recovery waits for %v, want %s too", level, wait, fence.Region)
+		}
+
+		_, err := w.decide(us, "", fence)
+		if apiErr, ok := errors.AsType[*kmsapi.Error](err); !ok || apiErr.Code != kmsapi.ConflictException {
+			t.Errorf("level %d: a fence without AcceptDataLoss returned %v, want ConflictException", level, err)
+		}
+		for _, region := range us.view().RecoveryWait().Awaited {
+			if _, err := w.decide(us, "", keyengine.FenceLost{Ref: ref, Region: region, AcceptDataLoss: true}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if l, _ := us.view().Family(ref); l.Suspended || l.Shared.Version.GenBy != "us-east-1" {
+			t.Errorf("level %d: after the fences, the key is at %v and suspended: %v", level, l.Shared.Version, l.Suspended)
+		}
+		w.check(t)
 	}
-	if l, _ := us.view().Family(ref); !l.Suspended {
-		t.Fatal("the key is not suspended, so it could reuse record versions")
-	}
-	if _, err := w.runDue(us); err != nil {
-		t.Fatal(err)
-	}
-	l, _ := us.view().Family(ref)
-	if l.Suspended || l.Shared.Version.GenBy != "us-east-1" {
-		t.Errorf("it is suspended: %v, at %v", l.Suspended, l.Shared.Version)
-	}
-	if _, due := us.view().NextDue(); due {
-		t.Error("work is still due")
-	}
-	w.check(t)
 }

@@ -43,6 +43,7 @@ type fixture struct {
 	names    map[string]string // placeholders such as "$k1" (key), "$m1" (material) and "$g1" (grant) to IDs
 	watch    func(*testRegion, keyengine.Command, keyengine.Facts)
 
+	cluster       []string // Facts.Regions
 	sameBinary    bool
 	rotationTime  int64 // milliseconds
 	deletionDelay int64
@@ -70,7 +71,8 @@ func (s *testRegion) view() *keyengine.View { return keyengine.NewView(s.rows, s
 func (w *fixture) facts(acct string) keyengine.Facts {
 	return keyengine.Facts{
 		Now: w.now, RequestID: "r", HandoffTimeout: 30_000, DeletionDelay: w.deletionDelay, SameBinary: w.sameBinary,
-		Caller: kmsapi.Principal{Account: acct, ARN: "arn:aws:iam::" + acct + ":root", AccessKeyID: "test"},
+		Regions: w.cluster,
+		Caller:  kmsapi.Principal{Account: acct, ARN: "arn:aws:iam::" + acct + ":root", AccessKeyID: "test"},
 	}
 }
 

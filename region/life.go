@@ -3,6 +3,7 @@ package region
 import (
 	"context"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
@@ -13,19 +14,41 @@ func (st *state) life() uint64 { return max(st.Store.Life(), st.view().Life()) }
 // Life returns the Region's life (recovery epoch), as applied on this node.
 func (st *state) Life() uint64 { return st.life() }
 
-// beginLife starts a new life (recovery epoch) if the Region's is below Config.LeastLife. It queues
-// the command as the first of the Raft term, so that no other command runs on state that may have
-// lost writes.
+// beginLife starts a new life (recovery epoch) if the Region's is below Config.LeastLife, or finishes a start that the
+// previous leader may have left incomplete. It queues the command as the first of the Raft term, so that no other
+// command runs on state that may have lost writes.
 func (w *writer) beginLife(p *proposer) {
-	if w.life() >= w.LeastLife {
+	command := keyengine.BeginLife{Life: w.LeastLife}
+	switch {
+	case w.life() < w.LeastLife:
+		w.Logger.Warn("starting a new life (recovery epoch): "+
+			"multi-Region keys cannot change until the other Regions respond",
+			"life", w.LeastLife, "before", w.life())
+	case w.LastRecord != nil && leavesKeysToRecover(w.LastRecord()):
+		command.Continues = true
+	default:
 		return
 	}
-	w.Logger.Warn("starting a new life (recovery epoch): "+
-		"multi-Region keys cannot change until the other Regions respond",
-		"life", w.LeastLife, "before", w.life())
-	p.queue <- &proposal{ // cannot block: the queue is new and empty
-		command: keyengine.BeginLife{Life: w.LeastLife}, facts: w.systemFacts(), done: make(chan outcome, 1),
+	p.queue <- &proposal{command: command, facts: w.systemFacts(), done: make(chan outcome, 1)} // the queue is empty
+}
+
+// leavesKeysToRecover reports whether record, which may be nil, ends with a BeginLife that another had to follow.
+func leavesKeysToRecover(record *eventlog.Record) bool {
+	if record == nil || len(record.Commands) == 0 {
+		return false
 	}
+	last := record.Commands[len(record.Commands)-1]
+	return last.Operation == keyengine.BeginLife{}.Operation() && last.Events >= keyengine.RecoveryPageSize
+}
+
+// continuation returns the proposal that must directly follow the batch's last one, or nil; see keyengine.BeginLife.
+func (b *batch) continuation() *proposal {
+	last := len(b.taken) - 1
+	rest, ok := b.results[last].reply.(keyengine.BeginLife)
+	if !ok {
+		return nil
+	}
+	return &proposal{command: rest, facts: b.taken[last].facts, done: make(chan outcome, 1)}
 }
 
 // awaitLife waits until this node has applied the start of the life that Config.LeastLife requires.

@@ -53,13 +53,13 @@ func TestThrottledFenceFails(t *testing.T) {
 			clients.Go(func() { _, _, _ = fx.call(0, "DisableKey", "", input("KeyId", "unknown")) })
 		}
 		synctest.Wait()
-		if fencing, err := fx.nodes[0].FenceLost(t.Context(), lost); err == nil {
+		if fencing, err := fx.nodes[0].FenceLost(t.Context(), lost, false); err == nil {
 			t.Errorf("FenceLost fenced %d keys while the queue was full and succeeded, want an error", len(fencing.Keys))
 		}
 
 		close(resume)
 		clients.Wait()
-		fencing, err := fx.nodes[0].FenceLost(t.Context(), lost)
+		fencing, err := fx.nodes[0].FenceLost(t.Context(), lost, false)
 		if err != nil {
 			t.Fatalf("the second FenceLost failed: %v", err)
 		}

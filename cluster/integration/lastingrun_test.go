@@ -212,7 +212,7 @@ func (r *lastingRun) strike() {
 		kmstest.OK(r.t, r.Start(ctx, nodesOf(east)...))
 	case fenced:
 		kmstest.OK(r.t, r.Kill(ctx, nodesOf(west)...))
-		r.must(r.FenceLost(ctx, west, false))
+		r.must(r.FenceLost(ctx, west, cluster.FenceOptions{AcceptDataLoss: true}))
 		r.changeRecord()
 		kmstest.OK(r.t, r.Start(ctx, nodesOf(west)...))
 	}

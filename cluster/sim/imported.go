@@ -14,7 +14,8 @@ func (w *simulation) handleMaterial(r, k int) {
 	l := w.local(r, k)
 	switch x := w.rng.IntN(12); {
 	case x < 3 && l.Shared.Pending.IsZero():
-		w.submit(r, k, "Import (new)", family.ImportMaterial{Import: w.importOf(w.newMaterial(k)), New: true})
+		c := family.ImportMaterial{Import: w.importOf(w.newMaterial(k)), New: true, Dated: true}
+		w.submit(r, k, "Import (new)", c)
 	case x < 10:
 		w.importMissing(k)
 	case x < 11:

@@ -40,10 +40,13 @@ func (w *simulation) restore(r int) {
 		m := &g.keys[k]
 		*m = member{local: g.backup.keys[k]}
 		w.checkers[k].Restored(regionNames[r], &m.local, regionNames[:], true)
-		if m.local.Shared.Multi {
-			e := family.FamilySuspended{Awaits: family.RecoveryPeers(regionNames[r], regionNames[:], &m.local.Shared)}
+		if m.local.Shared.Multi { // as keyengine.LifeBegun does
+			e := family.FamilySuspended{Awaits: family.UnfencedPeers(regionNames[r], regionNames[:], &m.local.Shared)}
 			w.coverage["FamilySuspended"]++
 			family.Evolve(regionNames[r], &m.local, e)
+		}
+		if events, _ := w.decide(r, &m.local, family.BeginRecovery{}); len(events) > 0 { // never rejected
+			w.commit(r, k, family.BeginRecovery{}, events)
 		}
 	}
 	w.elect(r)

@@ -28,7 +28,7 @@ var requiredCoverage = []string{
 	"fault: Region replaced", "fault: Region stays lost", "fault: Region restored", "fault: misjudgement", "message of an earlier life",
 	"done: Replicate", "done: UpdatePrimary", "done: Rotate", "done: Rotate (automatic)", "done: SetRotation", "done: Enable", "done: Disable",
 	"done: ScheduleDeletion", "done: CancelDeletion", "done: Import (new)", "done: Import (again)", "done: DeleteMaterial",
-	"done: FenceLost", "done: ForcePromote",
+	"done: FenceLost", "done: FenceLost (recovering)", "done: ForcePromote",
 	"refused: Replicate", "refused: UpdatePrimary", "refused: Rotate", "refused: SetRotation", "refused: Enable", "refused: Disable",
 	"refused: ScheduleDeletion", "refused: CancelDeletion", "refused: Import (new)", "refused: Import (again)", "refused: DeleteMaterial",
 	"refused: FenceLost", "refused: ForcePromote",

@@ -238,11 +238,7 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 		w.elect(r)
 		return errLost
 	}
-	w.evolve(r, k, events)                                           // the commit
-	w.regions[r].keys[k].changed = w.now                             // the start of any simulated replication delay
-	keyID := string(rune('0' + k))                                   // a key's ID is its index, as one digit
-	w.options.Watch.Decided(regionNames[r], w.now, keyID, c, events) // informs the caller's observer
-	w.check(r, k, c, events)
+	w.commit(r, k, c, events)
 	if leaderFails {
 		w.count("fault: leader lost, applied")
 		w.tracef("%s key %d  applied, but the leader failed", regionNames[r], k)
@@ -251,6 +247,14 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 	}
 	w.changed(r, k) // notifies the relay
 	return nil
+}
+
+// commit applies the events of command c to key k in Region r, and checks the invariants.
+func (w *simulation) commit(r, k int, c family.Command, events []family.Event) {
+	w.evolve(r, k, events)
+	w.regions[r].keys[k].changed = w.now // the start of any simulated replication delay
+	w.options.Watch.Decided(regionNames[r], w.now, keyRefs[k].KeyID, c, events)
+	w.check(r, k, c, events)
 }
 
 // evolve applies events to key k in Region r, and adds them to the coverage counters and the trace.

@@ -44,6 +44,8 @@ var revisions = func() history {
 		return e.Grant.GranteeField != "" || e.Grant.RetiringField != ""
 	})
 
+	h.addRecordFields(keyengine.Level21, func(r family.Record) bool { return r.PendingSince != nil })
+
 	// Append above this line.
 	h.addNextLevel()
 	return h

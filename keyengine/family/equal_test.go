@@ -9,7 +9,7 @@ import (
 // field is not added to Equal.
 func TestRecordEqualCoversEveryField(t *testing.T) {
 	newRecord := func() *Record {
-		return &Record{Members: []Member{{Init: &Init{}}}, Materials: []Material{{}}, Handoff: &Handoff{}}
+		return &Record{Members: []Member{{Init: &Init{}}}, Materials: []Material{{}}, Handoff: &Handoff{}, PendingSince: &Version{}}
 	}
 	changed, same := newRecord(), newRecord()
 	var walk func(path string, v reflect.Value)

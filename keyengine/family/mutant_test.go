@@ -70,7 +70,7 @@ var mutants = []struct {
 		{"rotation.go", "case !d.allHold(id):", "case false:"},
 	}},
 	{"ConfirmReplacement", "slow-rotation", "TestRotationChecksReplacement", [][3]string{ // replacement material inherits the members' reports
-		{"imported.go", "r.Pending, r.Confirmed = MaterialID{}, false", "r.Pending = MaterialID{}"},
+		{"imported.go", "		r.Confirmed = false\n", ""},
 	}},
 	{"KeepUnlisted", "imported", simulation, [][3]string{ // a member keeps imported material that the record dropped
 		{"imported.go", "	d.eraseUnlisted()\n	d.awaitImportIfUnusable(wasUsable)", "	d.awaitImportIfUnusable(wasUsable)"},
@@ -82,7 +82,7 @@ var mutants = []struct {
 		{"primary.go", "ready := s.Ready == h.Attempt", "ready := s.Ready > 0"},
 	}},
 	{"NoIncCheck", "recreated-replica", "TestRotationIgnoresEarlierIncarnation", [][3]string{ // a status from an earlier incarnation unblocks rotation
-		{"primary.go", "s.Inc != m.Inc || !has(s.Held, id)", "!has(s.Held, id)"},
+		{"primary.go", "s.Inc != m.Inc || !d.local.Shared.Reports(s, id)", "!d.local.Shared.Reports(s, id)"},
 	}},
 	{"StaleResponse", "restore-from-backup", "TestResponseFromEarlierLifeIsIgnored", [][3]string{ // a response to an earlier recovery's query is accepted
 		{"recovery.go", "c.Life != d.env.Life || ", ""},

@@ -28,6 +28,8 @@ func (r *Record) Validate() error {
 		return fmt.Errorf("invalid key record version %v", v)
 	case max(v.Gen, v.Epoch, v.Seq, r.Attempt) > MaxCount:
 		return fmt.Errorf("key record version %v or its handoff attempt exceeds the counter limit", v)
+	case r.PendingSince != nil && (v.Less(*r.PendingSince) || len(r.PendingSince.GenBy) > MaxRegion):
+		return fmt.Errorf("key record %v has an invalid version for its pending key material", v)
 	case r.Account == "" || r.KeyID == "":
 		return errors.New("key record has no account or key ID")
 	case len(r.Members) == 0 || len(r.Members) > MaxMembers:

@@ -10,6 +10,8 @@ import (
 // Fence is a request to declare another Region permanently lost.
 type Fence struct {
 	Lost string `json:"lost"`
+	// AcceptDataLoss allows the request to end a recovery's wait for that Region. It is otherwise a ConflictException.
+	AcceptDataLoss bool `json:"acceptDataLoss,omitempty"`
 }
 
 // Promote is a request to make this Region's replica of a key the primary without the old primary's
@@ -32,8 +34,8 @@ type Promoted struct {
 }
 
 // FenceLost asks the leader to declare another Region permanently lost. It is idempotent.
-func (c *Client) FenceLost(ctx context.Context, lost string) (f Fenced, err error) {
-	return f, c.call(ctx, http.MethodPost, "/v1/fence", Fence{Lost: lost}, &f)
+func (c *Client) FenceLost(ctx context.Context, req Fence) (f Fenced, err error) {
+	return f, c.call(ctx, http.MethodPost, "/v1/fence", req, &f)
 }
 
 // ForcePromote asks the leader to make its Region's replica of a key the primary.

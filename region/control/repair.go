@@ -13,6 +13,12 @@ func (c *Client) HaltedKeys(ctx context.Context) (keys []keyengine.HaltedKey, er
 	return keys, err
 }
 
+// RecoveryWait returns what the recovery of the node's Region waits for, or nil.
+func (c *Client) RecoveryWait(ctx context.Context) (wait *keyengine.RecoveryWait, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/recovery-wait", nil, &wait)
+	return wait, err
+}
+
 // RingDamage returns why the node cannot open its key ring's files, or "" if it can.
 func (c *Client) RingDamage(ctx context.Context) (damage string, err error) {
 	err = c.call(ctx, http.MethodGet, "/v1/ring/damage", nil, &damage)

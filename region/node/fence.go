@@ -17,7 +17,7 @@ func (a *adminAPI) fenceLost(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to declare a Region lost (fence): %w", err))
 		return
 	}
-	result, err := a.region.FenceLost(r.Context(), req.Lost)
+	result, err := a.region.FenceLost(r.Context(), req.Lost, req.AcceptDataLoss)
 	resp := control.Fenced{Fencing: result}
 	resp.Fault, err = splitAPIError(err)
 	if err != nil {
@@ -25,6 +25,13 @@ func (a *adminAPI) fenceLost(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, resp)
+}
+
+// getRecoveryWait reports the Regions whose response, or fence, this Region's recovery waits for.
+func (a *adminAPI) getRecoveryWait(w http.ResponseWriter, _ *http.Request) {
+	state := a.store.View()
+	defer state.Close()
+	writeJSON(w, keyengine.NewView(state, a.config.place()).RecoveryWait())
 }
 
 // forcePromote makes this Region's replica of a key the primary, without the old primary's

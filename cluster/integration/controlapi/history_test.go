@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
@@ -95,7 +96,7 @@ func TestHistoryHasOperatorActionsAndSurvivesReset(t *testing.T) {
 		kmstest.OK(t, c.Kill(ctx, east+"/1"))
 		_, err := c.ForcePromote(ctx, client.KeyName{ID: key}, west, false)
 		kmstest.OK(t, err)
-		_, err = c.FenceLost(ctx, east, false)
+		_, err = c.FenceLost(ctx, east, cluster.FenceOptions{})
 		kmstest.OK(t, err)
 		a.want("POST /rules", `{"effect": "error"}`, 201, "")
 		a.want("POST /partitions", `{"regions": ["us-east-1", "eu-west-1"]}`, 201, "")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -354,7 +355,7 @@ func TestRejectedCiphertextOfImportedKey(t *testing.T) {
 			s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
 			s.replicate(key)
 			time.Sleep(time.Second)
-			_, err := s.FenceLost(s.t.Context(), west, true)
+			_, err := s.FenceLost(s.t.Context(), west, cluster.FenceOptions{Force: true})
 			kmstest.OK(s.t, err)
 			s.ok(east, "Decrypt", encrypt(s, key))
 		}, reject, "1 unjudged: a takeover may have erased"},

@@ -23,6 +23,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
@@ -159,7 +160,7 @@ func (s server) splitBrain(key string) {
 	kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 	_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
 	kmstest.OK(s.t, err)
-	_, err = s.FenceLost(s.t.Context(), west, true)
+	_, err = s.FenceLost(s.t.Context(), west, cluster.FenceOptions{Force: true})
 	kmstest.OK(s.t, err)
 }
 

@@ -357,7 +357,7 @@ func bypass(ctx context.Context, x *traffic, d dice) (err error) {
 func forcePromote(ctx context.Context, x *traffic, d dice) error {
 	region := oneOf(d, x.regions...)
 	if d.chance(0.2) {
-		_, err := x.FenceLost(ctx, region, true)
+		_, err := x.FenceLost(ctx, region, cluster.FenceOptions{Force: true, AcceptDataLoss: true})
 		return err
 	}
 	k := x.key(d)

@@ -90,7 +90,7 @@ func (c *Checker) Restored(region string, kept *family.MemberState, peers []stri
 	if !m.logGap {
 		c.rollBack(m, *kept)
 	}
-	awaits := family.RecoveryPeers(region, peers, &m.local.Shared)
+	awaits := family.UnfencedPeers(region, peers, &m.local.Shared)
 	if m.local.Shared.Multi && (len(awaits) > 0 || alone) {
 		family.Evolve(region, &m.local, family.FamilySuspended{Awaits: awaits})
 	}

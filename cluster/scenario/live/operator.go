@@ -13,7 +13,7 @@ import (
 
 // FenceLost makes the other Regions treat a Region as permanently lost. It implements world.World.
 func (w *World) FenceLost(ctx context.Context, region string, force bool) error {
-	_, err := w.c.FenceLost(ctx, region, force)
+	_, err := w.c.FenceLost(ctx, region, cluster.FenceOptions{Force: force})
 	return asRejection(err)
 }
 

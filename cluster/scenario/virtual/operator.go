@@ -25,7 +25,7 @@ func (w *World) FenceLost(ctx context.Context, region string, force bool) error 
 	}
 	for _, s := range w.regions {
 		if l := s.leader(); s != lost && l != nil {
-			if _, err := l.core.FenceLost(ctx, region); err != nil {
+			if _, err := l.core.FenceLost(ctx, region, false); err != nil {
 				return asRejection(err)
 			}
 		}

@@ -157,7 +157,7 @@ func (r *region) command(c Call) keyengine.Command {
 		request := &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: id, KeyMaterialId: new(imported.String())}
 		return keyengine.DeleteImportedKeyMaterial{Request: request}
 	case fence: // an operator declares the target Region permanently lost
-		return keyengine.FenceLost{Ref: keyRef(), Region: c.Target}
+		return keyengine.FenceLost{Ref: keyRef(), Region: c.Target, AcceptDataLoss: true}
 	case promote: // an operator makes this replica the primary, without the old primary's consent
 		return keyengine.ForcePromote{Ref: keyRef()}
 	}

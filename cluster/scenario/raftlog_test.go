@@ -47,7 +47,6 @@ func TestLogConditionFailsWithoutEvidence(t *testing.T) {
 			{create + "check us-east-1/2 has uncommitted CreateKey", "us-east-1/2 has applied CreateKey"},
 			{create + "check us-east-1 has applied CreateKey on one node", "us-east-1/3 has applied CreateKey"},
 			{"check us-east-1 has applied CreateKey on a majority", "has no CreateKey"}, // those of earlier runs
-			{"repeat 40\nin us-east-1 CreateKey\nend\ncheck us-east-1 has no DisableKey", "cannot be checked"},
 			{"kill us-east-1/3\ncheck us-east-1 has no DisableKey", "us-east-1/3: "},
 		} {
 			report, transcript := runOnCluster(t, c, test.steps)
@@ -116,8 +115,8 @@ func TestRaftLessonsInARow(t *testing.T) {
 	}
 }
 
-// TestLogConditionsOutlastTheTail appends more entries than a node reports at once, as other clients do while
-// the reader of a lesson looks at a page.
+// TestLogConditionsOutlastTheTail appends more entries than a node reports at once, as other clients do during
+// one step of a lesson.
 func TestLogConditionsOutlastTheTail(t *testing.T) {
 	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -126,7 +125,6 @@ save $k = KeyMetadata.KeyId
 in us-east-1 DisableKey KeyId=$k
 repeat 40
   in us-east-1 CreateKey
-  hold 50ms us-east-1 answers
 end
 check us-east-1 has applied DisableKey
 check us-east-1 has no EnableKey`)
@@ -144,7 +142,7 @@ type fixedLogs struct {
 
 func (fixedLogs) Can(world.Feature) error { return nil }
 
-func (w fixedLogs) RaftTail(_ context.Context, node string) (control.RaftTail, error) {
+func (w fixedLogs) RaftTail(_ context.Context, node string, _ uint64) (control.RaftTail, error) {
 	i := slices.Index(w.Nodes("us-east-1"), node)
 	switch {
 	case i < 0: // the leader, before the first step
@@ -192,7 +190,7 @@ func TestRaftTailIsBoundedAndHasNoPayload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, "us-east-1")
 		runOnCluster(t, c, "repeat 40\nin us-east-1 CreateKey MultiRegion=true Description=private\nend")
-		tail, err := live.Running(c.Cluster.Cluster, true).RaftTail(t.Context(), "us-east-1/leader")
+		tail, err := live.Running(c.Cluster.Cluster, true).RaftTail(t.Context(), "us-east-1/leader", 0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,8 +10,9 @@ import (
 // raftTailTimeout limits the wait for a node's log. A paused node never responds.
 const raftTailTimeout = 5 * time.Second
 
-// RaftTail returns the end of the Raft log of a node, which may be named by its role.
-func (w *World) RaftTail(ctx context.Context, node string) (control.RaftTail, error) {
+// RaftTail returns the end of the Raft log of a node, which may be named by its role. If end is not 0, it
+// leaves out the entries after that index.
+func (w *World) RaftTail(ctx context.Context, node string, end uint64) (control.RaftTail, error) {
 	c := w.c.Client()
 	node, err := c.ResolveLeader(ctx, node)
 	if err != nil {
@@ -23,5 +24,5 @@ func (w *World) RaftTail(ctx context.Context, node string) (control.RaftTail, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, raftTailTimeout)
 	defer cancel()
-	return admin.RaftTail(ctx)
+	return admin.RaftTailUpTo(ctx, end)
 }

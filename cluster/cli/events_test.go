@@ -63,6 +63,41 @@ func TestBriefEvents(t *testing.T) {
 	}
 }
 
+// wantInOrder checks that out has the texts, each after the previous one.
+func wantInOrder(t *testing.T, out string, texts ...string) {
+	t.Helper()
+	rest := out
+	for _, text := range texts {
+		var found bool
+		if _, rest, found = strings.Cut(rest, text); !found {
+			t.Fatalf("%q is missing or too early:\n%s", text, out)
+		}
+	}
+}
+
+func TestTimelineExplainsItself(t *testing.T) {
+	f := newKeyFixture(t)
+	run := func(command string) {
+		runWithEnv(nil, append(strings.Fields(command), "--data", f.data)...).want(t, 0, "")
+	}
+	run("partition us-east-1 eu-west-1")
+	f.call(t, "UpdatePrimaryRegion", map[string]any{"KeyId": f.key, "PrimaryRegion": "eu-west-1"})
+	runWithEnv(nil, "clock", "advance", "2d", "--data", f.data) // its exit code is about the partition
+	run("heal")
+
+	for _, target := range [][]string{{"--data", f.data}, {"--endpoint", f.url}} {
+		out := runWithEnv(nil, append([]string{"events", "--brief", "--key", f.key, "--width", "200"}, target...)...).stdout
+		wantInOrder(t, out, "replica is Enabled", "is partitioned", "UpdatePrimaryRegion to", "is rolled back",
+			"! Meridian's own choice", "is healed")
+		if strings.Contains(out, "ap-southeast-2") {
+			t.Errorf("a Region without events has a column:\n%s", out)
+		}
+	}
+	if out := runWithEnv(nil, "events", "--brief", "-o", "json", "--data", f.data).stdout; strings.Contains(out, "own choice") {
+		t.Errorf("JSON has the note:\n%s", out)
+	}
+}
+
 func TestShortKeyIDs(t *testing.T) {
 	f := newKeyFixture(t, "--drop-in")
 	check := func(command string, code int, want string) {

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -85,6 +87,28 @@ func TestFoldRows(t *testing.T) {
 	const want = "a     one two\n      three\nlong  four\n"
 	if got := foldRows(table, len("a     one two")); got != want {
 		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+}
+
+func TestScenarioTimelineHasFaultsAndUnsavedKeys(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "s.txt")
+	const text = `title t
+in us-east-1 CreateKey MultiRegion=true
+save $k = KeyId
+partition us-east-1 eu-west-1
+in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1
+heal
+wait until converged
+kill eu-west-1
+in us-east-1 CreateKey`
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, _ := runCommand(t.TempDir(), "scenario", "run", file, "--events", "--brief")
+	wantInOrder(t, out, "passed", "CreateKey", "is partitioned", "ReplicateKey", "is healed", "replica is Enabled",
+		"eu-west-1 is unavailable", "CreateKey")
+	if strings.Contains(out, "ap-southeast-2") {
+		t.Errorf("a Region without events has a column:\n%s", out)
 	}
 }
 

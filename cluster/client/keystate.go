@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -47,6 +48,11 @@ func (c *Client) RegionTime() time.Time {
 		now = *at
 	}
 	return now.Add(time.Duration(c.File.ClockOffsetSeconds) * time.Second)
+}
+
+// RegionClock returns the clock that converts the times in the cluster's history of faults to Region time.
+func (c *Client) RegionClock(h faultlog.History) faultlog.RegionClock {
+	return h.RegionClock(time.Duration(c.File.ClockOffsetSeconds)*time.Second, c.File.Fixed.Clock)
 }
 
 // KeyStates fetches a key's current or past state from the given Regions (all, if empty). Regions

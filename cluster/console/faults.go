@@ -4,59 +4,24 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// regionClock converts wall-clock times since the last reset to Region time.
-type regionClock struct {
-	now, regionNow time.Time
-	fixed          bool // Region time moves only when it is advanced
-	advances       []faultlog.Entry
-}
-
-func newRegionClock(c *client.Client, h faultlog.History) regionClock {
-	clock := regionClock{now: time.Now(), regionNow: c.RegionTime(), fixed: c.File.Fixed.Clock != nil}
-	for _, e := range h.Entries {
-		if e.Kind == faultlog.Clock {
-			clock.advances = append(clock.advances, e)
-		}
-	}
-	return clock
-}
-
-func (c regionClock) at(wall time.Time) time.Time {
-	t := c.regionNow
-	if !c.fixed {
-		t = t.Add(wall.Sub(c.now))
-	}
-	for _, e := range c.advances {
-		if !e.Begin.Before(wall) {
-			t = t.Add(-e.Span)
-		}
-	}
-	return t.UTC()
-}
-
 // metPartition reports whether a partition blocked m's link at some time between its sending and its receipt.
-func metPartition(m *message, h faultlog.History, clock regionClock) bool {
-	regionTime := func(wall time.Time) string { return control.Time(clock.at(wall).UnixMilli()) }
-	return slices.ContainsFunc(sinceReset(h.Entries), func(e faultlog.Entry) bool {
+func metPartition(m *message, h faultlog.History, clock faultlog.RegionClock) bool {
+	return slices.ContainsFunc(h.SinceReset(), func(e faultlog.Entry) bool {
 		if m.Sent == nil || !partitioned([]fault.Rule{e.Rule}, m.From, m.To) {
 			return false
 		}
-		endedBefore := !e.Active() && regionTime(e.End) < m.Sent.Time
-		beganAfter := m.Received != nil && regionTime(e.Begin) > m.Received.Time
+		endedBefore := !e.Active() && clock.Format(e.End) < m.Sent.Time
+		beganAfter := m.Received != nil && clock.Format(e.Begin) > m.Received.Time
 		return !endedBefore && !beganAfter
 	})
 }
@@ -85,39 +50,26 @@ func storedLag(dir layout.Dir) string {
 	return ""
 }
 
-// sinceReset returns the entries that concern the cluster's current data.
-func sinceReset(entries []faultlog.Entry) []faultlog.Entry {
-	for i, reset := range slices.Backward(entries) {
-		if reset.Kind != faultlog.Reset || reset.Active() {
-			continue
-		}
-		before := slices.DeleteFunc(slices.Clone(entries[:i]), func(e faultlog.Entry) bool {
-			return !e.Active() && !e.End.After(reset.End)
-		})
-		return append(before, entries[i+1:]...)
-	}
-	return entries
-}
-
 // RecordFaults implements [page.FaultRecorder].
 func (lc *liveCluster) RecordFaults(ctx context.Context, history *page.History, s view.Status) view.Status {
 	faults, err := lc.cluster.FaultHistory(ctx)
 	if err != nil {
 		return s // the page dates the faults when it sees them
 	}
-	entries := sinceReset(faults.Entries)
 	// The lag profile that the cluster started with is a setting, which the page shows apart from the faults.
-	entries = slices.DeleteFunc(slices.Clone(entries), func(e faultlog.Entry) bool {
+	entries := slices.DeleteFunc(faults.SinceReset(), func(e faultlog.Entry) bool {
 		return e.Kind == faultlog.Lag && e.Text == lc.console.startLag
 	})
-	lc.console.recent.addFaults(history, entries, lc.Regions(), newRegionClock(lc.Client, faults))
+	lc.console.recent.addFaults(history, entries, lc.Regions(), lc.RegionClock(faults))
 	return withoutFaults(s, entries)
 }
 
 // addFaults copies the fault log's entries to history, the console's list of recent events. A fault gets one
 // line when it begins and one when it ends, and an operator action a single line. It is called repeatedly with
 // the whole log, so r.faults remembers which lines were added. A fault that names no Region affects all regions.
-func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry, regions []string, clock regionClock) {
+func (r *historyTail) addFaults(
+	history *page.History, entries []faultlog.Entry, regions []string, clock faultlog.RegionClock,
+) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if history != r.history { // the history was replaced since the caller got it
@@ -129,7 +81,7 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 	for i, e := range entries {
 		endAdded, beginAdded := r.faults[e.Seq]
 		added[e.Seq] = !e.Active()
-		if endAdded || partOfRegionFault(entries, i) { // a Region's outage is shown once, not per node
+		if endAdded || faultlog.PartOfRegionFault(entries, i) { // a Region's outage is shown once, not per node
 			continue
 		}
 		if e.Kind == faultlog.ForcePromote { // the event log has its heading
@@ -141,7 +93,7 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 		}
 		add := func(kind page.Kind, at time.Time, says string) {
 			history.Add(page.HistoryEntry{
-				Time:   clock.at(at).Format("2006-01-02T15:04:05.000Z07:00"),
+				Time:   clock.Format(at),
 				Region: affected[0], // a line belongs to one Region
 				Key:    e.Key,
 				Kind:   kind,
@@ -151,7 +103,7 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 				Record: e.Text,
 			})
 		}
-		beginning, end := faultSentences(&e.Fault) // the texts of the two lines
+		beginning, end := e.Sentences() // the texts of the two lines
 		if !beginAdded {
 			if e.IsAction() {
 				const ordinary page.Kind = "" // neither starts nor ends an outage
@@ -165,46 +117,6 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 		}
 	}
 	r.faults = added
-}
-
-// partOfRegionFault reports whether entries[i] is a node that went down together with its whole Region,
-// whose entry then follows.
-func partOfRegionFault(entries []faultlog.Entry, i int) bool {
-	e := &entries[i]
-	region, _, isNode := strings.Cut(e.A, "/")
-	for _, next := range entries[i+1:] {
-		if !isNode || !next.Begin.Equal(e.Begin) {
-			break
-		}
-		if next.ID == faultlog.NodeID(e.Kind, region) {
-			return true
-		}
-	}
-	return false
-}
-
-// faultSentences describes the beginning and the end of a fault.
-func faultSentences(f *faultlog.Fault) (beginning, end string) {
-	link := fmt.Sprintf("The link between %s and %s", f.A, f.B)
-	if f.OneWay {
-		link = fmt.Sprintf("The link from %s to %s", f.A, f.B)
-	}
-	if symptom := faultspec.Lookup(string(f.Kind)).Symptom; symptom != "" {
-		if f.Kind == fault.Partition {
-			return link + " " + symptom, link + " is healed"
-		}
-		return link + " " + symptom, link + " no longer " + symptom
-	}
-	switch f.Kind {
-	case faultlog.Stopped, faultlog.Paused:
-		if strings.Contains(f.A, "/") {
-			return "Node " + f.Text, "Node " + f.A + " is running again"
-		}
-		return f.A + " is unavailable", f.A + " is no longer " + string(f.Kind) // it may still lack a quorum
-	case faultlog.Request:
-		return "Fault " + f.Text, "Fault rule " + f.ID + " has ended"
-	}
-	return f.Text, "Ended: " + f.Text
 }
 
 // withoutFaults returns s without the outages that the active entries account for.

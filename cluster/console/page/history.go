@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/headings"
 	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -182,20 +182,8 @@ func outages(s *view.Status, known map[string]outage) map[string]outage {
 	return all
 }
 
-func faultOutage(f fault.Rule) outage {
-	a, _, _ := strings.Cut(f.A, "/")
-	b, _, _ := strings.Cut(f.B, "/")
-	link := fmt.Sprintf("The link between %s and %s", f.A, f.B)
-	if f.OneWay {
-		link = fmt.Sprintf("The link from %s to %s", f.A, f.B)
-	}
-	does := faultspec.Lookup(string(f.Kind)).Symptom
-	if does == "" {
-		does = "has a fault"
-	}
-	ends := []string{a, b}
-	if a == b {
-		ends = ends[:1]
-	}
-	return outage{ends, link + " " + does, link + " is healed"}
+func faultOutage(rule fault.Rule) outage {
+	f := faultlog.Network(rule)
+	beginning, end := f.Sentences()
+	return outage{f.Regions, beginning, end}
 }

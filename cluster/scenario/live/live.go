@@ -92,6 +92,12 @@ func (w *World) Events(ctx context.Context, visit func(*timeline.Entry) error) e
 	return w.c.Client().Events(ctx, nil, control.EventQuery{}, visit)
 }
 
+// FaultTimeline returns the cluster's faults, to be shown between its events.
+func (w *World) FaultTimeline(ctx context.Context) ([]timeline.Fault, error) {
+	history, err := w.c.FaultHistory(ctx)
+	return timeline.FaultsOf(history.SinceReset(), w.c.Client().RegionClock(history)), err
+}
+
 // Nodes returns the names of a Region's nodes. It implements world.World.
 func (w *World) Nodes(region string) (names []string) {
 	r, ok := w.file.Region(region)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -49,6 +50,19 @@ func (w *World) link(src, dst string) (l link) {
 		}
 	}
 	return l
+}
+
+// rule returns the fault as real nodes have it.
+func (f activeFault) rule() fault.Rule {
+	return fault.Rule{
+		Kind:    fault.Kind(f.Kind),
+		A:       f.From,
+		B:       f.To,
+		OneWay:  f.OneWay,
+		Latency: f.Latency,
+		Jitter:  f.Jitter,
+		P:       f.P,
+	}
 }
 
 // applies reports whether the fault affects the traffic from one node to another.

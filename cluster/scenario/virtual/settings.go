@@ -38,6 +38,7 @@ func (w *World) updateSettings(change func(*replication.Settings)) error {
 	for _, s := range w.regions {
 		s.settingsChanged = true
 	}
+	defer w.recordFaults()
 	return w.settings.Set(d)
 }
 

@@ -24,15 +24,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 	settings := w.settings.Current()
 	s.LagProfile, s.SyncPaused = settings.Lag.Name, settings.Paused
 	for _, f := range w.faults {
-		s.Faults = append(s.Faults, fault.Rule{
-			Kind:    fault.Kind(f.Kind),
-			A:       f.From,
-			B:       f.To,
-			OneWay:  f.OneWay,
-			Latency: f.Latency,
-			Jitter:  f.Jitter,
-			P:       f.P, // probability
-		})
+		s.Faults = append(s.Faults, f.rule())
 	}
 	for i, r := range w.regions {
 		region := view.RegionStatus{Region: r.name, Life: 1} // the recovery epoch; no log is ever lost here

@@ -65,25 +65,65 @@ func (d *Diagram) DrawCommand(heading *Entry, events []Entry) error {
 	return d.draw(heading, text, events)
 }
 
+// DrawMarks renders the beginnings and ends of faults, each as a line across all columns.
+func (d *Diagram) DrawMarks(marks []Mark) error {
+	const lead = "══ "
+	var b strings.Builder
+	for _, m := range marks {
+		clock := d.startRow(&b, m.Time)
+		width := d.width - timeWidth - utf8.RuneCountInString(lead)
+		for _, text := range wrap(escape.Line(m.Text), width, width) {
+			l := newLine(d.width)
+			l.put(0, clock, dimStyle)
+			l.put(timeWidth, strings.Repeat("═", d.width-timeWidth), faultStyle)
+			l.put(timeWidth, lead+text+" ", faultStyle)
+			l.write(&b, d.colour)
+			clock = ""
+		}
+	}
+	_, err := io.WriteString(d.w, b.String())
+	return err
+}
+
 func (d *Diagram) draw(e *Entry, text string, details []Entry) error {
 	var b strings.Builder
-	day, clock := "", escape.Line(e.Time)
-	if at, err := time.Parse(time.RFC3339, e.Time); err == nil {
-		day, clock = at.UTC().Format(time.DateOnly), at.UTC().Format("15:04:05.000")
+	d.rows(&b, e, d.startRow(&b, e.Time), text)
+	if e.OwnChoice != "" {
+		d.noteRows(&b, e)
 	}
-	if d.day == "" {
-		d.header(&b)
-	}
-	if day = "day " + day; day != d.day {
-		d.day = day
-		fmt.Fprintf(&b, "%s\n", strings.TrimPrefix(day, "day "))
-	}
-	d.rows(&b, e, clock, text)
 	for i := range details {
 		d.detailRows(&b, &details[i])
 	}
 	_, err := io.WriteString(d.w, b.String())
 	return err
+}
+
+// startRow writes the header before the first row, and the date whenever it changes. It returns the time of day.
+func (d *Diagram) startRow(b *strings.Builder, timestamp string) (clock string) {
+	day, clock := "", escape.Line(timestamp)
+	if at, err := time.Parse(time.RFC3339, timestamp); err == nil {
+		day, clock = at.UTC().Format(time.DateOnly), at.UTC().Format("15:04:05.000")
+	}
+	if d.day == "" {
+		d.header(b)
+	}
+	if day = "day " + day; day != d.day {
+		d.day = day
+		fmt.Fprintf(b, "%s\n", strings.TrimPrefix(day, "day "))
+	}
+	return clock
+}
+
+// noteRows draws e.OwnChoice below its heading. To stay on one line, it crosses the other lanes.
+func (d *Diagram) noteRows(b *strings.Builder, e *Entry) {
+	note := "! " + e.OwnChoice
+	x, _ := d.textArea(e.Region)
+	x = max(min(x, d.width-utf8.RuneCountInString(note)), timeWidth+2)
+	for _, text := range wrap(note, d.width-x, d.width-x) {
+		l := d.blank(len(d.regions))
+		l.put(x-1, " "+text+" ", alarmStyle)
+		l.write(b, d.colour)
+	}
 }
 
 // header writes the Region names above their columns. In the compact layout, each name gets its own

@@ -16,6 +16,7 @@ const (
 	arrowStyle style = "36" // cyan: events caused by another Region
 	writeStyle style = "33" // yellow: key record writes by the primary
 	localStyle style = "32" // green: events local to one Region
+	faultStyle style = "35" // magenta: the beginning or end of a fault
 	alarmStyle style = "1;31"
 	resetStyle       = "\x1b[0m"
 )

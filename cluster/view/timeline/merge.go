@@ -21,6 +21,8 @@ type Entry struct {
 	// Outcome is set only in the heading of a command. It says what DescribeKey reports afterwards, such as
 	// "now Updating, reported as REPLICA", if that has changed and Text does not say so.
 	Outcome string `json:"outcome,omitempty"`
+	// OwnChoice is set only in the heading of a command that is not known of AWS. It is a sentence that says so.
+	OwnChoice string `json:"-"`
 	// Hidden means that the event should not be displayed, because of Merger.From or Merger.HideLives.
 	Hidden bool `json:"-"`
 }

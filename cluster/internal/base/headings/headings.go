@@ -20,6 +20,8 @@ type Command struct {
 	Title string
 	// Observable reports whether the command is a request, or changed what a client can observe.
 	Observable bool
+	// ChangesState reports whether the command changed a state or role that DescribeKey reports.
+	ChangesState bool
 	// Continues reports that the command is a further step of a clock advance that already has a heading.
 	Continues bool
 	Events    []timeline.Entry
@@ -61,7 +63,12 @@ func (g *Grouper) finish(region string) *Command {
 	delete(g.partial, region)
 	c := &Command{Heading: mainEvent(events), Events: events}
 	c.Title, c.Heading.Text, c.Observable = g.narrator.TitledHeading(events)
-	c.Heading.Outcome = outcome(c.Heading.Text, g.keys.apply(events))
+	changes := g.keys.apply(events)
+	for _, change := range changes {
+		c.ChangesState = c.ChangesState || change.before != change.after
+	}
+	c.Heading.Outcome = outcome(c.Heading.Text, changes)
+	c.Heading.OwnChoice = plain.OwnChoice(events)
 	c.Observable = c.Observable || c.Heading.Outcome != ""
 	if logevent.Type(events[0].Type) == logevent.ClockAdvanced {
 		c.Continues = g.addClockStep(&events[0])

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
@@ -28,12 +29,17 @@ type Inspector interface {
 	Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error)
 	Events(ctx context.Context, regions []string, q control.EventQuery, show func(*timeline.Entry) error) error
 	Audit(ctx context.Context, q client.AuditQuery, show func(*audit.Record) error) error
+	FaultHistory(context.Context) (faultlog.History, error)
 }
 
 // Summary is what a cluster can report without contacting a node.
 type Summary struct {
 	Regions []string  `json:"regions"` // the first is the default Region
 	Time    time.Time `json:"time"`    // an estimate of Region time
+	// how far Region time is ahead of the wall clock, or of fixedAt
+	OffsetSeconds int64 `json:"offsetSeconds,omitempty"`
+	// the time that stands in for the wall clock, if the clock is fixed
+	FixedAt *time.Time `json:"fixedAt,omitempty"`
 }
 
 // A KeyQuery selects keys. The zero value selects every key of every Region.
@@ -58,7 +64,16 @@ func Inspect(c *client.Client) Inspector { return localInspector{c} }
 type localInspector struct{ *client.Client }
 
 func (l localInspector) Summary(context.Context) (Summary, error) {
-	return Summary{Regions: l.File.Names(), Time: l.RegionTime()}, nil
+	return Summary{
+		Regions:       l.File.Names(),
+		Time:          l.RegionTime(),
+		OffsetSeconds: l.File.ClockOffsetSeconds,
+		FixedAt:       l.File.Fixed.Clock,
+	}, nil
+}
+
+func (l localInspector) FaultHistory(context.Context) (faultlog.History, error) {
+	return faultlog.Open(l.Dir, nil).Read()
 }
 
 func (l localInspector) FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error) {

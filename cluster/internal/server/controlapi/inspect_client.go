@@ -9,8 +9,10 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
@@ -25,6 +27,10 @@ type remoteInspector struct{ api *Client }
 
 func (r remoteInspector) Summary(ctx context.Context) (Summary, error) {
 	return call[Summary](ctx, r.api, http.MethodGet, "/summary", nil)
+}
+
+func (r remoteInspector) FaultHistory(ctx context.Context) (faultlog.History, error) {
+	return r.api.FaultHistory(ctx, time.Time{})
 }
 
 func (r remoteInspector) Status(ctx context.Context) (view.Status, error) {

@@ -60,7 +60,7 @@ func runCommand(log io.Writer, args ...string) (string, error) {
 
 	var stdout, stderr bytes.Buffer
 	cmd := exec.Command(self, args...)
-	cmd.Env = append(os.Environ(), commandVar+"=1")
+	cmd.Env = append(userEnvironment(), commandVar+"=1")
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
 		return "", &commandError{name: args[0], err: err, output: stderr.String() + stdout.String()}

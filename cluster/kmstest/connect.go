@@ -91,6 +91,7 @@ func (k *KMS) For(t testing.TB) *KMS {
 	t.Helper()
 	log, err := k.api.Calls(t.Context(), rules.Filter{After: math.MaxUint64})
 	OK(t, err)
+	hideCredentials(t)
 	sub := &KMS{
 		URL:     k.URL,
 		t:       t,

@@ -8,9 +8,12 @@
 //	}
 //
 // Give the code under test [KMS.Config] or [KMS.Client], or [KMS.URL] if it has an endpoint setting.
-// For code that loads the SDK's default configuration itself, call [KMS.Setenv] first; otherwise it
-// would reach AWS. The methods of [User] are shortcuts for the test itself. The directory
-// cluster/examples/gotest has complete recipes.
+// For code that loads the SDK's default configuration itself, call [KMS.Setenv] first. The methods of
+// [User] are shortcuts for the test itself. The directory cluster/examples/gotest has complete recipes.
+//
+// While any test has a handle, the process's default credentials are the test key, which AWS rejects, and
+// profiles are hidden. That does not affect configurations that were loaded earlier, or credentials in code.
+// MERIDIAN_KEEP_CREDENTIALS=1 turns it off.
 //
 // # Faults
 //

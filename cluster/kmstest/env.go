@@ -4,10 +4,14 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
+
+// redirects counts the calls of Setenv that are in effect.
+var redirects atomic.Int32
 
 // Setenv points the AWS SDKs' standard environment variables at the server, the test's account and a
 // default Region, until the test ends. Code that then calls config.LoadDefaultConfig, and child
@@ -17,6 +21,8 @@ import (
 // Like [testing.T.Setenv], it cannot be used in parallel tests.
 func (k *KMS) Setenv(region string) {
 	k.t.Helper()
+	redirects.Add(1)
+	k.t.Cleanup(func() { redirects.Add(-1) })
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
 		if awsenv.Hidden(name) {

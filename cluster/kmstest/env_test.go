@@ -35,8 +35,8 @@ func TestSetenv(t *testing.T) {
 	} {
 		t.Setenv(name, value)
 	}
-	before := slices.Sorted(slices.Values(os.Environ()))
 	server := kmstest.Start(t, kmstest.Regions("eu-west-1"), kmstest.Account("111122223333"))
+	before := slices.Sorted(slices.Values(os.Environ()))
 
 	t.Run("redirected", func(t *testing.T) {
 		server.For(t).Setenv("eu-west-1")

@@ -7,3 +7,6 @@ func UndoInit(t *testing.T) {
 	initialized = false
 	t.Cleanup(func() { initialized = true })
 }
+
+// UserEnvironment returns the environment of meridian commands.
+var UserEnvironment = userEnvironment

@@ -4,6 +4,7 @@
 const { execFile } = require("node:child_process");
 const { join } = require("node:path");
 const { promisify } = require("node:util");
+const { userEnvironment } = require("./credentials.js");
 
 const program = join(__dirname, "../../../bin/npm/meridian");
 
@@ -37,7 +38,7 @@ class CommandLine {
    * @param {string[]} command
    */
   execute(command) {
-    const options = { env: { ...process.env, MERIDIAN_ACCOUNT: this.#account }, maxBuffer: Infinity };
+    const options = { env: { ...userEnvironment(), MERIDIAN_ACCOUNT: this.#account }, maxBuffer: Infinity };
     return promisify(execFile)(program, ["--data", this.#folder, ...command], options);
   }
 

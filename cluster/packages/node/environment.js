@@ -7,11 +7,13 @@ const { runInThisContext } = require("node:vm");
 // Prefixes of the variables that select other endpoints or credentials. The remaining AWS_ variables
 // are kept, because applications have their own, such as AWS_KMS_KEY_ID. A test compares this file
 // with the table in cluster/internal/base/awsenv.
-const conflicting = [
+const endpoints = [
   "AWS_ENDPOINT_URL_",
   "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
   "AWS_USE_FIPS_ENDPOINT",
   "AWS_USE_DUALSTACK_ENDPOINT",
+];
+const credentials = [
   "AWS_PROFILE",
   "AWS_DEFAULT_PROFILE",
   "AWS_ACCESS_KEY",
@@ -54,12 +56,7 @@ function environments() {
  * @param {string} region
  */
 function redirect(url, account, region) {
-  /** @type {Variables} */
-  const changes = {};
-  for (const name of environments().flatMap(Object.keys)) {
-    if (conflicting.some((prefix) => name.startsWith(prefix))) changes[name] = undefined;
-  }
-  Object.assign(changes, variables(url, account, region));
+  const changes = { ...credentialChanges(), ...unsetAll(endpoints), ...variables(url, account, region) };
 
   /** @type {Redirect} */
   const entry = { changes, saved: new Map() };
@@ -69,6 +66,33 @@ function redirect(url, account, region) {
   }
   active.push(entry);
   return () => restore(entry);
+}
+
+function isRedirected() {
+  return active.length > 0;
+}
+
+/**
+ * Returns the changes that replace the user's credentials and profiles with the test key.
+ * @returns {Variables}
+ */
+function credentialChanges() {
+  return {
+    ...unsetAll(credentials),
+    AWS_ACCESS_KEY_ID: "test",
+    AWS_SECRET_ACCESS_KEY: "test",
+    AWS_CONFIG_FILE: devNull,
+    AWS_SHARED_CREDENTIALS_FILE: devNull,
+    AWS_CREDENTIAL_PROFILES_FILE: devNull,
+    BOTO_CONFIG: devNull,
+    AWS_EC2_METADATA_DISABLED: "true",
+  };
+}
+
+/** @type {(prefixes: string[]) => Variables} */
+function unsetAll(prefixes) {
+  const names = environments().flatMap(Object.keys).filter((name) => prefixes.some((prefix) => name.startsWith(prefix)));
+  return Object.fromEntries(names.map((name) => [name, undefined]));
 }
 
 /** @type {(url: string, account: string, region: string) => Variables} */
@@ -83,12 +107,6 @@ function variables(url, account, region) {
     AWS_DEFAULT_REGION: region,
     AWS_ACCOUNT_ID: account,
     AWS_ACCESS_KEY_ID: account,
-    AWS_SECRET_ACCESS_KEY: "test",
-    AWS_CONFIG_FILE: devNull,
-    AWS_SHARED_CREDENTIALS_FILE: devNull,
-    AWS_CREDENTIAL_PROFILES_FILE: devNull,
-    BOTO_CONFIG: devNull,
-    AWS_EC2_METADATA_DISABLED: "true",
     NO_PROXY: noProxy,
     no_proxy: noProxy,
   };
@@ -133,4 +151,4 @@ function apply(env, values) {
   }
 }
 
-module.exports = { redirect, restoreEnvironment };
+module.exports = { apply, credentialChanges, environments, isRedirected, redirect, restoreEnvironment };

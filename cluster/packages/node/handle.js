@@ -5,6 +5,7 @@ const { isDeepStrictEqual } = require("node:util");
 const { ControlError, checkOptions, duration, markSetup, request } = require("./api.js");
 const { checkMethods } = require("./check.js");
 const { CommandLine, faultCommands, words } = require("./command.js");
+const { hideCredentials } = require("./credentials.js");
 const { redirect } = require("./environment.js");
 const { Faults, Rule } = require("./faults.js");
 const { nodeMethods } = require("./nodes.js");
@@ -121,6 +122,7 @@ async function createHandle(server, account, owner, log) {
 
   async function stop() {
     for (const restore of restoreEnv) restore();
+    restoreCredentials();
     try {
       await faults.check();
     } finally {
@@ -129,6 +131,7 @@ async function createHandle(server, account, owner, log) {
   }
 
   const after = owner ? 0 : (await api("GET", `/calls?after=${Number.MAX_SAFE_INTEGER}`)).last;
+  const restoreCredentials = hideCredentials();
   /** @type {Promise<void> | undefined} */
   let stopped;
   return {

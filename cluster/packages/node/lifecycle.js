@@ -4,6 +4,7 @@
 const { createHash, randomUUID } = require("node:crypto");
 const { relative } = require("node:path");
 const { checkOptions } = require("./api.js");
+const { restoreCredentials } = require("./credentials.js");
 const { restoreEnvironment } = require("./environment.js");
 const { createHandle } = require("./handle.js");
 const { subscribe } = require("./jest.js");
@@ -25,6 +26,7 @@ const issued = new Map();
 /** Releases what a Jest file has left. The worker lives on, but loads this module anew for its next file. */
 async function finishFile() {
   restoreEnvironment();
+  restoreCredentials();
   await stopServers();
 }
 

@@ -7,6 +7,7 @@ const { resolve } = require("node:path");
 const { isMainThread } = require("node:worker_threads");
 const { accessCodes, request } = require("./api.js");
 const { CommandLine, program } = require("./command.js");
+const { userEnvironment } = require("./credentials.js");
 
 /**
  * @typedef {import("./index.js").Options} Options
@@ -72,7 +73,7 @@ async function serve(options, background) {
   const args = [...command, "--listen", "127.0.0.1:0", `--exit-with=${process.pid}`, ...serveFlags(options), "-o", "json"];
   // In its own session, `up` can stop its nodes even after a SIGKILL to the test's whole process group.
   const detached = Boolean(options.nodes);
-  const child = spawn(program, args, { env: process.env, detached, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(program, args, { env: userEnvironment(), detached, stdio: ["ignore", "pipe", "pipe"] });
   const closed = new Promise((done) => child.once("close", (code, signal) => done(code ?? signal)));
   const handles = [child, .../** @type {import("node:net").Socket[]} */ ([child.stdout, child.stderr])];
   async function stop() {

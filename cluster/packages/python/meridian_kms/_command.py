@@ -11,6 +11,8 @@ import sys
 import sysconfig
 from collections.abc import Sequence
 
+from ._credentials import user_environment
+
 # Commands whose effect `meridian status` shows and another command reverses.
 FAULT_COMMANDS = frozenset({"kill", "stop", "pause", "partition", "delay", "drop", "duplicate", "sync"})
 
@@ -61,7 +63,7 @@ class CommandLine:
             self.run(command)
 
     def execute(self, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
-        env = {**os.environ, "MERIDIAN_ACCOUNT": self._account}
+        env = {**user_environment(), "MERIDIAN_ACCOUNT": self._account}
         return subprocess.run([*self._prefix, *command], capture_output=True, text=True, env=env, check=False)
 
 

@@ -68,7 +68,7 @@ public final class MeridianExtension
         return options.forJvm().configure(builder, region);
     }
 
-    // A client that is built before the system properties are set points at AWS, so the extension opens the class's
+    // A client that is built before the system properties are set can reach AWS, so the extension opens the class's
     // scope in whichever callback comes first. With Lifecycle.PER_CLASS, Spring loads its context right after the
     // constructor, before the other two. Otherwise it may do so in its own beforeAll, which precedes this one's, but
     // follows the conditions.
@@ -80,7 +80,7 @@ public final class MeridianExtension
 
     @Override
     public ConditionEvaluationResult evaluateExecutionCondition(ExtensionContext context) {
-        if (defaultRegion != null && context.getTestMethod().isEmpty()) {
+        if (context.getTestMethod().isEmpty()) {
             handle(context);
         }
         return ConditionEvaluationResult.enabled("Meridian disables no tests");

@@ -1,0 +1,47 @@
+// Tests that a handle hides the user's credentials.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { KMS } from "@aws-sdk/client-kms";
+import { forTest, start } from "meridian-kms";
+
+// Stands in for AWS, and responds with the access key and the Region of the request's signature.
+const standIn = createServer((request, response) => {
+  const [, key, region] = /Credential=(.*?)\/.*?\/(.*?)\//.exec(request.headers.authorization);
+  response.setHeader("Connection", "close").end(JSON.stringify({ NextMarker: `${key} in ${region}` }));
+});
+await once(standIn.listen(0, "127.0.0.1").unref(), "listening");
+const endpoint = `http://127.0.0.1:${standIn.address().port}`;
+
+const dir = mkdtempSync(join(tmpdir(), "profiles-"));
+after(() => rmSync(dir, { recursive: true }));
+writeFileSync(join(dir, "config"), "[profile dev]\nregion = eu-north-1\naws_access_key_id = MINE\naws_secret_access_key = x\n");
+for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
+Object.assign(process.env, { AWS_CONFIG_FILE: join(dir, "config"), AWS_PROFILE: "dev", AWS_ENDPOINT_URL_S3: endpoint });
+const before = { ...process.env };
+
+const signer = async () => (await new KMS({ endpoint }).listKeys({})).NextMarker;
+
+test("credentials are hidden until the last handle stops", async (t) => {
+  assert.equal(await signer(), "MINE in eu-north-1");
+  const first = await start();
+  const second = await forTest(t);
+  first.setEnv();
+  await first.stop();
+  assert.equal(await signer(), "test in eu-north-1");
+  assert.equal(process.env.AWS_ENDPOINT_URL_S3, endpoint);
+  await second.stop();
+  assert.equal(await signer(), "MINE in eu-north-1");
+  assert.deepEqual(Object.keys({ ...before, ...process.env }).filter((name) => before[name] !== process.env[name]), []);
+});
+
+test("MERIDIAN_KEEP_CREDENTIALS keeps them", async (t) => {
+  process.env.MERIDIAN_KEEP_CREDENTIALS = "1";
+  t.after(() => delete process.env.MERIDIAN_KEEP_CREDENTIALS);
+  await forTest(t);
+  assert.equal(await signer(), "MINE in eu-north-1");
+});

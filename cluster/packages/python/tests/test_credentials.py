@@ -1,0 +1,90 @@
+"""Tests that a handle hides the user's credentials. Each runs in a process without other handles."""
+
+import http.server
+import json
+import os
+import re
+import subprocess
+import sys
+import threading
+
+import pytest
+
+PRELUDE = """
+import os, boto3, meridian_kms
+def signer():
+    kms = boto3.client("kms")
+    assert kms.meta.endpoint_url == os.environ["STAND_IN"]
+    return kms.list_keys()["NextMarker"]
+"""
+
+
+class StandIn(http.server.BaseHTTPRequestHandler):
+    """Stands in for AWS, and responds with the access key and the Region of the request's signature."""
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        key, region = re.search("Credential=(.*?)/.*?/(.*?)/", self.headers["Authorization"]).groups()
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps({"NextMarker": f"{key} in {region}"}).encode())
+
+
+@pytest.fixture
+def as_developer(tmp_path):
+    """Returns a function that runs a script with a profile of the user's."""
+    server = http.server.HTTPServer(("127.0.0.1", 0), StandIn)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    url = f"http://127.0.0.1:{server.server_port}"
+    config = tmp_path / "config"
+    config.write_text("[profile dev]\nregion = eu-north-1\naws_access_key_id = MINE\naws_secret_access_key = x\n")
+    env = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+    env.update(AWS_CONFIG_FILE=str(config), AWS_PROFILE="dev", AWS_ENDPOINT_URL=url, STAND_IN=url)
+
+    def run(script, *command, **variables):
+        (tmp_path / "test_it.py").write_text(PRELUDE + script)
+        subprocess.run([sys.executable, *command, "test_it.py"], cwd=tmp_path, env={**env, **variables}, check=True)
+
+    yield run
+    server.shutdown()
+    server.server_close()
+
+
+def test_hidden_until_the_last_handle_stops(as_developer):
+    as_developer("""
+before = dict(os.environ)
+assert signer() == "MINE in eu-north-1"  # the default session has now cached that key
+first, second = meridian_kms.start(), meridian_kms.start()
+assert meridian_kms._credentials.user_environment() == before
+first.set_env()
+first.stop()
+assert signer() == "test in eu-north-1"
+second.stop()
+assert signer() == "MINE in eu-north-1"
+assert dict(os.environ) == before
+""")
+
+
+def test_fixture_hides_them(as_developer):
+    script = """
+def test_it(meridian):
+    assert signer() == "test in eu-north-1"
+"""
+    as_developer(script, "-m", "pytest", "-q")
+
+
+def test_setting_keeps_them(as_developer):
+    script = """
+with meridian_kms.start():
+    assert signer() == "MINE in eu-north-1"
+"""
+    as_developer(script, MERIDIAN_KEEP_CREDENTIALS="1")
+
+
+def test_mock_that_ends_first_leaves_no_key_behind(as_developer):
+    as_developer("""
+os.environ["AWS_ACCESS_KEY_ID"] = "of a mock"
+with meridian_kms.start():
+    del os.environ["AWS_ACCESS_KEY_ID"]
+assert "AWS_ACCESS_KEY_ID" not in os.environ
+""")

@@ -197,7 +197,7 @@ func TestClusterLifecycle(t *testing.T) {
 	if ran, err := cluster.Down(t.Context(), string(c.Dir), t.Logf); err != nil || ran {
 		t.Errorf("down again: %v, %v", ran, err)
 	}
-	must(t, cluster.Purge(string(c.Dir)))
+	must(t, purge(string(c.Dir)))
 	if _, err := os.Stat(string(c.Dir)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after purge: %v", err)
 	}
@@ -485,7 +485,7 @@ func TestForeignOrDamagedDirectoryIsUntouched(t *testing.T) {
 
 	mine := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(mine, "notes.txt"), nil, 0o644))
-	wantError(t, cluster.Purge(mine), nil, "not removed")
+	wantError(t, purge(mine), nil, "not removed")
 	if ran, err := cluster.Down(t.Context(), mine, t.Logf); err != nil || ran {
 		t.Errorf("down of a folder without a cluster: %v, %v", ran, err)
 	}

@@ -104,34 +104,36 @@ func (c *Cluster) stopAll() error {
 	return errors.Join(g.Wait(), process.Supervisor(c.Dir).Release())
 }
 
-// Purge deletes the data directory of a stopped cluster. It only empties one that is a mount point or
-// the target of the link dir, and it keeps lost+found and .gitkeep. It rejects a directory that has other
-// files but no cluster, and succeeds if dir does not exist.
-func Purge(dir string) error {
+// Purge deletes a stopped cluster's files, and returns the user's that it leaves in dir. It also deletes dir, unless
+// that has other files, or is a mount point or a link. It rejects a directory that has files but no cluster, and succeeds
+// if dir does not exist.
+func Purge(dir string) (left []string, err error) {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !datadir.Exists(string(d)) || datadir.IsUnused(d) {
-		return nil
+		return nil, nil
 	}
 	if !datadir.Exists(d.ClusterFile()) {
-		return fmt.Errorf("%s holds no cluster.json: not removed", d)
+		return nil, fmt.Errorf("%s holds no cluster.json: not removed", d)
 	}
 	c := &Cluster{Dir: d}
 	for _, r := range append(process.ChildRoles(c.Dir), process.Supervisor(d)) {
 		if p, ok := r.Find(); ok {
-			return fmt.Errorf("process %d is still using %s: not removed", p.PID, d)
+			return nil, fmt.Errorf("process %d is still using %s: not removed", p.PID, d)
 		}
 	}
 	if err := datadir.CheckUnlocked(d); err != nil {
-		return err
+		return nil, err
 	}
-	if err := datadir.Purge(d); err != nil {
-		return err
+
+	left, err = datadir.Purge(d)
+	if err != nil {
+		return nil, err
 	}
 	if path, err := filepath.Abs(dir); err == nil {
 		_ = syscall.Rmdir(path) // fails for a link, a mount point or a directory that is not empty, which all stay
 	}
-	return nil
+	return left, nil
 }

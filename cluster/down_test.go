@@ -30,9 +30,9 @@ func TestPurgeKeepsWhatIsNotTheClusters(t *testing.T) {
 			for range 2 {
 				_, err := cluster.Prepare(link+tc.suffix, o, program(t), t.Logf)
 				must(t, err)
-				must(t, cluster.Purge(link+tc.suffix))
+				must(t, purge(link+tc.suffix))
 			}
-			must(t, cluster.Purge(link+tc.suffix)) // there is nothing left to delete
+			must(t, purge(link+tc.suffix)) // there is nothing left to delete
 
 			entries, err := os.ReadDir(link)
 			must(t, err)
@@ -74,4 +74,9 @@ func TestUnusableDirectoryIsExplained(t *testing.T) {
 	wantError(t, err, nil, "symbolic link to unmounted")
 	_, err = cluster.Prepare(dir, o, program(t), t.Logf)
 	wantError(t, err, cluster.ErrUsage, `move "data" out of it`)
+}
+
+func purge(dir string) error {
+	_, err := cluster.Purge(dir)
+	return err
 }

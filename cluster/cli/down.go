@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"errors"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -18,8 +21,8 @@ func (a *app) down() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "down",
 		Short: "Stop the cluster",
-		Long: `Stops every process of the cluster. The data is kept unless you add --purge. If the data directory
-is a symbolic link or a mount point, --purge only empties it. It keeps lost+found and .gitkeep.
+		Long: `Stops every process of the cluster. The data is kept unless you add --purge, which deletes only
+Meridian's own files and lists the others. A symbolic link or a mount point stays.
 
 If the default data directory holds no cluster and --data is not given, stops the ` + "`meridian serve`" + ` that
 ` + "`meridian status`" + ` would show, provided that it was started from this directory or that a variable such
@@ -45,12 +48,18 @@ If it finds no server to stop, it lists the in-memory servers that run in the ba
 func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	foundDir, selectedByUser := a.findDataDir() // the directory of such a server, or else a.data
 	stopDir := a.data
-	if !cmd.Flags().Changed("data") && isOwnServer(foundDir, selectedByUser) {
+	if !a.dataGiven && isOwnServer(foundDir, selectedByUser) {
 		stopDir = foundDir
 	}
-	foundNothing := foundDir == a.data && !cmd.Flags().Changed("data") && !a.dataSelectsTarget()
-	if dir := layout.Dir(a.data); purge && datadir.Exists(dir.ClusterFile()) {
-		if err := datadir.CheckIsCluster(dir); err != nil { // before anything is stopped
+	if dir, err := client.CanonicalDir(stopDir); err == nil && process.CountAlive(dir) > 0 {
+		if _, err := a.findTarget(cmd.Context()); errors.Is(err, errAmbiguousTarget) {
+			return err
+		}
+	}
+	foundNothing := foundDir == a.data && !a.dataSelectsTarget()
+	purges := purge && datadir.Exists(layout.Dir(a.data).ClusterFile())
+	if purges {
+		if err := datadir.CheckIsCluster(layout.Dir(a.data)); err != nil { // before anything is stopped
 			return err
 		}
 	}
@@ -59,8 +68,9 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 		return err
 	}
 	wasRunning, err := cluster.Down(cmd.Context(), stopDir, a.note)
+	var left []string
 	if err == nil && purge {
-		err = cluster.Purge(a.data) // never the directory of a server that was only found
+		left, err = cluster.Purge(a.data) // never the directory of a server that was only found
 	}
 	if err != nil {
 		return err
@@ -68,10 +78,15 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	switch {
 	case stopDir != a.data:
 		a.note("stopped the server in %s", stopDir)
-	case purge && datadir.Exists(absData):
+	case len(left) > 0:
+		a.note("deleted the cluster; these files are left in %s, because Meridian did not write them:\n%s",
+			a.data, strings.Join(left, "\n"))
+	case purges && datadir.Exists(absData):
 		a.note("emptied %s", a.data)
-	case purge:
+	case purges:
 		a.note("deleted %s", a.data)
+	case purge:
+		a.note("there was nothing to purge")
 	case !wasRunning:
 		a.note("the cluster was not running")
 	}
@@ -85,7 +100,7 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	for _, dir := range others {
 		a.note("another cluster is running in %s: stop it with `meridian down --data %s`", dir, shellquote.Join(dir))
 	}
-	return a.show(map[string]bool{"ran": wasRunning, "purged": purge}, "")
+	return a.show(map[string]bool{"ran": wasRunning, "purged": purges}, "")
 }
 
 // isOwnServer reports whether dir belongs to a `meridian serve` that the user selected, or started from

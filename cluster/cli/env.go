@@ -21,6 +21,9 @@ func (a *app) envCommand() *cobra.Command {
 They also override the settings of this shell and of the default profile that would keep clients
 away, such as FIPS endpoints, and add the cluster to NO_PROXY if a proxy is set.
 
+Requests to other AWS services go to the cluster too, unless the shell has its own AWS_ENDPOINT_URL
+or a variable such as AWS_ENDPOINT_URL_S3.
+
 The cluster serves HTTP and HTTPS on the same port. With --tls, clients use HTTPS and trust only
 the cluster's CA certificate, so unset AWS_CA_BUNDLE before calling AWS from the same shell.
 
@@ -40,6 +43,7 @@ container, as another user or on another machine.`,
 				vars[v[0]] = v[1]
 			}
 			changes := awsenv.ForShell(vars["AWS_ENDPOINT_URL_KMS"], a.env)
+			changes.Export = append(changes.Export, awsenv.OtherServices(vars["AWS_ENDPOINT_URL_KMS"], a.env)...)
 			for _, v := range changes.Export {
 				vars[v[0]] = v[1]
 			}

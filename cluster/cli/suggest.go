@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
@@ -17,7 +16,7 @@ func (a *app) commandPrefix() string {
 	if a.endpoint != "" {
 		return a.executable() + " --endpoint " + shellquote.Join(a.endpoint)
 	}
-	if a.data == process.DefaultDataDir {
+	if !a.namesDataDir() {
 		return a.executable()
 	}
 	return a.executable() + " --data " + shellquote.Join(a.data)

@@ -56,25 +56,23 @@ func Quoted(word string) string {
 // They point clients at an invalid host; otherwise the shell would keep its previous endpoint and
 // credentials, which may be real AWS ones. The host name shows up in client errors and explains the
 // failure.
-func FailureExports() string {
+func FailureExports(env func(string) string) string {
 	const nowhere = "http://meridian-env-failed.invalid"
 	const overrideProfile = "export AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false\n"
-	return Exports([][2]string{
+	return Exports(append([][2]string{
 		{"AWS_ENDPOINT_URL_KMS", nowhere},
 		{"AWS_ENDPOINT_URL_STS", nowhere},
 		{"AWS_ACCESS_KEY_ID", DevAccessKey},
 		{"AWS_SECRET_ACCESS_KEY", DevSecretKey},
-	}) + overrideProfile + "false\n"
+	}, awsenv.OtherServices(nowhere, env)...)) + overrideProfile + "false\n"
 }
 
 // AWSConfig returns an AWS config file with one profile per Region. The profiles include
 // credentials because some SDKs ignore environment credentials when a profile is selected.
 func AWSConfig(c *layout.Cluster) string {
 	var b strings.Builder
-	for i, r := range c.Regions {
-		if i > 0 {
-			b.WriteByte('\n')
-		}
+	for _, r := range c.Regions {
+		b.WriteByte('\n') // also before the first, because the user's file may not end with one
 		name := "kms-" + r.Name
 		endpoint := "http://" + c.RegionAddr(&r)
 		fmt.Fprintf(&b, "[profile %s]\nregion = %s\nservices = %s\n", name, r.Name, name)

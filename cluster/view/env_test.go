@@ -9,7 +9,8 @@ import (
 
 func TestAWSConfigNamesEachEndpoint(t *testing.T) {
 	file := &layout.Cluster{Host: "127.0.0.1", Port: 4600, Regions: []layout.Region{{Name: "us-east-1", Port: 4610}, {Name: "eu-west-1", Port: 4620}}}
-	const want = `[profile kms-us-east-1]
+	const want = `
+[profile kms-us-east-1]
 region = us-east-1
 services = kms-us-east-1
 aws_access_key_id = test

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -19,7 +18,7 @@ import (
 // leaves behind.
 const stagingPrefix = ".meridian-new-"
 
-// The name and text of the file that keeps the default data directory out of Git.
+// The name and text of the file that keeps a data directory out of Git.
 const (
 	ignoreFile = ".gitignore"
 	ignoreAll  = "# This directory holds root keys. Never commit it.\n*\n"
@@ -94,11 +93,8 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	if err := fill(s.contents()); err != nil {
 		return err
 	}
-	if isDefault(d) {
-		path := filepath.Join(string(s.contents()), ignoreFile)
-		if err := layout.WriteText(path, []byte(ignoreAll), 0o644); err != nil {
-			return err
-		}
+	if err := IgnoreInGit(s.contents()); err != nil {
+		return err
 	}
 	return s.install(beforeStep)
 }
@@ -106,19 +102,25 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 // isLeftover reports whether d counts as empty despite an entry: a placeholder, the set-aside files of a node that
 // left a cluster, or Create's own ignoreFile, which survives `rm -rf .meridian/*`.
 func isLeftover(d layout.Dir, name string) bool {
-	if name != ignoreFile {
-		return isPlaceholder(name) || strings.HasPrefix(name, asidePrefix)
-	}
-	text, err := os.ReadFile(filepath.Join(string(d), name))
-	return err == nil && string(text) == ignoreAll
+	return isPlaceholder(name) || strings.HasPrefix(name, asidePrefix) || isOwnIgnoreFile(filepath.Join(string(d), name))
 }
 
-// isDefault reports whether d is the default data directory. That appears unasked in the working directory, which is
-// often a Git repository.
-func isDefault(d layout.Dir) bool {
-	parent, _ := os.Stat(filepath.Dir(string(d))) // SameFile is false after an error
-	workDir, _ := os.Stat(".")
-	return filepath.Base(string(d)) == process.DefaultDataDir && os.SameFile(parent, workDir)
+// IgnoreInGit keeps d out of any Git repository that it is in, unless it has a .gitignore already.
+func IgnoreInGit(d layout.Dir) error {
+	path := filepath.Join(string(d), ignoreFile)
+	if Exists(path) {
+		return nil
+	}
+	return layout.WriteText(path, []byte(ignoreAll), 0o644)
+}
+
+// isOwnIgnoreFile reports whether path is the file of [IgnoreInGit], without changes by the user.
+func isOwnIgnoreFile(path string) bool {
+	if filepath.Base(path) != ignoreFile {
+		return false
+	}
+	text, err := os.ReadFile(path)
+	return err == nil && string(text) == ignoreAll
 }
 
 // RollBack undoes any Create that was killed before it committed, and erases its temporary files.

@@ -46,7 +46,7 @@ func wantFiles(t *testing.T, d layout.Dir, paths string) {
 	}
 }
 
-const clusterFiles = "authority.key cluster.json us-east-1/1/node.json"
+const clusterFiles = ".gitignore authority.key cluster.json us-east-1/1/node.json"
 
 func create(t *testing.T, d layout.Dir, beforeStep func(string) error) error {
 	return Create(d, func(staged layout.Dir) error {
@@ -152,7 +152,7 @@ func TestRollBackRemovesOnlyWhatCreateLeft(t *testing.T) {
 		"cluster.json was lost after the commit": {"install cluster.json", func(t *testing.T, d layout.Dir) {
 			commit(t, d)
 			must(t, os.Remove(d.ClusterFile()))
-		}, "authority.key us-east-1/1/node.json"},
+		}, ".gitignore authority.key us-east-1/1/node.json"},
 		"a cluster was copied in": {"install cluster.json", func(t *testing.T, d layout.Dir) {
 			writeFiles(t, d, clusterFiles)
 		}, clusterFiles},
@@ -166,16 +166,16 @@ func TestRollBackRemovesOnlyWhatCreateLeft(t *testing.T) {
 	}
 }
 
-func TestOnlyDefaultDirectoryIgnoresItself(t *testing.T) {
+func TestEveryDirectoryIgnoresItself(t *testing.T) {
 	t.Chdir(t.TempDir())
 	fill := func(d layout.Dir) error { return os.WriteFile(d.ClusterFile(), nil, 0o600) }
-	for name, want := range map[string]bool{".meridian": true, "data": false, "other/.meridian": false} {
+	for _, name := range []string{".meridian", "data", "other/.meridian"} {
 		d, err := client.CanonicalDir(name)
 		must(t, err)
 		must(t, Create(d, fill, nil))
 		text, _ := os.ReadFile(filepath.Join(name, ".gitignore"))
-		if got := strings.HasSuffix(string(text), "\n*\n"); got != want {
-			t.Errorf("%s ignores its files: %t, want %t", name, got, want)
+		if !strings.HasSuffix(string(text), "\n*\n") {
+			t.Errorf("%s does not ignore its files", name)
 		}
 	}
 }

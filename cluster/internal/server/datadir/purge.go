@@ -61,42 +61,33 @@ func isNodeFile(d layout.Dir, path string) bool {
 	return node.ClusterID != "" && node.Region == region
 }
 
-// Purge deletes the contents of the data directory d, except lost+found and .gitkeep. It deletes nothing if d is not a
-// cluster's directory, or if something is mounted inside it. d itself may be a mount point.
-func Purge(d layout.Dir) error {
-	paths, err := purgedPaths(d)
-	if err != nil {
-		return err
-	}
+// Purge deletes Meridian's files in the data directory d, and returns the user's, relative to d. It deletes nothing if d
+// is not a cluster's directory, or if something is mounted on what it would delete. d itself may be a mount point.
+func Purge(d layout.Dir) (left []string, err error) {
 	if err := CheckIsCluster(d); err != nil {
-		return err
+		return nil, err
 	}
-	for _, path := range paths {
-		if err := CheckRemovable(path); err != nil {
-			return err
-		}
-	}
-
-	for _, path := range paths {
-		if err := os.RemoveAll(path); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// purgedPaths lists the entries that Purge deletes. cluster.json comes last, so that an interrupted purge can be
-// retried.
-func purgedPaths(d layout.Dir) (paths []string, err error) {
-	entries, err := os.ReadDir(string(d))
+	own, users, err := clusterContents().split(string(d))
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		path := filepath.Join(string(d), e.Name())
-		if !outlastsCluster(e.Name()) && path != d.ClusterFile() {
-			paths = append(paths, path)
+	for _, path := range own {
+		if err := CheckRemovable(path); err != nil {
+			return nil, err
 		}
 	}
-	return append(paths, d.ClusterFile()), nil
+
+	// cluster.json comes last, so that an interrupted purge can be retried.
+	own = slices.DeleteFunc(own, func(path string) bool { return path == d.ClusterFile() })
+	for _, path := range append(own, d.ClusterFile()) {
+		if err := os.RemoveAll(path); err != nil {
+			return nil, err
+		}
+	}
+	for _, path := range users {
+		if name, _ := filepath.Rel(string(d), path); !outlastsCluster(name) {
+			left = append(left, name)
+		}
+	}
+	return left, nil
 }

@@ -3,7 +3,10 @@ package datadir
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -28,12 +31,39 @@ func TestPurgeWithInvalidClusterFile(t *testing.T) {
 			must(t, os.WriteFile(other, []byte(tc.otherText), 0o600))
 			must(t, os.WriteFile(d.ClusterFile(), []byte(tc.clusterFile), 0o600))
 
-			if err := Purge(d); (err == nil) != tc.purged {
+			if _, err := Purge(d); (err == nil) != tc.purged {
 				t.Errorf("Purge returned %v, want success: %t", err, tc.purged)
 			}
 			if deleted := !Exists(other); deleted != tc.purged {
 				t.Errorf("%s was deleted: %t, want %t", tc.otherFile, deleted, tc.purged)
 			}
 		})
+	}
+}
+
+func TestPurgeLeavesUsersFiles(t *testing.T) {
+	const (
+		own = "cluster.json .cluster.json-123 backups.us-east-1.json eu-west-1/1/raft/raft.db us-east-1/1/root.key " +
+			"us-east-1/2.lost-20270105T090000.000Z/keystore us-east-1.lost-20270105T090000.000Z/1/state/000001.sst " +
+			"archive/us-east-1/00000000000000000001-00000000000000000002-ab-cd.gz"
+		users = ".gitignore archive/notes.txt backups/us.backup cluster.json.bak us-east-1/1/notes.txt " +
+			"us-east-1/1.bak/root.key us-east-1/notes.txt"
+	)
+	d := layout.Dir(t.TempDir())
+	writeFiles(t, d, own+" "+users+" .gitkeep")
+	const node = `{"clusterId": "c", "region": "us-east-1"}`
+	must(t, os.WriteFile(d.Node("us-east-1/1").NodeFile(), []byte(node), 0o600))
+
+	left, err := Purge(d)
+	must(t, err)
+	listed := strings.NewReplacer("/us.backup", "", "/root.key", "").Replace(users) // a directory stands for its files
+	if diff := cmp.Diff(strings.Fields(listed), left); diff != "" {
+		t.Errorf("what Purge left (-want +got):\n%s", diff)
+	}
+	for _, name := range strings.Fields(own + " " + users) {
+		want := strings.Contains(" "+users+" ", " "+name+" ")
+		if got := Exists(filepath.Join(string(d), name)); got != want {
+			t.Errorf("%s exists: %t, want %t", name, got, want)
+		}
 	}
 }

@@ -1,0 +1,146 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/shellquote"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// errAmbiguousTarget stops a command that could change another server than the user means.
+var errAmbiguousTarget = fmt.Errorf("%w: nothing was changed, because it is unclear which server you mean",
+	cluster.ErrUsage)
+
+// changesServer reports whether a command may change the server that findTarget selects. It lists the others, so that
+// a new command is safe by default.
+func changesServer(cmd *cobra.Command, args []string) bool {
+	name := commandName(cmd)
+	if slices.Contains([]string{"eventual-consistency", "share", "throttle"}, name) {
+		return len(args) > 0 // without an argument, they print the setting
+	}
+	return !slices.Contains([]string{
+		"audit", "aws-config", "backup", "calls", "clock", "clock status", "console", "describe", "diff", "doctor",
+		"env", "events", "explain", "faults", "faults history", "hsm", "identity check", "keyring", "keys", "lag",
+		"lag show", "logs", "loss", "metrics", "metrics alerts", "metrics dashboard", "metrics scrape-config",
+		"profile", "record", "rule", "rule list", "seed from", "status", "sync", "token", "verify",
+		cobra.ShellCompRequestCmd,
+		// These run the cluster in the data directory, whatever the environment names.
+		"up", "serve", "supervise", "front",
+	}, name)
+}
+
+// checkFallback is called before a command uses the server at url, which flag would select, although variables name
+// others that have failed.
+func (a *app) checkFallback(url, flag string, failures []string) error {
+	if a.changes && len(failures) > 0 {
+		return fmt.Errorf("%w\n%s\nFor the server at %s, add %s", errAmbiguousTarget, strings.Join(failures, "\n"), url, flag)
+	}
+	for _, failure := range failures {
+		a.note("using %s instead of %s", url, failure)
+	}
+	return nil
+}
+
+// checkDataDirIsMeant is called before a command uses the cluster in a.data.
+func (a *app) checkDataDirIsMeant(ctx context.Context) error {
+	dir, err := client.CanonicalDir(a.data)
+	if err != nil {
+		return nil // the command reports it
+	}
+	file, err := layout.ReadCluster(dir)
+	if err != nil {
+		return nil // likewise
+	}
+	running := process.CountAlive(dir) > 0
+	if a.changes && !running {
+		if err := a.checkNotCopy(ctx, dir, file); err != nil {
+			return err
+		}
+	}
+
+	switch {
+	case a.namesDataDir():
+		return nil
+	case a.changes && running:
+		return a.checkNoOtherServer(ctx, dir, file)
+	}
+	a.noteOtherServer(ctx, dir, file, running)
+	return nil
+}
+
+// checkNotCopy rejects a stopped copy of a running cluster's directory. It has the same ports, ID and certificates, so
+// the running cluster would obey.
+func (a *app) checkNotCopy(ctx context.Context, dir layout.Dir, file *layout.Cluster) error {
+	other, err := a.connect(ctx, "http://"+file.Addr(file.Port))
+	if err != nil || other.overview.ClusterID != file.ID || other.serves(dir, file) {
+		return nil
+	}
+	return fmt.Errorf("%s is a stopped copy, and another cluster with its ID runs on its ports: "+
+		"stop that one, or select it with %s", a.data, a.flagFor(other))
+}
+
+// checkNoOtherServer returns an error if the environment selects another server than the running cluster in dir.
+func (a *app) checkNoOtherServer(ctx context.Context, dir layout.Dir, file *layout.Cluster) error {
+	for _, source := range a.endpointSources() {
+		if source.variable == "" || hostOf(source.url) == file.Addr(file.Port) { // the gateway may be paused
+			break
+		}
+		other, err := a.connect(ctx, source.url)
+		flag := "--endpoint " + shellquote.Join(source.url)
+		switch {
+		case errors.Is(err, errNoResponse): // probably a paused server
+		case err != nil:
+			continue
+		case other.serves(dir, file):
+			return nil
+		default:
+			flag = a.flagFor(other)
+		}
+		return fmt.Errorf("%w: a cluster runs in %s, but %s names the server at %s\nAdd --data %[2]s or %[5]s",
+			errAmbiguousTarget, a.data, source.variable, source.url, flag)
+	}
+	return nil
+}
+
+// noteOtherServer warns if the default directory takes precedence over another local server that the user probably
+// means: one that a variable names, or one that has taken the cluster's port.
+func (a *app) noteOtherServer(ctx context.Context, dir layout.Dir, file *layout.Cluster, running bool) {
+	source := a.endpointSources()[0]
+	if !isLoopbackURL(source.url) || (source.variable == "" && file.Port != cluster.DefaultPort) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
+	defer cancel()
+	other, err := a.connect(ctx, source.url)
+	if err != nil || other.serves(dir, file) {
+		return
+	}
+
+	a.note("using the cluster in %s; for the server at %s, add %s", a.data, other.remote.URL, a.flagFor(other))
+	if !a.json && !running {
+		a.note("that cluster is stopped, but hides the server until `meridian down --purge` deletes it and its keys")
+	}
+}
+
+// serves reports whether a remote target is the cluster in dir, and not one with a copy of that directory.
+func (t target) serves(dir layout.Dir, file *layout.Cluster) bool {
+	isCopy := t.hasLocalDir() && !sameFile(t.overview.Folder, string(dir))
+	return t.overview.ClusterID == file.ID && !isCopy
+}
+
+// flagFor returns the flag that selects a remote target for the running command.
+func (a *app) flagFor(t target) string {
+	if !worksOverHTTP(a.command) && t.hasLocalDir() {
+		return "--data " + shellquote.Join(t.overview.Folder)
+	}
+	return "--endpoint " + shellquote.Join(t.remote.URL)
+}

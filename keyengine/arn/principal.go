@@ -42,7 +42,10 @@ func validResource(service, resource string) bool {
 	switch service + " " + kind {
 	case "iam root":
 		return resource == "root"
-	case "iam user", "iam role", "sts federated-user":
+	case "iam user", "iam role":
+		lastSlash := strings.LastIndexByte(resource, '/')
+		return lastSlash > 0 && all(resource[:lastSlash], isPath) && all(resource[lastSlash+1:], isPrincipal)
+	case "sts federated-user":
 		return all(name, isPrincipal)
 	case "sts assumed-role":
 		role, session, _ := strings.Cut(name, "/")
@@ -54,3 +57,12 @@ func validResource(service, resource string) bool {
 func isPrincipal(c byte) bool {
 	return isLower(c) || isDigit(c) || ('A' <= c && c <= 'Z') || strings.IndexByte("_+=,.@:/-", c) >= 0
 }
+
+// ValidPath reports whether s is an IAM path: printable ASCII that begins and ends with a slash.
+func ValidPath(s string) bool {
+	const maxBytes = 512
+	betweenSlashes := strings.HasPrefix(s, "/") && strings.HasSuffix(s, "/") && s != "//"
+	return betweenSlashes && len(s) <= maxBytes && all(s, isPath)
+}
+
+func isPath(c byte) bool { return '!' <= c && c <= '~' }

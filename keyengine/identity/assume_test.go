@@ -118,3 +118,67 @@ accounts:
 		t.Errorf("a session over the limit: got %v, want %s", apiErr, PackedPolicyTooLarge)
 	}
 }
+
+func TestValidIAMInputWorks(t *testing.T) {
+	const file = `
+accounts:
+- id: 111122223333
+  policies: [{name: ReadOnlyAccess, document: {Statement: {Effect: Allow, Action: "kms:List*", Resource: "*"}}}]
+  users: [{name: ann, path: /team~a/(b)/, policies: [AdministratorAccess]}]
+  roles:
+  - name: first
+    path: /team~a/
+    trustPolicy: {Statement: {Effect: Allow, Principal: {AWS: "arn:aws:iam::111122223333:user/team~a/(b)/ann"}, Action: "sts:*"}}
+  - name: second
+    trustPolicy: {Statement: {Effect: Allow, Principal: {AWS: 111122223333}, Action: "sts:*"}}
+`
+	const iam = "arn:aws:iam::111122223333:"
+	d, err := Parse([]byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ann, ok := d.Principal("aws", iam+"user/team~a/(b)/ann")
+	if !ok {
+		t.Fatal("the user is not found by its ARN")
+	}
+	in := AssumeRole{
+		RoleARN:     iam + "role/team~a/first",
+		SessionName: "one",
+		PolicyARNs:  []string{"arn:aws:iam::aws:policy/job-function/ReadOnlyAccess"},
+		Tags:        []Tag{{"Team", "red"}},
+		Transitive:  []string{"team"},
+	}
+	s, apiErr := d.AssumeRole(RequestContext{Partition: "aws"}, ann, in)
+	if apiErr != nil {
+		t.Fatal(apiErr)
+	}
+	if got := fmt.Sprint(s.Transitive); got != "[Team]" {
+		t.Errorf("the transitive keys are %s, want the tag's spelling, by which the next session finds its value", got)
+	}
+
+	in.PolicyARNs = []string{"arn:aws:iam::444455556666:policy/ReadOnlyAccess"}
+	if _, apiErr := d.AssumeRole(RequestContext{Partition: "aws"}, ann, in); apiErr == nil {
+		t.Error("a session policy of another account was accepted")
+	}
+}
+
+func TestFederatedWildcardMatchesOnlyWebIdentities(t *testing.T) {
+	d, err := Parse([]byte(`
+accounts:
+- id: "111122223333"
+  users: [{name: ann, policies: [AdministratorAccess]}]
+  roles: [{name: app, trustPolicy: {Statement: {Effect: Allow, Principal: {Federated: "*"}, Action: "sts:*"}}}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := RequestContext{Partition: "aws"}
+	in := AssumeRole{RoleARN: "arn:aws:iam::111122223333:role/app", SessionName: "one"}
+	ann, _ := d.Principal("aws", "arn:aws:iam::111122223333:user/ann")
+	if _, apiErr := d.AssumeRole(m, ann, in); apiErr == nil {
+		t.Error("an IAM user assumed the role")
+	}
+	if _, apiErr := d.AssumeRoleWithWebIdentity(m, &WebToken{Issuer: "a.test"}, in); apiErr != nil {
+		t.Errorf("a web identity cannot assume the role: %v", apiErr)
+	}
+}

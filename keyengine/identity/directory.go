@@ -275,7 +275,7 @@ func (a *account) policy(name string) *policy.Attached {
 	if name == "" {
 		return nil
 	}
-	ownedByAWS := strings.HasPrefix(name, "arn:") && strings.Contains(name, ":iam::aws:policy/")
+	ownedByAWS := isAWSManaged(name)
 	if _, after, ok := strings.Cut(name, ":policy/"); ok && strings.HasPrefix(name, "arn:") {
 		name = withoutPath(after)
 	}
@@ -289,6 +289,10 @@ func (a *account) policy(name string) *policy.Attached {
 		return &policy.Attached{Name: "arn:aws:iam::aws:policy/" + administrator, Document: mustParse(allowAll)}
 	}
 	return nil
+}
+
+func isAWSManaged(policyARN string) bool {
+	return strings.HasPrefix(policyARN, "arn:") && strings.Contains(policyARN, ":iam::aws:policy/")
 }
 
 // Built-in policies.

@@ -113,3 +113,38 @@ func TestChangeShares(t *testing.T) {
 		t.Error("WithShares accepted a YAML list")
 	}
 }
+
+func TestEndShares(t *testing.T) {
+	const account, root, role = "444455556666", "arn:aws:iam::444455556666:root", "arn:aws:iam::444455556666:role/app"
+	for _, tc := range []struct {
+		shared, key, ended string
+		ok                 bool
+	}{
+		{account, key1, root, true},
+		{root, key1, account, true},
+		{role, key1, "", true},
+		{account, key1, role, false},
+		{role, key1, account, false},
+		{account, key2, "", false},
+	} {
+		shares := []Share{{Keys: []string{key1}, Principals: []string{tc.shared}}}
+		left, err := EndShares(shares, []string{tc.key}, strings.Fields(tc.ended))
+		if (err == nil) != tc.ok || len(left) > 0 {
+			t.Errorf("%+v: left %v, with the error %v", tc, left, err)
+		}
+	}
+}
+
+func TestMergeShares(t *testing.T) {
+	with := func(principals string) []Share {
+		return []Share{{Keys: []string{key1}, Principals: strings.Fields(principals)}}
+	}
+	current, was, is := with("kept removed added both"), with("kept removed ended"), with("kept ended new both")
+	var got []string
+	for _, s := range MergeShares(current, was, is) {
+		got = append(got, s.Principals...)
+	}
+	if want := "[kept new both added]"; fmt.Sprint(got) != want {
+		t.Errorf("the key is shared with %v, want %s", got, want)
+	}
+}

@@ -1,6 +1,11 @@
 package identity
 
-import "github.com/meridian-kms/meridian/keyengine/kmsapi"
+import (
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
 
 // check validates the request parameters, using AWS's error messages, and returns a partially
 // filled session.
@@ -32,7 +37,6 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 		Name:        in.SessionName,
 		Policy:      in.Policy,
 		PolicyNames: in.PolicyARNs,
-		Transitive:  in.Transitive,
 		SourceID:    in.SourceID,
 	}
 
@@ -66,10 +70,12 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 		tags[t.Key] = t.Value
 	}
 	for _, key := range in.Transitive {
-		if _, ok := tags[key]; !ok {
+		i := slices.IndexFunc(in.Tags, func(t Tag) bool { return strings.EqualFold(t.Key, key) })
+		if i < 0 {
 			return nil, kmsapi.Errorf(ValidationError,
 				"The specified transitive tag key must be included in the requested tags: %.128s", key)
 		}
+		s.Transitive = append(s.Transitive, in.Tags[i].Key) // spelled as in the tag, by which its value is found
 	}
 	s.Tags = sortedTags(tags)
 	return s, nil

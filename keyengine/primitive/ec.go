@@ -57,10 +57,16 @@ func (c EC) Parse(raw []byte) ([]byte, error) {
 		return nil, ErrMaterial
 	}
 	point, err := c.Public(inner.Scalar)
-	if err != nil || (inner.Public.BitLength != 0 && !bytes.Equal(inner.Public.RightAlign(), point)) {
+	if err != nil || (inner.Public.BitLength != 0 && !encodesPoint(inner.Public.RightAlign(), point)) {
 		return nil, ErrMaterial
 	}
 	return inner.Scalar, nil
+}
+
+// encodesPoint reports whether b is an uncompressed point, or its compressed form (SEC 1, section 2.3.3).
+func encodesPoint(b, point []byte) bool {
+	x, parityOfY := point[1:1+len(point)/2], point[len(point)-1]&1
+	return bytes.Equal(b, point) || bytes.Equal(b, append([]byte{2 | parityOfY}, x...))
 }
 
 // Generate generates a private key from rand.

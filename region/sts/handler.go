@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/identity"
@@ -208,7 +209,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 
 	outcome.Role, outcome.Seconds = &in, in.Seconds
 	now := h.config.Now()
-	session, apiErr := h.config.Sessions.Directory().AssumeRole(h.requestContext(now, outcome.SourceIP), caller, in)
+	session, apiErr := h.config.Sessions.Directory().AssumeRole(h.requestContext(now, outcome), caller, in)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -236,15 +237,18 @@ func packedPolicySize(s *identity.Session, issued sessions.Issued) *int {
 }
 
 // requestContext returns the context in which a trust policy is evaluated.
-func (h *Handler) requestContext(now time.Time, sourceIP string) identity.RequestContext {
+func (h *Handler) requestContext(now time.Time, o *Outcome) identity.RequestContext {
 	c := identity.RequestContext{
 		Partition: h.config.Partition,
 		Region:    h.config.Region,
 		Now:       now.UnixMilli(),
 		Context:   map[string][]string{"aws:SecureTransport": {"true"}},
 	}
-	if sourceIP != "" {
-		c.Context["aws:SourceIp"] = []string{sourceIP}
+	if o.SourceIP != "" {
+		c.Context["aws:SourceIp"] = []string{o.SourceIP}
+	}
+	if o.UserAgent != "" {
+		c.Context["aws:UserAgent"] = []string{strings.ToValidUTF8(o.UserAgent, "\uFFFD")}
 	}
 	return c
 }
@@ -286,7 +290,7 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 		return nil, apiErr
 	}
 	now := h.config.Now()
-	request := h.requestContext(now, outcome.SourceIP)
+	request := h.requestContext(now, outcome)
 	session, apiErr := h.config.Sessions.Directory().GetFederationToken(request, caller, in)
 	if apiErr != nil {
 		return nil, apiErr

@@ -59,7 +59,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 		outcome.Seconds = in.Seconds
 	}
 
-	request := h.requestContext(now, outcome.SourceIP)
+	request := h.requestContext(now, outcome)
 	session, apiErr := h.config.Sessions.Directory().AssumeRoleWithWebIdentity(request, token, in)
 	if apiErr != nil {
 		return nil, apiErr

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,6 +29,8 @@ accounts:
     roles:
       - name: pod
         trustPolicy: {Statement: [{Effect: Allow, Principal: {Federated: "arn:aws:iam::000000000000:oidc-provider/a.test"}, Action: "sts:*"}]}
+      - name: picky
+        trustPolicy: {Statement: {Effect: Allow, Principal: {Federated: "*"}, Action: "sts:*", Condition: {StringLike: {"aws:UserAgent": "good*"}}}}
 `
 	path := filepath.Join(t.TempDir(), "identity.yaml")
 	if err := os.WriteFile(path, fmt.Appendf(nil, file, development), 0o600); err != nil {
@@ -88,6 +91,21 @@ func TestSessionNameClaim(t *testing.T) {
 			"&WebIdentityToken=e30."+base64.RawURLEncoding.EncodeToString([]byte(claims))+".c2ln")
 		if !strings.Contains(w.Body.String(), tt.want) {
 			t.Errorf("claim %s, parameter %q: response %s lacks %q", tt.claim, tt.parameter, w.Body, tt.want)
+		}
+	}
+}
+
+func TestTrustPolicySeesUserAgent(t *testing.T) {
+	h := mirroredHandler(t, true)
+	claims := base64.RawURLEncoding.EncodeToString([]byte(`{"iss":"https://a.test","sub":"b","aud":"c","exp":2000}`))
+	query := "/?Action=AssumeRoleWithWebIdentity" + v + "&RoleSessionName=s1&RoleArn=arn:aws:iam::000000000000:role/picky" +
+		"&WebIdentityToken=e30." + claims + ".c2ln"
+	for agent, want := range map[string]int{"good/1": http.StatusOK, "bad/1": http.StatusForbidden} {
+		r, w := httptest.NewRequest(http.MethodGet, query, nil), httptest.NewRecorder()
+		r.Header.Set("User-Agent", agent)
+		h.ServeHTTP(w, r)
+		if w.Code != want {
+			t.Errorf("%s: got %d %s, want %d", agent, w.Code, w.Body, want)
 		}
 	}
 }

@@ -83,3 +83,24 @@ func encode(t *testing.T, v any) []byte {
 	}
 	return der
 }
+
+func TestImportWithCompressedPoint(t *testing.T) {
+	const x = "79be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798" // of the base point, whose y is even
+	for prefix, valid := range map[string]bool{"02": true, "03": false} {
+		point := unhex(t, prefix+x)
+		type algorithm struct{ Algorithm, Curve asn1.ObjectIdentifier }
+		inner := encode(t, struct {
+			Version int
+			Scalar  []byte
+			Public  asn1.BitString `asn1:"explicit,tag:1"`
+		}{1, append(make([]byte, 31), 1), asn1.BitString{Bytes: point, BitLength: 8 * len(point)}})
+		der := encode(t, struct {
+			Version   int
+			Algorithm algorithm
+			Key       []byte
+		}{0, algorithm{asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}, asn1.ObjectIdentifier{1, 3, 132, 0, 10}}, inner})
+		if _, err := (secp256k1.Provider{}).Import(der); (err == nil) != valid {
+			t.Errorf("Import with the prefix %s returned %v, want valid = %t", prefix, err, valid)
+		}
+	}
+}

@@ -422,8 +422,8 @@ func TestExplainReportsNearMisses(t *testing.T) {
 	}
 }
 
-// TestManagedKeyAccess checks that an AWS managed key is usable by its own account's principals
-// only.
+// TestManagedKeyAccess checks that an AWS managed key is usable only through its service, by its own
+// account's principals.
 func TestManagedKeyAccess(t *testing.T) {
 	w := newFixture("us-east-1")
 	s := w.byRegion["us-east-1"]
@@ -432,10 +432,19 @@ func TestManagedKeyAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	user := w.caller(t, policy.User, "user/u", account, nil)
+	for _, via := range []string{"", "ssm"} {
+		user.Asker.ViaService = via
+		err := w.try(t, s, user, "Encrypt", `{"KeyId":"alias/aws/s3","Plaintext":"eA=="}`)
+		if codeOf(err) != kmsapi.AccessDeniedException {
+			t.Errorf("through the service %q: %v, want a denial", via, err)
+		}
+	}
+	user.Asker.ViaService = "s3"
 	if err := w.try(t, s, user, "Encrypt", `{"KeyId":"alias/aws/s3","Plaintext":"eA=="}`); err != nil {
 		t.Errorf("of its account: %v", err)
 	}
 	outsider := w.caller(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
+	outsider.Asker.ViaService = "s3"
 	if err := w.try(t, s, outsider, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","Plaintext":"eA=="}`); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Errorf("of another account: %v", err)
 	}

@@ -164,6 +164,7 @@ func TestManagedKeyPolicies(t *testing.T) {
 	} {
 		w := newFixture("us-east-1")
 		at := w.byRegion["us-east-1"]
+		at.place.DropIn = true // a request counts as made through the key's service
 		if _, err := w.makeManaged(at, "alias/aws/"+c.service); err != nil {
 			t.Fatal(err)
 		}

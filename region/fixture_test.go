@@ -149,8 +149,9 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
 			RegionTime: regionTime,
 			Logger:     in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
-			Choosable: in.choosable, Opening: in.opening,
+			Opening: in.opening,
 		}
+		config.Place.DropIn = in.choosable
 		if in.configure != nil {
 			in.configure(i, &config)
 		}

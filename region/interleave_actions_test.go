@@ -42,6 +42,7 @@ type keyKind struct {
 	// interrupt lists parts of the names of the requests to interrupt. If it is empty, all are.
 	interrupt string
 	iam       bool // whether IAM users send the requests too
+	chosenID  bool // whether requests also name a key by a chosen ID, which writes give to either kind of key
 
 	createStore fields // for CreateCustomKeyStore, if the key is in a custom key store
 	newLogin    fields // for UpdateCustomKeyStore
@@ -53,7 +54,7 @@ const (
 )
 
 var keyKinds = []keyKind{
-	{name: "symmetric", iam: true},
+	{name: "symmetric", iam: true, chosenID: true},
 	{
 		name:      "signing",
 		create:    fields{"KeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY"},
@@ -138,7 +139,7 @@ var histories = []string{
 	"UpdatePrimaryRegion", "TakePrimary", "DisableInPeer Sync",
 	"DeleteImportedKeyMaterial", "ImportNew", "ImportNew Deny",
 	"DisconnectCustomKeyStore", "Disconnect", "Disconnect ConnectCustomKeyStore", "DeleteKey Disconnect",
-	"Disconnect InactiveCluster",
+	"Disconnect InactiveCluster", "ChooseID",
 }
 
 const (
@@ -215,6 +216,11 @@ var commonFields = fields{
 	"WrappingAlgorithm":      "RSAES_OAEP_SHA_256",
 	"WrappingKeySpec":        "RSA_2048",
 }
+
+const chosenID = "chosen"
+
+// chooseID makes a CreateKey request choose chosenID.
+var chooseID = fields{"Tags": []fields{{"TagKey": customkey.LocalStackIDTag, "TagValue": chosenID}}}
 
 // An action is a client's request, or a Region's background work.
 type action struct {
@@ -451,6 +457,11 @@ func (c *catalog) addWrites(key, other *kmsapi.KeyMetadata) {
 	c.addWrite(c.importRequest(variant{name: "ImportKeyMaterial"}, 1))
 	c.addWrite(c.importRequest(variant{name: "ImportNew", fields: fields{"ImportType": "NEW_KEY_MATERIAL"}}, 2))
 
+	if c.kind.chosenID {
+		add("ChooseID", "CreateKey", localRegion, chooseID)
+		add("ChooseMultiRegionID", "CreateKey", localRegion, chooseID.with(fields{"MultiRegion": true}))
+	}
+
 	c.addWrite(tick(localRegion))
 	c.addWrite(advanceClock("Month", 31))
 	c.addWrite(advanceClock("Year", 366))
@@ -505,6 +516,11 @@ func (c *catalog) variants(op *kmsapi.Operation) []variant {
 	if c.kind.iam {
 		variants = append(variants, variant{name: "IAM user", caller: trustedUser})
 	}
+	_, hasKeyID := kmsapi.Text(op.New(), "KeyId")
+	_, hasTarget := kmsapi.Text(op.New(), "TargetKeyId")
+	if c.kind.chosenID && (hasKeyID || hasTarget) {
+		variants = append(variants, variant{name: "by chosen ID", fields: fields{"KeyId": chosenID, "TargetKeyId": chosenID}})
+	}
 
 	switch op.Name {
 	case "Encrypt", "Decrypt":
@@ -519,10 +535,7 @@ func (c *catalog) variants(op *kmsapi.Operation) []variant {
 				variant{name: "alias, barred IAM user", caller: barredUser, fields: byAlias})
 		}
 	case "CreateKey":
-		if c.kind.createStore == nil {
-			tags := []fields{{"TagKey": customkey.LocalStackIDTag, "TagValue": "chosen"}}
-			variants = append(variants, variant{name: "chosen ID", fields: fields{"Tags": tags}})
-		}
+		variants = append(variants, variant{name: "chosen ID", fields: chooseID})
 	case "ReplicateKey":
 		third := fields{"ReplicaRegion": interleavedRegions[absentRegion]}
 		variants = append(variants, variant{name: "third Region", fields: third})

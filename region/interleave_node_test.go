@@ -42,7 +42,7 @@ const (
 var interleavedRegions = []string{"us-east-1", "eu-west-1", "ap-south-1"}
 
 func placeOf(index int) keyengine.Place {
-	return keyengine.Place{Partition: "aws", Region: interleavedRegions[index]}
+	return keyengine.Place{Partition: "aws", Region: interleavedRegions[index], DropIn: true}
 }
 
 // A checkpoint is an immutable state of two single-node Regions. Time passes only with log records, and random values
@@ -252,7 +252,6 @@ func newExecution(state *checkpoint, index int, ring *keyring.Ring) *execution {
 		Wall:        e.wall,
 		Directory:   func() *identity.Directory { return state.directory },
 		Able:        newestLevel,
-		Choosable:   true,
 		Replication: state.settings,
 		NewRelay: func(inbox replication.Region) region.Relay {
 			e.inbox = inbox

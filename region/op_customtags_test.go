@@ -8,22 +8,66 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/memlog"
+	"github.com/meridian-kms/meridian/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/lease"
 )
 
+func newDropInFixture(t *testing.T) *fixture {
+	logger := slog.New(slog.DiscardHandler)
+	return newFixtureWith(t, fixtureConfig{place: place, regions: []string{place.Region}, logger: logger, choosable: true})
+}
+
+func TestChosenIDNamesOneKey(t *testing.T) {
+	for _, id := range []string{"orders", "1234abcd-12ab-34cd-56ef-1234567890ab", "mrk-1234abcd12ab34cd56ef1234567890ab"} {
+		for _, multi := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				fx := newDropInFixture(t)
+				fx.lead(0)
+				tags := []map[string]string{{"TagKey": "_custom_id_", "TagValue": id}}
+				var created kmsapi.CreateKeyResponse
+				fx.do(0, "CreateKey", input("Tags", tags, "MultiRegion", multi), &created)
+				fx.wantError(kmsapi.AlreadyExistsException, "CreateKey", input("Tags", tags, "MultiRegion", multi))
+				fx.wantError(kmsapi.AlreadyExistsException, "CreateKey", input("Tags", tags, "MultiRegion", !multi))
+
+				var described kmsapi.DescribeKeyResponse
+				fx.do(0, "DescribeKey", input("KeyId", id), &described)
+				if got, want := *described.KeyMetadata.Arn, *created.KeyMetadata.Arn; got != want {
+					t.Errorf("%s names %s, want %s", id, got, want)
+				}
+
+				// The token must name the stored key.
+				const root = "arn:aws:iam::000000000000:root"
+				var grant kmsapi.CreateGrantResponse
+				fx.do(0, "CreateGrant", input("KeyId", id, "GranteePrincipal", root, "Operations", []string{"Decrypt"}), &grant)
+				fx.do(0, "RetireGrant", input("GrantToken", *grant.GrantToken), nil)
+			})
+		}
+	}
+}
+
+// An earlier release could give one chosen ID to both kinds of key.
+func TestAmbiguousChosenIDIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newDropInFixture(t)
+		fx.lead(0)
+		for _, multi := range []bool{false, true} {
+			tags := []map[string]string{{"TagKey": "_custom_id_", "TagValue": customkey.ID("orders", multi)}}
+			fx.do(0, "CreateKey", input("Tags", tags, "MultiRegion", multi), nil)
+		}
+		fx.wantError(kmsapi.NotFoundException, "ScheduleKeyDeletion", input("KeyId", "orders"))
+		fx.do(0, "DescribeKey", input("KeyId", customkey.ID("orders", false)), nil)
+		fx.do(0, "DescribeKey", input("KeyId", customkey.ID("orders", true)), nil)
+	})
+}
+
 // A leader that is re-elected during CreateKey serves the same request again, and must see its tags again.
 func TestCustomKeyIDSurvivesReelection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const id = "1234abcd-12ab-34cd-56ef-1234567890ab"
-		fx := newFixtureWith(t, fixtureConfig{
-			place:     place,
-			regions:   []string{place.Region},
-			logger:    slog.New(slog.DiscardHandler),
-			choosable: true,
-		})
+		fx := newDropInFixture(t)
 		fx.lead(0)
 		synctest.Wait()
 		fx.group.Next(memlog.NewTerm)
@@ -45,12 +89,7 @@ func TestFlociTagChoosesKeyID(t *testing.T) {
 		`{"TagKey":"floci:override-id","TagValue":"` + id + `"}`, localStack + "," + overridden, overridden + "," + localStack,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			fx := newFixtureWith(t, fixtureConfig{
-				place:     place,
-				regions:   []string{place.Region},
-				logger:    slog.New(slog.DiscardHandler),
-				choosable: true,
-			})
+			fx := newDropInFixture(t)
 			fx.lead(0)
 			synctest.Wait()
 			fx.do(0, "CreateKey", `{"Tags":[`+tags+`]}`, new(kmsapi.CreateKeyResponse))
@@ -70,7 +109,7 @@ func TestLaggingFollowerFindsChosenID(t *testing.T) {
 		t.Run(id, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const follower = 2
-				fx := newLeasedFixture(t, func(c *region.Config) { c.Choosable = true })
+				fx := newLeasedFixture(t, func(c *region.Config) { c.Place.DropIn = true })
 				fx.group.Hold(follower)
 				fx.do(0, "CreateKey", `{"MultiRegion":true,"Tags":[{"TagKey":"_custom_id_","TagValue":"`+id+`"}]}`, nil)
 

@@ -42,7 +42,7 @@ func TestManagedAliasCreatesOneKey(t *testing.T) {
 
 // Cryptographic operations also create AWS managed keys on first use.
 func TestCryptographyCreatesManagedKeys(t *testing.T) {
-	fx := newFixture(t)
+	fx := newDropInFixture(t)
 	fx.lead(0)
 	key := fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)
 	fx.syncNodes()
@@ -74,7 +74,7 @@ func TestCryptographyCreatesManagedKeys(t *testing.T) {
 // retryable error.
 func TestManagedAliasWithoutLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // virtual time skips the leader timeout
-		fx := newFixture(t)
+		fx := newDropInFixture(t)
 		fx.lead(0)
 		fx.do(1, "DescribeKey", `{"KeyId":"alias/aws/s3"}`, nil)
 		fx.syncNodes()

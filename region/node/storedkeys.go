@@ -126,7 +126,7 @@ func readStoredKey(view *keyengine.View, f keyengine.Facts, ref keyengine.Ref) (
 	if err != nil {
 		return storedkey.Key{}, err
 	}
-	grants, err := listStoredGrants(view, f, id)
+	grants, err := listGrants(view, f, id, maxStoredItems)
 	if err != nil {
 		return storedkey.Key{}, err
 	}
@@ -157,8 +157,8 @@ func readStoredKey(view *keyengine.View, f keyengine.Facts, ref keyengine.Ref) (
 	return key, err
 }
 
-// listStoredGrants joins the first pages of a key's grants.
-func listStoredGrants(view *keyengine.View, f keyengine.Facts, id *string) (*kmsapi.ListGrantsResponse, error) {
+// listGrants joins the pages of a key's grants until it has limit grants.
+func listGrants(view *keyengine.View, f keyengine.Facts, id *string, limit int) (*kmsapi.ListGrantsResponse, error) {
 	var earlier []kmsapi.GrantListEntry
 	in := &kmsapi.ListGrantsRequest{KeyId: id}
 	for {
@@ -167,7 +167,7 @@ func listStoredGrants(view *keyengine.View, f keyengine.Facts, id *string) (*kms
 			return nil, err
 		}
 		page.Grants = append(earlier, page.Grants...)
-		if page.NextMarker == nil || len(page.Grants) >= maxStoredItems {
+		if page.NextMarker == nil || len(page.Grants) >= limit {
 			return page, nil
 		}
 		earlier = page.Grants

@@ -56,7 +56,7 @@ func symmetricCryptography(t *testing.T, fx *fixture) {
 
 	managed := describe(t, c, new("alias/aws/s3"))
 	equal(t, "an AWS managed key's KeyManager", managed.KeyManager, types.KeyManagerTypeAws)
-	must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{KeyId: new("alias/aws/s3"), Plaintext: []byte("x")}))
+	fails(t, c, "Encrypt", "AccessDenied", &kms.EncryptInput{KeyId: new("alias/aws/s3"), Plaintext: []byte("x")})
 	fx.cluster.Eventually("the last use is known", func() bool {
 		u, err := c.GetKeyLastUsage(ctx, &kms.GetKeyLastUsageInput{KeyId: two.KeyId})
 		return err == nil && u.KeyLastUsage.Operation == types.KeyLastUsageTrackingOperationDecrypt && u.KeyLastUsage.Timestamp != nil &&

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
@@ -14,6 +15,24 @@ import (
 type Identity struct {
 	Path string // source file
 	Text []byte
+	// KeepShares keeps what [Cluster.ChangeShares] has changed. Otherwise the file's shares replace all.
+	KeepShares bool
+}
+
+// IdentitySource returns the path of the user's identity file.
+func (c *Cluster) IdentitySource() (string, error) {
+	path := c.snapshot().Identity
+	if path == "" {
+		return "", fmt.Errorf("%w: the cluster has no identity file of yours yet: pass one as FILE", ErrUsage)
+	}
+	// A restore records the cluster's own copy as the source, and so did `share` in 1.10.0. The directory may have
+	// been copied since.
+	dir := layout.Dir(filepath.Dir(path))
+	if _, err := os.Stat(dir.ClusterFile()); err == nil && path == dir.IdentityFile() {
+		return "", fmt.Errorf("%w: the cluster knows only its own copy of the identity file: pass yours as FILE. "+
+			"That replaces the shares, which `meridian share` lists", ErrUsage)
+	}
+	return path, nil
 }
 
 // changeIdentity copies an identity file into the data directory and records its source path.
@@ -22,7 +41,19 @@ func (c *Cluster) changeIdentity(f *Identity) error {
 	if f == nil {
 		return nil
 	}
-	return c.update(func(file *layout.Cluster) error { return f.apply(c.Dir, file) })
+	return c.update(func(file *layout.Cluster) error {
+		if !f.KeepShares {
+			if c.hasEditedShares() {
+				c.Note("the shares in %s replace those of `meridian share`", f.Path)
+			}
+			return f.apply(c.Dir, file)
+		}
+		if err := c.applyKeepingShares(f, file); err != nil {
+			return fmt.Errorf("cannot keep the shares: %w\nEnd them with `meridian share --end`, or pass FILE to "+
+				"replace them all", err)
+		}
+		return nil
+	})
 }
 
 // apply writes the identity file with mode 0600, because it contains secrets, and records its
@@ -31,7 +62,10 @@ func (f *Identity) apply(d layout.Dir, file *layout.Cluster) (err error) {
 	if file.Identity, err = filepath.Abs(f.Path); err != nil {
 		return err
 	}
-	return layout.WriteText(d.IdentityFile(), f.Text, 0o600)
+	if err := layout.WriteText(d.IdentityFile(), f.Text, 0o600); err != nil {
+		return err
+	}
+	return writeText(d.SourceShares(), nil)
 }
 
 // NodeIdentity reports which identity file a node has loaded.

@@ -157,7 +157,7 @@ func (c *Cluster) revertFile(ctx context.Context, u *undo, name string) error {
 		return c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = before.Lag })
 	case !existed:
 		return writeText(path, nil)
-	case path == c.Dir.IdentityFile(), name == "owner.json":
+	case path == c.Dir.IdentityFile(), path == c.Dir.SourceShares(), name == "owner.json":
 		return layout.WriteText(path, text, 0o600)
 	}
 	return layout.WriteText(path, text, 0o644)

@@ -108,8 +108,8 @@ func TestRestoreKeepsShares(t *testing.T) {
 		}})
 		key, err := c.KMS(east).Describe(c.KMS(east).Make(false))
 		must(t, err)
-		must(t, second(c.ChangeShares(t.Context(), func([]identity.Share) []identity.Share {
-			return []identity.Share{{Keys: []string{*key.Arn}, Principals: []string{"444455556666"}}}
+		must(t, second(c.ChangeShares(t.Context(), func([]identity.Share) ([]identity.Share, error) {
+			return []identity.Share{{Keys: []string{*key.Arn}, Principals: []string{"444455556666"}}}, nil
 		})))
 		want, err := c.Shares()
 		must(t, err)

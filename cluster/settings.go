@@ -121,7 +121,7 @@ type Decisions struct {
 	Authorization string // "enforce", or "soft" to log denials without enforcing them
 	Explain       *bool  // let clients request explanations of authorization decisions
 	DropIn        *bool  // accept any access key, and let tags set key IDs and material
-	DropInAccount string // with DropIn, the account of unknown access keys; applies only to a new cluster
+	DropInAccount string // the account of the access key "test" and of unknown ones; only for a new cluster
 	DropInHost    string // with DropIn, one more host name that clients may use
 	GrantDelay    string // grant propagation delay in Region time, or GrantDelayLag
 }

@@ -22,6 +22,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 // shutdownHookTimeout limits the run time of the shutdown scripts in drop-in
@@ -42,6 +44,9 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	emulator := a.emulatorSettings(o)
 	o.emulator = emulator
 	flags := cmd.Flags()
+	if err := a.checkEmulatorEnv(cmd, o); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
 	if !flags.Changed("listen") && !flags.Changed("port") {
 		o.Door.ExtraPort = emulator.ExtraPort // a second port for the gateway
 	}
@@ -65,6 +70,20 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 			"it is unsupported or overridden, or its value is unusable (see docs/drop-in.md)", name)
 	}
 	return nil
+}
+
+// checkEmulatorEnv rejects an account or a seed file in the environment that the server cannot use.
+func (a *app) checkEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
+	var stored string
+	if dir := a.serveDataDir(cmd, o); dir != "" {
+		if file, err := layout.ReadCluster(layout.Dir(dir)); err == nil { // the start reports a damaged file
+			stored = cmp.Or(file.DropInAccount, sigv4.DevelopmentAccount)
+		}
+	}
+	if err := dropin.CheckAccount(a.env, stored); err != nil || cmd.Flags().Changed("seed-file") {
+		return err
+	}
+	return dropin.CheckSeedFile(a.env)
 }
 
 // emulatorSettings reads the other emulators' environment variables.
@@ -163,7 +182,8 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 	if slices.Contains(config.Names(), o.emulator.Region) {
 		region = o.emulator.Region
 	}
-	if account := o.emulator.Account; account != "" && account != config.DropInAccount {
+	stored := cmp.Or(config.DropInAccount, sigv4.DevelopmentAccount)
+	if account := o.emulator.Account; account != "" && account != stored {
 		a.note("ignoring the account %s from the environment: the data directory was created with another one", account)
 	}
 	if err := a.printDropInEndpoint(c, endpoint, region); err != nil {

@@ -34,7 +34,7 @@ statements and grants that almost match.
 REQUEST is a request's number in "meridian calls", or its request ID. The default is the latest
 denial or rejected policy, in --region if that is set. A request is evaluated with the key's policy
 and grants of that time, and a rejected key policy as with --policy. For another failure, explain
-shows the error's message and any fault rule behind it.
+shows the error's message, any fault rule behind it, and which Region has a missing key or alias.
 
 --principal and --action evaluate a request that was never sent.
 --principal is the ARN of an account root, user, role or role session, a unique ID, or a service

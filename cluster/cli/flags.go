@@ -35,6 +35,30 @@ func acceptDaysInDurations(cmd *cobra.Command) {
 	})
 }
 
+// listFlag is one of pflag's comma-separated lists, which drop an empty value if the flag is repeated.
+type listFlag struct {
+	pflag.Value
+	pflag.SliceValue
+}
+
+// Set implements pflag.Value. It keeps an empty value as an empty item.
+func (f listFlag) Set(text string) error {
+	return f.Value.Set(cmp.Or(text, `""`))
+}
+
+// keepEmptyItems makes every comma-separated list of cmd a listFlag, so that applyGlobalFlags sees each empty value.
+func keepEmptyItems(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() != "stringSlice" {
+			return
+		}
+		f.Value = listFlag{f.Value, f.Value.(pflag.SliceValue)}
+		if f.DefValue == "[]" { // pflag hides this default only for its own type
+			f.DefValue = ""
+		}
+	})
+}
+
 // flagSynonyms lists pairs of names that users cannot be expected to tell apart, such as --region
 // for a filter and --regions for the Regions to create.
 func flagSynonyms() [][2]string {

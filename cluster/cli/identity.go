@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -62,25 +61,26 @@ func (a *app) identityReload() *cobra.Command {
 		Use:   "reload [FILE]",
 		Short: "Load an identity file into the running nodes",
 		Long: `Loads an identity file into every running node and copies it to the data directory. Without
-FILE, rereads the most recently used file. An invalid file changes nothing.
+FILE, rereads the most recently used file, and keeps what "meridian share" has changed. With FILE,
+that file's shares replace all others. An invalid file changes nothing.
 
 Nodes also reload identity.yaml in the data directory within a second of any change.`,
 		Example: `  meridian identity reload
   meridian identity reload identity.yaml`,
 		Args: between(0, 1),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			path := c.File.Identity
+			path, err := c.IdentitySource()
 			if len(args) > 0 {
-				path = args[0]
+				path, err = args[0], nil
 			}
-			if path == "" {
-				return fmt.Errorf("%w: the cluster has no identity file yet: pass one as FILE", cluster.ErrUsage)
+			if err != nil {
+				return err
 			}
 			_, text, err := a.parseIdentity(path)
 			if err != nil {
 				return err
 			}
-			results, err := c.ReloadIdentity(ctx, &cluster.Identity{Path: path, Text: text})
+			results, err := c.ReloadIdentity(ctx, &cluster.Identity{Path: path, Text: text, KeepShares: len(args) == 0})
 			if results == nil && err != nil {
 				return err
 			}

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,9 +31,10 @@ KEY is an ARN, or a key ID or alias, which selects the key in every Region that 
 is an account ID or the ARN of a user or role. Without --allow, the share uses AWS's default
 permission for keys: encrypt, decrypt, generate data keys, describe the key and list its grants.
 Sharing again with the same principal replaces its permissions.
+--end fails if there is no such share.
 
 Shares are stored in the identity file in the data directory, so ` + "`meridian identity reload FILE`" + `
-overwrites them.`,
+and --identity overwrite them. A reload without FILE keeps them.`,
 		Example: `  meridian share alias/orders --with 444455556666
   meridian share mrk-1234abcd12ab34cd56ef1234567890ab --with arn:aws:iam::444455556666:role/auditor --allow kms:Verify,kms:GetPublicKey
   meridian share alias/orders --end
@@ -50,16 +52,20 @@ overwrites them.`,
 				return fmt.Errorf("%w: specify --with ACCOUNT to share the key, or --end to stop sharing it",
 					cluster.ErrUsage)
 			}
-			keys, err := keyARNs(ctx, c.Client(), args[0], regions)
+			if unshare && len(actions) > 0 {
+				return fmt.Errorf("%w: --end ends all of a principal's permissions: "+
+					"to narrow them, share the key again with --allow", cluster.ErrUsage)
+			}
+			keys, err := keyARNs(ctx, c.Client(), args[0], regions, unshare)
 			if err != nil {
 				return err
 			}
-			_, err = c.ChangeShares(ctx, func(shares []identity.Share) []identity.Share {
-				rest := identity.RemoveFromShares(shares, keys, principals)
+			_, err = c.ChangeShares(ctx, func(shares []identity.Share) ([]identity.Share, error) {
 				if unshare {
-					return rest
+					return identity.EndShares(shares, keys, principals)
 				}
-				return append(rest, identity.Share{Keys: keys, Principals: principals, Actions: actions})
+				rest := identity.RemoveFromShares(shares, keys, principals)
+				return append(rest, identity.Share{Keys: keys, Principals: principals, Actions: actions}), nil
 			})
 			if err != nil {
 				return err
@@ -76,16 +82,23 @@ overwrites them.`,
 	return cmd
 }
 
-// keyARNs resolves a key ID, alias or ARN to the key's ARN in each Region that has the key.
-func keyARNs(ctx context.Context, c *client.Client, text string, regions []string) (keys []string, err error) {
-	if name, err := arn.ParseKey(text); err == nil {
-		return []string{name.String()}, nil
+// keyARNs resolves a key ID, alias or ARN to the key's ARN in each Region that has the key. A share outlives its key,
+// so for one that is ending, the key need not exist any more.
+func keyARNs(
+	ctx context.Context, c *client.Client, text string, regions []string, ending bool,
+) (keys []string, err error) {
+	name, _ := arn.Parse(text) // FindKey reports a malformed one
+	if name.Form.IsARN() && slices.ContainsFunc(regions, func(r string) bool { return r != name.Region }) {
+		return nil, fmt.Errorf("%w: the ARN is in %s: omit --region, or use the key ID", cluster.ErrUsage, name.Region)
+	}
+	if name.Form == arn.KeyARN && ending {
+		return []string{text}, nil
 	}
 	key, err := c.FindKey(ctx, text, regions)
 	if err != nil {
 		return nil, err
 	}
-	if key.Region != "" { // text is an alias that was found in only this Region, so leave out the others
+	if key.Region != "" { // text is an ARN, or an alias that was found in only this Region
 		regions = []string{key.Region}
 	}
 	now := control.Point{}
@@ -98,7 +111,7 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 			cluster.ErrUnknown, strings.Join(unreachable, ", "))
 	}
 	for _, s := range states {
-		if s.Own != nil && s.Own.State != "Deleted" { // Own is the Region's own primary or replica, if it has one
+		if s.Own != nil && (ending || s.Own.State != "Deleted") { // Own is the Region's own primary or replica
 			name := arn.Key{
 				Partition: arn.PartitionOf(s.Region),
 				Region:    s.Region,

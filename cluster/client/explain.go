@@ -1,11 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -25,6 +28,12 @@ func (c *Client) Explain(ctx context.Context, region string, q control.Question)
 	rejection, ok := errors.AsType[*control.ResponseError](err)
 	if ok && rejection.Status == http.StatusServiceUnavailable {
 		return reasons, errkind.Conflict.Errorf("%w", err) // the node cannot reach a leader
+	}
+	if ok && q.Key != "" {
+		who, _ := arn.ParsePrincipal(q.Principal)
+		if hint := c.FoundElsewhere(ctx, region, cmp.Or(who.Account, defaultAccount), q.Key); hint != "" {
+			return reasons, fmt.Errorf("%w\n%s", asUsageError(err), hint)
+		}
 	}
 	return reasons, asUsageError(err)
 }

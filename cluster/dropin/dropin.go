@@ -58,8 +58,7 @@ func FromEnvironment(env func(string) string) (s Settings) {
 	if firstSet(env, "KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
 		s.SeedFile = seedFile // local-kms's default path
 	}
-	s.Account = s.firstValid(env, arn.ValidAccount,
-		"KMS_ACCOUNT_ID", "ACCOUNT_ID", "FLOCI_DEFAULT_ACCOUNT_ID", "MINISTACK_ACCOUNT_ID")
+	s.Account = s.firstValid(env, arn.ValidAccount, accountVariables()...)
 	// local-kms's variables set the Region of both seed file keys and clients. The others affect only clients.
 	s.SeedRegion = s.firstValid(env, arn.ValidRegion, "KMS_REGION", "REGION")
 	clientRegion := s.firstValid(env, arn.ValidRegion,
@@ -190,7 +189,7 @@ func firstSet(env func(string) string, names ...string) string {
 }
 
 // firstValid is like firstSet, but skips the values that valid rejects and adds their variables to s.Ignored.
-// The other emulators tolerate such values, so they are not errors.
+// [CheckAccount] and [CheckSeedFile] say which of those are errors.
 func (s *Settings) firstValid(env func(string) string, valid func(string) bool, names ...string) string {
 	for _, name := range names {
 		v := env(name)

@@ -197,12 +197,34 @@ func (e Endpoint) AvailableRegions(ctx context.Context, names []string, limit in
 	return available, err
 }
 
-// ProbeRegions is like [Endpoint.AvailableRegions], and also returns the last response of each Region that responded
-// only with server errors or throttling. Unlike a Region that rejects the request, such a Region may have keys.
+// ClusterRegions returns the Regions that a Meridian server runs, or nil if the endpoint is another kind of server.
+func (e Endpoint) ClusterRegions(ctx context.Context) (names []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(e.URL, "/")+"/_meridian/", nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := cmp.Or(e.HTTP, &noRedirectClient).Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	var overview struct{ Regions []struct{ Region string } }
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(&overview) // others respond with anything
+	for _, region := range overview.Regions {
+		names = append(names, region.Region)
+	}
+	return names, e.CheckRegions(names)
+}
+
+// ProbeRegions is like [Endpoint.AvailableRegions], and also returns the last response of each Region that failed and
+// may have keys: one of names, or a default Region that responded only with server errors or throttling.
 func (e Endpoint) ProbeRegions(
 	ctx context.Context, names []string, limit int,
 ) (available []string, failing []*APIError, err error) {
-	if len(names) == 0 {
+	guessed := len(names) == 0
+	if guessed {
 		names = e.defaultRegions()
 	}
 	for _, name := range names {
@@ -212,7 +234,7 @@ func (e Endpoint) ProbeRegions(
 			return nil, nil, failed
 		case a.Code != "":
 			err = fmt.Errorf("ListKeys failed in %s: %s", name, a)
-			if transient(a, nil) {
+			if !guessed || transient(a, nil) {
 				failing = append(failing, &APIError{"ListKeys", name, a})
 			}
 		case !lists:

@@ -196,7 +196,8 @@ func TestFrontDoorRoutes(t *testing.T) {
 		name, scope, host, want string
 	}{
 		{"by the signature", "eu-west-1", "", "eu-west-1/1:"},
-		{"signature takes precedence over host", "eu-west-1", "kms.us-east-1.localhost", "eu-west-1/1:"},
+		{"by both", "eu-west-1", "kms.eu-west-1.localhost", "eu-west-1/1:"},
+		{"host without a Region", "eu-west-1", "kms.my-apps-1.svc", "eu-west-1/1:"},
 		{"by the host", "", "kms.eu-west-1.localhost:4566", "eu-west-1/1:"},
 		{"another Region", "us-east-1", "", "us-east-1/"},
 	} {
@@ -222,6 +223,22 @@ func TestFrontDoorRoutes(t *testing.T) {
 	d = newTestDoor(t, "")
 	resp, body := send(t, d.signed(t, "mars-1", "ListKeys"))
 	wantAPIError(t, resp, body, 400, "InvalidSignatureException", "us-east-1, eu-west-1")
+}
+
+func TestSignatureMustBeForTheRegionOfTheHost(t *testing.T) {
+	d := newTestDoor(t, "")
+	for _, host := range []string{"kms.us-east-1.localhost", "KMS-FIPS.US-EAST-1.localhost:4566", "kms.eu-north-1.localhost"} {
+		r := d.signed(t, "eu-west-1", "ListKeys")
+		r.Host = host
+		resp, body := send(t, r)
+		wantAPIError(t, resp, body, 400, "InvalidSignatureException", "the host name is for")
+	}
+
+	dropIn := Door{file: &layout.Cluster{DropIn: true}}
+	x := &exchange{r: &http.Request{Host: "kms.us-east-1.localhost"}, signedRegion: "eu-west-1"}
+	if dropIn.isSignedForOtherHost(x) {
+		t.Error("drop-in mode rejects a client that has one URL for all Regions")
+	}
 }
 
 func TestUnsignedRequestIsRejected(t *testing.T) {

@@ -75,14 +75,15 @@ func (d *Door) Reload(ctx context.Context) error {
 // is signed for, and the target of ReplicateKey. port is the Region of the request's port, if any.
 func (d *Door) missingRegions(x *exchange, port string) []string {
 	signed := x.signedRegion
-	if signed == "" && d.unsignedRegion != "" && x.Operation == "ReplicateKey" {
+	if signed == "" && d.unsignedRegion != "" && x.op != nil {
 		// An unsigned request counts as signed for the Region that will serve it.
+		signed = d.regionOfHost(x.r.Host)
 		if p, apiErr := d.route(x, port); apiErr == nil {
 			signed = p.region
 		}
 	}
-	if port != "" && port != signed {
-		return nil // the port's Region rejects the request
+	if (port != "" && port != signed) || d.isSignedForOtherHost(x) {
+		return nil // the request will be rejected
 	}
 	names := []string{signed}
 	target := string(x.Fields.ReplicaRegion)

@@ -35,7 +35,8 @@
 // File.Notes warns about all of these.
 //
 // [Parse] reports the errors in a file with their line numbers, and rejects the whole file if there
-// is one. [File.AssignRegions] checks the file against a cluster's Regions, and [File.Apply]
-// creates the missing keys. [From] generates a seed file from the keys of an account. The package
+// is one. [File.AssignRegions] checks the file against a cluster's Regions, and [File.Seed]
+// creates the missing keys, unless the entry of an existing one was edited.
+// [From] generates a seed file from the keys of an account. The package
 // starts no goroutine.
 package seed

@@ -51,6 +51,7 @@ type Key struct {
 	PendingImport bool
 
 	rotations       [][]byte // the materials that follow Material, oldest first
+	backingKeys     []string // local-kms's list of materials in hexadecimal, including those that are not used
 	pendingDeletion bool
 	managedAlias    string // set for an AWS managed key, which has no other settings
 }

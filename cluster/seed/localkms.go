@@ -110,11 +110,11 @@ func (r *reader) localListedKey(n *yaml.Node) {
 	}
 	if k.privateKey != nil && (asymmetric || untyped) {
 		err := r.checkPEM(k)
-		if err == nil || k.version2 {
+		if err == nil || k.version2 || asymmetric {
 			r.addPair(k)
 			return
 		}
-		// Earlier releases ignored a listed key's PEM, and the files that they loaded must still load.
+		// Nothing else says that this is a key pair. local-kms 3 makes it an AES key, and ignores the PEM too.
 		r.note(k.Line, "key %s: ignoring the invalid PrivateKeyPem (%v)", k.ID, err)
 		k.privateKey = nil
 	}
@@ -204,6 +204,9 @@ func (r *reader) localSymmetric(in localKey, isAES bool) Key {
 	k, backing := in.Key, in.backing
 	if in.privateKey != nil {
 		r.note(in.privateKey.Line, "key %s: ignoring PrivateKeyPem, because the key is symmetric", k.ID)
+	}
+	for _, n := range backing {
+		k.backingKeys = append(k.backingKeys, strings.ToLower(strings.TrimSpace(n.Value)))
 	}
 	if len(backing) > 0 {
 		r.hex(backing[len(backing)-1], &k)

@@ -168,9 +168,6 @@ func TestListedKeyNeedsNoMaterial(t *testing.T) {
 		{pair, "", "random key pair"},
 		{pair, "PrivateKeyPem: ''", "random key pair"},
 		{pair, "PrivateKeyPem: null", "random key pair"},
-		{pair, "PrivateKeyPem: placeholder", "ignoring the invalid PrivateKeyPem"},
-		{pair, "Material: {PrivateKeyPem: [a]}", "random key pair"},
-		{pair, fmt.Sprintf("PrivateKeyPem: %q", truncated), "not valid for key spec ECC_NIST_P256"},
 		{"Description: orders", "PrivateKeyPem: placeholder", "ignoring the invalid PrivateKeyPem"},
 		{pair + ", Origin: EXTERNAL", "", ""},
 		{"KeySpec: HMAC_256", "", ""},
@@ -189,6 +186,13 @@ func TestListedKeyNeedsNoMaterial(t *testing.T) {
 		notes := strings.Join(f.Notes, "\n")
 		if !strings.Contains(notes, tc.wantNote) || (tc.wantNote == "" && notes != "") {
 			t.Errorf("%s: got the notes %q, want %q", text, notes, tc.wantNote)
+		}
+	}
+
+	for _, invalid := range []string{"placeholder", "[a]", fmt.Sprintf("%q", truncated)} {
+		text := fmt.Appendf(nil, "Keys: [{Metadata: {KeyId: %s, %s}, PrivateKeyPem: %s}]", rotatedKey, pair, invalid)
+		if _, err := seed.Parse(text, builtin.Set()); err == nil {
+			t.Errorf("%s: the invalid private key was accepted", text)
 		}
 	}
 

@@ -191,14 +191,20 @@ class Services(unittest.TestCase):
         self.assertEqual([call["status"] for call in calls[-2:]], [400, 200])
         self.assertIn('"invokedBy":"s3.amazonaws.com"', meridian("audit", "-o", "json").stdout.replace(" ", ""))
 
-    def test_key_of_a_stack_passes(self):
+    def test_key_of_a_stack_is_rejected(self):
         name = unique()
         policy = json.loads(document({"Principal": ROOT, "Action": "kms:*", "Resource": "*"}))
         key = {"Type": "AWS::KMS::Key", "Properties": {"KeyPolicy": policy}}
         template = {"Resources": {"K": key}, "Outputs": {"Arn": {"Value": {"Fn::GetAtt": ["K", "Arn"]}}}}
-        client("cloudformation").create_stack(StackName=name, TemplateBody=json.dumps(template))
+        create = client("cloudformation").create_stack
+        self.assertEqual(code(lambda: create(StackName=name, TemplateBody=json.dumps(template))), "ValidationError")
+
+        # A conditional key, as in the CDK's bootstrap stack, is accepted, but cannot be used.
+        key["Condition"] = "Always"
+        template["Conditions"] = {"Always": {"Fn::Equals": ["a", "a"]}}
+        create(StackName=name, TemplateBody=json.dumps(template))
         stack = client("cloudformation").describe_stacks(StackName=name)["Stacks"][0]
-        self.assertEqual(code(store_object(stack["Outputs"][0]["OutputValue"])), "ok")
+        self.assertEqual(code(lambda: store_object(stack["Outputs"][0]["OutputValue"])), "KMS.NotFoundException")
 
     def test_aws_managed_policies(self):
         for managed, want in [

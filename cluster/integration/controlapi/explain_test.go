@@ -464,3 +464,16 @@ func TestExplainReproducesRandomRequests(t *testing.T) {
 		}
 	})
 }
+
+func TestExplainNamesTheRegionOfAMissingKey(t *testing.T) {
+	withExplainer(t, func(x explainer) {
+		const hint = "note: .* is in " + east + ", but the request was for " + west
+		x.kms("", root, east, "CreateAlias", object{"AliasName": "alias/orders", "TargetKeyId": x.key})
+		_, keyID, _ := strings.Cut(x.key, "/")
+		for _, name := range []string{"alias/orders", keyID, x.key} {
+			x.wantExplained(x.kms(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": name})("id"), hint)
+		}
+		x.wantExplained(x.kms(kmsapi.AccessDeniedException, root, west, "Decrypt", object{"CiphertextBlob": x.blob})("id"), hint)
+		x.wantExplained(x.kms(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": "alias/none"})("id"), "not found")
+	})
+}

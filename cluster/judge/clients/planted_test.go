@@ -529,8 +529,8 @@ func TestAccess(t *testing.T) {
 		}, nil, "1 unjudged: a key policy or grant has conditions"},
 		"a share": {func(s server) {
 			key, _ := s.create(input{})
-			_, err := s.ChangeShares(s.t.Context(), func([]identity.Share) []identity.Share {
-				return []identity.Share{{Keys: []string{arnOf(key)}, Principals: []string{otherAccount}}}
+			_, err := s.ChangeShares(s.t.Context(), func([]identity.Share) ([]identity.Share, error) {
+				return []identity.Share{{Keys: []string{arnOf(key)}, Principals: []string{otherAccount}}}, nil
 			})
 			kmstest.OK(s.t, err)
 			s.as(otherAccount).encrypt("", arnOf(key))

@@ -70,9 +70,7 @@ func Fields() []Setting {
 		{"ElectionTimeoutMillis", "election-timeout", Keep, Keep, Keep},
 		{"LogFormat", "log-format", Keep, Keep, Keep},
 		{"LogLevel", "log-level", Keep, Keep, Keep},
-		{"DropIn", "drop-in", Keep, Keep, Keep},
 		{"DropInAccount", "", Keep, Keep, Keep},
-		{"DropInHost", "drop-in", Keep, Keep, Keep},
 		{"Identity", "identity", Keep, Keep, Reset},
 		{"DevelopmentKeysStay", "", Keep, Keep, Reset},
 		// Only an in-memory cluster has these two, and no flag of `up` could clear them.
@@ -80,6 +78,9 @@ func Fields() []Setting {
 		{"Ephemeral", "", Keep, Keep, Reset},
 		// These weaken DisableKey and RevokeGrant, so each start must ask for them.
 		{"StaleReads", "allow-stale-reads eventual-consistency eventual-consistency-seed", Reset, Reset, Reset},
+		// Drop-in mode turns authentication off, so each start must ask for it too.
+		{"DropIn", "drop-in", Reset, Reset, Reset},
+		{"DropInHost", "drop-in", Reset, Reset, Reset},
 	}
 }
 
@@ -91,6 +92,8 @@ func Files() []Setting {
 		{"attestation-roots.pem", "attestation-roots", Keep, Keep, Keep},
 		{"dials.json", "lag", Keep, Keep, Keep},
 		{"identity.yaml", "identity", Keep, Keep, Reset}, // has secrets; a restore keeps only its shares
+		{"source-shares.yaml", "identity", Keep, Keep, Reset},
+		{"seeded.json", "", Keep, Keep, Reset},
 		{"xks-routes", "xks-endpoint-map", Keep, Keep, Reset},
 		{"record.json", "record", Keep, Keep, Reset},
 		{"start-rules.yaml", "rules", Reset, Reset, Reset},

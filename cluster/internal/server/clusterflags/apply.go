@@ -131,7 +131,7 @@ func createSeeds(ctx context.Context, c *cluster.Cluster, keys *seed.File) error
 	for _, n := range keys.Notes {
 		c.Note("seed: %s", n)
 	}
-	s, err := keys.Apply(ctx, c.Client())
+	s, err := keys.Seed(ctx, c.Client())
 	if err != nil {
 		return fmt.Errorf("seed: %w", err)
 	}

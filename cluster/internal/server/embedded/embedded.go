@@ -90,7 +90,7 @@ func (c *Config) Parse(args []string) error {
 	if f.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q", f.Arg(0))
 	}
-	return nil
+	return clusterflags.RejectEmpty(f)
 }
 
 // load validates the configuration and fills in its defaults.

@@ -10,7 +10,6 @@ package stack
 import (
 	"bytes"
 	"net/http"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -185,36 +184,4 @@ func (c *call) meridianKeyFor(keyARN string) string {
 		}
 	}
 	return keyARN
-}
-
-// warnOfKMSResources logs a warning if the request has a CloudFormation template with a KMS resource.
-func (c *call) warnOfKMSResources() {
-	template := []byte(c.form.Get("TemplateBody"))
-	if u, err := url.Parse(c.form.Get("TemplateURL")); err == nil && u.Host != "" { // the CDK uploads its templates
-		// Whatever its host, the URL is looked up in the backend's S3, which also reports an unusable one.
-		get := lookup{service: "s3", method: http.MethodGet, host: u.Host, target: u.RequestURI()}
-		_, template, _, _ = c.lookUp(get)
-	}
-	if bytes.Contains(template, []byte("AWS::KMS::")) {
-		c.log.Warn("the template's AWS::KMS resources go to the emulator behind --forward-to, "+
-			"so KMS requests will not find them; create keys and aliases with a seed file instead (docs/seed.md)",
-			"stack", c.form.Get("StackName"))
-	}
-}
-
-// explainStackAlias replaces the backend's error for a template whose alias has no key in the same
-// template. CloudFormation runs in the backend, so it cannot see Meridian's keys.
-func (c *call) explainStackAlias(resp *http.Response) error {
-	template := c.form.Get("TemplateBody")
-	hasForeignAlias := strings.Contains(template, "AWS::KMS::Alias") && !strings.Contains(template, "AWS::KMS::Key")
-	if !hasForeignAlias || resp.StatusCode < http.StatusBadRequest {
-		return nil
-	}
-	body, err := peek(c.r.Context(), &resp.Body)
-	if resp.StatusCode < http.StatusInternalServerError && !bytes.Contains(body, []byte("NotFound")) {
-		return err
-	}
-	const message = "CloudFormation runs in the emulator behind --forward-to, " +
-		"which cannot create an AWS::KMS::Alias for a key in Meridian. Create the alias with kms:CreateAlias."
-	return &serviceError{http.StatusBadRequest, "ValidationError", message}
 }

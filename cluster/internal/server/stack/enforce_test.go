@@ -369,28 +369,18 @@ func TestParameterAndLogKeyRequests(t *testing.T) {
 	s.expect(`logs AssociateKmsKey {"logGroupName":"g","kmsKeyId":"k"}`, 0, group)
 }
 
-func TestBackendKeyPassesWithOneWarning(t *testing.T) {
-	s := newScripted(t, map[string]string{"GET /b/o": "sse=aws:kms sse-aws-kms-key-id=" + missingKey + "|data", "ListResourceTags": "{}"})
-	s.withRealKMS(func(t *testing.T) {
-		for range 2 {
-			s.expect("s3 GET /b/o", 1, "us-east-1 Decrypt "+missingKey+" arn:aws:s3:::b/o")
-		}
-		if n := strings.Count(s.log.String(), "not enforced"); n != 1 {
-			t.Errorf("%d warnings:\n%s", n, &s.log)
-		}
-	})
-}
-
-func TestBackendAliasPasses(t *testing.T) {
+func TestBackendKeyIsRejected(t *testing.T) {
 	const aliasARN = "arn:aws:kms:us-east-1:000000000000:alias/stack"
 	s := newScripted(t, map[string]string{
-		"PutParameter": "{}",
-		"ListAliases":  `{"Aliases":[{"AliasName":"alias/stack","AliasArn":"` + aliasARN + `"}]}`,
+		"PutParameter":     "{}",
+		"ListResourceTags": "{}",
+		"ListAliases":      `{"Aliases":[{"AliasName":"alias/stack","AliasArn":"` + aliasARN + `"}]}`,
 	})
 	s.withRealKMS(func(t *testing.T) {
-		for key, want := range map[string]int{"alias/stack": 200, aliasARN: 200, "alias/other": 400} {
-			if w := s.send(`ssm PutParameter {"Name":"p","Type":"SecureString","KeyId":"` + key + `"}`); w.Code != want {
-				t.Errorf("%s: got %d %s, want %d", key, w.Code, w.Body, want)
+		for key, inBackend := range map[string]bool{missingKey: true, "alias/stack": true, aliasARN: true, "alias/other": false} {
+			w := s.send(`ssm PutParameter {"Name":"p","Type":"SecureString","KeyId":"` + key + `"}`)
+			if w.Code != 400 || strings.Contains(w.Body.String(), "only in the emulator") != inBackend {
+				t.Errorf("%s: got %d %s, want 400, and an explanation = %t", key, w.Code, w.Body, inBackend)
 			}
 		}
 	})

@@ -51,8 +51,8 @@ type keyUse struct {
 // encrypted, so data keys are discarded, Encrypt gets a dummy plaintext, and Decrypt is a dry run without
 // a ciphertext.
 //
-// A key that only the backend knows, such as one that CloudFormation created, passes with a warning and an
-// empty ARN.
+// A key that only the backend has, such as one that CloudFormation created, is not found, unless it stands for one of
+// Meridian's.
 func (c *call) use(u keyUse) (string, *kmsapi.Error) {
 	in := object{"KeyId": u.key, "EncryptionContext": u.context}
 	switch u.operation {
@@ -76,23 +76,18 @@ func (c *call) use(u keyUse) (string, *kmsapi.Error) {
 		SourceAccount: c.account,
 	})
 	defer clear(body) // it may hold a plaintext data key
-	if apiErr != nil && apiErr.Code == kmsapi.NotFoundException && inRegion.isBackendKey(u.key) {
-		return "", nil
+	if apiErr == nil || apiErr.Code != kmsapi.NotFoundException || !inRegion.backendHasKey(u.key) {
+		return decodeObject(body).text("KeyId"), apiErr
 	}
-	return decodeObject(body).text("KeyId"), apiErr
-}
-
-// isBackendKey reports whether the backend's own KMS has the key, and warns of it once.
-func (c *call) isBackendKey(key string) bool {
-	if !c.backendHasKey(key) {
-		return false
+	if keyARNPattern.MatchString(u.key) {
+		if original := c.at(u.key).meridianKeyFor(u.key); original != u.key {
+			u.key = original
+			return c.use(u)
+		}
 	}
-	if _, warned := c.warnedKeys.get(key); !warned {
-		c.warnedKeys.put(key, struct{}{})
-		c.log.Warn("the key exists only in the emulator behind --forward-to, so its policy and state are not enforced",
-			"key", key, "service", c.service)
-	}
-	return true
+	return "", kmsapi.Errorf(kmsapi.NotFoundException, "%s. It exists only in the emulator behind --forward-to, where "+
+		"its policy and state cannot be enforced. Create the key with a seed file or kms:CreateKey.",
+		strings.TrimSuffix(apiErr.Message, "."))
 }
 
 // backendHasKey looks up a key or alias in the backend's KMS. It avoids DescribeKey, which moto fails

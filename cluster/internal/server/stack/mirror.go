@@ -2,6 +2,7 @@ package stack
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/xml"
 	"errors"
@@ -52,7 +53,10 @@ func (c *call) mirrorIAM() (release func(), err error) {
 	if isReset {
 		c.onResponse(func(*http.Response) error { return mirrorFailed(c.mirror.syncAll(ctx)) })
 	} else {
-		c.warnOfKMSResources()
+		if err := c.checkTemplate(); err != nil {
+			cancel()
+			return release, err
+		}
 		c.onResponse(c.mirrorChange)
 		c.onResponse(c.explainStackAlias) // clarifies the error for a template's alias to a Meridian key
 	}
@@ -76,6 +80,9 @@ func (c *call) mirrorChange(resp *http.Response) error {
 		return nil
 	}
 	m := c.mirror.of(c.account)
+	if err := m.noteBoundary(c.operation, c.form, body); err != nil {
+		return mirrorFailed(err)
+	}
 	if c.operation == "CreateAccessKey" { // the only response that contains the secret
 		var created struct {
 			Key accessKey `xml:"CreateAccessKeyResult>AccessKey"`
@@ -140,6 +147,9 @@ type accountMirror struct {
 	keys     map[string][]accessKey // by user ID, as last listed; nil after a failed sync
 	secrets  map[string]string      // by access key ID; empty if the secret is unknown
 	warnings []string               // logged by the last sync
+	// boundaries has the policy ARNs of the users' permissions boundaries, by the users' unique IDs. moto accepts a
+	// boundary in CreateUser, but does not store it.
+	boundaries map[string]string
 }
 
 func newMirror(b backend, c Cluster, log *slog.Logger) *mirror {
@@ -155,9 +165,10 @@ func newMirror(b backend, c Cluster, log *slog.Logger) *mirror {
 func (m *mirror) of(account string) *accountMirror {
 	if m.accounts[account] == nil {
 		m.accounts[account] = &accountMirror{
-			mirror:  m,
-			iam:     iamClient{m.backend, account},
-			secrets: map[string]string{},
+			mirror:     m,
+			iam:        iamClient{m.backend, account},
+			secrets:    map[string]string{},
+			boundaries: map[string]string{},
 		}
 	}
 	return m.accounts[account]
@@ -165,10 +176,7 @@ func (m *mirror) of(account string) *accountMirror {
 
 // syncAll mirrors the development account, and every other account that has been mirrored before.
 func (m *mirror) syncAll(ctx context.Context) error {
-	if err := m.of(sigv4.DevelopmentAccount).sync(ctx, true); err != nil {
-		return err
-	}
-	var stored []string
+	var stored []account
 	err := m.cluster.EditIdentity(ctx, func(text []byte) ([]byte, error) {
 		stored = mirroredAccounts(text)
 		return text, nil
@@ -176,11 +184,15 @@ func (m *mirror) syncAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, account := range stored {
-		if account == sigv4.DevelopmentAccount {
-			continue
+	ids := []string{sigv4.DevelopmentAccount}
+	for _, a := range stored {
+		m.of(a.ID).rememberBoundaries(a)
+		if a.ID != sigv4.DevelopmentAccount {
+			ids = append(ids, a.ID)
 		}
-		if err := m.of(account).sync(ctx, true); err != nil {
+	}
+	for _, id := range ids {
+		if err := m.of(id).sync(ctx, true); err != nil {
 			return err
 		}
 	}
@@ -225,7 +237,8 @@ func (m *accountMirror) fetch(ctx context.Context, relistKeys bool) (iamPage, er
 	if err != nil {
 		return details, err
 	}
-	for _, u := range details.Users {
+	for i, u := range details.Users {
+		details.Users[i].Boundary = cmp.Or(u.Boundary, m.boundaries[uniqueID("AIDA", u.UserID)])
 		list, ok := cached[u.UserID]
 		if !ok || relistKeys {
 			_, name := splitARN(u.ARN)

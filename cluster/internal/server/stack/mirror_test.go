@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 )
@@ -236,6 +237,27 @@ func TestTemplateWithKMSResourceWarns(t *testing.T) {
 		w := sendQuery(f.proxy(), "cloudformation", "test", "Action=CreateChangeSet&StackName=app&"+parameter)
 		if got := strings.Contains(f.log.String(), "seed file"); got != want || w.Code != http.StatusOK {
 			t.Errorf("%s: got status %d and the log %q", parameter, w.Code, &f.log)
+		}
+	}
+}
+
+func TestTemplateWithUnenforceableResourceIsRejected(t *testing.T) {
+	for _, tc := range []struct {
+		resource          string
+		enforce, rejected bool
+	}{
+		{`{"Type": "AWS::KMS::Key"}`, true, true},
+		{`{"Type": "AWS::KMS::Key"}`, false, false},
+		{`{Type: AWS::KMS::Key, Condition: CreateNewKey}`, true, false},
+		{`{Type: AWS::IAM::User, Properties: {PermissionsBoundary: !Ref Limit}}`, false, true},
+		{`{Type: AWS::IAM::User}`, true, false},
+	} {
+		p := newFixture(t).proxy()
+		p.EnforceKeys = tc.enforce
+		template := url.QueryEscape("Resources: {Mine: " + tc.resource + "}")
+		w := sendQuery(p, "cloudformation", "test", "Action=CreateStack&StackName=app&TemplateBody="+template)
+		if rejected := strings.Contains(w.Body.String(), "Mine"); rejected != tc.rejected {
+			t.Errorf("%+v: got %d %s", tc, w.Code, w.Body)
 		}
 	}
 }

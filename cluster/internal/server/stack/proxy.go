@@ -56,7 +56,6 @@ type Proxy struct {
 	secretVersions memo[[]string]         // the keys that can decrypt it, by secret ARN and version ID
 	replicas       memo[replicaSecret]    // by replica ARN
 	parameterKeys  memo[string]           // key ARNs, by parameter ARN and version
-	warnedKeys     memo[struct{}]         // keys that exist only in the backend
 	backendAliases memo[string]           // by ARN of a key in the backend; see meridianKeyFor
 	proxyKeyMu     sync.Mutex             // serializes the creation of proxy keys
 }

@@ -241,10 +241,12 @@ func (a *action) named(name string) *action {
 	return &other
 }
 
+const otherAttemptName = "another attempt"
+
 // otherAttempt returns another attempt of the request a.
 func (a *action) otherAttempt() *action {
 	attempt := *a
-	attempt.name = "another attempt"
+	attempt.name = otherAttemptName
 	return &attempt
 }
 

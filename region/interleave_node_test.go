@@ -443,14 +443,15 @@ func (e *execution) openManager(s keymanager.Settings) keymanager.Manager {
 	backend := newFakeBackend()
 	backend.secret = ""
 	backend.keys[hsmKeyID] = true
+	backend.keys[otherHSMKeyID] = true
 	if s.Cluster == inactiveCluster && !e.current.selectsCluster {
 		backend.failure[0] = keymanager.ClusterNotActive
 	}
 	return countingManager{backend.factory(0)(s), e}
 }
 
-// hsmKeyID is the ID of every HSM key, so that it does not depend on the order of requests.
-const hsmKeyID = "hsm-key"
+// The IDs of HSM keys do not depend on the order of requests. Only another attempt of a request gets otherHSMKeyID.
+const hsmKeyID, otherHSMKeyID = "hsm-key", "other-hsm-key"
 
 // countingManager counts the keys that each action creates in the HSM and does not delete. Its random
 // bytes are zero.
@@ -464,6 +465,9 @@ func (m countingManager) NewKey(ctx context.Context) (string, error) {
 		return "", err
 	}
 	m.e.hsmKeys[m.e.current]++
+	if m.e.current.name == otherAttemptName {
+		return otherHSMKeyID, nil
+	}
 	return hsmKeyID, nil
 }
 

@@ -128,7 +128,9 @@ func TestRestoreKeepsSettings(t *testing.T) {
 			f.ID, f.RestoredFrom, f.Authority, f.Regions = "", nil, nil, nil
 			return f
 		}
-		if got, want := settings(*restored.File), settings(*c.File); !reflect.DeepEqual(got, want) {
+		want := settings(*c.File)
+		want.DropIn = false // each start must ask for it
+		if got := settings(*restored.File); !reflect.DeepEqual(got, want) {
 			t.Errorf("restored %+v, want %+v", got, want)
 		}
 		must(t, second(os.Stat(restored.Dir.ThrottleFile())))

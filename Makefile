@@ -211,7 +211,7 @@ bin/released/%/meridian:
 
 .PHONY: upgrade
 upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE, and run today's commands against it
-	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^Test(Upgrade|CommandsAgainstLastRelease)$$' $(E2E)
+	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^Test(Upgrade.*|CommandsAgainstLastRelease)$$' $(E2E)
 
 ##@ Tests that need other tools
 

@@ -8,16 +8,12 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
 // A forced promotion starts from the promoted Region's key record, which omits any replica that this Region had
-// not heard of. The new primary announces its record, and such a replica then rejoins; see package relay. This file
-// warns of the exceptions, and of the Regions that the promoted key still waits for.
-
-// levelAnnouncements is the feature level that both Regions need for an announcement.
-const levelAnnouncements = keyengine.Level20
+// not heard of. Anti-entropy finds such a replica, which then rejoins; see package relay. This file
+// warns of the exception, and of the Regions that the promoted key still waits for.
 
 // surveyTimeout limits how long the other Regions can delay a forced promotion.
 const surveyTimeout = 5 * time.Second
@@ -27,12 +23,11 @@ type promotionSurvey struct {
 	promoted control.KeyState
 	omitted  []control.KeyState // the live replicas that promoted's key record does not list
 	silent   []string           // the Regions that did not respond
-	outdated map[string]bool    // whether the Regions of promoted and omitted are below levelAnnouncements
 }
 
 // surveyPromotion reads the key's state in the Regions other than promoted's and its old primary's.
 func (c *Cluster) surveyPromotion(ctx context.Context, promoted control.KeyState) (promotionSurvey, error) {
-	s := promotionSurvey{promoted: promoted, outdated: map[string]bool{}}
+	s := promotionSurvey{promoted: promoted}
 	regions := slices.DeleteFunc(c.snapshot().Names(), func(name string) bool {
 		return name == promoted.Shared.Primary || name == promoted.Region
 	})
@@ -46,17 +41,7 @@ func (c *Cluster) surveyPromotion(ctx context.Context, promoted control.KeyState
 	states, silent, err := c.Client().KeyStates(readCtx, regions, key, control.Point{})
 	s.omitted = slices.DeleteFunc(states, func(k control.KeyState) bool { return !s.omits(k) })
 	s.silent = silent
-	if err != nil || len(s.omitted) == 0 {
-		return s, err
-	}
-
-	for _, k := range append([]control.KeyState{promoted}, s.omitted...) {
-		if r, ok := c.snapshot().Region(k.Region); ok {
-			level := c.levelOf(ctx, r)
-			s.outdated[k.Region] = level > 0 && level < levelAnnouncements
-		}
-	}
-	return s, nil
+	return s, err
 }
 
 // warnings returns what the operator must know about the other Regions after the promotion.
@@ -79,18 +64,11 @@ func (s *promotionSurvey) unreachableWarnings() (warnings []string) {
 
 // omittedWarnings names each omitted replica that an announcement does not bring back, and its repair.
 func (s *promotionSurvey) omittedWarnings() (warnings []string) {
-	const (
-		halted = "the new key record omits the replica in %s, which is halted. To repair it, " +
-			"run `meridian stop %[1]s` and `meridian recover-region %[1]s --accept-data-loss --force`"
-		outdated = "the new key record omits the replica in %s, which may keep following %s " +
-			"until every node of %[1]s and %[3]s is upgraded"
-	)
+	const format = "the new key record omits the replica in %s, which is halted. To repair it, " +
+		"run `meridian stop %[1]s` and `meridian recover-region %[1]s --accept-data-loss --force`"
 	for _, k := range s.omitted {
-		switch {
-		case k.Own.Halted != "":
-			warnings = append(warnings, fmt.Sprintf(halted, k.Region))
-		case s.outdated[k.Region] || s.outdated[s.promoted.Region]:
-			warnings = append(warnings, fmt.Sprintf(outdated, k.Region, k.Shared.Primary, s.promoted.Region))
+		if k.Own.Halted != "" {
+			warnings = append(warnings, fmt.Sprintf(format, k.Region))
 		}
 	}
 	return warnings

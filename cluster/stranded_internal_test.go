@@ -17,19 +17,16 @@ func TestOmittedReplicaWarnings(t *testing.T) {
 			Own:    &control.OwnState{State: "Enabled", Halted: halted},
 		}
 	}
-	const upgrade = "may keep following A until every node of C and B is upgraded"
 	for name, tc := range map[string]struct {
-		other          control.KeyState
-		outdated, want string
+		other control.KeyState
+		want  string
 	}{
-		"rejoins by itself": {key("C", "A", ""), "", ""},
-		"halted":            {key("C", "A", "a violation"), "", "recover-region C --accept-data-loss --force`"},
-		"outdated replica":  {key("C", "A", ""), "C", upgrade},
-		"outdated primary":  {key("C", "A", ""), "B", upgrade},
-		"independent key":   {key("C", "C", ""), "C", ""},
-		"no key":            {control.KeyState{Region: "C"}, "C", ""},
+		"rejoins by itself": {key("C", "A", ""), ""},
+		"halted":            {key("C", "A", "a violation"), "recover-region C --accept-data-loss --force`"},
+		"independent key":   {key("C", "C", "a violation"), ""},
+		"no key":            {control.KeyState{Region: "C"}, ""},
 	} {
-		s := promotionSurvey{promoted: key("B", "A", ""), outdated: map[string]bool{tc.outdated: true}}
+		s := promotionSurvey{promoted: key("B", "A", "")}
 		if s.omits(tc.other) {
 			s.omitted = append(s.omitted, tc.other)
 		}

@@ -195,3 +195,29 @@ func TestSealingKeyAfterCrash(t *testing.T) {
 		}
 	})
 }
+
+// A restore can leave the key ring many steps ahead of the log. It still takes one a day.
+func TestSealingKeyAheadOfLogKeepsRotating(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDisks(t)
+		for _, ring := range d.rings {
+			if err := ring.AdvanceTo(30); err != nil {
+				t.Fatal(err)
+			}
+		}
+		fx := d.fixture()
+		fx.lead(0)
+		fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+
+		for day := 1; day <= 10; day++ {
+			leader, before := day%3, d.rings[day%3].SealingStep()
+			fx.later(24*time.Hour, leader)
+			fx.step(leader, d.rings[leader], before+1)
+			fx.nodes[leader].StepSealingKey(t.Context())
+			synctest.Wait()
+			if steps := d.rings[leader].SealingStep() - before; steps == 0 || (day > 1 && steps > 1) {
+				t.Fatalf("day %d: the key ring took %d steps, want 1", day, steps)
+			}
+		}
+	})
+}

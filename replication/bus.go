@@ -54,3 +54,9 @@ type Bus interface {
 	// running handlers. Only the Region's leader may call Serve.
 	Serve(h Handler) (stop func(), err error)
 }
+
+// Pinger is a [Bus] that can address the single nodes of a Region.
+type Pinger interface {
+	// Ping makes a round trip to the named node of Region dst, which need not be the leader.
+	Ping(ctx context.Context, dst, node string) error
+}

@@ -181,6 +181,7 @@ func TestChangesAreDelayedBeforeFirstStatus(t *testing.T) {
 				ref := fx.replicated()
 				fx.updateSettings(func(s *replication.Settings) {
 					s.Lag = s.Lag.With(lagprofile.Link{}, false, lagprofile.Primary, lagprofile.Fixed(busyLag))
+					s.Lag = s.Lag.With(lagprofile.Link{}, false, lagprofile.Properties, lagprofile.Fixed(busyLag))
 					toWest := lagprofile.Link{From: east, To: west}
 					s.Lag = s.Lag.With(toWest, false, lagprofile.Status, lagprofile.Fixed(time.Hour))
 				})

@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -73,45 +72,44 @@ func TestRecoverySparesIndependentKey(t *testing.T) {
 	}
 }
 
-// TestReplicaWaitsForIndependentKey replicates a key without a precheck, as during a partition.
-func TestReplicaWaitsForIndependentKey(t *testing.T) {
+// TestIndependentKeyDeclinesReplica replicates a key without a precheck, as during a partition.
+func TestIndependentKeyDeclinesReplica(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		fx.raiseAllLevels()
 		ref := fx.create(east)
 		fx.createIndependent(south, ref)
 		time.Sleep(10 * time.Second) // for the Regions to log their peers
 		before := fx.regions[south].dump()
-		held := fx.regions[east].family(ref).Held
 
 		fx.replicate(east, ref, south)
-		time.Sleep(2 * time.Minute)
+		fx.rotate(east, ref)
+		fx.within(time.Minute, "nothing is pending", fx.idle)
 		if fx.regions[south].dump() != before {
 			fx.t.Fatalf("the independent key has changed:\n%s", fx.describe())
 		}
+		if primary := fx.member(east, ref); !primary.Shared.Pending.IsZero() {
+			fx.t.Fatalf("the rotation still waits:\n%s", fx.describe())
+		}
 
 		fx.deleteKey(south, ref)
+		fx.replicate(east, ref, south)
 		fx.within(2*time.Minute, "the replica is complete", func() bool { return fx.converged(ref, east, south) })
-		if got := fx.regions[south].family(ref).Held; !slices.Equal(got, held) {
-			fx.t.Errorf("the replica holds %v, want %v", got, held)
-		}
+		fx.sameSecrets(ref, east, south)
 	})
 }
 
-func TestRecoveryEndsWhileReplicaWaitsForIndependentKey(t *testing.T) {
+func TestRecoveryEndsBesideDeclinedReplica(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		fx.raiseAllLevels()
 		ref := fx.create(east)
 		fx.createIndependent(south, ref)
 		fx.replicate(east, ref, west, south)
-		time.Sleep(10 * time.Second)
 
-		for _, region := range []string{south, west, east, east} {
+		for _, region := range []string{east, south, west, east} {
 			fx.recoverKey(region, ref)
 		}
-
-		fx.deleteKey(south, ref)
-		fx.within(2*time.Minute, "the replica is complete", func() bool { return fx.converged(ref, east, west, south) })
-		fx.sameSecrets(ref, east, west, south)
+		fx.within(2*time.Minute, "nothing is pending", fx.idle)
+		fx.sameSecrets(ref, east, west)
 	})
 }
 
@@ -131,28 +129,5 @@ func TestTombstoneRecoversBesideIndependentKey(t *testing.T) {
 
 		fx.recoverKey(west, ref)
 		fx.within(time.Minute, "nothing is pending", fx.idle)
-	})
-}
-
-// TestIgnoredRecordIsNotDelivered guards the wait for convergence, which ends after enough deliveries.
-func TestIgnoredRecordIsNotDelivered(t *testing.T) {
-	withFixture(t, membus.Options{}, func(fx *fixture) {
-		fx.raiseAllLevels()
-		ref := fx.create(east)
-		fx.createIndependent(south, ref)
-		fx.replicate(east, ref, south)
-		time.Sleep(10 * time.Second)
-
-		noneOverdue := func() ([]keyengine.Ref, error) { return nil, nil }
-		backlog, err := fx.regions[east].relay.Backlog(1, 0, noneOverdue)
-		if err != nil {
-			fx.t.Fatal(err)
-		}
-		if len(backlog.Pending) != 1 {
-			fx.t.Fatalf("pending: %+v, want one key", backlog.Pending)
-		}
-		if backlog.Pending[0].Delivered != 0 {
-			fx.t.Error("the ignored key record counts as delivered")
-		}
 	})
 }

@@ -143,8 +143,6 @@ func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed,
 	}
 	switch e.Kind {
 	case KindDigest, KindPre: // anti-entropy, and approval of a new replica or primary
-		// The state machine does not see these requests, but must still learn the sender's life.
-		s.inbox.put(relay.PeerSeen{From: e.Src, Life: e.SrcLife})
 		a, err := s.serveDirectly(ctx, e)
 		return a, nil, err
 	case KindBatch:
@@ -203,13 +201,21 @@ func (s *session) await(
 }
 
 func (s *session) serveDirectly(ctx context.Context, e *Envelope) (*AnswerBody, error) {
+	// The state machine does not see these requests, but must still learn the sender's life.
+	seen := relay.PeerSeen{From: e.Src, Life: e.SrcLife}
 	if e.Kind == KindDigest {
 		b, err := decodeRequest[DigestBody](e.Body)
 		if err != nil {
 			return nil, err
 		}
+		if b.CallBack != "" { // the sender need not be a leader, and has no use for the link
+			return s.callBack(ctx, e.Src, b.CallBack), nil
+		}
+		s.inbox.put(seen)
 		return s.serveDigest(e.Src, b), nil
 	}
+
+	s.inbox.put(seen)
 	b, err := decodeRequest[ConsentBody](e.Body)
 	if err != nil {
 		return nil, err

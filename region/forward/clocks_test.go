@@ -18,6 +18,7 @@ func (p peerWithClocks) Clocks() Clocks { return p.clocks }
 
 func (peer) Clocks() Clocks                  { return Clocks{} }
 func (peer) CheckDisk(context.Context) error { return nil }
+func (peer) Reach(context.Context) int       { return 0 }
 func (peer) Invite(uint64)                   {}
 
 func TestClocks(t *testing.T) {

@@ -56,7 +56,18 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 	if !ran && datadir.CheckIsCluster(d) != nil { // files with the names of PID files may be another program's too
 		return false, nil
 	}
-	return ran, errors.Join(c.stopAll(), checkPIDFilesReadable(d))
+	if err := errors.Join(c.stopAll(), checkPIDFilesReadable(d)); err != nil {
+		return ran, err
+	}
+	return ran, c.ForgetRules()
+}
+
+// ForgetRules deletes the fault rules that a gateway has saved for the next one.
+func (c *Cluster) ForgetRules() error {
+	if _, err := os.Lstat(c.Dir.SavedRules()); err != nil { // a read-only directory must stop without an error
+		return nil
+	}
+	return os.Remove(c.Dir.SavedRules())
 }
 
 // checkPIDFilesReadable returns an error if this user cannot tell whether one of the cluster's nodes runs.

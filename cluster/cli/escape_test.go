@@ -25,6 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bench"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	recordingfile "github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -224,7 +225,7 @@ func checkReport(t *testing.T, path string) {
 // checkVisualization checks Porcupine's page, which assigns state descriptions to innerHTML.
 func checkVisualization(t *testing.T, recording string) {
 	t.Helper()
-	h, err := readHistory(recording)
+	h, err := recordingfile.Load(recording)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -58,6 +58,7 @@ func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
 		Console: console.New(ctx, c.Dir, c.Program),
 
 		OtherServices: otherServices,
+		KeepRules:     true,
 	}
 	// The gateway also serves the control API. This process runs no nodes, so it passes nil for both the owner
 	// of their lifecycle and the function that resets them.

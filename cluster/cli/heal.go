@@ -24,7 +24,8 @@ func (a *app) heal() *cobra.Command {
 network faults, fault rules and Region outages. It then names everything that is still injected.
 
 A and B can be lists, as in ` + "`meridian partition`" + `, but no list can have a role: after an election,
-it would match only some of the links.
+it would match only some of the links. For the same reason, heal fails if a role may have meant
+another node when a fault was injected.
 
 --all also starts stopped nodes, resumes paused nodes and replication, and returns the lag profile,
 request quotas, eventual consistency and fault rules to those that the server started with. Keys

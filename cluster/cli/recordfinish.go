@@ -21,9 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
 	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/exits"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -99,10 +97,8 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 		a.printEvidence(kept)
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, errReported)
 	}
-	if len(missing) > 0 {
-		doubts = append(doubts, "the recording lacks requests: "+strings.Join(missing, "; "))
-	}
 	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
+	doubts = append(doubts, recordingDoubts(missing, verdicts)...)
 	if active { // otherwise, a crash may be later than the recording
 		crashes, caveats := checkExits(c, h.Header.Began)
 		verdicts = clients.Join(verdicts, crashes...)
@@ -189,11 +185,8 @@ func reasonsOf(file string, verdicts []clients.Verdict, doubts []string) []strin
 // printOutcome prints why the check does not pass, and then the verdicts. It returns nil if the check has passed.
 func (a *app) printOutcome(file string, verdicts []clients.Verdict, doubts []string) error {
 	reasons := reasonsOf(file, verdicts, doubts)
-	judged := slices.ContainsFunc(verdicts, func(v clients.Verdict) bool {
-		return v.Coverage != nil && v.Coverage.Judged > 0
-	})
-	if len(reasons) == 0 && !judged {
-		a.note("nothing was judged: only requests through the gateway are recorded")
+	if len(reasons) == 0 && !judgedAny(verdicts) {
+		a.note(nothingJudged)
 		err := a.show(verdicts, clients.Summary(verdicts)) // the checkers' lines would only bury the reason
 		return errors.Join(err, errInconclusive)
 	}
@@ -230,15 +223,7 @@ func lagAdvice(c *client.Client, err error) string {
 func (a *app) keepEvidence(
 	ctx context.Context, c *client.Client, file string, h *history.History, verdicts []clients.Verdict, doubts []string,
 ) error {
-	page := checkreport.Check(file, h, verdicts)
-	if page.Status == report.Pass && len(doubts) > 0 {
-		page.Status = report.Warn
-		page.Verdict = "Inconclusive"
-	}
-	for _, doubt := range doubts {
-		page.Facts = append(page.Facts, report.Fact{Name: "Problem", Value: doubt})
-	}
-
+	page := checkPage(file, h, verdicts, doubts)
 	kept := collectEvidence(ctx, c, file, verdicts)
 	defer a.printEvidence(kept)
 	return kept.writeReport("", page.Write)

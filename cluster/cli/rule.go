@@ -49,7 +49,7 @@ func (a *app) rule() *cobra.Command {
 		Use:   "rule",
 		Short: "Inject faults into client requests",
 		Long: `Manages fault rules, which make the gateway fail, delay or drop the KMS requests that they
-match. Rules last until they are removed, ` + "`meridian heal`" + ` runs or the gateway restarts.
+match. Rules last until they are removed, ` + "`meridian heal`" + ` runs or the cluster stops.
 Without a subcommand, lists the rules.`,
 		Example: `  meridian rule add error --operation Decrypt --count 1
   meridian rule list

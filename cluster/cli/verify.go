@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
+
+// lastReadTimeout limits the read with which `verify --follow` ends, so that a signal stops it in time.
+const lastReadTimeout = 2 * time.Second
 
 func (a *app) verify() *cobra.Command {
 	var invariants, follow bool
@@ -35,7 +39,7 @@ Running nodes provide a copy of their data for this. The command also:
 With --invariants, it instead checks the event logs of the running Regions, online, against the
 invariants of multi-Region keys. Examples are one writer per version, one primary per epoch, no
 key material in use before every replica has it, and no deleted key coming back. With --follow,
-it checks new events every second until interrupted.
+it checks new events every second until interrupted, and must then be able to read every log.
 
 Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`,
 		Example: `  meridian verify -o json | jq -e .ok
@@ -118,11 +122,21 @@ func (a *app) followInvariants(ctx context.Context, inspection *client.Inspectio
 		return a.showLine(report, view.Findings(fresh))
 	}
 	err := inspection.Follow(ctx, show)
-	report, _ := inspection.Finish(ctx) // the final report skips unreadable logs
+
+	// ctx has ended, but only a last read of every log shows that nothing was missed.
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastReadTimeout)
+	defer cancel()
+	report, readErr := inspection.Finish(last)
 	err = errors.Join(err, show(report, nil))
-	err = errors.Join(err, a.showLine(report, invariantsSummary(&report, report.Events > 0)))
-	if err == nil && !report.OK {
-		err = errReported
+	err = errors.Join(err, a.showLine(report, invariantsSummary(&report, readErr == nil)))
+	switch {
+	case err != nil:
+		return err
+	case !report.OK:
+		return errReported
+	case readErr != nil:
+		return fmt.Errorf("%w: not every event log was read to its end: %w; "+
+			"interrupt the command while all Regions run", cluster.ErrUnknown, readErr)
 	}
-	return err
+	return nil
 }

@@ -64,11 +64,15 @@ type Config struct {
 	// Rules holds the fault rules, and Calls receives the request log. New creates them if they are nil.
 	Rules *rules.Set
 	Calls *rules.Log
+	// KeepRules saves the rules in Dir, and continues with the saved ones. It is for a gateway that can crash alone.
+	KeepRules bool
+	// ResumeOutage returns the condition of the saved rule of a stopped Region. KeepRules requires it.
+	ResumeOutage func(rules.Rule) (lasts func() bool)
 	// Intercept wraps every KMS request. It may be nil.
 	Intercept rules.Interceptor
-	// ObserveSTS, if not nil, is called before each STS request is served, with its Operation, the Region that it
-	// was signed for, and its Account if that is known.
-	ObserveSTS func(rules.Request)
+	// InterceptSTS is like Intercept for STS requests. Their Region is the one that they are signed for, and their
+	// Account is empty if it is unknown.
+	InterceptSTS rules.Interceptor
 }
 
 // Door is the gateway, a reverse proxy for a cluster's nodes. It listens on one port for all
@@ -93,10 +97,12 @@ type Door struct {
 	metrics      *proxyMetrics
 	recorder     *recorder
 	rules        *rules.Set
+	keepRules    bool
+	resumeOutage func(rules.Rule) func() bool
 	calls        *rules.Log
 	stsDenials   rules.STSDenials
 	intercept    rules.Interceptor
-	observeSTS   func(rules.Request)
+	interceptSTS rules.Interceptor
 	eventual     *eventual.Switch
 	faultLog     *faultlog.Log
 	queue        *httpserver.FairQueue
@@ -403,7 +409,7 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	if resp.Status == http.StatusOK {
 		d.queue.SetAccount(x.AccessKey, x.AccessKey)
 	}
-	return x.Region, resp
+	return x.pool.region, resp
 }
 
 // Overview is the gateway's view of the cluster, served as JSON at /_meridian/.

@@ -32,7 +32,7 @@ func (d *Door) logSTSDenial(x *exchange, resp response) {
 	call := rules.Call{
 		Time:      x.start,
 		Region:    x.pool.region,
-		Operation: "STS",
+		Operation: rules.STS,
 		Status:    resp.Status,
 		Error:     body.Error.Code,
 		RequestID: strings.Clone(resp.Header.Get(awsjson.RequestIDHeader)),

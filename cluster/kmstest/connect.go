@@ -2,7 +2,6 @@ package kmstest
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
@@ -11,6 +10,7 @@ import (
 	"math"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/attach"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -33,11 +34,12 @@ const defaultAccount = "000000000000"
 type KMS struct {
 	URL string // endpoint for all Regions: http://127.0.0.1:PORT
 
-	t       testing.TB
-	api     *controlapi.Client
-	account string
-	private bool   // the server runs only for this test and its subtests
-	after   uint64 // sequence number of the last call before the test began
+	t           testing.TB
+	api         *controlapi.Client
+	account     string
+	private     bool   // the server runs only for this test and its subtests
+	allAccounts bool   // rules and calls are not restricted to account
+	after       uint64 // sequence number of the last call before the test began
 
 	mu       sync.Mutex
 	faults   []fault // in the order in which they were set
@@ -54,7 +56,7 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		set(&o)
 	}
 	OK(t, o.validate())
-	api, err := attach(t.Context(), &o) // nil unless MERIDIAN_ENDPOINT names a server that suits the options
+	api, err := attachedServer(t, &o) // nil unless MERIDIAN_ENDPOINT names a server that suits the options
 	OK(t, err)
 	private := api == nil && !o.shared // the test gets a server of its own
 	switch {
@@ -71,15 +73,18 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		api, err = sharedServer(&o)
 		OK(t, err)
 	}
+	// The files define the test's accounts, so it has the same ones on a search's server as on its own.
+	allAccounts := private || (!o.shared && (o.seedFile != "" || o.identityFile != ""))
 	k := &KMS{
-		URL:     api.URL,
-		api:     api,
-		account: cmp.Or(o.account, defaultAccount),
-		private: private,
+		allAccounts: allAccounts,
+		URL:         api.URL,
+		api:         api,
+		account:     cmp.Or(o.account, defaultAccount),
+		private:     private,
 	}
 	// On a server that other tests use too, an account of its own isolates this test's keys. The
 	// exceptions are a test that chose an account, and one that needs the existing keys of a seed file.
-	if !private && o.account == "" && o.seedFile == "" {
+	if !allAccounts && o.account == "" && o.seedFile == "" {
 		k.account = newAccount(t)
 	}
 	return k.For(t) // binds the handle to t, so that the faults it injects end with the test
@@ -93,12 +98,13 @@ func (k *KMS) For(t testing.TB) *KMS {
 	OK(t, err)
 	hideCredentials(t)
 	sub := &KMS{
-		URL:     k.URL,
-		t:       t,
-		api:     k.api,
-		account: k.account,
-		private: k.private,
-		after:   log.Last,
+		URL:         k.URL,
+		t:           t,
+		api:         k.api,
+		account:     k.account,
+		private:     k.private,
+		allAccounts: k.allAccounts,
+		after:       log.Last,
 	}
 	t.Cleanup(func() {
 		t.Helper()
@@ -109,13 +115,30 @@ func (k *KMS) For(t testing.TB) *KMS {
 	return sub
 }
 
-// attach returns a client for the server at MERIDIAN_ENDPOINT. It returns nil if the variable is not
+// attachedServer returns a client for the server at MERIDIAN_ENDPOINT. It returns nil if the variable is not
 // set or if the options need a server of their own, because a running one cannot be reconfigured.
-func attach(ctx context.Context, o *options) (*controlapi.Client, error) {
+func attachedServer(t testing.TB, o *options) (*controlapi.Client, error) {
+	ctx := t.Context()
 	url := strings.TrimSuffix(os.Getenv("MERIDIAN_ENDPOINT"), "/")
-	if url == "" || o.private || o.nodes != nil || len(o.args()) > 0 {
+	own := url == "" || o.private || o.nodes != nil || len(o.flags) > 0
+	suits := !own && o.seedFile == "" && o.identityFile == ""
+	if attach.Brokered() { // explore and chaos know the files of their server, and must hear of any other
+		var err error
+		suits, err = attach.Ask(ctx, attach.Request{
+			Test:         t.Name(),
+			Regions:      o.regions,
+			SeedFile:     absolute(o.seedFile),
+			IdentityFile: absolute(o.identityFile),
+			Own:          own,
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	if !suits {
 		return nil, nil
 	}
+
 	overview, err := frontdoor.FetchOverviewAt(ctx, url)
 	if err == nil && len(overview.Regions) == 0 {
 		err = errors.New("it is not a Meridian server")
@@ -130,6 +153,14 @@ func attach(ctx context.Context, o *options) (*controlapi.Client, error) {
 	}
 	noIdleConns := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	return &controlapi.Client{URL: url, AccessCode: os.Getenv("MERIDIAN_ACCESS_CODE"), HTTP: noIdleConns}, nil
+}
+
+// absolute returns the absolute form of a path, which may be empty.
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil && path != "" {
+		return full
+	}
+	return path
 }
 
 // shared holds the servers that were started with the [Shared] option, keyed by configuration.

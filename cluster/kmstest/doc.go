@@ -44,7 +44,8 @@
 // If the environment variable MERIDIAN_ENDPOINT holds the URL of a running server, Start attaches to
 // it as to a shared one. It still starts a server for [Private], [SeedFile], [IdentityFile], [Flags],
 // [Nodes], or a Region that the running server lacks. MERIDIAN_ACCESS_CODE holds the server's access code,
-// if it requires one. Accounts are random unless MERIDIAN_ACCOUNT_SEED is set.
+// if it requires one. Accounts are random unless MERIDIAN_ACCOUNT_SEED is set. Under `meridian explore` and
+// `meridian chaos`, a test with a seed or identity file uses their server if that has the same files.
 //
 // # Errors
 //

@@ -1,6 +1,7 @@
 package kmstest_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/attach"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
@@ -167,6 +169,27 @@ func TestAttach(t *testing.T) {
 	checkIsolated(t, attached, kmstest.Start(t, kmstest.Regions(east)))
 	if kmstest.Start(t, kmstest.Private(), kmstest.Regions(east)).URL == running.URL || kmstest.Start(t, kmstest.Regions(west)).URL == running.URL {
 		t.Error("Start attached although the options need another server")
+	}
+}
+
+func TestSharesTheServerOfASearchWithTheSameFiles(t *testing.T) {
+	identity := filepath.Join(t.TempDir(), "identity.yaml")
+	kmstest.OK(t, os.WriteFile(identity, []byte("developmentKeys: true\naccounts: [{id: \"111122223333\"}]"), 0o600))
+	running := kmstest.Start(t, kmstest.Regions(east), kmstest.IdentityFile(identity))
+	regions := func(context.Context, []string) []string { return []string{east} }
+	broker, err := attach.Listen(attach.Offer{IdentityFile: identity}, regions)
+	kmstest.OK(t, err)
+	defer broker.Close()
+	_, url, _ := strings.Cut(broker.Env(), "=")
+	t.Setenv(attach.Variable, url)
+	t.Setenv("MERIDIAN_ENDPOINT", running.URL)
+
+	if shared := kmstest.Start(t, kmstest.IdentityFile(identity)); shared.URL != running.URL {
+		t.Errorf("Start used %s, want %s", shared.URL, running.URL)
+	}
+	kmstest.Start(t, kmstest.Private(), kmstest.Regions(east))
+	if problem := broker.Problem(); !strings.Contains(problem, t.Name()) {
+		t.Errorf("the search's problem is %q, want the name of the private test", problem)
 	}
 }
 

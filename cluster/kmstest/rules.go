@@ -2,11 +2,14 @@ package kmstest
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 )
 
 // Effect is what a [Rule] does to a request.
@@ -107,7 +110,7 @@ func (k *KMS) AddRule(r Rule) *ActiveRule {
 
 // scope returns the account to which rules and calls are restricted, or "" for all.
 func (k *KMS) scope() string {
-	if k.private {
+	if k.allAccounts {
 		return ""
 	}
 	return k.account
@@ -120,7 +123,7 @@ func (r *ActiveRule) Hits() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.removed {
-		state, err := r.kms.api.Rule(context.WithoutCancel(t.Context()), r.state.ID)
+		state, err := r.fetch(context.WithoutCancel(t.Context()), r.kms.api.Rule)
 		OK(t, err)
 		r.state = state
 	}
@@ -136,10 +139,21 @@ func (r *ActiveRule) Remove() {
 	OK(r.kms.t, r.kms.undo(func(f fault) bool { return f.kind == ruleFault && f.name == id }))
 }
 
+// fetch returns the rule's state from send or, if a heal or a reset has removed the rule, its final one.
+func (r *ActiveRule) fetch(
+	ctx context.Context, send func(context.Context, string) (rules.Rule, error),
+) (rules.Rule, error) {
+	state, err := send(ctx, r.state.ID)
+	if failure, ok := errors.AsType[*controlapi.Error](err); ok && failure.Status == http.StatusNotFound {
+		return r.kms.api.RemovedRule(ctx, r.state.ID)
+	}
+	return state, err
+}
+
 func (r *ActiveRule) remove(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	state, err := r.kms.api.RemoveRule(ctx, r.state.ID)
+	state, err := r.fetch(ctx, r.kms.api.RemoveRule)
 	if err != nil {
 		return fmt.Errorf("cannot remove the rule %q: %w", r.state, err)
 	}

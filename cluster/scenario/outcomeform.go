@@ -11,9 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
-// warnOfOutcome warns if a pattern cannot match any outcome of the current race, whatever its responses and states.
+// checkOutcome returns an error if a pattern cannot match any outcome of the current race, whatever its responses and states.
 // "expect no outcome" would then check nothing, as when a comma or a role is missing.
-func (r *runner) warnOfOutcome(pattern string) {
+func (r *runner) checkOutcome(pattern string) error {
 	rests := []string{pattern}
 	for _, choices := range outcomeParts(r.race, pattern) {
 		var next []string
@@ -25,8 +25,9 @@ func (r *runner) warnOfOutcome(pattern string) {
 
 	isUsedUp := func(rest string) bool { return responsepath.MatchWildcard("", rest) }
 	if !slices.ContainsFunc(rests, isUsedUp) {
-		r.warn(fmt.Sprintf("no outcome can match `%s`; write it like `%s`", pattern, r.race.Outcomes[0].Text))
+		return fmt.Errorf("no outcome can match `%s`; write it like `%s`", pattern, r.race.Outcomes[0].Text)
 	}
+	return nil
 }
 
 var countPattern = regexp.MustCompile(`[1-9][0-9]*`)

@@ -42,23 +42,46 @@ func TestShortPathSavesKey(t *testing.T) {
 	}
 }
 
-func TestWarnings(t *testing.T) {
+func TestImpossibleAssertionIsRejected(t *testing.T) {
+	for steps, want := range map[string]string{
+		"expect KeySate != Enabled":                              "did you mean KeyMetadata.KeyState?",
+		"expect KeySate absent":                                  "did you mean KeyMetadata.KeyState?",
+		"expect KeyState != enabled":                             "KeyState is never enabled; did you mean Enabled?",
+		"expect Plaintext != text:a":                             "CreateKey never returns Plaintext",
+		"save $a = ARN":                                          "did you mean KeyMetadata.Arn?",
+		"repeat 3\nagain\nexpect Enabled != True\nend":           "true or false",
+		"wait until eu-west-1 $k State = Enabled":                "never returns State",
+		"you \"Try\" until us-east-1 $k Origin = aws\nheal\nend": "AWS_KMS",
+	} {
+		_, err := scenario.Parse("test", withKey+steps)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: error = %v, want %q in it", steps, err, want)
+		}
+	}
+}
+
+func TestStepThatTestsNothingDoesNotPass(t *testing.T) {
 	const decrypt = "in us-east-1 Encrypt KeyId=$k Plaintext=text:password\nsave $c = CiphertextBlob\n" +
 		"in us-east-1 Decrypt CiphertextBlob=$c\n"
+	for steps, want := range map[string]string{
+		decrypt + "expect Plaintext != password": "write text:password",
+		"again\nexpect KeyState != $k":           "KeyState is never $k",
+		"partition us-east-1/1 us-east-1":        "covers no link",
+	} {
+		report, out := runText(t, withKey+steps)
+		if report.Verdict == scenario.Passed || !strings.Contains(out, want) {
+			t.Errorf("want a failure with %q, got:\n%s", want, out)
+		}
+	}
+}
+
+func TestWarnings(t *testing.T) {
 	for _, tt := range []struct {
 		steps   string // from line 5
 		verdict scenario.Verdict
 		line    int
 		want    string
 	}{
-		{"expect KeySate != Enabled", scenario.Passed, 3, "did you mean KeyMetadata.KeyState?"},
-		{"expect KeyState != enabled", scenario.Passed, 3, "KeyState is never enabled; did you mean Enabled?"},
-		{"expect Plaintext absent", scenario.Passed, 3, "CreateKey never returns Plaintext"},
-		{"save $a = ARN", scenario.Failed, 3, "did you mean KeyMetadata.Arn?"},
-		{"repeat 3\nagain\nexpect Enabled != True\nend", scenario.Passed, 6, "true or false"},
-		{"wait until eu-west-1 $k State = Enabled within 1s", scenario.Late, 5, "never returns State"},
-		{"you \"Try\" until us-east-1 $k Origin = aws\nheal\nend", scenario.Late, 5, "AWS_KMS"},
-		{decrypt + "expect Plaintext != password", scenario.Passed, 7, "write text:password"},
 		{"partition us-east-1/1 -> us-east-1/2", scenario.Passed, 5, "cuts both ways"},
 		{"flap us-east-1/1 -> us-east-1/2 2", scenario.Passed, 5, "cuts both ways"},
 	} {
@@ -80,7 +103,7 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-func TestImpossibleOutcomeWarns(t *testing.T) {
+func TestImpossibleOutcomeFails(t *testing.T) {
 	for pattern, impossible := range map[string]bool{
 		"ok ok => …":                 true, // no comma
 		"ok,ok PendingDeletion => …": true,
@@ -99,11 +122,8 @@ func TestImpossibleOutcomeWarns(t *testing.T) {
 		"NotFoundException, ok Pending… => Updating REPLICA rotations 12, …": false,
 	} {
 		report, out := runText(t, withReplica+updateAndDelete+"expect no outcome "+pattern)
-		if report.Verdict != scenario.Passed {
-			t.Errorf("%s: want a pass, got:\n%s", pattern, out)
-		}
-		if warned := strings.Contains(out, "warning: "); warned != impossible {
-			t.Errorf("%s: warned = %t, want %t", pattern, warned, impossible)
+		if passed := report.Verdict == scenario.Passed; passed == impossible {
+			t.Errorf("%s: passed = %t:\n%s", pattern, passed, out)
 		}
 	}
 }
@@ -111,14 +131,14 @@ func TestImpossibleOutcomeWarns(t *testing.T) {
 func TestNoWarning(t *testing.T) {
 	report, out := runText(t, "nodes 3\n"+withKey+`
 expect DeletionDate absent
+expect Plaintext absent
 expect KeyState != Pending…
 save $multi = MultiRegion
 in us-east-1 CreateKey
 expect MultiRegion != $multi
 expect Description = ""
 partition us-east-1/1 us-east-1/2
-partition us-east-1/1 -> eu-west-1
-delay us-east-1/1 -> us-east-1/3 1s`)
+partition us-east-1/1 -> eu-west-1`)
 	if report.Verdict != scenario.Passed || strings.Contains(out, "warning") {
 		t.Errorf("want a pass without a warning, got:\n%s", out)
 	}

@@ -86,6 +86,18 @@ var layerNames = [...]string{
 // Name returns the policy type as spelled in AWS's error messages.
 func (l Layer) Name() string { return layerNames[l] }
 
+// DeniedBy returns the type of policy that an access denied message blames, in AWS's wording. It returns "" if the
+// message names none, as when it hides whether the resource exists.
+func DeniedBy(message string) string {
+	_, explicit, _ := strings.Cut(message, " with an explicit deny in ")
+	for _, l := range []Layer{LayerResource, LayerIdentity, LayerBoundary, LayerSession, LayerService} {
+		if strings.Contains(message, " because no "+l.Name()+" allows ") || strings.Contains(explicit, l.Name()) {
+			return l.Name()
+		}
+	}
+	return ""
+}
+
 // String describes the location for display.
 func (w Where) String() string {
 	if w.Layer == LayerGrant {

@@ -288,6 +288,15 @@ func (c *Cluster) IDAt(addr string) string {
 	return ""
 }
 
+// NodesOf returns the names of a Region's nodes, or nil if there is no such Region.
+func (c *Cluster) NodesOf(region string) []string {
+	r, ok := c.Region(region)
+	if !ok {
+		return nil
+	}
+	return r.Names()
+}
+
 // Names returns the names of all Regions, in order.
 func (c *Cluster) Names() []string {
 	names := make([]string, len(c.Regions))

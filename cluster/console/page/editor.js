@@ -31,7 +31,6 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {{output?: object}} [response]
  * @property {Race} [race]
  * @property {Record<string, string[]>} [roles]
- * @property {boolean} [ignored]
  * @property {string} [warning] One warning per line.
  * @property {{text: string, code?: string}} [answer]
  * @property {string} [hint] One hint per line.
@@ -150,7 +149,6 @@ const stepResult = (step) => li(
   roleNotes(step.roles),
   commandOutput((step.answer ?? step.says)?.text, step.says?.refused, step.response?.output),
   step.want ? p({ class: 'fail' }, lineLink(step.line), `: expected ${step.want}, got ${step.got}`) : null,
-  step.ignored ? p({ class: 'fail' }, 'Ignored: inside a Region, only partitions are simulated.') : null,
   warningsOf(step).map((text) => p({ class: 'fail' }, `Warning: ${text}`)),
   (step.hint?.split('\n') ?? []).map((text) => p(`Hint: ${text}`)),
   step.race ? outcomes(step.race, step.line) : null);

@@ -50,6 +50,18 @@ async function request(url, method, route, body) {
 }
 
 /**
+ * Asks `meridian explore` or `chaos` whether its server has what a test needs.
+ * @param {object} needs
+ * @returns {Promise<boolean | undefined>} undefined if neither runs this process
+ */
+async function askSearch(needs) {
+  const url = process.env.MERIDIAN_ATTACH_URL;
+  if (!url) return undefined;
+  const { attach } = await send("POST", url, { body: JSON.stringify(needs) });
+  return attach;
+}
+
+/**
  * Runs a callback, and tells `meridian explore`, if it runs this process, that the account's requests
  * meanwhile come from set-up code.
  * @template T
@@ -132,4 +144,4 @@ function checkOptions(options, known) {
   if (unknown !== undefined) throw new TypeError(`unknown option "${unknown}": want one of ${known.join(", ")}`);
 }
 
-module.exports = { ControlError, accessCodes, checkOptions, duration, markSetup, request };
+module.exports = { ControlError, accessCodes, askSearch, checkOptions, duration, markSetup, request };

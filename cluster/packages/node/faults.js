@@ -8,7 +8,6 @@ class Rule {
   #fields;
   #optional;
   #removed = false;
-  #lost = false; // removed by a reset or a global heal, so the final count is unknown
 
   /**
    * @param {string} url
@@ -33,7 +32,7 @@ class Rule {
   }
 
   async unmatched() {
-    return !this.#optional && (await this.hits()) === 0 && !this.#lost;
+    return !this.#optional && (await this.hits()) === 0;
   }
 
   toString() {
@@ -43,11 +42,23 @@ class Rule {
   /** @param {string} method */
   async #sync(method) {
     if (this.#removed) return;
+    if (await this.#fetch(method, "rules")) return;
+    await this.#fetch("GET", "removed-rules"); // a heal, a reset or a command has removed it
+    this.#removed = true;
+  }
+
+  /**
+   * Updates the fields, and resolves to whether the collection has the rule.
+   * @param {string} method
+   * @param {string} collection
+   */
+  async #fetch(method, collection) {
     try {
-      this.#fields = await request(this.#url, method, `/v1/rules/${this.id}`);
+      this.#fields = await request(this.#url, method, `/v1/${collection}/${this.id}`);
+      return true;
     } catch (error) {
       if (!(error instanceof ControlError && error.status === 404)) throw error;
-      this.#removed = this.#lost = true;
+      return false;
     }
   }
 }

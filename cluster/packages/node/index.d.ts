@@ -106,7 +106,8 @@ export interface Meridian {
   config(region?: string, account?: string): ClientConfig;
   /**
    * Points the AWS clients that are created from now on, also in child processes, at this server and
-   * account. The default Region is the server's first. `stop` restores the environment.
+   * account. The default Region is the first of the option `regions`, or else us-east-1. On a server that lacks that
+   * Region, it is the server's first. `stop` restores the environment.
    */
   setEnv(region?: string): void;
   /**

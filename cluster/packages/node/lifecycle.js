@@ -7,7 +7,7 @@ const { checkOptions } = require("./api.js");
 const { restoreCredentials } = require("./credentials.js");
 const { restoreEnvironment } = require("./environment.js");
 const { createHandle } = require("./handle.js");
-const { subscribe } = require("./jest.js");
+const { currentFile, subscribe } = require("./jest.js");
 const { resolveTest } = require("./runners.js");
 const { attach, isPrivate, serve, serveFlags, stopServers } = require("./server.js");
 
@@ -37,7 +37,7 @@ subscribe(finishFile);
 async function start(options = {}) {
   subscribe(finishFile);
   validate(options);
-  const attached = await attach(options);
+  const attached = await attach(options, relative(".", currentFile() ?? process.argv[1] ?? ".") || "a script");
   return createHandle(attached ?? (await serve(options, false)), options.account ?? "000000000000", !attached);
 }
 
@@ -51,7 +51,8 @@ async function forTest(first, second) {
   validate(options);
 
   const account = options.account ?? newAccount(test);
-  const starting = isPrivate(options) ? serve(options, false) : sharedServer(options);
+  const ownServer = () => (isPrivate(options) ? serve(options, false) : sharedServer(options));
+  const starting = attach(options, `${relative(".", test.file)}: ${test.name}`).then((server) => server ?? ownServer());
   const handle = starting.then((server) => createHandle(server, account, isPrivate(options), test.log));
   // Register the cleanup before waiting, because the test may time out while the server starts.
   test.after(async () => {
@@ -63,8 +64,8 @@ async function forTest(first, second) {
 
 /** @param {import("./index.js").Options} options */
 function sharedServer(options) {
-  const key = JSON.stringify([process.env.MERIDIAN_ENDPOINT, serveFlags(options)]);
-  const server = shared.get(key) ?? attach(options).then((attached) => attached ?? serve(options, true));
+  const key = JSON.stringify(serveFlags(options));
+  const server = shared.get(key) ?? serve(options, true);
   shared.set(key, server);
   return server;
 }

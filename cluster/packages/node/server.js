@@ -5,13 +5,13 @@ const { spawn } = require("node:child_process");
 const { existsSync } = require("node:fs");
 const { resolve } = require("node:path");
 const { isMainThread } = require("node:worker_threads");
-const { accessCodes, request } = require("./api.js");
+const { accessCodes, askSearch, request } = require("./api.js");
 const { CommandLine, program } = require("./command.js");
 const { userEnvironment } = require("./credentials.js");
 
 /**
  * @typedef {import("./index.js").Options} Options
- * @typedef {{url: string, folder: string, region: string, stop: () => Promise<void>}} Server region is the first Region
+ * @typedef {{url: string, folder: string, region: string, stop: () => Promise<void>}} Server region is the default one
  */
 
 /**
@@ -46,17 +46,26 @@ function isPrivate(options) {
 
 /**
  * Resolves to the server in MERIDIAN_ENDPOINT, unless there is none or the options need another.
+ * Call it for every test, because a search must hear of each one that gets another server.
  * @param {Options} options
+ * @param {string} test
  * @returns {Promise<Server | undefined>}
  */
-async function attach(options) {
+async function attach(options, test) {
   const url = process.env.MERIDIAN_ENDPOINT?.replace(/\/+$/, "");
-  if (!url || isPrivate(options) || options.seedFile || options.identityFile || options.flags?.length) return undefined;
+  const own = !url || isPrivate(options) || Boolean(options.flags?.length);
+  const seedFile = options.seedFile && resolve(options.seedFile);
+  const identityFile = options.identityFile && resolve(options.identityFile);
+  const brokered = await askSearch({ test, regions: options.regions, seedFile, identityFile, own });
+  const suits = brokered ?? !(own || seedFile || identityFile); // only a search knows the files of its server
+  if (!url || !suits) return undefined;
   if (!/^https?:\/\//.test(url)) throw new Error(`MERIDIAN_ENDPOINT is "${url}": want a URL such as http://127.0.0.1:4566`);
   /** @type {{folder?: string, regions: {region: string}[]}} */
   const { folder = "", regions } = await request(url, "GET", "/");
-  if (options.regions?.some((name) => !regions.some(({ region }) => region === name))) return undefined;
-  return { url, folder, region: regions[0].region, stop: async () => {} };
+  const served = regions.map(({ region }) => region);
+  if (options.regions?.some((name) => !served.includes(name))) return undefined;
+  const first = options.regions?.[0] ?? "us-east-1"; // of the test's own server
+  return { url, folder, region: served.includes(first) ? first : served[0], stop: async () => {} };
 }
 
 /**

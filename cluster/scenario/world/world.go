@@ -116,6 +116,7 @@ const (
 	Pauses            Feature = "pause nodes"
 	Links             Feature = "faults between Regions"
 	IntraRegionFaults Feature = "faults between the nodes of a Region"
+	NodeMessages      Feature = "delay, drop or duplicate messages inside a Region"
 	Brokers           Feature = "wipe the broker"
 	Clock             Feature = "move the time ahead"
 	Syncs             Feature = "pause synchronisation"

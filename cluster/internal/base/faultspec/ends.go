@@ -108,6 +108,33 @@ func checkDisjoint(a, b []string) error {
 	return nil
 }
 
+// CheckCovers rejects ends between which no message travels, so that a fault there would do nothing. nodes returns
+// the nodes of a Region.
+func CheckCovers(a, b string, nodes func(region string) []string) error {
+	region := layout.RegionOf(Members(a)[0])
+	_, between := Reach(a, b)
+	switch {
+	case a == b && a != region:
+		return endsErrorf("%.100s is at both ends, so the fault covers no link: name another node or its Region", a)
+	case !between && len(nodes(region)) == 1:
+		return endsErrorf("%s has only one node, so a fault inside it covers no link: "+
+			"use three nodes, as with `meridian up`, or stop the Region", region)
+	}
+	return nil
+}
+
+// MayHaveJoined reports whether the link between x and y could be what the ends a and b meant at any time, since a role
+// moves among the nodes of its Region.
+func MayHaveJoined(a, b, x, y string) bool {
+	means := func(end, place string) bool {
+		if noderole.Of(end) == "" {
+			return end == place
+		}
+		return FormOf(place) != Region && layout.RegionOf(place) == layout.RegionOf(end)
+	}
+	return (means(a, x) && means(b, y)) || (means(a, y) && means(b, x))
+}
+
 // A Link is a pair of Regions or nodes: the ends of one rule.
 type Link [2]string
 

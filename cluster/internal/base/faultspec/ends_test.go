@@ -239,3 +239,28 @@ func FuzzExpand(f *testing.F) {
 		}
 	})
 }
+
+func TestCheckCovers(t *testing.T) {
+	nodes := func(region string) []string {
+		return map[string][]string{"one": {"one/1"}, "two": {"two/1", "two/2"}}[region]
+	}
+	for ends, covers := range map[Link]bool{
+		{"one/1", "two"}: true, {"two/1", "two"}: true, {"two", "two"}: true,
+		{"one/1", "one"}: false, {"one", "one"}: false, {"two/1", "two/1"}: false,
+	} {
+		if err := CheckCovers(ends[0], ends[1], nodes); (err == nil) != covers {
+			t.Errorf("CheckCovers(%v) = %v", ends, err)
+		}
+	}
+}
+
+func TestMayHaveJoined(t *testing.T) {
+	for link, want := range map[Link]bool{
+		{"us-east-1/2", "eu-west-1"}: true, {"eu-west-1", "us-east-1/3"}: true,
+		{"us-east-1", "eu-west-1"}: false, {"us-east-1/2", "us-east-1"}: false,
+	} {
+		if got := MayHaveJoined("us-east-1/leader", "eu-west-1", link[0], link[1]); got != want {
+			t.Errorf("MayHaveJoined(%v) = %t, want %t", link, got, want)
+		}
+	}
+}

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // keyRef is a key or alias as a request or a rule names it.
@@ -107,6 +110,15 @@ func (f *Fields) keys() (keys []keyRef) {
 		}
 	}
 	return keys
+}
+
+// takesKey reports whether a request of the operation can have a field in which keys finds one.
+func takesKey(op *kmsapi.Operation) bool {
+	input := reflect.TypeOf(op.New()).Elem()
+	return slices.ContainsFunc([]string{"KeyId", "AliasName", "CiphertextBlob"}, func(name string) bool {
+		_, ok := input.FieldByName(name)
+		return ok
+	})
 }
 
 // closingQuote returns the index of the quote that ends the JSON string at text[start], or -1.

@@ -7,6 +7,7 @@
 //	names.go      lists of operations and Regions, and callers
 //	file.go       the file of rules at start
 //	set.go        matching and hit counts
+//	saved.go      what outlasts a crash of the gateway
 //	attempts.go   tells first attempts from retries
 //	fair.go       keeps faults within an SDK's retry quota
 //	keys.go       finds the keys that a request names
@@ -155,6 +156,13 @@ func (r *Rule) Validate() error {
 // SparesRetries reports whether the rule hits only first attempts.
 func (r *Rule) SparesRetries() bool { return r.Attempts == AttemptsFirst || r.Attempts == AttemptsFair }
 
+// takesRegionDown reports whether the rule is an outage that spares no caller, key or attempt.
+func (r *Rule) takesRegionDown() bool {
+	filtered := cmp.Or(r.Operation, r.Account, r.Caller, r.Key) != ""
+	sampled := r.Probability > 0 && r.Probability < 1
+	return r.Effect == Outage && !filtered && !sampled && r.Count == 0 && !r.SparesRetries()
+}
+
 // lifetime returns the duration in For, or 0 if the rule does not expire.
 func (r *Rule) lifetime() (time.Duration, error) {
 	if r.For == "" {
@@ -173,6 +181,9 @@ func (r *Rule) validateMatch() error {
 		op, known := kmsapi.Lookup(name)
 		if !known {
 			return fmt.Errorf("unknown operation %.60q: use the name of a KMS operation, such as Decrypt", name)
+		}
+		if r.Key != "" && !takesKey(op) {
+			return fmt.Errorf("%s takes no key, so the rule would never match it: omit the key or the operation", name)
 		}
 		if r.Effect == ShortPage && op.Page == "" {
 			return fmt.Errorf("%s has no pages: short-page needs an operation such as ListKeys or ListAliases", name)

@@ -19,9 +19,13 @@ import (
 // MaxRules is the maximum number of rules in a Set.
 const MaxRules = 1000
 
+// maxRemoved is the number of removed rules that a Set remembers, so that a test can learn whether its rule matched.
+const maxRemoved = 2 * MaxRules
+
 // A Request is one attempt of a KMS request.
 type Request struct {
-	Operation    string
+	Operation    string // or [STS]
+	Action       string // of a request for STS; the client chooses it
 	Region       string
 	Account      string // the caller's account; empty if unknown
 	Caller       string // the caller's ARN; set only if known and [Set.NeedsAccount]
@@ -62,12 +66,17 @@ type Set struct {
 	// Changed, if not nil, is called with the Set's lock held when a rule is added or removed, except
 	// for the rules of AddWhile. It must be set before the first call of Add.
 	Changed func(r Rule, expires time.Time, added bool)
+	// Save, if not nil, is called with the Set's lock held when the rules or their progress have changed. It must be
+	// set before the first call of Add.
+	Save func(Saved)
 
 	size    atomic.Int32 // len(active), so that requests need no lock while there are no rules
 	mu      sync.Mutex
 	active  []*activeRule
 	lastID  int
 	initial []Rule // see Start
+	removed []Rule // the latest, oldest first; see Removed
+	savedAt time.Time
 
 	zeroBased zeroBasedCalls
 	fair      fairHits
@@ -114,25 +123,38 @@ func (s *Set) check(r Rule) error {
 	return s.Check(r)
 }
 
-// addLocked activates a valid rule, starts its expiry timer if it has a lifetime, and returns it with its
-// new ID. If while is not nil, the rule is removed once while returns false. The caller holds s.mu.
+// addLocked activates a valid rule, and returns it with its new ID. If while is not nil, the rule is removed once
+// while returns false. The caller holds s.mu.
 func (s *Set) addLocked(r Rule, while func() bool) Rule {
 	s.lastID++
 	r.ID = "r" + strconv.Itoa(s.lastID)
 	r.Hits, r.Expired = 0, false
+	var expires time.Time
+	if lifetime, _ := r.lifetime(); lifetime > 0 {
+		expires = time.Now().Add(lifetime)
+	}
+	s.activateLocked(SavedRule{Rule: r, Expires: expires}, while)
+	s.saveLocked()
+	return r
+}
+
+// activateLocked appends a rule that has an ID, and starts its expiry timer if it needs one.
+func (s *Set) activateLocked(r SavedRule, while func() bool) {
 	a := &activeRule{
-		Rule:   r,
-		set:    s,
-		key:    parseKey(r.Key),
-		random: rand.New(rand.NewPCG(r.Seed, 0)),
-		ended:  make(chan struct{}),
-		while:  while,
+		Rule:    r.Rule,
+		skipped: r.Skipped,
+		expires: r.Expires,
+		set:     s,
+		key:     parseKey(r.Key),
+		random:  rand.New(rand.NewPCG(r.Seed, 0)),
+		ended:   make(chan struct{}),
+		while:   while,
 	}
 	if r.Effect == Latency {
 		a.latency, _ = lagprofile.ParseDist(string(r.Latency)) // checked by Validate
 	}
-	if lifetime, _ := r.lifetime(); lifetime > 0 {
-		a.expires = time.Now().Add(lifetime)
+	if !a.expires.IsZero() {
+		a.Expired = !time.Now().Before(a.expires)
 		a.expiry = walltimer.At(a.expires, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -146,7 +168,6 @@ func (s *Set) addLocked(r Rule, while func() bool) Rule {
 	a.report(true) // tells s.Changed of the addition
 	s.active = append(s.active, a)
 	s.size.Add(1)
-	return r
 }
 
 // Start adds the rules at start, which [Set.Reset] restores. It adds none if one is invalid.
@@ -182,6 +203,16 @@ func (s *Set) Get(id string) (Rule, bool) {
 		if r.ID == id {
 			return r, true
 		}
+	}
+	return Rule{}, false
+}
+
+// Removed returns a rule that was removed recently, with its final hit count.
+func (s *Set) Removed(id string) (Rule, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.IndexFunc(s.removed, func(r Rule) bool { return r.ID == id }); i >= 0 {
+		return s.removed[i], true
 	}
 	return Rule{}, false
 }
@@ -229,7 +260,12 @@ func (s *Set) removeLocked(match func(*activeRule) bool) (removed []Rule) {
 		removed = append(removed, a.Rule)
 		return true
 	})
+	s.removed = append(s.removed, removed...)
+	s.removed = s.removed[max(len(s.removed)-maxRemoved, 0):]
 	s.size.Store(int32(len(s.active)))
+	if len(removed) > 0 {
+		s.saveLocked()
+	}
 	return removed
 }
 
@@ -311,6 +347,31 @@ func (s *Set) decide(req *Request, d *Decision) {
 	}
 }
 
+// DecideSTS is like Decide for an STS request. Only the outage of a whole Region affects it, once that has begun.
+func (s *Set) DecideSTS(req *Request) *Hit {
+	if req.Rules != nil {
+		if hit := req.Rules.decideSTS(req); hit != nil {
+			return hit
+		}
+	}
+	return s.decideSTS(req)
+}
+
+func (s *Set) decideSTS(req *Request) *Hit {
+	if s.Empty() || req.Region == "" {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removeLocked(func(a *activeRule) bool { return a.matchesTarget(req) && a.obsolete() })
+	for _, a := range s.active {
+		if a.takesRegionDown() && a.matchesTarget(req) && a.skipped == a.Skip && a.fire(req) {
+			return new(a.hit())
+		}
+	}
+	return nil
+}
+
 // Fire decides whether a stale-read rule from Decision.Stale affects req, according to the rule's
 // skip, count and probability. If so, it counts the hit and returns true.
 func (s *Set) Fire(h Hit, req *Request) bool {
@@ -352,12 +413,14 @@ func (a *activeRule) fire(req *Request) bool {
 	}
 	if a.skipped < a.Skip {
 		a.skipped++
+		a.set.saveLocked()
 		return false
 	}
 	if a.exhausted() || (a.Probability > 0 && a.random.Float64() >= float64(a.Probability)) {
 		return false
 	}
 	a.Hits++
+	a.saveHit()
 	switch a.Attempts {
 	case AttemptsAll:
 		a.all.remember(req, a.APIError(req))

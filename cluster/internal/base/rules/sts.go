@@ -5,6 +5,9 @@ import (
 	"sync"
 )
 
+// STS is the operation of every request for STS.
+const STS = "STS"
+
 // STSDenials holds the latest STS requests that were denied or whose policy was rejected, which a [Log] omits.
 // The audit log has them too, but only after a delay, and without an order across Regions.
 // It is safe for concurrent use, and its zero value is empty.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
@@ -67,6 +68,15 @@ func (f *rulesFile) store(c *cluster.Cluster) error {
 		return nil
 	}
 	path := c.Dir.StartRules()
+	// While nodes run, only the gateway has crashed. Its rules then continue, unless this start brings others.
+	stored, _ := textfile.ReadFile(os.Open, path, rules.MaxFileBytes) // missing without --rules
+	nodeRuns := slices.ContainsFunc(process.ChildRoles(c.Dir), process.Role.Alive)
+	if !nodeRuns || (f.path != "" && !bytes.Equal(stored, f.text)) {
+		if err := c.ForgetRules(); err != nil {
+			return err
+		}
+	}
+
 	if f.path != "" {
 		return layout.WriteText(path, f.text, 0o644)
 	}

@@ -132,6 +132,11 @@ func (c *Client) RemoveRule(ctx context.Context, id string) (rules.Rule, error) 
 	return call[rules.Rule](ctx, c, http.MethodDelete, "/rules/"+url.PathEscape(id), nil)
 }
 
+// RemovedRule returns a fault rule that was removed recently, by whatever means.
+func (c *Client) RemovedRule(ctx context.Context, id string) (rules.Rule, error) {
+	return call[rules.Rule](ctx, c, http.MethodGet, "/removed-rules/"+url.PathEscape(id), nil)
+}
+
 // Calls returns the logged KMS requests that match f, with one entry per SDK attempt.
 func (c *Client) Calls(ctx context.Context, f rules.Filter) (Calls, error) {
 	query := url.Values{

@@ -284,9 +284,12 @@ func (s *Server) heal(r request, h Heal) (none, error) {
 	if h.All {
 		err = errors.Join(err, s.restoreSettings(r.Context(), r.cluster))
 	}
+	if s.door == nil {
+		err = errors.Join(err, s.takeSavedRules(r.cluster, h.All))
+	}
 	err = errors.Join(err, s.healNodes(r, h.All)) // ends the Region outages
 	switch {
-	case s.door == nil: // no gateway is running, and only the gateway has fault rules
+	case s.door == nil: // no gateway is running
 	case h.All:
 		s.door.Rules().Reset() // back to the rules from startup
 	default:

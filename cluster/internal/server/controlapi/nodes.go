@@ -7,6 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -83,8 +84,10 @@ func resolveNodes(r request, targets []string) (names []string, err error) {
 }
 
 // onNodes returns a handler that applies do to the nodes in the request, and returns their names.
-func (s *Server) onNodes(command string, do func(request, []string) error) func(request, Nodes) (Nodes, error) {
-	return exclusively(s, func(r request, in Nodes) (Nodes, error) {
+func (s *Server) onNodes(
+	command string, mode lifecycle.Mode, do func(request, []string) error,
+) func(request, Nodes) (Nodes, error) {
+	return owned(s, mode, func(r request, in Nodes) (Nodes, error) {
 		if len(in.Nodes) == 0 {
 			return in, invalid("nodes must list at least one node or Region, such as us-east-1/1 or us-east-1")
 		}

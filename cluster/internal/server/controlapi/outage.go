@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -29,9 +31,42 @@ func (o *outage) lasts() bool {
 	return !o.ended.Load()
 }
 
+// resumeOutage continues the outage that a previous gateway has saved with its rule. See [frontdoor.Config].
+func (s *Server) resumeOutage(rule rules.Rule) (lasts func() bool) {
+	o := &outage{dir: s.dir, ruleID: rule.ID}
+	o.begun.Store(true)
+	o.ended.Store(true) // unless the Region still exists
+	if file, err := layout.ReadCluster(s.dir); err == nil {
+		if region, ok := file.Region(rule.Region); ok {
+			o.nodes = region.LocalNodes()
+			o.ended.Store(false)
+		}
+	}
+	s.outages.swap(rule.Region, o)
+	return o.lasts
+}
+
+// takeSavedRules removes the rules with which the next gateway would continue, while none is running. It adopts their
+// outages, for heal to end. With reset, the next gateway gets the rules at start.
+func (s *Server) takeSavedRules(c *cluster.Cluster, reset bool) error {
+	saved, err := frontdoor.ReadSavedRules(s.dir)
+	if saved == nil || err != nil {
+		return c.ForgetRules() // a gateway cannot read a damaged file either
+	}
+	for _, rule := range saved.Rules {
+		if rule.Conditional {
+			s.resumeOutage(rule.Rule)
+		}
+	}
+	if reset {
+		return c.ForgetRules()
+	}
+	return frontdoor.WriteSavedRules(s.dir, rules.Saved{LastID: saved.LastID})
+}
+
 // setOutage replaces a Region's outage, and removes the rule of the previous one. next may be nil.
 func (s *Server) setOutage(region string, next *outage) {
-	if previous := s.outages.swap(region, next); previous != nil {
+	if previous := s.outages.swap(region, next); previous != nil && s.door != nil {
 		s.door.Rules().Remove(previous.ruleID)
 	}
 }
@@ -39,7 +74,7 @@ func (s *Server) setOutage(region string, next *outage) {
 // outageRule returns the rule of a Region's outage, or nil if there is none.
 func (s *Server) outageRule(region string) *rules.Rule {
 	id := s.outages.all()[region]
-	if id == "" {
+	if id == "" || s.door == nil {
 		return nil
 	}
 	rule, ok := s.door.Rules().Get(id)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine"
 )
@@ -74,7 +75,11 @@ func getKeyReplication(r request, _ none) (KeyReplication, error) {
 
 // setSync returns a handler that pauses or resumes replication.
 func (s *Server) setSync(paused bool) func(request, Sync) (none, error) {
-	return exclusively(s, func(r request, in Sync) (none, error) {
+	mode := lifecycle.Repair
+	if paused {
+		mode = lifecycle.Exclusive
+	}
+	return owned(s, mode, func(r request, in Sync) (none, error) {
 		r, err := s.withRegions(r, in.Region)
 		if err != nil {
 			return none{}, err

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"net/http"
 	"reflect"
+
+	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
 )
 
 //go:embed openapi.json
@@ -25,8 +27,8 @@ type route struct {
 // routes returns the control API's routes. Each has a method, a path, an OpenAPI operation ID and
 // summary, a handler, and the query parameters that it accepts.
 //
-// exclusively runs a handler while nothing else changes the cluster. A route marked created responds
-// with 201, inGateway needs a running gateway, and afterSeeding waits until the initial keys exist.
+// exclusively runs a handler while nothing else changes the cluster; see [lifecycle.Mode] for the others. A route marked
+// created responds with 201, inGateway needs a running gateway, and afterSeeding waits until the initial keys exist.
 func (s *Server) routes() []route {
 	return append([]route{
 		newRoute("GET", "/openapi.json", "getOpenAPI", "Get this document", getOpenAPI),
@@ -36,6 +38,8 @@ func (s *Server) routes() []route {
 		newRoute("GET", "/rules/{id}", "getRule", "Get a fault rule and its hits", s.getRule).inGateway(),
 		newRoute("DELETE", "/rules/{id}", "removeRule", "Remove a fault rule and get its final hits",
 			s.removeRule).inGateway(),
+		newRoute("GET", "/removed-rules/{id}", "getRemovedRule", "Get a recently removed fault rule and its final hits",
+			s.getRemovedRule).inGateway(),
 		newRoute("GET", "/calls", "listCalls", "List the attempts received, oldest first",
 			s.listCalls, "account", "operation", "region", "after").inGateway(),
 
@@ -44,15 +48,15 @@ func (s *Server) routes() []route {
 		newRoute("POST", "/faults", "addNetworkFault", "Partition, delay, drop or duplicate network traffic",
 			exclusively(s, s.addNetworkFault)).created().afterSeeding(),
 		newRoute("DELETE", "/faults/{id}", "removeFault", "Remove one fault of any kind",
-			exclusively(s, s.removeFault)),
+			repairing(s, s.removeFault)),
 		newRoute("GET", "/fault-history", "getFaultHistory", "List past and active faults and operator actions",
 			getFaultHistory, "since"),
-		newRoute("POST", "/heal", "heal", "Remove all rules, network faults and outages", exclusively(s, s.heal)),
+		newRoute("POST", "/heal", "heal", "Remove all rules, network faults and outages", repairing(s, s.heal)),
 		newRoute("POST", "/partitions", "addPartition", "Block replication between two Regions",
 			exclusively(s, s.addPartition)).created().afterSeeding(),
 		newRoute("GET", "/partitions", "listPartitions", "List the partitions", listPartitions),
 		newRoute("DELETE", "/partitions", "removePartitions", "Heal all partitions, or the one between regions=A,B",
-			exclusively(s, s.removePartitions), "regions"),
+			repairing(s, s.removePartitions), "regions"),
 
 		newRoute("GET", "/regions", "listRegions", "List the Regions and their nodes", s.listRegions),
 		newRoute("GET", "/regions/{region}/leader", "getLeader", "Get the leader that a majority confirms", getLeader),
@@ -60,18 +64,19 @@ func (s *Server) routes() []route {
 			"Stop a Region's nodes, so that it neither serves nor replicates",
 			exclusively(s, s.stopRegion)).inGateway().afterSeeding(),
 		newRoute("POST", "/regions/{region}/start", "startRegion", "Start a Region and wait until it serves",
-			exclusively(s, s.startRegion)),
+			repairing(s, s.startRegion)),
 		newRoute("POST", "/nodes/kill", "killNodes", "Kill nodes, as in a crash",
-			s.onNodes("kill", killNodes)).afterSeeding(),
+			s.onNodes("kill", lifecycle.Exclusive, killNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/stop", "stopNodes", "Stop nodes gracefully",
-			s.onNodes("stop", stopNodes)).afterSeeding(),
+			s.onNodes("stop", lifecycle.Exclusive, stopNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/start", "startNodes", "Start nodes and wait until they respond",
-			s.onNodes("start", s.startNodes)),
+			s.onNodes("start", lifecycle.Repair, s.startNodes)),
 		newRoute("POST", "/nodes/restart", "restartNodes", "Stop and start nodes, one at a time",
-			s.onNodes("restart", s.restartNodes)).afterSeeding(),
+			s.onNodes("restart", lifecycle.Waiting, s.restartNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/pause", "pauseNodes", "Freeze nodes that run in their own processes",
-			s.onNodes("pause", pauseNodes)).afterSeeding(),
-		newRoute("POST", "/nodes/resume", "resumeNodes", "Resume paused nodes", s.onNodes("resume", resumeNodes)),
+			s.onNodes("pause", lifecycle.Exclusive, pauseNodes)).afterSeeding(),
+		newRoute("POST", "/nodes/resume", "resumeNodes", "Resume paused nodes",
+			s.onNodes("resume", lifecycle.Repair, resumeNodes)),
 
 		newRoute("GET", "/lag", "getLag", "Get the lag profile", getLag),
 		newRoute("PUT", "/lag", "setLag", "Set replication delays",
@@ -104,7 +109,7 @@ func (s *Server) routes() []route {
 		newRoute("GET", "/clock/regions", "getRegionClocks", "Get each Region's time and next scheduled action",
 			getRegionClocks),
 		newRoute("POST", "/clock/advance", "advanceClock", "Advance Region time and run the work that falls due",
-			exclusively(s, advanceClock)).afterSeeding(),
+			owned(s, lifecycle.Waiting, advanceClock)).afterSeeding(),
 		newRoute("POST", "/reset", "reset", "Return an in-memory cluster to its initial state",
 			s.resetCluster, "fixed-clock", "fixed-ids"),
 	}, s.inspectRoutes()...)

@@ -47,6 +47,15 @@ func (s *Server) removeRule(r request, _ none) (rules.Rule, error) {
 	return findRule(r.PathValue("id"), s.door.Rules().Remove)
 }
 
+func (s *Server) getRemovedRule(r request, _ none) (rules.Rule, error) {
+	id := r.PathValue("id")
+	rule, ok := s.door.Rules().Removed(id)
+	if !ok {
+		return rule, errorf(http.StatusNotFound, "no rule %.40q was removed recently", id)
+	}
+	return rule, nil
+}
+
 func findRule(id string, find func(string) (rules.Rule, bool)) (rules.Rule, error) {
 	rule, ok := find(id)
 	if !ok {

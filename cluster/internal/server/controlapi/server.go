@@ -99,6 +99,7 @@ func NewDoor(
 			callerRoutes(mux)
 		}
 	}
+	config.ResumeOutage = s.resumeOutage
 	s.door = frontdoor.New(config)
 	s.startConsistency = s.door.EventualConsistency().Get()
 	return s.door, s, nil
@@ -121,11 +122,23 @@ func (s *Server) withRegions(r request, names ...string) (_ request, err error) 
 	return r, err
 }
 
-// exclusively wraps a handler so that it runs while nothing else changes the cluster. It reloads the
-// cluster, because a reset may have removed Regions while the request waited.
+// exclusively wraps a handler so that it runs while nothing else changes the cluster.
 func exclusively[In, Out any](s *Server, handle func(request, In) (Out, error)) func(request, In) (Out, error) {
+	return owned(s, lifecycle.Exclusive, handle)
+}
+
+// repairing wraps a handler that ends a fault. It may be the step that a waiting operation needs, so it runs beside one.
+func repairing[In, Out any](s *Server, handle func(request, In) (Out, error)) func(request, In) (Out, error) {
+	return owned(s, lifecycle.Repair, handle)
+}
+
+// owned wraps a handler so that it runs as an operation of the cluster's owner. It reloads the cluster, because a
+// reset may have removed Regions while the request waited.
+func owned[In, Out any](
+	s *Server, mode lifecycle.Mode, handle func(request, In) (Out, error),
+) func(request, In) (Out, error) {
 	return func(r request, in In) (out Out, err error) {
-		err = s.owner.Do(r.Context(), func(ctx context.Context) error {
+		err = s.owner.Run(r.Context(), mode, func(ctx context.Context) error {
 			c, err := s.open(r.cluster.Note)
 			if err != nil {
 				return err

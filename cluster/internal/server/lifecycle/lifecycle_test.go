@@ -72,3 +72,34 @@ func TestNothingRunsAfterClose(t *testing.T) {
 		}
 	})
 }
+
+func TestRepairJoinsOnlyOperationsThatWait(t *testing.T) {
+	for _, tt := range []struct {
+		first, second Mode
+		wait          time.Duration
+	}{
+		{Waiting, Repair, 0},
+		{Repair, Repair, 0},
+		{Exclusive, Repair, time.Minute},
+		{Waiting, Waiting, time.Minute},
+		{Repair, Exclusive, time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o, start := New(), time.Now()
+			go o.Run(t.Context(), tt.first, func(context.Context) error {
+				time.Sleep(time.Minute)
+				return nil
+			})
+			synctest.Wait()
+
+			err := o.Run(t.Context(), tt.second, func(ctx context.Context) error { return o.Do(ctx, nothing) })
+			if err != nil || time.Since(start) != tt.wait {
+				t.Errorf("mode %d beside %d = %v after %v, want a wait of %v", tt.second, tt.first, err, time.Since(start), tt.wait)
+			}
+			o.Close()
+			if time.Since(start) != time.Minute {
+				t.Errorf("Close returned after %v, before the first operation", time.Since(start))
+			}
+		})
+	}
+}

@@ -16,7 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
-// A Call is one attempt of a KMS request. It holds no plaintext or key material.
+// A Call is one attempt of a KMS request or, during an outage, of an STS request. It holds no plaintext or key material.
 type Call struct {
 	Operation string       `json:"operation"`
 	Region    string       `json:"region"`
@@ -30,7 +30,8 @@ type Call struct {
 	invocationID string
 	sdk          string
 	impliedKey   string // the key that a request without Key uses
-	underLoad    bool   // a service has sent it after its start-up
+	forSTS       bool
+	underLoad    bool // a service has sent it after its start-up
 	arrived      time.Time
 	held         time.Duration // by a silent Region, until the client gave up
 	fields       []string      // names of the request's fields, sorted

@@ -204,11 +204,17 @@ func (l *outageLog) hasMetSite(c candidate) bool {
 	return l.form(c.Fault).met[l.siteOf(l.baseline[c.call])]
 }
 
-// coverage returns a Coverage for each Region whose outages have all passed.
+// hasMet reports whether a call has met an outage of the Region.
+func (l *outageLog) hasMet(region string) bool {
+	return slices.ContainsFunc(l.forms, func(f *outageForm) bool { return f.Region == region && len(f.met) > 0 })
+}
+
+// coverage returns a Coverage for each Region whose outages have met a call, and have all passed.
 func (l *outageLog) coverage() (list []Coverage) {
 	for _, form := range l.forms {
 		forms := filter(l.forms, func(f *outageForm) bool { return f.Region == form.Region })
-		if form == forms[0] && !slices.ContainsFunc(forms, func(f *outageForm) bool { return f.failed }) {
+		failed := slices.ContainsFunc(forms, func(f *outageForm) bool { return f.failed })
+		if form == forms[0] && !failed && l.hasMet(form.Region) {
 			list = append(list, l.coverageOf(form.Region, forms))
 		}
 	}
@@ -231,8 +237,8 @@ func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
 		c.ErrorCode = kmsapi.KMSInternalException
 		c.NotTried = append(c.NotTried, "other server errors (such as a 503)")
 	}
-	for _, operation := range stsOperations(l.stsCalls, region) {
-		c.NotTried = append(c.NotTried, "a failure of STS "+operation)
+	for _, unsigned := range l.stsUses("") {
+		c.NotTried = append(c.NotTried, "a failure of "+unsigned.Operation+", whose requests name no Region")
 	}
 
 	var uses []Use
@@ -249,6 +255,10 @@ func (l *outageLog) coverageOf(region string, forms []*outageForm) Coverage {
 			uses = append(uses, site.Use)
 		}
 		missed[site.Use] = earlier || slices.ContainsFunc(forms, func(f *outageForm) bool { return !f.met[site] })
+	}
+	for _, u := range l.stsUses(region) {
+		uses = append(uses, u)
+		missed[u] = slices.ContainsFunc(forms, func(f *outageForm) bool { return !f.met[useSite{Use: u}] })
 	}
 	for _, u := range uses {
 		if missed[u] {

@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
-// callSTS calls STS in set-up code, in both Regions, and while it fails over.
+// callSTS calls STS in set-up code and in both Regions. Only the fixed program falls back to the other Region's STS.
 func (p pair) callSTS() {
 	in := func(region string) *sts.Client {
 		return sts.New(sts.Options{
@@ -28,9 +28,12 @@ func (p pair) callSTS() {
 	post("MERIDIAN_EXPLORE_URL", "/setup/end?account=000000000000", "")
 
 	got(in(west).GetFederationToken(p.ctx, federation))
-	got(in(east).GetCallerIdentity(p.ctx, nil))
+	if _, err := in(east).GetCallerIdentity(p.ctx, nil); err != nil && p.fixed {
+		got(in(west).GetCallerIdentity(p.ctx, nil))
+	} else {
+		got(0, err)
+	}
 	if _, err := p.east.Encrypt(p.ctx, &kms.EncryptInput{KeyId: ordersAlias, Plaintext: []byte("x")}); err != nil {
-		got(in(east).GetSessionToken(p.ctx, nil))
 		p.encrypt(p.west, ordersAlias)
 	}
 }
@@ -51,13 +54,45 @@ func TestPassNamesWhatWasNotTried(t *testing.T) {
 		NotTried: []string{
 			"closed connections", "silence", "refused connections", "DNS failures",
 			"unanswered connections (connect timeout)", "other server errors (such as a 503)",
-			"a failure of STS GetCallerIdentity", "a failure of STS GetSessionToken",
 		},
-		Met:    []Use{{Operation: "Encrypt", Key: "alias/orders"}},
+		Met:    []Use{{Operation: "Encrypt", Key: "alias/orders"}, {Operation: "STS GetCallerIdentity"}},
 		NotMet: []Use{},
 	}}
 	if diff := cmp.Diff(want, r.Survived); diff != "" {
 		t.Errorf("coverage (-want +got):\n%s\n%s", diff, r)
+	}
+}
+
+func TestOutageIncludesSTS(t *testing.T) {
+	t.Parallel()
+	o := pairOptions(t, "call-sts", "buggy")
+	o.SurviveOutage = []string{east}
+	o.Faults = []Fault{fault("outage:" + east)}
+	r := wantVerdicts(t, o, map[string]Verdict{"outage:" + east: Failure})
+	if want := "No other Region was tried for STS GetCallerIdentity"; !strings.Contains(r.String(), want) {
+		t.Errorf("the report lacks %q:\n%s", want, r)
+	}
+}
+
+func TestUnmetOutageIsInconclusive(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		survive []string
+		only    Kind
+		want    string
+	}{
+		"uncalled Region": {[]string{west}, Outage, "the command called only us-east-1"},
+		"other faults":    {[]string{east}, TransientError, "let --only, --exclude or --fault select one"},
+	} {
+		o := testOptions(t, program("describe", globalKey))
+		o.Regions, o.SurviveOutage, o.Only = []string{east, west}, tt.survive, []Kind{tt.only}
+		r := wantVerdicts(t, o, nil)
+		if !strings.Contains(r.Problem, tt.want) {
+			t.Errorf("%s: problem = %q, want %q in it", name, r.Problem, tt.want)
+		}
+		if len(r.Survived) > 0 {
+			t.Errorf("%s: the command has survived %v", name, r.Survived)
+		}
 	}
 }
 

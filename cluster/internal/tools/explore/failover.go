@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/tools/mistake"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 // This file reads the calls of a run in which a Region was down. It only explains a verdict, and never changes one.
@@ -31,7 +32,7 @@ func causeOfMistake(m mistake.Mistake) Cause {
 
 // explainFailover sets the mistake of a run that has failed, or adds the notes on one that has passed.
 func (r *Report) explainFailover(run *Run, o *observation) {
-	rejected := o.rejectedFailover()
+	rejected, call := o.rejectedFailover()
 	switch {
 	case !run.Verdict.isFinding():
 		if rejected.ID != "" {
@@ -41,7 +42,7 @@ func (r *Report) explainFailover(run *Run, o *observation) {
 		r.remarkStall(stall{length: longestStall(o.calls), fault: run.Fault})
 	case errors.Is(o.stoppedBy, errWaited): // it lacks a timeout
 	case rejected.ID != "":
-		run.Mistake = rejected
+		run.Mistake, run.rejection = rejected, call
 	default:
 		// A command that fails over after errors lacks only the handling of this form, which the fault's cause names.
 		m := o.missingFailover()
@@ -124,9 +125,9 @@ func (r *Report) remark(cause Cause, heading string, details ...string) {
 	}
 }
 
-// rejectedFailover explains the last error that another Region gave during the outage, or returns the zero value.
+// rejectedFailover explains the last call that another Region rejected during the outage, or returns zero values.
 // It ignores the errors that the command also gets without faults, and those that it has got past.
-func (o *observation) rejectedFailover() mistake.Mistake {
+func (o *observation) rejectedFailover() (mistake.Mistake, *Call) {
 	type outcome struct{ operation, err string }
 	expected := map[outcome]bool{}
 	for _, c := range o.baseline {
@@ -137,20 +138,21 @@ func (o *observation) rejectedFailover() mistake.Mistake {
 	for _, c := range slices.Backward(o.calls[first+1:]) {
 		use := c.use()
 		servedLater[use] = servedLater[use] || c.succeeded()
-		rejected := c.Status != 0 && c.Status < http.StatusInternalServerError && c.Injected == ""
+		rejected := c.Status != 0 && c.Status < http.StatusInternalServerError && c.Injected == "" && !c.forSTS
 		if rejected && c.Region != o.fault.Region && !servedLater[use] && !expected[outcome{c.Operation, c.Error}] {
 			m := o.rejection(c).ExplainFailover()
 			m.Evidence = fmt.Sprintf("%s went to %s: %s.", use, c.Region, c.Error)
-			return m
+			return m, &c
 		}
 	}
-	return mistake.Mistake{}
+	return mistake.Mistake{}, nil
 }
 
 // rejection describes a rejected call. A missing replica can look like a missing alias or, to Decrypt, like a
 // denial, so it consults the keys themselves.
 func (o *observation) rejection(c Call) mistake.Rejection {
 	r := mistake.Rejection{Key: cmp.Or(c.Key, c.impliedKey), Region: c.Region, Error: c.Error}
+	r.DeniedBy = policy.DeniedBy(c.Message)
 	for _, m := range o.keys {
 		named := m.KeyID == c.resource() || slices.Contains(m.Own.Aliases, c.resource())
 		if m.Region != o.fault.Region || !named {

@@ -29,6 +29,10 @@ type Report struct {
 	Notes    []*Finding `json:"notes"`
 	Obsolete []string   `json:"obsolete,omitempty"` // accepted faults that were tried and gave no finding
 	Survived []Coverage `json:"survived,omitempty"` // the Regions whose every outage the command has passed
+	NotMet   []string   `json:"notMet,omitempty"`   // the Regions that it must survive, but whose outage no call met
+
+	// WantedRegion is set if there is no baseline, and a test has expected the seeded keys in that Region.
+	WantedRegion string `json:"-"`
 
 	Calls          []Call `json:"calls"`      // of the baseline
 	Idempotent     bool   `json:"idempotent"` // running the command again succeeds and changes nothing
@@ -39,6 +43,7 @@ type Report struct {
 	waited       []Call     // the calls whose waits the remarks describe
 	longestStall stall      // of the runs that have passed
 	unreached    bool       // Problem is only that some runs were inconclusive
+	untested     string     // why no outage that must be survived was tested, if so
 	leftOut      []Kind     // by Options.Only and Options.Exclude
 }
 
@@ -61,6 +66,7 @@ type Run struct {
 	AlreadySeen  bool            `json:"alreadySeen,omitempty"`  // an earlier response reflected the hidden change
 	Mistake      mistake.Mistake `json:"mistake,omitzero"`       // why a failover has failed, if the calls show it
 
+	rejection    *Call  // the failover that Mistake explains, if another Region rejected it
 	readAfter    string // for a lasting error at a read, the preceding write operation
 	abandonedKey bool   // the verdict is a note about a key that the failed command left behind
 }
@@ -133,6 +139,9 @@ func (r *Report) Accept(known Known) {
 		if n := inconclusive[Unfinished]; n > 0 {
 			problems = append(problems, view.Count(n, "run")+" did not finish within --timeout")
 		}
+		if r.untested != "" {
+			problems = append(problems, r.untested)
+		}
 		r.Problem = strings.Join(problems, ", and ")
 		r.unreached = problems != nil // tells Finished that this is not an early end
 	}
@@ -152,7 +161,7 @@ func (k Known) isObsolete(f Fault, runs []*Run) bool {
 // summary returns the report's result in one line, given the number of accepted runs.
 func (r *Report) summary(accepted int) string {
 	switch {
-	case r.Problem != "" && len(r.Runs) == 0:
+	case r.Problem != "" && len(r.Runs) == 0, r.untested != "" && len(r.Findings) == 0:
 		return "Inconclusive: " + r.Problem
 	case r.unreached && len(r.Findings) == 0:
 		return fmt.Sprintf("Inconclusive: %s, out of %d", r.Problem, len(r.Runs))
@@ -215,6 +224,9 @@ func (r *Report) String() string {
 	}
 	if len(r.Runs) > 0 {
 		b.WriteString("\n")
+	}
+	for _, region := range r.NotMet {
+		fmt.Fprintf(&b, "not tested: No call met an outage of %s.\n", region)
 	}
 	for _, run := range r.Runs {
 		if run.Verdict.isInconclusive() && !run.Accepted {
@@ -287,7 +299,7 @@ func (f *Finding) fields() []field {
 		{"Result", []string{run.Detail}, plain},
 		{"Evidence", evidence, plain},
 		{"Calls", callSequence(run.Calls), preformatted},
-		{"Error", firstError(run.Calls), plain},
+		{"Error", run.firstError(), plain},
 		{"Output", output, preformatted},
 		{"Service", service, preformatted},
 		{"Rerun", rerun, preformatted},
@@ -301,13 +313,18 @@ func (f *Finding) fields() []field {
 	}, func(f field) bool { return len(f.Lines) == 0 })
 }
 
-// firstError returns the first API error from the fault on, if any. Later ones may be expected.
-func firstError(calls []Call) []string {
+// firstError returns the error of a rejected failover, or else the first API error from the fault on, if any. Later
+// ones may be expected.
+func (r *Run) firstError() []string {
+	text := func(c Call) []string { return []string{strings.TrimSuffix(c.Error+": "+c.Message, ": ")} }
+	if r.rejection != nil {
+		return text(*r.rejection)
+	}
 	faulted := false
-	for _, c := range calls {
+	for _, c := range r.Calls {
 		faulted = faulted || c.Faulted
 		if faulted && c.Error != "" {
-			return []string{strings.TrimSuffix(c.Error+": "+c.Message, ": ")}
+			return text(c)
 		}
 	}
 	return nil

@@ -173,7 +173,7 @@ func TestGaveUpDoesNotLookLikePassed(t *testing.T) {
 
 func TestErrorLineShowsTheFaultsError(t *testing.T) {
 	calls := []Call{{Error: "Earlier"}, {Faulted: true}, {Error: "Retry", Message: "why"}, {Error: "Expected"}}
-	if got := firstError(calls); len(got) != 1 || got[0] != "Retry: why" {
+	if got := (&Run{Calls: calls}).firstError(); len(got) != 1 || got[0] != "Retry: why" {
 		t.Errorf("firstError = %q, want only %q", got, "Retry: why")
 	}
 }

@@ -3,6 +3,7 @@ package explore
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -35,6 +36,8 @@ type server struct {
 	rules    rules.Set            // the command's own
 	settings replication.Settings // at startup
 
+	accessCode string // for the test libraries, if an identity file closes the control API
+
 	// mu is held for the whole of each request, except while a rule makes it wait. Serving one at a
 	// time gives each log record a single cause, and makes runs repeatable.
 	mu     sync.Mutex
@@ -47,14 +50,15 @@ func startServer(ctx context.Context, o *Options) (s *server, err error) {
 	config := &embedded.Config{
 		Log: o.Log,
 		Door: frontdoor.Config{
-			Version:    o.Version,
-			Rules:      &s.rules,
-			Intercept:  s.intercept,
-			ObserveSTS: s.observeSTS,
-			Also:       s.addRoutes,
+			Version:      o.Version,
+			Rules:        &s.rules,
+			Intercept:    s.intercept,
+			InterceptSTS: s.interceptSTS,
+			Also:         s.addRoutes,
 		},
 	}
 	config.Regions, config.Seeds = o.Regions, o.Seeds
+	config.OnDemand = o.OnDemand
 	if o.Configure != nil {
 		if err := o.Configure(ctx, config); err != nil {
 			return nil, err
@@ -64,9 +68,14 @@ func startServer(ctx context.Context, o *Options) (s *server, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("start the server: %w", err)
 	}
+	gateway, err := controlapi.ForCluster(started.Client())
+	if err != nil {
+		return nil, errors.Join(err, started.Close())
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cluster, s.api = started, controlapi.Direct(started.Cluster)
+	s.accessCode = gateway.AccessCode
 	s.settings, _ = s.cluster.Client().ReplicationSettings() // Start has just read them
 	return s, nil
 }
@@ -78,6 +87,14 @@ func (s *server) url() string {
 
 // regions returns the cluster's Regions, including those started on demand.
 func (s *server) regions() []string { return s.cluster.Client().File.Names() }
+
+// provideRegions is an [attach.RegionsFunc].
+func (s *server) provideRegions(ctx context.Context, wanted []string) []string {
+	if err := s.cluster.StartRegions(ctx, wanted...); err != nil {
+		s.options.Log.Error("cannot start the Regions of a test", "err", err)
+	}
+	return s.regions()
+}
 
 // stoppedRegions returns the Regions that the command has stopped.
 func (s *server) stoppedRegions() (names []string) {

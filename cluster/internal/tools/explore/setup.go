@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -49,6 +50,12 @@ func newSetup() setup {
 // covers reports whether a request of account comes from set-up code.
 func (p *setup) covers(account string) bool {
 	return !p.begun || p.open[account] > 0 || p.open[anyAccount] > 0
+}
+
+// mayCover is like covers for a request whose account may be unknown.
+func (p *setup) mayCover(account string) bool {
+	inBlock := slices.ContainsFunc(slices.Collect(maps.Values(p.open)), func(depth int) bool { return depth > 0 })
+	return p.covers(account) || (account == "" && inBlock)
 }
 
 // labelCreatedKey labels the key in a CreateKey response. Generated IDs differ between runs, so keys

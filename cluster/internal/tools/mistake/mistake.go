@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 // A Mistake is a likely bug that the program's requests reveal.
@@ -41,6 +42,8 @@ type Rejection struct {
 	// WorksIn is another Region in which requests for the same key succeed. It is empty if there is none, or if
 	// the key also works in Region.
 	WorksIn string
+	// DeniedBy is the type of policy that has denied the request, if that is known.
+	DeniedBy string
 }
 
 // ExplainFailover is like Explain for a request that repeats one to an unavailable Region. It always returns a mistake.
@@ -51,6 +54,11 @@ func (r Rejection) ExplainFailover() Mistake {
 		Fix: "Check that the request names an enabled replica of the same key. " +
 			"`meridian loss --ready-in` compares the keys of two Regions.",
 	})
+}
+
+// deniedForCaller reports whether one of the caller's own policies has denied the request.
+func (r Rejection) deniedForCaller() bool {
+	return r.Error == kmsapi.AccessDeniedException && r.DeniedBy != "" && r.DeniedBy != policy.LayerResource.Name()
 }
 
 // Explain returns the mistake behind the rejection, without evidence, or the zero value if it knows none.
@@ -78,6 +86,13 @@ func (r Rejection) Explain() Mistake {
 			ID:    "single-region-key",
 			Title: "A single-Region key was used in " + r.Region + ", which is not its Region",
 			Fix:   "Only a multi-Region key can have replicas. Create one, replicate it, and encrypt with it.",
+		}
+	case r.WorksIn != "" && r.deniedForCaller():
+		return Mistake{
+			ID:    "caller-not-allowed",
+			Title: fmt.Sprintf("The caller's %s allows %s, but not %s", r.DeniedBy, r.WorksIn, r.Region),
+			Fix: fmt.Sprintf("Change that %s in IAM, not the key policy. A replica has an ARN of its own, so name "+
+				"both ARNs or use * for the Region, and check any condition on aws:RequestedRegion.", r.DeniedBy),
 		}
 	case r.WorksIn == "": // the remaining mistakes show only by comparison with another Region
 		return Mistake{}

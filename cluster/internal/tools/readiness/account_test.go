@@ -28,7 +28,7 @@ func (f *fixture) checkAccount(records ...object) *Report {
 func (f *fixture) runAccount(records ...object) (*Report, error) {
 	file, root := f.Client().File, credentials.StaticCredentialsProvider{Value: client.DevelopmentKey(owner)}
 	e := endpoint.Endpoint{URL: "http://" + file.Addr(file.Port), HTTP: f.HTTP, Key: root}
-	o := Options{Region: east, ReadyIn: west, External: true, Note: f.t.Logf}
+	o := Options{Region: east, ReadyIn: west, External: true, AssumeIAM: true, Note: f.t.Logf}
 	return RunAccount(f.t.Context(), e, nil, o, writeTrail(f.t, records))
 }
 

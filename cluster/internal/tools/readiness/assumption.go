@@ -33,6 +33,15 @@ type premise struct{ name, message string }
 // is no longer needed if the source Region rejects it too.
 const undecided = "undecided"
 
+// unknownIAM names the assumption about the IAM policies that were not given. They are the commonest reason for a
+// failover to be denied, so only Options.AssumeIAM accepts it.
+const unknownIAM = "iam"
+
+// restsOnUnknownIAM reports whether the requests work only by that assumption.
+func (g *Group) restsOnUnknownIAM() bool {
+	return g.Result == Works && slices.ContainsFunc(g.premises, func(p premise) bool { return p.name == unknownIAM })
+}
+
 func (d *diagnosis) assume(name, format string, args ...any) {
 	p := premise{name, fmt.Sprintf(format, args...)}
 	if !slices.Contains(d.group.premises, p) {
@@ -45,7 +54,7 @@ func (d *diagnosis) noteAssumptions() {
 	isSession := strings.Contains(d.request.Principal, ":sts::")
 	switch {
 	case d.after.AssumedIAM: // even if the key policy suffices, because they can deny
-		d.assume("iam", "IAM and service control policies that were not given treat both Regions alike")
+		d.assume(unknownIAM, "IAM and service control policies that were not given treat both Regions alike")
 	case d.External && isSession:
 		d.assume("session-policy", "session policies, which the records lack, treat both Regions alike")
 	}

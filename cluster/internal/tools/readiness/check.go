@@ -27,10 +27,11 @@ import (
 
 // Options selects the requests to evaluate.
 type Options struct {
-	Region   string `json:"region"`        // the source
-	ReadyIn  string `json:"readyIn"`       // the target
-	External bool   `json:"cloudtrail"`    // the records are from CloudTrail, not from the cluster's audit log
-	Key      string `json:"key,omitempty"` // if set, the ID, alias or ARN of the only key to report
+	Region    string `json:"region"`              // the source
+	ReadyIn   string `json:"readyIn"`             // the target
+	External  bool   `json:"cloudtrail"`          // the records are from CloudTrail, not from the cluster's audit log
+	Key       string `json:"key,omitempty"`       // if set, the ID, alias or ARN of the only key to report
+	AssumeIAM bool   `json:"assumeIam,omitempty"` // a request counts as working even if its IAM policies are unknown
 
 	Note func(format string, args ...any) `json:"-"` // reports progress
 }

@@ -144,6 +144,10 @@ func (c *check) summarize() {
 		c.Result = Fails
 	case c.Requests[unknown] > 0:
 		c.Result = unknown
+	case clientWorks && !c.AssumeIAM && slices.ContainsFunc(c.Groups, (*Group).restsOnUnknownIAM):
+		c.Result = unknown
+		c.Notes = append(c.Notes, "the result is unknown, because IAM policies were assumed: "+
+			"define each caller in an identity file (--identity), or accept that with --assume-iam")
 	case clientWorks:
 		c.Result = Works
 	case c.Requests[Works] > 0:

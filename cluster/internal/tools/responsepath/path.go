@@ -51,6 +51,16 @@ func Check(operation, path string) error {
 	return fmt.Errorf("%s never returns %s; %s", operation, path, suggest(response, canonical))
 }
 
+// InAnyResponse reports whether the response of some operation has the path.
+func InAnyResponse(path string) bool {
+	for op := range kmsapi.Operations() {
+		if typeAt(responseType(op.Name), Canonical(op.Name, path)) != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // responseType returns the structure that an operation returns, which is empty if it has no output.
 func responseType(operation string) reflect.Type {
 	if op, ok := kmsapi.Lookup(operation); ok {

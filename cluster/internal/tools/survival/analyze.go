@@ -230,9 +230,13 @@ func (t *trace) byOperation(outages []*injection) map[string]operation {
 	return operations
 }
 
-// substance ranks an operation: 1 if it only reads metadata, 2 if it uses no key, and otherwise 3.
+// substance ranks an operation: 0 for STS, whose failover shows only in the KMS requests that follow, 1 if it only
+// reads metadata, 2 if it uses no key, and otherwise 3.
 func substance(operation string) int {
-	if operation == "GenerateRandom" {
+	switch operation {
+	case rules.STS:
+		return 0
+	case "GenerateRandom":
 		return 2
 	}
 	op, known := kmsapi.Lookup(operation)
@@ -262,6 +266,7 @@ func (i *Impact) add(operation string, r *reaction) {
 	i.lastGivenUp = latest(i.lastGivenUp, r.lastGivenUp)
 	i.GivenUp += r.givenUp
 	i.retried += r.retried
+	i.paused = i.paused || r.paused
 }
 
 // focus makes an operation the one that the impact describes.

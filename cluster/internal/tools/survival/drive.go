@@ -88,7 +88,10 @@ func (r *run) runCommand(ctx context.Context, requests *tracker, inject injectFu
 		faults = r.injectFaults(working, requests, func(n int) { r.disarm(ctx, openingRules[n]) }, inject)
 		exitDeadline = requests.zero.Add(max(r.For, time.Since(requests.zero)) + r.Timeout)
 	}
-	markErr := os.WriteFile(filepath.Join(programDir(r.dir), faultsEndedFile), nil, 0o600)
+	var markErr error
+	faults = r.finishFaults(working, requests, faults, inject, func() {
+		markErr = os.WriteFile(filepath.Join(programDir(r.dir), faultsEndedFile), nil, 0o600)
+	})
 	if load != nil {
 		r.report.Load = new(r.awaitExit(alive, "load", load, exitDeadline))
 	}

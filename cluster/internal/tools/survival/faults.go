@@ -21,6 +21,11 @@ type injection struct {
 	err     string        // why it could not be injected or undone
 	// absorbed is set if the program is back in the Region after an opening fault, and so has no reason to avoid it.
 	absorbed bool
+
+	// These describe a generated outage.
+	stayed    bool // its requests went to no other Region
+	paused    bool // the program paused between its failed calls
+	outlasted bool // it stayed, and the command or its load exited before the outage was ended
 }
 
 // regionsOf returns the Regions that a fault names. There are none if it applies to the whole cluster.

@@ -40,6 +40,8 @@ type Plan struct {
 	SurviveOutage []string      // Regions that go down, without duplicates
 	HangLimit     time.Duration // how long an outage waits for a failover; 0 selects a default
 	MaxOutage     time.Duration // longest allowed outage of an operation; 0 allows any
+
+	withoutOpening bool // the program's first requests get no faults
 }
 
 // hangLimit returns how long an outage waits for a failover. By default, that clearly exceeds MaxOutage.
@@ -91,7 +93,7 @@ func (p Plan) opening(home string) (faults chaos.Schedule) {
 		length = openingWait
 	}
 	for _, kind := range []chaos.Kind{chaos.Throttle, chaos.Error} {
-		if slices.Contains(p.kinds(), kind) {
+		if slices.Contains(p.kinds(), kind) && !p.withoutOpening {
 			faults = append(faults, chaos.Fault{
 				Kind:     kind,
 				Places:   []string{home},

@@ -43,6 +43,7 @@ func holdOutage(
 
 	// A request may arrive just before the limit, and a second operation just before the first one's limit.
 	f.For = 3*f.For + time.Second
+	working := ctx
 	ctx, release := context.WithCancel(ctx)
 	undone := make(chan injection)
 	go func() {
@@ -54,12 +55,68 @@ func holdOutage(
 		const pausePerRequest = 5 * time.Microsecond // leaves the CPU to a program that sends many
 		sleepUntil(ctx, time.Now().Add(pollInterval+time.Duration(t.count()-earlier)*pausePerRequest))
 	}
-	undoing := time.Since(t.zero)
+	undoing, outlasted := time.Since(t.zero), working.Err() != nil
+	impact := h.impact(t.since(earlier))
 	release()
 	result := <-undone
+	result.stayed, result.paused = impact.stayed(), impact.paused
+	result.outlasted = outlasted && result.stayed
 	result.undoing = undoing
 	result.For = max(result.undoing-result.begin, 0).Truncate(scheduleStep) + scheduleStep
 	return result
+}
+
+// mayDoWithout reports whether a program that has stayed in a Region during an outage may have worked all the same,
+// as with a cache that it refreshes now and then. A job that calls without a pause is taken to wait.
+func (o *Options) mayDoWithout(f *injection) bool {
+	named := slices.Contains(o.SurviveOutage, impaired(f.Fault))
+	return named && f.stayed && (o.Load != "" || (f.paused && !o.Service))
+}
+
+// finishFaults tells the program that the faults have ended, and returns them all. working is done when the command or
+// its load has exited.
+//
+// The requests do not show whether a program does without a Region or waits for it. If either may be true, one more
+// outage therefore lasts until the program exits, or for the hang limit: a program that waits cannot finish.
+func (r *run) finishFaults(
+	working context.Context, t *tracker, faults []injection, inject injectFunc, tellProgram func(),
+) []injection {
+	var last injection // repeats the latest such outage, because silence comes last and is the hardest form
+	for _, f := range faults {
+		if r.mayDoWithout(&f) {
+			last.Fault = f.Fault
+		}
+	}
+	if last.Kind == "" || working.Err() != nil {
+		tellProgram()
+		return faults
+	}
+
+	r.Note("taking %s down until the program ends, to learn whether it needs that Region", impaired(last.Fault))
+	limit, earlier := r.hangLimit(), t.count()
+	last.begin, last.For = time.Since(t.zero), 3*limit
+	last.At = last.begin.Truncate(scheduleStep)
+	ctx, release := context.WithCancel(working)
+	defer release()
+	applied := make(chan chaos.Applied)
+	go func() { applied <- inject(ctx, last.Fault) }()
+
+	h := hold{Fault: last.Fault, begin: last.begin}
+	deadline := time.Now().Add(limit)
+	for ctx.Err() == nil && time.Now().Before(deadline) && h.impact(t.since(earlier)).firstFailure == nil {
+		sleepUntil(ctx, time.Now().Add(pollInterval))
+	}
+	tellProgram()
+	sleepUntil(ctx, time.Now().Add(limit))
+
+	impact := h.impact(t.since(earlier))
+	last.undoing, last.outlasted = time.Since(t.zero), impact.stayed() && working.Err() != nil
+	release()
+	last.err = (<-applied).Error
+	last.end = time.Since(t.zero)
+	last.For = (last.undoing - last.begin).Truncate(scheduleStep) + scheduleStep
+	r.report.planned = append(r.report.planned, last.Fault)
+	return append(faults, last)
 }
 
 // A hold is a generated outage in progress. Its For is the time that the program has for a failover.
@@ -69,12 +126,17 @@ type hold struct {
 	presence // of the program, when the outage began
 }
 
+// impact attributes the requests since the outage began, and returns what it has done to them so far.
+func (h hold) impact(requests []request, now time.Duration) Impact {
+	outage := injection{Fault: h.Fault, begin: h.begin, undoing: now, end: now}
+	return newTrace(requests).impacts([]injection{outage}, now)[0]
+}
+
 // over reports whether the outage has shown all that it can, given the requests since it began: the program has
 // completed each affected operation in another Region, or it has had the time to. A shorter outage would let a
 // retry succeed, and so hide a missing failover.
 func (h hold) over(requests []request, now time.Duration) bool {
-	outage := injection{Fault: h.Fault, begin: h.begin, undoing: now, end: now}
-	impact := newTrace(requests).impacts([]injection{outage}, now)[0]
+	impact := h.impact(requests, now)
 	first := slices.IndexFunc(requests, func(r request) bool { return r.cause != nil && r.unavailable })
 	if first < 0 {
 		return now-h.begin >= h.For || (now-h.begin >= minOutage && !h.expected)

@@ -151,16 +151,20 @@ func simulate(t *testing.T, seed uint64, workers int, job client, change func(*O
 			down:    map[string]chaos.Fault{},
 			undone:  map[string]chan struct{}{},
 		}
+		if o.withoutOpening {
+			s.opening = nil
+		}
 		requests := follow(t, &s.log)
 		alive, exit := context.WithCancel(t.Context())
 		defer exit()
 		s.exit = exit
 		var crash sync.Once
 		var program sync.WaitGroup
+		beforeEnd, tellProgram := context.WithCancel(alive)
 		for worker := range workers {
 			program.Go(func() {
 				time.Sleep(time.Duration(worker) * 300 * time.Microsecond)
-				for alive.Err() == nil {
+				for beforeEnd.Err() == nil {
 					if !job(s) {
 						crash.Do(func() { report.Exit.Code = 1 })
 						exit()
@@ -170,8 +174,13 @@ func simulate(t *testing.T, seed uint64, workers int, job client, change func(*O
 			})
 		}
 		<-requests.began
-		faults := (&run{Options: o, report: report}).injectFaults(alive, requests, func(int) {}, s.inject)
-		exit()
+		go func() {
+			program.Wait()
+			exit()
+		}()
+		r := &run{Options: o, report: report}
+		faults := r.injectFaults(alive, requests, func(int) {}, s.inject)
+		faults = r.finishFaults(alive, requests, faults, s.inject, tellProgram)
 		program.Wait()
 		ended := time.Now()
 		time.Sleep(2 * pollInterval)
@@ -259,7 +268,6 @@ func TestMishandlingAnyFormOfOutageFails(t *testing.T) {
 }
 
 func TestClientsThatFailOverPass(t *testing.T) {
-	const forever = time.Hour
 	for name, c := range map[string]struct {
 		client   func() client
 		workers  int
@@ -274,9 +282,8 @@ func TestClientsThatFailOverPass(t *testing.T) {
 				return failsOver(s)
 			}
 		}, 1, allForms, 20 * time.Second},
-		"has a circuit breaker":      {func() client { return breaker(30*time.Second, 1) }, 1, allForms, 110 * time.Second},
-		"has a sensitive one":        {func() client { return breaker(10*time.Second, 0) }, 1, allForms, 70 * time.Second},
-		"stays after its first call": {func() client { return breaker(forever, 0) }, 1, "", 80 * time.Second},
+		"has a circuit breaker": {func() client { return breaker(30*time.Second, 1) }, 1, allForms, 110 * time.Second},
+		"has a sensitive one":   {func() client { return breaker(10*time.Second, 0) }, 1, allForms, 70 * time.Second},
 	} {
 		for seed := range uint64(3) {
 			r := simulate(t, seed, c.workers, c.client(), nil)
@@ -285,6 +292,17 @@ func TestClientsThatFailOverPass(t *testing.T) {
 				t.Errorf("%s, seed %d, after %v:%s", name, seed, r.end, r)
 			}
 		}
+	}
+}
+
+func TestProgramThatLeavesAtItsStartRunsAgain(t *testing.T) {
+	r := simulate(t, 1, 1, breaker(time.Hour, 0), nil)
+	if !r.leftBeforeOutage(&Options{Plan: Plan{SurviveOutage: []string{east}}}) {
+		t.Errorf("the first run calls for no other:%s", r)
+	}
+	r = simulate(t, 1, 1, breaker(time.Hour, 0), func(o *Options) { o.withoutOpening = true })
+	if r.Verdict != Passed {
+		t.Errorf("the second run has not passed:%s", r)
 	}
 }
 
@@ -306,13 +324,22 @@ func TestFormsAfterAWaitInVainAreNotTested(t *testing.T) {
 	}
 }
 
-func TestProgramsWithoutAFailoverPassWithoutMaxOutage(t *testing.T) {
+func TestProgramWithoutAFailoverPassesOnlyIfItDoesNotWait(t *testing.T) {
 	noLimit := func(o *Options) { o.MaxOutage = 0 }
 	for seed := range uint64(3) {
 		waits := func(s *simulation) bool { return s.call("Encrypt", east, time.Second, 1000) == success }
 		r := simulate(t, seed, 1, waits, noLimit)
-		if r.Verdict != Passed || outagesWith(r, WaitedOut) != allForms || r.LongestGap < DefaultHangLimit.Seconds() {
+		if r.Verdict != ProgramFailed || r.LongestGap < DefaultHangLimit.Seconds() {
 			t.Errorf("a batch job, seed %d:%s", seed, r)
+		}
+		backsOff := func(s *simulation) bool {
+			for s.call("Encrypt", east, time.Second, 0) != success {
+				time.Sleep(2 * time.Second)
+			}
+			return true
+		}
+		if r = simulate(t, seed, 1, backsOff, noLimit); r.Verdict != ProgramFailed {
+			t.Errorf("a job with its own backoff, seed %d:%s", seed, r)
 		}
 		refreshes := func(s *simulation) bool {
 			s.call("GenerateDataKey", east, time.Second, 2)
@@ -330,9 +357,9 @@ func TestProgramsWithoutAFailoverPassWithoutMaxOutage(t *testing.T) {
 func TestOutagesExceedALongMaxOutage(t *testing.T) {
 	sizetest.Slow(t)
 	waits := func(s *simulation) bool { return s.call("Encrypt", east, time.Second, 1000) == success }
-	for hangLimit, want := range map[time.Duration]Verdict{0: ProgramFailed, 20 * time.Second: Passed} {
+	for hangLimit, want := range map[time.Duration]reason{0: longOutage, 20 * time.Second: waitedOut} {
 		r := simulate(t, 1, 1, waits, func(o *Options) { o.MaxOutage, o.HangLimit = time.Minute, hangLimit })
-		if r.Verdict != want {
+		if r.failure.reason != want {
 			t.Errorf("--hang-limit %v:%s", hangLimit, r)
 		}
 	}

@@ -40,7 +40,7 @@ func (t *trace) rejectedRequests(cause *injection) (found []Mistake) {
 		if succeeded[keyInRegion{resource, r.region}] {
 			elsewhere = ""
 		}
-		m := mistake.Rejection{Key: r.key, Region: r.region, Error: r.err, WorksIn: elsewhere}.Explain()
+		m := r.rejection(elsewhere).Explain()
 		if m.ID != "" {
 			m.Evidence = r.rejectionText()
 			if worksIn[resource] == "" && elsewhere != "" && m.ID != "arn-of-another-region" {
@@ -87,11 +87,15 @@ func (t *trace) rejectedFailovers() (found []Mistake) {
 			continue
 		}
 		seen[r.outcome] = true
-		m := mistake.Rejection{Key: r.key, Region: r.region, Error: r.err, WorksIn: down}.ExplainFailover()
+		m := r.rejection(down).ExplainFailover()
 		m.Evidence = r.rejectionText()
 		found = append(found, m)
 	}
 	return found
+}
+
+func (r *request) rejection(worksIn string) mistake.Rejection {
+	return mistake.Rejection{Key: r.key, Region: r.region, Error: r.err, WorksIn: worksIn, DeniedBy: r.deniedBy}
 }
 
 func (r *request) rejectionText() string {

@@ -57,14 +57,18 @@ type Report struct {
 
 	Checkers []clients.Verdict `json:"checkers"` // of Meridian itself
 
-	failure failure  // even if the run is inconclusive
-	stopped bool     // the service was still running when it was told to stop
-	verbose bool     // the text lists every fault
-	retried int      // the failed requests that were retried in the same Region
-	survive []string // the Regions in --survive-outage
-	planned chaos.Schedule
-	shape   chaos.Shape
-	marked  []checkreport.Fault // the faults in the gateway's recording, on its clock
+	// WantedRegion is set if a test has expected the seeded keys in that Region, and they were in another.
+	WantedRegion string `json:"-"`
+
+	outsiders string   // names the tests that have started a server of their own, if any
+	failure   failure  // even if the run is inconclusive
+	stopped   bool     // the service was still running when it was told to stop
+	verbose   bool     // the text lists every fault
+	retried   int      // the failed requests that were retried in the same Region
+	survive   []string // the Regions in --survive-outage
+	planned   chaos.Schedule
+	shape     chaos.Shape
+	marked    []checkreport.Fault // the faults in the gateway's recording, on its clock
 	// left has the Regions to which the program has not returned, and whether it kept sending requests meanwhile.
 	left  map[string]bool
 	trace *trace

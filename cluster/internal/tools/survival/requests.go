@@ -51,6 +51,7 @@ func (r *request) retriedBySDK() bool {
 // An outcome is shared by all requests that differ only in their times.
 type outcome struct {
 	region, operation, key, sdk string
+	deniedBy                    string       // see rules.Call
 	err                         string       // empty on success
 	effect                      rules.Effect // of the fault rule that hit the request, if any
 	maxAttempts                 int          // that the SDK allows itself; 0 if it does not say
@@ -67,6 +68,7 @@ func outcomeOf(c rules.Call) outcome {
 		operation:   c.Operation,
 		key:         cmp.Or(c.KeyID, c.ImpliedKey),
 		sdk:         c.SDK,
+		deniedBy:    c.DeniedBy,
 		err:         c.Error,
 		effect:      c.Injected,
 		maxAttempts: c.MaxAttempts,
@@ -180,6 +182,22 @@ func (t *tracker) add(c rules.Call, held bool) {
 	if t.outcomes[o] == nil {
 		t.outcomes[o] = &o
 	}
+	if o.operation != rules.STS { // the log has none of its successes
+		t.notePresence(o)
+	}
+	r := request{start: max(c.Time.Sub(t.zero), 0), outcome: t.outcomes[o], held: held}
+	r.end = r.start + time.Duration(c.LatencyMs*float64(time.Millisecond))
+	if c.InvocationID != "" { // an SDK sends the same ID with all retries of a call; a hash of it is smaller
+		r.invocation = maphash.String(t.seed, c.InvocationID)
+	}
+	if held {
+		t.waiting[c.Seq] = len(t.requests)
+	}
+	t.requests = append(t.requests, r)
+}
+
+// notePresence updates what the tracker knows of the program's use of a Region. The caller holds t.mu.
+func (t *tracker) notePresence(o outcome) {
 	if o.unavailable {
 		t.unavailable[o.operation] = true
 	} else if o.err == "" {
@@ -195,15 +213,6 @@ func (t *tracker) add(c rules.Call, held bool) {
 			t.away[o.region] = true
 		}
 	}
-	r := request{start: max(c.Time.Sub(t.zero), 0), outcome: t.outcomes[o], held: held}
-	r.end = r.start + time.Duration(c.LatencyMs*float64(time.Millisecond))
-	if c.InvocationID != "" { // an SDK sends the same ID with all retries of a call; a hash of it is smaller
-		r.invocation = maphash.String(t.seed, c.InvocationID)
-	}
-	if held {
-		t.waiting[c.Seq] = len(t.requests)
-	}
-	t.requests = append(t.requests, r)
 }
 
 // count returns the number of requests so far.

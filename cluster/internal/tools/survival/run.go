@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
 	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/attach"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
 	"github.com/meridian-kms/meridian/cluster/internal/tools/command"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
@@ -34,7 +35,9 @@ type Options struct {
 	Schedule chaos.Schedule // the faults to inject instead of generated ones; may be nil
 
 	Command   []string
-	Env       []string      // the environment that the command inherits, before AWS settings are replaced
+	Env       []string // the environment that the command inherits, before AWS settings are replaced
+	Region    string   // the command's default, if that is not the cluster's first or the default one
+	Offer     attach.Offer
 	Setup     string        // shell command that runs first, without faults
 	Check     string        // shell command that must succeed after the command has
 	Load      string        // shell command that runs beside a service, and must succeed
@@ -82,6 +85,7 @@ type run struct {
 	dir     string // holds all temporary files
 	history string // the first file of the recording that the checkers have examined
 	janitor *janitor
+	broker  *attach.Broker
 	report  *Report
 }
 
@@ -89,6 +93,11 @@ type run struct {
 // test could not be set up.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	r, err := runOnce(ctx, o)
+	if err == nil && ctx.Err() == nil && r.leftBeforeOutage(&o) {
+		o.Note("the command left its Region before any outage, so running it again without faults at its start")
+		o.withoutOpening = true
+		r, err = runOnce(ctx, o)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +124,7 @@ func (o *Options) Rerun() string { return o.commandLine(o.ScheduleFlags) }
 func (o *Options) commandLine(scheduleFlags []string) string {
 	words := append([]string{"meridian", "chaos"}, o.Flags...)
 	words = append(append(words, scheduleFlags...), "--")
-	return shellquote.Script(append(words, o.Command...)...)
+	return command.WithRegion(o.Region, shellquote.Script(append(words, o.Command...)...))
 }
 
 func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
@@ -129,6 +138,12 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 		return nil, errors.Join(err, os.RemoveAll(r.dir))
 	}
 	defer func() { err = errors.Join(err, r.janitor.finish(ctx)) }()
+	r.broker, err = attach.Listen(o.Offer, func(context.Context, []string) []string { return r.report.shape.Regions })
+	if err != nil {
+		return nil, err
+	}
+	defer r.broker.Close()
+
 	if err := r.prepare(ctx); err != nil {
 		return nil, err
 	}
@@ -138,6 +153,8 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 	if ctx.Err() != nil {
 		r.report.Problem = interrupted
 	}
+	r.report.outsiders = r.broker.Problem()
+	r.report.WantedRegion = r.broker.WantedRegion()
 	r.inPlace.Excuse(r.report.Checkers)
 	r.report.conclude(&o)
 	if r.report.Verdict == MeridianFailed && o.OnViolation != nil {
@@ -311,8 +328,12 @@ func programDir(runDir string) string { return filepath.Join(runDir, "program") 
 func dirVariable(runDir string) string { return "MERIDIAN_CHAOS_DIR=" + programDir(runDir) }
 
 func (r *run) start(argv []string, output io.Writer) (*command.Process, error) {
-	env := command.Environment(r.Env, cmp.Or(r.Endpoint, r.api.URL), r.cluster.File.Names()[0])
-	p, err := command.Start(argv, append(env, dirVariable(r.dir)), output)
+	env := command.Environment(r.Env, command.Server{
+		URL:        cmp.Or(r.Endpoint, r.api.URL),
+		Region:     cmp.Or(r.Region, r.cluster.File.Names()[0]),
+		AccessCode: r.api.AccessCode,
+	})
+	p, err := command.Start(argv, append(env, dirVariable(r.dir), r.broker.Env()), output)
 	if err == nil {
 		r.janitor.update(func(l *leftovers) { l.Groups = append(l.Groups, p.Group()) })
 	}

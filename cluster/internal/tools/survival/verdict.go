@@ -43,6 +43,7 @@ const (
 	exitCode     reason = iota + 1 // of the command, the load or the check
 	longOutage                     // beyond --max-outage
 	stillWaiting                   // at the hang limit
+	waitedOut                      // for the end of an outage that it must survive
 	noSuccess                      // even without a fault
 )
 
@@ -145,7 +146,7 @@ func (r *Report) outagesThat(result Result, heading string) (text string) {
 // programFailure returns the first condition that the program has not met. One that Meridian's own slowness
 // explains comes last.
 func (r *Report) programFailure(o *Options) failure {
-	all := []failure{r.neverSucceeded(), r.exitFailure(o), r.outageFailure(o), r.waitFailure(o)}
+	all := []failure{r.neverSucceeded(), r.exitFailure(o), r.outageFailure(o), r.waitFailure(o), r.failoverFailure(o)}
 	if n := slices.IndexFunc(all, func(f failure) bool { return f.text != "" && f.stalled == nil }); n >= 0 {
 		return all[n]
 	}
@@ -226,6 +227,49 @@ func (r *Report) waitFailure(o *Options) failure {
 	return failure{text, stillWaiting, silence, nil}
 }
 
+// failoverFailure fails a program that has kept trying a Region in --survive-outage, or kept waiting for it, until
+// the outage was ended. An operation that first failed late in the outage has had no time to fail over.
+func (r *Report) failoverFailure(o *Options) failure {
+	for n := range r.Faults {
+		i := &r.Faults[n]
+		if !o.mustSurvive(i) || r.end <= i.fault.undoing || r.didWithout(o, impaired(i.fault.Fault)) {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(i.operations)) {
+			op := i.operations[name]
+			if op.firstFailure == nil || op.failover.succeeded() {
+				continue
+			}
+			hadTime := i.fault.undoing-op.firstFailure.start >= o.hangLimit()/2
+			persisted := op.lastFailure != op.firstFailure || op.lastFailure.end >= i.fault.undoing-margin
+			if hadTime && persisted {
+				i.focus(name)
+				text := fmt.Sprintf("%s waited for the outage of %s to end, and no other Region served it within %.0f s",
+					name, impaired(i.fault.Fault), (i.fault.undoing - op.firstFailure.start).Seconds())
+				return failure{text: text, reason: waitedOut, deciding: i}
+			}
+		}
+	}
+	return failure{}
+}
+
+// didWithout reports whether the program has finished its work while a Region was down, without a failover.
+func (r *Report) didWithout(o *Options, region string) bool {
+	var possible, outlasted bool
+	for n := range r.Faults {
+		if f := r.Faults[n].fault; isOutage(f.Fault) && impaired(f.Fault) == region {
+			possible = possible || o.mayDoWithout(f)
+			outlasted = outlasted || f.outlasted
+		}
+	}
+	return possible && outlasted
+}
+
+// mustSurvive reports whether a fault is the outage of a Region in --survive-outage.
+func (o *Options) mustSurvive(i *Impact) bool {
+	return isOutage(i.fault.Fault) && slices.Contains(o.SurviveOutage, impaired(i.fault.Fault))
+}
+
 func (r *Report) badExit(o *Options) string {
 	switch {
 	case o.Service && !r.stopped:
@@ -295,6 +339,8 @@ func (r *Report) problem(o *Options) string {
 	overlapped := slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Requests > 0 })
 	broken := slices.IndexFunc(r.Faults, func(i Impact) bool { return i.Error != "" })
 	switch q := r.failure.stalled; {
+	case r.outsiders != "" && (!failed || r.failure.deciding == nil):
+		return r.outsiders
 	case r.Requests == 0 && r.failure.reason == exitCode && !r.Exit.TimedOut:
 		return "there was no KMS request, and " + r.failure.text + "; an old SDK may have called AWS instead"
 	case r.Requests == 0 && o.KeysIgnored:
@@ -319,7 +365,7 @@ func (r *Report) problem(o *Options) string {
 	case o.MaxOutage > 0 && r.Missed > 0:
 		return fmt.Sprintf("%d requests were not observed, so --max-outage cannot be judged; send fewer", r.Missed)
 	}
-	return cmp.Or(r.untestedRegion(o), r.harmless(o))
+	return cmp.Or(r.untestedRegion(o), r.unprovedFailover(o), r.harmless(o))
 }
 
 // untestedRegion complains of a Region in --survive-outage during whose outages the program sent no request.
@@ -335,6 +381,37 @@ func (r *Report) untestedRegion(o *Options) string {
 		}
 	}
 	return ""
+}
+
+// unprovedFailover complains if no request has met the outage of any Region in --survive-outage, or if the program
+// has worked elsewhere in none of the outages of a Region that its requests have met.
+func (r *Report) unprovedFailover(o *Options) string {
+	survived := map[string]bool{} // by Region whose outage was met
+	for n := range r.Faults {
+		if i := &r.Faults[n]; o.mustSurvive(i) && i.Met {
+			region := impaired(i.fault.Fault)
+			survived[region] = survived[region] || !i.stayed() || r.didWithout(o, region)
+		}
+	}
+	if len(o.SurviveOutage) > 0 && len(survived) == 0 {
+		return fmt.Sprintf("no request met an outage of %s; set the command's Region, as with AWS_REGION, "+
+			"or name one that it keeps calling in --survive-outage", strings.Join(o.SurviveOutage, " or "))
+	}
+	for _, region := range o.SurviveOutage {
+		if ok, met := survived[region]; met && !ok {
+			return fmt.Sprintf("no other Region served the requests that failed in %s; make its outage longer, "+
+				"or use `meridian explore`, whose outages never end", region)
+		}
+	}
+	return ""
+}
+
+// leftBeforeOutage reports whether the run is inconclusive, and no outage was met because the program had left its
+// Region for good, as after an opening fault.
+func (r *Report) leftBeforeOutage(o *Options) bool {
+	left := slices.ContainsFunc(o.SurviveOutage, func(region string) bool { return r.left[region] })
+	met := slices.ContainsFunc(r.Faults, func(i Impact) bool { return o.mustSurvive(&i) && i.Met })
+	return r.Verdict == Inconclusive && left && !met
 }
 
 // harmless complains of a run that even a client without retries would have passed, unless the user asked for

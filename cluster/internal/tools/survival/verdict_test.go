@@ -280,6 +280,19 @@ func TestVerdict(t *testing.T) {
 		{Passed, "passed", testRun{
 			faults: eastFails + ";20s outage eu-west-1 for 2s", requests: failsOver + ";21 east ok", options: survive(east, west),
 		}},
+		{ProgramFailed, "Decrypt waited for the outage of us-east-1 to end", testRun{
+			requests: repeat(2, 10, "%d east down") + "11.5 east ok", options: survive(east),
+		}},
+		{ProgramFailed, "waited for the outage", testRun{faults: eastSilent, requests: waits, options: survive(east)}},
+		{ProgramFailed, "STS waited for the outage", testRun{
+			requests: "0 east ok;" + repeat(2, 10, "%d east down STS") + "11.5 east ok", options: survive(east),
+		}},
+		{Passed, "passed", testRun{requests: "0 east ok; 2 east down STS; 3 east down STS; 4 west ok", options: survive(east)}},
+		{Inconclusive, "make its outage longer", testRun{requests: "10 east down #a; 11.5 east ok #a", options: survive(east)}},
+		{Inconclusive, "no request met an outage of eu-west-1", testRun{
+			faults: eastFails + ";20s outage eu-west-1 for 2s", requests: failsOver + ";21 east ok", options: survive(west),
+		}},
+		{Inconclusive, "test_a started", testRun{change: func(r *Report) { r.outsiders = "test_a started a server" }}},
 		{Inconclusive, "failed: full", testRun{change: func(r *Report) { r.Faults[0].Error = "full" }}},
 		{Inconclusive, "5 requests were not observed", testRun{
 			options: maxOutage(time.Millisecond), change: func(r *Report) { r.Missed = 5 },

@@ -175,3 +175,23 @@ test("a wait reports a rotation in progress", async (t) => {
   await meridian.waitConverged();
   assert.match(notes()[0], new RegExp(`rotation is still in progress \\(${KeyId}\\)`));
 });
+
+test("a rule that a command has removed must have matched", async () => {
+  const meridian = await start();
+  const matched = await meridian.addRule("latency", { operation: "ListKeys", latency: 1 });
+  await meridian.addRule("error", { operation: "Decrypt" });
+  await client(meridian).listKeys({});
+  await meridian.run("heal");
+  assert.equal(await matched.hits(), 1);
+  await assert.rejects(meridian.stop(), /no request matched.*Decrypt/);
+});
+
+test("the default Region is the same on a shared server", async (t) => {
+  const host = await forTest(t);
+  process.env.MERIDIAN_ENDPOINT = host.url;
+  const attached = await start({ regions: ["eu-west-1", "us-east-1"] }).finally(() => delete process.env.MERIDIAN_ENDPOINT);
+  t.after(() => attached.stop());
+  attached.setEnv();
+  assert.equal(attached.url, host.url);
+  assert.equal(process.env.AWS_REGION, "eu-west-1");
+});

@@ -50,6 +50,14 @@ def request(url: str, method: str, route: str, body: Mapping[str, object] | None
     return _send(method, f"{url}/_meridian{route}", data, headers)
 
 
+def ask_search(needs: Mapping[str, object]) -> bool | None:
+    """Ask `meridian explore` or `chaos` whether its server has what a test needs. Return None if neither runs."""
+    url = os.environ.get("MERIDIAN_ATTACH_URL")
+    if not url:
+        return None
+    return bool(_send("POST", url, json.dumps(needs).encode(), {"Content-Type": "application/json"})["attach"])
+
+
 @contextlib.contextmanager
 def mark_setup(account: str) -> Iterator[None]:
     """Tell `meridian explore`, if it runs this process, that the account's requests come from set-up code."""

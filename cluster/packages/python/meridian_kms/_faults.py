@@ -23,7 +23,6 @@ class Rule:
         self._url = url
         self._fields = fields
         self._removed = False
-        self._lost = False  # removed by a reset or a global heal, so the final count is unknown
 
     @property
     def hits(self) -> int:
@@ -42,15 +41,22 @@ class Rule:
     def _sync(self, method: str) -> None:
         if self._removed:
             return
+        if not self._fetch(method, "rules"):  # a heal, a reset or a command has removed it
+            self._fetch("GET", "removed-rules")
+            self._removed = True
+
+    def _fetch(self, method: str, collection: str) -> bool:
+        """Update the fields, and return whether the collection has the rule."""
         try:
-            self._fields = request(self._url, method, f"/v1/rules/{self.id}")
+            self._fields = request(self._url, method, f"/v1/{collection}/{self.id}")
         except ControlError as error:
             if error.status != 404:
                 raise
-            self._removed = self._lost = True
+            return False
+        return True
 
     def _unmatched(self) -> bool:
-        return not self.optional and self.hits == 0 and not self._lost
+        return not self.optional and self.hits == 0
 
 
 class Faults:

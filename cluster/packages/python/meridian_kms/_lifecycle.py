@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 LIST_OPTIONS = ("regions", "flags")
 OPTIONS = ("regions", "seed_file", "identity_file", "flags", "private", "account", "nodes")
 
-_shared: dict[tuple[str | None, ServerOptions], Address] = {}  # by MERIDIAN_ENDPOINT and options
+_shared: dict[ServerOptions, Address] = {}
 _shared_cleanup = contextlib.ExitStack()
 atexit.register(_shared_cleanup.close)
 
@@ -52,15 +52,20 @@ def start(
         "nodes": nodes,
     }
     check_options(given)
+    return _start(given)
+
+
+def _start(given: Mapping[str, Any], test: str = "") -> Meridian:
     options = server_options(os.getcwd(), given)
-    attached = None if is_private(given) else attach(options)
+    account = given["account"]
+    attached = attach(options, private=is_private(given), test=test)
     if attached:
-        return _share(attached, account)
+        return _share(attached, options, account)
     cleanup = contextlib.ExitStack()
     address = cleanup.enter_context(serve(options))
     atexit.register(cleanup.close)  # this also keeps the server running if the caller drops the handle
     cleanup.callback(atexit.unregister, cleanup.close)
-    meridian = Meridian(address.url, address.folder, account, _cleanup=cleanup)
+    meridian = Meridian(address.url, address.folder, account, _cleanup=cleanup, _region=options.first_region())
     cleanup.callback(meridian._faults.clear)
     return meridian
 
@@ -73,28 +78,29 @@ def for_test(test: unittest.TestCase, **options: Any) -> Meridian:
     if "account" not in options:
         options["account"] = new_account(test.id())
     if is_private(options):
-        meridian = start(**options)
+        meridian = _start(options, test.id())
     else:
-        address = shared_server(server_options(os.getcwd(), options), _shared_cleanup)
-        meridian = _share(address, options["account"])
+        needed = server_options(os.getcwd(), options)
+        meridian = _share(shared_server(needed, _shared_cleanup, test.id()), needed, options["account"])
     test.addCleanup(meridian.stop)
     return meridian
 
 
-def _share(address: Address, account: str) -> Meridian:
+def _share(address: Address, options: ServerOptions, account: str) -> Meridian:
     """Return a handle to a server that outlives it."""
-    meridian = Meridian(address.url, address.folder, account)
+    meridian = Meridian(address.url, address.folder, account, _region=options.first_region())
     meridian._join()
     return meridian
 
 
-def shared_server(options: ServerOptions, cleanup: contextlib.ExitStack) -> Address:
+def shared_server(options: ServerOptions, cleanup: contextlib.ExitStack, test: str = "") -> Address:
     """Return the server for these options. If it has to be started, `cleanup` stops it."""
-    key = (os.environ.get("MERIDIAN_ENDPOINT"), options)
-    if key not in _shared:
-        _shared[key] = attach(options) or cleanup.enter_context(serve(options))
-        cleanup.callback(_shared.pop, key)
-    return _shared[key]
+    if attached := attach(options, test=test):
+        return attached
+    if options not in _shared:
+        _shared[options] = cleanup.enter_context(serve(options))
+        cleanup.callback(_shared.pop, options)
+    return _shared[options]
 
 
 def new_account(test: str) -> str:

@@ -236,3 +236,30 @@ def test_wait_reports_a_rotation_in_progress(meridian, capsys):
     kms.rotate_key_on_demand(KeyId=key)
     meridian.wait_converged()
     assert f"rotation is still in progress ({key})" in capsys.readouterr().err
+
+
+def test_rule_that_a_command_removed_must_have_matched(attached):
+    source = """
+        import boto3, pytest
+
+        @pytest.mark.parametrize("operation", ["ListKeys", "Decrypt"])
+        def test_rule(meridian, operation):
+            rule = meridian.add_rule("latency", operation=operation, latency="1ms")
+            boto3.client("kms", **meridian.config()).list_keys()
+            meridian.run("rule", "remove", rule.id)
+    """
+    result = attached(source)
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["*no request matched*Decrypt*"])
+
+
+def test_default_region_on_a_shared_server(attached):
+    source = """
+        import os, pytest
+
+        @pytest.mark.meridian(regions=["eu-west-1", "us-east-1"])
+        def test_region(meridian_env):
+            assert meridian_env.url == os.environ["MERIDIAN_ENDPOINT"]
+            assert os.environ["AWS_DEFAULT_REGION"] == "eu-west-1"
+    """
+    attached(source).assert_outcomes(passed=1)

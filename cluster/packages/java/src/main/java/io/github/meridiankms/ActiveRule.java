@@ -5,14 +5,12 @@ public final class ActiveRule {
     private final ControlApi api;
     private final Rule rule;
     private Json state;
-    private boolean optional;
     private boolean removed;
 
     ActiveRule(ControlApi api, Rule rule, Json state) {
         this.api = api;
         this.state = state;
         this.rule = rule;
-        this.optional = rule.optional;
     }
 
     /** Returns the number of requests that the rule has affected. */
@@ -38,22 +36,29 @@ public final class ActiveRule {
     }
 
     synchronized boolean unmatched() {
-        return hits() == 0 && !optional;
+        return hits() == 0 && !rule.optional;
     }
 
     private void refresh(String method) {
         if (removed) {
             return;
         }
+        if (!fetch(method, "/rules/")) { // a heal, a reset or a command has removed it
+            fetch("GET", "/removed-rules/");
+            removed = true;
+        }
+    }
+
+    /** Updates the state, and returns whether the collection has the rule. */
+    private boolean fetch(String method, String collection) {
         try {
-            state = api.send(method, "/rules/" + state.get("id").text());
+            state = api.send(method, collection + state.get("id").text());
+            return true;
         } catch (MeridianException e) {
             if (e.status != 404) {
                 throw e;
             }
-            // A reset or `meridian heal` removed the rule, so its final count is unknown.
-            removed = true;
-            optional = true;
+            return false;
         }
     }
 }

@@ -114,7 +114,8 @@ public final class MeridianExtension
         if (closest != null && closest.isOwnedBy(context)) {
             return closest.meridian();
         }
-        Meridian parent = closest == null ? options.forJvm() : closest.meridian();
+        String name = context.getTestClass().map(Class::getName).orElse(context.getDisplayName());
+        Meridian parent = closest == null ? options.forJvm(name) : closest.meridian();
         Meridian meridian = parent.child();
         if (closest == null && defaultRegion != null) {
             meridian.setSystemProperties(defaultRegion);

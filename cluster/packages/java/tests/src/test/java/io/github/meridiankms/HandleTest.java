@@ -80,13 +80,16 @@ class HandleTest {
     }
 
     @Test
-    void optionalRuleAndRuleThatOthersRemovedMayStayUnmatched() {
+    void onlyAnOptionalRuleMayStayUnmatchedAfterAHeal() {
         try (Meridian meridian = Meridian.start()) {
-            ActiveRule healed = meridian.addRule(Rule.throttle());
-            api(meridian).send("POST", "/heal");
             ActiveRule optional = meridian.addRule(Rule.throttle().optional().count(1));
-            assertEquals(0, healed.hits() + optional.hits());
+            api(meridian).send("POST", "/heal");
+            assertEquals(0, optional.hits());
         }
+        Meridian meridian = Meridian.start();
+        meridian.addRule(Rule.throttle());
+        api(meridian).send("POST", "/heal");
+        assertFails(AssertionError.class, "no request matched", meridian::close);
     }
 
     @Test

@@ -127,6 +127,27 @@ class ProcessTest {
     }
 
     @Test
+    void asksASearchForItsServer() throws Exception {
+        List<String> requests = new CopyOnWriteArrayList<>();
+        HttpServer search = HttpServer.create(new InetSocketAddress(InetAddress.getByName("127.0.0.1"), 0), 0);
+        search.createContext("/", exchange -> {
+            requests.add(Json.parse(new String(exchange.getRequestBody().readAllBytes())).get("test").text());
+            exchange.sendResponseHeaders(200, 0);
+            exchange.getResponseBody().write("{\"attach\":false}".getBytes());
+            exchange.close();
+        });
+        search.start();
+        try (Meridian running = Meridian.start()) {
+            String url = "http://127.0.0.1:" + search.getAddress().getPort();
+            var variables = Map.of("MERIDIAN_ENDPOINT", running.endpoint(), "MERIDIAN_ATTACH_URL", url);
+            assertNotEquals(running.endpoint(), output(child(), variables).split(" ")[0]);
+            assertTrue(requests.get(0).contains("ProcessTest"), requests.toString());
+        } finally {
+            search.stop(0);
+        }
+    }
+
+    @Test
     void badSettingsNameTheCause() throws Exception {
         String errors = output(child(), Map.of("MERIDIAN_ENDPOINT", "127.0.0.1:1"));
         assertTrue(errors.contains("want a URL"), errors);

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/tools/attach"
+	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
+)
+
+// userRegion returns the Region that the user's environment selects, or "" if that is no AWS Region.
+func (a *app) userRegion() string {
+	region := cmp.Or(a.env("AWS_REGION"), a.env("AWS_DEFAULT_REGION"))
+	if !awsregion.Exists(region) {
+		return ""
+	}
+	return region
+}
+
+// regionsFrom returns the Regions of a program's server without --regions: first, unless it is empty, and then the
+// default ones.
+func regionsFrom(first string) []string {
+	regions := cluster.DefaultRegions()
+	if first == "" {
+		return regions
+	}
+	others := slices.DeleteFunc(regions, func(region string) bool { return region == first })
+	return append([]string{first}, others...)
+}
+
+// programRegion returns a program's default Region: the preferred one if the server has it, or else its first. The
+// result is empty if that is the Region which the program gets in any shell.
+func programRegion(preferred string, served []string) string {
+	usual := preferred == served[0] && preferred == cluster.DefaultRegions()[0]
+	if usual || !slices.Contains(served, preferred) {
+		return ""
+	}
+	return preferred
+}
+
+// placeSeeds returns a copy of seeds, which may be nil, in which each key has a Region. A key that names none gets
+// the first of served in which it has no replica. placeSeeds also returns the Regions that it has chosen.
+func placeSeeds(seeds *seed.File, served []string) (placed *seed.File, chosen []string, err error) {
+	if seeds == nil {
+		return nil, nil, nil
+	}
+	placed = new(*seeds)
+	placed.Keys = slices.Clone(seeds.Keys)
+	for i := range placed.Keys {
+		key := &placed.Keys[i]
+		if key.Region != "" {
+			continue
+		}
+		lacksReplica := func(region string) bool {
+			return !slices.ContainsFunc(key.Replicas, func(r seed.Replica) bool { return r.Region == region })
+		}
+		key.Region = served[max(slices.IndexFunc(served, lacksReplica), 0)]
+		if !slices.Contains(chosen, key.Region) {
+			chosen = append(chosen, key.Region)
+		}
+	}
+	return placed, chosen, placed.AssignRegions(served)
+}
+
+// noteStartOver announces a second attempt at a search. A test library ignores the user's Region, so its tests can
+// need the seeded keys in another one.
+func (a *app) noteStartOver(region string) {
+	a.note("a test expects the seeded keys in %s, so starting again with that Region first", region)
+}
+
+// reportOwnServer tells explore or chaos, if this process runs under one, of a server that gets none of its faults.
+func reportOwnServer(ctx context.Context) {
+	if attach.Brokered() {
+		_, _ = attach.Ask(ctx, attach.Request{Own: true}) // a search that has ended must not stop the server
+	}
+}

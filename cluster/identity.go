@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
+	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -15,7 +16,7 @@ import (
 type Identity struct {
 	Path string // source file
 	Text []byte
-	// KeepShares keeps what [Cluster.ChangeShares] has changed. Otherwise the file's shares replace all.
+	// KeepShares makes a reload keep what [Cluster.ChangeShares] has changed.
 	KeepShares bool
 }
 
@@ -41,19 +42,32 @@ func (c *Cluster) changeIdentity(f *Identity) error {
 	if f == nil {
 		return nil
 	}
-	return c.update(func(file *layout.Cluster) error {
-		if !f.KeepShares {
-			if c.hasEditedShares() {
-				c.Note("the shares in %s replace those of `meridian share`", f.Path)
-			}
-			return f.apply(c.Dir, file)
-		}
-		if err := c.applyKeepingShares(f, file); err != nil {
-			return fmt.Errorf("cannot keep the shares: %w\nEnd them with `meridian share --end`, or pass FILE to "+
-				"replace them all", err)
-		}
-		return nil
-	})
+	return c.update(func(file *layout.Cluster) error { return c.replaceIdentity(f, file) })
+}
+
+// replaceIdentity applies f with its own shares.
+func (c *Cluster) replaceIdentity(f *Identity, file *layout.Cluster) error {
+	if c.hasEditedShares() {
+		c.Note("the shares in %s replace those of `meridian share`", f.Path)
+	}
+	return f.apply(c.Dir, file)
+}
+
+// reloadIdentity is like replaceIdentity, but keeps the accounts that are mirrored from another emulator's IAM, and
+// the shares if f says so. Without those accounts, drop-in mode would take their users for the root user.
+func (c *Cluster) reloadIdentity(f Identity, file *layout.Cluster) (err error) {
+	stored, _, _ := c.readIdentity() // an invalid copy has nothing to keep, and a reload is its repair
+	if f.Text, err = identity.WithMirrored(f.Text, stored); err != nil {
+		return fmt.Errorf("cannot keep the mirrored accounts: %w", err)
+	}
+	if !f.KeepShares || !c.hasEditedShares() {
+		return c.replaceIdentity(&f, file)
+	}
+	if err := c.mergeShares(f.Text); err != nil {
+		return fmt.Errorf("cannot keep the shares: %w\nEnd them with `meridian share --end`, or pass FILE to "+
+			"replace them all", err)
+	}
+	return nil
 }
 
 // apply writes the identity file with mode 0600, because it contains secrets, and records its
@@ -79,8 +93,10 @@ type NodeIdentity struct {
 // all running nodes reload that file, in parallel, and returns each node's result. If f is nil, the nodes reload
 // the stored file.
 func (c *Cluster) ReloadIdentity(ctx context.Context, f *Identity) ([]NodeIdentity, error) {
-	if err := c.changeIdentity(f); err != nil {
-		return nil, err
+	if f != nil {
+		if err := c.update(func(file *layout.Cluster) error { return c.reloadIdentity(*f, file) }); err != nil {
+			return nil, err
+		}
 	}
 	end := c.faultHistory().During(faultlog.Action(faultlog.Identity, "", "the identity file is reloaded"))
 	defer end(nil) // the history shows the reload as completed, even if some nodes fail

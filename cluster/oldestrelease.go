@@ -44,6 +44,9 @@ func (c *Cluster) admitStart(ctx context.Context) error {
 	if err := c.checkReleases(ctx); err != nil {
 		return err
 	}
+	if err := c.EndDropIn(); err != nil {
+		return err
+	}
 	return c.ensureAuthority(c.anyRunning)
 }
 

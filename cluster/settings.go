@@ -163,6 +163,15 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	return nil
 }
 
+// EndDropIn turns drop-in mode off if the server that had the flag has stopped. Call it before a node starts by
+// another command than `up` or `serve`.
+func (c *Cluster) EndDropIn() error {
+	if !c.snapshot().DropIn || c.anyRunning() {
+		return nil
+	}
+	return c.storeChanges(c.anyRunning, change{apply: Decisions{DropIn: new(false)}.apply})
+}
+
 // applyElectionTimeout returns a function that validates a Raft election timeout and stores it. Zero keeps the
 // stored one.
 func applyElectionTimeout(timeout time.Duration) func(*layout.Cluster) error {

@@ -1,6 +1,12 @@
 package identity
 
-import "slices"
+import (
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/meridian-kms/meridian/keyengine/strictyaml"
+)
 
 // Mirrored reports whether an account was copied from another AWS emulator's IAM service. Such an
 // account may have cycles of role trust. Key policies may also name principals that it lacks,
@@ -8,6 +14,40 @@ import "slices"
 // access keys must be accepted only where the built-in development access keys are accepted.
 func (d *Directory) Mirrored(accountID string) bool {
 	return d != nil && d.accounts[accountID] != nil && d.accounts[accountID].mirrored
+}
+
+// WithMirrored adds to an identity file those mirrored accounts of the file stored that it does not define.
+func WithMirrored(text, stored []byte) ([]byte, error) {
+	next, err := Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	var file struct{ Accounts []yaml.Node }
+	_ = yaml.Unmarshal(stored, &file) // the mirror writes valid files
+	var mirrored []*yaml.Node
+	for i := range file.Accounts {
+		var a struct {
+			ID       string
+			Mirrored bool
+		}
+		if file.Accounts[i].Decode(&a) == nil && a.Mirrored && next.accounts[a.ID] == nil {
+			mirrored = append(mirrored, &file.Accounts[i])
+		}
+	}
+	if len(mirrored) == 0 {
+		return text, nil
+	}
+
+	text, err = strictyaml.Edit(text, func(root *yaml.Node) error {
+		accounts := strictyaml.EnsureField(root, "accounts")
+		accounts.Kind, accounts.Tag = yaml.SequenceNode, "" // the value may have been null
+		accounts.Content = append(accounts.Content, mirrored...)
+		return nil
+	})
+	if err == nil {
+		_, err = Parse(text)
+	}
+	return text, err
 }
 
 // Revoked reports whether an account lists the access key under revokedAccessKeys.

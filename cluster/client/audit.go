@@ -23,6 +23,14 @@ type AuditQuery struct {
 	Follow  bool     // keep streaming new records
 }
 
+// mention returns a text that the line of every matching record contains.
+func (q AuditQuery) mention() string {
+	if q.Key == "" && q.Failed {
+		return `"errorCode"`
+	}
+	return q.Key
+}
+
 // Audit passes the matching audit log records of all nodes to show, merged by time. It reads the
 // log files directly, so it covers stopped, removed, replaced and lost nodes too. With q.Follow it
 // then polls for new records until ctx is done, also in the logs of later nodes and, if q.Regions is empty, of later
@@ -39,7 +47,12 @@ func (c *Client) mergeAuditLogs(ctx context.Context, q AuditQuery, show func(*au
 	if err != nil {
 		return err
 	}
-	tail := auditTail{client: trackingClient{Client: *c}, regions: q.Regions, downloadFailed: map[string]bool{}}
+	tail := auditTail{
+		client:         trackingClient{Client: *c},
+		regions:        q.Regions,
+		mention:        q.mention(),
+		downloadFailed: map[string]bool{},
+	}
 	defer tail.close()
 	if q.Follow { // c may predate a reset, and starting over later would repeat the records
 		if err := tail.client.refresh(); err != nil {

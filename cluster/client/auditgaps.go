@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -25,7 +26,7 @@ type auditGaps struct {
 	gaps    []auditGap
 }
 
-// observe must be called with every record, in order of time.
+// observe must be called, in order of time, with every record that a [lineFilter] passes.
 func (g *auditGaps) observe(r *audit.Record) {
 	e := &r.Event
 	node := e.Meridian.Node
@@ -48,6 +49,28 @@ func (g *auditGaps) observe(r *audit.Record) {
 	g.keySeen = true
 	if e.Name == "CreateKey" { // an earlier gap cannot have held a use of this key
 		g.gaps = slices.DeleteFunc(g.gaps, func(gap auditGap) bool { return gap.ended })
+	}
+}
+
+// A lineFilter selects the lines of one audit log that a query must decode: those that contain a text, and those that
+// auditGaps needs. The latter are the notices of lost records, and the first request of each run of the node.
+type lineFilter struct {
+	mention []byte
+	running bool // a client's request has followed the start of the log and its last interruption
+}
+
+func (f *lineFilter) wanted(line []byte) bool {
+	const notice = `"eventName":"Audit` // AuditLogInterrupted or AuditRecordsLost
+	return !f.running || bytes.Contains(line, f.mention) || bytes.Contains(line, []byte(notice))
+}
+
+// observe must be called with the record of each wanted line.
+func (f *lineFilter) observe(r *audit.Record) {
+	switch {
+	case r.Event.Name == "AuditLogInterrupted":
+		f.running = false
+	case r.Event.Name != "AuditRecordsLost" && r.Event.Identity.InvokedBy == "":
+		f.running = true
 	}
 }
 

@@ -21,6 +21,7 @@ const auditPoll = 100 * time.Millisecond
 type auditTail struct {
 	client  trackingClient
 	regions []string // empty means all, including later ones
+	mention string   // a text that every wanted record contains; may be empty
 	logs    []*auditLog
 	// downloadFailed has the Regions in which the last download from a node on another host failed.
 	downloadFailed map[string]bool
@@ -34,6 +35,7 @@ type auditLog struct {
 	path     string        // empty if the last scan did not find the directory
 	reader   *audit.Reader // nil once a log without a path has been read to its end
 	lastLine string
+	filter   lineFilter
 }
 
 // follow polls the logs until ctx is done or the cluster is replaced, and passes each batch of new records to
@@ -131,7 +133,7 @@ func (t *auditTail) logAt(path string) (*auditLog, error) {
 			return log, dir.Close()
 		}
 	}
-	log := &auditLog{dir: dir, identity: identity}
+	log := &auditLog{dir: dir, identity: identity, filter: lineFilter{mention: []byte(t.mention)}}
 	t.logs = append(t.logs, log)
 	return log, nil
 }
@@ -170,9 +172,11 @@ func (l *auditLog) unread() iter.Seq2[*audit.Record, error] {
 		if l.reader == nil {
 			return
 		}
+		l.reader.Wanted = l.filter.wanted // only now, because moveTo must find lastLine
 		for record, err := range recordsOf(l.reader) {
 			if err == nil {
 				l.lastLine = record.Line
+				l.filter.observe(record)
 			}
 			if !yield(record, err) {
 				return

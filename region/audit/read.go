@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
@@ -111,6 +112,9 @@ func omittedKeyID(line string) string {
 
 // A Reader reads the audit records in a directory, oldest first, and follows file rotation.
 type Reader struct {
+	// Wanted, if set, selects the lines to decode, which costs far more than searching their text.
+	Wanted func(line []byte) bool
+
 	dir    string
 	number uint64 // number of the current or most recently opened file
 	file   *os.File
@@ -190,9 +194,12 @@ func (r *Reader) readToEOF(each func(*Record) error) error {
 		case err != nil:
 			return err
 		}
-		line := strings.TrimSuffix(string(r.part), "\n")
+		line := bytes.TrimSuffix(r.part, []byte("\n"))
 		r.part, r.long = r.part[:0], false
-		if record, err := Parse(line); err == nil {
+		if r.Wanted != nil && !r.Wanted(line) {
+			continue
+		}
+		if record, err := Parse(string(line)); err == nil {
 			if err := each(record); err != nil {
 				return err
 			}

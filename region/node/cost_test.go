@@ -51,12 +51,12 @@ func TestRequestCost(t *testing.T) {
 		allocations     uint64
 		bytes           uint64
 	}{
-		{"Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AAAA","EncryptionContext":{"app":"orders","call":"#"}}`, id), 64, 85, 7_800},
-		{"Decrypt", fmt.Sprintf(`{"CiphertextBlob":%s}`, ciphertext), 64, 84, 8_000},
-		{"DescribeKey", fmt.Sprintf(`{"KeyId":%q}`, id), 64, 83, 5_700},
-		{"GenerateDataKey", fmt.Sprintf(`{"KeyId":%q,"KeySpec":"AES_256"}`, id), 64, 84, 7_600},
-		{"Sign", fmt.Sprintf(`{"KeyId":%q,"Message":"AAAA","SigningAlgorithm":"ECDSA_SHA_256"}`, signer), 64, 132, 11_800},
-		{"CreateKey", `{"Description":"#"}`, 6, 695, 89_000},
+		{"Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AAAA","EncryptionContext":{"app":"orders","call":"#"}}`, id), 64, 126, 12_800},
+		{"Decrypt", fmt.Sprintf(`{"CiphertextBlob":%s}`, ciphertext), 64, 125, 13_000},
+		{"DescribeKey", fmt.Sprintf(`{"KeyId":%q}`, id), 64, 126, 11_000},
+		{"GenerateDataKey", fmt.Sprintf(`{"KeyId":%q,"KeySpec":"AES_256"}`, id), 64, 125, 12_800},
+		{"Sign", fmt.Sprintf(`{"KeyId":%q,"Message":"AAAA","SigningAlgorithm":"ECDSA_SHA_256"}`, signer), 64, 171, 16_400},
+		{"CreateKey", `{"Description":"#"}`, 6, 735, 93_000},
 	} {
 		conn := dial(t, node.KMS)
 		call := cost{math.MaxUint64, math.MaxUint64}

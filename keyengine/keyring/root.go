@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
@@ -84,7 +83,7 @@ func (root *Root) copy() *Root { return &Root{primitive.NewMaterial(root.Bytes()
 // replace atomically writes the root key to path, after verifying that the encoding round-trips,
 // and zeroes the old file.
 func (root *Root) replace(path string, onWrite func(string)) error {
-	old, err := os.OpenFile(path, os.O_WRONLY, 0)
+	old, err := openToErase(path)
 	if err != nil {
 		return err
 	}

@@ -152,6 +152,16 @@ func (s Store) save(r *Ring, rand io.Reader) error {
 	return successor.replace(s.Root, s.OnWrite)
 }
 
+// CheckWritable returns an error if Save could not erase the root key, as on a read-only mount. Deleted key material
+// would then stay readable.
+func (s Store) CheckWritable() error {
+	f, err := openToErase(s.Root)
+	if err != nil {
+		return fmt.Errorf("the root key must be replaced whenever key material is erased: %w", err)
+	}
+	return f.Close()
+}
+
 // Erase deletes and zeroes a decommissioned node's key ring files, as far as the file system
 // allows. It continues after an error, because erasing either file is enough.
 func (s Store) Erase() error {

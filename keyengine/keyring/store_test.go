@@ -283,3 +283,18 @@ func TestSweepTreatsNamesLiterally(t *testing.T) {
 		t.Errorf("Sweep left %v, want only %s", left, filepath.Base(other))
 	}
 }
+
+// The mode stops only a user other than root.
+func TestReadOnlyFilesAreReplacedAndErased(t *testing.T) {
+	ring := newRing(t, "us-east-1", 1)
+	s := newStore(t, ring)
+	save := func() error { return s.Save(ring, rand.Reader) }
+	for i, step := range []func() error{s.CheckWritable, save, s.Erase} {
+		if err := errors.Join(os.Chmod(s.Root, 0o400), os.Chmod(s.Keystore, 0o400)); err != nil {
+			t.Fatal(err)
+		}
+		if err := step(); err != nil {
+			t.Errorf("step %d: %v", i, err)
+		}
+	}
+}

@@ -32,6 +32,8 @@ type kmsProvider struct {
 	Blob     []byte `json:"blob"`
 }
 
+func (r *kmsProvider) location() string { return r.Key + "," + r.Endpoint }
+
 func (r *kmsProvider) parse(text string) error {
 	key, rest, more := strings.Cut(text, ",")
 	if more {

@@ -28,6 +28,8 @@ type passphrase struct {
 	Check []byte `json:"check"`
 }
 
+func (*passphrase) location() string { return "" }
+
 func (p *passphrase) parse(text string) error {
 	if text != "" {
 		return errors.New("do not pass the passphrase on the command line: set MERIDIAN_ROOT_PASSPHRASE")

@@ -25,6 +25,8 @@ type token struct {
 	Blob   []byte `json:"blob"`
 }
 
+func (t *token) location() string { return t.Module + "," + t.Token }
+
 func (t *token) parse(text string) error {
 	given, err := settings(text, "module", "token")
 	if err != nil {

@@ -34,6 +34,8 @@ func SecretsFromEnv() Secrets {
 type provider interface {
 	// parse reads the options that follow "kind:" in a provider specification.
 	parse(text string) error
+	// location returns those options, which tell two providers of one kind apart.
+	location() string
 	// make generates a new key for wrapping root keys.
 	make(ctx context.Context, s Secrets) ([]byte, error)
 	// open recovers the wrapping key that the make method generated.
@@ -102,6 +104,24 @@ func New(ctx context.Context, spec string, s Secrets) (*keyring.Lock, error) {
 		return nil, fmt.Errorf("cannot use %s, because root keys could not be decrypted again: %w", kind, err)
 	}
 	return keyring.NewLock(string(note), key)
+}
+
+// Matches reports whether a root key with the provider metadata in note is protected as spec specifies. Both are
+// empty for an unencrypted root key.
+func Matches(note, spec string) bool {
+	if note == "" || spec == "" {
+		return note == spec
+	}
+	kind, wanted, err := parse(spec)
+	if err != nil {
+		return false
+	}
+	var found map[string]json.RawMessage
+	if json.Unmarshal([]byte(note), &found) != nil {
+		return false
+	}
+	stored, _ := newProvider(kind) // parse has accepted the kind
+	return json.Unmarshal(found[kind], stored) == nil && stored.location() == wanted.location()
 }
 
 // Open recovers the key that wraps a root key (its lock). note is the provider metadata stored with

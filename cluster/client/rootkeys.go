@@ -1,0 +1,26 @@
+package client
+
+import (
+	"errors"
+	"io/fs"
+
+	"github.com/meridian-kms/meridian/region/rootlock"
+)
+
+// UnconvertedRootKeys returns the local nodes whose root key has another provider than cluster.json names, as after an
+// interrupted change. It skips a node that has lost its root key.
+func (c *Client) UnconvertedRootKeys() (names []string, err error) {
+	for _, name := range c.File.LocalNodes() {
+		note, err := c.Dir.Node(name).Ring().Note()
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !rootlock.Matches(note, c.File.RootKey) {
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}

@@ -22,8 +22,8 @@ const maxOffset = keyengine.MaxClockOffset / 1000
 // clockSyncInterval is how often the supervisor checks for Regions whose clock offset is behind.
 const clockSyncInterval = time.Second
 
-// recordOffset persists the target clock offset before any Region is advanced, so that an
-// unreachable Region catches up when it returns. The offset never decreases.
+// recordOffset persists the target clock offset before any Region is advanced. The nodes on this machine obey it from
+// then on. The offset never decreases.
 func (c *Cluster) recordOffset(seconds int64) error {
 	return c.update(func(file *layout.Cluster) error {
 		file.ClockOffsetSeconds = max(file.ClockOffsetSeconds, seconds)
@@ -48,15 +48,28 @@ func (c *Cluster) syncClocks(ctx context.Context, names ...string) error {
 }
 
 // runClockSync advances each Region to the persisted clock offset as soon as it is reachable, until
-// ctx is canceled.
+// ctx is canceled. A leader on another machine, or of release 1.10.0, needs that. It also clears the fence of a
+// Region that has returned.
 func (c *Cluster) runClockSync(ctx context.Context) {
-	synced := make(map[string]int64)
+	type regionLife struct { // a recovery can return a Region to an earlier offset
+		name string
+		life uint64
+	}
+	synced := make(map[regionLife]int64)
 	for {
 		now := c.reloaded()
 		for _, p := range now.newClockStepper().regions {
-			name, offset := p.region.Name, now.File.ClockOffsetSeconds
-			if synced[name] < offset && p.try(ctx, advanceTo(offset*1000, unknownTarget)) == nil {
-				synced[name] = offset
+			key := regionLife{p.region.Name, p.region.Life}
+			offset := now.File.ClockOffsetSeconds
+			if synced[key] >= offset && !p.region.Fenced {
+				continue
+			}
+			err := p.try(ctx, advanceTo(offset*1000, unknownTarget))
+			if err == nil {
+				err = now.setFenced(p.region.Name, false)
+			}
+			if err == nil {
+				synced[key] = offset
 			}
 		}
 		select {
@@ -65,6 +78,20 @@ func (c *Cluster) runClockSync(ctx context.Context) {
 		case <-wake.Tick(clockSyncInterval):
 		}
 	}
+}
+
+// setFenced records whether the clock may advance while the named Region does not respond. Only a Region with a remote
+// voter needs that record.
+func (c *Cluster) setFenced(name string, fenced bool) error {
+	r, ok := c.snapshot().Region(name)
+	if !ok {
+		return nil
+	}
+	fenced = fenced && r.HasRemoteVoter()
+	if r.Fenced == fenced {
+		return nil
+	}
+	return c.membership().UpdateRegion(name, func(r *layout.Region) { r.Fenced = fenced })
 }
 
 // ParseSpan parses a positive duration in days, hours, minutes and whole seconds, such as 30d,

@@ -338,6 +338,7 @@ func TestVerifyFindsShreddedKey(t *testing.T) {
 		rollBack(dir.State()) // as after a crash: the Raft log still has the deletion
 		wantOK(true)
 		rollBack(dir.Raft())
+		must(t, os.RemoveAll(c.Dir.Watermarks())) // or the node would not start
 		wantOK(false)
 		must(t, c.Start(t.Context(), name))
 		time.Sleep(10 * time.Second) // for the new leader's first records

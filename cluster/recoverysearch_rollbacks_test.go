@@ -30,7 +30,7 @@ import (
 // rotation, replication and a move of its primary.
 //
 // Clients do not write between the start of an older copy and its repair, which would void the guarantees; see
-// "Disks must not go back in time" in docs/reliability.md.
+// "An older copy is put back" in docs/region-loss.md.
 type rollbackSearch struct {
 	*rand.Rand
 	t           *testing.T
@@ -314,6 +314,7 @@ func copyRegion(t *testing.T, c *bubbletest.Cluster, region string) (putBack fun
 
 	return func() {
 		must(t, c.Stop(t.Context(), r.Names()...))
+		must(t, os.RemoveAll(c.Dir.Watermarks())) // as on a machine whose whole directory goes back
 		for name, copied := range copies {
 			dir, err := filepath.EvalSymlinks(string(c.Dir.Node(name)))
 			must(t, err)

@@ -113,6 +113,7 @@ func (s *backupSearch) rollBackNodes() {
 	s.scheduledBackup()
 	s.stopNodes()
 	image.writeBack(s.t)
+	must(s.t, os.RemoveAll(s.c.Dir.Watermarks())) // or the nodes would not start
 	s.live, s.histories = earlier.live, earlier.histories
 	s.startNodes()
 	s.scheduleDeletion(s.createKey(s.randomRegion(), false))

@@ -109,6 +109,10 @@ var (
 	ErrClosed = errors.New("log closed")
 )
 
+// ErrContradicted means that a Region's log lacks or contradicts an entry that this node has applied. Raft rules that
+// out, unless a node has forgotten what it had written. This node may then be the only one with acknowledged writes.
+var ErrContradicted = errors.New("its Region's log contradicts what this node has applied")
+
 // Log is one node's handle to a Region's replicated log.
 type Log interface {
 	// Append replicates an entry built by codec.EncodeEntry and waits until this node has applied

@@ -7,5 +7,6 @@ import (
 
 // OperatorFacts returns the engine inputs for reading an account's keys, whatever their policies allow.
 func (r *Region) OperatorFacts(account string) keyengine.Facts {
+	r.refreshClusterOffset()
 	return keyengine.Facts{Now: r.Now(), Caller: kmsapi.Principal{Account: account}, Identify: r.identifyFunc}
 }

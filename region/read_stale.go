@@ -57,7 +57,7 @@ func (r *Region) serveStale(
 		return nil, nil, false
 	}
 	// mustSee covers the session token and GrantTokens. RetireGrant's GrantToken names a log position too.
-	mustSee = max(mustSee, r.retireGrantSeq(in))
+	mustSee = max(mustSee, r.retireGrantSeq(ctx, in))
 	// withPast provides the private view. If it cannot, it skips the function, and done stays false.
 	r.withPast(ctx, func(p *pastState) {
 		w := &rewinder{pastState: p, op: op, call: call, in: in, mustSee: mustSee, maxAge: maxAge}
@@ -71,17 +71,17 @@ func (r *Region) serveStale(
 }
 
 // retireGrantSeq returns the log position in the grant token of a RetireGrant request, or 0 if in has no such
-// token. A position is valid only in the recovery epoch (life) that issued it.
-func (r *Region) retireGrantSeq(in kmsapi.Input) uint64 {
+// token.
+func (r *Region) retireGrantSeq(ctx context.Context, in kmsapi.Input) uint64 {
 	retire, ok := in.(*kmsapi.RetireGrantRequest)
 	if !ok || retire.GrantToken == nil {
 		return 0
 	}
 	token, err := r.openGrantToken(*retire.GrantToken)
-	if err != nil || token.Life != r.life() {
+	if err != nil {
 		return 0
 	}
-	return token.Seq
+	return r.grantSeq(ctx, token)
 }
 
 // maxLag returns how stale a response may be when the cluster simulates eventual consistency

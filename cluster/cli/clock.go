@@ -53,6 +53,7 @@ func (a *app) clockAdvance() *cobra.Command {
 		Long: `Advances the clock of every Region, stopping at each scheduled deletion, rotation or expiry. At
 each stop, the command waits up to ten seconds for the action to complete and replicate. It then
 prints all of them. An unreachable Region is reported, with exit code 3, and catches up when it returns.
+If it has a voter on another machine and is not fenced, the clock does not move without it.
 
 TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d12h.`,
 		Example: `  meridian clock advance 30d

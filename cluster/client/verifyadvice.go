@@ -11,7 +11,7 @@ import (
 )
 
 // A verifier is one run of [Client.Verify]. It gives its advice last, because the repair of a node depends on which
-// of its peers are good. Starting a node with bad data could make that node the leader.
+// of its peers are good.
 type verifier struct {
 	*Client
 	data    map[string]dataVerdict     // by node; a broken audit log does not count, because it is not replicated
@@ -82,6 +82,11 @@ func (c *verifier) repairAdvice(name string) string {
 			"or else see `meridian recover-region --help`", r.Name, strings.Join(unverified, ", "))
 	}
 	return fmt.Sprintf("%s has too few good nodes to replace it: see `meridian recover-region --help`", r.Name)
+}
+
+// forkAdvice returns the choice of repairs for a node with records that the majority lacks.
+func (c *verifier) forkAdvice(name string) string {
+	return "It " + view.ForkRepair(name) + ". To give them up instead, run " + c.replaceCommands(name)
 }
 
 // wrongRingAdvice returns the next step for a node whose key ring does not match its key material.

@@ -17,7 +17,7 @@ type observedDomain struct {
 
 // ObserveRecord is called by keystore.Verify.
 func (d observedDomain) ObserveRecord(e keystore.Stored) {
-	d.log.Add(e.Seq, e.Index, e.Chain, e.Digest)
+	d.log.Add(e.Seq, e.Index, e.Term, e.Chain, e.Digest)
 }
 
 // compareLogs adds a problem to each of nodes that disagrees with another node of its Region, and returns the
@@ -40,11 +40,14 @@ func (c *verifier) compareLogs(nodes []view.NodeVerification, logs map[string]*d
 			}
 			c.data[n.Name] = dataBad
 			problem := diagnosis.Problem{Text: finding.Problem, Record: finding.Record}
-			if finding.Outvoted {
-				c.addProblem(n, problem, c.repairAdvice)
-			} else {
+			switch {
+			case !finding.Outvoted:
 				problem.Disputants = finding.Opponents
 				n.Findings = append(n.Findings, problem)
+			case finding.HasOwnRecord && !logs[n.Name].Invalid:
+				c.addProblem(n, problem, c.forkAdvice)
+			default:
+				c.addProblem(n, problem, c.repairAdvice)
 			}
 		}
 		unchecked = append(unchecked, divergence.Uncompared(read)...)

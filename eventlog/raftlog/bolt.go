@@ -43,6 +43,41 @@ func checkBolt(path string, snapshotIndex uint64) error {
 	return rebuild(path, snapshotIndex)
 }
 
+// createBolt creates an empty database at path, unless there is one. bbolt would write its first pages in place, and a
+// full disk or a power loss would leave a file that looks damaged.
+func createBolt(path string) error {
+	info, err := os.Stat(path)
+	if err == nil && info.Size() > 0 {
+		return nil
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	fresh := path + ".new"
+	if err := os.RemoveAll(fresh); err != nil { // left over from an interrupted start
+		return err
+	}
+	db, err := bbolt.Open(fresh, 0o600, nil) // writes and syncs the first pages
+	if err != nil {
+		return explainOpenError(fresh, err)
+	}
+	if err := db.Close(); err != nil {
+		return err
+	}
+	return os.Rename(fresh, path)
+}
+
+// IsClosed reports whether the log in dir exists, and no process has it open for writing. A process holds its lock from
+// [Open] until [Log.Close] or its exit, even while it is paused.
+func IsClosed(dir string) bool {
+	file, err := os.Open(filepath.Join(dir, "raft.db"))
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	return syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == nil
+}
+
 // verifyBolt verifies the structure of the bbolt file at path, because bbolt misses most corruption.
 // Entry contents are checksummed on read instead. It reports whether the database exists, which it
 // does once it has its buckets.

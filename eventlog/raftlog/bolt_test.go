@@ -65,3 +65,31 @@ func stat(t *testing.T, path string) os.FileInfo {
 	}
 	return info
 }
+
+// A full disk can leave the first pages of a new database unfinished.
+func TestUnfinishedDatabaseIsNoDamage(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "raft.db.new"), make([]byte, 4096), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if IsClosed(dir) {
+		t.Error("a missing log counts as closed")
+	}
+	const noSync = true
+	bolt, _, err := openFiles(dir, noSync, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(filepath.Join(dir, "raft.db.new")); err == nil {
+		t.Error("the unfinished file is still there")
+	}
+	if IsClosed(dir) {
+		t.Error("an open log counts as closed")
+	}
+	if err := bolt.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if !IsClosed(dir) {
+		t.Error("a closed log counts as open")
+	}
+}

@@ -444,7 +444,16 @@ func TestObsoleteSnapshotIsNotStored(t *testing.T) {
 			l.becomeSuccessor()
 			l.entries(4, 0, 0, 1, 0)
 		}, false},
-		"applied entries": {func(l *fakeLeader) { l.entries(3, 0, 0, 5, 5) }, true},
+		"applied entries": {func(l *fakeLeader) {
+			request := l.request(3, 0, 5)
+			request.LeaderCommitIndex = 5
+			for _, entry := range request.Entries {
+				entry.Data = nil // the later snapshot has no records
+			}
+			if err := l.from.AppendEntries("n2", l.to, request, new(raft.AppendEntriesResponse)); err != nil {
+				l.t.Error(err)
+			}
+		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

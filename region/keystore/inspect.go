@@ -172,4 +172,12 @@ func (d *dryRun) Restore(r io.Reader) error {
 	})
 }
 
+// Event is like [Store.Event], but finds no record of a snapshot.
+func (d *dryRun) Event(seq uint64) (Stored, bool) {
+	if d.restored {
+		return Stored{}, false
+	}
+	return d.Store.Event(seq)
+}
+
 func (d *dryRun) Snapshot() (eventlog.Snapshot, error) { return nil, errors.ErrUnsupported }

@@ -51,3 +51,11 @@ func TestExitReportTimeout(t *testing.T) {
 		}
 	})
 }
+
+// Under `serve`, the gateway exits with the node, so starting only the node would not bring the service back.
+func TestFullDiskAdviceUnderServe(t *testing.T) {
+	c := &Config{Node: layout.Node{Name: "us-east-1/1"}, Machine: Machine{Colocated: true}}
+	if _, _, advice := c.classifyFatal(errors.New("no space left on device")); !strings.Contains(advice, "`meridian serve`") {
+		t.Errorf("the advice is %q, want `meridian serve`", advice)
+	}
+}

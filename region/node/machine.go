@@ -33,6 +33,9 @@ type Machine struct {
 	OnWrite func(doing string)
 	// OnApply, if set, is called with the sequence number of the latest log record whenever the state changes.
 	OnApply func(seq uint64)
+	// HasEnded, if set, reports whether a simulated crash has ended the node. Its remaining goroutines then write to
+	// discarded disks, and must not raise the watermark, which is outside them.
+	HasEnded func() bool
 	// InterceptLog, if set, wraps the disk operations of the Raft log; see raftlog.Config.Intercept.
 	InterceptLog func(op string, do func() error) error
 }

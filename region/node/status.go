@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"os"
 
+	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -50,6 +51,11 @@ func (n *Node) Status() control.Status {
 	if lead.Leader {
 		s.Role = control.Leader
 		s.WritesBlocked = n.region.WritesBlocked()
+	}
+
+	if lead.ID == "" {
+		s.Behind = n.nodeAhead(eventlog.Position{Index: s.LastIndex, Term: s.LastTerm})
+		s.Disputed = len(n.disputants()) > 0
 	}
 
 	// The leader also reports the nodes that may still be able to decrypt deleted key material.

@@ -33,18 +33,18 @@ type Log struct {
 
 // A fingerprint has shortened hashes, because the logs of all nodes are in memory at once.
 type fingerprint struct {
-	index        uint64 // of the record's Raft entry
+	index, term  uint64 // of the record's Raft entry
 	chain, state uint64
 }
 
-// Add appends a record, given its Raft index and the hashes of the log and of the state after it. A gap in the
+// Add appends a record, given its Raft index and term, and the hashes of the log and of the state after it. A gap in the
 // sequence numbers discards the earlier records.
-func (l *Log) Add(seq, index uint64, chain, state [32]byte) {
+func (l *Log) Add(seq, index, term uint64, chain, state [32]byte) {
 	if seq != l.first+uint64(len(l.records)) {
 		*l = Log{first: seq}
 	}
 	shorten := binary.BigEndian.Uint64
-	l.records = append(l.records, fingerprint{index, shorten(chain[:]), shorten(state[:])})
+	l.records = append(l.records, fingerprint{index, term, shorten(chain[:]), shorten(state[:])})
 }
 
 func (l *Log) at(seq uint64) (f fingerprint, ok bool) {
@@ -61,6 +61,8 @@ type Finding struct {
 	Opponents []string // the nodes on the other side
 	// Outvoted is set if the node disagrees with a majority. Otherwise, either side may be right.
 	Outvoted bool
+	// HasOwnRecord is set if the node is outvoted, and may have acknowledged writes that the majority lacks.
+	HasOwnRecord bool
 }
 
 // Find compares the nodes that could be read of a Region that has size nodes. It returns the findings by node name.
@@ -92,10 +94,11 @@ func judge(n, other *Node, nodes []*Node, size int) (finding Finding, found bool
 	switch {
 	case isMajority(theirs):
 		problem := fmt.Sprintf(format, what, seq, "the majority ("+strings.Join(theirs, ", ")+")")
-		if what == inLog && n.lost(seq, other) {
+		hasOwn := what == inLog && n.hasOwnRecord(seq, other)
+		if what == inLog && n.lost(seq, other) && !hasOwn {
 			problem += ": it has lost a record"
 		}
-		return Finding{Problem: problem, Record: seq, Opponents: theirs, Outvoted: true}, true
+		return Finding{Problem: problem, Record: seq, Opponents: theirs, Outvoted: true, HasOwnRecord: hasOwn}, true
 	case isMajority(ours), len(theirs) == 0:
 		return Finding{}, false
 	}
@@ -162,6 +165,21 @@ func (n *Node) lost(seq uint64, other *Node) bool {
 	own, inOwn := n.Log.at(seq)
 	cameLater := inOwn && own.index > record.index
 	return inOther && (cameLater || n.skipped(seq, record))
+}
+
+// hasOwnRecord reports whether n has a record seq, the first that differs, whose Raft entry is none of other's later
+// records. If n has merely lost a record, it is.
+func (n *Node) hasOwnRecord(seq uint64, other *Node) bool {
+	own, ok := n.Log.at(seq)
+	if !ok {
+		return false
+	}
+	for later := seq + 1; later <= other.Seq; later++ {
+		if record, _ := other.Log.at(later); record.index == own.index && record.term == own.term {
+			return false
+		}
+	}
+	return true
 }
 
 // Uncompared returns a line for each node that Find cannot compare with some of the nodes that are ahead of it.

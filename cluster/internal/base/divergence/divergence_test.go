@@ -23,7 +23,7 @@ func node(entries string) *Node {
 		n.Seq++
 		chain = sha256.Sum256(fmt.Append(chain[:], strings.ToLower(string(entry))))
 		state = sha256.Sum256(fmt.Append(state[:], entry))
-		n.Log.Add(n.Seq, n.Index, chain, state)
+		n.Log.Add(n.Seq, n.Index, 1, chain, state)
 	}
 	n.Chain = string(chain[:])
 	n.State = string(state[:])
@@ -44,9 +44,9 @@ func recovered(n *Node) *Node {
 func retaining(first uint64, n *Node) *Node {
 	all := n.Log
 	n.Log = Log{}
-	n.Log.Add(1, 1, [32]byte{}, [32]byte{}) // what could be read of the archive
+	n.Log.Add(1, 1, 1, [32]byte{}, [32]byte{}) // what could be read of the archive
 	for seq := first; seq <= n.Seq; seq++ {
-		n.Log.Add(seq, 0, [32]byte{}, [32]byte{})
+		n.Log.Add(seq, 0, 1, [32]byte{}, [32]byte{})
 	}
 	copy(n.Log.records, all.records[first-1:])
 	return n
@@ -61,6 +61,11 @@ func TestFind(t *testing.T) {
 	lost := func(seq int, by string) Finding {
 		f := outvoted(inLog, seq, by)
 		f.Problem += ": it has lost a record"
+		return f
+	}
+	forked := func(seq int, by string) Finding {
+		f := outvoted(inLog, seq, by)
+		f.HasOwnRecord = true
 		return f
 	}
 	tied := func(seq int, with string) Finding {
@@ -94,7 +99,7 @@ func TestFind(t *testing.T) {
 		},
 		"node applied a record that the others rejected": {
 			nodes: []*Node{node("a."), node("ab"), node("a.")},
-			want:  map[string]Finding{"2": outvoted(inLog, 2, "1, 3")},
+			want:  map[string]Finding{"2": forked(2, "1, 3")},
 		},
 		"same log, other state": {
 			nodes: []*Node{node("aBc"), node("abcd"), node("abcd")},
@@ -106,7 +111,7 @@ func TestFind(t *testing.T) {
 		},
 		"majority and a later tie": {
 			nodes: []*Node{node("abc"), node("abd"), node("ax")},
-			want:  map[string]Finding{"1": tied(3, "2"), "2": tied(3, "1"), "3": outvoted(inLog, 2, "1, 2")},
+			want:  map[string]Finding{"1": tied(3, "2"), "2": tied(3, "1"), "3": forked(2, "1, 2")},
 		},
 		"two nodes": {
 			nodes: []*Node{node("a.c"), node("abc")},
@@ -143,7 +148,7 @@ func TestFind(t *testing.T) {
 		},
 		"different lives that end at the same record": {
 			nodes: []*Node{node("abx"), recovered(node("abc")), recovered(node("abc"))},
-			want:  map[string]Finding{"1": outvoted(inLog, 3, "2, 3")},
+			want:  map[string]Finding{"1": forked(3, "2, 3")},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -37,6 +37,7 @@ func TestEveryFieldIsDeclared(t *testing.T) {
 func TestEveryFileIsDeclared(t *testing.T) {
 	notSettings := []string{
 		"cluster.json", "hsm", // the fields, and simulated hardware
+		"watermarks",                                                                  // part of the nodes' state
 		"authority.key", "authority.pem", "joined.pem", "session.key", "console.code", // generated secrets
 		"supervisor.json", "supervisor.log", "front.pid", "front.log", // processes
 	}

@@ -103,8 +103,8 @@ func (m *Manager) evict(ctx context.Context, n layout.Node) error {
 	}
 }
 
-// unregister deletes or moves aside the directory of an evicted node, removes the node from
-// cluster.json, and clears its injected faults.
+// unregister deletes or moves aside the directory of an evicted node, clears its injected faults, and removes the
+// node from cluster.json. That comes last, because only a listed node can be removed again after an interruption.
 func (m *Manager) unregister(ctx context.Context, n layout.Node, deleteDir bool) (aside string, err error) {
 	if deleteDir {
 		err = datadir.ArchiveAuditLog(string(m.Dir.Node(n.Name)), time.Now())
@@ -121,6 +121,9 @@ func (m *Manager) unregister(ctx context.Context, n layout.Node, deleteDir bool)
 		m.Logf("delete the directory of %s on its machine: it holds the key ring of %s",
 			n.Name, layout.RegionOf(n.Name))
 	}
+	if err := m.Cluster.DropFaults(ctx, n.Name); err != nil {
+		return aside, err
+	}
 	err = m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
 		region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
 	})
@@ -128,5 +131,5 @@ func (m *Manager) unregister(ctx context.Context, n layout.Node, deleteDir bool)
 		return aside, err
 	}
 	m.Cluster.PushLayout(ctx)
-	return aside, m.Cluster.DropFaults(ctx, n.Name)
+	return aside, nil
 }

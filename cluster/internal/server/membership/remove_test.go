@@ -17,9 +17,9 @@ func TestRemove(t *testing.T) {
 			log: us-east-1: removed member id-2 from the Raft group
 			stop us-east-1/2
 		`
-		unregistered = `cluster.json: 1
-			push layout
-			drop faults of us-east-1/2`
+		unregistered = `drop faults of us-east-1/2
+			cluster.json: 1
+			push layout`
 	)
 	for _, tc := range []struct {
 		name, nodes string

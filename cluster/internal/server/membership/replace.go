@@ -3,8 +3,10 @@ package membership
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -17,7 +19,7 @@ type Replacement struct {
 }
 
 // Replace rebuilds a local node under a new Raft ID, from the Region's other nodes, or resumes an interrupted
-// replacement. Replacing a running node requires force.
+// replacement. Replacing a running member requires force.
 func (m *Manager) Replace(ctx context.Context, name string, force bool) (result Replacement, err error) {
 	n, unlock, err := m.lockNode(ctx, name, "replace")
 	if err != nil {
@@ -42,7 +44,7 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 	if running && !p.Paused {
 		_, resuming = m.findJoining(ctx, name, n.ReadReplica)
 	}
-	if running && !resuming && !force {
+	if running && !resuming && !force && !m.isEvicted(ctx, n) {
 		return result, fmt.Errorf(
 			"node %s is running (process %d): stop it first if its disk is faulty, or use --force", name, p.PID,
 		)
@@ -67,4 +69,13 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 		return result, fmt.Errorf("%w; run `meridian replace %s` to resume", err, name)
 	}
 	return result, nil
+}
+
+// isEvicted reports whether the Region's leader no longer has n in its Raft group, as after an interrupted replacement
+// or removal.
+func (m *Manager) isEvicted(ctx context.Context, n layout.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	_, list, err := m.members(ctx, layout.RegionOf(n.Name))
+	return err == nil && !slices.ContainsFunc(list, func(member control.Member) bool { return member.ID == n.ID })
 }

@@ -122,9 +122,9 @@ func TestSupervisorRemovesStandIn(t *testing.T) {
 			raft: remove id-1
 			log: us-east-1: removed member id-1 from the Raft group
 			stop us-east-1/1
+			drop faults of us-east-1/1
 			cluster.json: 2@127.0.0.2 3r
 			push layout
-			drop faults of us-east-1/1
 			log: removed the temporary node us-east-1/1, because all machines have joined
 			cluster.json: 2@127.0.0.2 3r`)
 		if datadir.Exists(string(c.dir.Node(nodeName(1)))) || c.file().Regions[0].StandIn != "" {

@@ -55,11 +55,7 @@ func clusterContents() *contents {
 			`(attestation-roots|authority|joined)\.pem`, `(authority|session)\.key`, `console\.code`,
 			`identity\.yaml(\.last)?`, `(source-shares|start-rules|throttle)\.yaml`,
 			`(front|supervisor)\.log(\.old)?`, `front\.pid`, `nodes\.sock`, `seeding(-scope)?\.lock`,
-<<<<<<< HEAD
-			`hsm`, `owner\.mark`, `removed-nodes`, `rules\.json(\.new)?`, `tool-keys`, `xks-proxy`, `xks-routes`,
-=======
-			`hsm`, `owner\.mark`, `removed-nodes`, `tool-keys`, `watermarks`, `xks-proxy`, `xks-routes`,
->>>>>>> 78348dc4 (region, cluster: let no clock, older disk or interruption make a Region forget)
+			`hsm`, `owner\.mark`, `removed-nodes`, `rules\.json(\.new)?`, `tool-keys`, `watermarks`, `xks-proxy`, `xks-routes`,
 		),
 		shared: []subdirectory{{names(`archive`), &archive}, {names(anyRegion + asideSuffix), &region}},
 	}

@@ -12,7 +12,8 @@ const (
 	// forced promotions) and epoch (count of primary moves) name the same primary Region.
 	AtMostOnePrimaryPerEpoch Invariant = "AtMostOnePrimaryPerEpoch"
 	// AtMostOnePrimary requires that only the primary Region writes the key record, and that a key
-	// never has two primaries at once except after a forced promotion.
+	// never has two primaries at once except after a forced promotion, or a recovery during
+	// which an operator declared the primary lost.
 	AtMostOnePrimary Invariant = "AtMostOnePrimary"
 	// VersionMonotone requires that three counters of a key never decrease within a Region: its
 	// record version, its incarnation (which distinguishes re-created replicas) and the number of

@@ -88,7 +88,7 @@ func (x *search) perform(s *state, c Call) *transition {
 	case restore:
 		s.checker = s.checker.Clone()
 		s.checker.Restored(c.Region, s.backups[i].key, x.Regions, true)
-		s.regions[i] = s.backups[i].decide(keyengine.BeginLife{Life: s.regions[i].life + 1}, 0).to
+		x.apply(s, s.backups[i].decide(keyengine.BeginLife{Life: s.regions[i].life + 1}, 0))
 		return new(transition)
 	}
 	t := s.regions[i].call(c)

@@ -16,7 +16,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -91,7 +90,6 @@ func (s *Settings) inEffect() map[string]string {
 		"MINISTACK_REGION":         s.Region,
 		"MINISTACK_ACCOUNT_ID":     s.Account,
 		"MINISTACK_HOST":           s.Host,
-		"PERSIST_STATE":            "0",
 	}
 }
 
@@ -100,7 +98,8 @@ func (s *Settings) inEffect() map[string]string {
 func (s *Settings) ignoreUnfollowed(env func(string) string) {
 	inEffect := s.inEffect()
 	for _, name := range slices.Concat(withPrefix(env, "FLOCI_"), miniStackVariables(env)) {
-		if env(name) != inEffect[name] && !slices.Contains(s.Ignored, name) {
+		followed := env(name) == inEffect[name] || s.followsStorage(env, name)
+		if !followed && !slices.Contains(s.Ignored, name) {
 			s.Ignored = append(s.Ignored, name)
 		}
 	}
@@ -111,7 +110,7 @@ func (s *Settings) ignoreUnfollowed(env func(string) string) {
 func miniStackVariables(env func(string) string) []string {
 	names := withPrefix(env, "MINISTACK_")
 	if len(names) > 0 {
-		names = append(names, "GATEWAY_PORT", "PERSIST_STATE")
+		names = append(names, "GATEWAY_PORT")
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return env(name) == "" })
 }
@@ -151,18 +150,6 @@ func (s *Settings) listenAddress(env func(string) string) string {
 func isPort(text string) bool {
 	_, err := strconv.ParseUint(text, 10, 16)
 	return err == nil
-}
-
-// dataDirectory returns a subdirectory of the other emulator's data directory, so as to avoid its files. It
-// returns "" if no variable asks for persistence.
-func dataDirectory(env func(string) string) string {
-	if dir := firstSet(env, "KMS_DATA_PATH", "DATA_PATH"); dir != "" {
-		return filepath.Join(dir, "meridian")
-	}
-	if isTrue(env("PERSISTENCE")) {
-		return filepath.Join(dataDir, "meridian")
-	}
-	return ""
 }
 
 // logLevel translates LocalStack's log level to Meridian's. It returns "" if the level is unset or unknown.

@@ -73,7 +73,7 @@ func isOtherEmulator(env func(string) string, root string) bool {
 		"LOCALSTACK_HOST") ||
 		exists(filepath.Join(root, InitDir)) || exists(filepath.Join(root, oldInitDir))
 	isFloci := len(withPrefix(env, "FLOCI_")) > 0 || exists(filepath.Join(root, flociInitDir))
-	isMiniStack := len(miniStackVariables(env)) > 0
+	isMiniStack := len(miniStackVariables(env)) > 0 || anySet(env, "PERSIST_STATE")
 	return isLocalStack || isFloci || isMiniStack
 }
 

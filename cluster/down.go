@@ -116,8 +116,8 @@ func (c *Cluster) stopAll() error {
 }
 
 // Purge deletes a stopped cluster's files, and returns the user's that it leaves in dir. It also deletes dir, unless
-// that has other files, or is a mount point or a link. It rejects a directory that has files but no cluster, and succeeds
-// if dir does not exist.
+// that has other files, or is a mount point or a link. It rejects a directory that has files but no cluster, and
+// succeeds if dir does not exist.
 func Purge(dir string) (left []string, err error) {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {

@@ -39,7 +39,7 @@ type Server struct {
 	Addr      string // host:port
 	Region    string // Region used to sign requests
 	Processes []int  // PIDs whose CPU time and memory are measured; may be empty
-	AccessKey string // access key ID for signing; default "test"
+	AccessKey string // access key ID for signing; default ownAccount
 	Beside    Beside // optional background load during measurement
 }
 

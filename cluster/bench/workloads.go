@@ -169,6 +169,9 @@ func createKey(ctx context.Context, s Server, body string) (id string, err error
 	return made.KeyMetadata.KeyId, err
 }
 
+// ownAccount is the default access key. It selects an account that keeps the benchmark's keys apart from the user's.
+const ownAccount = "777788880000"
+
 // target is the prefix of the X-Amz-Target header for KMS operations.
 const target = "TrentService."
 
@@ -183,7 +186,7 @@ func request(ctx context.Context, s Server, operation string, body []byte) (*htt
 	r.Header.Set("User-Agent", "meridian-bench/1.0 lang/go")
 	r.Header.Set("Accept-Encoding", "identity")
 	sum := sha256.Sum256(body)
-	key := aws.Credentials{AccessKeyID: cmp.Or(s.AccessKey, "test"), SecretAccessKey: "test"}
+	key := aws.Credentials{AccessKeyID: cmp.Or(s.AccessKey, ownAccount), SecretAccessKey: "test"}
 	err = v4.NewSigner().SignHTTP(ctx, key, r, hex.EncodeToString(sum[:]), "kms", s.Region, time.Now())
 	return r, err
 }

@@ -42,7 +42,8 @@ func changesServer(cmd *cobra.Command, args []string) bool {
 // others that have failed.
 func (a *app) checkFallback(url, flag string, failures []string) error {
 	if a.changes && len(failures) > 0 {
-		return fmt.Errorf("%w\n%s\nFor the server at %s, add %s", errAmbiguousTarget, strings.Join(failures, "\n"), url, flag)
+		return fmt.Errorf("%w\n%s\nFor the server at %s, add %s",
+			errAmbiguousTarget, strings.Join(failures, "\n"), url, flag)
 	}
 	for _, failure := range failures {
 		a.note("using %s instead of %s", url, failure)

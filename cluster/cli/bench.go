@@ -52,7 +52,8 @@ compare two Meridian versions, start a cluster with each.
 workload: a request flood from another account, large policies, RSA key generation, or bulk key
 creation.
 
-The benchmark creates keys in each cluster.`,
+The benchmark creates keys in each cluster, in accounts of its own: 777788880000 and, for
+--beside, 777788889999.`,
 		Example: `  meridian bench --report bench.html
   meridian bench --data /tmp/new --against /tmp/old --rounds 9
   meridian bench --against floor,http://127.0.0.1:8080 --gateway --report bench.html

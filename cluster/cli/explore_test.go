@@ -29,27 +29,48 @@ func listKeysOnce() {
 	}
 }
 
-func TestExploreResetsTheEmulatorBeforeEachRun(t *testing.T) {
-	for status, warnings := range map[int]int{http.StatusOK: 0, http.StatusNotFound: 1} {
+func TestOnlyAnEmptyMotoIsReset(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, tc := range []struct {
+		name, data string
+		status     int
+		resets     int32
+		message    string
+	}{
+		{"empty", `{"s3": {"FakeBucket": []}}`, http.StatusOK, 3, ""},
+		{"in use", `{"s3": {"FakeBucket": [{}]}, "sqs": {"Queue": []}}`, http.StatusOK, 0, "has data of s3, and"},
+		{"unreadable", "", http.StatusInternalServerError, 0, "has data"},
+		{"another emulator", "", http.StatusNotFound, 0, "warning"},
+	} {
 		var resets atomic.Int32
 		emulator := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost && r.URL.Path == "/moto-api/reset" {
 				resets.Add(1)
+				return
 			}
-			w.WriteHeader(status)
+			w.WriteHeader(tc.status)
+			w.Write([]byte(tc.data))
 		}))
+		t.Cleanup(emulator.Close)
 		var stderr strings.Builder
 		a := &app{err: &stderr, env: func(string) string { return "" }}
-		configure := (&programServerFlags{forwardTo: emulator.URL + "/"}).configureServer(a)
-		for range 2 {
-			var server embedded.Config
-			if err := configure(t.Context(), &server); err != nil || server.Door.OtherServices == nil {
-				t.Errorf("status %d: the server does not forward: %v", status, err)
+		flags := &programServerFlags{forwardTo: emulator.URL + "/"}
+
+		around, err := flags.claimSurroundings(t.Context(), a, nil)
+		if err == nil {
+			for range 2 {
+				var server embedded.Config
+				if err := flags.configureServer(around.reset)(t.Context(), &server); err != nil || server.Door.OtherServices == nil {
+					t.Errorf("%s: the server does not forward: %v", tc.name, err)
+				}
 			}
+			err = around.release(t.Context(), "")
 		}
-		if resets.Load() != 2 || strings.Count(stderr.String(), "warning") != warnings {
-			t.Errorf("status %d: %d resets and the output %q", status, resets.Load(), &stderr)
+		if got := fmt.Sprint(stderr.String(), err); !strings.Contains(got, tc.message) {
+			t.Errorf("%s: got %q, want %q", tc.name, got, tc.message)
 		}
-		emulator.Close()
+		if resets.Load() != tc.resets {
+			t.Errorf("%s: got %d resets, want %d", tc.name, resets.Load(), tc.resets)
+		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,7 +40,7 @@ var programServerFlagNames = []string{"forward-to", "enforce-keys", "identity"}
 func (o *programServerFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.forwardTo, "forward-to", "",
-		"URL of a moto server for other AWS services; all its data is deleted before each run on a new server")
+		"URL of a moto server for other AWS services; for runs on a new server it must be empty, and is left empty")
 	f.BoolVar(&o.enforceKeys, "enforce-keys", false,
 		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys")
 	f.StringVar(&o.identityFile, "identity", "", "YAML file of the accounts, users, roles and policies of each run")
@@ -77,42 +76,6 @@ func (o *programServerFlags) load(a *app) error {
 	return nil
 }
 
-// resetServices returns the function that empties the emulator at --forward-to, or nil without that flag.
-func (o *programServerFlags) resetServices(a *app) func(context.Context) error {
-	if o.forwardTo == "" {
-		return nil
-	}
-	warn := sync.OnceFunc(func() {
-		a.note("warning: the emulator at --forward-to has no %s, so its data outlasts each run; reset it with --setup",
-			motoResetPath)
-	})
-	return func(ctx context.Context) error {
-		reset, err := resetMoto(ctx, o.forwardTo)
-		if err != nil {
-			return fmt.Errorf("cannot reset the emulator at --forward-to; check that it is running: %w", err)
-		}
-		if !reset {
-			warn()
-		}
-		return nil
-	}
-}
-
-const motoResetPath = "/moto-api/reset"
-
-// resetMoto deletes all data of the moto server at origin. It returns false for another emulator.
-func resetMoto(ctx context.Context, origin string) (reset bool, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(origin, "/")+motoResetPath, nil)
-	if err != nil {
-		return false, err
-	}
-	resp, err := directClient().Do(req)
-	if err != nil {
-		return false, err
-	}
-	return resp.StatusCode == http.StatusOK, resp.Body.Close()
-}
-
 // directClient returns an HTTP client that ignores the user's proxy settings.
 func directClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: upstreamWait}
@@ -120,16 +83,17 @@ func directClient() *http.Client {
 
 // configureServer returns the function that applies the flags to each run's single-process server. It ignores
 // the variables that serve reads, so that only an explicit flag deletes data.
-func (o *programServerFlags) configureServer(a *app) func(context.Context, *embedded.Config) error {
+func (o *programServerFlags) configureServer(
+	reset func(context.Context) error,
+) func(context.Context, *embedded.Config) error {
 	quiet := &app{err: io.Discard, env: func(string) string { return "" }}
-	reset := o.resetServices(a)
 	return func(ctx context.Context, server *embedded.Config) error {
+		if err := reset(ctx); err != nil {
+			return err
+		}
 		if o.forwardTo != "" {
 			f := &forwarding{url: o.forwardTo, enforce: o.enforceKeys}
 			if err := f.attach(quiet, server, false); err != nil { // starts no process, so f needs no close
-				return err
-			}
-			if err := reset(ctx); err != nil {
 				return err
 			}
 		}

@@ -188,6 +188,9 @@ func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (wo
 	if reason := scenario.SkipReason(s, w); reason != "" {
 		return errors.Join(errors.New("this scenario cannot run on this cluster: "+reason), w.Close())
 	}
+	if err := scenario.Begin(ctx, s, w); err != nil {
+		return errors.Join(err, w.Close())
+	}
 	ctx, p.stop = context.WithCancel(ctx)
 	p.done = make(chan struct{})
 	p.update(func(l *Lesson) {

@@ -10,7 +10,7 @@
 // shuts down gracefully instead and cannot be paused. The broker stores no messages, so wiping it
 // is modeled as a brief loss of all cross-Region traffic.
 //
-// Close removes the faults that the scenario injected, restores the replication settings and
-// restarts killed nodes. It does not turn the clock back. It also stops the nodes and the
+// Close removes the faults that the scenario injected, restarts killed nodes, and restores the replication
+// settings and the faults that the scenario found. It does not turn the clock back. It also stops the nodes and the
 // gateway that InProcess started.
 package live

@@ -49,6 +49,8 @@ type World struct {
 	lag          *lagChange                // nil if the scenario has set no lag profile
 	wasPaused    map[string]bool           // earlier state of the Regions that PauseSync changed
 	proxies      xksproxy.Fleet
+	temporary    bool  // the cluster ends with the scenario
+	kept         *kept // nil until Begin, and in a temporary cluster
 }
 
 // A roleFault is a network fault that was injected with a role at one end or both.
@@ -158,7 +160,7 @@ func (w *World) Fault(ctx context.Context, f world.Fault) error {
 func (w *World) Heal(ctx context.Context, a, b string) error {
 	if a == "" && b == "" {
 		clear(w.roleFaults)
-		return w.c.Heal(ctx, a, b)
+		return w.heal(ctx, func(fault.Rule) bool { return true })
 	}
 	// A role may have meant another node when the fault was injected.
 	named := w.roleFaults[faultspec.Key(a, b)]
@@ -176,7 +178,7 @@ func (w *World) Heal(ctx context.Context, a, b string) error {
 	if err != nil {
 		return err
 	}
-	return w.c.RemoveFaults(ctx, func(r fault.Rule) bool { return ends.Joins(r.A, r.B) })
+	return w.heal(ctx, func(r fault.Rule) bool { return ends.Joins(r.A, r.B) })
 }
 
 // removeRules removes network faults at once, and leaves the others on their links.
@@ -220,6 +222,7 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 		}
 		nodes = append(nodes, slices.DeleteFunc(found, func(n string) bool { return slices.Contains(nodes, n) })...)
 	}
+	w.kept.touch(nodes)
 	switch act {
 	case world.Kill:
 		w.stoppedNodes = append(w.stoppedNodes, nodes...)
@@ -243,6 +246,9 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 
 // Advance moves every Region's clock forward by d. It implements world.World.
 func (w *World) Advance(ctx context.Context, d time.Duration) error {
+	if err := w.checkAdvance(ctx, d); err != nil {
+		return err
+	}
 	err := w.c.AdvanceClock(ctx, d, func(view.DueEvent) error { return nil })
 	if errors.Is(err, cluster.ErrAway) { // scenarios may advance the clock while a Region is down
 		return nil
@@ -301,14 +307,18 @@ func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop fu
 // that starts while its cluster shuts down would outlive the cluster.
 func (w *World) SkipRestartsAfter(shutdown <-chan struct{}) { w.shutdown = shutdown }
 
-// restartNodes starts the nodes that the scenario killed or paused.
-func (w *World) restartNodes(ctx context.Context) error {
+func (w *World) isShuttingDown() bool {
 	select {
 	case <-w.shutdown:
-		return nil
+		return true
 	default:
+		return false
 	}
-	if len(w.stoppedNodes) == 0 {
+}
+
+// restartNodes starts the nodes that the scenario killed or paused.
+func (w *World) restartNodes(ctx context.Context) error {
+	if w.isShuttingDown() || len(w.stoppedNodes) == 0 {
 		return nil
 	}
 	slices.Sort(w.stoppedNodes)
@@ -323,6 +333,7 @@ func (w *World) Close() error {
 	err = errors.Join(err, w.removeRules(ctx, w.faults)) // faults that users injected remain
 	err = errors.Join(err, w.restoreSettings(ctx))
 	err = errors.Join(err, w.restartNodes(ctx))
+	err = errors.Join(err, w.restoreFound(ctx))
 	w.client.CloseIdleConnections()
 	return errors.Join(err, w.cleanup())
 }

@@ -58,5 +58,8 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) 
 	}
 	response := world.ParseResponse(resp.StatusCode, body)
 	response.Session = resp.Header.Get(awsjson.SessionHeader)
+	if c.Operation == "CreateKey" {
+		return response, w.recordKey(response.Output)
+	}
 	return response, nil
 }

@@ -197,3 +197,13 @@ func (r *RejectedError) Error() string { return r.Reason }
 
 // ErrUnsupported is wrapped by the errors that World.Can returns.
 var ErrUnsupported = errors.New("this backend cannot")
+
+// Kept is a World that can be a cluster with keys and faults of the user's.
+type Kept interface {
+	// Begin notes those keys and faults before the first step. advance is the sum of the scenario's clock advances.
+	// Close then restores the faults. Begin and Advance return ErrUsersKeys rather than destroy one of the keys.
+	Begin(ctx context.Context, advance time.Duration) error
+}
+
+// ErrUsersKeys means that a clock advance could delete a key that existed before the scenario, or expire its material.
+var ErrUsersKeys = errors.New("the scenario cannot advance this cluster's clock")

@@ -5,7 +5,7 @@ import "os"
 const (
 	// generalEndpointVar is the endpoint of every service that has no variable of its own.
 	generalEndpointVar = "AWS_ENDPOINT_URL"
-	// exportedEndpointVar repeats the value that `meridian env` gave generalEndpointVar, to tell it from the user's own.
+	// exportedEndpointVar repeats the value that `meridian env` gave generalEndpointVar, to tell it from the user's.
 	exportedEndpointVar = "MERIDIAN_EXPORTED_ENDPOINT_URL"
 )
 

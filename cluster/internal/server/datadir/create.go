@@ -102,7 +102,8 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 // isLeftover reports whether d counts as empty despite an entry: a placeholder, the set-aside files of a node that
 // left a cluster, or Create's own ignoreFile, which survives `rm -rf .meridian/*`.
 func isLeftover(d layout.Dir, name string) bool {
-	return isPlaceholder(name) || strings.HasPrefix(name, asidePrefix) || isOwnIgnoreFile(filepath.Join(string(d), name))
+	path := filepath.Join(string(d), name)
+	return isPlaceholder(name) || strings.HasPrefix(name, asidePrefix) || isOwnIgnoreFile(path)
 }
 
 // IgnoreInGit keeps d out of any Git repository that it is in, unless it has a .gitignore already.

@@ -50,12 +50,14 @@ func clusterContents() *contents {
 	return &contents{
 		whole: names(
 			`\.new-regions`, `\.lost-\d.*`, `\.meridian-new-\d+`,
-			`(backups|cluster|dials|failed-nodes|failed-start|faults|owner|record|seeded|seeding-scope|supervisor)\.json`,
+			`(backups|cluster|dials|failed-nodes|failed-start|faults|owner|record)\.json`,
+			`(seeded|seeding-scope|supervisor)\.json`,
 			`(backups|keyrings)\.`+anyRegion+`\.json`, `(fault-history|processes)\.jsonl`,
 			`(attestation-roots|authority|joined)\.pem`, `(authority|session)\.key`, `console\.code`,
 			`identity\.yaml(\.last)?`, `(source-shares|start-rules|throttle)\.yaml`,
 			`(front|supervisor)\.log(\.old)?`, `front\.pid`, `nodes\.sock`, `seeding(-scope)?\.lock`,
-			`hsm`, `owner\.mark`, `removed-nodes`, `rules\.json(\.new)?`, `tool-keys`, `watermarks`, `xks-proxy`, `xks-routes`,
+			`hsm`, `owner\.mark`, `removed-nodes`, `rules\.json(\.new)?`, `tool-keys`,
+			`watermarks`, `xks-proxy`, `xks-routes`,
 		),
 		shared: []subdirectory{{names(`archive`), &archive}, {names(anyRegion + asideSuffix), &region}},
 	}

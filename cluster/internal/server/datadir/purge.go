@@ -61,8 +61,8 @@ func isNodeFile(d layout.Dir, path string) bool {
 	return node.ClusterID != "" && node.Region == region
 }
 
-// Purge deletes Meridian's files in the data directory d, and returns the user's, relative to d. It deletes nothing if d
-// is not a cluster's directory, or if something is mounted on what it would delete. d itself may be a mount point.
+// Purge deletes Meridian's files in the data directory d, and returns the user's, relative to d. It deletes nothing
+// if d is not a cluster's directory, or if something is mounted on what it would delete. d itself may be a mount point.
 func Purge(d layout.Dir) (left []string, err error) {
 	if err := CheckIsCluster(d); err != nil {
 		return nil, err

@@ -71,8 +71,7 @@ func (v Verdict) atWorst() Verdict {
 }
 
 // Updated returns the text of a file that accepts exactly the findings of r, with the reasons in k. It
-// keeps the line of a fault that was not reached or whose kind was left out, since nothing new is
-// known about it.
+// keeps the line of a fault that was not tried or not reached, since nothing new is known about it.
 func (k Known) Updated(r *Report) string {
 	var b strings.Builder
 	b.WriteString("# Accepted findings of `meridian explore`: fault, verdict, reason.\n")
@@ -90,7 +89,7 @@ func (k Known) Updated(r *Report) string {
 	}
 	byID := func(x, y Fault) int { return strings.Compare(x.String(), y.String()) }
 	for _, f := range slices.SortedFunc(maps.Keys(k), byID) {
-		if slices.Contains(r.leftOut, f.Kind) {
+		if !slices.ContainsFunc(r.Runs, func(run *Run) bool { return run.Fault == f }) {
 			write(f, k[f])
 		}
 	}

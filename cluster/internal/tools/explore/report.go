@@ -44,7 +44,6 @@ type Report struct {
 	longestStall stall      // of the runs that have passed
 	unreached    bool       // Problem is only that some runs were inconclusive
 	untested     string     // why no outage that must be survived was tested, if so
-	leftOut      []Kind     // by Options.Only and Options.Exclude
 }
 
 // A Run is the outcome of one fault.

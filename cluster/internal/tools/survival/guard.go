@@ -48,6 +48,6 @@ func (g *Guard) KeepRecording() { g.DiscardRecording("") }
 
 // Finish cleans up after a run that has healed its own faults.
 func (g *Guard) Finish(ctx context.Context) error {
-	g.janitor.update(func(l *leftovers) { l.Running = "" })
+	g.janitor.update(func(l *leftovers) { l.Healed = true })
 	return g.janitor.finish(ctx)
 }

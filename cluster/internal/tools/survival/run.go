@@ -49,7 +49,7 @@ type Options struct {
 
 	Running *cluster.Cluster     // the cluster to use; nil starts a temporary one for each run
 	Cluster chaos.ClusterOptions // of a temporary cluster
-	// ResetServices, if not nil, empties the emulator of other AWS services before each run.
+	// ResetServices, if not nil, removes what earlier runs have left outside the cluster, before each run.
 	ResetServices func(context.Context) error
 	KeysIgnored   bool                // other services are forwarded, but do not use KMS
 	Endpoint      string              // for the program, if that is not the gateway
@@ -241,6 +241,7 @@ func (r *run) test(ctx context.Context) (err error) {
 		Pace:     r.Pace,
 		Schedule: append(chaos.Schedule{}, r.Schedule...), // only to be validated; nil would generate one
 		Lag:      r.Lag,
+		Kept:     r.Running != nil,
 		History:  history,
 		Version:  r.Version,
 		Note:     r.Note,
@@ -279,6 +280,9 @@ func CopyRecording(from, to string) error {
 	for _, part := range recording.Files(from) {
 		data, err := os.ReadFile(part.Path)
 		if err != nil {
+			return err
+		}
+		if data, err = recording.MarkByChaos(part, data); err != nil {
 			return err
 		}
 		suffix := strings.TrimPrefix(part.Path, from)

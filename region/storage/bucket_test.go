@@ -3,11 +3,17 @@ package storage
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
@@ -77,5 +83,38 @@ func TestOtherClouds(t *testing.T) {
 				t.Errorf("error lacks the provider's code: %v", err)
 			}
 		})
+	}
+}
+
+func TestStalledRequestIsRetriedAndReported(t *testing.T) {
+	defer func(was time.Duration) { stallTimeout = was }(stallTimeout)
+	stallTimeout = 50 * time.Millisecond
+	storagetest.S3(t)
+	var attempts atomic.Int32
+	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		attempts.Add(1)
+		<-r.Context().Done()
+	}))
+	t.Setenv("AWS_ENDPOINT_URL_S3", silent.URL)
+	b, err := openBucket(t.Context(), storagetest.Bucket, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = WithoutPauses(b).Get(t.Context(), "backup")
+	silent.Close()
+	if !errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(err.Error(), "exceeded maximum number of attempts") {
+		t.Errorf("got %v after %d requests, want a timeout of every attempt", err, attempts.Load())
+	}
+}
+
+func TestWrappedEOFIsNotTheEnd(t *testing.T) {
+	storagetest.S3(t)
+	b, err := openBucket(t.Context(), storagetest.Bucket, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	broken := fmt.Errorf("read frame: %w", io.EOF)
+	if err := b.Put(t.Context(), "backup", iotest.ErrReader(broken)); !errors.Is(err, broken) {
+		t.Errorf("got %v, want the reader's error", err)
 	}
 }

@@ -30,7 +30,7 @@ func (d localDir) Put(ctx context.Context, name string, r io.Reader) error {
 	if _, err := os.Lstat(d.path(name)); err == nil {
 		return &fs.PathError{Op: "store", Path: d.path(name), Err: fs.ErrExist}
 	}
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
+	if err := fsync.MkdirAll(string(d), 0o700); err != nil {
 		return err
 	}
 	temp, err := scratch.File(string(d), ".part-")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -551,4 +552,34 @@ type spyLog struct {
 func (a *spyLog) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
 	a.onAppend(entry)
 	return a.Log.Append(ctx, entry)
+}
+
+// secretlessLog drops the key material from every entry, as a restore does if no key ring decrypts it.
+type secretlessLog struct{ eventlog.Log }
+
+func (l secretlessLog) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
+	encoded, _, err := codec.SplitEntry(entry)
+	if err != nil {
+		return eventlog.Position{}, err
+	}
+	record, err := codec.DecodeRecord(encoded)
+	if err != nil {
+		return eventlog.Position{}, err
+	}
+	return l.Log.Append(ctx, codec.EncodeEntry(record, nil))
+}
+
+func TestStoreWithLostCredentialIsListed(t *testing.T) {
+	fx := newFixtureWith(t, fixtureConfig{
+		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler), managers: newFakeBackend(),
+		able: newestLevel, wrap: func(l eventlog.Log) eventlog.Log { return secretlessLog{l} },
+	})
+	fx.lead(0)
+	until(t.Context(), func() bool { return fx.nodes[0].Level() == keyengine.FeatureLevel })
+	fx.do(0, "CreateCustomKeyStore", xksStore, nil)
+	var listed kmsapi.DescribeCustomKeyStoresResponse
+	fx.do(0, "DescribeCustomKeyStores", `{}`, &listed)
+	if len(listed.CustomKeyStores) != 1 || listed.CustomKeyStores[0].XksProxyConfiguration.AccessKeyId != nil {
+		t.Errorf("got %s, want one store without an access key ID", jsonOf(t, &listed))
+	}
 }

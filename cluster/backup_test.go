@@ -66,7 +66,7 @@ func TestBackupAndRestore(t *testing.T) {
 			"use another backup":                b[:len(b)*2/3],
 			"unexpected data after its trailer": append(slices.Clone(b), "more"...),
 			"is damaged, or no backup":          nil,
-			"the snapshot has format 99, this program reads up to 3: written by a newer version of meridian: restore it with the version": slices.Concat(b[:8], []byte{99}, b[9:]),
+			"the snapshot has format 99, this program reads up to 4: written by a newer version of meridian: restore it with the version": slices.Concat(b[:8], []byte{99}, b[9:]),
 		} {
 			must(t, os.WriteFile(spoilt, bytes, 0o600))
 			refuses(text, cluster.RestoreOptions{Backups: []string{spoilt}, Keys: rings})

@@ -138,6 +138,11 @@ func Purge(dir string) (left []string, err error) {
 	if err := datadir.CheckUnlocked(d); err != nil {
 		return nil, err
 	}
+	unlock, err := d.Lock() // a backup that is still running may be writing its records
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 
 	left, err = datadir.Purge(d)
 	if err != nil {

@@ -102,7 +102,7 @@ func TestPrimaryRecoversWithoutShreddedMaterial(t *testing.T) {
 		backups := []string{f.backup(east), f.backup(west)}
 		f.shred(west, east)
 		f.restore(backups...)
-		f.recoverRegion(east, cluster.RecoverOptions{Empty: true})
+		f.recoverRegion(east, cluster.RecoverOptions{Empty: true, Force: true})
 		f.converge()
 		f.wantDeletable()
 	})
@@ -141,7 +141,7 @@ func TestLastCopyOutranksShreddedMaterial(t *testing.T) {
 		must(f.t, f.c.Stop(ctx, thirdRegion+"/1", east+"/1"))
 		f.recoverRegion(west, cluster.RecoverOptions{Backup: old, Keys: []string{f.rings}})
 		must(f.t, f.c.Start(ctx, east+"/1"))
-		f.recoverRegion(east, cluster.RecoverOptions{Empty: true})
+		f.recoverRegion(east, cluster.RecoverOptions{Empty: true, Force: true})
 		time.Sleep(20 * time.Second)
 		must(f.t, f.c.Start(ctx, thirdRegion+"/1"))
 		f.converge()

@@ -40,17 +40,28 @@ func wantPrune(t *testing.T, c *bubbletest.Cluster, all, confirm bool, want ...s
 	}
 }
 
-func wantInherited(t *testing.T, c *bubbletest.Cluster, notice string) {
+// wantLost restores a backup with the rings in dir, and counts the materials they cannot decrypt.
+func wantLost(t *testing.T, dir, file string, want int) {
+	t.Helper()
+	if _, result := restoreElsewhere(t, dir, file); len(result[0].Lost) != want {
+		t.Errorf("the key ring in %s cannot decrypt %d materials, want %d", dir, len(result[0].Lost), want)
+	}
+}
+
+func wantInherited(t *testing.T, c *bubbletest.Cluster, backups, rings int) {
 	t.Helper()
 	s := status(t, c.Cluster.Cluster)
-	_, line, _ := strings.Cut(s.Text(), "inherited: ")
-	if got, _, _ := strings.Cut(line, " from before"); got != notice {
-		t.Errorf("status reports %q as inherited, want %q", got, notice)
+	if s.InheritedBackups != backups || s.InheritedKeyRings != rings {
+		t.Errorf("status has %d inherited backups and %d key rings, want %d and %d",
+			s.InheritedBackups, s.InheritedKeyRings, backups, rings)
+	}
+	if strings.Contains(s.Text(), "prune") {
+		t.Errorf("status urges a prune:\n%s", s.Text())
 	}
 }
 
 // TestCancelledDeletionSurvivesOlderBackup goes back to a backup in which a key was pending deletion.
-// That deletes the key, which must stay intact in the newer backup until the operator prunes.
+// Even if the deletion then takes place, the key stays in the newer backup.
 func TestCancelledDeletionSurvivesOlderBackup(t *testing.T) {
 	sizetest.Slow(t)
 	for _, how := range []string{"restore", "recover-region"} {
@@ -66,32 +77,20 @@ func TestCancelledDeletionSurvivesOlderBackup(t *testing.T) {
 				older := backUpNow(t, c)
 				must(t, second(c.KMS(east).CancelKeyDeletion(ctx, &kms.CancelKeyDeletionInput{KeyId: &key})))
 				newer := backUpNow(t, c)
-				wantInherited(t, c, "")
+				wantInherited(t, c, 0, 0)
 
-				var oldNodeDirs []string
-				changes := []string{"shred key ring " + key}
 				if how == "restore" {
 					restored, _ := restoreElsewhere(t, rings, older)
 					c = bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
-					wantInherited(t, c, "1 saved key ring")
 				} else {
 					must(t, c.Stop(ctx, east+"/1"))
-					result, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: older, Keys: []string{rings}, Force: true})
-					must(t, err)
-					oldNodeDirs, changes = result.Aside, append(changes, changes...)
-					wantInherited(t, c, "2 saved key rings")
+					must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: older, Keys: []string{rings}, Force: true})))
 				}
-				startShredding(t, c)
+				wantInherited(t, c, 0, 1)
 				must(t, c.AdvanceClock(ctx, 31*24*time.Hour, func(view.DueEvent) error { return nil }))
 				backUpNow(t, c)
-				time.Sleep(shredPoll)
-				for lost, confirm := range []bool{false, true} {
-					wantPrune(t, c, false, confirm, changes...)
-					for _, dir := range append(oldNodeDirs, rings) {
-						wantLost(t, dir, newer, lost)
-					}
-				}
 				wantPrune(t, c, false, true)
+				wantLost(t, rings, newer, 0)
 			})
 		})
 	}
@@ -148,10 +147,10 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 			}
 		}
 		own := backUpNow(t, c)
-		wantInherited(t, c, "2 backups and 1 saved key ring")
+		wantInherited(t, c, 2, 1)
 
 		wantPrune(t, c, false, true, "delete backup", "delete backup "+late)
-		wantInherited(t, c, "1 saved key ring")
+		wantInherited(t, c, 0, 1)
 		wantLost(t, rings, manual, 0) // the manual backup keeps the key ring
 
 		must(t, c.PruneBackups(t.Context(), true, func(files []cluster.PrunedFile) (bool, error) {
@@ -160,7 +159,7 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 			}
 			return true, nil
 		}))
-		wantInherited(t, c, "")
+		wantInherited(t, c, 0, 0)
 		if slices.ContainsFunc(findRings(t, rings), func(r ringCopy) bool { return r.ClusterID() == original.File.ID }) {
 			t.Error("a key ring of the ancestor is left")
 		}
@@ -194,10 +193,6 @@ func TestCopiedDataDirectoryKeepsLaterKeys(t *testing.T) {
 		destroyKey(t, c, east, key)
 		wantLost(t, rings, backUpNow(t, c), 0)
 		wantLost(t, rings, later, 0)
-		s := status(t, c.Cluster.Cluster)
-		if text := s.Text(); !strings.Contains(text, "of a history that us-east-1 does not have") {
-			t.Errorf("status does not explain the inherited key ring:\n%s", text)
-		}
 	})
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
 	"github.com/meridian-kms/meridian/cluster/internal/server/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region/archive"
@@ -31,8 +32,8 @@ import (
 
 // Recovery is the result of RecoverRegion.
 type Recovery struct {
-	Region string   `json:"region"`
-	Source string   `json:"source"` // node or backup that supplied the state; empty if none
+	Region string `json:"region"`
+	Receipt
 	Life   uint64   `json:"life"`
 	Seq    uint64   `json:"seq"` // sequence number of the last log record kept
 	Nodes  []string `json:"nodes"`
@@ -43,7 +44,7 @@ type Recovery struct {
 // RecoverOptions selects the state from which RecoverRegion rebuilds a Region. The zero value
 // selects the surviving node with the most recent log.
 type RecoverOptions struct {
-	Force  bool     // proceed even if a majority or a better source survives, or the backup has diverged
+	Force  bool     // proceed even if a majority or a better source survives, a backup is known, or it has diverged
 	Empty  bool     // start without any keys
 	Backup string   // backup file, or a directory for its newest usable backup
 	Keys   []string // key ring locations, as in RestoreOptions
@@ -59,7 +60,7 @@ type RecoverOptions struct {
 //
 // It changes nothing if the Region has a leader. Without Force, it also fails if a majority of the nodes
 // is intact, or a node's files are not accessible, but has then stopped the local ones to read them.
-// It is safe to retry after an interruption.
+// It is safe to retry after an interruption. If only the start of the new nodes fails, the result is valid and has Nodes.
 func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOptions) (Recovery, error) {
 	r := &recoverer{Cluster: c, from: from, result: Recovery{Region: name, Aside: []string{}}, stamp: time.Now()}
 	if _, err := c.Client().Region(name); err != nil {
@@ -117,8 +118,6 @@ type recoverer struct {
 	result Recovery
 	stamp  time.Time
 	temp   string // staging directory
-
-	lostFiles layout.Files // added to each old node directory; see backup.LostFiles
 }
 
 // run performs the recovery. It stops the Region's local nodes, chooses the state to recover from,
@@ -159,7 +158,9 @@ func (r *recoverer) run(ctx context.Context) error {
 	if err := r.rebuild(ctx, source, until); err != nil {
 		return err
 	}
-	return r.resume(ctx)
+	err = r.resume(ctx)
+	r.result.log(r.region.Name, r.Note)
+	return err
 }
 
 // stopLocalNodes stops the Region's nodes on this machine. Remote nodes keep running to serve their state.
@@ -167,8 +168,10 @@ func (r *recoverer) run(ctx context.Context) error {
 func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 	var local []string
 	voting, voters := 0, len(r.region.Voters())
+	life := uint64(0) // the latest that a node has begun
 	for _, n := range r.region.Nodes {
-		_, statusErr := r.Client().NodeStatus(ctx, n.Name)
+		status, statusErr := r.Client().NodeStatus(ctx, n.Name)
+		life = max(life, status.Life)
 		running := (n.Remote && statusErr == nil) || r.node(n.Name).Alive()
 		if running && !n.Remote {
 			local = append(local, n.Name)
@@ -178,6 +181,9 @@ func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 		}
 	}
 	if voting > voters/2 && !r.from.Force {
+		if r.awaitsFirstLeader(life) {
+			return r.alreadyRecovered()
+		}
 		return fmt.Errorf("%d of %d voting nodes of %s are running and may still elect a leader (see "+
 			"`meridian status` and `meridian heal`); use --force to recover anyway", voting, voters, r.region.Name)
 	}
@@ -186,6 +192,15 @@ func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 	}
 	r.Note("stopping %s", strings.Join(local, ", "))
 	return r.Stop(ctx, local...)
+}
+
+// awaitsFirstLeader reports whether the Region was recovered or restored, and has had no leader since. begun is the
+// latest life that its nodes record.
+func (r *recoverer) awaitsFirstLeader(begun uint64) bool { return max(begun, 1) < r.region.Life }
+
+func (r *recoverer) alreadyRecovered() error {
+	return fmt.Errorf("%s is already recovered, and begins life %d once its nodes have started and elected a leader",
+		r.region.Name, r.region.Life)
 }
 
 // stopRemoteNodes stops the Region's nodes on other machines, which receive new nodes when they rejoin.
@@ -240,8 +255,13 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 			return err
 		}
 	}
-	// Warn of lost key material, and of deletions that are due as soon as the Region starts.
-	restored.Survey.Report(time.Duration(r.snapshot().ClockOffsetSeconds)*time.Second, r.Note)
+	if droppedWholeLog(restored.Rewritten) {
+		return fmt.Errorf("%w: %s has no log record at or before that time", ErrUsage, r.region.Name)
+	}
+	clockOffset := time.Duration(r.snapshot().ClockOffsetSeconds) * time.Second
+	r.result.Receipt = newReceipt(source.name, source.backup, restored, clockOffset)
+	r.addReturning(ctx, restored.Survey)
+
 	// next is the Region's new entry in cluster.json, with new node IDs and a new life (recovery epoch).
 	next := r.recoveredLayout(restored)
 	staged := layout.Dir(filepath.Join(r.temp, "nodes"))
@@ -254,7 +274,6 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 	if leader, _ := client.LeaderOf(statuses); leader != "" {
 		return fmt.Errorf("%s has elected a leader (%s) meanwhile, and needs no recovery", r.region.Name, leader)
 	}
-	r.result.Source = cmp.Or(source.name, source.backup.File)
 	r.result.Life, r.result.Seq = next.Life, restored.Meta.Seq
 	// Replace the source node last, so that an interrupted recovery can start over from it.
 	names := next.Names()
@@ -265,7 +284,6 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 		if err := r.swap(string(staged.Node(name)), name, restored.Ring); err != nil {
 			return err
 		}
-		r.result.Nodes = append(r.result.Nodes, name)
 	}
 	if err := r.crashPoint("write cluster file"); err != nil { // fails only in tests
 		return err
@@ -273,7 +291,11 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until keystor
 	// Stop the remote nodes while cluster.json still has their addresses. Do so even after an interruption,
 	// because the local nodes have already been replaced.
 	r.stopRemoteNodes(context.WithoutCancel(ctx))
-	return r.replaceRegion(next)
+	if err := r.replaceRegion(next); err != nil {
+		return err
+	}
+	r.result.Nodes = names
+	return nil
 }
 
 // recoveredLayout returns the Region's entry in cluster.json for after the recovery. It has a new life
@@ -300,7 +322,7 @@ func (r *recoverer) keepLocalNodes(next *layout.Region) {
 	next.Awaits = slices.Clone(r.region.Awaits)
 	for _, n := range r.region.Nodes {
 		if n.Remote {
-			next.Awaits = append(next.Awaits, layout.Awaited{Name: n.Name, Host: n.Host()})
+			next.Awaits = append(next.Awaits, layout.Awaited{Name: n.Name, Host: n.Host(), ReadReplica: n.ReadReplica})
 			r.Note("node %s will be rebuilt when its machine, %s, rejoins", n.Name, n.Host())
 			continue
 		}
@@ -322,7 +344,7 @@ func writeSeededNodes(
 	}
 	for _, n := range r.Nodes {
 		dir := d.Node(n.Name)
-		if err := os.MkdirAll(string(dir), 0o700); err != nil {
+		if err := fsync.MkdirAll(string(dir), 0o700); err != nil {
 			return err
 		}
 		f := layout.NodeFile{Format: layout.Format, ClusterID: c.ID, Region: r.Name, Name: n.Name, ID: n.ID}
@@ -353,14 +375,27 @@ func (r *recoverer) swap(staged, name string, ring *keyring.Ring) error {
 	}
 	if aside != "" {
 		r.result.Aside = append(r.result.Aside, aside)
-		if err := layout.Dir(aside).Install(r.lostFiles); err != nil { // a failed disk must not stop the recovery
-			r.Note("warning: the key ring in %s cannot be shredded by a prune: %v", aside, err)
+		// It lets the old key ring show which life it belongs to.
+		if err := copyClusterFile(r.Dir, layout.Dir(aside)); err != nil { // a failed disk must not stop the recovery
+			r.Note("warning: %s lacks the cluster's settings: %v", aside, err)
 		}
 	}
 	if err := r.crashPoint("install node directory"); err != nil {
 		return err
 	}
-	return os.Rename(staged, string(r.Dir.Node(name)))
+	dir := string(r.Dir.Node(name))
+	if err := os.Rename(staged, dir); err != nil {
+		return err
+	}
+	return fsync.Dir(filepath.Dir(dir))
+}
+
+func copyClusterFile(from, to layout.Dir) error {
+	text, err := os.ReadFile(from.ClusterFile())
+	if err != nil {
+		return err
+	}
+	return layout.WriteText(to.ClusterFile(), text, 0o600)
 }
 
 // replaceRegion overwrites one Region's entry in cluster.json.

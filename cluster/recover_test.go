@@ -263,7 +263,7 @@ func TestRestoreAfterEmptyRecovery(t *testing.T) {
 		for _, name := range c.File.Regions[0].Names() {
 			loseDisk(t, c, name)
 		}
-		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true})))
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true, Force: true})))
 		c.Verify()
 
 		o := cluster.RestoreOptions{Keys: []string{filepath.Join(safe, "rings")}, Port: 5000}
@@ -319,7 +319,7 @@ func TestRecoverLostRegion(t *testing.T) {
 		}
 		loseAll()
 		wantError(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{})), nil, "can be read", "recover-region "+east+" --accept-data-loss --backup "+file)
-		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true})))
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true, Force: true})))
 		agree()
 		_, err := us.Describe(private)
 		kmstest.Refused(t, err, "NotFoundException")
@@ -429,17 +429,13 @@ func TestInterruptedRecoveryYieldsToNewLeader(t *testing.T) {
 	sizetest.Slow(t)
 	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
 		us := c.KMS(east).Trying(testkit.ElectionAttempts)
-		key, doomed := us.Make(false), us.Make(false)
-		must(t, second(us.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &doomed})))
+		key := us.Make(false)
 		nodes := partitionNodes(t, c)
-		file := *c.File
-		file.ClockOffsetSeconds = 31 * 24 * 60 * 60 // makes the recovery warn of the deletion, just before its last check
-		must(t, layout.WriteCluster(c.Dir, &file))
 
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		c.Note = func(format string, _ ...any) {
-			if strings.HasPrefix(format, "warning:") {
+			if strings.Contains(format, "will be rebuilt") && ctx.Err() == nil { // just before the last check
 				must(t, c.Heal(t.Context(), nodes[1], nodes[2]))
 				time.Sleep(10 * time.Second)
 				interrupt()

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -46,7 +44,7 @@ func (r *recoverer) checkNotDiverged(ctx context.Context, file, snapshot string)
 		return nil
 	}
 	problem := fmt.Errorf("%s: %w. These keys would reject changes, or differ between Regions:%s",
-		file, errDiverged, backup.ListKeys(r.region.Name, diverged))
+		file, errDiverged, backup.ListKeys(backup.KeyARNs(r.region.Name, diverged)))
 	if r.from.Force {
 		r.Note("warning: %v", problem)
 		return nil
@@ -55,35 +53,16 @@ func (r *recoverer) checkNotDiverged(ctx context.Context, file, snapshot string)
 		"or add --force to recover anyway", problem)
 }
 
-// peerQueryTimeout keeps an unresponsive peer from blocking a recovery.
-const peerQueryTimeout = 5 * time.Second
-
-// divergedFrom returns the keys whose record names peer as its writer, although peer never wrote it. Only a leader
-// that is ready gives evidence of that, because any other node may be behind.
+// divergedFrom returns the keys whose record names peer as its writer, although peer never wrote it.
 func (r *recoverer) divergedFrom(
 	ctx context.Context, peer *layout.Region, records map[keyengine.Ref]*control.SharedState,
 ) (diverged []keyengine.Ref) {
-	statuses := r.Client().Statuses(ctx, peer)
-	name, _ := client.LeaderOf(statuses)
-	if !statuses[name].Ready {
-		return nil
-	}
-	leader, err := control.Connect(r.Program.Network, r.Dir, name)
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := leader.WhileReady(ctx, peerQueryTimeout)
-	defer cancel()
-	for line, err := range leader.Holdings(ctx) {
-		if err != nil || line.Key == nil { // the last line is a summary
-			break
-		}
-		ref := keyengine.Ref{Account: line.Key.Shared.Account, KeyID: line.Key.KeyID}
+	r.eachKeyOf(ctx, peer, func(ref keyengine.Ref, line control.Holding) {
 		saved := records[ref]
 		if saved != nil && saved.Writer == peer.Name && neverWrote(line.Key.Shared, peer.Life, saved) {
 			diverged = append(diverged, ref)
 		}
-	}
+	})
 	return diverged
 }
 

@@ -25,7 +25,7 @@ func TestRecoverFromBackupOfClone(t *testing.T) {
 	}
 	losePrimary := func(f *shreddedFamily) { must(f.t, f.c.Kill(f.t.Context(), east+"/1")) }
 	recoverPrimary := func(f *shreddedFamily) {
-		f.recoverRegion(east, cluster.RecoverOptions{Empty: true})
+		f.recoverRegion(east, cluster.RecoverOptions{Empty: true, Force: true})
 		f.converge()
 	}
 	for name, tc := range map[string]struct {

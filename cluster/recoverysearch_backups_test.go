@@ -30,15 +30,13 @@ const (
 // backupSearch runs one random history of several clusters that share their backup and key ring
 // directories, and compares the files with a model after every step. The clusters take turns. Some
 // are unrelated, some are restored from any earlier backup, and some are copies or clones of another's
-// data directory, with its cluster ID. The model knows which backups each history descends from, and nothing
+// data directory, with its cluster ID. The model knows only what each backup held, and nothing
 // about who may change a key ring. The search checks that:
 //
 //   - a backup that was reported successful, is intact and has not expired restores, and decrypts each of its
-//     keys, unless a history that descends from it has deleted the key since, or a prune has listed it;
-//   - that history is neither a drill nor a recovery, unless it has pruned;
+//     keys, unless a prune has listed the key by its ID;
 //   - a copy of the key ring directory in a safe restores the later backups of its history;
-//   - after the shredder has run, a key ring unwraps destroyed material only if `meridian status` lists it, and
-//     the cluster was copied, restored, recovered or rolled back;
+//   - a restore from a directory takes the cluster's newest backups, or offers them;
 //   - backups expire in time, and only their own cluster removes them;
 //   - the advice for a lost Region names the newest usable backup and leads to a working Region.
 type backupSearch struct {
@@ -67,19 +65,13 @@ type searchCluster struct {
 	epoch    int         // number of recoveries
 
 	manualRings string                  // the --keyring directory of manual backups, besides the schedule's
-	ringDirs    map[string]bool         // that it has saved key rings in
 	heirOf      map[*searchCluster]bool // it may expire their backups
-	unusual     bool                    // it was copied, restored, recovered or rolled back, or has a twin
 	histories   map[string]history      // by Region
 }
 
 // history is the model of one Region's log.
 type history struct {
-	ancestors []*knownBackup // the backups that it descends from
-	// Its deletions may reach ancestors[erasesFrom:]. A drill or a recovery leaves the earlier ones alone.
-	erasesFrom int
-	destroyed  []wrappedMaterial
-	safe       string // a copy of the key ring directory from this generation, or ""
+	safe string // a copy of the key ring directory from this generation, or ""
 }
 
 // updateHistories applies change to the history of each Region.
@@ -90,20 +82,13 @@ func (c *searchCluster) updateHistories(change func(*history)) {
 	}
 }
 
-// beginDrill records that the cluster has a sign of being a copy.
-func (c *searchCluster) beginDrill() {
-	c.unusual = true
-	c.updateHistories(func(h *history) { h.erasesFrom = len(h.ancestors) })
-}
-
 // knownBackup is the model of one backup file.
 type knownBackup struct {
 	file       string
 	rings      string // the directory that its key ring was saved to
 	region     string
 	clusterID  string
-	ancestors  []*knownBackup // ending with itself
-	safe       string         // see history
+	safe       string // see history
 	sealedKeys []byte
 	from       *searchCluster
 	epoch      int
@@ -111,7 +96,7 @@ type knownBackup struct {
 	materials  []wrappedMaterial
 	live       []regionKey
 	pending    []regionKey
-	lost       map[regionKey]bool // keys that the backup need not recover any more
+	lost       map[regionKey]bool // keys that a prune has listed
 	manual     bool               // not made by the schedule, so it never expires
 	unrecorded bool               // written just before a crash, so no record shows whose it is
 	reported   bool               // false if the command crashed before it reported success
@@ -146,7 +131,7 @@ func searchBackups(t *testing.T, r *rand.Rand, seed int) {
 			s.recoverAsAdvised, s.recoverAsAdvised, s.recoverEmpty, s.recoverFromAnyBackup, s.recoverFromAnyBackup,
 			s.restoreNewest, s.restoreAnyBackup, s.restoreAnyBackup, s.createCluster, s.switchCluster, s.switchCluster,
 			s.prune, s.copyDirectory, s.copyToNewLocations, s.cloneMachine, s.renameDirectory, s.moveDirectory,
-			s.replaceWithOlderCopy, s.rollBack, s.cloneIntact, s.archiveEvents, s.followStatus, s.followStatus,
+			s.replaceWithOlderCopy, s.rollBack, s.cloneIntact, s.archiveEvents, s.adoptIfAdvised, s.prune,
 			s.recoverRepeatedly, s.recoverRepeatedly, s.toggleImport, s.toggleImport, s.offlineRings, s.copyToSafe,
 			s.copyToSafe, s.rollBackNodes,
 		}
@@ -214,8 +199,7 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 			s.t.Fatalf("%s lacks the material of %v", file, key)
 		}
 	}
-	h.ancestors = append(slices.Clone(h.ancestors), b)
-	b.ancestors, s.histories[b.region] = h.ancestors, h
+	s.histories[b.region] = h
 	s.backups = append(s.backups, b)
 	return b
 }
@@ -224,7 +208,6 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 func (s *backupSearch) report(info cluster.BackupInfo, manual bool) *knownBackup {
 	b := s.addBackup(info.File)
 	b.manual, b.reported = manual, true
-	s.ringDirs[info.Keyring] = true
 	if info.Sealed {
 		s.t.Fatalf("%s is sealed, although its key ring directory is online", info.File)
 	}
@@ -243,7 +226,6 @@ func (s *backupSearch) scheduledBackup() {
 	for _, info := range made {
 		s.report(info, false)
 	}
-	s.shred()
 	s.checkRetention(began)
 }
 
@@ -266,7 +248,6 @@ func (s *backupSearch) manualBackupOf(region string) {
 	made, err := s.c.BackupWith(s.t.Context(), o)
 	must(s.t, err)
 	s.report(made[0], true).rings = rings
-	s.shred()
 }
 
 // offlineRings deletes a key and makes a backup while the schedule's key ring directory is not mounted.
@@ -283,7 +264,6 @@ func (s *backupSearch) offlineRings() {
 	}
 	must(s.t, os.Remove(dir))
 	must(s.t, os.Rename(disk, dir))
-	s.shred()
 }
 
 // copyToSafe copies the schedule's key ring directory to a place that no cluster knows.
@@ -292,10 +272,10 @@ func (s *backupSearch) copyToSafe() {
 	s.t.Log("copy the key ring directory to a safe")
 	safe := nodetest.TempDir(s.t)
 	copyTree(s.t, s.c.File.Backups.Keyring, safe)
-	s.updateHistories(func(h *history) {
-		h.safe = safe
-		h.ancestors[len(h.ancestors)-1].safe = safe
-	})
+	s.updateHistories(func(h *history) { h.safe = safe })
+	for _, b := range s.backups[len(s.backups)-2:] {
+		b.safe = safe
+	}
 }
 
 // crash runs an operation and checks the files at each of its steps. It then resets the given paths

@@ -161,34 +161,6 @@ func checkUnwraps(b *knownBackup, rings []ringCopy, excused map[regionKey]bool) 
 	return fmt.Errorf("no key ring unwraps the keys of %s", b.file)
 }
 
-// checkShredded requires that the cluster's key ring directories unwrap no material that it has destroyed, except
-// in the rings that `meridian status` lists.
-func (s *backupSearch) checkShredded() {
-	listed := map[string]bool{} // by the contents of the keystore, which a link at the top level shares
-	keystore := func(path string) string {
-		text, err := os.ReadFile(path)
-		must(s.t, err)
-		return string(text)
-	}
-	if s.unusual {
-		for _, dir := range status(s.t, s.c.Cluster.Cluster).InheritedKeyRingPaths {
-			listed[keystore(filepath.Join(dir, "keystore"))] = true
-		}
-	}
-	for dir := range s.ringDirs {
-		if isMissing(dir) {
-			continue
-		}
-		for _, ring := range findRings(s.t, dir) {
-			related := ring.ClusterID() == s.c.File.ID || slices.Contains(s.c.File.RestoredFrom, ring.ClusterID())
-			destroyed := s.histories[ring.Region()].destroyed
-			if i := slices.IndexFunc(destroyed, ring.unwraps); i >= 0 && related && !listed[keystore(ring.path)] {
-				s.t.Fatalf("%s silently unwraps the destroyed material of %v", ring.path, destroyed[i].key)
-			}
-		}
-	}
-}
-
 // checkRetention requires that a scheduled backup, begun at the given time, has removed the cluster's
 // expired backups.
 func (s *backupSearch) checkRetention(began time.Time) {

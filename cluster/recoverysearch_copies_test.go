@@ -78,7 +78,6 @@ func (s *backupSearch) startTwin(kind string, schedule cluster.Schedule, prepare
 
 	twin := s.forkModel()
 	twin.c = s.start(dir, cluster.Options{Schedule: schedule})
-	twin.beginDrill()
 	s.run(twin)
 	s.converge()
 	s.deleteKey()
@@ -102,8 +101,7 @@ func (s *backupSearch) forkModel() *searchCluster {
 	twin.shared, twin.imported = s.shared, s.imported
 	twin.live, twin.pending = slices.Clone(s.live), slices.Clone(s.pending)
 	twin.manualRings = s.manualRings
-	twin.ringDirs, twin.histories = maps.Clone(s.ringDirs), maps.Clone(s.histories)
-	s.unusual, twin.unusual = true, true
+	twin.histories = maps.Clone(s.histories)
 	return twin
 }
 
@@ -139,7 +137,7 @@ func copyTree(t *testing.T, from, to string) {
 	}
 }
 
-// renameDirectory renames the data directory, which must stay the owner: it shreds its earlier files.
+// renameDirectory renames the data directory, which must stay the owner: its earlier backups expire.
 func (s *backupSearch) renameDirectory() {
 	s.t.Log("rename the data directory")
 	must(s.t, s.c.Close())
@@ -178,7 +176,6 @@ func (s *backupSearch) moveDirectory() {
 		s.t.Fatalf("status does not name the command that adopts the files:\n%s", text)
 	}
 	must(s.t, second(s.c.AdoptBackups(false)))
-	s.beginDrill()
 	s.deleteKey()
 	s.scheduledBackup()
 }

@@ -65,7 +65,7 @@ func readBackup(file string) (keystore.Meta, []wrappedMaterial, error) {
 func readSealedKeys(t *testing.T, file string) []byte {
 	data, err := os.ReadFile(file)
 	must(t, err)
-	_, keys, err := keystore.InspectSealed(bytes.NewReader(data), nil)
+	_, keys, err := keystore.InspectBackup(bytes.NewReader(data), nil)
 	must(t, err)
 	return keys
 }

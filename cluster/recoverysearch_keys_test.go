@@ -57,18 +57,8 @@ func (s *backupSearch) finishDeletions() {
 	for _, key := range s.pending {
 		s.awaitDestroyed(key, 1)
 		s.deleted[key] = true
-		s.destroyed(key)
 	}
 	s.pending = nil
-	if s.IntN(2) == 0 {
-		s.shred()
-	}
-}
-
-// shred runs the supervisor's shredding task.
-func (s *backupSearch) shred() {
-	must(s.t, s.c.Shred(s.t.Context()))
-	s.checkShredded()
 }
 
 // destructions counts the times that a key's material was destroyed.
@@ -98,21 +88,6 @@ func (s *backupSearch) awaitDestroyed(key regionKey, times int) {
 	})
 }
 
-// destroyed updates the model after the running cluster has destroyed a key's material.
-func (s *backupSearch) destroyed(key regionKey) {
-	h := s.histories[key.region]
-	h.destroyed = slices.Clone(h.destroyed) // a twin may share it
-	for i, b := range h.ancestors {
-		b.lost[key] = b.lost[key] || i >= h.erasesFrom
-		for _, m := range b.materials {
-			if m.key == key {
-				h.destroyed = append(h.destroyed, m)
-			}
-		}
-	}
-	s.histories[key.region] = h
-}
-
 // reimport deletes the imported key's material and imports it again.
 func (s *backupSearch) reimport() {
 	s.toggleImport()
@@ -138,10 +113,9 @@ func (s *backupSearch) toggleImport() {
 	must(s.t, second(s.user(key.region).DeleteImportedKeyMaterial(s.t.Context(), in)))
 	s.awaitDestroyed(key, before+1)
 	s.live = without(s.live, key)
-	s.destroyed(key)
 }
 
-// deleteShreddedKeys deletes once more the keys that an older backup brought back without their
+// deleteShreddedKeys deletes once more the keys that a pruned backup brought back without their
 // material. Until then `meridian verify` rightly reports the material as missing.
 func (s *backupSearch) deleteShreddedKeys() {
 	for key := range s.deleted {

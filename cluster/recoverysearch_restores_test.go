@@ -3,7 +3,6 @@ package cluster_test
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
@@ -36,7 +36,7 @@ func (s *backupSearch) suspend() {
 
 func newSearchCluster(c *bubbletest.Cluster) *searchCluster {
 	return &searchCluster{
-		c: c, ringDirs: map[string]bool{}, heirOf: map[*searchCluster]bool{}, histories: map[string]history{},
+		c: c, heirOf: map[*searchCluster]bool{}, histories: map[string]history{},
 	}
 }
 
@@ -87,13 +87,13 @@ func (s *backupSearch) loseRegion(region string) {
 	must(s.t, os.RemoveAll(loseDisk(s.t, s.c, layout.NodeName(region, 1))))
 	s.epoch++
 	s.live = slices.DeleteFunc(s.live, func(key regionKey) bool { return key.region == region })
-	s.histories[region], s.unusual = history{}, true
+	s.histories[region] = history{}
 }
 
 // inherit adds a backup to the model of the cluster that was restored from it. A key ring from a safe also brings
-// back the keys that were deleted since.
+// back the keys that a prune has removed.
 func (s *backupSearch) inherit(b *knownBackup, fromSafe bool) {
-	s.histories[b.region], s.unusual = history{ancestors: b.ancestors, erasesFrom: len(b.ancestors)}, true
+	s.histories[b.region] = history{}
 	if fromSafe {
 		s.live = append(s.live, b.live...)
 	} else {
@@ -144,7 +144,7 @@ func (s *backupSearch) recoverEmpty() {
 	region := s.randomRegion()
 	s.loseRegion(region)
 	s.t.Logf("recover-region %s --empty", region)
-	must(s.t, second(s.c.RecoverRegion(s.t.Context(), region, cluster.RecoverOptions{Empty: true})))
+	must(s.t, second(s.c.RecoverRegion(s.t.Context(), region, cluster.RecoverOptions{Empty: true, Force: true})))
 	s.recovered(region, nil, false)
 }
 
@@ -271,7 +271,7 @@ func (s *backupSearch) restoreAnyBackup() {
 }
 
 // restoreNewest destroys the cluster and restores it from the backup directory, as the manual
-// describes. That selects the cluster with the newest backups.
+// describes. If the directory has several histories, it takes the first choice, which has the newest backups.
 func (s *backupSearch) restoreNewest() {
 	want := map[string]int{}
 	for _, region := range []string{east, west} {
@@ -282,7 +282,17 @@ func (s *backupSearch) restoreNewest() {
 		return
 	}
 	must(s.t, s.c.Close())
-	for _, b := range s.restoreCluster([]string{s.c.File.Backups.Keyring}, s.c.File.Backups.To) {
+	rings, names := []string{s.c.File.Backups.Keyring}, []string{s.c.File.Backups.To}
+	err := cluster.TryRestore(s.t.Context(), cluster.RestoreOptions{Backups: names, Keys: rings}, s.t.Logf)
+	if ambiguous, ok := errors.AsType[*backup.AmbiguousError](err); ok {
+		var choices [][]string
+		s.t.Log(ambiguous.Explain(func(files []string) string {
+			choices = append(choices, files)
+			return strings.Join(files, " ")
+		}))
+		names = choices[0]
+	}
+	for _, b := range s.restoreCluster(rings, names...) {
 		if slices.Index(s.backups, b) < want[b.region] {
 			s.t.Fatalf("restored %s, but the newest usable backup is %s", b.file, s.backups[want[b.region]].file)
 		}
@@ -340,7 +350,6 @@ func (s *backupSearch) prune() {
 		return true, nil
 	}))
 	s.foreign = nil
-	s.updateHistories(func(h *history) { h.erasesFrom = 0 })
 	must(s.t, s.c.PruneBackups(s.t.Context(), false, func(files []cluster.PrunedFile) (bool, error) {
 		if len(files) > 0 {
 			s.t.Fatalf("the prune left %+v", files)
@@ -365,9 +374,8 @@ func (s *backupSearch) pruned(f cluster.PrunedFile) {
 		if f.Action == "delete backup" {
 			continue
 		}
-		for _, m := range b.materials { // the prune may not know a material's key
-			listed := slices.Contains(f.Keys, m.key.id) || slices.Contains(f.Keys, fmt.Sprintf("material:%x", m.binding.ID[:]))
-			if listed && b.region == f.Region {
+		for _, m := range b.materials {
+			if slices.Contains(f.Keys, m.key.id) && b.region == f.Region {
 				b.lost[m.key] = true
 			}
 		}

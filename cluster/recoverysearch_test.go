@@ -242,6 +242,9 @@ func (d *disaster) followAdvice() {
 		if command == "" && len(done) > 0 && done[len(done)-1] == "wait" {
 			command = cmp.Or(advice[0].Else, d.recoveryForLostDisks(s))
 		}
+		if advice[0].Next == "" && strings.HasPrefix(advice[0].Else, "fence ") && len(s.Faults) > 0 {
+			command = "heal" // the Region that a recovery waits for is only cut off
+		}
 		if strings.HasPrefix(command, "remove ") && d.namesRunningMachine(advice[0]) {
 			// The problem does not persist: the machine is joining, and would join again after a removal.
 			command = ""

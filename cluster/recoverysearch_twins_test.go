@@ -55,9 +55,7 @@ func (s *backupSearch) startOlderCopy(kind string, left trace) {
 	s.scheduleDeletion(cancelled)
 	s.stopNodes()
 	original, older, dir := s.searchCluster, s.forkModel(), s.copyData()
-	if kind == "replace" {
-		older.beginDrill()
-	} else {
+	if kind != "replace" {
 		s.disguise(dir)
 		older.heirOf = maps.Clone(original.heirOf)
 		older.heirOf[original] = true
@@ -161,14 +159,6 @@ func (s *backupSearch) retire(c *searchCluster) {
 func (s *backupSearch) statusText() string {
 	report := status(s.t, s.c.Cluster.Cluster)
 	return report.Text()
-}
-
-// followStatus runs the commands that `meridian status` names for inherited files.
-func (s *backupSearch) followStatus() {
-	s.adoptIfAdvised()
-	if strings.Contains(s.statusText(), "meridian backup prune") {
-		s.prune()
-	}
 }
 
 // adoptIfAdvised first meets the condition of that advice: no other copy of the data directory remains.

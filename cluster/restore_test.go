@@ -68,7 +68,7 @@ func TestPruneLeavesRingWithoutIndex(t *testing.T) {
 		next.KMS(east).Make(false) // the new ring now destroys the leaf of the second backup's key
 		destroyKey(t, next, east, deleted)
 		backUp(next)
-		wantInherited(t, next, "2 backups and 1 saved key ring")
+		wantInherited(t, next, 2, 1)
 		wantPrune(t, next, false, true)
 
 		again, result := restoreElsewhere(t, rings, later)
@@ -93,16 +93,16 @@ func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
 		must(t, c.BackupRing(east, rings))
 
 		loseDisk(t, c, east+"/1")
-		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true})))
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true, Force: true})))
 		c.Verify()
 		destroyKey(t, c, east, shared)
 		must(t, c.BackupRing(east, rings))
 		wantLost(t, rings, file, 0)
-		wantPrune(t, c, false, true, "shred key ring "+shared)
+		wantPrune(t, c, false, true)
 
 		again, result := restoreElsewhere(t, rings, file)
-		if len(result[0].Lost) != 1 {
-			t.Errorf("lost %q, want only the deleted replica's material", result[0].Lost)
+		if len(result[0].Lost) > 0 {
+			t.Errorf("lost %q", result[0].Lost)
 		}
 		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "single-Region")
 	})

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/sizetest"
@@ -43,7 +43,7 @@ func namesOnly(arns []string, id string) bool {
 	return len(arns) == 1 && strings.HasSuffix(arns[0], id)
 }
 
-func TestRestoreReportsDueDeletionsAndKeepsClock(t *testing.T) {
+func TestRestoreReportsPendingDeletionsAndKeepsClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const day, offset = 24 * time.Hour, 30 * 24 * time.Hour
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 1}})
@@ -56,7 +56,7 @@ func TestRestoreReportsDueDeletionsAndKeepsClock(t *testing.T) {
 		}
 		advance(offset - 7*day + time.Minute)
 		soon := schedule(7)
-		schedule(30)
+		late := schedule(30)
 		advance(7*day - time.Minute)
 		must(t, second(c.Backup(ctx, east, file)))
 		must(t, c.BackupRing(east, rings))
@@ -68,15 +68,17 @@ func TestRestoreReportsDueDeletionsAndKeepsClock(t *testing.T) {
 		if got := early.cluster.File.ClockOffsetSeconds; got != int64(offset/time.Second) {
 			t.Errorf("the restored clock offset is %d s, want %v", got, offset)
 		}
-		if due := early.regions[0].DueDeletions; len(due) > 0 || strings.Contains(early.notes, "warning") {
-			t.Errorf("before the deletion date: due deletions %q, notes:\n%s", due, early.notes)
+		now := time.Now().Add(offset)
+		want := map[string]time.Time{soon: now.Add(7 * day), late: now.Add(23*day + time.Minute)}
+		for _, p := range early.regions[0].PendingDeletions {
+			at, err := time.Parse(time.RFC3339, p.NotBefore)
+			must(t, err)
+			if key := path.Base(p.Key); at.Sub(want[key]).Abs() < 30*time.Second && strings.Contains(early.notes, key) {
+				delete(want, key)
+			}
 		}
-
-		time.Sleep(2 * time.Minute)
-		late := tryRestore(t, o)
-		must(t, late.err)
-		if due := late.regions[0].DueDeletions; !namesOnly(due, soon) || !strings.Contains(late.notes, soon) {
-			t.Errorf("after the deletion date of %s: due deletions %q, notes:\n%s", soon, due, late.notes)
+		if len(want) > 0 {
+			t.Errorf("the receipt lacks %v: %+v; notes:\n%s", want, early.regions[0], early.notes)
 		}
 	})
 }
@@ -134,8 +136,8 @@ func TestPartialRestore(t *testing.T) {
 		refused := tryRestore(t, o).err
 		wantError(t, refused, nil, "--partial")
 		wantError(t, refused, nil, newer)
-		must(t, backup.NewRings(ctx, o.Keys).Try(first, t.Logf))
-		wantError(t, backup.NewRings(ctx, o.Keys).Try(later, t.Logf), nil, newer)
+		must(t, cluster.TryRestore(ctx, cluster.RestoreOptions{Backups: []string{first}, Keys: o.Keys}, t.Logf))
+		wantError(t, cluster.TryRestore(ctx, o, t.Logf), nil, newer)
 
 		o.Partial = true
 		r := tryRestore(t, o)

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 // Inspection is a Region's stored state for one key, except usage data, for display to operators.
@@ -69,4 +70,17 @@ func (v *View) Accounts() iter.Seq[string] {
 // no others.
 func (v *View) FamiliesWithPrefix(account, prefix string) iter.Seq2[Ref, *family.MemberState] {
 	return v.families(familyRow(Ref{Account: account, KeyID: prefix}), func([]byte) bool { return true })
+}
+
+// ReturnedAt returns the Region time at which a key came back from another Region after a recovery, if it still has the
+// default policy that it got then. Otherwise it returns 0. Only such a key has no creator.
+func (v *View) ReturnedAt(ref Ref) int64 {
+	if v.Life() == 1 {
+		return 0
+	}
+	key, ok := load[Key](v.rows, keyRow(ref))
+	if !ok || key.CreatedBy != "" || key.Policy != policy.Default(v.place.Partition, ref.Account) {
+		return 0
+	}
+	return key.CreatedAt
 }

@@ -28,7 +28,9 @@ With REGION and FILE, backs up one Region. Without those and without --to, runs 
 
 Without --keyring, the key ring goes to the directory that it was last saved in. If that is offline
 or lacks the current key ring, the backup is sealed: any key ring that was saved earlier restores
-it, but it keeps keys that are deleted later. If none was ever saved, the command warns.
+it. If none was ever saved, the command warns.
+
+A key that is deleted later stays in the backup until that expires or is pruned.
 
 Backups may be in S3-compatible storage: s3://BUCKET/PREFIX. The credentials and Region come from
 the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than Amazon S3.`,
@@ -73,16 +75,13 @@ func (a *app) adoptBackups() *cobra.Command {
 the original. This command declares that the original is gone for good, so that its scheduled
 backups expire like the cluster's own.
 
-It does not change saved key rings, which keep deleted keys until ` + "`meridian backup prune`" + `.`,
+It does not change saved key rings, which stay until ` + "`meridian backup prune`" + `.`,
 		Example: `  meridian backup adopt`,
 		Args:    exactly(0),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
+		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, _ []string) error {
 			adopted, err := c.AdoptBackups(force)
 			if err != nil {
 				return err
-			}
-			if s, err := c.Client().Status(ctx); err == nil && s.InheritedKeyRings > 0 {
-				a.note("saved key rings stay inherited, and keep deleted keys; see `meridian backup prune`")
 			}
 			return a.show(adopted, fmt.Sprintf("adopted %s\n", view.Count(adopted.Backups, "backup")))
 		}),
@@ -95,14 +94,13 @@ func (a *app) pruneBackups() *cobra.Command {
 	var all, accept bool
 	cmd := &cobra.Command{
 		Use:   "prune",
-		Short: "Expire and shred the backups and key rings that this cluster inherited",
-		Long: `A cluster never changes the backups and saved key rings from before a restore, a recovery, an
-upgrade, a copy of its data directory or a change of its backup locations. They do not expire, and
-still recover keys that it deletes.
+		Short: "Remove deleted keys from backups, and delete inherited backups",
+		Long: `A deleted key stays in a backup until that expires. The backups and saved key rings from before a
+restore, a copy of the data directory or a change of its backup locations never expire.
 
-This command replaces the key rings from the cluster's own history with its current one, deletes
-the files that are older than --backup-keep, and crypto-shreds the deleted keys that the remaining
-key rings list. It first lists each file with the keys that it would no longer recover, and changes
+This command replaces the key rings from the cluster's own history with its current one, which
+removes the deleted keys from its backups, and deletes the inherited files that are older than
+--backup-keep. It first lists each file with the keys that it would no longer recover, and changes
 nothing without --accept-data-loss. It deletes nothing without a replacement unless the Region's
 own backup and saved key ring pass a trial restore.
 
@@ -131,7 +129,7 @@ not prune in a restore drill: the files belong to the original cluster, which st
 			case accept:
 				a.note("pruned %s", view.Count(planned, "file"))
 			default:
-				a.note("nothing was changed: confirm with --accept-data-loss")
+				a.note("nothing was changed: if you need none of the listed keys, confirm with --accept-data-loss")
 			}
 			return nil
 		}),

@@ -30,6 +30,10 @@ old directories are renamed to NODE.lost-TIME and still contain keys.
 Nodes on other machines are re-created when those machines join again. If the Region has no
 local voter, a temporary one substitutes until then.
 
+The command ends with a receipt: the age of the state, the keys that are pending deletion, and
+those that return from other Regions without their own policy. A pending deletion gets at least
+seven more days. --empty needs --force while the cluster knows a usable backup.
+
 The command changes nothing if the Region still has a leader; ` + "`meridian status`" + ` shows which
 repair a Region needs. If the command is interrupted, run it again.`,
 		Example: `  meridian recover-region us-east-1 --accept-data-loss
@@ -47,20 +51,22 @@ repair a Region needs. If the command is interrupted, run it again.`,
 				return err
 			}
 			done, err := c.RecoverRegion(cmd.Context(), args[0], from)
-			if err != nil {
-				return err
+			if len(done.Nodes) == 0 {
+				return a.explainAmbiguity(err, cmd, func(_ string, files []string) []string {
+					return []string{args[0], "--backup", files[0]}
+				})
 			}
-			source := cmp.Or(done.Source, "nothing")
 			// Life is a counter that each recovery increases. Seq is the position of the recovered event log.
-			return a.show(done, fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, source))
+			text := fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, cmp.Or(done.Source, "nothing"))
+			return cmp.Or(err, a.show(done, text))
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVar(&accept, "accept-data-loss", false, "confirm that writes stored only on the lost nodes may be lost")
 	f.BoolVar(&from.Force, "force", false,
-		"recover even if a majority is running or readable, or the backup is older than a node or has diverged")
+		"recover even if a majority is running or readable, a node or a backup has more, or the backup has diverged")
 	f.StringVar(&from.Backup, "backup", "",
-		"recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
+		"recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses the newest that this cluster wrote)")
 	f.StringSliceVar(&from.Keys, "keyring", nil, "the Region's key ring, for --backup or a damaged node (see restore)")
 	f.StringSliceVar(&from.Until, "until", nil,
 		"with --backup, recover up to a time (RFC 3339) or a log record (REGION=SEQ)")

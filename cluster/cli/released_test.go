@@ -34,6 +34,10 @@ var release = flag.String("release", "", "record the current interface in testda
 // removed lists the elements of the last release's interface that were deliberately dropped, with the reason for
 // each. The changelog has their upgrade steps.
 var removed = map[string]string{
+	"json restore .dueDeletions":          "no deletion is due at a restored Region's start",
+	"json status .adoptedKeyRings":        "it was always 0",
+	"json status .inheritedBecause":       "status urges no prune",
+	"json status .sealedBackups":          "every backup keeps deleted keys",
 	"flag meridian env --endpoint string": "env uses the global --endpoint",
 }
 

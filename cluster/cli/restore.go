@@ -2,14 +2,20 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 func (a *app) restore() *cobra.Command {
@@ -23,7 +29,9 @@ must come from the same cluster. Each backup's event log is replayed and checked
 snapshot, and corrupt files are rejected.
 
 FILE may be in S3-compatible storage, as for ` + "`meridian backup`" + `. A directory or S3 prefix selects
-the newest usable backup of each Region; corrupt and unrelated files are skipped with a warning.
+the newest usable backup of each Region; files that are corrupt or lack a key ring are skipped with
+a warning. If it has backups of several clusters, copies or histories, the command prints the
+command for each, and restores nothing.
 --keyring gives the location of the key rings (root.key and keystore).
 
 The new cluster gets a new ID, so it cannot be confused with the original or connect to it. If
@@ -36,10 +44,11 @@ substitutes for it until then. Read replicas are left out, so add them again wit
 --until restores to an earlier point: a time for all Regions, or a log record of one Region (see
 ` + "`meridian events`" + `). Key material deleted after that point cannot be recovered.
 
-Warnings name the Regions without a backup, the keys whose material is lost, and the keys whose
-deletion is already due. If a Region's backups are all unusable, or the key ring decrypts only
-some keys, the restore fails; --partial restores the rest. --check with --keyring runs a trial
-restore, which gives the same warnings about keys.`,
+The command ends with a receipt: the age of each backup, the keys whose material is lost, those
+that are pending deletion, and those that return from another Region without their own policy. A
+pending deletion gets at least seven more days. If a Region's backups are all unusable, or the key
+ring decrypts only some keys, the restore fails; --partial restores the rest. --check with
+--keyring chooses the same backups, and runs a trial restore of each.`,
 		Example: `  meridian restore backups --keyring /safe --data restored   # after meridian backup --to backups --keyring /safe
   meridian restore us.backup eu.backup --keyring /safe/us-east-1 --keyring /safe/eu-west-1 --data restored
   meridian restore us.backup eu.backup --keyring .meridian --data restored --port 5000 --until 2026-01-31T12:00:00Z
@@ -49,11 +58,15 @@ restore, which gives the same warnings about keys.`,
   meridian restore s3://backups/meridian/ --check`,
 		Args: between(1, 20),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if check {
-				return a.checkBackups(cmd.Context(), args, o)
-			}
 			o.Backups = args
-			return a.runRestore(cmd.Context(), o)
+			run := a.runRestore
+			if check {
+				run = a.checkBackups
+			}
+			return a.explainAmbiguity(run(cmd.Context(), o), cmd, func(place string, files []string) []string {
+				i := slices.Index(args, place)
+				return slices.Concat(args[:i], files, args[i+1:])
+			})
 		},
 	}
 	f := cmd.Flags()
@@ -101,8 +114,8 @@ func (a *app) runRestore(ctx context.Context, o cluster.RestoreOptions) error {
 
 // checkBackups lists the backups. If o names key rings, it also checks that they decrypt the backups
 // that a restore would use.
-func (a *app) checkBackups(ctx context.Context, names []string, o cluster.RestoreOptions) error {
-	list, err := cluster.CheckBackups(ctx, names, a.note)
+func (a *app) checkBackups(ctx context.Context, o cluster.RestoreOptions) error {
+	list, err := cluster.CheckBackups(ctx, o.Backups, a.note)
 	if err != nil {
 		return err
 	}
@@ -112,12 +125,36 @@ func (a *app) checkBackups(ctx context.Context, names []string, o cluster.Restor
 	if len(o.Keys) == 0 {
 		return nil
 	}
-	rings := backup.NewRings(ctx, o.Keys)
-	rings.Partial = o.Partial
-	for _, name := range names {
-		if err := rings.Try(name, a.note); err != nil {
-			return err
-		}
+	return cluster.TryRestore(ctx, o, a.note)
+}
+
+// explainAmbiguity completes an error about a directory with several histories by the command for each. arguments returns
+// the words that name the given files instead of the directory, place. The flags of cmd follow, except for --backup.
+func (a *app) explainAmbiguity(err error, cmd *cobra.Command, arguments func(place string, files []string) []string) error {
+	ambiguous, ok := errors.AsType[*backup.AmbiguousError](err)
+	if !ok {
+		return err
 	}
-	return nil
+	var flags []string
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		} else if f.Value.Type() == "stringToString" {
+			values[0] = strings.Trim(values[0], "[]")
+		}
+		for _, value := range values {
+			switch {
+			case f.Name == "backup":
+			case f.NoOptDefVal == "":
+				flags = append(flags, "--"+f.Name, value)
+			case value == f.NoOptDefVal:
+				flags = append(flags, "--"+f.Name)
+			}
+		}
+	})
+	text := ambiguous.Explain(func(files []string) string {
+		return a.executable() + " " + shellquote.Join(slices.Concat([]string{cmd.Name()}, arguments(ambiguous.Place, files), flags)...)
+	})
+	return fmt.Errorf("%w: %s", cluster.ErrUsage, text)
 }

@@ -20,9 +20,7 @@ func (c *Client) addInheritedFiles(s *view.Status) {
 	s.Adoptable = r.Adoptable
 	s.InheritedKeyRings = len(r.InheritedRings)
 	s.InheritedKeyRingPaths = r.InheritedRings
-	s.InheritedBecause = r.InheritedBecause
 	s.UnlockedKeyRings = r.UnlockedRings
-	s.SealedBackups = r.SealedBackups
 	s.UnsavedKeyRings = r.UnsavedRings
 	s.MissingKeyRings = r.MissingRings
 }

@@ -24,6 +24,7 @@ spec:
           command:
             - /bin/meridian
             - restore
+            # If the Job's log lists several histories, name the files of one instead, each on a line of its own.
             - s3://backups/meridian/
             - --keyring=/keyrings/us-east-1,/keyrings/eu-west-1,/keyrings/ap-southeast-2
             - --data=/data/home

@@ -3,6 +3,8 @@ package e2e
 import (
 	"errors"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,10 +43,19 @@ func TestRestoreTwice(t *testing.T) {
 		}
 		return files
 	}
+	refusals := 0
 	destroyAndRestore := func(from ...string) {
 		t.Helper()
 		ok(t, c.purge())
-		c.do(t, append([]string{"restore", "--keyring", rings}, from...)...)
+		restore := append([]string{"restore", "--keyring", rings}, from...)
+		if _, err := c.run(restore...); err != nil { // it offers a command for each cluster, the newest first
+			commands := regexp.MustCompile(`(?m)^ +\S*meridian (restore .*)$`).FindAllStringSubmatch(err.Error(), -1)
+			if len(commands) != 2 {
+				t.Fatal(err)
+			}
+			refusals++
+			c.do(t, strings.Fields(commands[0][1])...)
+		}
 		c.do(t, "up", "--detach") // no flags needed: the backup restores the ports and the backup schedule
 	}
 
@@ -64,6 +75,9 @@ func TestRestoreTwice(t *testing.T) {
 		for plaintext, ciphertext := range later {
 			c.retryingClient(east).Opens(ciphertext, plaintext)
 		}
+	}
+	if refusals != 1 {
+		t.Errorf("%d restores asked for file names, want only the second", refusals)
 	}
 	backUp()
 

@@ -62,7 +62,7 @@ func keepOwner(t *testing.T, dir string) {
 }
 
 // The key rings of an earlier release keep deleted keys until one prune.
-func TestUpgradeShredsOwnKeyRings(t *testing.T) {
+func TestPruneReplacesKeyRingsOfEarlierRelease(t *testing.T) {
 	sizetest.Slow(t)
 	upgrade(t, inheritedRings, "data", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
@@ -71,8 +71,8 @@ func TestUpgradeShredsOwnKeyRings(t *testing.T) {
 		wantUnchanged(t, before)
 		status, err := c.Client().Status(t.Context())
 		kmstest.OK(t, err)
-		if text := status.Text(); status.InheritedKeyRings != 2 || !strings.Contains(text, "meridian backup prune") {
-			t.Errorf("status does not name the prune of two key rings:\n%s", text)
+		if status.InheritedKeyRings != 2 {
+			t.Errorf("the inherited key rings are %q, want two", status.InheritedKeyRingPaths)
 		}
 		prune(t, c)
 		status, err = c.Client().Status(t.Context())
@@ -102,9 +102,8 @@ func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
 		wantUnchanged(t, before)
 		status, err := c.Client().Status(t.Context())
 		kmstest.OK(t, err)
-		text := status.Text()
-		if status.InheritedKeyRings != 2 || !strings.Contains(text, "was saved by an earlier release") {
-			t.Errorf("status does not explain two inherited key rings:\n%s", text)
+		if status.InheritedKeyRings != 2 {
+			t.Errorf("the inherited key rings are %q, want two", status.InheritedKeyRingPaths)
 		}
 		for _, rings := range []string{"rings", "manual"} {
 			if _, lost := restore(t, filepath.Join(root, "later.backup"), filepath.Join(root, rings)); len(lost) > 0 {
@@ -114,17 +113,15 @@ func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
 	})
 }
 
-// A saved key ring that the data directory has on record needs no prune, and a rollback loses no later key.
-func TestUpgradeKeepsRecordOfKeyRings(t *testing.T) {
+// Neither a deletion nor a rollback takes a key out of an earlier release's backup.
+func TestUpgradeKeepsDeletedKeyInBackup(t *testing.T) {
 	sizetest.Slow(t)
-	for name, wantShredded := range map[string]bool{"data": true, "older": false} {
+	for _, name := range []string{"data", "older"} {
 		upgrade(t, ownRings, name, func(t *testing.T, c *bubbletest.Cluster, root, key string) {
 			destroyKey(t, c, key)
 			backUp(t, c)
-			_, lost := restore(t, filepath.Join(root, "later.backup"), filepath.Join(root, "rings"))
-			shredded := len(lost) == 1 && strings.HasSuffix(lost[0], key)
-			if shredded != wantShredded || (!shredded && len(lost) > 0) {
-				t.Errorf("%s: the later backup has lost %q; want %s shredded: %t", name, lost, key, wantShredded)
+			if _, lost := restore(t, filepath.Join(root, "later.backup"), filepath.Join(root, "rings")); len(lost) > 0 {
+				t.Errorf("%s: the later backup has lost %q", name, lost)
 			}
 		})
 	}

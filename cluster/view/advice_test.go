@@ -101,7 +101,7 @@ func TestAdvice(t *testing.T) {
 		{"all disks are lost", "xxx", nil, recovers + " --empty"},
 		{"all disks are lost, and there is a backup", "xxx", func(s *Status) { s.Regions[0].Backup = backup }, recovers + " --backup s3://backups/east --keyring /safe/east"},
 		{"the only node has one store", "h", func(s *Status) { s.Regions[0].Backup = backup }, recovers},
-		{"the only node has one store, and nothing runs", "h", stopAll, recovers},
+		{"the only node has one store, and nothing runs", "h", stopAll, recovers + "; "},
 		{"one node has one store, and nothing runs", "hss", stopAll, "up --detach"},
 		{
 			"the backup has more than the survivor", "rxx",
@@ -116,7 +116,7 @@ func TestAdvice(t *testing.T) {
 				unmount(s)
 				s.Regions[0].Nodes[0].Salvageable = false
 			},
-			"|" + recovers + " --empty",
+			"|" + recovers + " --empty; ",
 		},
 		{"a directory is another node's", "lro", nil, "|replace east/3"},
 		{"a directory is another node's, and a node was killed", "rso", nil, "start east/2; "},
@@ -151,6 +151,9 @@ func TestAdvice(t *testing.T) {
 			elseLosesData := erasesForeignRing || strings.Contains(a.Else, "data-loss")
 			if (a.Cost != "") != strings.Contains(a.Next, "data-loss") || (a.ElseCost != "") != elseLosesData {
 				t.Errorf("%s: a cost must be given if and only if the command loses data: %+v", tt.what, a)
+			}
+			if s.SupervisorPID == 0 && strings.Contains(a.Says, "unaffected") {
+				t.Errorf("%s: nothing runs, but the advice says %q", tt.what, a.Says)
 			}
 			if !a.Concerns("east") && !slices.Contains([]string{"faults", "cluster"}, a.About) {
 				t.Errorf("%s: unexpected subject %q", tt.what, a.About)

@@ -1,42 +1,16 @@
 package view
 
 import (
-	"fmt"
 	"strings"
 )
 
-// maxListedRings is the number of inherited key rings that the text names. JSON output lists all of them.
-const maxListedRings = 5
-
-// inherited returns the notices about files that only the operator can expire or shred.
+// inherited returns the notices about backups that do not expire. It urges no prune, because keeping them is safe.
 func (s *Status) inherited() (notices []string) {
-	var files []string
-	if s.InheritedBackups > 0 {
-		files = append(files, Count(s.InheritedBackups, "backup"))
-	}
-	if s.InheritedKeyRings > 0 {
-		files = append(files, Count(s.InheritedKeyRings, "saved key ring"))
-	}
-	if len(files) == 0 {
+	if s.InheritedBackups == 0 {
 		return nil
 	}
-	notices = append(notices, fmt.Sprintf("%s from before a restore, recovery, copy or upgrade may still recover "+
-		"deleted keys, even keys that are created later; unless another cluster still needs them, "+
-		"see `%s backup prune` and confirm with --accept-data-loss", strings.Join(files, " and "), s.program()))
-	for i, path := range s.InheritedKeyRingPaths {
-		if i == maxListedRings {
-			notices = append(notices, fmt.Sprintf("and %d more; see -o json", len(s.InheritedKeyRingPaths)-i))
-			break
-		}
-		if i == 0 {
-			path = s.InheritedBecause // starts with the path
-		}
-		notices = append(notices, path)
-	}
-	if s.UnlockedKeyRings > 0 {
-		notices = append(notices, "--root-key does not protect "+Count(s.UnlockedKeyRings, "inherited key ring")+
-			", and any one of them opens every sealed backup of its Region")
-	}
+	notices = append(notices, Count(s.InheritedBackups, "backup")+" from before a restore, copy or upgrade "+
+		"will not expire; see docs/backup-files.md")
 	adopt := "`" + s.program() + " backup adopt` lets the backups expire"
 	switch s.Adoptable {
 	case "copy":
@@ -47,7 +21,7 @@ func (s *Status) inherited() (notices []string) {
 	return notices
 }
 
-// BackupWarnings describes the backups that may not restore, and those that keep deleted keys.
+// BackupWarnings describes the backups that may not restore, and the key rings that are not protected.
 func (s *Status) BackupWarnings() (warnings []string) {
 	remedy := "`" + s.program() + " backup --to PLACE --keyring DIRECTORY`"
 	if s.BackupCatalogError != "" {
@@ -62,9 +36,9 @@ func (s *Status) BackupWarnings() (warnings []string) {
 		warnings = append(warnings, "key rings that were saved in "+dir+" are missing: mount its disk, and back up "+
 			"again. If they are gone for good, back up with --keyring, and delete any MISSING.txt there")
 	}
-	if s.SealedBackups > 0 {
-		warnings = append(warnings, Count(s.SealedBackups, "sealed backup")+" will keep deleted keys until removed; "+
-			"after "+remedy+", new ones are not sealed")
+	if s.UnlockedKeyRings > 0 {
+		warnings = append(warnings, "--root-key does not protect "+Count(s.UnlockedKeyRings, "saved key ring")+
+			" from before it was set. Back up again, and then see `"+s.program()+" backup prune`")
 	}
 	return warnings
 }

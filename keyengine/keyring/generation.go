@@ -31,47 +31,6 @@ func (r *Ring) DestroyedDigest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// DestroyMissing repeats in r the crypto-shredding that the ring other has done. Key-encryption keys
-// are numbered as leaves of a key tree, and it destroys each one below end that other has destroyed.
-// The caller must ensure that both rings share the same history up to that leaf.
-//
-// In a legacy ring, the keys below FirstLeaf derive from one master key, which could derive a destroyed
-// key again. The surviving keys are therefore first moved into the tree, and the master key is
-// destroyed. If end is below FirstLeaf, such a ring cannot tell which later legacy keys are in use, so
-// it destroys nothing.
-func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
-	destroyed := other.destroyedSpans()
-	r.treeMu.Lock()
-	defer r.treeMu.Unlock()
-	if r.master.Len() > 0 { // a legacy ring
-		if len(destroyed) == 0 || end < FirstLeaf {
-			return nil
-		}
-		if err := r.migrateFromMaster(survivingLegacyLeaves(destroyed)); err != nil {
-			return err
-		}
-	}
-	for _, s := range destroyed {
-		if s.first < end {
-			r.destroy(span{s.first, min(s.last, end-1)})
-		}
-	}
-	return nil
-}
-
-// survivingLegacyLeaves returns the leaves below FirstLeaf that lie before or between the destroyed
-// spans, which must be in ascending order.
-func survivingLegacyLeaves(destroyed []span) (leaves []uint64) {
-	next := uint64(0)
-	for _, s := range destroyed {
-		for ; next < min(s.first, FirstLeaf); next++ {
-			leaves = append(leaves, next)
-		}
-		next = s.last + 1
-	}
-	return leaves
-}
-
 // destroyedSpans returns the ranges of leaves in the key tree whose keys are destroyed, in
 // ascending order.
 func (r *Ring) destroyedSpans() (spans []span) {

@@ -15,7 +15,7 @@ var ErrDiverged = errors.New("state differs from the leader's")
 
 // Format is the newest supported version of the store and snapshot formats. Version 2 adds
 // Meta.Archived and is written only after records have been archived. Version 3 is taken; see
-// sealedFormat.
+// sealedFormat and originFormat.
 const Format = 2
 
 // Meta holds a store's identity, applied position, hash chain head and state digest.

@@ -51,34 +51,8 @@ type Rewritten struct {
 // and returns its metadata. Errors include the offset of the bad frame. If visit is not nil, it is
 // called for every row.
 func Inspect(r io.Reader, visit func(key, value []byte)) (Meta, error) {
-	m, _, err := InspectSealed(r, visit)
-	return m, err
-}
-
-// InspectSealed is like [Inspect], but also returns the encrypted keys that [Seal] has added, if any.
-func InspectSealed(r io.Reader, visit func(key, value []byte)) (m Meta, keys []byte, err error) {
-	in, err := newStreamReader(r, stateMagic)
-	if err != nil {
-		return Meta{}, nil, fmt.Errorf("read snapshot: %w", err)
-	}
-	if err := newAudit(in.header.Meta).read(in, func(key, value []byte) error {
-		if visit != nil {
-			visit(key, value)
-		}
-		return nil
-	}); err != nil {
-		return Meta{}, nil, fmt.Errorf("read snapshot: in the frame at byte %d: %w", in.at, err)
-	}
-	return in.header.Meta, in.keys, nil
-}
-
-// InspectHeader returns a snapshot's metadata without reading or validating its rows.
-func InspectHeader(r io.Reader) (Meta, error) {
-	in, err := newStreamReader(r, stateMagic)
-	if err != nil {
-		return Meta{}, fmt.Errorf("read snapshot: %w", err)
-	}
-	return in.header.Meta, nil
+	h, _, err := InspectBackup(r, visit)
+	return h.Meta, err
 }
 
 // Rewrite replays a snapshot's event log up to the restore point in o and writes a new snapshot

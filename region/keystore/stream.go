@@ -10,7 +10,6 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/format"
@@ -35,13 +34,17 @@ const (
 	maxFrame     = chunkBytes + maxKey + maxValue + 2*binary.MaxVarintLen64
 )
 
-// sealedFormat is the format version of a sealed backup. Stores and other streams never have it.
-const sealedFormat = 3
+// Format versions that only backups have.
+const (
+	sealedFormat = 3 // may carry wrapping keys
+	originFormat = 4 // may also have an Origin
+)
 
 type header struct {
 	// Feature level of the state, not of the build, so older builds can often read it.
 	Feature uint32 `cbor:"1,keyasint"`
 	Meta    Meta   `cbor:"2,keyasint"`
+	Origin  Origin `cbor:"3,keyasint,omitzero"`
 }
 
 type trailer struct {
@@ -69,46 +72,6 @@ func startStream(w io.Writer, magic string, version byte, h header) (*streamWrit
 		return nil, err
 	}
 	return s, s.frame(frameHeader, canonical.Marshal(h))
-}
-
-// Seal copies a snapshot to out as a sealed backup, which carries the wrapping keys of its key material.
-// sealLeaves returns those keys in encrypted form, given their leaves in the key hierarchy.
-func Seal(snapshot io.Reader, out io.Writer, sealLeaves func(leaves []uint64) ([]byte, error)) error {
-	in, err := newStreamReader(snapshot, stateMagic)
-	if err != nil {
-		return err
-	}
-	s, err := startStream(out, stateMagic, sealedFormat, in.header)
-	if err != nil {
-		return err
-	}
-	var leaves []uint64
-	err = in.each(func(key, value []byte) error {
-		if key[0] == secrets {
-			leaf, err := leafOf(value)
-			if err != nil {
-				return err
-			}
-			leaves = append(leaves, leaf)
-		}
-		return s.row(key, value)
-	})
-	if err != nil {
-		return err
-	}
-	keys, err := sealLeaves(leaves)
-	if err != nil {
-		return err
-	}
-	if err := s.flush(); err != nil {
-		return err
-	}
-	for chunk := range slices.Chunk(keys, chunkBytes) {
-		if err := s.frame(frameKeys, chunk); err != nil {
-			return err
-		}
-	}
-	return s.end()
 }
 
 func (s *streamWriter) write(b []byte) error {
@@ -189,7 +152,7 @@ func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 		return nil, fmt.Errorf("wrong file type: magic is %q, expected %s", magic[:len(want)], want)
 	}
 	version := magic[len(want)]
-	if err := format.Check("the snapshot", version, max(Format, sealedFormat)); err != nil {
+	if err := format.Check("the snapshot", version, max(Format, originFormat)); err != nil {
 		return nil, err
 	}
 	kind, payload, err := s.frame()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -43,7 +44,7 @@ func (c Catalog) Read() (layout.BackupsFile, error) {
 }
 
 func (c Catalog) update(change func(layout.BackupsFile)) error {
-	unlock, err := c.Dir.Lock()
+	unlock, err := lockDataDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -121,40 +122,46 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 // NewestUsable returns the backup to recover a Region from, or nil. A backup is usable if it is intact
 // and a known key ring decrypts it. NewestUsable reads the files, unless it has done so recently.
 //
-// It prefers the newest usable backup that this cluster wrote. Next is the newest inherited one, from a
-// cluster that this one was restored or copied from, which may still be running and writing newer
-// backups. The last resort is the newest that could not be checked, because its storage is unreachable
-// or its key ring is not at hand. Within each of the three, an older backup with more of the same log wins.
+// It prefers the newest backup that this data directory wrote, unless an older one has more of the same log, and next
+// the one that it was restored from. A file that cannot be read now counts as usable. Other backups at the schedule's
+// place come from a cluster that this one was restored or copied from. If they are of several histories, the result
+// names that place instead of a file, so that a recovery lists them. The last resort is a backup whose key ring is not
+// at hand.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
-	newestFirst, ringDirs, err := c.known(ctx, cluster, region)
+	catalog, err := c.Read()
 	if err != nil {
 		return nil, err
 	}
+	newestFirst, ringDirs := knownBackups(ctx, catalog, cluster.Backups, region)
 	rings := ringsByDir(ctx, ringDirs)
-	allRings := NewRings(ctx, ringDirs)
-	var own, inherited, unchecked choice
+	var own, origin, found, unchecked choice
 	for _, b := range newestFirst {
-		if !own.yieldsTo(allRings, b.File) {
+		if !own.yieldsTo(ctx, b.File) {
 			continue
 		}
 		info, err := inspectCached(ctx, b.File)
 		if unusable(err) { // damaged or deleted
 			continue
 		}
-		if err != nil { // the file may be intact, but cannot be read now
+		recorded := c.Wrote(region, b.File)
+		if err != nil && recorded && own.backup == nil { // the file may be intact
+			return &b, nil
+		}
+		if err != nil {
 			unchecked.backup = cmp.Or(unchecked.backup, &b)
 			continue
 		}
 		if info.Region != region || !BelongsTo(info, cluster) {
 			continue
 		}
-		// The cluster ID rules out a cluster that this one was restored from. Wrote, which consults local
-		// records, rules out a copy of the data directory, whose cluster ID is the same.
-		best := &inherited
-		if info.ClusterID == cluster.ID && c.Wrote(region, b.File) {
+		best := &found
+		switch {
+		case recorded && info.ClusterID == cluster.ID:
 			best = &own
+		case recorded:
+			best = &origin
 		}
-		if !best.yieldsTo(allRings, b.File) {
+		if !best.yieldsTo(ctx, b.File) {
 			continue
 		}
 		dirs := append([]string{b.Keyring}, ringDirs...) // b.Keyring is the directory that was recorded for b
@@ -165,17 +172,42 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 			continue
 		}
 		mayHaveRing := rings[b.Keyring] == nil || len(rings[b.Keyring].unopenedFor(info)) > 0
-		if mayHaveRing && unchecked.yieldsTo(allRings, b.File) {
+		if mayHaveRing && unchecked.yieldsTo(ctx, b.File) {
 			unchecked = choice{&b, info}
 		}
 	}
-	return cmp.Or(own.backup, inherited.backup, unchecked.backup), nil
+	if best := cmp.Or(own.backup, origin.backup); best != nil || found.backup == nil {
+		return cmp.Or(best, unchecked.backup), nil
+	}
+	if isAmbiguous(rings[found.backup.Keyring], cluster, found.info, newestFirst) {
+		found.backup.File = cluster.Backups.To
+	}
+	return found.backup, nil
+}
+
+// isAmbiguous reports whether the schedule's place has several histories that a Region could be recovered from. newest
+// is the best of its backups there. The result is cached until a file is added or removed.
+func isAmbiguous(rings *Rings, cluster *layout.Cluster, newest Info, known []layout.Backup) bool {
+	belongs := func(b Info) error {
+		if !BelongsTo(b, cluster) {
+			return errOtherHistory
+		}
+		return nil
+	}
+	ambiguous := func(err error) bool { return errors.As(err, new(*AmbiguousError)) }
+	_, err := checks.do(rings.ctx, newest.File, fmt.Sprint("select ", len(known)), ambiguous, func() (Info, error) {
+		s := Selection{Region: newest.Region, Accept: belongs, Logf: func(string, ...any) {}}
+		_, _, err := rings.Select(cluster.Backups.To, s)
+		return newest, err
+	})
+	return ambiguous(err)
 }
 
 // MissingDir returns a directory that should hold best or a newer backup, or its key ring, but that may not be
 // mounted. It returns "" if there is none. best is the result of [Catalog.NewestUsable].
 func (c Catalog) MissingDir(ctx context.Context, cluster *layout.Cluster, region string, best *layout.Backup) string {
-	newestFirst, _, _ := c.known(ctx, cluster, region) // NewestUsable has reported any error
+	catalog, _ := c.Read() // NewestUsable has reported any error
+	newestFirst, _ := knownBackups(ctx, catalog, cluster.Backups, region)
 	for _, b := range newestFirst {
 		isBest := best != nil && b.File == best.File
 		if isBest {
@@ -203,21 +235,20 @@ func mayBeUnmounted(dir string) bool {
 
 // CurrentRings returns the directories of the key rings that this data directory has saved since the Region's last
 // recovery or reset. Each decrypts all of the Region's keys, because it also derives the later wrapping keys. A ring
-// that a copy of the data directory saved may have shredded some.
+// that a copy of the data directory saved may lack some.
 func (c Catalog) CurrentRings(cluster *layout.Cluster, region string) (paths []string) {
 	catalog, catalogErr := c.Read()
 	s, ownerErr := readSuccession(c.Dir, cluster)
-	o := ownerOf(cluster, s, region)
-	saves, recordErr := readRecord(c.Dir, o)
-	if cmp.Or(catalogErr, ownerErr, recordErr) != nil {
+	if catalogErr != nil || ownerErr != nil {
 		return nil
 	}
-	o.record = saves
+	o := ownerOf(cluster, s, region)
 	m := &Manager{Name: region, Schedule: cluster.Backups}
 	for _, dir := range m.knownRingDirs(catalog) {
 		rings, _ := savedRings(dir) // another directory may be readable
 		for _, ring := range rings {
-			if o.recorded(ring) && o.isCurrent(ring.version()) {
+			isOwn := ring.ClusterID == cluster.ID && ring.Region == region && ring.Writer == o.writer()
+			if isOwn && o.isCurrent(ring.version()) {
 				paths = append(paths, ring.path)
 			}
 		}
@@ -232,11 +263,11 @@ type choice struct {
 }
 
 // yieldsTo reports whether the older backup in file would be a better choice.
-func (c choice) yieldsTo(rings *Rings, file string) bool {
+func (c choice) yieldsTo(ctx context.Context, file string) bool {
 	if c.backup == nil {
 		return true
 	}
-	longer, _ := rings.outranks(file, c.info) // a recovery could not read the file either
+	longer, _ := extends(ctx, file, c.info) // a recovery could not read the file either
 	return longer
 }
 
@@ -257,17 +288,14 @@ func inspectCached(ctx context.Context, file string) (Info, error) {
 	return checks.do(ctx, file, variant, unusable, func() (Info, error) { return Inspect(ctx, file) })
 }
 
-// known returns a Region's backups, newest first: those in the catalog and those found at the
+// knownBackups returns a Region's backups, newest first: those in the catalog and those found at the
 // destination of scheduled backups. It also returns the directories with copies of the Region's key
 // ring, which is needed to decrypt them.
-func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region string) ([]layout.Backup, []string, error) {
-	f, err := c.Read()
-	if err != nil {
-		return nil, nil, err
-	}
-	var ringDirs []string
-	backups := slices.Insert(f.Earlier[region], 0, f.Newest[region])
-	if s := cluster.Backups; s != nil {
+func knownBackups(
+	ctx context.Context, f layout.BackupsFile, s *layout.Backups, region string,
+) (backups []layout.Backup, ringDirs []string) {
+	backups = slices.Concat([]layout.Backup{f.Newest[region]}, f.Earlier[region])
+	if s != nil {
 		ringDir := (&Manager{Name: region, Schedule: s}).scheduledRingDir()
 		ringDirs = append(ringDirs, ringDir)
 		entries, _ := list(ctx, s.To) // if the place is unreachable, the recorded backups remain
@@ -288,7 +316,7 @@ func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region stri
 	backups = slices.DeleteFunc(backups, func(b layout.Backup) bool { return b.File == "" })
 	// The times are in UTC, so text order is time order.
 	slices.SortStableFunc(backups, func(a, b layout.Backup) int { return cmp.Compare(b.Time, a.Time) })
-	return backups, ringDirs, nil
+	return backups, ringDirs
 }
 
 // decrypts reports whether rings contains a key ring that decrypts backup b. A ring from the same
@@ -322,16 +350,7 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 // Wrote reports whether a backup of a Region is known to come from this data directory, and not from a
 // copy that shares its cluster ID and its schedule's place.
 func (c Catalog) Wrote(region, file string) bool {
-	file, err := absolute(file)
-	if err != nil {
-		return false
-	}
-	if l, _ := readLedger(c.Dir, region); l.Files[file].Scheduled || l.Files[file].Manual {
-		return true
-	}
-	f, _ := c.Read()
-	isFile := func(b layout.Backup) bool { return b.File == file }
-	return isFile(f.Newest[region]) || slices.ContainsFunc(f.Earlier[region], isFile)
+	return len(c.written(region, []entry{{path: file}})) > 0
 }
 
 func locked(dir string) bool {

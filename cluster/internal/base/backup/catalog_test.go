@@ -56,6 +56,9 @@ func TestNewestUsablePrefersOwnBackups(t *testing.T) {
 		wantUsable(t, m, own, dir)
 		must(t, os.Remove(own))
 		wantUsable(t, m, inherited, dir)
+
+		backUp(sharing("cluster", east)) // a copy of the data directory
+		wantUsable(t, m, m.Schedule.To, dir)
 	})
 }
 
@@ -168,11 +171,11 @@ func TestNewestUsableInBucket(t *testing.T) {
 	denied.Store(true)
 	wantUsable(t, m, prefix+"/"+newer, dir)
 	denied.Store(false)
-	for range 3 {
-		wantUsable(t, m, prefix+"/"+newer, dir)
-	}
-	if n := reads.Load(); n != 1 {
-		t.Errorf("read the backup %d times, want once", n)
+	wantUsable(t, m, prefix+"/"+newer, dir)
+	reads.Store(0)
+	wantUsable(t, m, prefix+"/"+newer, dir)
+	if n := reads.Load(); n > 0 {
+		t.Errorf("read the backup %d more times", n)
 	}
 	s3.Corrupt("meridian/"+newer, func(b []byte) []byte { return b[:40] })
 	wantUsable(t, m, prefix+"/"+older, dir)

@@ -291,38 +291,32 @@ func (c *testCluster) restore(id, file, place string) *testCluster {
 	return next
 }
 
-// recoverFrom rebuilds the Region from a backup, as `meridian recover-region --force` does, and
-// returns the old node directory.
-func (c *testCluster) recoverFrom(file, place string) (lostDir string) {
+// recoverFrom rebuilds the Region from a backup, as `meridian recover-region --force` does.
+func (c *testCluster) recoverFrom(file, place string) {
 	r, snapshot, err := tryRestore(c.t, file, NewRings(c.t.Context(), []string{place}), c.fake.clusterID)
 	must(c.t, err)
-	return c.rebuild(r, snapshot)
+	c.rebuild(r, snapshot)
 }
 
 // recoverEmpty is recoverFrom for --empty, which replaces the key ring.
-func (c *testCluster) recoverEmpty() (lostDir string) {
+func (c *testCluster) recoverEmpty() {
 	var r Restored
 	var err error
 	r.Ring, err = keyring.New(c.fake.clusterID, east, rand.Reader)
 	must(c.t, err)
 	snapshot := writeFile(c.t, filepath.Join(c.t.TempDir(), "empty"), emptyState(c.t, c.fake.clusterID, east))
-	return c.rebuild(r, snapshot)
+	c.rebuild(r, snapshot)
 }
 
-func (c *testCluster) rebuild(r Restored, snapshot string) (lostDir string) {
+func (c *testCluster) rebuild(r Restored, snapshot string) {
 	t := c.t
-	files, err := LostFiles(c.Dir, c.fake.ring, c.dump())
-	must(t, err)
-	lostDir = c.nodeDir() + LostSuffix + c.fake.ring.Generation()
-	must(t, os.Rename(c.nodeDir(), lostDir))
-	must(t, layout.Dir(lostDir).Install(files))
+	must(t, os.RemoveAll(c.nodeDir()))
 	editCluster(t, c.Manager, func(f *layout.Cluster) {
 		next := &f.Regions[0]
 		next.SigningKey = r.Ring.Public().Signing
 		next.NewLife(r.Life)
 	})
 	c.start(readFile(t, snapshot), r.Ring)
-	return lostDir
 }
 
 // directLog is the log of a single node, which applies each entry at once.

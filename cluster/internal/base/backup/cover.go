@@ -3,14 +3,15 @@ package backup
 import (
 	"context"
 	"crypto/rand"
+	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/fsync"
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -18,8 +19,11 @@ import (
 )
 
 // This file makes each backup restorable before it gets its name. A backup is covered if a key ring was saved
-// from its own state. Relying on an earlier ring would not do: that derives the same keys, but a clone of the
-// data directory may replace it without having them. A backup that cannot be covered is sealed instead.
+// from its own state. Relying on an earlier ring would not do: that derives the same keys, but its index lacks
+// them, so it may be replaced or expire. A backup that cannot be covered is sealed instead.
+
+// levelBackupOrigin is the feature level from which a backup records its keystore.Origin.
+const levelBackupOrigin = keyengine.Level21
 
 // errNotCovered aborts the upload of a backup that must be sealed.
 var errNotCovered = errors.New("the key ring was not saved")
@@ -74,18 +78,16 @@ func (m *Manager) planCover(ctx context.Context, named string, scheduledAt time.
 	}
 	if c.dir == "" && c.live != nil {
 		c.dir = c.lastDir
-		for _, dir := range m.knownRingDirs(catalog) {
-			if c.continuesIn(ctx, dir, catalog) {
-				c.targets = append(c.targets, target{dir: dir, use: pinned})
-			}
+		if c.continuesIn(ctx, c.dir) {
+			c.targets = append(c.targets, target{dir: c.dir, use: pinned})
 		}
 	}
 	return c, nil
 }
 
 const missingText = `Meridian had saved key rings in this directory, and then found none.
-If a disk belongs here, move this directory aside, mount the disk, and back up again. The key ring that was
-saved here meanwhile keeps deleted keys, so delete it once no backup needs it.
+If a disk belongs here, move this directory aside, mount the disk, and back up again. Keep the key ring that
+was saved here meanwhile as long as its backups.
 If the key rings are gone for good, delete this file. Until then, "meridian status" reports the directory.
 `
 
@@ -94,7 +96,7 @@ If the key rings are gone for good, delete this file. Until then, "meridian stat
 // An empty mount point looks like a directory that has lost its rings, and that one needs the save. So the save
 // goes ahead, but leaves missingFile for [Catalog.Report]. Mounting the disk hides that file, which ends the report.
 func (m *Manager) prepareRingDir(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := fsync.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	catalog, _ := Catalog{m.Dir}.Read() // a damaged catalog must not stop a backup
@@ -117,27 +119,19 @@ func localRingDir(dir string) (string, error) {
 	return filepath.Abs(dir)
 }
 
-// continuesIn reports whether a backup that names no directory saves the key ring in dir. That needs a ring of
-// the current generation there which this data directory saved, so an empty mount point does not qualify, nor does
-// the original's directory in a copy. After an upgrade there is no record, and the last directory qualifies.
-func (c *cover) continuesIn(ctx context.Context, dir string, catalog layout.BackupsFile) bool {
-	o := c.owner
-	afterUpgrade := o.record.LastSave.Dir == "" && dir == catalog.Newest[o.region.Name].Keyring
-	if !afterUpgrade {
-		return len(o.ownRings(dir, c.live.Generation())) > 0
-	}
-	current := func(s source) bool { return s.Generation == c.live.Generation() }
-	if !slices.ContainsFunc(NewRings(ctx, []string{dir}).load(o.region.Name), current) {
+// continuesIn reports whether a backup that names no directory saves the key ring in dir. That needs a ring of the
+// current generation there which no other copy of the data directory saved, so an empty mount point does not qualify.
+func (c *cover) continuesIn(ctx context.Context, dir string) bool {
+	if dir == "" {
 		return false
 	}
-	c.dir, c.lastDir = dir, dir
-	return true
-}
-
-// ownRings returns the recorded rings of one generation in dir.
-func (o owner) ownRings(dir, generation string) []savedRing {
+	isCurrent := func(m manifest) bool { return m.Generation == c.live.Generation() && m.Writer == c.owner.writer() }
 	rings, _ := savedRings(dir) // an unreadable directory counts as offline
-	return slices.DeleteFunc(rings, func(s savedRing) bool { return !o.recorded(s) || s.Generation != generation })
+	if slices.ContainsFunc(rings, func(s savedRing) bool { return isCurrent(s.manifest) }) {
+		return true
+	}
+	opened := NewRings(ctx, []string{dir}).load(c.owner.region.Name) // early releases wrote no manifest
+	return slices.ContainsFunc(opened, func(s source) bool { return isCurrent(s.manifest) })
 }
 
 // canSeal reports whether a key ring was saved that would open a sealed backup.
@@ -146,14 +140,23 @@ func (c *cover) canSeal() bool { return c.live != nil && c.lastDir != "" }
 // writeCovered writes a backup that is covered or, failing that, sealed. If the Region has never saved its key
 // ring, it is neither.
 func (m *Manager) writeCovered(ctx context.Context, file string, c *cover) (Info, error) {
+	o := keystore.BackupOptions{
+		Origin: keystore.Origin{
+			Writer:     c.owner.writer(),
+			SigningKey: hex.EncodeToString(c.owner.region.SigningKey),
+			Time:       now().Unix(),
+		},
+		OriginLevel: levelBackupOrigin,
+	}
 	savesInDir := slices.ContainsFunc(c.targets, func(t target) bool { return t.dir == c.dir })
 	if savesInDir || !c.canSeal() {
-		info, err := m.write(ctx, file, nil, func(state *inventory) error { return m.saveTargets(ctx, c, state) })
+		info, err := m.write(ctx, file, o, func(state *inventory) error { return m.saveTargets(ctx, c, state) })
 		if !errors.Is(err, errNotCovered) {
 			return info, err
 		}
 	}
-	return m.write(ctx, file, c.live, func(*inventory) error { return nil })
+	o.SealLeaves = func(leaves []uint64) ([]byte, error) { return c.live.SealLeaves(rand.Reader, leaves) }
+	return m.write(ctx, file, o, func(*inventory) error { return nil })
 }
 
 // saveTargets saves the key ring from a backup's state in each of c's directories.
@@ -188,7 +191,7 @@ func (m *Manager) saveError(dir string, cause error) error {
 	return fmt.Errorf("copy the key ring of %s to %s: %w", m.Name, dir, cause)
 }
 
-// noteSave records dir as the one that later backups depend on, and as one to shred.
+// noteSave records dir as the one that later backups depend on.
 func (m *Manager) noteSave(o owner, dir string) {
 	recordErr := m.updateRecord(o, func(r *record) {
 		r.LastSave = lastSave{Dir: dir, ringVersion: o.ringVersion()}
@@ -196,19 +199,8 @@ func (m *Manager) noteSave(o owner, dir string) {
 	})
 	catalogErr := Catalog{m.Dir}.update(func(f layout.BackupsFile) { rememberKeyring(f, m.Name, dir) })
 	if err := errors.Join(recordErr, catalogErr); err != nil {
-		m.Logf("warning: the key ring was copied to %s, "+
-			"but keys that are deleted later are not shredded there until you copy it again: %v", dir, err)
+		m.Logf("warning: the key ring was copied to %s, but `meridian status` may not know it: %v", dir, err)
 	}
-}
-
-// sealed returns state as a sealed backup, with the wrapping keys from ring. The caller must close it.
-func sealed(state io.Reader, ring *keyring.Ring) io.ReadCloser {
-	r, w := io.Pipe()
-	go func() {
-		sealLeaves := func(leaves []uint64) ([]byte, error) { return ring.SealLeaves(rand.Reader, leaves) }
-		w.CloseWithError(keystore.Seal(state, w, sealLeaves))
-	}()
-	return r
 }
 
 // verify runs the trial restore of b, with the saved key ring if it can read one, and reports what b depends on.
@@ -228,6 +220,9 @@ func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 	case c.live == nil && c.lastDir != "" && c.owner.savedSinceRecovery():
 		m.Logf("warning: the key ring of %s cannot be read, so %s depends on the one that was saved earlier in %s",
 			m.Name, b.File, c.lastDir)
+		if err := c.owner.markReliedOn(c.lastDir); err != nil {
+			m.Logf("warning: keep a copy of %s, because that key ring may be replaced: %v", c.lastDir, err)
+		}
 	default:
 		m.Logf("warning: %s cannot be restored without the key ring of %s, which was not saved. Back up with "+
 			"--keyring DIRECTORY, or export it with `meridian keyring %[2]s`", b.File, m.Name)
@@ -241,18 +236,27 @@ func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 	return m.trial(ctx, *b, ring)
 }
 
-// reportSealed records a sealed backup, warns of it, and returns the key ring that it carries.
-func (m *Manager) reportSealed(ctx context.Context, b Info, c *cover) (*keyring.Ring, error) {
-	m.Logf("warning: %s is sealed and keeps deleted keys, because the key ring of %s was not saved in %s, which is "+
-		"offline or lacks this cluster's current one. Back up with --keyring DIRECTORY to end that",
-		b.File, m.Name, c.dir)
-	file, err := absolute(b.File)
-	if err == nil {
-		err = m.updateRecord(c.owner, func(r *record) { r.Sealed = append(r.Sealed, file) })
-	}
+// markReliedOn keeps the Region's key rings in dir from being replaced or expiring, because a backup needs one of them
+// for keys that its index may not list.
+func (o owner) markReliedOn(dir string) error {
+	unlock, err := lockRingDir(dir)
 	if err != nil {
-		m.Logf("warning: `meridian status` will not count %s as sealed: %v", b.File, err)
+		return err
 	}
+	defer unlock()
+	rings, err := savedRings(dir)
+	for _, s := range rings {
+		if o.saved(s) {
+			err = errors.Join(err, createFiles(s.path, layout.Files{reliedOnFile: nil}), fsync.Dir(s.path))
+		}
+	}
+	return err
+}
+
+// reportSealed warns of a sealed backup, and returns the key ring that it carries.
+func (m *Manager) reportSealed(ctx context.Context, b Info, c *cover) (*keyring.Ring, error) {
+	m.Logf("warning: %s is sealed, because the key ring of %s was not saved in %s, which is offline or lacks this "+
+		"cluster's current one. Back up with --keyring DIRECTORY to end that", b.File, m.Name, c.dir)
 	saved, err := NewRings(ctx, []string{c.lastDir}).candidates(b)
 	if err == nil {
 		return saved[0].ring, nil
@@ -260,11 +264,4 @@ func (m *Manager) reportSealed(ctx context.Context, b Info, c *cover) (*keyring.
 	m.Logf("warning: %s cannot be restored without a key ring of %s that was saved earlier, "+
 		"and none that fits can be read in %s now", b.File, m.Name, c.lastDir)
 	return c.live.OpenLeaves([]byte(b.sealedKeys))
-}
-
-// forgetSealed removes a backup that is gone from the record.
-func (m *Manager) forgetSealed(o owner, file string) error {
-	return m.updateRecord(o, func(r *record) {
-		r.Sealed = slices.DeleteFunc(r.Sealed, func(other string) bool { return other == file })
-	})
 }

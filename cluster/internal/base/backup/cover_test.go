@@ -8,7 +8,6 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -40,14 +39,14 @@ func TestBackupWithoutKeyringSurvivesOlderClone(t *testing.T) {
 			}
 			b := c.manual("")
 			if offline {
-				c.log.want(t, "keeps deleted keys", "none that fits can be read")
+				c.log.want(t, "is sealed", "none that fits can be read")
 				must(t, os.Remove(dir))
 				must(t, os.Rename(dir+".disk", dir))
 			} else {
 				c.log.want(t, "restores with the key ring in "+dir)
 			}
-			if b.Sealed() != offline || b.Keyring != dir || (c.report().SealedBackups == 1) != offline {
-				t.Errorf("sealed is %t, the directory is %s, and the report is %+v", b.Sealed(), b.Keyring, c.report())
+			if b.Sealed() != offline || b.Keyring != dir {
+				t.Errorf("sealed is %t, and the directory is %s", b.Sealed(), b.Keyring)
 			}
 			clone.create("other") // has the leaf of "late"
 			clone.deleteKey("other")
@@ -65,7 +64,7 @@ func TestBackupAfterRecoveryIsSealed(t *testing.T) {
 	c.create("second")
 	before := storedIn(t, dir)
 	sealed := c.manual("")
-	c.log.want(t, "keeps deleted keys")
+	c.log.want(t, "is sealed")
 	wantUnchanged(t, before)
 	wantLost(t, sealed.File, dir)
 
@@ -111,12 +110,12 @@ func TestBackupWarnsIfNothingRestoresIt(t *testing.T) {
 }
 
 // Only the directory that the Region last saved to decides, or a deleted one would seal every backup.
-func TestBackupSavesInEachOwnDirectory(t *testing.T) {
+func TestBackupSavesInLastDirectory(t *testing.T) {
 	c := newCluster(t, "cluster", "key")
 	c.Schedule = nil
-	deleted, first, last := c.copyRing(), c.copyRing(), c.copyRing()
+	deleted, last := c.copyRing(), c.copyRing()
 	must(t, os.RemoveAll(deleted))
-	before := []string{onlyCopy(t, first), onlyCopy(t, last)}
+	old := onlyCopy(t, last)
 	b := c.manual("")
 	if b.Sealed() {
 		t.Error("the backup is sealed, want it to use a key ring directory")
@@ -127,10 +126,8 @@ func TestBackupSavesInEachOwnDirectory(t *testing.T) {
 	if exists(deleted) {
 		t.Errorf("the deleted directory %s was created again", deleted)
 	}
-	for _, old := range before {
-		if exists(old) {
-			t.Errorf("the old key ring %s was not replaced", old)
-		}
+	if exists(old) {
+		t.Errorf("the old key ring %s was not replaced", old)
 	}
 }
 
@@ -146,7 +143,7 @@ func TestFirstBackupAfterUpgradeIsNotSealed(t *testing.T) {
 		}
 	}
 	wantUnchanged(t, before)
-	wantBecause(t, c, 1, "earlier release")
+	wantInherited(t, c.Manager, 0, 1)
 }
 
 func TestBackupGetsItsNameOnlyOnceCovered(t *testing.T) {
@@ -161,21 +158,6 @@ func TestBackupGetsItsNameOnlyOnceCovered(t *testing.T) {
 	if left := storedIn(t, c.Schedule.To); len(left) > 0 {
 		t.Errorf("%d files were left", len(left))
 	}
-}
-
-func TestSealedBackupExpires(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "cluster", "key")
-		c.Schedule.Keyring = ""
-		dir := c.copyRing()
-		must(t, os.Rename(dir, dir+".disk"))
-		c.backUp()
-		time.Sleep(2 * time.Hour)
-		c.backUp()
-		if o, err := c.owner(); err != nil || len(o.record.Sealed) != 1 {
-			t.Errorf("the record has the sealed backups %q (%v), want only the second", o.record.Sealed, err)
-		}
-	})
 }
 
 func TestBackupWarnsOfEmptyMountPoint(t *testing.T) {
@@ -217,7 +199,7 @@ func TestAccountsWithOneKeyIDKeepTheirOwnMaterial(t *testing.T) {
 			must(t, plan.Apply(t.Context()))
 
 			deleted := []string{"arn:aws:kms:" + east + ":" + deleter + ":key/" + keyIDs["shared"]}
-			for file, want := range map[string][]string{inherited.File: deleted, covered.File: deleted, sealed.File: nil} {
+			for file, want := range map[string][]string{inherited.File: nil, covered.File: deleted, sealed.File: nil} {
 				restored, _, err := tryRestore(t, file, NewRings(t.Context(), []string{dir}), "drill")
 				must(t, err)
 				if !slices.Equal(restored.Survey.LostKeys, want) {

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
@@ -26,14 +25,17 @@ func (m *Manager) deleteBackup(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	if err := place.Delete(ctx, name); err != nil {
-		return err
+	return place.Delete(ctx, name)
+}
+
+// eraseRings erases key rings in the ring directory dir.
+func (m *Manager) eraseRings(dir string, rings ...savedRing) error {
+	for _, s := range rings {
+		if err := m.eraseRing(dir, s); err != nil {
+			return err
+		}
 	}
-	o, err := m.owner()
-	if err != nil || !slices.Contains(o.record.Sealed, file) {
-		return err
-	}
-	return m.forgetSealed(o, file)
+	return nil
 }
 
 // eraseRing erases a key ring in the ring directory dir. The manifest goes last, so that the next save can
@@ -91,19 +93,6 @@ func (m *Manager) linkTopLevel(dir string, s savedRing) error {
 		}
 	}
 	return fsync.Dir(dir)
-}
-
-// overwriteRing stores a key ring that a prune has shredded in memory.
-func (m *Manager) overwriteRing(r openedRing) error {
-	if err := m.step("shred ring"); err != nil {
-		return err
-	}
-	store := layout.NodeDir(r.path).Ring()
-	store.Lock = r.lock
-	if err := store.Sweep(); err != nil { // the files of an interrupted save may hold the same keys
-		return err
-	}
-	return store.Save(r.ring, rand.Reader)
 }
 
 // createFiles writes new files to dir. It fails if one exists.

@@ -9,10 +9,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/storage"
 )
@@ -39,12 +38,28 @@ type Info struct {
 	Keyring   string
 
 	sealedKeys string // see keyring.Ring.SealLeaves
-	// Region times of the first and the last log record, in Unix milliseconds.
-	firstAt, lastAt int64
+	origin     keystore.Origin
+	// Region times of the first log record, the oldest that was not archived, and the last, in Unix milliseconds.
+	firstAt, retainedAt, lastAt int64
 }
 
 // Sealed reports whether the backup carries its own wrapping keys.
 func (b Info) Sealed() bool { return b.sealedKeys != "" }
+
+// opensWith reports whether ring decrypts the wrapping keys in a sealed backup.
+func (b Info) opensWith(ring *keyring.Ring) bool {
+	_, err := ring.OpenLeaves([]byte(b.sealedKeys))
+	return err == nil
+}
+
+// Written returns when the backup was made, by the system clock. It reports false if neither the file nor its name says.
+func (b Info) Written() (time.Time, bool) {
+	if b.origin.Time != 0 {
+		return time.Unix(b.origin.Time, 0).UTC(), true
+	}
+	_, at, ok := parseName(filepath.Base(b.File))
+	return at, ok
+}
 
 const (
 	stampLayout  = "20060102T150405Z" // a scheduled backup is named REGION.STAMP
@@ -74,13 +89,34 @@ func Inspect(ctx context.Context, file string) (Info, error) {
 	return info, readError(file, err)
 }
 
-// readHeader is like Inspect, but reads only the start of the file.
-func readHeader(ctx context.Context, file string) (header keystore.Meta, err error) {
+// readHeader is like Inspect, but reads only the start of the file. The result's Life can be too low, and its firstAt
+// is 0 unless log records were archived.
+func readHeader(ctx context.Context, file string) (info Info, err error) {
 	err = withFile(ctx, file, func(in io.Reader) error {
-		header, err = keystore.InspectHeader(in)
+		header, err := keystore.InspectHeader(in)
+		info = headerInfo(header)
 		return readError(file, err)
 	})
-	return header, err
+	info.File = file
+	return info, err
+}
+
+func headerInfo(h keystore.Header) Info {
+	info := Info{
+		ClusterID: h.ClusterID,
+		Region:    h.Region,
+		Life:      h.Life,
+		Seq:       h.Seq,
+		Digest:    h.Digest.String(),
+		Chain:     hex.EncodeToString(h.Chain[:]),
+		origin:    h.Origin,
+		firstAt:   h.Archived.Born,
+		lastAt:    h.At,
+	}
+	if h.Seq > 0 {
+		info.Time = time.UnixMilli(h.At).UTC().Format(time.RFC3339Nano)
+	}
+	return info
 }
 
 // readError classifies and explains an error from parsing a backup. It returns nil for nil.
@@ -120,7 +156,7 @@ func inspect(r io.Reader, visit func(key, value []byte)) (Info, keystore.Meta, e
 	var size byteCounter
 	var firstRecord []byte // the oldest that was not archived
 	life := uint64(0)
-	m, keys, err := keystore.InspectSealed(io.TeeReader(r, &size), func(key, value []byte) {
+	h, keys, err := keystore.InspectBackup(io.TeeReader(r, &size), func(key, value []byte) {
 		life = max(life, keyengine.LifeIn(key, value))
 		if firstRecord == nil && bytes.HasPrefix(key, []byte("e/")) {
 			firstRecord = bytes.Clone(value)
@@ -130,28 +166,16 @@ func inspect(r io.Reader, visit func(key, value []byte)) (Info, keystore.Meta, e
 		}
 	})
 	if err != nil {
-		return Info{}, m, err
+		return Info{}, h.Meta, err
 	}
-	m.Life = max(m.Life, life)
-	info := Info{
-		ClusterID:  m.ClusterID,
-		Region:     m.Region,
-		Life:       m.Life,
-		Seq:        m.Seq,
-		Digest:     m.Digest.String(),
-		Chain:      hex.EncodeToString(m.Chain[:]),
-		Bytes:      int64(size),
-		sealedKeys: string(keys),
-		firstAt:    m.Archived.Born,
-		lastAt:     m.At,
-	}
-	if m.Archived.Seq == 0 {
+	h.Life = max(h.Life, life)
+	info := headerInfo(h)
+	info.Bytes, info.sealedKeys = int64(size), string(keys)
+	info.retainedAt = cmp.Or(recordTime(firstRecord), info.lastAt)
+	if h.Archived.Seq == 0 {
 		info.firstAt = recordTime(firstRecord)
 	}
-	if m.Seq > 0 {
-		info.Time = time.UnixMilli(m.At).UTC().Format(time.RFC3339Nano)
-	}
-	return info, m, nil
+	return info, h.Meta, nil
 }
 
 // recordTime returns the Region time in a row of the event log, or 0 if the row is missing or invalid.
@@ -250,129 +274,6 @@ func Files(ctx context.Context, names ...string) (files []string, err error) {
 		}
 	}
 	return files, nil
-}
-
-// Select returns the backups to restore from name, which is a file or a directory. From a directory it
-// selects each Region's newest backup that is intact, has a key ring in rings, and passes accept, unless an
-// older one has more of the same log. It skips unusable files with a warning. If onlyRegion is not empty, it
-// ignores the other Regions.
-//
-// The second result maps each Region whose files were all skipped to the reason for its newest file.
-func Select(
-	ctx context.Context, name, onlyRegion string, rings *Rings, accept func(Info) error, logf Logf,
-) ([]Info, map[string]error, error) {
-	entries, err := expand(ctx, name)
-	if err != nil {
-		return nil, nil, err
-	}
-	if entries == nil { // name is a file
-		info, err := Inspect(ctx, name)
-		return []Info{info}, nil, err
-	}
-	if len(rings.places) == 0 {
-		return nil, nil, fmt.Errorf("the backups in %s need their key rings: %s", name, keyringAdvice)
-	}
-	check := func(b Info) error {
-		if err := rings.Find(b); err != nil { // there is no key ring for it
-			return err
-		}
-		return accept(b)
-	}
-	chosen, skipped, err := newestPerRegion(ctx, entries, onlyRegion, rings, check, logf)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, b := range chosen {
-		delete(skipped, b.Region)
-	}
-	if len(chosen) == 0 {
-		if len(skipped) > 0 {
-			region := slices.Sorted(maps.Keys(skipped))[0]
-			return nil, nil, fmt.Errorf("%s has no usable backup of %s: %w", name, region, skipped[region])
-		}
-		return nil, nil, usagef("%s has no usable backup", name)
-	}
-	return chosen, skipped, nil
-}
-
-// newestPerRegion chooses among the files in entries for [Select]. It warns once about each reason to reject a
-// file, and returns in skipped, by Region, the reason for the newest one.
-//
-// The name of a scheduled backup gives its Region (entry.region) and time, so the header is enough for most.
-// For any other file, entry.region is empty, and the time is only that of its last modification.
-func newestPerRegion(
-	ctx context.Context, entries []entry, onlyRegion string, rings *Rings, check func(Info) error, logf Logf,
-) (chosen []Info, skipped map[string]error, err error) {
-	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) }) // newest first
-	skipped = map[string]error{}
-	hasScheduled := map[string]bool{} // Regions for which a usable scheduled backup was found
-	warned := map[string]bool{}       // by reason
-	mayBeWanted := func(region string) bool { return onlyRegion == "" || region == "" || region == onlyRegion }
-	indexOf := func(region string) int {
-		return slices.IndexFunc(chosen, func(b Info) bool { return b.Region == region })
-	}
-	for _, e := range entries {
-		// e.failed marks a file that failed its trial restore when it was written.
-		if e.failed || !mayBeWanted(e.region) {
-			continue
-		}
-		if hasScheduled[e.region] {
-			longer, err := rings.outranks(e.path, chosen[indexOf(e.region)])
-			if err != nil { // old files may be in cold storage, which must not stop a restore
-				logf("warning: cannot tell whether %s has more than the newer backup: %v", e.path, err)
-			}
-			if !longer {
-				continue
-			}
-		}
-		info, err := Inspect(ctx, e.path)
-		if err != nil && !unusable(err) { // the file may be intact, so an older backup would lose data needlessly
-			return nil, nil, err
-		}
-		if !mayBeWanted(info.Region) {
-			continue
-		}
-		if err == nil {
-			err = check(info)
-		}
-		region := cmp.Or(info.Region, e.region)
-		if err != nil {
-			if !warned[err.Error()] {
-				logf("warning: skipping %s: %v", e.path, err)
-			}
-			warned[err.Error()] = true
-			if region != "" && skipped[region] == nil {
-				skipped[region] = err
-			}
-			continue
-		}
-		if e.region == region {
-			hasScheduled[region] = true
-		}
-		i := indexOf(region)
-		if i < 0 {
-			chosen = append(chosen, info)
-			continue
-		}
-		chosen[i], err = better(rings, chosen[i], info)
-		if err != nil {
-			return nil, nil, err
-		}
-	}
-	return chosen, skipped, nil
-}
-
-// better returns the one to restore of two backups of a Region, given in the order of their files' times. Those
-// count last, because copying resets them.
-func better(rings *Rings, newer, older Info) (Info, error) {
-	if older.ClusterID == newer.ClusterID && compareHistories(older, newer) > 0 {
-		return older, nil
-	}
-	longer, err := rings.outranks(older.File, newer)
-	if longer {
-		return older, nil
-	}
-	return newer, err
 }
 
 // Check inspects the named backup files, and all files in the named directories. Damaged files in a

@@ -35,7 +35,7 @@ func TestInspect(t *testing.T) {
 		want := Info{
 			File: file, ClusterID: "cluster", Region: east, Life: 2, Seq: meta.Seq, Time: "2000-01-01T00:00:01Z",
 			Digest: meta.Digest.String(), Chain: got.Chain, Bytes: int64(len(c.fake.state)),
-			firstAt: c.raft.store.Born(), lastAt: meta.At,
+			firstAt: c.raft.store.Born(), retainedAt: c.raft.store.Born(), lastAt: meta.At,
 		}
 		if got != want {
 			t.Errorf("got  %+v\nwant %+v", got, want)
@@ -79,12 +79,13 @@ func TestSelect(t *testing.T) {
 		skipped     []string
 		err         string
 	}{
-		{files: "E1=damaged E2=short W3=west", chosen: "west short"},
+		{files: "E1=damaged E2=short W3=west", chosen: "west short", warnings: 1},
 		{files: "E1=short E2=damaged E3=ringless E4=rejected", chosen: "short", warnings: 3},
 		{files: "a=long b=short", chosen: "long"},
 		{files: "a=short b=long", chosen: "long"},
-		{files: "a=recovered b=long", chosen: "recovered"},
-		{files: "a=long b=other", chosen: "other"},
+		{files: "a=recovered b=long", err: "several clusters or histories"},
+		{files: "a=long b=other", err: "several clusters or histories"},
+		{files: "a=west b=other", err: "several clusters or histories"},
 		{files: "a=short b=west W1=damaged", only: east, chosen: "short"},
 		{files: "E1=short W2=west", only: west, chosen: "west"},
 		{files: "E1=short W2=damaged a=damaged", chosen: "short", warnings: 2, skipped: []string{west}},
@@ -102,7 +103,7 @@ func TestSelect(t *testing.T) {
 				labels[path] = label
 			}
 			var log messages
-			infos, skipped, err := Select(t.Context(), dir, tc.only, NewRings(t.Context(), []string{rings}), accept, log.logf)
+			infos, skipped, err := NewRings(t.Context(), []string{rings}).Select(dir, Selection{Region: tc.only, Accept: accept, Logf: log.logf})
 			log.want(t, slices.Repeat([]string{"warning: skipping " + dir}, tc.warnings)...)
 			if tc.err != "" {
 				wantError(t, err, tc.err)
@@ -130,7 +131,7 @@ func TestNamedFileIsNeverSkipped(t *testing.T) {
 	} {
 		writeFile(t, name, content)
 	}
-	if chosen, _, err := Select(t.Context(), "good", "", nil, nil, t.Logf); err != nil || chosen[0].File != "good" {
+	if chosen, _, err := NewRings(t.Context(), nil).Select("good", Selection{}); err != nil || chosen[0].File != "good" {
 		t.Errorf("selected %+v, %v", chosen, err)
 	}
 	if infos, err := Check(t.Context(), []string{"good", "good.failed"}, t.Logf); err != nil || len(infos) != 2 {
@@ -182,7 +183,7 @@ func TestUnreadableObjectIsNotSkipped(t *testing.T) {
 	}
 	denyReads(s3, newer)
 	for _, name := range []string{prefix, prefix + "/" + newer} {
-		_, _, err := Select(t.Context(), name, "", NewRings(t.Context(), []string{m.Schedule.Keyring}), nil, t.Logf)
+		_, _, err := NewRings(t.Context(), []string{m.Schedule.Keyring}).Select(name, Selection{Logf: t.Logf})
 		if !errors.As(err, new(*fs.PathError)) || unusable(err) {
 			t.Errorf("selecting from %s: got %v, want a storage error", name, err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/storage"
 )
@@ -157,7 +158,7 @@ func (m *Manager) RunScheduled(ctx context.Context, ringDir string) (Info, error
 	if err := m.addToCatalog(info); err != nil {
 		return Info{}, err
 	}
-	return info, m.expire(ctx, m.cutoff(at), info)
+	return info, m.expire(ctx, m.cutoff(at), info, c.live.Generation())
 }
 
 // writeStamped writes a backup to dir that is named by the time at. Clusters can share a destination, so if the
@@ -335,10 +336,10 @@ func (m *Manager) fromNode(ctx context.Context, node string, read func(string, i
 	return read(node, state)
 }
 
-// write streams a node's state to a new file, and seals it with the keys of sealWith if that is not nil. The file
-// gets its name only if the stream is intact, and beforeCommit accepts its state.
+// write streams a node's state to a new file. The file gets its name only if the stream is intact, and beforeCommit
+// accepts its state.
 func (m *Manager) write(
-	ctx context.Context, file string, sealWith *keyring.Ring, beforeCommit func(*inventory) error,
+	ctx context.Context, file string, o keystore.BackupOptions, beforeCommit func(*inventory) error,
 ) (info Info, err error) {
 	dir, name := storage.Split(file)
 	if name == "" {
@@ -352,14 +353,12 @@ func (m *Manager) write(
 		return info, err
 	}
 	err = m.fromAnyNode(ctx, func(node string, state io.Reader) error {
-		if sealWith != nil {
-			stream := sealed(state, sealWith)
-			defer stream.Close()
-			state = stream
-		}
+		stream, pipe := io.Pipe()
+		defer stream.Close()
+		go func() { pipe.CloseWithError(keystore.WriteBackup(state, pipe, o)) }()
 		var commitErr error
 		err := upload(ctx, place, name, func(out io.Writer) error {
-			contents, err := readInventory(io.TeeReader(state, out))
+			contents, err := readInventory(io.TeeReader(stream, out))
 			if err != nil {
 				return nodeError{err}
 			}

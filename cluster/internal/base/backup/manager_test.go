@@ -53,7 +53,7 @@ func TestFailedTrialIsSetAside(t *testing.T) {
 func selectOne(t *testing.T, m *Manager, name string) string {
 	t.Helper()
 	rings := NewRings(t.Context(), []string{m.Schedule.Keyring})
-	chosen, _, err := Select(t.Context(), name, "", rings, func(Info) error { return nil }, m.Logf)
+	chosen, _, err := rings.Select(name, Selection{Logf: m.Logf})
 	if must(t, err); len(chosen) != 1 {
 		t.Fatalf("selected %+v", chosen)
 	}

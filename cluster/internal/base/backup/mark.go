@@ -46,10 +46,3 @@ func (m mark) matches(other mark) bool {
 	}
 	return m.Inode == other.Inode && m.Changed == other.Changed
 }
-
-// sameDataDir reports whether two paths lead to one data directory, as with a bind mount.
-func sameDataDir(a, b layout.Dir) bool {
-	x, errX := os.Lstat(markDir(a))
-	y, errY := os.Lstat(markDir(b))
-	return errX == nil && errY == nil && os.SameFile(x, y)
-}

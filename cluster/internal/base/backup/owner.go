@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"os"
 	"slices"
 
 	"github.com/meridian-kms/meridian/region/layout"
@@ -67,9 +68,10 @@ func (o owner) inheritedBackup(e ledgerEntry) bool {
 	return o.related(e.ClusterID) && !o.expires(e.origin) && !e.Manual
 }
 
-// recorded reports whether this data directory has saved a key ring since it took its owner ID.
-func (o owner) recorded(s savedRing) bool {
-	return s.Covering && slices.Contains(o.record.Saved, s.Owner)
+// saved reports whether this data directory saved a key ring, together with a backup and in the Region's current life.
+func (o owner) saved(s savedRing) bool {
+	isOfRegion := s.ClusterID == o.cluster.ID && s.Region == o.region.Name
+	return isOfRegion && s.Life >= o.region.Life && s.Writer == o.writer() && s.Covering
 }
 
 // mayBeRelated reports whether a saved key ring may be one of this Region, or of the same Region in a related
@@ -108,4 +110,18 @@ func (o owner) isCurrent(v *ringVersion) bool {
 // ringVersion identifies the Region's current key ring.
 func (o owner) ringVersion() ringVersion {
 	return ringVersion{Life: o.region.Life, SigningKey: o.region.SigningKey}
+}
+
+// lockDataDir locks a data directory for a change to its records. It fails if the cluster was purged meanwhile, because a
+// file that is written then would keep a new cluster out of the directory.
+func lockDataDir(dir layout.Dir) (unlock func(), err error) {
+	unlock, err = dir.Lock()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := os.Stat(dir.ClusterFile()); err != nil {
+		unlock()
+		return nil, err
+	}
+	return unlock, nil
 }

@@ -33,7 +33,9 @@ func TestUnconfirmedPassphraseReplacesOnlyItsOwnRing(t *testing.T) {
 		c.manual(dir)
 		c.manual(dir)
 		wantUnchanged(t, before)
-		wantBecause(t, c, i+1, "passphrase")
+		if rings, _ := savedRings(dir); len(rings) != i+2 {
+			t.Errorf("%d key rings are left, want %d", len(rings), i+2)
+		}
 	}
 	prune(t, c, false, "delete key ring of cluster") // the one without a lock
 	c.typePassphrase(right)

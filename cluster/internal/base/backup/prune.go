@@ -1,26 +1,19 @@
 package backup
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"io"
-	"io/fs"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/storage"
 )
 
 // Values of Loss.Action.
 const (
 	actionDeleteBackup = "delete backup"
 	actionDeleteRing   = "delete key ring"
-	actionShredRing    = "shred key ring"
 )
 
 // Loss is a change to an inherited file. It converts to cluster.PrunedFile, which documents the
@@ -35,8 +28,8 @@ type Loss struct {
 	Accounts   map[string][]string
 }
 
-// PrunePlan lists the changes to a Region's inherited files: those that it may not expire or shred
-// automatically, although it or an ancestor wrote them.
+// PrunePlan lists the deletions of a Region's files that no save or expiry makes: inherited files, and key rings that
+// still decrypt deleted keys.
 type PrunePlan struct {
 	Losses []Loss
 	// Refusal is why the plan cannot be applied, or nil. Its deletions then list all keys of each file.
@@ -48,9 +41,9 @@ type PrunePlan struct {
 	cutoff   time.Time
 	live     snapshot
 	catalog  layout.BackupsFile
-	keys     map[materialID]keyengine.Ref // from the Region and from the inherited backups
-	backups  []storedBackup               // that remain
-	ownRings []savedRing                  // that the Region's next save, or this prune, replaces
+	known    *holdings      // nil until a key ring needs it
+	backups  []storedBackup // that remain
+	ownRings []savedRing    // that the Region's next save, or this prune, replaces
 	changes  []change
 }
 
@@ -61,14 +54,14 @@ type change struct {
 	// needsBackup means that the change is allowed only if the Region's own backup restores. What that recovers
 	// is then no loss.
 	needsBackup bool
+	expired     bool // no backup needs the file, so materials may include some whose key is unknown
 	apply       func(context.Context) error
 }
 
-// PlanPrune plans the cleanup of the Region's inherited files, and changes none of them.
+// PlanPrune plans the cleanup of the Region's files, and changes none of them.
 //
 // The plan deletes the key rings that the Region's own ring can replace, and the files that are past the
-// retention period, or every one if all is set. In the remaining key rings, it shreds the key material that they
-// list and the Region has deleted. It lists the keys that each change loses.
+// retention period, or every inherited one if all is set. It lists the keys that each change loses.
 func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err error) {
 	p = &PrunePlan{m: m, all: all}
 	if err := p.readRegion(ctx); err != nil {
@@ -89,9 +82,6 @@ func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err er
 			return nil, err
 		}
 	}
-	if err := p.planLostRings(ctx); err != nil {
-		return nil, err
-	}
 	return p, p.listLosses(ctx)
 }
 
@@ -103,23 +93,8 @@ func (p *PrunePlan) readRegion(ctx context.Context) (err error) {
 	if p.catalog, err = (Catalog{p.m.Dir}).Read(); err != nil {
 		return err
 	}
-	if p.live, err = p.m.readSnapshot(ctx); err != nil {
-		return err
-	}
-	state := p.live.state
-	if state.archived.Seq > 0 {
-		for stored, err := range p.m.archivedRecords(ctx)(state.archived, 1) {
-			if err == nil {
-				err = state.addRecord(stored)
-			}
-			if err != nil {
-				p.m.Logf("warning: keys of %s whose deletion was archived may not be shredded: %v", p.m.Name, err)
-				break
-			}
-		}
-	}
-	p.keys = maps.Clone(state.keys) // planning adds the keys of the backups that it reads
-	return nil
+	p.live, err = p.m.readSnapshot(ctx)
+	return err
 }
 
 // Apply makes the planned changes, backups first, so that no backup outlives its key ring.
@@ -130,12 +105,6 @@ func (p *PrunePlan) Apply(ctx context.Context) error {
 	for _, c := range p.changes {
 		if err := c.apply(ctx); err != nil {
 			return err
-		}
-	}
-	for _, file := range p.owner.record.Sealed { // the status cannot see that one has left remote storage
-		err := withFile(ctx, file, func(io.Reader) error { return nil })
-		if storage.Remote(file) && errors.Is(err, fs.ErrNotExist) {
-			_ = p.m.forgetSealed(p.owner, file) // the next prune tries again
 		}
 	}
 	if p.m.Schedule == nil {
@@ -156,13 +125,14 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 			p.backups = append(p.backups, b)
 			continue
 		}
-		state, err := p.readBackup(ctx, b.path)
+		state, err := readBackup(ctx, b.path)
 		if err != nil {
 			return err
 		}
 		p.changes = append(p.changes, change{
 			Loss:        Loss{Action: actionDeleteBackup, Path: b.path, ClusterID: b.ClusterID},
-			materials:   state.materials(),
+			materials:   slices.Collect(maps.Values(state.materials)),
+			expired:     b.time.Before(p.cutoff),
 			needsBackup: true,
 			apply:       func(ctx context.Context) error { return p.m.expireBackup(ctx, b) },
 		})
@@ -170,131 +140,97 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 	return nil
 }
 
-// planRingDir plans to replace, delete or shred each inherited key ring in dir.
+// planRingDir plans to replace or delete each key ring in dir that the next save would leave.
 func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 	rings, err := savedRings(dir)
 	if err != nil {
 		return err
 	}
-	var inherited []savedRing
-	hasOwnRing := false
+	// A copy of the data directory must not move into a ring directory that only its original uses.
+	isOwn := func(s savedRing) bool { return p.owner.saved(s) && s.name() == p.live.name() }
+	hasOwnRing := slices.ContainsFunc(rings, isOwn)
 	for _, s := range rings {
 		if p.m.replaces(ctx, p.owner, p.live, s) {
-			p.ownRings, hasOwnRing = append(p.ownRings, s), true
-		} else {
-			inherited = append(inherited, s)
+			p.ownRings = append(p.ownRings, s)
+			continue
 		}
-	}
-	for _, s := range inherited {
-		r, ok, err := p.open(ctx, s)
-		if err != nil {
-			return err
-		}
+		r, ok := p.open(ctx, s)
 		if !ok {
 			continue
 		}
-		// A copy of the data directory must not move into a ring directory that only its original uses.
-		ownBeforeUpgrade := !r.Covering && r.Owner == p.owner.ID && p.live.opensLike(ctx, r.savedRing)
+		isOwnDir := hasOwnRing || (!r.Covering && r.Writer == p.owner.writer() && p.live.opensLike(ctx, r.savedRing))
+		isAncestor := r.name() == p.live.name() && p.live.state.mayContain(r.position)
+		expired := p.expired(r, rings)
 		switch {
-		case (hasOwnRing || ownBeforeUpgrade) && p.m.descendsFrom(ctx, p.live, r.savedRing):
-			p.planReplace(dir, r)
-		case p.all || p.expired(r, rings):
-			p.planDelete(dir, r)
-		default:
-			if err := p.planShred(dir, r); err != nil {
-				return err
-			}
+		case isOwnDir && isAncestor:
+			p.planReplace(dir, r, expired)
+		case p.all || expired:
+			p.planDelete(dir, r, expired)
 		}
 	}
-	return nil
+	return ctx.Err()
 }
 
-// planLostRings plans to shred the key rings in old node directories. They are never deleted, because one may be
-// the only ring that decrypts keys that a recovery lost.
-func (p *PrunePlan) planLostRings(ctx context.Context) error {
-	rings, err := p.m.lostRings()
-	if err != nil {
-		return err
-	}
-	for _, s := range rings {
-		r, ok, err := p.open(ctx, s)
-		if err == nil && ok {
-			err = p.planShred("", r)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// openedRing is an inherited key ring that a prune has opened.
+// openedRing is a saved key ring that a prune has opened.
 type openedRing struct {
 	savedRing
-	ring  *keyring.Ring
-	lock  *keyring.Lock
-	index []indexEntry // the key material that the ring lists and still decrypts
+	ring      *keyring.Ring
+	materials []material // that it decrypts, by its index and in the known backups
 }
 
 // open opens a saved key ring. It reports false if the ring is unrelated to the Region or, after a warning, if it
 // does not open.
-func (p *PrunePlan) open(ctx context.Context, s savedRing) (r openedRing, ok bool, err error) {
+func (p *PrunePlan) open(ctx context.Context, s savedRing) (r openedRing, ok bool) {
 	if !p.owner.mayBeRelated(s) { // opening it could need another cluster's passphrase
-		return r, false, nil
+		return r, false
 	}
-	r.savedRing = s
-	if r.ring, r.lock, err = openRing(ctx, s.path); err != nil {
-		p.m.Logf("warning: cannot open the key ring in %s, so it may still decrypt deleted keys; "+
+	ring, err := openRing(ctx, s.path)
+	if err != nil {
+		p.m.Logf("warning: cannot open the key ring in %s, so it is not pruned; "+
 			"remove the directory once no backup needs it: %v", s.path, err)
-		return r, false, nil
+		return r, false
 	}
-	if s.Generation != r.ring.Generation() { // the manifest is missing, or another ring's
+	r = openedRing{savedRing: s, ring: ring}
+	if s.Generation != ring.Generation() { // the manifest is missing, or another ring's
 		files, _ := readFiles(s.path, clusterFile)
-		r.manifest = describe(r.ring, parseCluster(files))
+		r.manifest = describe(ring, parseCluster(files))
 		r.Pinned = true // nothing records which backups need it
 		if r.Life == 0 && r.Generation == p.live.Generation {
 			r.Life = p.live.Life
 		}
 	}
-	indexName := indexFile
-	if isDataDir(s.path) {
-		indexName = lostIndexFile(r.ring)
+	if r.Region != p.m.Name || !p.owner.related(r.ClusterID) {
+		return r, false
 	}
-	r.index, err = readIndex(s.path, indexName)
-	r.index = slices.DeleteFunc(r.index, func(e indexEntry) bool { return !r.ring.HasLeaf(e.Leaf) })
-	return r, r.Region == p.m.Name && p.owner.related(r.ClusterID), err
+	if p.known == nil {
+		p.known = p.readKnownBackups(ctx)
+	}
+	r.materials = p.known.decryptedBy(r)
+	return r, true
 }
 
-// planReplace plans a save that replaces r, as one would by itself if r were in the record. Another history may
-// branch off after r, so the loss includes the keys that this one is already set to destroy.
-func (p *PrunePlan) planReplace(dir string, r openedRing) {
-	c := change{Loss: Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering}}
-	for _, e := range r.index {
-		kept := p.live.state.has(e.material()) && p.live.state.leaves[e.ID] == e.Leaf && p.live.ring.HasLeaf(e.Leaf)
-		if !kept || p.live.state.doomed[e.ID] {
-			c.materials = append(c.materials, e.material())
-		}
-	}
+// planReplace plans a save that replaces r, although r decrypts more.
+func (p *PrunePlan) planReplace(dir string, r openedRing, expired bool) {
 	if r.path != dir { // a trial restore from the top level would also use the rings that the prune deletes
 		p.ownRings = append(p.ownRings, r.savedRing)
 	}
-	c.apply = func(ctx context.Context) error {
-		if _, err := p.m.save(ctx, dir, p.live, usage{}, r.savedRing); err != nil {
-			return p.m.saveError(dir, err)
-		}
-		return nil
-	}
-	p.changes = append(p.changes, c)
+	p.changes = append(p.changes, change{
+		Loss:      Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering},
+		materials: slices.DeleteFunc(r.materials, p.live.decrypts),
+		expired:   expired,
+		apply: func(ctx context.Context) error {
+			if _, err := p.m.save(ctx, dir, p.live, usage{}, r.savedRing); err != nil {
+				return p.m.saveError(dir, err)
+			}
+			return nil
+		},
+	})
 }
 
 // expired reports whether no backup needs the key ring s any more. neighbors are the rings in its directory.
 // Missing backup files are not enough: the storage may only be unmounted.
 func (p *PrunePlan) expired(s openedRing, neighbors []savedRing) bool {
-	if p.m.Schedule == nil || s.Pinned || s.Place != p.m.Schedule.To || !s.Last.Before(p.cutoff) {
-		return false
-	}
-	// Sealed backups pin nothing, and the Region's own ring opens them only if it has not been replaced since.
-	if len(p.owner.record.Sealed) > 0 && !bytes.Equal(s.ring.Public().Signing, p.live.ring.Public().Signing) {
+	if !s.isDue(p.m.Schedule, p.cutoff) || len(p.known.sealedFor(s.ring)) > 0 {
 		return false
 	}
 	mayNeedRing := func(b storedBackup) bool {
@@ -311,82 +247,36 @@ func (p *PrunePlan) expired(s openedRing, neighbors []savedRing) bool {
 }
 
 // planDelete plans to delete r. Its loss is always incomplete, because the backups that need r no longer restore.
-func (p *PrunePlan) planDelete(dir string, r openedRing) {
-	c := change{Loss: Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: true}}
-	c.needsBackup = true
-	for _, e := range r.index {
-		c.materials = append(c.materials, e.material())
-	}
-	c.apply = func(context.Context) error {
-		return p.unlinked(dir, r, func() error { return p.m.eraseAndForget(p.owner, dir, r.savedRing) })
-	}
-	p.changes = append(p.changes, c)
+func (p *PrunePlan) planDelete(dir string, r openedRing, expired bool) {
+	p.changes = append(p.changes, change{
+		Loss:        Loss{Action: actionDeleteRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: true},
+		materials:   r.materials,
+		needsBackup: true,
+		expired:     expired,
+		apply:       func(context.Context) error { return p.deleteRing(dir, r.savedRing) },
+	})
 }
 
-// planShred shreds r in memory, and plans to store the result if it has lost key material. Only the ring's own
-// index identifies what a leaf stands for, because another history gives the same leaves to other keys.
-func (p *PrunePlan) planShred(dir string, r openedRing) error {
-	// The key ring of a node that stopped early may still contain the master key, which makes
-	// Destroy a no-op. Once a leaf at or above FirstLeaf is in use, the index lists every leaf that
-	// depends on the master key, so all other leaves below FirstLeaf can be destroyed.
-	var leaves []uint64
-	for _, e := range r.index {
-		leaves = append(leaves, e.Leaf)
-	}
-	if len(leaves) > 0 && slices.Max(leaves) >= keyring.FirstLeaf {
-		if err := r.ring.DestroyExcept(leaves, keyring.FirstLeaf); err != nil {
-			return err
-		}
-	}
-	c := change{Loss: Loss{Action: actionShredRing, Path: r.path, ClusterID: r.ClusterID, Incomplete: !r.Covering}}
-	for _, e := range r.index {
-		deleted := !p.live.state.holds(e.ID) && p.live.state.destroyed[e.material().scopedID()] > e.Destroyed
-		switch {
-		case deleted && e.account == anyAccount && p.live.state.importedAfter(e.ID, max(r.Life, 1)):
-			p.m.Logf("warning: %s keeps the imported material of key %s, which may have been another account's "+
-				"before the recovery; remove the key ring once no backup needs it", r.path, p.keys[e.ID].KeyID)
-		case deleted:
-			r.ring.Destroy(e.Leaf, e.Leaf)
-		}
-		if !r.ring.HasLeaf(e.Leaf) {
-			c.materials = append(c.materials, e.material())
-		}
-	}
-	c.apply = func(context.Context) error {
-		return p.unlinked(dir, r, func() error { return p.m.overwriteRing(r) })
-	}
-	if len(c.materials) > 0 {
-		p.changes = append(p.changes, c)
-	}
-	return nil
-}
-
-// unlinked calls modify, which erases or overwrites r, while the top level of dir has no link that would preserve
-// the old contents. dir is empty for an old node directory.
-func (p *PrunePlan) unlinked(dir string, r openedRing, modify func() error) error {
-	if dir == "" {
-		return modify()
-	}
+// deleteRing erases a key ring. If the top level of dir links to it, the Region's newest own ring takes its place.
+func (p *PrunePlan) deleteRing(dir string, s savedRing) error {
 	unlock, err := lockRingDir(dir)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if !exists(r.file(keystoreFile)) { // another prune was faster
-		return nil
-	}
-	if r.path == dir || !r.sharesFile(dir, keystoreFile) {
-		return modify()
+	if s.path == dir || !s.sharesFile(dir, keystoreFile) {
+		return p.m.eraseRing(dir, s)
 	}
 	if err := p.m.clearTopLevel(dir); err != nil {
 		return err
 	}
-	if err := modify(); err != nil {
+	if err := p.m.eraseRing(dir, s); err != nil {
 		return err
 	}
-	successors := append(p.owner.ownRings(dir, p.live.Generation), r.savedRing)
-	if !exists(successors[0].path) {
-		return nil
+	rings, err := savedRings(dir)
+	rings = slices.DeleteFunc(rings, func(s savedRing) bool { return !p.owner.saved(s) })
+	if err != nil || len(rings) == 0 {
+		return err
 	}
-	return p.m.linkTopLevel(dir, successors[0])
+	return p.m.linkTopLevel(dir, slices.MaxFunc(rings, func(a, b savedRing) int { return a.Last.Compare(b.Last) }))
 }

@@ -1,9 +1,9 @@
 package backup
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -54,9 +54,9 @@ func wantInherited(t *testing.T, m *Manager, backups, rings int) {
 	}
 }
 
-// TestPruneShredsAndThenExpiresAncestorsFiles shares the directories with an unrelated cluster, which
+// TestPruneExpiresAncestorsFiles shares the directories with an unrelated cluster, which
 // owns the top level of the ring directory.
-func TestPruneShredsAndThenExpiresAncestorsFiles(t *testing.T) {
+func TestPruneExpiresAncestorsFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original, unrelated := newCluster(t, "original", "kept", "deleted"), newCluster(t, "unrelated", "theirs")
 		unrelated.Schedule = original.Schedule
@@ -69,9 +69,8 @@ func TestPruneShredsAndThenExpiresAncestorsFiles(t *testing.T) {
 
 		c := original.restore("restored", first, rings)
 		c.create("new") // has the same leaf as late1
-		wantPlan(t, c, false)
 		c.deleteKey("deleted")
-		wantPlan(t, c, false, "shred key ring of original deleted")
+		wantPlan(t, c, false)
 		// Without a backup of its own, the Region can list the changes, but not make them.
 		err := wantPlan(t, c, true, "delete backup of original deleted kept",
 			"delete backup of original deleted kept late1 late2 late3 late4",
@@ -84,14 +83,12 @@ func TestPruneShredsAndThenExpiresAncestorsFiles(t *testing.T) {
 		own := c.backUp()
 		wantInherited(t, c.Manager, 2, 1)
 		wantLost(t, second, rings)
-		prune(t, c, false, "shred key ring of original deleted")
-		wantLost(t, second, rings, "deleted")
 		wantPlan(t, c, false)
 
 		changes := []string{
 			"delete backup of original deleted",
 			"delete backup of original deleted late1 late2 late3 late4",
-			"delete key ring of original late1 late2 late3 late4",
+			"delete key ring of original deleted late1 late2 late3 late4",
 		}
 		wantPlan(t, c, true, changes...)
 		time.Sleep(2 * time.Hour)
@@ -131,7 +128,7 @@ func TestPruneKeepsRingThatABackupNeeds(t *testing.T) {
 }
 
 // TestPruneOfFlatRing uses a ring directory without generations or an index, as earlier releases wrote
-// it. A prune cannot shred such a ring, only delete it.
+// it. The backups show which keys it decrypts.
 func TestPruneOfFlatRing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original, rings := newCluster(t, "original", "deleted", "kept"), t.TempDir()
@@ -143,36 +140,10 @@ func TestPruneOfFlatRing(t *testing.T) {
 		wantInherited(t, c.Manager, 0, 1)
 
 		c.backUp()
-		prune(t, c, true, "delete key ring of original")
+		prune(t, c, true, "delete key ring of original deleted")
 		wantInherited(t, c.Manager, 0, 0)
 		_, _, err := tryRestore(t, file, NewRings(t.Context(), []string{rings}), "drill")
 		wantError(t, err, "is needed")
-	})
-}
-
-// TestCancelledDeletionSurvivesRecovery goes back to a backup in which a key was pending deletion. The
-// Region deletes the key, which must stay intact in the newer backup until the operator prunes.
-func TestCancelledDeletionSurvivesRecovery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "cluster", "kept", "cancelled")
-		c.Schedule = nil
-		c.scheduleDeletion("cancelled", 7)
-		older := c.dump()
-		c.call("CancelKeyDeletion", fields{"KeyId": keyIDs["cancelled"]})
-		newer, rings := c.dump(), c.copyRing()
-		lostDir := c.recoverFrom(older, rings)
-		wantInherited(t, c.Manager, 0, 2)
-		c.advance(9 * day)
-		c.poll(new(Shredder))
-		for _, place := range []string{rings, lostDir} {
-			wantLost(t, newer, place)
-		}
-
-		prune(t, c, false, "shred key ring of cluster cancelled", "shred key ring of cluster cancelled")
-		for _, place := range []string{rings, lostDir} {
-			wantLost(t, newer, place, "cancelled")
-		}
-		wantPlan(t, c, false)
 	})
 }
 
@@ -185,7 +156,7 @@ func TestPruneLeavesOwnAndUnrelatedRings(t *testing.T) {
 		c.backUp()
 		c.deleteKey("deleted")
 		wantInherited(t, c.Manager, 0, 0)
-		wantPlan(t, c, true)
+		wantPlan(t, c, true, "delete key ring of restored deleted")
 
 		// The operator must learn of an inherited key ring that does not open, but not of another's.
 		unrelated := newCluster(t, "unrelated")
@@ -200,6 +171,7 @@ func TestPruneLeavesOwnAndUnrelatedRings(t *testing.T) {
 			{unrelated, nil, 0},
 			{unrelated, []string{generationsDir}, 0},
 		} {
+			must(t, os.RemoveAll(c.Schedule.Keyring))
 			c.Schedule.Keyring = t.TempDir()
 			tc.writer.fake.lock = unknownLock(t)
 			must(t, tc.writer.CopyRing(t.Context(), c.scheduledRingDir()))
@@ -210,7 +182,7 @@ func TestPruneLeavesOwnAndUnrelatedRings(t *testing.T) {
 			}
 			wantInherited(t, c.Manager, 0, tc.inherited)
 			wantPlan(t, c, true)
-			c.log.want(t, slices.Repeat([]string{"cannot open the key ring"}, tc.inherited)...)
+			c.log.want(t, append([]string{"cannot be found"}, slices.Repeat([]string{"cannot open the key ring"}, tc.inherited)...)...)
 		}
 	})
 }
@@ -249,6 +221,7 @@ func (c *testCluster) downgrade(dir string) {
 		text, err := json.Marshal(s.manifest)
 		must(c.t, err)
 		writeFile(c.t, s.file(manifestFile), text)
+		must(c.t, os.Remove(s.file(indexKeysFile)))
 	}
 	must(c.t, os.Remove(recordFile(c.Dir, east)))
 }
@@ -267,9 +240,8 @@ func TestPruneReplacesRingOfEarlierRelease(t *testing.T) {
 			c.create("first", "second")
 			file := c.dump()
 			c.deleteKey("first")
-			c.poll(new(Shredder))
 			wantLost(t, file, dir)
-			wantBecause(t, c, 1, "earlier release")
+			wantInherited(t, c.Manager, 0, 1)
 
 			plan := wantPlan(t, c, false, "delete key ring of cluster")
 			if must(t, plan.Apply(t.Context())); !plan.Losses[0].Incomplete {
@@ -277,56 +249,82 @@ func TestPruneReplacesRingOfEarlierRelease(t *testing.T) {
 			}
 			wantInherited(t, c.Manager, 0, 0)
 			wantTopLevelLinked(t, dir)
-			c.deleteKey("second")
-			c.poll(new(Shredder))
-			wantLost(t, file, dir, "first", "second")
+			wantLost(t, file, dir, "first")
 		})
 	}
 }
 
-// A copy replaces its original's ring only where it has saved one itself, and lists what the original may keep.
+// A copy replaces its original's ring only where it has saved one itself.
 func TestPruneInCopyListsWhatItWillDestroy(t *testing.T) {
 	original := newCluster(t, "cluster", "kept", "pending", "deleted")
 	original.Schedule = nil
 	original.createImported("reimported")
-	original.createKey("expiring", "EXTERNAL")
-	original.importMaterial("expiring", 300*day)
 	file, dir := original.dump(), original.copyRing()
 	c := original.copy()
 	c.deleteKey("deleted")
 	c.scheduleDeletion("pending", 7)
 	c.deleteMaterial("reimported")
 	c.importMaterial("reimported", 0)
-	wantPlan(t, c, false, "shred key ring of cluster deleted")
+	wantPlan(t, c, false)
 	must(t, c.CopyRing(t.Context(), dir))
-	plan := wantPlan(t, c, false, "delete key ring of cluster deleted expiring pending reimported")
+	plan := wantPlan(t, c, false, "delete key ring of cluster deleted reimported")
 	if must(t, plan.Apply(t.Context())); plan.Losses[0].Incomplete {
 		t.Error("the list is marked incomplete, although no backup is ahead of the ring")
 	}
 	wantLost(t, file, dir, "deleted", "reimported")
 }
 
-// After an empty recovery the key rings are unrelated, so only the index can find material that the
-// Region has stored again. Material that it has merely lost, or deleted before the ring was saved, stays.
-func TestPruneShredsByIndex(t *testing.T) {
-	c := newCluster(t, "cluster", "lost")
-	c.Schedule = nil
-	c.createImported("imported")
-	c.deleteMaterial("imported")
-	older := c.dump()
-	c.importMaterial("imported", 0)
-	file, rings := c.dump(), c.copyRing()
-	lostDir := c.recoverFrom(older, rings)
-	wantPlan(t, c, false)
+// The index of an earlier release has no key IDs, so they must come from a backup.
+func TestPruneNamesEveryKeyThatItLoses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "lost")
+		file := c.manual("").File
+		old := onlyCopy(t, c.scheduledRingDir())
+		c.recoverEmpty()
+		c.backUp()
+		const loss = "delete key ring of cluster lost"
+		must(t, os.Rename(file, file+".moved"))
+		wantPlan(t, c, true, loss)
 
-	c.recoverEmpty()
-	c.createImported("imported")
-	c.unconfirmed = true
-	c.deleteMaterial("imported")
-	prune(t, c, false, "shred key ring of cluster imported", "shred key ring of cluster imported")
-	wantLost(t, file, rings, "imported")
-	wantLost(t, file, lostDir, "imported")
-	wantTopLevelLinked(t, rings)
+		must(t, os.Remove(filepath.Join(old, indexKeysFile)))
+		c.log = nil
+		prune(t, c, true)
+		c.log.want(t, old+" is kept")
+		wantLost(t, file+".moved", c.Schedule.Keyring)
+
+		must(t, os.Rename(file+".moved", file))
+		wantPlan(t, c, true, loss)
+	})
+}
+
+func TestPruneKeepsManualBackup(t *testing.T) {
+	for name, disturb := range map[string]func(c *testCluster){
+		"the schedule reaches it through a link": func(c *testCluster) {
+			link := filepath.Join(c.t.TempDir(), "link")
+			must(c.t, os.Symlink(c.Schedule.To, link))
+			c.Schedule.To = link
+		},
+		"its disk was not mounted for one backup": func(c *testCluster) {
+			must(c.t, os.Rename(c.Schedule.To, c.Schedule.To+".disk"))
+			c.backUp()
+			must(c.t, os.RemoveAll(c.Schedule.To))
+			must(c.t, os.Rename(c.Schedule.To+".disk", c.Schedule.To))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, "cluster", "key")
+				_, err := c.BackupTo(t.Context(), c.Schedule.To, "")
+				must(t, err)
+				time.Sleep(time.Second)
+				disturb(c)
+				plan, err := c.PlanPrune(t.Context(), true)
+				if must(t, err); len(plan.Losses) > 0 {
+					t.Errorf("the prune lists %+v", plan.Losses)
+				}
+			})
+		})
+	}
 }
 
 // A sealed backup pins no ring, but after an empty recovery only the old one opens it.
@@ -353,30 +351,23 @@ func TestPruneKeepsRingThatOpensSealedBackup(t *testing.T) {
 	}
 }
 
-// Two accounts can import the same material under one key ID, and the Region then stores each under its own ID.
-func TestInventoryKnowsScopedMaterial(t *testing.T) {
+func TestInventoryKnowsOwners(t *testing.T) {
 	const account = "111122223333"
-	held, erased := materialID{1}, materialID{2}
+	held, credential := materialID{1}, materialID{2}
 	member := family.MemberState{
 		State: family.PendingReplicaDeletion, Held: []family.MaterialID{held},
-		Imports: []family.Import{{ID: held, Scoped: true}},
+		Imports: []family.Import{{ID: held, Scoped: true}}, // two accounts can import the same material under one key ID
 	}
-	state, err := readInventory(bytes.NewReader(emptyState(t, "cluster", east)))
-	must(t, err)
-	must(t, state.add([]byte("f/"+account+"/held"), canonical.Marshal(member)))
-	must(t, state.add(append([]byte("c/erased/"+account+"/erased/"), erased[:]...), nil))
-	held, erased = keyengine.ScopedSecretID(account, held), keyengine.ScopedSecretID(account, erased)
-	if !state.doomed[held] {
-		t.Error("the held material is not listed as doomed under its scoped ID")
+	store := keyengine.CustomStore{Credential: keyengine.NewMaterial{ID: credential}}
+	state, owners := new(inventory), map[materialID]material{}
+	must(t, state.add([]byte("f/"+account+"/held"), canonical.Marshal(member), owners))
+	must(t, state.add([]byte("s/"+account+"/cks-1"), canonical.Marshal(store), owners))
+	want := map[materialID]material{
+		keyengine.ScopedSecretID(account, held): {key: keyengine.Ref{Account: account, KeyID: "held"}, doomed: true},
+		credential:                              {key: keyengine.Ref{Account: account, KeyID: "cks-1"}},
 	}
-	if state.keys[held].KeyID != "held" {
-		t.Errorf("key of the held material = %q, want held", state.keys[held].KeyID)
-	}
-	if state.destroyed[erased] == 0 {
-		t.Error("the erased material is not listed as destroyed under its scoped ID")
-	}
-	if state.keys[erased].KeyID != "erased" {
-		t.Errorf("key of the erased material = %q, want erased", state.keys[erased].KeyID)
+	if !maps.Equal(owners, want) {
+		t.Errorf("got %v, want %v", owners, want)
 	}
 }
 
@@ -426,7 +417,7 @@ func TestPruneTellsAccountsApart(t *testing.T) {
 	c.createImported("shared")
 	c.manual(dir)
 	inherited := onlyCopy(t, dir)
-	must(t, os.RemoveAll(c.recoverFrom(early, dir)))
+	c.recoverFrom(early, dir)
 	c.account = second
 	c.createImported("shared")
 	c.manual(dir)
@@ -437,14 +428,7 @@ func TestPruneTellsAccountsApart(t *testing.T) {
 		}
 	}
 	wantAccount(wantPlan(t, c, true, "delete key ring of cluster shared"), first)
-	c.deleteMaterial("shared")
-	wantPlan(t, c, false)
 
-	must(t, os.Remove(filepath.Join(inherited, indexFile+importsSuffix))) // as an earlier release saved it
-	c.log = nil
-	wantPlan(t, c, false)
-	c.log.want(t, "may have been another account's")
-	c.account = first
-	c.deleteMaterial("common") // both histories have this import
-	wantPlan(t, c, false, "shred key ring of cluster common")
+	must(t, os.Remove(filepath.Join(inherited, indexKeysFile))) // as an earlier release saved it
+	wantAccount(wantPlan(t, c, true, "delete key ring of cluster shared"), first)
 }

@@ -2,8 +2,6 @@ package backup
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -29,10 +27,6 @@ func (c *testCluster) resetAt(at time.Time) {
 	c.fake.replaceRing(c.t, east)
 	editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Regions[0].SigningKey = c.fake.ring.Public().Signing })
 	c.start(emptyState(c.t, c.fake.clusterID, east), c.fake.ring)
-}
-
-func (c *testCluster) fixClock(at time.Time) {
-	editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Fixed.Clock = &at })
 }
 
 func TestShorterLogNeitherOutranksNorExpires(t *testing.T) {
@@ -87,9 +81,7 @@ func TestNewHistoryOutranksAndExpires(t *testing.T) {
 				}
 				c.create("new")
 				newest := c.backUp()
-				if got := selectOne(t, c.Manager, c.Schedule.To); got != newest {
-					t.Errorf("selected %s, want %s", got, newest)
-				}
+				wantChoices(t, c, newest, old)
 				wantUsable(t, c.Manager, newest, c.scheduledRingDir())
 				time.Sleep(2 * time.Hour)
 				c.backUp()
@@ -110,14 +102,11 @@ func TestResetThatRepeatsLogOutranks(t *testing.T) {
 				c := newCluster(t, "cluster", "a", "b")
 				c.backUp()
 				c.create("c")
-				c.backUp()
-				c.fixClock(start)
+				old := c.backUp()
 				c.resetAt(start)
 				c.create(recreated...)
 				newest := c.backUp()
-				if got := selectOne(t, c.Manager, c.Schedule.To); got != newest {
-					t.Errorf("selected %s, want %s", got, newest)
-				}
+				wantChoices(t, c, newest, old)
 				wantUsable(t, c.Manager, newest, c.scheduledRingDir())
 			})
 		})
@@ -127,65 +116,27 @@ func TestResetThatRepeatsLogOutranks(t *testing.T) {
 func TestResetDoesNotPromoteLaggingBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "cluster", "a", "b", "c")
-		c.backUp()
-		c.fixClock(time.Now())
+		old := c.backUp()
 		c.reset()
 		lag := c.rewind()
 		c.create("a")
 		complete := c.backUp()
 		lag()
 		c.backUp()
-		if got := selectOne(t, c.Manager, c.Schedule.To); got != complete {
-			t.Errorf("selected %s, want %s", got, complete)
-		}
-	})
-}
-
-// The only key ring that reaches the complete backup's position is from before the reset.
-func TestBackupWithoutOwnRingOutranks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "cluster", "a", "b", "c")
-		c.backUp()
-		c.reset()
-		lag := c.rewind()
-		c.create("a")
-		complete := c.dump()
-		lag()
-		stale := runScheduled(t, c.Manager)
-		longer, err := NewRings(t.Context(), []string{c.Schedule.Keyring}).outranks(complete, stale)
-		if !longer {
-			t.Errorf("the complete backup does not outrank the stale one: %v", err)
-		}
-	})
-}
-
-func TestHandNamedBackupAfterResetWins(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, dir := newCluster(t, "cluster", "a", "b", "c"), t.TempDir()
-		c.backUp()
-		before := writeFile(t, filepath.Join(dir, "before"), c.fake.state)
-		time.Sleep(time.Minute)
-		c.reset()
-		c.create("new")
-		after := writeFile(t, filepath.Join(dir, "after"), c.fake.state)
-		for i, oldest := range []string{before, after} {
-			must(t, os.Chtimes(oldest, time.Time{}, time.Unix(int64(9-i), 0)))
-			if got := selectOne(t, c.Manager, dir); got != after {
-				t.Errorf("selected %s when %s has the earlier file time", got, oldest)
-			}
-		}
+		wantChoices(t, c, complete, old)
 	})
 }
 
 func TestArchivedPositionNeedsNoArchive(t *testing.T) {
-	state := &inventory{info: Info{Seq: 9, Life: 2, firstAt: 100}}
+	state := &inventory{info: Info{Seq: 9, Life: 2, firstAt: 100, retainedAt: 300}}
 	state.archived.Seq = 8
 	for b, want := range map[Info]bool{
-		{Seq: 0, Life: 1}:               true,
-		{Seq: 8, Life: 2, firstAt: 100}: true,
-		{Seq: 3, Life: 1, firstAt: 100}: true,  // the node has been down since the recovery
-		{Seq: 3, Life: 3, firstAt: 100}: false, // after a recovery
-		{Seq: 3, Life: 1, firstAt: 200}: false, // after a reset
+		{Seq: 0, Life: 1}:                            true,
+		{Seq: 8, Life: 2, firstAt: 100}:              true,
+		{Seq: 3, Life: 1, firstAt: 100}:              true,  // the node has been down since the recovery
+		{Seq: 3, Life: 3, firstAt: 100}:              false, // after a recovery
+		{Seq: 3, Life: 1, firstAt: 200}:              false, // after a reset
+		{Seq: 3, Life: 1, firstAt: 100, lastAt: 301}: false, // in a clone
 	} {
 		if got := state.passesThrough(b); got != want {
 			t.Errorf("passesThrough(%+v) = %t", b, got)

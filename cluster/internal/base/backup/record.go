@@ -13,19 +13,11 @@ import (
 )
 
 // record is what a data directory knows of one Region's saved key rings.
-//
-// Earlier releases kept other fields in the same file. Each side drops the other's, so that after an upgrade or
-// a rollback all existing rings are inherited.
 type record struct {
-	Format    int    `json:"format"`
-	ClusterID string `json:"clusterId"`
-	Owner     string `json:"owner,omitempty"` // the owner ID under which Saved was written
-	// Saved has manifest.Owner of each ring that the data directory has saved and not yet erased, oldest first.
-	// It has no paths, so that the operator can move a ring directory.
-	Saved      []string     `json:"saved,omitempty"`
+	Format     int          `json:"format"`
+	ClusterID  string       `json:"clusterId"`
 	LastSave   lastSave     `json:"lastSave,omitzero"`
 	LastExport *ringVersion `json:"lastExport,omitempty"`
-	Sealed     []string     `json:"sealed,omitempty"` // paths of the sealed backups
 	// Needed is the key ring of a backup that no saved ring decrypts. The next save clears it.
 	Needed *ringVersion `json:"needed,omitempty"`
 }
@@ -47,10 +39,9 @@ func recordFile(dir layout.Dir, region string) string {
 	return filepath.Join(string(dir), "keyrings."+region+".json")
 }
 
-// readRecord returns an empty record if the file is missing, damaged or another cluster's, and forgets the rings
-// of an earlier owner. The rings that it listed then become inherited.
+// readRecord returns an empty record if the file is missing, damaged or another cluster's.
 func readRecord(dir layout.Dir, o owner) (record, error) {
-	empty := record{Format: layout.Format, ClusterID: o.cluster.ID, Owner: o.ID}
+	empty := record{Format: layout.Format, ClusterID: o.cluster.ID}
 	path := recordFile(dir, o.region.Name)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -67,15 +58,12 @@ func readRecord(dir layout.Dir, o owner) (record, error) {
 	if parseErr != nil || r.ClusterID != o.cluster.ID {
 		return empty, nil
 	}
-	if r.Owner != o.ID {
-		r.Owner, r.Saved = o.ID, nil
-	}
 	return r, nil
 }
 
 // updateRecord does a durable read-modify-write of the Region's record.
 func (m *Manager) updateRecord(o owner, change func(*record)) error {
-	unlock, err := m.Dir.Lock()
+	unlock, err := lockDataDir(m.Dir)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -44,7 +43,7 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 		nearest    mismatch // the wrong ring that unwrapped the most
 	)
 	temp := to + ".candidate"
-	for i, candidate := range candidates {
+	for _, candidate := range candidates {
 		restored, err := r.replay(b, temp, candidate, o)
 		if errors.Is(err, rebirth.ErrWrongRing) {
 			firstWrong := nearest.err == nil
@@ -66,7 +65,7 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 		if err != nil {
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
-		if noRingDoesBetter(b, best, bestSource, candidates[i+1:]) {
+		if len(best.Lost) == 0 {
 			break
 		}
 	}
@@ -76,19 +75,11 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
 	}
-	return best, nil
-}
-
-// noRingDoesBetter reports whether none of the untried key rings can unwrap more of backup b than bestSource
-// did, with the result best.
-func noRingDoesBetter(b Info, best Restored, bestSource source, untried []source) bool {
-	if len(best.Lost) == 0 {
-		return true
+	if len(best.Lost) > 0 && len(r.unopenedFor(b)) > 0 && !r.Partial {
+		return best, fmt.Errorf("%s: one key ring cannot be opened: %w. Remove the cause, or add --partial to restore "+
+			"everything but the key material of:%s", b.File, r.failure[b.Region], ListKeys(best.Survey.LostKeys))
 	}
-	// What a ring of the backup's own life (recovery epoch) cannot decrypt was deleted, so no other life's ring
-	// can do better. But copies of a data directory can each have a ring of that life, and all must be tried.
-	ofSameLife := func(s source) bool { return s.Life == max(b.Life, 1) } // 0 also means the first life
-	return ofSameLife(bestSource) && best.Unwrapped > 0 && !slices.ContainsFunc(untried, ofSameLife)
+	return best, nil
 }
 
 // mismatch is a key ring that fails to decrypt some of a backup's key material.
@@ -107,10 +98,10 @@ func (r *Rings) restorePartially(b Info, to string, m mismatch, o keystore.Rewri
 		return Restored{}, m.err
 	}
 	if !r.Partial {
-		keys := keyARNs(b.Region, slices.Collect(maps.Values(m.begun.WrongLeaves)))
+		keys := KeyARNs(b.Region, slices.Collect(maps.Values(m.begun.WrongLeaves)))
 		return Restored{}, fmt.Errorf("%w. If that ring is lost, add --partial to restore everything but the key "+
 			"material of:%s",
-			m.err, listKeys(keys))
+			m.err, ListKeys(keys))
 	}
 	o.Opens = func(leaf uint64) bool {
 		_, wrong := m.begun.WrongLeaves[leaf]
@@ -130,23 +121,5 @@ func (r *Rings) replay(b Info, to string, s source, o keystore.RewriteOptions) (
 	return restored, err
 }
 
-// Try runs a trial restore of the backups that [Select] chooses from name, and logs their lost keys
-// and due deletions.
-func (r *Rings) Try(name string, logf Logf) error {
-	chosen, skipped, err := Select(r.ctx, name, "", r, func(Info) error { return nil }, logf)
-	if err != nil {
-		return err
-	}
-	for _, region := range slices.Sorted(maps.Keys(skipped)) {
-		logf("warning: %s has no usable backup of %s", name, region)
-	}
-	var failed error
-	for _, b := range chosen {
-		restored, err := r.trial(os.TempDir(), b)
-		if err == nil {
-			restored.Survey.Report(restored.Survey.ClockOffset, logf)
-		}
-		failed = cmp.Or(failed, err)
-	}
-	return failed
-}
+// Try runs a trial restore of b.
+func (r *Rings) Try(b Info) (Restored, error) { return r.trial(os.TempDir(), b) }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
@@ -43,7 +42,7 @@ func TestRestoreChoosesRing(t *testing.T) {
 	}{
 		"own life before a later one":    {backup1, []string{ring3, ring1}, false, ring1, nil},
 		"own life before an earlier one": {backup2, []string{ring1, ring2}, false, ring2, nil},
-		"deleted in its own life":        {backup1, []string{ring3, shredded1}, false, shredded1, []string{"common"}},
+		"deleted in its own life":        {backup1, []string{ring3, shredded1}, false, ring3, nil},
 		"later life without a key":       {backup1, []string{ring2}, false, ring2, []string{"first"}},
 		"later life with the most keys":  {backup1, []string{ring2, ring3}, false, ring3, nil},
 		"earlier life":                   {backup3, []string{ring1, ring2}, false, "", []string{"third"}},
@@ -69,50 +68,15 @@ func TestRestoreChoosesRing(t *testing.T) {
 			if lost := keyNames(r.Survey.LostKeys); r.Keyring != tc.chosen || !slices.Equal(lost, tc.lost) {
 				t.Errorf("used %s and lost %q, want %s and %q", r.Keyring, lost, tc.chosen, tc.lost)
 			}
-			state, err := readInventoryFile(snapshot)
+			state, err := loadInventory(t.Context(), snapshot)
 			must(t, err)
 			left, err := os.ReadDir(filepath.Dir(snapshot))
 			must(t, err)
-			if len(state.leaves) != r.Unwrapped || len(left) != 1 {
-				t.Errorf("wrote %v with %d materials, want one file with %d", left, len(state.leaves), r.Unwrapped)
+			if len(state.materials) != r.Unwrapped || len(left) != 1 {
+				t.Errorf("wrote %v with %d materials, want one file with %d", left, len(state.materials), r.Unwrapped)
 			}
 		})
 	}
-}
-
-func TestTryReportsLossesAndDueDeletions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "cluster", "deleted", "soon", "later", "rotating")
-		c.call("EnableKeyRotation", fields{"KeyId": keyIDs["rotating"]})
-		c.scheduleDeletion("soon", 20)
-		c.scheduleDeletion("later", 30)
-		c.backUp()
-		var log messages
-		try := func() error {
-			return NewRings(t.Context(), []string{c.Schedule.Keyring}).Try(c.Schedule.To, log.logf)
-		}
-		must(t, try())
-		log.want(t)
-
-		c.deleteKey("deleted")
-		c.poll(new(Shredder))
-		time.Sleep(25 * day)
-		writeFile(t, filepath.Join(c.Schedule.To, west+".20000101T000000Z"), []byte("damaged"))
-		must(t, try())
-		const arn = ":\n  arn:aws:kms:us-east-1:111122223333:key/"
-		if len(log) > 0 && strings.Count(log[len(log)-1], "arn:") != 1 {
-			t.Errorf("want one due deletion in %q", log)
-		}
-		log.want(t, "skipping", "no usable backup of "+west,
-			"It belongs to"+arn+keyIDs["deleted"], "--until"+arn+keyIDs["soon"])
-
-		c.Schedule.Keyring = t.TempDir()
-		c.recoverEmpty()
-		saveRing(t, c.Schedule.Keyring, c.fake.ring, nil)
-		if err := try(); !errors.Is(err, rebirth.ErrWrongRing) {
-			t.Errorf("with an unrelated key ring: %v", err)
-		}
-	})
 }
 
 func TestReportShortensLongLists(t *testing.T) {
@@ -121,10 +85,9 @@ func TestReportShortensLongLists(t *testing.T) {
 		ref := keyengine.Ref{Account: "1", KeyID: fmt.Sprintf("%02d", i)}
 		refs = append(refs, ref, ref)
 	}
-	s := Survey{LostKeys: keyARNs(east, refs)}
-	var log messages
-	s.Report(0, log.logf)
-	log.want(t, "key/19\n  arn:aws:kms:us-east-1:1:key/20\n  and 2 more")
+	if text := ListKeys(KeyARNs(east, refs)); !strings.HasSuffix(text, "key/19\n  arn:aws:kms:us-east-1:1:key/20\n  and 2 more") {
+		t.Errorf("the list is %s", text)
+	}
 }
 
 // A ring that still has its master key cannot be merged with another copy, so the restore must try both.
@@ -150,9 +113,11 @@ func TestDirectoryWithoutItsKeyRingIsReportedOnce(t *testing.T) {
 			runScheduled(t, m)
 		}
 		var log messages
-		wantError(t, NewRings(t.Context(), nil).Try(m.Schedule.To, log.logf), "with --keyring")
+		_, _, err := NewRings(t.Context(), nil).Select(m.Schedule.To, Selection{Logf: log.logf})
+		wantError(t, err, "with --keyring")
 		log.want(t)
-		wantError(t, NewRings(t.Context(), []string{t.TempDir()}).Try(m.Schedule.To, log.logf), "with --keyring")
+		_, _, err = NewRings(t.Context(), []string{t.TempDir()}).Select(m.Schedule.To, Selection{Logf: log.logf})
+		wantError(t, err, "with --keyring")
 		log.want(t, "skipping")
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/settings"
@@ -30,12 +29,9 @@ const (
 	clusterFile    = "cluster.json"
 	manifestFile   = "manifest.json"
 	indexFile      = "materials"
+	reliedOnFile   = "relied-on"   // see markReliedOn
 	missingFile    = "MISSING.txt" // see Manager.prepareRingDir
 )
-
-// LostSuffix is appended, followed by a timestamp, to the name of a node directory that was taken
-// out of use.
-const LostSuffix = ".lost-"
 
 // manifest describes a saved key ring.
 type manifest struct {
@@ -44,19 +40,20 @@ type manifest struct {
 	// Owner is a random ID of this one ring. Earlier releases stored the owner ID of the data directory here, and
 	// so never take such a ring for their own.
 	Owner      string `json:"owner,omitempty"`
+	Writer     string `json:"writer,omitempty"` // see succession.writer
 	Region     string `json:"region"`
 	Life       uint64 `json:"life"`
 	Generation string `json:"generation"`
 	position          // of the state that the ring was saved from
 	usage
-	// Covering means that no backup relies on the ring for keys that were created after position. Rings of earlier
-	// releases lack it.
+	// Covering means that no backup relies on the ring for keys that its index does not list. Rings of early releases
+	// lack it.
 	Covering bool `json:"covering,omitempty"`
 }
 
-// usage records which backups may need a saved key ring, so that a prune can tell when it has expired.
+// usage records which backups may need a saved key ring, and so when it expires.
 type usage struct {
-	First time.Time `json:"first"`           // when a backup first saved this generation
+	First time.Time `json:"first"`           // when a backup first saved it, or a ring that it replaces
 	Last  time.Time `json:"last"`            // when one last did
 	Place string    `json:"place,omitempty"` // of the scheduled backups that need it
 	// Pinned means that backups without an expiry date may need the ring.
@@ -80,6 +77,9 @@ func readSavedRing(path string) savedRing {
 	s := savedRing{path: path}
 	text, err := os.ReadFile(s.file(manifestFile))
 	if err == nil && json.Unmarshal(text, &s.manifest) == nil && s.Format <= layout.Format {
+		if exists(s.file(reliedOnFile)) {
+			s.Covering, s.Pinned = false, true
+		}
 		return s
 	}
 	s.manifest = manifest{}
@@ -145,6 +145,13 @@ func exists(path string) bool {
 	return err == nil
 }
 
+// sameFile reports whether two paths or s3:// URLs lead to one file, perhaps through a link or a bind mount.
+func sameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return a == b || (errX == nil && errY == nil && os.SameFile(x, y))
+}
+
 // isDataDir reports whether dir is the directory of a cluster or of a node, whose files are in use.
 func isDataDir(dir string) bool {
 	return exists(layout.NodeDir(dir).NodeFile()) || exists(layout.Dir(dir).SessionKey())
@@ -156,59 +163,28 @@ func (m *Manager) knownRingDirs(catalog layout.BackupsFile) (dirs []string) {
 	for _, b := range catalog.Earlier[m.Name] {
 		places = append(places, b.Keyring)
 	}
+	var all []string
 	for _, place := range places {
 		if place != "" {
-			dirs = append(dirs, place, filepath.Join(place, m.Name))
+			all = append(all, place, filepath.Join(place, m.Name))
 		}
 	}
-	slices.Sort(dirs)
-	return slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return !hasRing(dir) })
-}
-
-// lostRings returns the key rings in the Region's old node directories.
-func (m *Manager) lostRings() (rings []savedRing, err error) {
-	parent := filepath.Join(string(m.Dir), m.Name)
-	entries, err := os.ReadDir(parent)
-	if isMissing(err) {
-		return nil, nil
-	}
-	for _, e := range entries {
-		dir := filepath.Join(parent, e.Name())
-		if strings.Contains(e.Name(), LostSuffix) && hasRing(dir) {
-			rings = append(rings, readSavedRing(dir))
+	slices.Sort(all)
+	for _, dir := range all {
+		if hasRing(dir) && !slices.ContainsFunc(dirs, func(other string) bool { return sameFile(dir, other) }) {
+			dirs = append(dirs, dir)
 		}
 	}
-	return rings, err
+	return dirs
 }
 
-// lostIndexFile returns the file name of the key material index in an old node directory. The index
-// may come from another node's state, so the name includes the generation of the key ring that it
-// describes.
-func lostIndexFile(ring *keyring.Ring) string { return indexFile + "." + ring.Generation() }
-
-// LostFiles returns the files to add to the old node directories of a Region that is being
-// recovered: cluster.json from before the recovery and, unless ring is nil, an index of the key
-// material in a surviving node's snapshot. A prune needs the index to shred the old key rings.
-func LostFiles(dir layout.Dir, ring *keyring.Ring, snapshot string) (layout.Files, error) {
-	files, err := readFiles(string(dir), clusterFile)
-	if err != nil || ring == nil {
-		return files, err
-	}
-	state, err := readInventoryFile(snapshot)
-	if err != nil {
-		return files, err
-	}
-	return files, state.addIndex(files, lostIndexFile(ring))
-}
-
-// openRing opens the key ring in a directory, and also returns the lock that encrypts its root key.
-func openRing(ctx context.Context, dir string) (*keyring.Ring, *keyring.Lock, error) {
+// openRing opens the key ring in a directory.
+func openRing(ctx context.Context, dir string) (*keyring.Ring, error) {
 	safe, err := rootlock.OpenSafe(ctx, layout.NodeDir(dir).Ring(), rootlock.SecretsFromEnv())
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	ring, err := safe.Open()
-	return ring, safe.Lock, err
+	return safe.Open()
 }
 
 // settingsFiles are the names of the files with a cluster's settings that are saved beside a key ring.

@@ -90,7 +90,7 @@ func (r *Rings) load(region string) []source {
 
 func (r *Rings) addDir(region string, s source, dir string) {
 	var err error
-	s.ring, _, err = openRing(r.ctx, dir)
+	s.ring, err = openRing(r.ctx, dir)
 	// A node's settings are two levels up, in the directory of its cluster.
 	for _, d := range []string{dir, filepath.Join(dir, ".."), filepath.Join(dir, "..", "..")} {
 		if files, err := readFiles(d, settingsFiles()...); err == nil && files[clusterFile] != nil {
@@ -262,8 +262,8 @@ func (r *Rings) noRingError(b Info, others []source) error {
 		b.Region, b.ClusterID, keyringAdvice, cmp.Or(failure, reason))
 }
 
-// mergeGenerations merges the copies of each key ring generation. Copies of a data directory delete different
-// keys, and a backup does not record which of them wrote it.
+// mergeGenerations merges the copies of each key ring generation. Each lacks the keys that were deleted before it was
+// saved.
 func mergeGenerations(sources []source) (merged []source) {
 	for _, s := range sources {
 		i := slices.IndexFunc(merged, func(other source) bool { return other.name() == s.name() })
@@ -290,7 +290,12 @@ func (r *Rings) Settings(backups ...Info) (*layout.Cluster, layout.Files) {
 			if s.cluster == nil || s.cluster.ID != s.ClusterID || !covers(s.cluster, backups) {
 				continue
 			}
-			if best.cluster == nil || s.savedAfter(best) {
+			isOfWriter := func(s source) bool { return s.Writer == b.origin.Writer }
+			isBetter := best.cluster == nil || s.savedAfter(best)
+			if best.cluster != nil && isOfWriter(s) != isOfWriter(best) { // a copy has settings of its own
+				isBetter = isOfWriter(s)
+			}
+			if isBetter {
 				best = s
 			}
 		}

@@ -5,8 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -24,15 +25,6 @@ func (c *testCluster) clone() *testCluster {
 	return twin
 }
 
-// wantBecause requires that rings key rings are inherited, for a reason that contains the text.
-func wantBecause(t *testing.T, c *testCluster, rings int, text string) {
-	t.Helper()
-	got := Catalog{c.Dir}.Report(clusterOf(t, c.Manager))
-	if len(got.InheritedRings) != rings || !strings.Contains(got.InheritedBecause, text) {
-		t.Errorf("got %+v, want %d key rings that are inherited because of %q", got, rings, text)
-	}
-}
-
 // wantTopLevelLinked requires that dir has one key ring, which its top level links to.
 func wantTopLevelLinked(t *testing.T, dir string) {
 	t.Helper()
@@ -44,78 +36,74 @@ func wantTopLevelLinked(t *testing.T, dir string) {
 	}
 }
 
-// Each case fails exactly one condition for replacing a ring. The cluster that it returns lacks a key of the
-// backup, which no history that descends from the backup has deleted.
-func TestSaveReplacesOnlyAnAncestor(t *testing.T) {
-	for name, tc := range map[string]struct {
-		diverge func(c *testCluster, dir string) (next *testCluster, backup string)
-		because string
-		rings   int
-	}{
-		"the log lacks the position": {func(c *testCluster, dir string) (*testCluster, string) {
-			state := c.fake.state
-			ring, err := c.fake.Ring()
-			must(c.t, err)
+// In each case, the cluster that saves its key ring lacks a key of the backup.
+func TestSaveNeverLosesAKey(t *testing.T) {
+	for name, diverge := range map[string]func(c *testCluster, dir string) (next *testCluster, backup string){
+		"the key was deleted": func(c *testCluster, dir string) (*testCluster, string) {
+			backup := c.manual(dir).File
+			c.deleteKey("first")
+			return c, backup
+		},
+		"its material was imported again": func(c *testCluster, dir string) (*testCluster, string) {
+			c.createImported("imported")
+			backup := c.manual(dir).File
+			c.deleteMaterial("imported")
+			c.importMaterial("imported", 0)
+			return c, backup
+		},
+		"the nodes were rolled back": func(c *testCluster, dir string) (*testCluster, string) {
+			rollBack := c.rewind()
 			c.create("late")
 			backup := c.manual(dir).File
-			c.start(state, ring) // the nodes are rolled back, but not the record
+			rollBack()
+			c.manual(dir) // this ring still derives the wrapping key of "late"
 			c.create("other", "another")
 			c.deleteKey("other")
 			return c, backup
-		}, "a history that us-east-1 does not have", 1},
-		"another life": {func(c *testCluster, dir string) (*testCluster, string) {
-			backup := c.manual(dir).File
-			editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Regions[0].Life = 2 })
-			c.deleteKey("first")
-			return c, backup
-		}, "before a recovery", 1},
-		"another generation": {func(c *testCluster, dir string) (*testCluster, string) {
+		},
+		"another generation": func(c *testCluster, dir string) (*testCluster, string) {
 			backup := c.manual(dir).File
 			c.fake.replaceRing(c.t, east)
 			return c, backup
-		}, "a history that us-east-1 does not have", 1},
-		"a clone's twin saved it": {func(c *testCluster, dir string) (*testCluster, string) {
+		},
+		"a clone deleted it": func(c *testCluster, dir string) (*testCluster, string) {
+			backup := c.manual(dir).File
 			clone := c.clone()
-			backup := c.manual(dir).File // at a position that both have
 			clone.deleteKey("first")
 			return clone, backup
-		}, "another copy", 1},
-		"a copy": {func(c *testCluster, dir string) (*testCluster, string) {
+		},
+		"a copy deleted it": func(c *testCluster, dir string) (*testCluster, string) {
 			backup := c.manual(dir).File
 			drill := c.copy()
 			drill.deleteKey("first")
 			return drill, backup
-		}, "another copy", 1},
-		"a recovery that lost key material": {func(c *testCluster, dir string) (*testCluster, string) {
-			backup := c.manual(dir).File
-			c.deleteKey("first")
-			shredded := c.t.TempDir()
-			saveRing(c.t, shredded, c.fake.ring, nil)
-			c.recoverFrom(backup, shredded)
+		},
+		"the backup could not save its key ring": func(c *testCluster, dir string) (*testCluster, string) {
+			c.create("late")
+			c.Region = unreadableRing{c.fake}
+			backup := c.manual("").File
+			c.Region = c.fake
+			c.deleteKey("late")
 			return c, backup
-		}, "before a recovery", 2},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, "cluster", "kept", "first")
 			c.Schedule = nil
 			dir := c.copyRing()
-			next, backup := tc.diverge(c, dir)
-			before := storedIn(t, dir)
-			next.poll(new(Shredder))
+			next, backup := diverge(c, dir)
 			must(t, next.CopyRing(t.Context(), dir))
-			wantUnchanged(t, before)
 			wantLost(t, backup, dir)
-			wantBecause(t, next, tc.rings, tc.because)
 		})
 	}
 }
 
-// After a crash at any step, the directory still restores, and the next save leaves one shredded ring.
+// After a crash at any step, the directory still restores, and the next save leaves one ring.
 func TestSaveSurvivesCrashAtEveryStep(t *testing.T) {
-	c := newCluster(t, "cluster", "kept", "deleted")
+	c := newCluster(t, "cluster", "kept")
 	c.Schedule = nil
 	file, dir := c.dump(), c.copyRing()
-	c.deleteKey("deleted")
+	c.create("later")
 	first := takeFiles(t, dir, recordFile(c.Dir, east))
 	var crashes []func()
 	c.BeforeStep = func(string) error {
@@ -126,12 +114,7 @@ func TestSaveSurvivesCrashAtEveryStep(t *testing.T) {
 	c.BeforeStep = nil
 	for _, putBack := range append(crashes, first) {
 		putBack()
-		restored, _, err := tryRestore(t, file, NewRings(t.Context(), []string{dir}), "drill")
-		if must(t, err); slices.Contains(keyNames(restored.Survey.LostKeys), "kept") {
-			t.Error("a crash has lost a key")
-		}
-		c.poll(new(Shredder))
-		wantLost(t, file, dir, "deleted")
+		wantLost(t, file, dir)
 		must(t, c.CopyRing(t.Context(), dir))
 		wantTopLevelLinked(t, dir)
 	}
@@ -172,7 +155,7 @@ func TestFailedSaveLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestRingStaysOwn does things to a ring directory or a schedule that must not stop the shredding.
+// TestRingStaysOwn does things to a ring directory or a schedule that must not keep a save from replacing its ring.
 func TestRingStaysOwn(t *testing.T) {
 	save := func(c *testCluster, dir string) { must(c.t, c.CopyRing(c.t.Context(), dir)) }
 	for name, change := range map[string]func(c *testCluster, dir string){
@@ -195,12 +178,9 @@ func TestRingStaysOwn(t *testing.T) {
 			c.Schedule = nil
 			dir := c.copyRing()
 			change(c, dir)
-			c.create("deleted") // which the ring does not list
-			file := c.dump()
-			c.deleteKey("deleted")
-			c.poll(new(Shredder))
-			wantLost(t, file, dir, "deleted")
-			wantBecause(t, c, 0, "")
+			c.create("later")
+			save(c, dir)
+			wantTopLevelLinked(t, dir)
 			c.log.want(t)
 		})
 	}
@@ -238,7 +218,6 @@ func TestSaveKeepsRingThatDecryptsMore(t *testing.T) {
 		must(t, c.CopyRing(t.Context(), dir))
 	}
 	wantLost(t, c.dump(), dir)
-	wantBecause(t, c, 1, "may have keys")
 	wantPlan(t, c, false, "delete key ring of cluster key")
 }
 
@@ -261,4 +240,86 @@ func TestTopLevelRestoresLastBackup(t *testing.T) {
 	c.manual(safe)
 	wantUnchanged(t, flat)
 	c.log.want(t, "the top level of "+safe)
+}
+
+// Regions of one cluster can be told to use the same directory.
+func TestSaveLeavesOtherRegionsAlone(t *testing.T) {
+	c := newCluster(t, "cluster")
+	other, _ := newManagerOf(t, "cluster", west)
+	dir := c.scheduledRingDir()
+	must(t, other.CopyRing(t.Context(), dir))
+	theirs := storedIn(t, onlyCopy(t, dir))
+	must(t, c.CopyRing(t.Context(), dir))
+	wantUnchanged(t, theirs)
+}
+
+// A node applies a deletion some time before it saves its key ring.
+func TestNewRingLacksDeletedKey(t *testing.T) {
+	c := newCluster(t, "cluster", "kept", "deleted")
+	file := c.dump()
+	saved, err := c.fake.Ring()
+	must(t, err)
+	c.deleteKey("deleted")
+	c.fake.ring = saved
+	wantLost(t, file, c.copyRing(), "deleted")
+}
+
+func TestDeletedKeyStaysUntilItsBackupsExpire(t *testing.T) {
+	for name, manual := range map[string]bool{"scheduled": false, "manual": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, "cluster", "kept", "deleted")
+				file, rings := c.dump(), c.Schedule.Keyring
+				c.backUp()
+				if manual {
+					c.manual("")
+				}
+				time.Sleep(40 * time.Minute)
+				c.backUp()
+				c.deleteKey("deleted")
+				time.Sleep(40 * time.Minute)
+				c.backUp() // the first backup expires, but the second has the key too
+				wantLost(t, file, rings)
+				wantInherited(t, c.Manager, 0, 0)
+
+				time.Sleep(40 * time.Minute)
+				c.backUp()
+				if manual {
+					wantLost(t, file, rings)
+					prune(t, c, false, "delete key ring of cluster deleted")
+				}
+				wantLost(t, file, rings, "deleted")
+				wantTopLevelLinked(t, c.scheduledRingDir())
+			})
+		})
+	}
+}
+
+func TestRingDoesNotExpireWhileBackupDiskIsUnmounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "deleted")
+		file := c.dump()
+		c.backUp()
+		c.deleteKey("deleted")
+		must(t, os.Rename(c.Schedule.To, c.Schedule.To+".disk"))
+		time.Sleep(2 * time.Hour)
+		c.backUp()
+		wantLost(t, file, c.Schedule.Keyring)
+	})
+}
+
+func TestBackupWritesNothingIntoPurgedDirectory(t *testing.T) {
+	c := newCluster(t, "cluster", "key")
+	c.BeforeStep = func(step string) error {
+		if step == "write ring" {
+			must(t, os.RemoveAll(string(c.Dir)))
+			must(t, os.Mkdir(string(c.Dir), 0o700))
+		}
+		return nil
+	}
+	_, err := c.BackupTo(t.Context(), t.TempDir(), "")
+	must(t, err)
+	if left, _ := os.ReadDir(string(c.Dir)); len(left) > 0 {
+		t.Errorf("the purged directory has %v", left)
+	}
 }

@@ -15,15 +15,14 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// A copy of a data directory has the original's cluster ID, ledger and record, so those cannot show which of
+// A copy of a data directory has the original's cluster ID, ledger and catalog, so those cannot show which of
 // the two wrote a file. They therefore name an owner ID, and a data directory takes a new one in two cases:
 //
 //  1. Its mark has changed, so it is a copy.
 //  2. Its schedule's locations have changed. A cloned machine has the original's mark, and this is
 //     the only sign that it has of itself. Adding a location that was not set is no change.
 //
-// This keeps a drill from expiring the original's backups, and from erasing its own deletions from the
-// history that both share. The first owner's ID is empty, as in releases without owner IDs.
+// This keeps a drill from expiring the original's backups. The first owner's ID is empty, as in releases without owner IDs.
 
 // maxPredecessors bounds owner.json. The files of a forgotten predecessor stay inherited.
 const maxPredecessors = 100
@@ -61,6 +60,15 @@ type succession struct {
 	unsaved bool // differs from the file
 	renewed bool // has another ID than the file
 	copied  bool // the ID was renewed because the directory is a copy
+}
+
+// writer identifies the data directory among its copies. Unlike the owner ID, it outlasts a change of locations. It is
+// empty for the original.
+func (s succession) writer() string {
+	if i := slices.IndexFunc(s.Predecessors, func(p predecessor) bool { return !p.copied() }); i >= 0 {
+		return s.Predecessors[i].ID
+	}
+	return s.ID
 }
 
 func successionFile(dir layout.Dir) string { return filepath.Join(string(dir), "owner.json") }
@@ -118,7 +126,7 @@ func (t tenure) isCopyAt(dir layout.Dir) bool { return !t.Mark.isAt(dir) || t.ex
 // existsBeside reports whether the tenure's data directory is still at its path, and is not dir.
 func (t tenure) existsBeside(dir layout.Dir) bool {
 	original := layout.Dir(t.Path)
-	return t.Mark.isAt(original) && !sameDataDir(original, dir)
+	return t.Mark.isAt(original) && !sameFile(markDir(original), markDir(dir))
 }
 
 // renew ends the current tenure. It revokes adoptions, because a clone would have them too. Backups that

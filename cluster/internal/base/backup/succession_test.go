@@ -126,10 +126,9 @@ func TestWhichDirectoryStaysTheOwner(t *testing.T) {
 				before := storedIn(t, c.Schedule.To, c.Schedule.Keyring, manual)
 				c.Dir = layout.Dir(tc.move(t, string(c.Dir), filepath.Join(t.TempDir(), "free")))
 				c.deleteKey("deleted")
-				c.poll(new(Shredder))
+				must(t, Claim(c.Dir, c.Logf))
 				if tc.owner {
 					wantAdoptable(t, c, "")
-					wantLost(t, file, manual, "deleted")
 				} else {
 					wantAdoptable(t, c, becauseCopied)
 					c.log.want(t, "is a copy")
@@ -165,7 +164,6 @@ func TestMarkWithoutCreationTime(t *testing.T) {
 	}
 }
 
-// A backup does not record which copy wrote it, so it needs what either copy's key ring has kept.
 func TestCopiesShareRingDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original := scheduledCluster(t, "a", "b", "c", "both")
@@ -176,9 +174,8 @@ func TestCopiesShareRingDirectory(t *testing.T) {
 		}
 		twin.deleteKey("c")
 		twin.deleteKey("both")
-		original.poll(new(Shredder))
 		twins := twin.backUp()
-		wantLost(t, file, rings, "both")
+		wantLost(t, file, rings)
 
 		time.Sleep(time.Second)
 		newest, err := Catalog{original.Dir}.NewestUsable(t.Context(), clusterOf(t, original.Manager), east)
@@ -192,11 +189,10 @@ func TestAdoption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original := scheduledCluster(t, "kept", "earlier", "later")
 		file, manual := original.backUp(), original.copyRing()
-		c, s := original.copy(), new(Shredder)
+		c := original.copy()
 		must(t, Claim(c.Dir, c.Logf))
 		c.deleteKey("earlier")
 		c.backUp()
-		c.poll(s)
 		wantInherited(t, c.Manager, 1, 2)
 		_, err := Catalog{c.Dir}.Adopt(false)
 		wantError(t, err, string(original.Dir), "--force")
@@ -207,7 +203,6 @@ func TestAdoption(t *testing.T) {
 			t.Errorf("adopted %d backups, want 1", backups)
 		}
 		wantInherited(t, c.Manager, 0, 2)
-		c.poll(new(Shredder))
 		wantLost(t, file, manual)
 		wantLost(t, file, c.Schedule.Keyring)
 
@@ -217,7 +212,6 @@ func TestAdoption(t *testing.T) {
 		second.deleteKey("later")
 		time.Sleep(2 * time.Hour)
 		second.backUp()
-		second.poll(new(Shredder))
 		wantUnchanged(t, before)
 		c.backUp()
 		if exists(file) {
@@ -255,14 +249,12 @@ func TestChangeOfLocations(t *testing.T) {
 					time.Sleep(time.Second)
 					c.backUp()
 				}
-				c.poll(new(Shredder))
 				wantUnchanged(t, before)
 
-				// Neither naming a directory nor returning to the locations takes a key ring back.
+				// Neither naming a directory nor returning to the locations loses a key.
 				must(t, c.CopyRing(t.Context(), manual))
 				c.schedule(former.To, former.Keyring)
 				c.deleteKey("second")
-				c.poll(new(Shredder))
 				wantUnchanged(t, before)
 				time.Sleep(2 * time.Hour)
 				c.backUp()
@@ -272,19 +264,6 @@ func TestChangeOfLocations(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestShredderWithNothingToShredWritesNothing(t *testing.T) {
-	c := scheduledCluster(t, "kept", "deleted")
-	c.deleteKey("deleted")
-	c.backUp()
-	c.copyRing()
-	c.create("new")
-	c.BeforeStep = func(step string) error {
-		t.Errorf("the Shredder ran the step %q", step)
-		return nil
-	}
-	c.poll(new(Shredder))
 }
 
 // After a copy, both data directories give the next leaf to a key of their own.
@@ -299,9 +278,9 @@ func TestPruneInCopySparesOriginalsLaterKeys(t *testing.T) {
 		c.create("ours")
 		c.deleteKey("ours")
 		c.deleteKey("shared")
-		plan := wantPlan(t, c, false, "shred key ring of cluster shared")
-		must(t, plan.Apply(t.Context()))
-		wantLost(t, file, original.Schedule.Keyring, "shared")
+		c.backUp()
+		prune(t, c, false)
+		wantLost(t, file, original.Schedule.Keyring)
 	})
 }
 

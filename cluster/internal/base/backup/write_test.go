@@ -3,15 +3,12 @@ package backup
 import (
 	"errors"
 	"io/fs"
-	"iter"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/meridian-kms/meridian/region/keystore"
 )
 
 func TestBadDestinationIsAUsageError(t *testing.T) {
@@ -96,33 +93,4 @@ func TestScheduleWithoutRingDirectory(t *testing.T) {
 			t.Errorf("expired backup kept: %t; the working directory has %v (%v)", exists(old.File), stray, err)
 		}
 	})
-}
-
-func TestContains(t *testing.T) {
-	state := &inventory{info: Info{Seq: 5}, chains: [][8]byte{{4}, {5}}, archived: keystore.Archived{Seq: 3}}
-	past := func(_ keystore.Archived, from uint64) iter.Seq2[keystore.Stored, error] {
-		return func(yield func(keystore.Stored, error) bool) {
-			if from == 1 {
-				yield(keystore.Stored{}, fs.ErrNotExist)
-				return
-			}
-			yield(keystore.Stored{Seq: from, Chain: [32]byte{byte(from)}}, nil)
-		}
-	}
-	for p, want := range map[position]bool{
-		{4, "0400000000000000"}: true,
-		{5, "0500000000000000"}: true,
-		{4, "0500000000000000"}: false,
-		{4, ""}:                 true, // from a release that recorded none
-		{6, ""}:                 false,
-		{0, "0100000000000000"}: true,
-		{3, "0300000000000000"}: true,
-		{3, "0400000000000000"}: false,
-		{1, "0000000000000000"}: false, // the archive has lost it
-		{6, "0600000000000000"}: false,
-	} {
-		if got, err := state.contains(p, past); got != want || (err != nil) != (p.Seq == 1) {
-			t.Errorf("contains(%v) = %t, %v; want %t", p, got, err, want)
-		}
-	}
 }

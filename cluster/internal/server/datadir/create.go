@@ -34,7 +34,7 @@ var ErrExists = errors.New("the directory already holds a cluster")
 // Create first rolls back any earlier call that was killed. beforeStep, if not nil, is called before
 // each rename into d, so that tests can simulate a crash.
 func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name string) error) (err error) {
-	if err := os.MkdirAll(filepath.Dir(string(d)), 0o755); err != nil {
+	if err := fsync.MkdirAll(filepath.Dir(string(d)), 0o755); err != nil {
 		return err
 	}
 	err = os.Mkdir(string(d), 0o700)

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
 	"github.com/meridian-kms/meridian/internal/fsync"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/audit"
@@ -78,7 +77,7 @@ func AsidePath(prefix string, at time.Time) (string, error) {
 
 // Suffixes for node directories that were moved aside. A timestamp follows the suffix.
 const (
-	LostSuffix    = backup.LostSuffix
+	LostSuffix    = ".lost-"
 	RemovedSuffix = ".removed-"
 )
 
@@ -96,7 +95,10 @@ func MoveAside(dir, suffix string, at time.Time) (lost string, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	return lost, err
+	if err != nil {
+		return "", err
+	}
+	return lost, fsync.Dir(filepath.Dir(dir))
 }
 
 // ArchiveAuditLog moves a node's audit log, if any, to the Region's audit directory, so that the
@@ -107,7 +109,7 @@ func ArchiveAuditLog(nodeDir string, at time.Time) error {
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := os.MkdirAll(archive, 0o700); err != nil {
+	if err := fsync.MkdirAll(archive, 0o700); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
 	if err := labelAuditLog(layout.NodeDir(nodeDir)); err != nil {
@@ -120,7 +122,7 @@ func ArchiveAuditLog(nodeDir string, at time.Time) error {
 	if err := os.Rename(from, to); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
-	return nil
+	return fsync.Dir(archive)
 }
 
 // labelAuditLog records which node wrote an audit log, if that is known. See [audit.OwnerFile].

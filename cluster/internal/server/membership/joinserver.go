@@ -324,13 +324,13 @@ func remoteNodeAt(r *layout.Region, host string) (layout.Node, bool) {
 func (m *Manager) assignNode(ctx context.Context, region *layout.Region, req JoinRequest) (layout.Node, error) {
 	n, found := remoteNodeAt(region, req.Host)
 	if !found {
-		place := region.Name
+		place, readReplica := region.Name, false
 		for _, slot := range region.Awaits {
 			if slot.Host == req.Host {
-				place = slot.Name
+				place, readReplica = slot.Name, slot.ReadReplica
 			}
 		}
-		return m.provisionNew(ctx, place, false, req.Host)
+		return m.provisionNew(ctx, place, readReplica, req.Host)
 	}
 	if m.canDeliver(n, req.Attempt) {
 		return n, nil

@@ -254,7 +254,8 @@ func TestVerifyAdvisesStoppingANodeThatRuns(t *testing.T) {
 		kmstest.OK(t, os.RemoveAll(state))
 		kmstest.OK(t, os.CopyFS(state, os.DirFS(saved)))
 		applyOffline(t, c, eventlog.Entry{Index: skipped.Index, Term: skipped.Term})
-		_ = c.Start(t.Context(), damagedNode) // it runs, but stays one record behind, and so never gets ready
+		kmstest.OK(t, os.RemoveAll(c.Dir.Watermarks())) // or it would not start
+		_ = c.Start(t.Context(), damagedNode)           // it runs, but stays one record behind, and so never gets ready
 
 		found, err := c.Client().Verify(t.Context())
 		kmstest.OK(t, err)

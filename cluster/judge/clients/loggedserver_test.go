@@ -105,6 +105,7 @@ func (s server) forget(region string, writes func()) {
 	s.onNodes("stop", region)
 	kmstest.OK(s.t, os.RemoveAll(disk))
 	kmstest.OK(s.t, os.Rename(saved, disk))
+	kmstest.OK(s.t, os.RemoveAll(s.Dir.Watermarks())) // or the node would not start
 	s.onNodes("start", region)
 }
 

@@ -124,8 +124,8 @@ func (n *Node) mayElect(peer string, last eventlog.Position) bool {
 // watermarkPollInterval is how often checkHistory tests whether the node has reached its leader's watermark.
 const watermarkPollInterval = time.Millisecond
 
-// checkHistory stops the node if its leader's watermark contradicts its event log. Raft compares only indexes and terms,
-// and two runs of one copy use the same ones for different entries.
+// checkHistory stops the node if its leader's watermark contradicts its event log. Raft compares only indexes and
+// terms, and two runs of one copy use the same ones for different entries.
 func (n *Node) checkHistory(ctx context.Context) error {
 	nodes := n.reloader.currentRegion().Nodes
 	id := n.log.Leadership().ID

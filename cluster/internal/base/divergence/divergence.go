@@ -37,8 +37,8 @@ type fingerprint struct {
 	chain, state uint64
 }
 
-// Add appends a record, given its Raft index and term, and the hashes of the log and of the state after it. A gap in the
-// sequence numbers discards the earlier records.
+// Add appends a record, given its Raft index and term, and the hashes of the log and of the state after it. A gap in
+// the sequence numbers discards the earlier records.
 func (l *Log) Add(seq, index, term uint64, chain, state [32]byte) {
 	if seq != l.first+uint64(len(l.records)) {
 		*l = Log{first: seq}

@@ -60,8 +60,12 @@ final class Credentials {
     /** The SDK for Java 1 prefers the environment, which a JVM cannot change, to system properties. */
     private static void checkSdk1() {
         boolean hasKey = Stream.of("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY")
-                .anyMatch(name -> KEY_OF_AWS.matcher(System.getenv().getOrDefault(name, "")).matches());
-        if (hasKey && !SystemProperties.classFile("com/amazonaws/auth/AWSCredentials").isEmpty()) {
+                .anyMatch(name -> KEY_OF_AWS
+                        .matcher(System.getenv().getOrDefault(name, ""))
+                        .matches());
+        if (hasKey
+                && !SystemProperties.classFile("com/amazonaws/auth/AWSCredentials")
+                        .isEmpty()) {
             throw new IllegalStateException("the class path has the SDK for Java 1, whose clients would call AWS with"
                     + " the access key in the environment: run the tests without AWS_ACCESS_KEY_ID and AWS_ACCESS_KEY,"
                     + " or allow it with " + KEEP + "=1");

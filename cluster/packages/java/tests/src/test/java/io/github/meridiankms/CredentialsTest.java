@@ -38,7 +38,9 @@ class CredentialsTest {
         standIn.createContext("/", exchange -> {
             String signature = exchange.getRequestHeaders().getFirst("Authorization");
             String[] scope = signature.split("Credential=")[1].split("/");
-            byte[] body = "{\"NextMarker\": \"%s in %s\"}".formatted(scope[0], scope[2]).getBytes(UTF_8);
+            byte[] body = "{\"NextMarker\": \"%s in %s\"}"
+                    .formatted(scope[0], scope[2])
+                    .getBytes(UTF_8);
             exchange.sendResponseHeaders(200, body.length);
             exchange.getResponseBody().write(body);
             exchange.close();
@@ -55,7 +57,8 @@ class CredentialsTest {
     private String signer() {
         var builder = KmsClient.builder()
                 .credentialsProvider(DefaultCredentialsProvider.builder().build())
-                .endpointOverride(URI.create("http://127.0.0.1:" + standIn.getAddress().getPort()));
+                .endpointOverride(
+                        URI.create("http://127.0.0.1:" + standIn.getAddress().getPort()));
         try (KmsClient kms = builder.build()) {
             return kms.listKeys().nextMarker();
         }

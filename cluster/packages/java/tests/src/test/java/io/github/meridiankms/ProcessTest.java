@@ -131,7 +131,9 @@ class ProcessTest {
         List<String> requests = new CopyOnWriteArrayList<>();
         HttpServer search = HttpServer.create(new InetSocketAddress(InetAddress.getByName("127.0.0.1"), 0), 0);
         search.createContext("/", exchange -> {
-            requests.add(Json.parse(new String(exchange.getRequestBody().readAllBytes())).get("test").text());
+            requests.add(Json.parse(new String(exchange.getRequestBody().readAllBytes()))
+                    .get("test")
+                    .text());
             exchange.sendResponseHeaders(200, 0);
             exchange.getResponseBody().write("{\"attach\":false}".getBytes());
             exchange.close();

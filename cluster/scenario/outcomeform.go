@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
-// checkOutcome returns an error if a pattern cannot match any outcome of the current race, whatever its responses and states.
-// "expect no outcome" would then check nothing, as when a comma or a role is missing.
+// checkOutcome returns an error if a pattern cannot match any outcome of the current race, whatever its responses and
+// states. "expect no outcome" would then check nothing, as when a comma or a role is missing.
 func (r *runner) checkOutcome(pattern string) error {
 	rests := []string{pattern}
 	for _, choices := range outcomeParts(r.race, pattern) {

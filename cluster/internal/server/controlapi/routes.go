@@ -27,8 +27,9 @@ type route struct {
 // routes returns the control API's routes. Each has a method, a path, an OpenAPI operation ID and
 // summary, a handler, and the query parameters that it accepts.
 //
-// exclusively runs a handler while nothing else changes the cluster; see [lifecycle.Mode] for the others. A route marked
-// created responds with 201, inGateway needs a running gateway, and afterSeeding waits until the initial keys exist.
+// exclusively runs a handler while nothing else changes the cluster; see [lifecycle.Mode] for the others.
+// A route marked created responds with 201, inGateway needs a running gateway, and afterSeeding waits until the
+// initial keys exist.
 func (s *Server) routes() []route {
 	return append([]route{
 		newRoute("GET", "/openapi.json", "getOpenAPI", "Get this document", getOpenAPI),

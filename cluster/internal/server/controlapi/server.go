@@ -127,7 +127,7 @@ func exclusively[In, Out any](s *Server, handle func(request, In) (Out, error)) 
 	return owned(s, lifecycle.Exclusive, handle)
 }
 
-// repairing wraps a handler that ends a fault. It may be the step that a waiting operation needs, so it runs beside one.
+// repairing wraps a handler that ends a fault. A waiting operation may need that, so it runs beside one.
 func repairing[In, Out any](s *Server, handle func(request, In) (Out, error)) func(request, In) (Out, error) {
 	return owned(s, lifecycle.Repair, handle)
 }

@@ -117,8 +117,8 @@ func (b *Broker) seededFor(req Request) bool {
 // missingFlags names the flags with which the server would suit a test, or returns "" if it does.
 func (b *Broker) missingFlags(ctx context.Context, req Request) string {
 	served := b.regions(ctx, req.Regions)
-	lacksRegion := slices.ContainsFunc(req.Regions, func(region string) bool { return !slices.Contains(served, region) })
-	wrongRegions := lacksRegion || (req.SeedFile != "" && !b.seededFor(req))
+	missing := func(region string) bool { return !slices.Contains(served, region) }
+	wrongRegions := slices.ContainsFunc(req.Regions, missing) || (req.SeedFile != "" && !b.seededFor(req))
 	if !wrongRegions && provides(b.offer.SeedFile, req.SeedFile) && provides(b.offer.IdentityFile, req.IdentityFile) {
 		return ""
 	}

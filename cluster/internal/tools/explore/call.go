@@ -16,7 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
-// A Call is one attempt of a KMS request or, during an outage, of an STS request. It holds no plaintext or key material.
+// A Call is one attempt of a request to KMS or, during an outage, to STS. It holds no plaintext or key material.
 type Call struct {
 	Operation string       `json:"operation"`
 	Region    string       `json:"region"`

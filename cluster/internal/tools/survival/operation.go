@@ -27,7 +27,7 @@ type reaction struct {
 	retried                   int      // the failures that were retried in the same Region
 	givenUp                   int      // the failures that neither a retry nor a failover has followed
 	lastGivenUp               *request // of those
-	paused                    bool     // a new call has begun long after the previous failure, unlike in a loop that waits
+	paused                    bool     // a new call began long after a failure, unlike in a loop that waits
 }
 
 // reactions analyzes the operation, and returns the reaction to each fault that has affected it.

@@ -240,12 +240,12 @@ func (r *Report) failoverFailure(o *Options) failure {
 			if op.firstFailure == nil || op.failover.succeeded() {
 				continue
 			}
-			hadTime := i.fault.undoing-op.firstFailure.start >= o.hangLimit()/2
+			available := i.fault.undoing - op.firstFailure.start
 			persisted := op.lastFailure != op.firstFailure || op.lastFailure.end >= i.fault.undoing-margin
-			if hadTime && persisted {
+			if available >= o.hangLimit()/2 && persisted {
 				i.focus(name)
-				text := fmt.Sprintf("%s waited for the outage of %s to end, and no other Region served it within %.0f s",
-					name, impaired(i.fault.Fault), (i.fault.undoing - op.firstFailure.start).Seconds())
+				const format = "%s waited for the outage of %s to end, and no other Region served it within %.0f s"
+				text := fmt.Sprintf(format, name, impaired(i.fault.Fault), available.Seconds())
 				return failure{text: text, reason: waitedOut, deciding: i}
 			}
 		}

@@ -55,7 +55,7 @@ func TestBadListFailsBeforeTheRun(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: 1}})
 		for ends, want := range map[string]string{
 			"us-east-1 eu-west-1/1,eu-west-1/2": "no node eu-west-1/2",
-			"us-east-1 us-east-1/1,us-east-1/1": "no rest",
+			"us-east-1 us-east-1/1,us-east-1/1": "covers no link",
 			"us-east-1/1 us-east-1,eu-west-1":   "in the test of a program",
 		} {
 			schedule, err := chaos.ParseSchedule("1s partition " + ends + " --for 1s")

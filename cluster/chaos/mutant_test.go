@@ -77,8 +77,8 @@ var productMutants = []struct {
 	// Scheduling decides which of the reset, the start and the server fails first, and with what error.
 	// A node that still runs when the reset removes its files can also panic.
 	"a reset races with a start", 6, "", [][3]string{
-		{"../internal/server/controlapi/routes.go", "exclusively(s, s.startRegion)", "s.startRegion"},
-		{"../internal/server/controlapi/routes.go", "exclusively(s, s.heal)", "s.heal"},
+		{"../internal/server/controlapi/routes.go", "repairing(s, s.startRegion)", "s.startRegion"},
+		{"../internal/server/controlapi/routes.go", "repairing(s, s.heal)", "s.heal"},
 		{
 			"../inprocess/inprocess.go", "c.owner.Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
 			"lifecycle.New().Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",

@@ -128,6 +128,7 @@ var inputs = map[string]input{
 	"getRule.id":                  {values: values("$rule")},
 	"listCalls.operation":         {chance: 0.3, values: values("Decrypt")},
 	"removeFault.id":              {values: values("$fault")},
+	"getRemovedRule.id":           {values: values("$rule")},
 	"removeRule.id":               {values: values("$rule")},
 	"setLag.profile":              {chance: 0.3, values: values("aws-like", "adversarial", "instant")},
 	"setLag.latency":              {chance: 1, when: "profile=", values: values("300ms", "2s", "1h")},

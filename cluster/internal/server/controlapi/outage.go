@@ -35,13 +35,14 @@ func (o *outage) lasts() bool {
 func (s *Server) resumeOutage(rule rules.Rule) (lasts func() bool) {
 	o := &outage{dir: s.dir, ruleID: rule.ID}
 	o.begun.Store(true)
-	o.ended.Store(true) // unless the Region still exists
+	exists := false
 	if file, err := layout.ReadCluster(s.dir); err == nil {
 		if region, ok := file.Region(rule.Region); ok {
 			o.nodes = region.LocalNodes()
-			o.ended.Store(false)
+			exists = true
 		}
 	}
+	o.ended.Store(!exists)
 	s.outages.swap(rule.Region, o)
 	return o.lasts
 }

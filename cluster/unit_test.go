@@ -71,7 +71,7 @@ func TestUnusablePort(t *testing.T) {
 	}
 }
 
-// TestAttackFileModes checks that other users can read no file of a new cluster except
+// TestAttackFileModes checks that other users can read no file of a new cluster except .gitignore and
 // cluster.json, which holds only addresses and public keys, even in a world-readable directory.
 func TestAttackFileModes(t *testing.T) {
 	dir := t.TempDir()
@@ -91,10 +91,11 @@ func TestAttackFileModes(t *testing.T) {
 		if err != nil {
 			return err
 		}
+		public := e.Name() == "cluster.json" || e.Name() == ".gitignore"
 		switch others := info.Mode().Perm() & 0o077; {
 		case e.IsDir() && others&0o011 == 0:
 			return fs.SkipDir // inaccessible to other users
-		case !e.IsDir() && others != 0 && e.Name() != "cluster.json" && info.Size() > 0:
+		case !e.IsDir() && others != 0 && !public && info.Size() > 0:
 			t.Errorf("others can read %s", path)
 		}
 		found++

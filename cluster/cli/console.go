@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/http"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/console"
+	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 )
 
 // consolePath is where the gateway serves the console.
@@ -44,6 +46,12 @@ func (a *app) consoleURL(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if t.remote != nil {
+		anonymous := *t.remote
+		anonymous.AccessCode = ""
+		err := anonymous.Do(ctx, http.MethodGet, "/summary", nil, nil)
+		if e, ok := errors.AsType[*controlapi.Error](err); ok && e.Status == http.StatusUnauthorized {
+			a.note("the console asks for an access code: run `meridian console` on the server's machine to print it")
+		}
 		return t.remote.URL + consolePath, nil
 	}
 	c, err := a.client()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // ParsePoint parses a point in a Region's history: an event log sequence number, an RFC 3339 time,
@@ -52,7 +53,16 @@ func (c *Client) RegionTime() time.Time {
 
 // RegionClock returns the clock that converts the times in the cluster's history of faults to Region time.
 func (c *Client) RegionClock(h faultlog.History) faultlog.RegionClock {
-	return h.RegionClock(time.Duration(c.File.ClockOffsetSeconds)*time.Second, c.File.Fixed.Clock)
+	return h.RegionClock(c.ClockOffset(), c.File.Fixed.Clock)
+}
+
+// ClockOffset returns by how much the clock has been advanced, also since c was opened.
+func (c *Client) ClockOffset() time.Duration {
+	file, err := layout.ReadCluster(c.Dir)
+	if err != nil { // the cluster was purged
+		file = c.File
+	}
+	return time.Duration(file.ClockOffsetSeconds) * time.Second
 }
 
 // KeyStates fetches a key's current or past state from the given Regions (all, if empty). Regions

@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
@@ -34,7 +35,12 @@ func playFaults(t *testing.T) (*console, *client.Client, *startRecorder) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.page.Play(s); err != nil {
+	lc, err := c.open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	backend := func() (world.World, error) { return lc.(*liveCluster).World, nil } // Stage needs running nodes
+	if err := c.page.Lessons.Play(c.ctx, s, backend); err != nil {
 		t.Fatal(err)
 	}
 	c.page.Lessons.Next(1)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,13 +14,17 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
 	"github.com/meridian-kms/meridian/cluster/internal/base/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/server/lifecycle"
+	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // tryTimeout limits a KMS request that the user sends from the console.
@@ -135,7 +140,7 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := lc.Stage(nil); err != nil {
+	if err := lc.NeedDevelopmentKeys("A scenario"); err != nil {
 		for i := range offers {
 			offers[i].Unable = err.Error()
 			offers[i].Command = ""
@@ -144,21 +149,61 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 	return offers, nil
 }
 
-func (lc *liveCluster) Stage(regions []string) (world.World, error) {
-	if len(regions) > 0 {
-		// The Raft lessons must get a request to a leader before it steps down.
-		if err := endSlowMotion(lc.console.ctx, lc.cluster); err != nil {
-			return nil, fmt.Errorf("switch slow motion off: %w", err)
-		}
-		lc.console.logs.beginLesson(lc.console.ctx, lc.Client)
+func (lc *liveCluster) Stage(s *scenario.Scenario) (world.World, error) {
+	ctx := lc.console.ctx
+	if err := lc.NeedDevelopmentKeys("A scenario"); err != nil {
+		return nil, err
 	}
-	return lessonBackend{lc.World, lc}, lc.NeedDevelopmentKeys("A scenario")
+	if err := lc.checkStartOf(ctx, s); err != nil {
+		return nil, err
+	}
+	// The Raft lessons must get a request to a leader before it steps down.
+	if err := endSlowMotion(ctx, lc.cluster, nil); err != nil {
+		return nil, fmt.Errorf("switch slow motion off: %w", err)
+	}
+	lc.console.logs.beginLesson(ctx, lc.Client)
+	return lessonBackend{lc.World, lc}, nil
+}
+
+// checkStartOf returns an error if a node or a link is down that the scenario would wait for. Every scenario needs a
+// majority in each of its Regions. One about the nodes of a Region needs all of them, and their links.
+func (lc *liveCluster) checkStartOf(ctx context.Context, s *scenario.Scenario) error {
+	needsAll := s.Nodes > 1
+	for _, region := range lc.File.Regions {
+		if !slices.Contains(s.Regions, region.Name) {
+			continue
+		}
+		nodes := raftGroupOf(ctx, lc.Client, region).Nodes
+		voters := slices.DeleteFunc(nodes, func(n raftNode) bool { return n.ReadReplica })
+		down := slices.DeleteFunc(slices.Clone(voters), func(n raftNode) bool {
+			return n.State != view.Stopped && n.State != view.Paused
+		})
+		if len(down) > 0 && (needsAll || 2*len(down) >= len(voters)) {
+			const text = "%s is %s, and the scenario needs it. Run `meridian start %s` first"
+			return fmt.Errorf(text, down[0].Name, down[0].State, region.Name)
+		}
+	}
+
+	faults, err := lc.Client.Faults()
+	for _, f := range faults {
+		isUsed := func(end string) bool { return slices.Contains(s.Regions, layout.RegionOf(end)) }
+		if needsAll && f.Kind == fault.Partition && isUsed(f.A) && isUsed(f.B) {
+			const text = "%s and %s are partitioned, and the scenario needs the link. Run `meridian heal %s %s` first"
+			return fmt.Errorf(text, f.A, f.B, f.A, f.B)
+		}
+	}
+	return err
 }
 
 // lessonBackend runs the console's lessons. Its errors address a reader, who cannot pass flags to a scenario.
 type lessonBackend struct {
 	*live.World
 	cluster *liveCluster
+}
+
+// RegionTime lets the lesson note when it showed each page. It includes the lesson's own advances of the clock.
+func (b lessonBackend) RegionTime() int64 {
+	return b.cluster.RegionClock(faultlog.History{}).At(time.Now()).UnixMilli()
 }
 
 // Act reads the Raft logs before it stops a node, because the page may not have polled since the previous step.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
@@ -13,7 +14,7 @@ func TestFencingLessonAsksForServe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	backend, err := lc.Stage(nil)
+	backend, err := lc.Stage(&scenario.Scenario{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,6 +30,7 @@ type console struct {
 	recent  historyTail
 	keys    keyCache
 	logs    logWatcher
+	callers callerCache
 	faults  *faultlog.Log
 
 	startLag string // see storedLag; as of the gateway's start
@@ -49,6 +50,7 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 	for _, route := range []string{
 		"GET key", "GET moment", "GET calls", "GET lessons",
 		"POST act", "POST try", "POST why", "POST play", "POST next", "POST help", "POST leave", "POST scenario",
+		"POST observe", "POST script",
 	} {
 		method, name, _ := strings.Cut(route, " ")
 		mux.HandleFunc(method+" "+Path+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {

@@ -43,10 +43,10 @@ func (lc *liveCluster) Fault(ctx context.Context, f world.Fault) error {
 }
 
 func (lc *liveCluster) Heal(ctx context.Context, a, b string) error {
-	var request controlapi.Heal
-	if a != "" || b != "" {
-		request.Between = []string{a, b}
+	if a == "" && b == "" { // all links; the control API would also remove the rules and start Regions
+		return lc.cluster.Heal(ctx, a, b)
 	}
+	request := controlapi.Heal{Between: []string{a, b}}
 	return lc.console.control(ctx, lc.note, http.MethodPost, "/heal", request, nil)
 }
 

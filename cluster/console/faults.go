@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -56,12 +57,38 @@ func (lc *liveCluster) RecordFaults(ctx context.Context, history *page.History, 
 	if err != nil {
 		return s // the page dates the faults when it sees them
 	}
-	// The lag profile that the cluster started with is a setting, which the page shows apart from the faults.
-	entries := slices.DeleteFunc(faults.SinceReset(), func(e faultlog.Entry) bool {
-		return e.Kind == faultlog.Lag && e.Text == lc.console.startLag
-	})
+	entries := lc.withoutStartLag(faults)
 	lc.console.recent.addFaults(history, entries, lc.Regions(), lc.RegionClock(faults))
 	return withoutFaults(s, entries)
+}
+
+// withoutStartLag returns the entries since the last reset. The lag profile that the cluster started with is a
+// setting, which the page shows apart from the faults.
+func (lc *liveCluster) withoutStartLag(h faultlog.History) []faultlog.Entry {
+	return slices.DeleteFunc(h.SinceReset(), func(e faultlog.Entry) bool {
+		return e.Kind == faultlog.Lag && e.Text == lc.console.startLag
+	})
+}
+
+// PastFaults implements [page.FaultRecorder].
+func (lc *liveCluster) PastFaults(ctx context.Context) (faults []page.PastFault, known bool) {
+	history, err := lc.cluster.FaultHistory(ctx)
+	clock := lc.RegionClock(history)
+	if err != nil || clock.IsFixed() {
+		return nil, false
+	}
+	entries := lc.withoutStartLag(history)
+	for i, e := range entries {
+		if e.IsAction() || faultlog.PartOfRegionFault(entries, i) {
+			continue
+		}
+		f := page.PastFault{Fault: e.Fault, Begin: clock.At(e.Begin).UnixMilli(), End: math.MaxInt64}
+		if !e.Active() {
+			f.End = clock.At(e.End).UnixMilli()
+		}
+		faults = append(faults, f)
+	}
+	return faults, true
 }
 
 // addFaults copies the fault log's entries to history, the console's list of recent events. A fault gets one

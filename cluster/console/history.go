@@ -91,7 +91,7 @@ func (r *historyTail) restart(ctx context.Context, c *client.Client) {
 	go func() {
 		defer cancel() // ends the audit stream too
 		var allRegions []string
-		_ = c.Events(ctx, allRegions, control.EventQuery{Follow: true}, func(e *timeline.Entry) error {
+		_ = c.Events(ctx, allRegions, control.EventQuery{Follow: true, Raft: true}, func(e *timeline.Entry) error {
 			history.Event(e)
 			return ctx.Err()
 		}) // runs until ctx is canceled

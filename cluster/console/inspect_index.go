@@ -49,7 +49,7 @@ type message struct {
 	Handoff string `json:"handoff,omitempty"`
 	// Paused means that the message is pending because replication is paused.
 	Paused bool `json:"paused,omitempty"`
-	// Partitioned means that a partition blocked the message for some time. It is set only for the effects of a cause.
+	// Partitioned means that a partition blocked the message for some time. It is set only in a sequence.
 	Partitioned bool `json:"partitioned,omitempty"`
 
 	// Sender is the node that sent the message, or is to send it. It is set only in raftLogs, and if it is known.
@@ -81,12 +81,16 @@ type indexedEvent struct {
 
 // indexedCommand is the heading of one command of a log record.
 type indexedCommand struct {
-	I       int           `json:"i"` // position of its first event in the record
-	Heading string        `json:"heading"`
-	Key     string        `json:"key,omitempty"` // empty if it changed several keys
-	Brief   bool          `json:"brief"`         // `events --brief` shows it
-	title   string        // the heading without its details
-	main    *indexedEvent // the event whose cause is the command's
+	I       int    `json:"i"` // position of its first event in the record
+	Heading string `json:"heading"`
+	Key     string `json:"key,omitempty"` // empty if it changed several keys
+	Brief   bool   `json:"brief"`         // `events --brief` shows it
+	// OwnChoice is a line that says so if the step is not known of AWS.
+	OwnChoice string `json:"ownChoice,omitempty"`
+
+	newState string        // see headings.Command.NewState
+	title    string        // the heading without its details
+	main     *indexedEvent // the event whose cause is the command's
 }
 
 // messageStream identifies the messages of one kind about one key on one link. A newer message of a
@@ -140,6 +144,9 @@ func newEventIndex() *eventIndex {
 // key's shared state) sends it to the key's other Regions, and a replica reports each new status to the
 // primary.
 func (x *eventIndex) add(entry timeline.Entry) {
+	if entry.Hidden {
+		return
+	}
 	data := logevent.Decode(&entry.Event)
 	e := &indexedEvent{Entry: entry}
 	e.Data = nil
@@ -200,11 +207,13 @@ func (x *eventIndex) add(entry timeline.Entry) {
 // setCommand gives c's heading to its events, which are the newest of their Region.
 func (x *eventIndex) setCommand(c *headings.Command) {
 	command := &indexedCommand{
-		I:       c.Events[0].I,
-		Heading: c.Heading.FullText(),
-		Key:     c.Heading.Key,
-		Brief:   c.Observable && !c.Continues,
-		title:   c.Title,
+		I:         c.Events[0].I,
+		Heading:   c.Heading.FullText(),
+		Key:       c.Heading.Key,
+		Brief:     c.Observable && !c.Continues,
+		OwnChoice: c.Heading.OwnChoice,
+		newState:  c.NewState,
+		title:     c.Title,
 	}
 	for _, e := range slices.Backward(x.events) {
 		if e.Region != c.Heading.Region {

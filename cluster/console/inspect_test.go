@@ -31,6 +31,7 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 		{"GET", "logs"},
 		{"GET", "events"},
 		{"GET", "record"},
+		{"GET", "sequence"},
 		{"GET", "messages"},
 		{"GET", "keys"},
 		{"GET", "key"},
@@ -60,7 +61,7 @@ func TestInspectorRejectsInvalidQueries(t *testing.T) {
 	h, _ := newConsole(t)
 	for _, route := range []string{
 		"events?page=0", "events?page=99999999999", "events?region=mars-1", "events?key=alias/orders", "messages?key=alias/orders",
-		"record?region=us-east-1", "record?seq=1", "key?key=x",
+		"record?region=us-east-1", "record?seq=1", "key?key=x", "events?cause=us-east-1/x",
 	} {
 		if w := serve(h, request("GET", host, inspectPath+"/api/"+route, "", Header, "1")); w.Code != http.StatusBadRequest {
 			t.Errorf("%s: response = %d %s, want 400", route, w.Code, w.Body)

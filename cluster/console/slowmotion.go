@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -19,7 +20,7 @@ const (
 	slowMotionOwner = "slow-motion"
 )
 
-// switchSlowMotion starts slow motion for a POST, and ends it for a DELETE.
+// switchSlowMotion starts slow motion for a POST, and ends it for a DELETE, in the Regions "region".
 func (c *console) switchSlowMotion(r inspectRequest) (any, error) {
 	c.inUse.RLock()
 	defer c.inUse.RUnlock()
@@ -32,7 +33,7 @@ func (c *console) switchSlowMotion(r inspectRequest) (any, error) {
 	}
 
 	if r.Method == http.MethodDelete {
-		return nil, endSlowMotion(r.Context(), cl)
+		return nil, endSlowMotion(r.Context(), cl, r.query["region"])
 	}
 	err = startSlowMotion(r.Context(), cl, r.query["region"])
 	return map[string]int64{"delayMillis": slowMotionDelay.Milliseconds()}, err
@@ -46,10 +47,11 @@ func startSlowMotion(ctx context.Context, c *cluster.Cluster, regions []string) 
 	return err
 }
 
-func endSlowMotion(ctx context.Context, c *cluster.Cluster) error {
+// endSlowMotion ends slow motion in the given Regions, or in all if there are none.
+func endSlowMotion(ctx context.Context, c *cluster.Cluster, regions []string) error {
 	active, err := c.Client().Faults()
 	for _, rule := range active {
-		if rule.Owner == slowMotionOwner {
+		if rule.Owner == slowMotionOwner && (len(regions) == 0 || slices.Contains(regions, rule.A)) {
 			err = errors.Join(err, c.RemoveFault(ctx, rule.ID()))
 		}
 	}

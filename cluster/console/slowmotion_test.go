@@ -1,19 +1,35 @@
 package console
 
 import (
-	"io"
+	"context"
 	"net/http"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func TestSlowMotionLeavesOtherDelays(t *testing.T) {
-	_, c := newConsole(t)
-	h := New(t.Context(), c.Dir, process.Program{})
-	defer h.(io.Closer).Close()
+	var h http.Handler
+	var dir layout.Dir
+	keepHandler := func(ctx context.Context, d layout.Dir, program process.Program) http.Handler {
+		dir = d
+		h = New(ctx, d, program)
+		return h
+	}
+	w, err := live.InProcess(t.Context(), live.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 3, Console: keepHandler})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = w.Close() })
+	c, err := client.Open(string(dir), t.Logf)
+	if err != nil {
+		t.Fatal(err)
+	}
 
 	const own = 30 * time.Millisecond
 	const slowMotion = "inspect/api/slow-motion?region=us-east-1"

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -99,7 +100,7 @@ func (c consoleCluster) Records(_ context.Context, _ bool, visit func(*audit.Rec
 func (c consoleCluster) Offers() ([]lesson.Offer, error) { return c.offers, nil }
 
 // Stage resets the simulation and returns it as the backend for a new scenario run.
-func (c consoleCluster) Stage(regions []string) (world.World, error) {
-	err := c.reset(regions)
+func (c consoleCluster) Stage(s *scenario.Scenario) (world.World, error) {
+	err := c.reset(s.Regions)
 	return &pacedBackend{World: c.world, playground: c.Playground}, err
 }

@@ -25,7 +25,7 @@ func TestInspectorFollowsReplicateKey(t *testing.T) {
 
 	p.visit("key?key="+key, "alias/orders")
 	p.fill(`#operation [name=operation]`, "ScheduleKeyDeletion")
-	p.submit(`#operation button`)
+	p.submit(`#operation button.strong`)
 	p.waitText("#response", `"KeyState": "PendingReplicaDeletion"`)
 }
 
@@ -137,7 +137,7 @@ func (p inspector) followReplicateKey(key string) {
 	p.check("keys", key)
 	p.follow("#view", key, "Key mrk-")
 	p.fill(`#operation [name=operation]`, "ReplicateKey")
-	p.submit(`#operation button`)
+	p.submit(`#operation button.strong`)
 	p.waitText("#response", `"KeyState": "Creating"`)
 	p.follow("nav", "Requests", "Requests")
 	p.follow("#view", "ReplicateKey", "Request ")
@@ -148,7 +148,7 @@ func (p inspector) followReplicateKey(key string) {
 	p.check("3-message", "mr.v1."+west+".rec."+east, "delivered")
 	p.follow("#view tbody", west+" entry", "of "+west)
 	p.waitText("#view", "ReplicaCreated 1.1")
-	p.follow("#view", "Stored state after this record", "as of record")
+	p.follow("#view", "Stored state after this record", "as of entry")
 	p.waitRegion(west, "Creating")
 	p.follow("main", "Show the current state", "Key mrk-")
 	p.waitRegion(west, "Enabled")
@@ -184,7 +184,7 @@ func (p inspector) storedState(key string) {
 	p.follow("main", "Show all events", "Event log")
 	p.check("events", "CreateGrant", "GrantCreated", "FamilyCreated")
 	p.follow("main", "Show only requests", "Event log")
-	p.follow("#view tbody tr:last-child", "state", "as of record")
+	p.follow("#view tbody tr:last-child", "state", "as of entry")
 	p.waitRegion(west, "does not exist")
 	if card := value[string](p.page, regionText(east)); strings.Contains(card, "reader") {
 		p.Errorf("the key's first record shows a later grant: %s", card)
@@ -259,12 +259,12 @@ func (p inspector) faultRulesAndDenial(key string) {
 	p.waitText(`[aria-label=requests] tbody tr`, "AccessDeniedException")
 	p.follow(`[aria-label=requests]`, "Encrypt", "Request ")
 	p.waitText("#authorization", "NoEncrypt")
-	p.until("the history has the client's error",
-		`state.lines.some((l) => l.says === 'Encrypt in us-east-1 failed with AccessDeniedException')`)
 	p.check("denial", "Denied (explicit-deny)")
 	if text := value[string](p.page, "document.body.textContent"); strings.Contains(text, "c2VjcmV0") || strings.Contains(text, "secret text") {
 		p.Error("the request view shows plaintext")
 	}
+	p.follow("nav", "Overview", "")
+	p.waitText(".history", "Encrypt in us-east-1 failed with AccessDeniedException")
 }
 
 // election kills a leader and waits for another node to lead in a higher term.

@@ -75,7 +75,7 @@ func TestManyKeys(t *testing.T) {
 	p.follow("[aria-label=requests]", "Key", "Request ")
 	p.waitText("#view", "Audit record")
 	bounded("request")
-	p.visit("key?seq=10&region="+east+"&key="+ids[0], "as of record 10")
+	p.visit("key?entry=%2310&region="+east+"&key="+ids[0], "as of record 10")
 	p.waitRegion(east, east) // whether the key exists by then depends on how requests were batched
 	bounded("earlier-key")
 }

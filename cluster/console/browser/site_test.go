@@ -42,10 +42,7 @@ func TestFirstVisit(t *testing.T) {
 	p.waitText(third, "not replicated yet")
 	p.click(`[aria-label="Heal the link between us-east-1 and ap-southeast-2"]`)
 	p.waitText(third+` .bead`, "replica")
-	p.until("the clipboard is the test's", `(navigator.clipboard.writeText = (text) => { globalThis.copied = text; }) && true`)
-	p.click(`.deeds button:last-child`)
-	p.until("it is copied", `Boolean(globalThis.copied)`)
-	text := value[string](p, `globalThis.copied`)
+	text := p.copied("last-child")
 	s, err := scenario.Parse("copied", text)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)

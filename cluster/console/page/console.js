@@ -1,16 +1,17 @@
 // The page: asks the console for news, and draws them.
-import { ask, copies, listen, menu, perform } from './acts.js';
-import { scenario } from './copy.js';
+import { ask, copies, listen, menu, performAll } from './acts.js';
+import { commands, scenario } from './copy.js';
 import { editing, editor } from './editor.js';
-import { banner, faultList, followFaults, needsStream } from './injected.js';
+import { banner, faultList, followFaults, neededParts, showsStatus } from './injected.js';
 import { keyPage, learn as learnKey } from './key.js';
 import { lagSetting } from './lagsetting.js';
 import { logStage, showsLogs } from './lessonview.js';
+import { healActions } from './links.js';
 import { inspection, learning, navigation, startNavigation } from './navigation.js';
 import { inspecting } from './route.js';
 import { stage } from './stage.js';
 import { at, beat, chosen, draw, go, now as regionTime, show, span, state, tags } from './state.js';
-import { guess, headline, lastCommands, leave, learn as learnLesson, onward, part, play, shelf, tell, yours } from './tell.js';
+import { guess, headline, leave, learn as learnLesson, lessonBanner, onward, part, play, shelf, tell, yours } from './tell.js';
 import { happened, learn as learnHistory, present, step } from './time.js';
 
 const { aside, button, div, header, i: mark, li, p, path, span: text, svg, ul } = tags;
@@ -51,7 +52,7 @@ async function travel() {
   const time = at();
   if (asking) return;
   asking = time > 0;
-  const then = time ? await ask(`moment?at=${time}`).catch(() => null) : null;
+  const then = time ? { at: time, ...await ask(`moment?at=${time}`).catch((e) => ({ why: `The state at that time cannot be read: ${e.message}` })) } : null;
   asking = false;
   if (at() === time) draw({ then });
   else travel();
@@ -62,9 +63,11 @@ async function follow() {
   let marks = {}; // of what the page has
   for (let silent = 0; ;) {
     if (document.hidden) await new Promise((seen) => { document.addEventListener('visibilitychange', seen, { once: true }); });
-    while (!needsStream()) await new Promise((done) => { setTimeout(done, 100); });
+    const parts = neededParts();
+    const stream = new AbortController();
+    const watch = setInterval(() => { if (`${neededParts()}` !== `${parts}`) stream.abort(); }, 100);
     try {
-      for await (const news of listen(`live?${new URLSearchParams(marks)}`)) {
+      for await (const news of listen(`live?${new URLSearchParams([...Object.entries(marks), ...parts.map((name) => ['part', name])])}`, stream.signal)) {
         silent = 0;
         if (!state.stories.length) loadLessons();
         for (const [name, { mark, value, error }] of Object.entries(news)) {
@@ -72,14 +75,17 @@ async function follow() {
           if (value) take[name]?.(value);
           else if (name === 'status') draw({ lost: ['The cluster status is unavailable.', error] });
         }
-        if (document.hidden || !needsStream()) break;
+        if (document.hidden) break;
       }
     } catch (e) {
+      if (stream.signal.aborted) continue;
       silent ||= Date.now();
       marks = {}; // the next answer has everything
       if (e.closed) draw({ lost: ['Access to the console is denied.', e.message, e.signIn] });
       else if (Date.now() - silent >= patience) draw({ lost: ['Meridian is not responding.', `There has been no response for ${span(Date.now() - silent)}, so this page is stale. Run \`meridian status\` in a terminal for details.`] });
       await new Promise((done) => { setTimeout(done, 1000); });
+    } finally {
+      clearInterval(watch);
     }
   }
 }
@@ -121,11 +127,11 @@ const page = () => {
       navigation(Boolean(part() || state.over), leave),
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),
-    editing() && !state.lost?.[2] ? editor() : inspecting() && !state.lost?.[2] ? inspection(banner(needsStream() ? headline() : null)) : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
+    editing() && !state.lost?.[2] ? [lessonBanner(), editor()] : inspecting() && !state.lost?.[2] ? [lessonBanner(), inspection(banner(showsStatus() ? headline() : null))] : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
       tell(present()),
       state.lost?.[2] ? null : showsLogs() && !chosen() && (!at() || state.back !== null) ? logStage(yours() && part()) : stage(chosen() ? keyPage() : null, happened()),
       aside(part() && !at() ? faultList() : null, learning() ? shelf() : null,
-        state.deeds.length && !part() ? p({ class: 'deeds' }, 'Your actions: ', copies(lastCommands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
+        state.deeds.length && !part() ? p({ class: 'deeds' }, 'Your actions: ', copies(commands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
         ul({ class: 'legend', 'aria-label': 'Legend' }, li(mark({ class: 'hatch' }), 'injected fault'), li(mark({ class: 'wait' }), 'replication pending'), li(mark({ class: 'fail' }), 'request failed')),
         p({ class: 'soft' }, 'The manual is in the repository: start with docs/console.md.'),
         p({ class: 'soft' }, 'Meridian is not affiliated with Amazon Web Services.'))),
@@ -133,10 +139,16 @@ const page = () => {
 };
 
 addEventListener('hashchange', travel);
+// The second click of a double click would repeat an action, or hit the button that has replaced the first. Pages may be turned quickly.
+addEventListener('click', (e) => {
+  if (e.detail < 2 || !e.target.closest('button:not(.turns, .back)')) return;
+  e.preventDefault();
+  e.stopPropagation();
+}, true);
 addEventListener('keydown', (e) => {
   if (editing() || inspecting() || e.target.matches('input, select, textarea') || e.ctrlKey || e.metaKey || e.altKey || e.target.closest('#menu')) return;
   const does = {
-    '[': () => step(-1), ']': () => step(1), n: () => go(0), h: () => perform({ do: 'heal', at: [] }), '/': () => document.getElementById('find')?.focus(),
+    '[': () => step(-1), ']': () => step(1), n: () => go(0), h: () => part() || performAll(healActions(state.status?.faults ?? [])), '/': () => document.getElementById('find')?.focus(),
     ...(part() || state.over ? { ArrowRight: () => document.querySelector('#next.turns')?.click(), ArrowLeft: () => onward(-1), Escape: leave, 1: () => guess(0), 2: () => guess(1), 3: () => guess(2) } : {}),
   }[e.key.length > 1 ? e.key : e.key.toLowerCase()];
   if (!does) return;

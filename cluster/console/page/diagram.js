@@ -8,14 +8,16 @@ const { button, div, g, path, rect, svg, text, title: svgTitle } = elements;
  * @typedef {import('./output.js').VNode} VNode
  * @typedef {{state: string, role?: string}} KeyState The state is empty if the Region has no such key.
  * @typedef {object} Row
- * @property {'request' | 'response' | 'message' | 'commit'} kind
- * @property {string} region The Region that serves the request, receives the message or commits.
+ * @property {'request' | 'response' | 'message' | 'commit' | 'fault'} kind
+ * @property {string} region The Region that serves the request, receives the message or commits; empty for a fault.
  * @property {string} label
  * @property {string} [from] The Region that sends the message.
  * @property {'delivered' | 'delayed' | 'pending' | 'lost' | 'failed'} [fate] Of an arrow; delivered by default.
  * @property {string} [note] Follows an arrow's label.
  * @property {string[]} [headings] Of the commands in a commit.
  * @property {string[]} [events] Of a commit.
+ * @property {string} [ownChoice] Of a commit that is not known of AWS: a line that says so.
+ * @property {boolean} [other] Whether the commit has another cause than the request.
  * @property {KeyState} [state] After a commit.
  * @property {string} [time] Of a commit, since the request.
  * @typedef {object} Sequence
@@ -134,7 +136,7 @@ class Drawing {
   }
 
   /** @param {Row} row */
-  commit({ region, label, headings = [], events = [], state, time }) {
+  commit({ region, label, headings = [], events = [], ownChoice = '', other, state, time }) {
     const { margin, boxWidth, boxColumns } = this.layout;
     const labels = this.narrow && time ? [label, `+${time}`] : [label];
     const padding = this.narrow ? 5 : 9;
@@ -142,14 +144,26 @@ class Drawing {
     /** @type {(texts: string[], style: string, columns?: number) => {line: string, style: string}[]} */
     const styledLines = (texts, style, columns = boxColumns) => texts.flatMap((t) => wrap(t, columns)).map((line) => ({ line, style }));
     const headingLines = styledLines(headings, 'state', Math.min(boxColumns, maxBoldColumns));
-    const lines = [...styledLines(labels, 'soft'), ...headingLines, ...styledLines(events, '')];
+    const notes = [...styledLines(other ? ['Not caused by this request'] : [], 'soft'), ...styledLines([ownChoice], 'fail')];
+    const lines = [...styledLines(labels, 'soft'), ...headingLines, ...styledLines(events, ''), ...notes];
     const height = lines.length * lineHeight + 10;
-    this.shapes.push(g({ class: 'commit' },
+    this.shapes.push(g({ class: other ? 'commit other' : 'commit' },
       time && !this.narrow ? text({ x: margin, y: this.y + 17, class: 'soft' }, `+${time}`) : null,
       rect({ x, y: this.y, width: boxWidth, height, rx: 7 }),
       lines.map(({ line, style }, i) => text({ x: x + padding, y: this.y + 17 + i * lineHeight, class: style }, line))));
     this.y += height + 6;
     this.y += this.changeState(region, state);
+  }
+
+  /** @param {Row} row The beginning or the end of a fault, which is drawn across the lanes. */
+  fault({ label }) {
+    const { margin } = this.layout;
+    const lines = wrap(label, Math.floor((this.textWidth - 2 * margin) / 7.4));
+    const height = lines.length * lineHeight + 8;
+    this.shapes.push(g({ class: 'fault' },
+      rect({ x: margin, y: this.y + 4, width: this.width - 2 * margin, height, rx: 4 }),
+      lines.map((line, i) => text({ x: margin + 8, y: this.y + 20 + i * lineHeight }, line))));
+    this.y += height + 8;
   }
 
   /**
@@ -237,6 +251,7 @@ export function diagram(sequence) {
   const drawing = new Drawing(sequence, narrowScreen.matches);
   for (const [i, row] of sequence.rows.entries()) {
     if (row.kind === 'commit') drawing.commit(row);
+    else if (row.kind === 'fault') drawing.fault(row);
     else drawing.arrow(row, sequence.rows[i + 1]);
   }
   const shapes = drawing.finish();

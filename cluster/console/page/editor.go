@@ -10,8 +10,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/base/logevent"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
+	"github.com/meridian-kms/meridian/cluster/view/plain"
 )
 
 // Limits on one run of a scenario from the editor.
@@ -24,6 +26,8 @@ const (
 type draftResult struct {
 	Errors []syntaxError    `json:"errors,omitempty"`
 	Report *scenario.Report `json:"report,omitempty"`
+	// OwnChoices marks the events of the report's diagrams that are not known of AWS.
+	OwnChoices map[logevent.Type]string `json:"ownChoices,omitempty"`
 }
 
 // syntaxError is one problem in a scenario's text.
@@ -63,7 +67,20 @@ func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, e
 	if report.Verdict == scenario.Stopped {
 		report.Reason += fmt.Sprintf(": %v; use `meridian scenario run` instead", context.Cause(ctx))
 	}
-	return &draftResult{Report: &report}, backend.Close()
+	return &draftResult{Report: &report, OwnChoices: plain.OwnChoices()}, backend.Close()
+}
+
+// scriptOf returns the shell commands for the scenario in the request.
+func scriptOf(body io.Reader) ([]string, error) {
+	draft, err := decodeBody[struct{ Text string }](body)
+	if err != nil {
+		return nil, err
+	}
+	s, err := scenario.Parse("draft", draft.Text)
+	if err != nil {
+		return nil, BadRequestError(err.Error())
+	}
+	return s.Script(), nil
 }
 
 // syntaxErrors splits an error from scenario.Parse, which has one problem per line of text.

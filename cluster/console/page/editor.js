@@ -3,7 +3,7 @@
 import { ask, copies } from './acts.js';
 import { diagram } from './diagram.js';
 import { outcomeSequence } from './outcome.js';
-import { commandOutput, elements, meridianOnly, roleNotes } from './output.js';
+import { commandOutput, elements, meridianOnly, roleNotes, withCode } from './output.js';
 import { count, draw, state } from './state.js';
 
 const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = elements;
@@ -26,6 +26,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {string} text
  * @property {boolean} ok
  * @property {string} [want]
+ * @property {number} [wantLine]
  * @property {string} [got]
  * @property {{text: string, refused?: boolean}} [says]
  * @property {{output?: object}} [response]
@@ -35,7 +36,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {{text: string, code?: string}} [answer]
  * @property {string} [hint] One hint per line.
  * @typedef {{verdict: string, reason?: string, steps: Step[]}} Report
- * @typedef {{errors?: Problem[], report?: Report}} Result
+ * @typedef {{errors?: Problem[], report?: Report, ownChoices?: Record<string, string>}} Result
  */
 
 const replicatedKey = `in us-east-1 CreateKey MultiRegion=true
@@ -117,7 +118,7 @@ const outcomeRow = (outcome, index) => tr(
 /** @type {(race: Race, outcome: Outcome, index: number) => VNode} */
 const outcomeTrace = (race, outcome, index) => details(
   summary(`Diagram and trace of outcome ${index + 1}${outcome.timeout ? ' (the handoff times out)' : ''}`),
-  diagram(outcomeSequence(race, outcome, index)),
+  diagram(outcomeSequence(race, outcome, index, draft.result.ownChoices ?? {})),
   pre({ tabindex: 0 }, outcome.trace.join('\n')),
   outcome.scenario ? button({ type: 'button', class: 'plain reproduce', onClick: () => load(outcome.scenario ?? '') }, 'Open as a scenario') : null);
 
@@ -148,9 +149,9 @@ const stepResult = (step) => li(
   /^(force-promote|fence) /.test(step.text) ? meridianOnly(`meridian ${step.text}`) : null,
   roleNotes(step.roles),
   commandOutput((step.answer ?? step.says)?.text, step.says?.refused, step.response?.output),
-  step.want ? p({ class: 'fail' }, lineLink(step.line), `: expected ${step.want}, got ${step.got}`) : null,
-  warningsOf(step).map((text) => p({ class: 'fail' }, `Warning: ${text}`)),
-  (step.hint?.split('\n') ?? []).map((text) => p(`Hint: ${text}`)),
+  step.want ? p({ class: 'fail' }, lineLink(step.wantLine ?? step.line), withCode(`: expected ${step.want}, got ${step.got}`)) : null,
+  warningsOf(step).map((text) => p({ class: 'fail' }, withCode(`Warning: ${text}`))),
+  (step.hint?.split('\n') ?? []).map((text) => p(withCode(`Hint: ${text}`))),
   step.race ? outcomes(step.race, step.line) : null);
 
 /** @returns {string} The heading of the results. */
@@ -161,14 +162,16 @@ function verdict() {
   if (!report) return 'Run the scenario to see its responses';
   const warnings = report.steps.flatMap(warningsOf).length;
   const caveat = warnings ? `, with ${count(warnings, 'warning')}` : '';
+  const wantLine = report.steps.at(-1)?.wantLine;
+  const reason = wantLine ? `at line ${wantLine}` : report.reason;
   if (report.verdict === 'passed') return `Passed: ${count(report.steps.length, 'step')}${caveat}`;
-  return `${{ failed: 'Failed', late: 'Timed out', skipped: 'Skipped:', stopped: 'Stopped' }[report.verdict] ?? 'Error'} ${report.reason}`;
+  return `${{ failed: 'Failed', late: 'Timed out', skipped: 'Skipped:', stopped: 'Stopped' }[report.verdict] ?? 'Error'} ${reason}`;
 }
 
 /** @returns {VNode} The editor's page. */
 export function editor() {
   const { errors = [], report } = draft.result;
-  const failed = new Set([...errors, ...(report?.steps.filter((s) => !s.ok) ?? [])].map((x) => x.line));
+  const failed = new Set([...errors.map((e) => e.line), ...(report?.steps ?? []).filter((s) => !s.ok).map((s) => s.wantLine ?? s.line)]);
   const lines = draft.text.split('\n');
   return main({ id: 'stage', key: 'editor', class: 'editor' },
     div(
@@ -184,7 +187,7 @@ export function editor() {
         })),
       div({ class: 'below' }, button({ id: 'run', type: 'button', class: 'main', onClick: run }, 'Run'), small('or press Ctrl+Enter'), copies(() => draft.text))),
     section({ 'aria-label': 'Results' },
-      div({ role: 'status' }, h2({ id: 'result', class: failed.size ? 'fail' : '' }, verdict())),
-      errors.length ? ul({ id: 'problems' }, errors.map((e) => li(e.line ? [lineLink(e.line), ': '] : null, e.message))) : null,
+      div({ role: 'status' }, h2({ id: 'result', class: failed.size ? 'fail' : '' }, withCode(verdict()))),
+      errors.length ? ul({ id: 'problems' }, errors.map((e) => li(e.line ? [lineLink(e.line), ': '] : null, withCode(e.message)))) : null,
       report?.steps.length ? ol({ id: 'steps', class: 'typed' }, report.steps.map(stepResult)) : null));
 }

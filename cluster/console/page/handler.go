@@ -56,10 +56,10 @@ type Cluster interface {
 	Records(ctx context.Context, follow bool, show func(*audit.Record) error) error
 	Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error)
 
-	// Offers lists the built-in scenarios. Stage returns a backend for a scenario that needs the
-	// given Regions.
+	// Offers lists the built-in scenarios. Stage returns a backend for a scenario, or the reason why it cannot
+	// start now.
 	Offers() ([]lesson.Offer, error)
-	Stage(regions []string) (world.World, error)
+	Stage(s *scenario.Scenario) (world.World, error)
 }
 
 // A FaultRecorder is a Cluster that knows when its faults began and ended. For other clusters, the
@@ -67,6 +67,8 @@ type Cluster interface {
 type FaultRecorder interface {
 	// RecordFaults adds the faults that history lacks. It returns s without the outages that they explain.
 	RecordFaults(ctx context.Context, history *History, s view.Status) view.Status
+	// PastFaults returns the history of faults, unless their Region times are unknown.
+	PastFaults(ctx context.Context) (faults []PastFault, known bool)
 }
 
 // BadRequestError reports a malformed or unsupported console request.
@@ -86,7 +88,9 @@ type Handler struct {
 	health     *Feed      // Health samples
 	snapshots  *Snapshots // earlier cluster statuses
 	lastStatus atomic.Pointer[view.Status]
-	draftMu    sync.Mutex // held while a scenario from the editor runs
+	// eventsAskedAt is when a client last asked for the history, which costs a pass over all Regions' logs.
+	eventsAskedAt atomic.Pointer[time.Time]
+	draftMu       sync.Mutex // held while a scenario from the editor runs
 }
 
 // New returns a Handler that works until ctx is canceled. For each request, the handler calls open
@@ -103,6 +107,7 @@ func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *H
 		part("status", 500*time.Millisecond, h.status),
 		part("keys", time.Second, func(ctx context.Context, c Cluster) (any, error) { return c.Keys(ctx, 0) }),
 		part("events", 300*time.Millisecond, func(_ context.Context, c Cluster) (any, error) {
+			h.eventsAskedAt.Store(new(time.Now()))
 			history, err := c.Events()
 			if err != nil {
 				return nil, err
@@ -110,9 +115,20 @@ func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *H
 			return history.Feed, nil
 		}),
 		part("pulse", time.Second, h.probeHealth),
-		{Name: "lesson", Every: 300 * time.Millisecond, Ask: h.Lessons.Show},
+		{Name: "lesson", Every: 300 * time.Millisecond, Ask: func(context.Context) (any, error) {
+			return h.Lessons.State(), nil
+		}},
 	}}
 	return h
+}
+
+// Next is [Updates.Next]. Only the map shows a lesson's pages, and only it takes all parts, so other views do not
+// keep an abandoned lesson from timing out.
+func (h *Handler) Next(ctx context.Context, marks url.Values) map[string]Update {
+	if !marks.Has("part") {
+		h.Lessons.Watch()
+	}
+	return h.Updates.Next(ctx, marks)
 }
 
 // Reset discards the status and health history. Call it when open starts to return a different
@@ -146,6 +162,8 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 		return nil, h.Play(s)
 	case "scenario": // run the editor's text
 		return h.runDraft(ctx, body)
+	case "script": // translate a scenario to shell commands
+		return scriptOf(body)
 	case "next": // advance the lesson to the page "part", by default the next one
 		defer h.Expire() // drops the cached state, so that the next poll shows the change
 		part, err := strconv.Atoi(q.Get("part"))
@@ -169,6 +187,8 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 			return keyOf(states, unreachable), err
 		case "moment": // the cluster's state at a given time
 			return h.stateAt(ctx, c, at)
+		case "observe": // the current state, for a copy of the session
+			return observe(ctx, c, body)
 		case "act": // change the cluster, for example by injecting a fault
 			return h.act(ctx, c, body)
 		case "try": // send a KMS request
@@ -204,33 +224,39 @@ func decodeBody[T any](body io.Reader) (v T, err error) {
 func (h *Handler) Play(s *scenario.Scenario) error {
 	defer h.Expire()
 	return h.Lessons.Play(h.ctx, s, func() (world.World, error) {
-		return withCluster(h, func(c Cluster) (world.World, error) { return c.Stage(s.Regions) })
+		return withCluster(h, func(c Cluster) (world.World, error) { return c.Stage(s) })
 	})
 }
 
 // status returns the state of nodes, links and pending replication for the page's map, and records
 // it in the history.
 func (h *Handler) status(ctx context.Context, c Cluster) (any, error) {
+	polledAt := c.RegionTime() // so that the status is at least as new as its time
 	s, err := c.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s.Diagnosis = s.Advice()
-	now := struct {
-		view.Status
-		Places map[string]string `json:"places"` // display names of Regions, such as "Ireland"
-	}{s, map[string]string{}}
+	now := mapStatus{s, map[string]string{}}
 	for _, r := range s.Regions {
 		now.Places[r.Region] = plain.Place(r.Region)
 	}
-	if history, err := c.Events(); err == nil {
-		observed := s
-		if recorder, ok := c.(FaultRecorder); ok {
-			observed = recorder.RecordFaults(ctx, history, s)
-		}
-		history.Changed(c.RegionTime(), &observed)
+	if askedAt := h.eventsAskedAt.Load(); askedAt != nil && time.Since(*askedAt) < fetchTimeout {
+		recordOutages(ctx, c, s, polledAt)
 	}
 	h.lastStatus.Store(&s)
-	h.snapshots.Add(c.RegionTime(), now)
+	h.snapshots.Add(polledAt, now)
 	return now, nil
+}
+
+// recordOutages adds the outages that have begun or ended to the history.
+func recordOutages(ctx context.Context, c Cluster, s view.Status, atMillis int64) {
+	history, err := c.Events()
+	if err != nil {
+		return // the part "events" reports it
+	}
+	if recorder, ok := c.(FaultRecorder); ok {
+		s = recorder.RecordFaults(ctx, history, s)
+	}
+	history.Changed(atMillis, &s)
 }

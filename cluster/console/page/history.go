@@ -23,7 +23,8 @@ import (
 type HistoryEntry struct {
 	Time   string `json:"time"` // Region time in RFC 3339 format
 	Region string `json:"region"`
-	Seq    uint64 `json:"seq,omitempty"` // position in the Region's event log
+	Seq    uint64 `json:"seq,omitempty"`   // position in the Region's event log
+	Index  uint64 `json:"index,omitempty"` // of the Raft entry with that record, if known
 	I      int    `json:"i,omitempty"`
 	Key    string `json:"key,omitempty"`
 	// Says describes the entry in plain English, with {key} as a placeholder for the key. It is
@@ -89,6 +90,7 @@ func (h *History) addEvent(e *timeline.Entry, heading string) {
 		Time:    e.Time,
 		Region:  e.Region,
 		Seq:     e.Seq,
+		Index:   e.Index,
 		I:       e.I,
 		Key:     e.Key,
 		Says:    says,

@@ -1,7 +1,7 @@
 // Everything that is injected into the cluster: as a list with buttons, as marks on the map, and as a headline.
 import { ask, perform } from './acts.js';
 import { elements, withCode } from './output.js';
-import { onSite, routeName } from './route.js';
+import { inspecting, onSite, routeName } from './route.js';
 import { draw, state } from './state.js';
 
 const { a, button, code, details, div, h2, i: swatch, li, p, section, span, summary, ul } = elements;
@@ -14,6 +14,8 @@ const { a, button, code, details, div, h2, i: swatch, li, p, section, span, summ
  * @property {string} text
  * @property {string} [a]
  * @property {string} [b]
+ * @property {boolean} [oneWay]
+ * @property {string} [owner] What injected a network fault, unless the user did.
  * @property {string[]} [regions] Absent if all Regions are affected.
  * @property {{effect: string} & Record<string, unknown>} [rule]
  * @property {string} [profile] The name of a lag profile.
@@ -64,6 +66,17 @@ export const isSetting = ({ kind, atStart }) => kind === 'lag' && Boolean(atStar
 
 const faults = () => (onSite() ? simulatedFaults() : listed?.filter((f) => !isSetting(f)) ?? []);
 
+/** @type {(fault: Fault) => boolean} Whether it is a rule that has reached its count, and so injects nothing more. */
+const usedUp = ({ kind, rule }) => kind === 'request' && Boolean(rule?.count) && Number(rule?.hits) >= Number(rule?.count);
+
+const activeFaults = () => faults().filter((f) => !usedUp(f));
+
+/** @type {(fault: Fault) => boolean} Whether a running lesson may depend on it. Only network faults have an owner. */
+function inLesson({ kind, b, owner }) {
+  if (!('playing' in state.lesson && state.lesson.playing)) return false;
+  return b ? onSite() || owner === 'scenario' : ['stopped', 'paused', 'sync-paused', 'lag'].includes(kind);
+}
+
 /** The lag profile that the list of lessons was last loaded for. */
 let lessonsLag = '';
 
@@ -89,11 +102,21 @@ async function refresh() {
 }
 
 /**
- * Reports whether the page needs the stream of statuses, keys and history. The Raft view shows none of them, and they
- * cost the cluster more than its picture does. After a failure, the stream finds the cause or asks for the access code.
+ * Reports whether the view shows the cluster's status. The Raft view does not, because that costs the cluster more than
+ * its picture does. After a failure, the status gives the cause.
  * @returns {boolean}
  */
-export const needsStream = () => onSite() || routeName() !== 'nodes' || Boolean(listError || state.lost);
+export const showsStatus = () => routeName() !== 'nodes' || Boolean(listError || state.lost);
+
+/**
+ * Returns the parts of the live stream that the view needs, or none for all. Only the map needs the keys and the history,
+ * whose cost grows with the Regions.
+ * @returns {string[]}
+ */
+export function neededParts() {
+  if (onSite() || (!inspecting() && location.hash !== '#editor')) return [];
+  return showsStatus() ? ['status', 'lesson'] : ['lesson'];
+}
 
 /** Keeps the list current while the page is visible and connected. */
 export async function followFaults() {
@@ -143,7 +166,7 @@ export function describeLag({ profile = '', delays = [] }) {
 
 /** @type {(fault: Fault) => VNode} Folds the delays of a lag profile, which would take six lines. */
 function faultText(fault) {
-  if (fault.kind !== 'lag') return span(fault.text);
+  if (fault.kind !== 'lag') return span(fault.text, usedUp(fault) ? ', used up' : null);
   const { name, delays } = describeLag(fault);
   return details(summary(`lag profile ${name}`), delays);
 }
@@ -172,14 +195,14 @@ function faultItem(fault) {
   return li({ key: fault.id, 'data-kind': fault.kind },
     swatch({ class: 'hatch' }),
     div(faultText(fault), code(fault.command)),
-    removeButton(fault, verb));
+    inLesson(fault) ? span({ class: 'soft' }, 'kept for the lesson') : removeButton(fault, verb));
 }
 
 /** @returns {VNode | null} The list of faults, unless it is empty. */
 export function faultList() {
   if (!faults().length && !removalError) return null;
   return section({ id: 'injected-faults', 'aria-label': 'Injected faults' },
-    h2(`Injected faults (${faults().length})`),
+    h2(`Injected faults (${activeFaults().length})`),
     ul(faults().map(faultItem)),
     removalError ? p({ class: 'fail', role: 'alert' }, withCode(removalError)) : null);
 }
@@ -201,19 +224,22 @@ export function banner(headline) {
 const markLabels = { 'sync-paused': 'replication paused', lag: 'lag profile', throttle: 'quotas', consistency: 'stale reads' };
 
 /** @type {(fault: Fault) => string} */
-function markLabel({ kind, rule, a: place = '' }) {
+function markLabel({ kind, rule, a: first = '', b: second = '', oneWay }) {
   if (kind === 'request') return `${rule?.effect} rule`;
-  return markLabels[kind] ?? (place.includes('/') ? `node ${place.split('/')[1]} ${kind}` : kind);
+  const [from, to] = [first, second].map((end) => end.split('/')[1]);
+  if (from && to) return oneWay ? `${kind} from node ${from} to node ${to}` : `${kind} between node ${from} and node ${to}`;
+  return markLabels[kind] ?? (from || to ? `node ${from ?? to} ${kind}` : kind);
 }
 
 /**
  * Renders the faults of one Region on the map. Faults between Regions are drawn on their link instead.
  * @param {string} region
+ * @param {Fault[]} [shown] The faults of the moment that the map shows; by default the current ones.
  * @returns {VNode[]}
  */
-export function faultMarks(region) {
+export function faultMarks(region, shown = activeFaults()) {
   const onLink = (/** @type {Fault} */ f) => f.b && regionOf(f.a ?? '') !== regionOf(f.b);
-  const here = faults().filter((f) => !onLink(f) && (f.regions?.includes(region) ?? true));
+  const here = shown.filter((f) => !onLink(f) && (f.regions?.includes(region) ?? true));
   return [...new Set(here.map(markLabel))].map((label) => p({ key: label, class: 'mark' }, swatch({ class: 'hatch' }), label));
 }
 
@@ -228,7 +254,6 @@ export function outageHeadline() {
 
 /** @type {(fault: Fault) => string} */
 function ruleSentence({ rule, regions }) {
-  if (rule?.count && Number(rule.hits) >= Number(rule.count)) return `A fault rule (${rule.effect}) has reached its count.`;
   return `A fault rule (${rule?.effect}) applies to requests in ${regions?.join(' and ') ?? 'every Region'}.`;
 }
 
@@ -245,8 +270,12 @@ const sentences = {
 export function faultHeadline() {
   if (listError) return { says: 'The list of injected faults is unavailable.', why: listError, kind: 'fail' };
   if (!onSite() && !listed) return checking;
-  const all = faults();
-  if (!all.length) return null;
+  const all = activeFaults();
+  if (!faults().length) return null;
+  if (!all.length) {
+    const which = faults().length > 1 ? `${faults().length} fault rules have reached their` : `A fault rule (${faults()[0].rule?.effect}) has reached its`;
+    return { says: `${which} count.`, why: 'No further request is affected.' };
+  }
   const says = all.length > 1 ? `${all.length} faults are injected.` : sentences[all[0].kind]?.(all[0]) ?? 'A fault is injected.';
   return { says, why: 'Each fault stays in effect until it expires or you remove it.' };
 }

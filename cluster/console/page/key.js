@@ -44,11 +44,14 @@ export async function reasons(question, record) {
     key: record.resources?.[0]?.ARN ?? sent?.keyId, context: sent?.encryptionContext ?? {}, at: record.meridian?.timeMillis,
   });
   const told = record ? record.errorMessage : r.message;
+  if (r.allowed && record?.errorCode?.startsWith('AccessDenied')) {
+    return div({ class: 'reasons' }, p(`The caller received: “${told}”`), p(b({ class: 'fail' }, 'Denied'), ' by something that is not recorded, such as a session policy.'));
+  }
   return div({ class: 'reasons' },
     told ? p(`The caller ${record ? 'received' : 'would receive'}: “${told}”`) : null,
     p(b({ class: r.allowed ? '' : 'fail' }, r.allowed ? 'Allowed' : 'Denied'), `: ${r.principal} ${r.allowed ? 'may' : 'may not'} perform ${r.action} in ${r.region}.`),
     r.by ? p([`Decided by: ${r.by}`, ...r.tested ?? []].join('; ')) : null, r.via ? p(`Delegated to IAM policies by: ${r.via}`) : null,
-    (r.near ?? []).map((n) => p(`Closest match: ${n.where}${n.deny ? ' (Deny)' : ''}, but ${n.failed.join('; ')}`)), p(small(`${r.reason}, as of log record ${r.seq}`)));
+    (r.near ?? []).map((n) => p(`Closest match: ${n.where}${n.deny ? ' (Deny)' : ''}, but ${n.failed.join('; ')}`)), p(small(r.reason)));
 }
 
 const unfold = (title, ...content) => details(summary(title), content);
@@ -100,6 +103,12 @@ const askWho = async (e) => {
 
 const choice = (name, regions, i) => select({ name }, regions.map((r, n) => option({ key: r, value: r, selected: n === Math.min(i, regions.length - 1) }, place(r))));
 
+// absence says why no Region has a key.
+function absence({ states, silent }) {
+  if (silent.length) return 'No Region that responds has this key.';
+  return states?.some((s) => s.known) ? 'Deleted: no Region has this key any more.' : `No such key${at() ? ' at that time' : ''}.`;
+}
+
 // keyPage is the page of the chosen key.
 export function keyPage() {
   const id = chosen();
@@ -112,7 +121,7 @@ export function keyPage() {
   const says = [...(key.violations ?? []).map((v) => `Invariant violated: ${v}`), ...late.filter(Boolean), ...(key.silent ?? []).map((r) => `${place(r)} is unavailable`)];
   return section({ id: 'key', 'aria-labelledby': 'key-name' },
     p(a({ href: address(), id: 'all-keys' }, 'All keys')), h2({ id: 'key-name' }, nameOf(id)), code(id),
-    p({ id: 'key-says' }, key.error ?? (!key.rows ? 'Loading the key.' : says.length ? `${says.join('. ')}.` : 'Its shared properties are in sync in all its Regions.')),
+    p({ id: 'key-says' }, key.error ?? (!key.silent ? 'Loading the key.' : !held.length ? absence(key) : says.length ? `${says.join('. ')}.` : 'Its shared properties are in sync in all its Regions.')),
     globalThis.world ? null : p(a({ id: 'inspect-key', href: `#/key?${new URLSearchParams({ key: id, account: held[0]?.shared.account ?? '' })}` }, 'Policy, grants, deletion and other operations')),
     use ? form({ id: 'try', key: id, 'aria-label': 'Try it', onSubmit: tryIt(held, use) },
       p(label('Text ', input({ name: 'text', defaultValue: 'hello', maxlength: 4000, autocomplete: 'off' })), label(`${use.does[0]} in `, choice('there', regions, 0)), label(`${use.does[1]} in `, choice('here', regions, 1)), button('Try it')),

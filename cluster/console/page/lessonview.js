@@ -8,7 +8,7 @@ const { button, details, main, p, summary } = elements;
 /**
  * @typedef {import('./output.js').VNode} VNode
  * @typedef {import('./inspect/logmodel.js').Logs} Logs
- * @typedef {{ lesson: { logs?: string[] }, coming?: object, step: number, back: number | null, left: number[] }} Reader
+ * @typedef {{ lesson: { logs?: string[] }, coming?: object, step: number, back: number | null, run: object }} Reader
  * @typedef {{ commands: Array<{ typed: string }> }} Task a page on which the reader acts
  */
 
@@ -22,7 +22,7 @@ narrow.addEventListener('change', () => draw());
 
 /** @type {typeof import('./inspect/logs.js') | undefined} Loaded on demand, because the static site lacks it. */
 let drawing;
-/** @type {WeakMap<object, Logs[]>} The last logs of each page, for Back. Each run has its own reader.left, the key. */
+/** @type {WeakMap<object, Logs[]>} The last logs of each page, for Back. The key is reader.run. */
 const pages = new WeakMap();
 let loading = false;
 let failure = '';
@@ -33,7 +33,7 @@ async function load() {
   loading = true;
   try {
     drawing ??= await import('./inspect/logs.js');
-    const run = reader.left;
+    const run = reader.run;
     const logs = await ask('inspect/api/logs');
     const seen = pages.get(run) ?? [];
     seen[reader.step] = logs;
@@ -77,7 +77,7 @@ export const showsLogs = () => Boolean(state.lesson.name && reader.lesson.logs);
  */
 export function logStage(task) {
   load();
-  const seen = pages.get(reader.left) ?? [];
+  const seen = pages.get(reader.run) ?? [];
   const logs = reader.back === null ? seen.at(-1) : seen[reader.back];
   const groups = logs?.groups.filter((g) => reader.lesson.logs?.includes(g.region)) ?? [];
   const absence = reader.back === null ? 'Loading the Raft logs…' : 'This page did not see the logs at that step.';

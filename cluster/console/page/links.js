@@ -1,9 +1,9 @@
 // The links between Regions, as both the map and the headline describe them.
-import { place, span } from './state.js';
+import { count, place, span } from './state.js';
 
 /**
  * @typedef {{kind: string, a: string, b: string, oneWay?: boolean, latencyNanos: number, p: number}} Fault
- * @typedef {{from: string, to: string}} Backlog
+ * @typedef {{from: string, to: string, pendingKeys: number, oldestMillis: number, nextDueMillis?: number}} Backlog
  * @typedef {{region: string, nodes: {name: string}[]}} Region
  * @typedef {{regions: Region[], faults: Fault[], waiting: Backlog[]}} Status
  * @typedef {{ends: string[], i: number, j: number, faults: Fault[], waits: Backlog[], partitioned: boolean}} Link
@@ -77,6 +77,22 @@ export function linkText({ faults, partitioned }) {
     const texts = new Set(faults.filter((f) => f.kind === kind).map(faultText));
     return texts.size === 1 ? [...texts][0] : kindNames[kind];
   }).join(', ');
+}
+
+/**
+ * Describes a link's pending replication. A key can be pending in both directions, so they are not added up. Its age
+ * ignores an advance of the clock, so a delay of the lag profile is described by its end instead.
+ * @param {Link} link
+ * @param {number} time the Region time that the map shows, in Unix milliseconds
+ * @returns {string}
+ */
+export function pendingText({ waits, faults }, time) {
+  const [more, fewer] = waits.map((w) => w.pendingKeys).sort((a, b) => b - a);
+  let text = `${count(more, 'key')} pending`;
+  if (fewer) text += fewer === more ? ' each way' : `, ${fewer} the other way`;
+  const due = Math.min(...waits.map((w) => w.nextDueMillis ?? Infinity));
+  if (!faults.length && due < Infinity) return `${text}, due in ${span(Math.max(1000, due - time))}`;
+  return `${text}, ${span(Math.max(1000, ...waits.map((w) => w.oldestMillis)))}`;
 }
 
 /**

@@ -19,9 +19,10 @@ const messageName = (message) => message.replace(/ with 0 key material.*/, '').r
  * @param {Race} race
  * @param {{steps: Step[]}} outcome
  * @param {number} index The outcome's position in the table, from 0.
+ * @param {Record<string, string>} ownChoices By type of event, the line for a step that is not known of AWS.
  * @returns {import('./diagram.js').Sequence}
  */
-export function outcomeSequence(race, { steps }, index) {
+export function outcomeSequence(race, { steps }, index, ownChoices) {
   /** @type {import('./diagram.js').Row[]} */
   const rows = [];
   const started = new Set();
@@ -36,7 +37,8 @@ export function outcomeSequence(race, { steps }, index) {
     }
     if (message) rows.push({ kind: 'message', from, region, label: messageName(message) });
     if (key) {
-      rows.push({ kind: 'commit', region, label: timer ? `Timer: ${timer}` : 'Raft commit', events, state: keyState(key) });
+      const ownChoice = events?.map((event) => ownChoices[event.split(/\W/)[0]]).find(Boolean);
+      rows.push({ kind: 'commit', region, label: timer ? `Timer: ${timer}` : 'Raft commit', events, ownChoice, state: keyState(key) });
       final.set(region, key);
     }
     if (response) {

@@ -2,12 +2,10 @@ package page
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
+	"slices"
 	"sort"
 	"sync"
-
-	"github.com/meridian-kms/meridian/cluster/view"
 )
 
 // Snapshots records a value each time it changes, for lookup by time.
@@ -60,16 +58,15 @@ func (s *Snapshots) At(atMillis int64) json.RawMessage {
 	return s.entries[after-1].value
 }
 
-// stateAt returns the cluster status and keys at a past time. Keys are replayed from the Regions'
-// event logs. Node and link states are not logged, so they are known only for times when a console
-// was open.
-func (h *Handler) stateAt(ctx context.Context, c Cluster, atMillis int64) (any, error) {
-	if atMillis <= 0 {
-		return nil, BadRequestError("The time must be a positive number of Unix milliseconds.")
+// around returns the last snapshot that began at or before atMillis and the later ones, as far as they were observed
+// within maxGapMillis of that time.
+func (s *Snapshots) around(atMillis int64) []snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first := sort.Search(len(s.entries), func(i int) bool { return s.entries[i].from > atMillis })
+	if first > 0 && atMillis-s.entries[first-1].until <= maxGapMillis {
+		first--
 	}
-	keys, err := c.Keys(ctx, atMillis)
-	return struct {
-		Status json.RawMessage `json:"status"` // null if unknown
-		Keys   view.Keys       `json:"keys"`
-	}{h.snapshots.At(atMillis), keys}, err
+	end := sort.Search(len(s.entries), func(i int) bool { return s.entries[i].from > atMillis+maxGapMillis })
+	return slices.Clone(s.entries[first:end])
 }

@@ -9,7 +9,7 @@ export const state = {
   source: '', // identifies the data that the history describes
   startedOver: false, // the source has changed while the page was open
   lesson: { name: '', parts: [], steps: [], names: {} },
-  then: null, // status and keys at a time of the past; null: the page shows now
+  then: null, // status and keys at the time then.at of the past
   deeds: [], // what was done here
   lost: null, // why the page is old: [sentence, because]
 };
@@ -46,8 +46,13 @@ let heard = 0;
 export function beat() { heard = performance.now(); }
 export const now = (maxAhead = 1500) => Math.max(state.beats.at(-1)?.at ?? 0, state.lines.at(-1)?.t ?? 0) + Math.min(performance.now() - heard, maxAhead);
 
-// view is what the page shows: the present, or a moment of the past.
-export const view = () => state.then ?? state;
+// view is what the page shows: the present, or a moment of the past. What is not known of that has no status, and hidden keys.
+export function view() {
+  if (!at()) return state;
+  const unknown = { status: null, keys: state.then?.keys ?? state.keys, hidden: true };
+  if (at() === state.unseenAt) return { ...unknown, why: 'The map at that step is unknown: the lesson did not stop there.' };
+  return state.then?.at === at() ? { ...(state.then.keys ? {} : unknown), ...state.then } : unknown;
+}
 
 export const place = (region) => region;
 export const places = (regions) => regions.map(place).join(' and ');
@@ -62,6 +67,7 @@ export const nameOf = (id) => state.lesson.names[id] ?? (aliases(rowOf(id)).join
 export const said = (line) => line.says.replace('{key}', nameOf(line.key ?? ''));
 
 export const clock = (t) => new Date(t).toISOString().slice(11, 19);
+export const date = (t) => new Date(t).toISOString().slice(0, 10);
 export const count = (n, what) => `${n.toLocaleString('en')} ${what}${n === 1 ? '' : 's'}`;
 
 // span says how long something takes, in the unit that people would use.

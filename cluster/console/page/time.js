@@ -2,7 +2,7 @@
 // took. The entries below are the same ones.
 import { ask } from './acts.js';
 import { reasons } from './key.js';
-import { address, at, chosen, clock, count, draw, go, now, place, said, span, state, tags } from './state.js';
+import { address, at, chosen, clock, count, date, draw, go, now, place, said, span, state, tags } from './state.js';
 
 const { a, button, code, div, h2, i: mark, label, li, ol, p, path, section, small, span: text, svg, time: when, ul } = tags;
 const few = 8;
@@ -59,6 +59,7 @@ function picture(lines) {
   const broken = state.lines.filter((l) => l.kind === 'broken').map((l) => [l, state.lines.find((m) => m.kind === 'mended' && m.what === l.what && m.t >= l.t)?.t ?? end]).filter(([l, until]) => until > from && l.t <= end && l.ends.length);
   const waiting = at() ? [] : (state.status?.waiting ?? []).filter((w) => w.oldestMillis > 1500);
   const here = present() ?? lines.at(-1);
+  const stamp = (t) => (date(t) === date(now()) ? clock(t) : `${date(t)} ${clock(t)}`);
   return div({ class: 'picture', role: 'group', 'aria-label': 'Timeline', onKeyDown: (e) => {
     const by = { ArrowLeft: -1, ArrowRight: 1 }[e.key];
     if (!by) return;
@@ -88,12 +89,12 @@ function picture(lines) {
       key: l.id, class: l.kind ?? '', href: address(chosen(), l.t), tabindex: l === here ? 0 : -1, 'aria-label': `${clock(l.t)}: ${said(l)}`, title: said(l), style: { left: `${x(l.t)}%`, top: `${y(l.region)}px` },
     })),
     end < now() - 999 && !at() ? null : div({ class: 'at', style: { left: `${at() ? x(at()) : 100}%` } })),
-  p(text(clock(from)), text(at() ? clock(at()) : end < now() - 999 ? clock(end) : 'now')));
+  p(text(stamp(from)), text(end < now() - 999 ? stamp(end) : 'now')));
 }
 
 // records are the entry for who wants the details.
 const records = (l) => div({ class: 'records' },
-  l.records.map((e) => code({ key: e.id ?? e.seq + e.record }, `${e.region}${e.seq ? ` record ${e.seq}` : ''}  ${e.record}`)),
+  l.records.map((e) => code({ key: e.id ?? e.seq + e.record }, e.seq ? `${e.region} ${e.index ? `entry ${e.index}` : `record ${e.seq}`}  ${e.record}` : e.record)),
   l.kind === 'refused' && /AccessDenied/.test(l.record) ? button({ type: 'button', class: 'plain', onClick: async () => {
     const [record] = await ask(`calls?${new URLSearchParams({ request: l.request })}`);
     l.why = record && await reasons(null, record).catch((e) => p(e.message));
@@ -108,8 +109,8 @@ export function happened() {
   return section({ class: 'history', 'aria-labelledby': 'what-happened' },
     lines.length ? picture(lines) : null,
     div({ class: 'head' }, h2({ id: 'what-happened' }, 'History'), lines.length ? small('Select an entry to see the state at that time') : null),
-    lines.length ? ol(lines.toReversed().map((l) => li({ key: l.id, class: l.kind ?? '' },
-      a({ onClick: () => { if (innerWidth < 860) scrollTo({ top: 0 }); }, href: l === here ? address(chosen(), 0) : address(chosen(), l.t), 'aria-current': l === here ? 'true' : null }, when(clock(l.t)), mark({ 'aria-hidden': true }),
+    lines.length ? ol(lines.toReversed().map((l, i, rows) => li({ key: l.id, class: l.kind ?? '' },
+      a({ onClick: () => { if (innerWidth < 860) scrollTo({ top: 0 }); }, href: l === here ? address(chosen(), 0) : address(chosen(), l.t), 'aria-current': l === here ? 'true' : null }, when(i && date(rows[i - 1].t) === date(l.t) ? null : small(date(l.t)), clock(l.t)), mark({ 'aria-hidden': true }),
         text(said(l), l.sent && l.t - l.sent > 1500 ? text({ class: 'wait' }, `, ${span(l.t - l.sent)} of replication lag`) : null)),
       l === here ? records(l) : null))) : p({ class: 'soft' }, 'No events yet.'),
     all.length > lines.length ? button({ type: 'button', class: 'plain', onClick: () => draw({ older: lines.length + 50 }) }, `${count(all.length - lines.length, 'older event')}`) : null,

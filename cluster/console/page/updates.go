@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 )
@@ -32,13 +33,16 @@ type Updates struct {
 
 // Next blocks until a part's version differs from the client's version in marks, and returns the
 // changed parts. It returns an empty map on timeout, and nil if ctx is canceled or the handler has
-// shut down.
+// shut down. If marks has values for "part", it queries only the parts with those names.
 func (u *Updates) Next(ctx context.Context, marks url.Values) map[string]Update {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for start := time.Now(); ; {
 		changed := map[string]Update{}
 		for _, p := range u.parts {
+			if marks.Has("part") && !slices.Contains(marks["part"], p.Name) {
+				continue
+			}
 			if now := p.latest(u.ctx, marks.Get(p.Name)); now.Mark != "" && now.Mark != marks.Get(p.Name) {
 				changed[p.Name] = now
 			}

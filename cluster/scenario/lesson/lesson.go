@@ -2,8 +2,8 @@
 //
 //	p := lesson.NewPlayer(backendMu)
 //	err := p.Play(ctx, s, func() (world.World, error) { return live.Running(c, false), nil })
-//	state, err := p.Show(ctx) // on each poll by a viewer
-//	p.Next(3)                 // when a viewer advances to a page
+//	p.Watch() // on each poll by a viewer
+//	p.Next(3) // when a viewer advances to a page
 //
 // A Player runs one scenario at a time in its own goroutine, which exits when the scenario ends,
 // another one starts or ctx is canceled. The Player then closes the scenario's backend. A scenario
@@ -101,6 +101,9 @@ type Lesson struct {
 	Logs []string `json:"logs,omitempty"`
 	// Running is the source line of the step in progress, such as a request that has no response yet.
 	Running string `json:"running,omitempty"`
+	// ShownAt has, for each page, the Region time in Unix milliseconds at which its steps had run and it began to
+	// wait for a viewer. It is 0 if the page has never waited.
+	ShownAt []int64 `json:"shownAt,omitempty"`
 }
 
 // newLesson returns the state of a run on backend w before its first step.
@@ -120,6 +123,7 @@ func newLesson(s *scenario.Scenario, w world.World) Lesson {
 		Steps:   []scenario.Step{},
 		Playing: true,
 		Logs:    logs,
+		ShownAt: make([]int64, len(s.Parts())),
 	}
 }
 
@@ -152,12 +156,11 @@ func (p *Player) State() Lesson {
 	return p.state
 }
 
-// Show returns the current [Lesson] to a viewer and resets the idle timeout.
-func (p *Player) Show(context.Context) (any, error) {
+// Watch records that a viewer has the scenario's page open, and so resets the idle timeout.
+func (p *Player) Watch() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lastPoll = time.Now()
-	return p.state, nil
 }
 
 // Next lets the scenario advance to the page with the given index, which may be several pages
@@ -227,7 +230,7 @@ func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
 	defer p.backendMu.Unlock()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	r := scenario.RunInteractive(ctx, s, w, &audience{p, ctx, stop, strings.Split(s.Text, "\n")})
+	r := scenario.RunInteractive(ctx, s, w, &audience{p, w, ctx, stop, strings.Split(s.Text, "\n")})
 	err := w.Close()
 	p.update(func(l *Lesson) {
 		l.Playing = false
@@ -250,9 +253,10 @@ func (p *Player) update(f func(*Lesson)) {
 // audience adapts a Player to scenario.Audience for one run.
 type audience struct {
 	*Player
-	ctx    context.Context
-	stop   context.CancelFunc
-	source []string // the scenario's lines
+	backend world.World
+	ctx     context.Context
+	stop    context.CancelFunc
+	source  []string // the scenario's lines
 }
 
 var _ scenario.Audience = (*audience)(nil)
@@ -276,10 +280,16 @@ func (a *audience) Turns(line int) (ready bool) {
 // after idleTimeout without a poll.
 func (a *audience) setWaiting(l *Lesson, waiting bool) {
 	l.Waits = waiting
-	if waiting {
-		l.Running = ""
+	if !waiting {
+		return
 	}
-	if waiting && time.Since(a.lastPoll) > idleTimeout {
+	l.Running = ""
+	clock, hasClock := a.backend.(interface{ RegionTime() int64 })
+	if hasClock && l.ShownAt[l.At] == 0 {
+		l.ShownAt = slices.Clone(l.ShownAt) // viewers may still be reading the old one
+		l.ShownAt[l.At] = clock.RegionTime()
+	}
+	if time.Since(a.lastPoll) > idleTimeout {
 		a.stop()
 	}
 }

@@ -1,4 +1,5 @@
 // The inspector's HTTP client, and the types of the responses in cluster/console/inspect*.go.
+import { headers } from '../acts.js';
 
 /**
  * @template T
@@ -30,7 +31,7 @@
  *   i: number, type: string, text: string, says?: string, key?: string, requestId?: string, term?: number, index?: number, data: unknown,
  *   from?: { region: string, message: string, seq?: number, time?: string }, fromIndex?: number,
  *   follows?: EventRef, sends?: Message[],
- *   command?: { i: number, heading: string, key?: string, brief: boolean },
+ *   command?: { i: number, heading: string, key?: string, brief: boolean, ownChoice?: string },
  * }} LogEvent
  */
 
@@ -44,7 +45,7 @@
  */
 export async function send(method, path, body) {
   const response = await fetch(`/_meridian/console/${path}`, {
-    method, body: JSON.stringify(body), headers: { 'Meridian-Console': sessionStorage.getItem('code') ?? '1' },
+    method, body: JSON.stringify(body), headers: headers(),
   });
   const value = await response.json();
   if (!response.ok) throw new Error(value.error);

@@ -1,8 +1,11 @@
 // Explains why a request failed, or how a fault changed it.
+import { withCode } from '../output.js';
 import { ruleTable } from './rules.js';
+import { keyInError } from './sequence.js';
 import { el, keyLink, link } from './ui.js';
 
 /** @typedef {import('./requests.js').Call} Call */
+/** @typedef {import('./sequence.js').CachedSequence} Sequence */
 
 /** @type {Record<string, string>} What each effect did to the request. */
 const effects = {
@@ -41,23 +44,44 @@ const missingKey = (key, region) => paragraph(
     : 'A single-Region key decrypts only in its own Region.');
 
 /**
+ * Says what state the key was in that an error names. The request may have named other keys too.
+ * @type {(call: Call, message: string, sequence: Sequence) => unknown}
+ */
+function keyState({ error, region, keyId, targetKey }, message, { initial }) {
+  if (!['DisabledException', 'KMSInvalidStateException', 'NotFoundException'].includes(error)) return null;
+  const regionOf = (/** @type {string | undefined} */ arn) => arn?.match(/^arn:[^:]*:kms:([^:]+):/)?.[1];
+  const foreign = [keyId, targetKey].map(regionOf).find((named) => named && named !== region);
+  if (foreign) return paragraph(`The ARN names ${foreign}, but the request was sent to ${region}. A Region serves only its own keys.`);
+  const arn = keyInError(message);
+  const where = regionOf(arn) ?? '';
+  const key = initial[where];
+  return key ? paragraph('At that time, ', keyLink(arn), key.state ? ` was ${key.state}` : ' did not exist', ` in ${where}.`) : null;
+}
+
+/** @type {(error: string, message: string) => unknown} */
+const errorText = (error, message) => paragraph(el('b', null, error), message ? withCode(`: ${message}`) : null);
+
+/**
  * Explains a failure that no rule injected.
  * @param {Call} call
  * @param {import('./requests.js').AuditRecord | undefined} record
- * @param {import('../diagram.js').KeyState | undefined} key The key's state in the Region at the time.
+ * @param {Sequence} sequence
  */
-function naturalCause({ status, error, region, keyId, impliedKey }, record, key) {
+function naturalCause(call, record, sequence) {
+  const { status, error, region, keyId, impliedKey } = call;
+  const message = record?.errorMessage ?? call.message ?? '';
   if (!record && (!status || status >= 500)) {
-    return paragraph(el('b', null, `No node of ${region} served the request.`),
-      ' The Region was stopped or had no leader, or the client gave up. See its ', link('Raft nodes', 'nodes', { region }), '.');
+    return [
+      paragraph(el('b', null, `No node of ${region} served the request.`),
+        ' The Region was stopped or had no leader, or the client gave up. See its ', link('Raft nodes', 'nodes', { region }), '.'),
+      message ? errorText(error, message) : null,
+    ];
   }
-  const name = record?.resources?.[0]?.ARN ?? (keyId || impliedKey);
-  const aboutState = ['DisabledException', 'KMSInvalidStateException', 'NotFoundException'].includes(error);
+  const lacksKey = !keyId && impliedKey && sequence.key === impliedKey && sequence.initial[region]?.state === '';
   return [
-    paragraph(el('b', null, error), record?.errorMessage ? `: ${record.errorMessage}` : null),
-    aboutState && key && (keyId || key.state) ? paragraph('At that time, ', keyLink(name),
-      key.state ? ` was ${key.state}` : ' did not exist', ` in ${region}.`) : null,
-    !keyId && impliedKey && key && !key.state ? missingKey(impliedKey, region) : null,
+    errorText(error, message),
+    keyState(call, message, sequence),
+    lacksKey ? missingKey(impliedKey, region) : null,
     error === 'ThrottlingException' ? paragraph('The request exceeded a quota. No fault rule throttled it.') : null,
   ];
 }
@@ -72,5 +96,6 @@ export function cause({ call, audit, rules, sequence }, run) {
   const failedByItself = call.status !== 200 && ['', 'latency'].includes(call.injected);
   return el('section', { id: 'cause' }, el('h2', null, 'Cause'),
     call.injected ? injectedCause(call, rules, run) : null,
-    failedByItself ? naturalCause(call, audit.record, sequence.initial[call.region]) : null);
+    failedByItself ? naturalCause(call, audit.record, sequence) : null,
+    !failedByItself && call.error ? errorText(call.error, audit.record?.errorMessage ?? call.message ?? '') : null);
 }

@@ -1,7 +1,7 @@
 // The event log view, and the view of one log record.
 import { get } from './api.js';
 import {
-  clock, commitName, el, fields, filters, input, json, keyLink, link, note, pager, recordLink, select, table,
+  clock, commitName, el, entryParam, fields, filters, input, json, keyLink, link, note, pager, recordLink, select, stateLink, table,
 } from './ui.js';
 
 /** @typedef {import('./api.js').LogEvent} LogEvent */
@@ -37,10 +37,13 @@ const effects = (e) => e.sends?.map((m) => el('div', { class: 'effect' },
 const raftEntry = (e) => (e.index ? `term ${e.term}, index ${e.index}` : null);
 
 /** @type {(e: LogEvent, key?: string) => unknown} */
-const keyLinks = ({ region, seq }, key) => (key ? [keyLink(key), ' · ', link('state', 'key', { key, region, seq })] : null);
+const keyLinks = (e, key) => (key ? [keyLink(key), ' · ', stateLink('state', key, e)] : null);
 
 /** @param {LogEvent} e */
 const heading = (e) => e.command?.heading ?? '';
+
+/** @param {LogEvent} e */
+export const ownChoice = (e) => (e.command?.ownChoice ? el('small', { class: 'choice' }, e.command.ownChoice) : null);
 
 /**
  * Groups events by command. The commands keep their order, and the events of each are put in log order.
@@ -69,7 +72,7 @@ export function eventTable(list) {
   return table('events', rows, (e) => `${e.region}/${e.seq}/${e.i}/${e.isHeading}`, {
     'Time (UTC)': (e) => (e.isHeading ? clock(e.time) : null),
     'Raft commit': (e) => (e.isHeading ? recordLink(e) : null),
-    Event: (e) => (e.isHeading ? el('b', null, heading(e)) : el('span', { class: 'event' }, e.text)),
+    Event: (e) => (e.isHeading ? [el('b', null, heading(e)), ownChoice(e)] : el('span', { class: 'event' }, e.text)),
     Key(e) {
       if (e.isHeading) return keyLinks(e, e.command?.key);
       return e.command?.key ? null : keyLinks(e, e.key);
@@ -83,7 +86,7 @@ export function eventTable(list) {
 const briefTable = (list) => table('changes', list, (e) => `${e.region}/${e.seq}/${e.i}`, {
   'Time (UTC)': (e) => clock(e.time),
   'Raft commit': (e) => `${e.region} ${commitName(e)}`,
-  Change: (e) => link(el('b', null, heading(e)), 'record', { region: e.region, seq: e.seq }),
+  Change: (e) => [link(el('b', null, heading(e)), 'record', { region: e.region, seq: e.seq }), ownChoice(e)],
   Cause: (e) => (e.from ? ['← ', sender(e), skewNote(e)] : cause(e)),
   Key: (e) => keyLinks(e, e.command?.key),
 });
@@ -91,12 +94,13 @@ const briefTable = (list) => table('changes', list, (e) => `${e.region}/${e.seq}
 /** @type {import('./ui.js').View<import('./api.js').Page<LogEvent>>} */
 export const events = {
   tab: 'events',
+  newestFirst: true,
   title: ({ cause: id }) => (id ? `Effects of ${id}` : 'Event log'),
   load: (params) => get('events', params.show === 'all' ? params : { ...params, brief: '1' }),
   controls: ({ params, regions }) => [
     note('Every change is an event in a record that the Region commits through Raft. ', params.cause ? 'Oldest first.' : 'Newest first.'),
     filters('events', input('Key ID or ARN', 'key', params.key), select('Region', 'region', ['', ...regions], params.region),
-      input('Caused by (request ID or REGION/SEQ)', 'cause', params.cause),
+      input('Caused by (request ID or REGION/ENTRY)', 'cause', params.cause),
       el('input', { type: 'hidden', name: 'show', value: params.show ?? '' })),
     params.show === 'all'
       ? note(link('Show only requests and the changes that a client can observe', 'events', { ...params, page: '', show: '' }))
@@ -114,7 +118,7 @@ const eventCard = (e) => el('section', { class: 'card', key: e.i },
   el('h3', null, e.text),
   fields([
     ['Key', keyLink(e.key)], ['Cause', cause(e)], ['Sends', effects(e)],
-    ['Result', e.key && link('Stored state after this record', 'key', { key: e.key, region: e.region, seq: e.seq })],
+    ['Result', e.key && stateLink('Stored state after this record', e.key, e)],
   ]),
   el('details', null, el('summary', null, 'Event data'), json(e.data)));
 
@@ -138,7 +142,7 @@ export const record = {
       el('div', { class: 'toolbar' },
         n > 1 ? link('Previous record', 'record', { region, seq: n - 1 }) : null,
         n < head ? link('Next record', 'record', { region, seq: n + 1 }) : null,
-        link('All effects of this record', 'events', { cause: `${region}/${seq}`, show: 'all' })),
+        link('All effects of this record', 'events', { cause: `${region}/${entryParam(list[0] ?? { seq: n })}`, show: 'all' })),
       commandsOf(list).map((command) => [
         el('h2', null, heading(command[0])),
         el('div', { class: 'cards' }, command.map(eventCard)),

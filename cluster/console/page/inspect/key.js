@@ -1,8 +1,10 @@
 // The view of one key: its stored state in each Region, its history, and a form for requests.
+import { withCode } from '../output.js';
 import { state as cluster } from '../state.js';
 import { get } from './api.js';
+import { ownChoice } from './events.js';
 import { operationForm } from './operations.js';
-import { clock, el, form, href, input, json, link, note, recordLink, select, shortKey } from './ui.js';
+import { clock, commitName, el, form, href, input, json, link, note, ofURL, select, shortKey, stateLink } from './ui.js';
 
 /** @typedef {import('./ui.js').Params} Params */
 /** @typedef {import('./keys.js').KeyCell} KeyCell */
@@ -28,6 +30,7 @@ import { clock, el, form, href, input, json, link, note, recordLink, select, sho
  * @property {string[]} behind
  * @property {string[]} violations
  * @property {string} text
+ * @property {Record<string, number>} entries by Region, the Raft index at which its state was read; 0 if unknown
  */
 
 /** The labels of the rows of `meridian describe` that the table shows, in its order. */
@@ -73,7 +76,7 @@ function lastKnown({ silent }, params) {
   const { regions, rows } = /** @type {{ regions: string[], rows: import('./keys.js').KeyRow[] }} */ (cluster.keys);
   const row = rows.find((r) => r.key === keyID(params) && (!params.account || r.account === params.account));
   const cells = new Map();
-  for (const region of params.seq ? [] : silent) {
+  for (const region of params.entry ? [] : silent) {
     const cell = row?.members[regions.indexOf(region)];
     if (cell && !cell.promised) cells.set(region, cell);
   }
@@ -126,7 +129,8 @@ function columnsOf(stored, { regions, params }) {
   return regions.flatMap(/** @returns {Column[]} */ (region) => {
     const i = stored.states.findIndex((s) => s.region === region && s.known);
     if (i >= 0) {
-      const caption = link(`as of record ${stored.states[i].seq}`, 'record', { region, seq: stored.states[i].seq });
+      const { seq } = stored.states[i];
+      const caption = link(`as of ${commitName({ seq, index: stored.entries[region] })}`, 'record', { region, seq });
       return [{ region, caption, value: (row) => row.values[i], current: true }];
     }
     if (stored.awaited.includes(region)) {
@@ -204,17 +208,20 @@ function documents(holders) {
 }
 
 /** @type {(params: Params, regions: string[]) => unknown} */
-const asOfForm = ({ key: id, account, region, seq }, regions) => form('as-of', 'Show',
+const asOfForm = ({ key: id, account, region, entry }, regions) => ofURL(form('as-of', 'Show',
   (values) => { location.hash = href('key', { key: id, account, ...values }); },
   select('Region', 'region', regions, region),
-  input('As of record', 'seq', seq, { type: 'number', min: 1, placeholder: 'latest' }));
+  input('As of entry', 'entry', entry, { size: 10, placeholder: 'latest' })));
+
+/** @type {(entry: string) => string} Names the commit that the parameter "entry" selects. */
+const entryName = (entry) => entry.replace(/^#/, 'record ').replace(/^(?=\d)/, 'entry ');
 
 /** @type {(events: LogEvent[], params: Params) => unknown} */
 const sentences = (events, { key: id, account }) => el('ol', null, events.map((e) => {
   const text = `${e.region}: ${e.command?.heading}`;
   return el('li', { key: `${e.region}/${e.seq}/${e.i}` },
-    link(clock(e.time), 'key', { key: id, account, region: e.region, seq: e.seq }),
-    el('span', null, text));
+    stateLink(clock(e.time), id, e, account),
+    el('span', null, text, ownChoice(e)));
 }));
 
 /** @type {(history: Events, params: Params) => unknown} */
@@ -227,7 +234,7 @@ function historySection({ rows, total, gaps }, params) {
     sentences(rows.slice(0, fewEvents), params),
     older.length ? el('details', null, el('summary', null, 'Older changes'), sentences(older, params),
       total > rows.length ? note(`The event log has ${total - rows.length} more.`) : null) : null,
-    gaps?.map((gap) => note(gap)),
+    gaps?.map((gap) => note(withCode(gap))),
     el('div', { class: 'toolbar' },
       link('All events, with the internal ones', 'events', { key: id, show: 'all' }),
       link('Requests', 'requests', { key: id }),
@@ -237,19 +244,19 @@ function historySection({ rows, total, gaps }, params) {
 /** @type {import('./ui.js').View<{ stored: StoredKey, history: Events }>} */
 export const key = {
   tab: 'keys',
-  title: (params, data) => nameOf(params, data?.stored) + (params.seq ? ` as of record ${params.seq} of ${params.region}` : ''),
+  title: (params, data) => nameOf(params, data?.stored) + (params.entry ? ` as of ${entryName(params.entry)} of ${params.region}` : ''),
   async load(params, previous) {
     const [stored, history] = await Promise.all([
-      params.seq && previous ? previous.stored : get('key', params), // a past state costs a replay of the log, so load it once
+      params.entry && previous ? previous.stored : get('key', params), // a past state costs a replay of the log, so load it once
       get('events', { key: keyID(params), brief: '1' }),
     ]);
     return { stored, history };
   },
   controls: ({ params, regions }) => [
     el('p', null, el('code', null, params.key)),
-    params.seq ? [
+    params.entry ? [
       asOfForm(params, regions),
-      note('Other Regions are shown at the time of ', recordLink({ region: params.region, seq: Number(params.seq) }), '. ',
+      note(`Other Regions are shown at the time of ${entryName(params.entry)} of ${params.region}. `,
         link('Show the current state', 'key', { key: params.key, account: params.account })),
     ] : null,
   ],
@@ -266,10 +273,10 @@ export const key = {
       holders.length ? el('details', null, el('summary', null, 'All properties, with the state of replication'),
         el('pre', { tabIndex: 0, class: 'columns' }, stored.text),
         el('details', null, el('summary', null, 'As JSON'), json(holders))) : null,
-      params.seq ? null : el('details', null, el('summary', null, 'State as of a log record'), asOfForm(params, regions)),
+      params.entry ? null : el('details', null, el('summary', null, 'State as of an earlier entry'), asOfForm(params, regions)),
       el('div', { class: 'halves' },
         historySection(history, params),
-        holders.length && !params.seq ? el('section', null, el('h2', null, 'Send a request'), operationForm(holders, context)) : null),
+        holders.length && !params.entry ? el('section', null, el('h2', null, 'Send a request'), operationForm(holders, context)) : null),
     ];
   },
 };

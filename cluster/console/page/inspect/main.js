@@ -1,4 +1,5 @@
 // The inspector's router and polling loop. A view's URL is #/ROUTE?PARAMS.
+import { withCode } from '../output.js';
 import { inspecting } from '../route.js';
 import { draw } from '../state.js';
 import { get } from './api.js';
@@ -8,12 +9,20 @@ import { keys } from './keys.js';
 import { messages } from './messages.js';
 import { nodes } from './nodes.js';
 import { request, requests } from './requests.js';
-import { button, el, note } from './ui.js';
+import { button, el, link, note } from './ui.js';
 
 /** @type {Map<string, import('./ui.js').View<any>>} */
 const views = new Map(Object.entries({ nodes, events, record, messages, keys, key, requests, request }));
 const minPollMillis = 700;
 const urgentPollMillis = 80;
+
+/** @type {import('./ui.js').View<object>} */
+const unknownView = {
+  tab: '',
+  title: () => 'No such page',
+  load: () => Promise.resolve({}),
+  render: () => note('The console has no page at this address. Go to the ', link('overview', 'overview'), '.'),
+};
 
 /** Parses the URL into the state of a view that has not loaded yet. */
 function route() {
@@ -21,7 +30,7 @@ function route() {
   /** @type {import('./ui.js').Params} */
   const params = {};
   new URLSearchParams(query).forEach((value, param) => { params[param] = value; });
-  return { url: location.hash, view: views.get(name) ?? requests, params, data: /** @type {any} */ (undefined), error: '' };
+  return { url: location.hash, name, view: views.get(name) ?? unknownView, params, data: /** @type {any} */ (undefined), error: '' };
 }
 
 let current = route();
@@ -31,6 +40,12 @@ let live = true;
 let notice = { text: '', failed: false };
 let generation = 0; // identifies the latest load, so that a slower, older response is discarded
 let timer = 0;
+let held = false; // the list is not updated, because the pointer is on it
+/** @type {Set<string>} The labels of the actions in progress. Pressing a button again meanwhile does nothing. */
+const underWay = new Set();
+
+/** A touch screen keeps the last tapped element hovered. */
+const pointsAtList = () => matchMedia('(hover: hover)').matches && Boolean(document.querySelector('#view tbody:hover'));
 
 /** @type {(error: unknown) => string} */
 const messageOf = (error) => (error instanceof Error ? error.message : String(error));
@@ -43,12 +58,15 @@ function report(text, failed = false) {
 
 /** @type {import('./ui.js').Context['run']} */
 async function run(label, action) {
+  if (underWay.has(label)) return;
+  underWay.add(label);
   report(`${label}…`);
   try {
     report(`${label}: ${await action() ?? 'done'}`);
   } catch (error) {
     report(`${label}: ${messageOf(error)}`, true);
   }
+  underWay.delete(label);
   await load();
 }
 
@@ -61,7 +79,7 @@ export const tab = () => current.view.tab;
  * @returns {object}
  */
 export function page(banner) {
-  const { url, view, params, data, error } = current;
+  const { url, name, view, params, data, error } = current;
   const context = { params, regions, run };
   const title = view.title(params, data);
   document.title = `${title} · Meridian`;
@@ -70,13 +88,14 @@ export function page(banner) {
       banner,
       el('div', { class: 'title' },
         el('h1', { tabIndex: -1 }, title),
-        el('label', null, el('input', { type: 'checkbox', checked: live, onChange: () => { live = !live; load(); } }), ' Live updates')),
-      el('div', { key: url }, // a new URL resets the forms
+        el('label', null, el('input', { type: 'checkbox', checked: live, onChange: () => { live = !live; load(); } }),
+          held ? ' Live updates (held under the pointer)' : ' Live updates')),
+      el('div', { key: name },
         regions.length ? view.controls?.(context) : null,
-        error ? el('p', { class: 'fail', role: 'alert' }, error, data ? ' (The data below is out of date.)' : '') : null,
-        data ? el('div', { id: 'view' }, view.render(data, context)) : !error && note('Loading…')),
+        error ? el('p', { class: 'fail', role: 'alert' }, withCode(error), data ? ' (The data below is out of date.)' : '') : null,
+        data ? el('div', { id: 'view', key: url }, view.render(data, context)) : !error && note('Loading…')),
       el('div', { id: 'notice', role: 'status', class: notice.failed ? 'fail' : '' },
-        notice.text ? [notice.text, button('Dismiss', () => report(''), { class: 'plain' })] : null)));
+        notice.text ? [withCode(notice.text), button('Dismiss', () => report(''), { class: 'plain' })] : null)));
 }
 
 /** Loads the current view and schedules the next load, later if the cluster is slow to respond. */
@@ -95,7 +114,8 @@ async function load() {
     error = messageOf(e);
   }
   if (id !== generation) return;
-  current = { ...current, data, error };
+  held = Boolean(view.newestFirst && current.data) && pointsAtList();
+  current = { ...current, data: held ? current.data : data, error };
   draw();
   const elapsed = performance.now() - start;
   const urgent = !error && view.urgent?.(data);

@@ -22,6 +22,7 @@ const describeFault = (f) => [
 /** @type {import('./ui.js').View<import('./api.js').Page<Message> & { links: Link[], faults: Fault[] }>} */
 export const messages = {
   tab: 'messages',
+  newestFirst: true,
   title: ({ name, from, to }) => (name ? `Message ${name} from ${from} to ${to}` : 'Replication messages'),
   load: (params) => get('messages', params),
   controls: ({ params, regions }) => [

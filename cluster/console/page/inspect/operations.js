@@ -1,7 +1,7 @@
 // The form that sends a management request for a key.
 import { send } from './api.js';
 import { responses } from './requests.js';
-import { el, form, href, input, select } from './ui.js';
+import { button, el, form, href, input, select } from './ui.js';
 
 /** @typedef {import('./ui.js').Context} Context */
 /** @typedef {import('./key.js').KeyState} KeyState */
@@ -61,7 +61,17 @@ export function operationForm(states, { regions, run }) {
     const state = states.find((s) => s.region === region) ?? primary;
     return JSON.stringify(operations(state, free ?? others[0] ?? '')[operation], null, 2);
   };
-  const onChange = (/** @type {{ target: { form: HTMLFormElement } }} */ { target: { form: f } }) => { f.parameters.value = example(f.operation.value, f.region.value); };
+  const currentForm = () => /** @type {HTMLFormElement} */ (document.getElementById('operation'));
+  const useExample = () => {
+    const f = currentForm();
+    f.dataset.example = example(f.operation.value, f.region.value);
+    f.parameters.value = f.dataset.example;
+  };
+  const onChange = () => {
+    const { parameters, dataset } = currentForm();
+    const edited = ![parameters.defaultValue, dataset.example, ''].includes(parameters.value);
+    if (!edited) useExample();
+  };
   /** @param {import('./ui.js').Params} values */
   const submit = ({ operation, region, parameters, accessKey, secret }) => run(operation, async () => {
     const exchange = await send('POST', 'try', { region, call: operation, input: JSON.parse(parameters), account: primary.shared.account, accessKey, secret });
@@ -73,5 +83,6 @@ export function operationForm(states, { regions, run }) {
     select('Operation', 'operation', Object.keys(operations(primary, '')), 'DescribeKey', { onChange }),
     select('Region', 'region', states.map((s) => s.region), primary.region, { onChange }),
     input('Access key ID', 'accessKey', '', { placeholder: 'account root' }), input('Secret access key', 'secret', '', { type: 'password' }),
-    el('label', { class: 'full' }, 'Parameters (JSON)', el('textarea', { name: 'parameters', rows: 4, spellcheck: false, defaultValue: example('DescribeKey', primary.region) })));
+    el('label', { class: 'full' }, 'Parameters (JSON)', el('textarea', { name: 'parameters', rows: 4, spellcheck: false, defaultValue: example('DescribeKey', primary.region) })),
+    button('Replace with the example', useExample, { class: 'plain' }));
 }

@@ -10,7 +10,7 @@ import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, 
 /**
  * @typedef {{ seq: number, time: string, region: string, account: string, operation: string, keyId: string, status: number,
  *   error: string, injected: string, rule?: string, requestId: string, latencyMs: number,
- *   impliedKey?: string, regionTime: string, lag?: string }} Call
+ *   impliedKey?: string, targetKey?: string, message?: string, caller?: string, regionTime: string, lag?: string }} Call
  * @typedef {{ allowed: boolean, reason: string, principal: string, action: string, resource: string, by?: string, via?: string,
  *   tested?: string[], note?: string, caveat?: string, near?: { where: string, failed: string[] }[] }} Explanation
  * @typedef {{ eventName: string, awsRegion: string, eventSource?: string,
@@ -20,7 +20,7 @@ import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, 
  * @typedef {{ keyId?: string, encryptionContext?: Record<string, string> }} AuditParameters
  * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if no policy was evaluated
  * @typedef {{ call?: Call, audit: Audit, effects: import('./api.js').Page<import('./api.js').LogEvent>,
- *   rules: import('./rules.js').Rule[], sequence: import('../diagram.js').Sequence }} RequestData
+ *   rules: import('./rules.js').Rule[], sequence: import('./sequence.js').CachedSequence }} RequestData
  */
 
 /**
@@ -39,18 +39,29 @@ const injectedFault = (c) => (c.rule ? `${c.injected} (rule ${c.rule})` : c.inje
 /** @param {Call} c */
 const latency = (c) => `${c.latencyMs.toFixed(1)} ms`;
 
+/** @type {(c: Call) => unknown} The principal, such as role/app, below its account. */
+const caller = (c) => [c.account, c.caller ? el('small', { class: 'caller', title: c.caller }, c.caller.split(':').slice(5).join(':')) : null];
+
+/** @type {(c: Call) => unknown} The key of a request, and the one to which it re-encrypts or points an alias. */
+function keysOf({ keyId, impliedKey, targetKey }) {
+  const first = keyId || impliedKey;
+  const second = targetKey && !first?.endsWith(targetKey) ? targetKey : '';
+  return first && second ? [keyLink(first), ' → ', keyLink(second)] : keyLink(first || second);
+}
+
 /** @type {import('./ui.js').View<import('./api.js').Page<Call>>} */
 export const requests = {
   tab: 'requests',
+  newestFirst: true,
   title: () => 'Requests',
   load: (params) => get('requests', params),
   render: (list, context) => [
     table('requests', list.rows, (c) => String(c.seq), {
-      'Time (UTC)': (c) => clock(c.time),
+      'Time (UTC)': (c) => clock(c.regionTime),
       Operation: (c) => (c.requestId ? link(el('b', null, c.operation || 'unknown'), 'request', { id: c.requestId }) : c.operation),
       Region: (c) => c.region,
-      Caller: (c) => c.account,
-      Key: (c) => keyLink(c.keyId || c.impliedKey),
+      Caller: caller,
+      Key: keysOf,
       Latency: latency,
       Result: (c) => (c.requestId && c.status !== 200 ? link(result(c), 'request', { id: c.requestId }) : result(c)),
       'Injected fault': injectedFault,
@@ -61,8 +72,9 @@ export const requests = {
   controls: ({ params, regions, run }) => [
     note('The latest 10,000 KMS requests. Open one to see why it failed, or what it did in each Region.'),
     ruleForm({ params, regions, run }),
-    filters('requests', input('Operation', 'operation', params.operation), input('Key, as sent', 'key', params.key),
-      select('Region', 'region', ['', ...regions], params.region), select('Result', 'result', ['', 'failed', 'injected'], params.result)),
+    filters('requests', [['Operation', 'operation'], ['Key, as sent', 'key'], ['Error code', 'error'], ['Caller', 'caller'], ['Request ID', 'request']]
+      .map(([label, name]) => input(label, name, params[name], { size: 12 })),
+    select('Region', 'region', ['', ...regions], params.region), select('Result', 'result', ['', 'failed', 'injected'], params.result)),
   ],
 };
 
@@ -80,15 +92,20 @@ async function loadAudit(id, region) {
   return { record, explanation: explanation.reason ? explanation : explanation.caveat };
 }
 
-/** @param {Explanation | string} x */
+/** @param {Explanation | string} x The evaluation of a request that was denied. */
 function authorization(x) {
-  return el('section', { id: 'authorization' }, el('h2', null, 'Authorization'), typeof x === 'string' ? note(x) : [
-    fields([
-      ['Decision', el('b', { class: x.allowed ? '' : 'fail' }, `${x.allowed ? 'Allowed' : 'Denied'} (${x.reason})`)],
-      ['Principal', x.principal], ['Action', x.action], ['Resource', x.resource], ['Decided by', x.by],
-      ['Conditions', x.tested?.join('\n')], ['Via', x.via], ['Note', [x.note, x.caveat].filter(Boolean).join('; ')],
-      ['Near misses', x.near?.map((n) => `${n.where}: ${n.failed.join('; ')}`).join('\n')],
-    ]),
+  if (typeof x === 'string') return note(x);
+  /** @type {[string, unknown][]} */
+  const subject = [['Principal', x.principal], ['Action', x.action], ['Resource', x.resource]];
+  const decision = (/** @type {string} */ text) => el('b', { class: 'fail' }, text);
+  if (x.allowed) { // what denied the request was not evaluated
+    const rest = `The policies that Meridian can evaluate again allow it (${x.reason}).`;
+    return fields([['Decision', decision('Denied')], ...subject, ['Note', [rest, x.caveat ?? x.note].filter(Boolean).join(' But ')]]);
+  }
+  return fields([
+    ['Decision', decision(`Denied (${x.reason})`)], ...subject, ['Decided by', x.by],
+    ['Conditions', x.tested?.join('\n')], ['Via', x.via], ['Note', [x.note, x.caveat].filter(Boolean).join('; ')],
+    ['Near misses', x.near?.map((n) => `${n.where}: ${n.failed.join('; ')}`).join('\n')],
   ]);
 }
 
@@ -107,14 +124,15 @@ export const request = {
     // Nodes write audit records asynchronously, so keep looking until the record appears.
     const region = call?.region ?? effects.rows[0]?.region ?? '';
     const audit = previous?.audit.record ? previous.audit : await loadAudit(id, region);
+    if (!call && !audit.record && !effects.total) throw new Error('No request has this ID. Select a request under Requests.');
     const rules = call?.rule ? (await get('rules')).rules ?? [] : [];
-    const first = page ? await get('events', { cause: id }) : effects;
-    const sequence = await loadSequence(id, call, audit.record, first, show !== 'all', previous?.sequence);
+    const sequence = await loadSequence(id, call, audit.record, show !== 'all', previous?.sequence);
     return { call, audit, effects, rules, sequence };
   },
   render: (data, context) => [
     cause(data, context.run),
-    data.audit.explanation ? authorization(data.audit.explanation) : null,
+    data.audit.explanation
+      ? el('section', { id: 'authorization' }, el('h2', null, 'Authorization'), authorization(data.audit.explanation)) : null,
     data.sequence.rows.length ? diagram(data.sequence) : null,
     data.effects.total ? note(detailLink(context.params)) : null,
     requestDetails(data, context),
@@ -134,10 +152,10 @@ function requestDetails({ call, audit: { record }, effects }, { params, run }) {
       ['Region', call?.region ?? record?.awsRegion],
       ['Node', record?.meridian?.node],
       ['Caller', record?.userIdentity.arn ?? call?.account],
-      ['Key', keyLink(record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey))],
+      ['Key', call?.targetKey ? keysOf(call) : keyLink(record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey))],
       ['Latency', call && latency(call)],
       ['Result', call ? result(call) : record && (errorOf(record) ?? 'OK')],
-      ['Message', (!call || call.injected) && record?.errorMessage], // otherwise the cause has it
+      ['Message', !call && record?.errorMessage], // otherwise the cause has it
       ['Injected fault', call && injectedFault(call)],
     ]),
     call ? el('div', { class: 'toolbar' }, failAgainButton(run, call)) : null,

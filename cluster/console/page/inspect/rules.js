@@ -37,19 +37,34 @@ const ruleSettings = (rule) => Object.entries(rule).filter(([name]) => !['id', '
   .map(([name, v]) => `${name}: ${typeof v === 'string' ? v : JSON.stringify(v)}`).join(', ') || 'all requests';
 
 /**
- * Renders the button that makes the next such request fail, as this one did if it failed.
+ * Returns the key that a rule for a request must name: '' if the request is about none, and undefined if no rule can
+ * tell it from the requests for other keys.
+ * @param {import('./requests.js').Call} call
+ * @returns {string | undefined}
+ */
+function ruleKey({ operation, keyId, targetKey, impliedKey, error }) {
+  if (operation === 'CreateKey') return ''; // its key comes from the response
+  const key = keyId || targetKey || impliedKey;
+  const lacksItsKey = ['Decrypt', 'ReEncrypt'].includes(operation) || /^(Validation|Serialization)/.test(error);
+  if (!key) return lacksItsKey ? undefined : '';
+  return /(^|:)alias\/[\w/:-]+$|(^|:key\/)(mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$/.test(key) ? key : undefined;
+}
+
+/**
+ * Renders the button that makes the next such request fail, as this one did if it failed. There is none if the rule
+ * would also fail the requests of other accounts or for other keys.
  * @param {Context['run']} run
  * @param {import('./requests.js').Call} call
  */
-export function failAgainButton(run, { operation, region, account, keyId, status, error, injected }) {
-  if (!operation) return null;
-  // CreateKey's key comes from its response, and a rule cannot name a malformed key.
-  const namesKey = operation !== 'CreateKey' && /(^|:)alias\/.|(^|:key\/)(mrk-[0-9a-f]{32}|[0-9a-f-]{36})$/.test(keyId);
+export function failAgainButton(run, call) {
+  const { operation, region, account, status, error, injected } = call;
+  const key = ruleKey(call);
+  if (!operation || !account || key === undefined) return null;
   /** @type {object} */
   let effect = { effect: 'error', error };
   if (error === 'ThrottlingException') effect = { effect: 'throttle' };
   if (!status) effect = injected === 'lost-response' ? { effect: injected } : { effect: 'outage', mode: 'refuse' };
-  const rule = { ...effect, operation, region, account, key: namesKey ? keyId : '', count: 1, attempts: 'all' };
+  const rule = { ...effect, operation, region, account, key, count: 1, attempts: 'all' };
   return button(status === 200 ? 'Fail next time' : 'Fail again', () => addRule(run, rule), {
     class: 'again', title: `Add a rule that fails the next ${operation} like this one, with its retries`,
   });
@@ -68,7 +83,7 @@ export function ruleForm({ regions, run }) {
   };
   return el('details', { id: 'add-rule' }, el('summary', null, 'Add a fault rule (Meridian only)'), form('rule', 'Add rule', submit,
     select('Effect', 'effect', Object.keys(effectFields), chosenEffect, { onChange }),
-    el('div', { key: chosenEffect, class: 'contents' }, effectFields[chosenEffect]()),
+    el('div', { class: 'contents' }, effectFields[chosenEffect]()),
     field('Operation', 'operation', 'any'),
     select('Region', 'region', ['', ...regions]),
     field('Key', 'key', 'any'),

@@ -10,7 +10,9 @@ import { errorOf } from './ui.js';
  * @typedef {import('./api.js').LogEvent} LogEvent
  * @typedef {import('./api.js').Message} Message
  * @typedef {import('./requests.js').Call} Call
- * @typedef {import('../diagram.js').Sequence & { states?: Map<string, KeyState> }} CachedSequence
+ * @typedef {import('../diagram.js').Sequence & { key?: string, states?: Map<string, KeyState> }} CachedSequence
+ * @typedef {{ time: string, text: string }} Mark The beginning or the end of a fault.
+ * @typedef {LogEvent & { other?: boolean, marks?: Mark[] }} Step See sequenceStep in inspect_sequence.go.
  */
 
 /** A message that takes at least this long is drawn as delayed. */
@@ -29,13 +31,19 @@ const messageName = (name) => name.replace(/^record/, 'key record');
 /** @type {(m: Message) => boolean} */
 const isMaterial = (m) => m.kind === 'material';
 
+/** @type {(message: string | undefined) => string | undefined} The ARN of the key that an error's message names. */
+export const keyInError = (message) => message?.match(/arn:[\w-]+:kms:[\w-]+:\d{12}:key\/[\w-]+/)?.[0];
+
+/** @type {(mark: Mark) => Row} */
+const faultRow = ({ text }) => ({ kind: 'fault', region: '', label: text });
+
 /**
  * Groups events by log record. Each record is one Raft commit.
- * @param {LogEvent[]} events In causal order.
- * @returns {LogEvent[][]}
+ * @param {Step[]} events In causal order.
+ * @returns {Step[][]}
  */
 function commitsOf(events) {
-  /** @type {Map<string, LogEvent[]>} */
+  /** @type {Map<string, Step[]>} */
   const records = new Map();
   for (const e of events) records.set(`${e.region}/${e.seq}`, [...records.get(`${e.region}/${e.seq}`) ?? [], e]);
   return [...records.values()];
@@ -115,7 +123,8 @@ function conclusions(rows, initial, messages) {
     }
     if (!now || !before || stateName(now) === stateName(before)) continue;
     const since = commits.findLastIndex((row) => stateName(/** @type {KeyState} */ (row.state)) !== stateName(now)) + 1;
-    const when = commits[since].time === '0 ms' ? 'at once' : `after ${commits[since].time}`;
+    const { time, other } = commits[since];
+    const when = `${time === '0 ms' ? 'at once' : `after ${time}`}${other ? ', not by this request' : ''}`;
     const subject = `The ${now.role === 'REPLICA' && !usable(before) ? 'replica' : 'key'} in ${region}`;
     const always = usable(before) && commits.every((row) => row.state && usable(row.state));
     const beforeResponse = rows.slice(0, rows.findIndex((row) => row.kind === 'response' && row.fate !== 'lost') + 1);
@@ -131,23 +140,24 @@ function conclusions(rows, initial, messages) {
  * @param {string} id The request ID.
  * @param {Call | undefined} call Absent if the request has left the gateway's log.
  * @param {import('./requests.js').AuditRecord | undefined} record
- * @param {import('./api.js').Page<LogEvent>} effects The first page of the events that the request caused.
  * @param {boolean} brief Whether to draw only the headings of `events --brief`, and not every commit and event.
  * @param {CachedSequence} [previous] Its key states are reused, because reading one replays a Region's log.
  * @returns {Promise<CachedSequence>}
  */
-export async function loadSequence(id, call, record, effects, brief, previous) {
-  const events = effects.rows;
+export async function loadSequence(id, call, record, brief, previous) {
+  /** @type {{ steps: Step[], ends?: Mark[], more?: boolean }} */
+  const { steps, ends = [], more } = await get('sequence', { id });
+  const events = steps.filter((e) => !e.other);
   const region = call?.region ?? record?.awsRegion ?? events[0]?.region;
   if (!region) return { title: '', summary: [], regions: [], initial: {}, rows: [] };
   const operation = call?.operation || record?.eventName || 'Request';
   const start = events.length ? Date.parse(events[0].time) : record?.meridian?.timeMillis;
   const arrived = Math.min(call ? Date.parse(call.regionTime) : Infinity, start ?? Infinity);
-  const named = record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey);
+  const named = keyInError(record?.errorMessage) ?? record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey);
   const key = events.find((e) => e.key)?.key ?? named?.match(/(?:^|:key\/)(mrk-[0-9a-f]{32}|[0-9a-f-]{36})$/)?.[1];
   const account = named?.match(/^arn:(?:[^:]*:){3}(\d{12}):/)?.[1] ?? call?.account ?? '';
   const messages = events.flatMap((e) => e.sends ?? []);
-  const commits = commitsOf(events);
+  const commits = commitsOf(steps);
 
   const states = previous?.states ?? new Map();
   /** @type {(where: string, point: Record<string, string>) => Promise<KeyState | undefined>} undefined if unknown */
@@ -162,19 +172,20 @@ export async function loadSequence(id, call, record, effects, brief, previous) {
 
   /** @type {string[]} */
   const all = await get('regions');
-  const involved = [region, ...events.map((e) => e.region), ...messages.map((m) => m.to)];
+  const involved = [region, ...steps.map((e) => e.region), ...messages.map((m) => m.to)];
   const regions = [...new Set([...involved, ...all.length <= maxIdleLanes ? all : []])];
   /** @type {Record<string, KeyState | undefined>} */
   const initial = {};
   for (const where of regions) {
-    const seq = events.find((e) => e.region === where)?.seq;
+    const seq = steps.find((e) => e.region === where)?.seq;
     if (seq === 1) initial[where] = { state: '' };
     else if (seq) initial[where] = await stateAt(where, { seq: String(seq - 1) });
     else if (start) initial[where] = await stateAt(where, { at: String(start) });
   }
 
+  const earlier = steps[0]?.marks?.filter((mark) => Date.parse(mark.time) <= arrived) ?? [];
   /** @type {Row[]} */
-  const rows = [{ kind: 'request', region, label: operation }];
+  const rows = [...earlier.map(faultRow), { kind: 'request', region, label: operation }];
   const own = commits.findLast((commit) => commit.some((e) => e.region === region && e.requestId === id && !e.from));
   const waited = own && start ? start - arrived : 0;
   if (waited >= waitMillis) {
@@ -190,24 +201,32 @@ export async function loadSequence(id, call, record, effects, brief, previous) {
   for (const commit of commits) {
     const [first] = commit;
     const shown = commit.filter((e) => !brief || e.command?.brief);
+    const caused = shown.filter((e) => !e.other);
+    rows.push(...commit.flatMap((e) => e.marks ?? []).filter((mark) => !earlier.includes(mark)).map(faultRow));
     if (shown.length) {
-      rows.push(...shown.flatMap((e) => arrival(e, messages)), {
+      rows.push(...caused.flatMap((e) => arrival(e, messages)), {
         kind: 'commit',
         region: first.region,
         label: first.index ? `Raft commit ${first.index}` : 'Raft commit',
         headings: [...new Set(shown.flatMap((e) => (e.command ? [e.command.heading] : [])))],
         events: brief ? [] : commit.map((e) => e.text),
+        ownChoice: shown.map((e) => e.command?.ownChoice).find(Boolean),
+        other: !caused.length,
         time: duration(Date.parse(first.time) - arrived),
         state: await stateAt(first.region, { seq: String(first.seq) }),
       });
     }
     if (commit === beforeResponse) rows.push(response(region, call, record));
-    rows.push(...shown.flatMap((e) => e.sends ?? []).filter((m) => !isMaterial(m)).flatMap(undelivered));
+    rows.push(...caused.flatMap((e) => e.sends ?? []).filter((m) => !isMaterial(m)).flatMap(undelivered));
   }
   rows.push(...messages.filter(isMaterial).flatMap(undelivered)); // it follows the key record that announced it
-  const summary = effects.total > events.length
-    ? [`Only the first ${events.length} of ${effects.total} events are drawn.`]
-    : conclusions(rows, initial, messages);
+  rows.push(...ends.map(faultRow));
+  const summary = more ? [`Only the first ${steps.length} events are drawn.`] : conclusions(rows, initial, messages);
+  const rollback = operation === 'UpdatePrimaryRegion' && steps.find((e) => e.type === 'HandoffAborted');
+  if (rollback) {
+    const after = duration(Date.parse(rollback.time) - arrived);
+    summary.unshift(`The request succeeded, but the move was rolled back after ${after}: ${rollback.region} stayed the primary.`);
+  }
   const lag = call?.lag ? `, with the ${call.lag}` : '';
-  return { title: `${operation} in ${region}${lag}`, summary, regions, initial, rows, states };
+  return { title: `${operation} in ${region}${lag}`, summary, regions, initial, rows, key, states };
 }

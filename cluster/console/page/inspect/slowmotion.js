@@ -44,20 +44,23 @@ function withDelayedApply(logs, { logs: before }) {
   return { ...logs, logs: Object.fromEntries(delayed) };
 }
 
+/** @type {(regions: string[]) => string} */
+const switchPath = (regions) => `inspect/api/slow-motion?${new URLSearchParams(regions.map((region) => ['region', region]))}`;
+
 /** @type {(regions: string[]) => Promise<string>} */
 async function slowDown(regions) {
-  const query = new URLSearchParams(regions.map((region) => ['region', region]));
-  const { delayMillis } = await send('POST', `inspect/api/slow-motion?${query}`);
+  const { delayMillis } = await send('POST', switchPath(regions));
   return `on, with a delay of ${delayMillis} ms between each Region’s nodes`;
 }
 
-async function speedUp() {
-  await send('DELETE', 'inspect/api/slow-motion');
+/** @type {(regions: string[]) => Promise<string>} */
+async function speedUp(regions) {
+  await send('DELETE', switchPath(regions));
   return 'off';
 }
 
 /**
- * Renders the switch, unless no Region has several nodes to delay.
+ * Renders the switch for the Regions that are drawn, unless none of them has several nodes to delay.
  * @param {Logs} logs
  * @param {RaftGroup[]} groups
  * @param {import('./ui.js').Context['run']} run
@@ -65,12 +68,16 @@ async function speedUp() {
 export function slowMotionSwitch(logs, groups, run) {
   const regions = groups.filter((g) => g.nodes.length > 1).map((g) => g.region);
   if (!regions.length) return null;
-  const on = requested ?? inSlowMotion(logs);
+  const slow = logs.faults.filter(isSlowMotion).map((fault) => fault.a);
+  const on = requested ?? regions.every((region) => slow.includes(region));
+  const partly = requested === undefined && !on && regions.some((region) => slow.includes(region));
+  const differs = requested === undefined && slow.length > 0 && (!on || slow.length > regions.length);
   const onChange = async () => {
     if (requested !== undefined) return;
     requested = !on;
-    await run('Slow motion', () => (on ? speedUp() : slowDown(regions)));
+    await run('Slow motion', () => (on ? speedUp(regions) : slowDown(regions)));
     requested = undefined;
   };
-  return el('label', { class: 'slow' }, el('input', { type: 'checkbox', checked: on, onChange }), ' Slow motion');
+  return el('label', { class: 'slow' }, el('input', { type: 'checkbox', checked: on, indeterminate: partly, onChange }),
+    differs ? ` Slow motion (on in ${slow.join(', ')})` : ' Slow motion');
 }

@@ -1,5 +1,6 @@
 // Components shared by the inspector's views. All cluster data is rendered as text nodes.
 import { element } from '../element.js';
+import { withCode } from '../output.js';
 
 /** @typedef {Record<string, string>} Params the query of the URL fragment */
 /**
@@ -15,6 +16,7 @@ import { element } from '../element.js';
  * @property {(params: Params, data?: T) => string} title
  * @property {(params: Params, previous?: T) => Promise<T>} load called repeatedly while the view is open
  * @property {(data: T) => boolean} [urgent] whether to load again as soon as possible
+ * @property {boolean} [newestFirst] whether new rows would push down the one under the pointer
  * @property {(context: Context) => unknown} [controls] shown even if load fails, so that a bad filter can be corrected
  * @property {(data: T, context: Context) => unknown} render
  */
@@ -39,6 +41,12 @@ export const link = (text, route, params) => el('a', { href: href(route, params)
  * @type {(ref: { seq?: number, index?: number }) => string}
  */
 export const commitName = ({ seq, index }) => (index ? `entry ${index}` : `record ${seq}`);
+
+/** @type {(ref: { seq?: number, index?: number }) => string} The same number, as a form or a URL takes it. */
+export const entryParam = ({ seq, index }) => (index ? String(index) : `#${seq}`);
+
+/** @type {(text: unknown, key: string, at: { region: string, seq?: number, index?: number }, account?: string) => unknown} */
+export const stateLink = (text, key, at, account) => link(text, 'key', { key, account, region: at.region, entry: entryParam(at) });
 
 /** @type {(ref: { region: string, seq?: number, index?: number }) => unknown} */
 export const recordLink = (ref) => link(`${ref.region} ${commitName(ref)}`, 'record', { region: ref.region, seq: ref.seq });
@@ -67,7 +75,8 @@ export function errorOf(record) {
 }
 
 /** @type {(time: string) => unknown} */
-export const clock = (time) => el('time', { dateTime: time, title: time }, time.slice(11, 23).replace('Z', ''));
+export const clock = (time) => el('time', { dateTime: time, title: time },
+  el('span', { class: 'whole soft' }, time.slice(0, 10)), ' ', time.slice(11, 23).replace('Z', ''));
 
 /** @type {(...text: unknown[]) => unknown} */
 export const note = (...text) => el('p', { class: 'soft' }, ...text);
@@ -115,12 +124,12 @@ export function pager({ rows, offset, total, gaps }, route, params) {
       rows.length ? el('small', null, `${offset + 1}–${offset + rows.length} of ${total.toLocaleString('en')}`) : null,
       page > 1 ? link('Previous page', route, { ...params, page: page - 1 }) : null,
       offset + rows.length < total ? link('Next page', route, { ...params, page: page + 1 }) : null),
-    gaps?.map((gap) => note(gap)),
+    gaps?.map((gap) => note(withCode(gap))),
   ];
 }
 
 /** @type {(label: string, name: string, value?: string, props?: object) => unknown} */
-export const input = (label, name, value, props) => el('label', null, label,
+export const input = (label, name, value, props) => el('label', { key: name }, label,
   el('input', { name, defaultValue: value ?? '', autocomplete: 'off', spellcheck: false, ...props }));
 
 /** @type {(label: string, name: string, options: string[], value?: string, props?: object) => unknown} */
@@ -144,5 +153,9 @@ export function form(id, submitLabel, submit, ...controls) {
   return el('form', { id, onSubmit }, ...controls, el('button', { class: 'strong' }, submitLabel));
 }
 
+/** @type {(content: unknown) => unknown} Resets a form that shows the URL's parameters whenever the URL changes. */
+export const ofURL = (content) => el('div', { key: location.hash }, content);
+
 /** @type {(route: string, ...controls: unknown[]) => unknown} */
-export const filters = (route, ...controls) => form('filter', 'Filter', (values) => { location.hash = href(route, values); }, ...controls);
+export const filters = (route, ...controls) => ofURL(
+  form('filter', 'Filter', (values) => { location.hash = href(route, values); }, ...controls));

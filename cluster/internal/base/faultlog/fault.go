@@ -50,6 +50,8 @@ type Fault struct {
 	Account string        `json:"account,omitempty"`   // the account of key
 	Profile string        `json:"profile,omitempty"`   // the name of the lag profile
 	Delays  []string      `json:"delays,omitempty"`    // its longest delays, such as "2s between Regions"
+
+	Base *time.Duration `json:"baseNanos,omitempty"` // the clock's offset before its advance; absent before 1.11.0
 }
 
 // IsAction reports whether f is an operator action rather than a fault.

@@ -39,13 +39,17 @@ func (c RegionClock) At(wall time.Time) time.Time {
 	if c.fixed != nil {
 		t = *c.fixed
 	}
-	t = t.Add(c.offset)
-	for _, e := range c.advances {
-		if !e.Begin.Before(wall) {
-			t = t.Add(-e.Span)
+	offset := c.offset
+	for _, e := range slices.Backward(c.advances) {
+		switch {
+		case e.Begin.Before(wall):
+		case e.Base != nil: // exact even if the advance is in progress, or has failed
+			offset = *e.Base
+		default:
+			offset -= e.Span
 		}
 	}
-	return t.UTC()
+	return t.Add(offset).UTC()
 }
 
 // Format is like At, in the format of the events.

@@ -20,8 +20,8 @@ type Command struct {
 	Title string
 	// Observable reports whether the command is a request, or changed what a client can observe.
 	Observable bool
-	// ChangesState reports whether the command changed a state or role that DescribeKey reports.
-	ChangesState bool
+	// NewState is the state that DescribeKey reports of Heading.Key, if the command changed that state or the role.
+	NewState string
 	// Continues reports that the command is a further step of a clock advance that already has a heading.
 	Continues bool
 	Events    []timeline.Entry
@@ -64,8 +64,8 @@ func (g *Grouper) finish(region string) *Command {
 	c := &Command{Heading: mainEvent(events), Events: events}
 	c.Title, c.Heading.Text, c.Observable = g.narrator.TitledHeading(events)
 	changes := g.keys.apply(events)
-	for _, change := range changes {
-		c.ChangesState = c.ChangesState || change.before != change.after
+	if change := changes[resource{region, c.Heading.Account, c.Heading.Key}]; change.before != change.after {
+		c.NewState = change.after.state
 	}
 	c.Heading.Outcome = outcome(c.Heading.Text, changes)
 	c.Heading.OwnChoice = plain.OwnChoice(events)

@@ -67,7 +67,7 @@ func (l localInspector) Summary(context.Context) (Summary, error) {
 	return Summary{
 		Regions:       l.File.Names(),
 		Time:          l.RegionTime(),
-		OffsetSeconds: l.File.ClockOffsetSeconds,
+		OffsetSeconds: int64(l.ClockOffset() / time.Second),
 		FixedAt:       l.File.Fixed.Clock,
 	}, nil
 }

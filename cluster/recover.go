@@ -60,7 +60,8 @@ type RecoverOptions struct {
 //
 // It changes nothing if the Region has a leader. Without Force, it also fails if a majority of the nodes
 // is intact, or a node's files are not accessible, but has then stopped the local ones to read them.
-// It is safe to retry after an interruption. If only the start of the new nodes fails, the result is valid and has Nodes.
+// It is safe to retry after an interruption. If only the start of the new nodes fails, the result is valid, and
+// has Nodes.
 func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOptions) (Recovery, error) {
 	r := &recoverer{Cluster: c, from: from, result: Recovery{Region: name, Aside: []string{}}, stamp: time.Now()}
 	if _, err := c.Client().Region(name); err != nil {

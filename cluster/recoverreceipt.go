@@ -114,8 +114,8 @@ func (r *recoverer) addReturning(ctx context.Context, own backup.Survey) {
 // policy that it should have.
 const returnedKeyNotice = 30 * 24 * time.Hour
 
-// returnedKeyFindings has a warning for each key that has recently returned from another Region, until it has a policy of
-// its own.
+// returnedKeyFindings has a warning for each key that has recently returned from another Region, until it has a
+// policy of its own.
 func (c *Cluster) returnedKeyFindings(ctx context.Context) (findings []Finding) {
 	file := c.snapshot()
 	since := time.Now().Add(time.Duration(file.ClockOffsetSeconds)*time.Second - returnedKeyNotice)
@@ -127,8 +127,9 @@ func (c *Cluster) returnedKeyFindings(ctx context.Context) (findings []Finding) 
 			if line.ReturnedAt == 0 || line.ReturnedAt < since.UnixMilli() {
 				return
 			}
-			text := fmt.Sprintf("%s has returned from another Region with the default policy, and is %s. Set its policy, "+
-				"grants, aliases, tags and state again", backup.KeyARNs(region.Name, []keyengine.Ref{ref})[0], line.Key.Own.State)
+			key := backup.KeyARNs(region.Name, []keyengine.Ref{ref})[0]
+			text := fmt.Sprintf("%s has returned from another Region with the default policy, and is %s. "+
+				"Set its policy, grants, aliases, tags and state again", key, line.Key.Own.State)
 			findings = append(findings, Finding{Warning, "recovery", text})
 		})
 	}
@@ -138,8 +139,8 @@ func (c *Cluster) returnedKeyFindings(ctx context.Context) (findings []Finding) 
 // peerQueryTimeout keeps an unresponsive peer from blocking a recovery.
 const peerQueryTimeout = 5 * time.Second
 
-// eachKeyOf calls visit for a peer's multi-Region keys, and reports whether those were all. It asks only a leader that is
-// ready, because any other node may be behind.
+// eachKeyOf calls visit for a peer's multi-Region keys, and reports whether those were all. It asks only a leader
+// that is ready, because any other node may be behind.
 func (c *Cluster) eachKeyOf(
 	ctx context.Context, peer *layout.Region, visit func(keyengine.Ref, control.Holding),
 ) (complete bool) {

@@ -57,7 +57,8 @@ repair a Region needs. If the command is interrupted, run it again.`,
 				})
 			}
 			// Life is a counter that each recovery increases. Seq is the position of the recovered event log.
-			text := fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, cmp.Or(done.Source, "nothing"))
+			source := cmp.Or(done.Source, "nothing")
+			text := fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, source)
 			return cmp.Or(err, a.show(done, text))
 		},
 	}

@@ -128,9 +128,12 @@ func (a *app) checkBackups(ctx context.Context, o cluster.RestoreOptions) error 
 	return cluster.TryRestore(ctx, o, a.note)
 }
 
-// explainAmbiguity completes an error about a directory with several histories by the command for each. arguments returns
-// the words that name the given files instead of the directory, place. The flags of cmd follow, except for --backup.
-func (a *app) explainAmbiguity(err error, cmd *cobra.Command, arguments func(place string, files []string) []string) error {
+// explainAmbiguity completes an error about a directory with several histories by the command for each.
+// arguments returns the words that name the given files instead of the directory, place. The flags of cmd follow,
+// except for --backup.
+func (a *app) explainAmbiguity(
+	err error, cmd *cobra.Command, arguments func(place string, files []string) []string,
+) error {
 	ambiguous, ok := errors.AsType[*backup.AmbiguousError](err)
 	if !ok {
 		return err
@@ -154,7 +157,8 @@ func (a *app) explainAmbiguity(err error, cmd *cobra.Command, arguments func(pla
 		}
 	})
 	text := ambiguous.Explain(func(files []string) string {
-		return a.executable() + " " + shellquote.Join(slices.Concat([]string{cmd.Name()}, arguments(ambiguous.Place, files), flags)...)
+		words := slices.Concat([]string{cmd.Name()}, arguments(ambiguous.Place, files), flags)
+		return a.executable() + " " + shellquote.Join(words...)
 	})
 	return fmt.Errorf("%w: %s", cluster.ErrUsage, text)
 }

@@ -112,8 +112,8 @@ func (o owner) ringVersion() ringVersion {
 	return ringVersion{Life: o.region.Life, SigningKey: o.region.SigningKey}
 }
 
-// lockDataDir locks a data directory for a change to its records. It fails if the cluster was purged meanwhile, because a
-// file that is written then would keep a new cluster out of the directory.
+// lockDataDir locks a data directory for a change to its records. It fails if the cluster was purged meanwhile,
+// because a file that is written then would keep a new cluster out of the directory.
 func lockDataDir(dir layout.Dir) (unlock func(), err error) {
 	unlock, err = dir.Lock()
 	if err != nil {

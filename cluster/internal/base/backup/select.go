@@ -258,8 +258,8 @@ func (h *history) load(ctx context.Context) error {
 	return err
 }
 
-// alternatives returns sets of histories, with at most one for each Region, such that every history is in a set. Each set
-// has one writer. If that has several histories of a Region, the set takes the nearest in time.
+// alternatives returns sets of histories, with at most one for each Region, such that every history is in a set.
+// Each set has one writer. If that has several histories of a Region, the set takes the nearest in time.
 func (s *search) alternatives() (sets [][]*history) {
 	for _, h := range s.histories {
 		if slices.ContainsFunc(sets, func(set []*history) bool { return slices.Contains(set, h) }) {
@@ -270,7 +270,9 @@ func (s *search) alternatives() (sets [][]*history) {
 		})
 		set := []*history{h}
 		for _, other := range nearestFirst {
-			conflicts := func(in *history) bool { return in.Region == other.Region || !sameWriter(in.writer, other.writer) }
+			conflicts := func(in *history) bool {
+				return in.Region == other.Region || !sameWriter(in.writer, other.writer)
+			}
 			if !slices.ContainsFunc(set, conflicts) {
 				set = append(set, other)
 			}

@@ -149,11 +149,21 @@ func newSmallDisk(t *testing.T) smallDisk {
 
 // fill leaves only the given number of bytes free, until makeRoom is called.
 func (d smallDisk) fill(t *testing.T, free int64) (makeRoom func()) {
-	var stat syscall.Statfs_t
-	ok(t, syscall.Statfs(d.outside, &stat))
 	f, err := os.Create(filepath.Join(d.outside, "filler"))
 	ok(t, err)
 	defer f.Close()
-	ok(t, syscall.Fallocate(int(f.Fd()), 0, 0, int64(stat.Bavail)*int64(stat.Bsize)-free))
+	// Running nodes write meanwhile, so each step takes only half of the excess.
+	for size := int64(0); ; {
+		var stat syscall.Statfs_t
+		ok(t, syscall.Statfs(d.outside, &stat))
+		excess := int64(stat.Bavail)*int64(stat.Bsize) - free
+		if excess <= 0 {
+			break
+		}
+		size += excess/2 + 1
+		if err := syscall.Fallocate(int(f.Fd()), 0, 0, size); !errors.Is(err, syscall.ENOSPC) {
+			ok(t, err)
+		}
+	}
 	return func() { ok(t, os.Remove(f.Name())) }
 }

@@ -28,7 +28,7 @@ func TestExplainRejection(t *testing.T) {
 		{"alias/a", denied, east, "permissions-not-replicated"},
 		{"mrk-1", denied, "", ""},
 	} {
-		if got := (Rejection{c.key, west, c.err, c.worksIn}).Explain().ID; got != c.want {
+		if got := (Rejection{Key: c.key, Region: west, Error: c.err, WorksIn: c.worksIn}).Explain().ID; got != c.want {
 			t.Errorf("%+v: mistake = %q, want %q", c, got, c.want)
 		}
 	}

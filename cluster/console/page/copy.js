@@ -1,15 +1,9 @@
 // What was done here as a scenario: `meridian scenario run FILE` does it again on new keys, and checks that all ends as it did here. The
 // commands are the server's translation of that scenario.
-import { ask } from './acts.js';
+import { ask, known, observe } from './acts.js';
 import { linksOf } from './links.js';
 import { onSite } from './route.js';
 import { state } from './state.js';
-
-// known are the keys that the deeds have touched: their accounts, by id.
-const known = () => new Map(state.deeds.flatMap(({ act, output }) => [act.input?.KeyId, output?.KeyMetadata?.KeyId].filter(Boolean).map((id) => [id, act.account])));
-
-// observe returns the status, and what the Regions have of those keys. What the page shows can be a second old, so it asks.
-export const observe = () => ask('observe', { keys: [...known()].map(([id, account]) => ({ id, account })) }).catch(() => ({ status: state.status, keys: state.keys }));
 
 // membersOf are what the Regions have of a key, as [Region, member], the primary first.
 function membersOf({ keys }, id) {

@@ -19,8 +19,8 @@ import (
 // Receipt says what a Region was restored or recovered from, and which keys need the operator's attention.
 type Receipt struct {
 	Source string `json:"source"` // node or backup that supplied the state; empty if none
-	// SourceTime is when the backup was written, by the system clock. For a node, a restore point, or a backup that does
-	// not say, it is the time of the last log record kept.
+	// SourceTime is when the backup was written, by the system clock. For a node, a restore point, or a backup that
+	// does not say, it is the time of the last log record kept.
 	SourceTime       string `json:"sourceTime,omitempty"`
 	SourceAgeSeconds int64  `json:"sourceAgeSeconds"`
 	// LostKeys lists the ARNs of the keys that lack some of their key material.
@@ -64,7 +64,8 @@ func newReceipt(node string, b backup.Info, restored backup.Restored, clockOffse
 	for ref, date := range survey.Deletions {
 		pending := PendingDeletion{Key: backup.KeyARNs(survey.Region, []keyengine.Ref{ref})[0]}
 		if !date.IsZero() {
-			pending.NotBefore = slices.MaxFunc([]time.Time{date, earliest}, time.Time.Compare).UTC().Format(time.RFC3339)
+			date = slices.MaxFunc([]time.Time{date, earliest}, time.Time.Compare)
+			pending.NotBefore = date.UTC().Format(time.RFC3339)
 		}
 		r.PendingDeletions = append(r.PendingDeletions, pending)
 	}
@@ -186,8 +187,8 @@ func (r *Receipt) log(region string, note func(string, ...any)) {
 			"To keep one, call CancelKeyDeletion:%s", region, backup.ListKeys(pending))
 	}
 	if len(r.ReturningKeys) > 0 {
-		note("warning: %s: these keys return from other Regions with the default policy, without their grants, aliases "+
-			"and tags, and perhaps enabled. `meridian doctor` lists each once it has arrived:%s",
+		note("warning: %s: these keys return from other Regions with the default policy, without their grants, "+
+			"aliases and tags, and perhaps enabled. `meridian doctor` lists each once it has arrived:%s",
 			region, backup.ListKeys(r.ReturningKeys))
 	}
 	if len(r.UnaskedRegions) > 0 {

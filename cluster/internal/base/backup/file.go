@@ -52,7 +52,7 @@ func (b Info) opensWith(ring *keyring.Ring) bool {
 	return err == nil
 }
 
-// Written returns when the backup was made, by the system clock. It reports false if neither the file nor its name says.
+// Written returns when the backup was made, by the system clock. It reports false if that is unknown.
 func (b Info) Written() (time.Time, bool) {
 	if b.origin.Time != 0 {
 		return time.Unix(b.origin.Time, 0).UTC(), true

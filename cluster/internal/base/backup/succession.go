@@ -22,7 +22,8 @@ import (
 //  2. Its schedule's locations have changed. A cloned machine has the original's mark, and this is
 //     the only sign that it has of itself. Adding a location that was not set is no change.
 //
-// This keeps a drill from expiring the original's backups. The first owner's ID is empty, as in releases without owner IDs.
+// This keeps a drill from expiring the original's backups. The first owner's ID is empty, as in releases without
+// owner IDs.
 
 // maxPredecessors bounds owner.json. The files of a forgotten predecessor stay inherited.
 const maxPredecessors = 100

@@ -60,8 +60,8 @@ func (e *AmbiguousError) Explain(command func(files []string) string) string {
 }
 
 // Select returns the backups to restore from name, which is a file or a directory. From a directory it selects, for
-// each Region, the backup that continues all the others, or fails with an [*AmbiguousError]. It skips with a warning the
-// files that are damaged, have no key ring in r, or are not accepted.
+// each Region, the backup that continues all the others, or fails with an [*AmbiguousError]. It skips with a warning
+// the files that are damaged, have no key ring in r, or are not accepted.
 //
 // The second result maps each Region whose files were all skipped to the reason for its newest file.
 func (r *Rings) Select(name string, s Selection) (chosen []Info, skipped map[string]error, err error) {

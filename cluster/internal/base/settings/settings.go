@@ -98,6 +98,7 @@ func Files() []Setting {
 		{"record.json", "record", Keep, Keep, Reset},
 		{"start-rules.yaml", "rules", Reset, Reset, Reset},
 		{"faults.json", "", Keep, Keep, Reset},
+		{"rules.json", "", Keep, Keep, Reset}, // exists only while the gateway runs, or after its crash
 		{"backups.json", "", Keep, Keep, Renew},
 		{"owner.json", "backup-to backup-keyring", Keep, Renew, Renew},
 	}

@@ -27,7 +27,8 @@ func TestReleasedPendingWorkFinishes(t *testing.T) {
 	killedAt, err := time.Parse(time.RFC3339, recorded("killed.time"))
 	kmstest.OK(t, err)
 
-	runAt(t, killedAt.Add(time.Hour), func(t *testing.T) {
+	// At a later start, the timeout of the handoff could roll it back first.
+	runAt(t, killedAt.Add(2*time.Second), func(t *testing.T) {
 		options := bubbletest.Options{Folder: filepath.Join(root, "data"), Options: cluster.Options{Port: 21000}}
 		c := bubbletest.New(t, options)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -141,7 +141,7 @@ func TestBackUpAllRegionsWithoutSchedule(t *testing.T) {
 		if must(t, err); len(made) != 2 || !made[0].Sealed || !made[1].Sealed {
 			t.Errorf("made %+v, want two sealed backups", made)
 		}
-		wantWarning("2 sealed backups")
+		wantWarning("are missing: mount its disk")
 		restored, _ := restoreElsewhere(t, rings+".safe", backups)
 		next := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
 		next.KMS(west).Opens(blob, "kept")

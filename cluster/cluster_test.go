@@ -407,7 +407,7 @@ func TestEmptyDirectoryIsFilledInPlace(t *testing.T) {
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
-	want := []string{"authority.key", "authority.pem", "cluster.json", west, "owner.json", "owner.mark", east}
+	want := []string{".gitignore", "authority.key", "authority.pem", "cluster.json", west, "owner.json", "owner.mark", east}
 	if !slices.Equal(names, want) {
 		t.Errorf("the folder holds %v, want %v", names, want)
 	}

@@ -70,7 +70,8 @@ func TestTokenAdmitsOneNode(t *testing.T) {
 	must(t, err)
 	name := east + "/4"
 	must(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-		if info, failed := d.Info(); err == nil && failed == nil && info.Mode().Perm()&0o077 != 0 && d.Name() != "node.json" {
+		public := d.Name() == "node.json" || d.Name() == ".gitignore"
+		if info, failed := d.Info(); err == nil && failed == nil && info.Mode().Perm()&0o077 != 0 && !public {
 			t.Errorf("others may read %s", path)
 		}
 		return err

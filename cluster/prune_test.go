@@ -189,6 +189,7 @@ func TestCopiedDataDirectoryKeepsLaterKeys(t *testing.T) {
 
 		must(t, c.Stop(ctx, node))
 		image.writeBack(t)
+		must(t, os.RemoveAll(c.Dir.Watermarks())) // they would go back with the whole directory
 		must(t, c.Start(ctx, node))
 		destroyKey(t, c, east, key)
 		wantLost(t, rings, backUpNow(t, c), 0)

@@ -66,7 +66,8 @@ func storedSettings(t *testing.T, dir layout.Dir) map[string]any {
 func TestSettingsFollowTheirTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := manySettings(t)
-		o.Listen = nil // the simulated network has no host names
+		o.Listen = nil            // the simulated network has no host names
+		o.PublicCredentials = nil // a restore drops it if there was an identity file
 		o.StaleReads.Allow = true
 		o.Fixed = layout.Fixed{Clock: new(time.Now().AddDate(1, 0, 0)), IDs: "seed"}
 		c := bubbletest.New(t, bubbletest.Options{Options: o})

@@ -35,6 +35,7 @@ var release = flag.String("release", "", "record the current interface in testda
 // each. The changelog has their upgrade steps.
 var removed = map[string]string{
 	"json restore .dueDeletions":          "no deletion is due at a restored Region's start",
+	"json run .steps.ignored":             "a scenario no longer runs where its fault has no effect",
 	"json status .adoptedKeyRings":        "it was always 0",
 	"json status .inheritedBecause":       "status urges no prune",
 	"json status .sealedBackups":          "every backup keeps deleted keys",

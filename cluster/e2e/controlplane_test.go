@@ -36,14 +36,15 @@ func faultCases(quotaFile string) map[string]faultCase {
 		return `POST console/act {"do": "` + do + `", "at": [` + at + `]` + more + `}`
 	}
 	const both, one = `"us-east-1", "eu-west-1"`, `"eu-west-1"`
-	heals := []string{"heal", "POST /heal", act("heal", "", "")}
+	heals := []string{"heal", "POST /heal"}
+	healLinks := append([]string{act("heal", "", "")}, heals...) // the console's action keeps other faults
 	healLink := []string{"heal eu-west-1 us-east-1", `POST /heal {"between": [` + both + `]}`, act("heal", both, "")}
 	starts := []string{"start eu-west-1", `POST /nodes/start {"nodes": ["eu-west-1/1"]}`, act("start", one, "")}
 	return map[string]faultCase{
 		"partition": {
 			kind:   fault.Partition,
 			inject: []string{"partition us-east-1 eu-west-1", `POST /partitions {"regions": [` + both + `]}`, act("partition", both, "")},
-			remove: append([]string{"DELETE /partitions"}, heals...),
+			remove: append([]string{"DELETE /partitions"}, healLinks...),
 		},
 		"delay": {
 			kind: fault.Delay,
@@ -66,7 +67,7 @@ func faultCases(quotaFile string) map[string]faultCase {
 		"duplicate": {
 			kind:   fault.Duplicate,
 			inject: []string{"duplicate us-east-1 eu-west-1 --probability 0.1", `POST /faults {"kind": "duplicate", "probability": 0.1, ` + link + `}`},
-			remove: heals,
+			remove: healLinks,
 		},
 		"rule": {
 			kind:     controlapi.KindRequest,

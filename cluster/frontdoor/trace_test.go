@@ -47,7 +47,7 @@ func newTraced(t *testing.T) *traced {
 	})
 	file.Regions = []layout.Region{east}
 	dir := layout.Dir(t.TempDir()) // without a cluster.json, which the gateway would reload
-	if err := os.Link(w.Dir.AuthorityKey(), dir.AuthorityKey()); err != nil {
+	if err := os.Symlink(w.Dir.AuthorityKey(), dir.AuthorityKey()); err != nil {
 		t.Fatal(err)
 	}
 	front := frontdoor.New(frontdoor.Config{

@@ -45,6 +45,7 @@ func TestKeyStateShowsEveryStoredField(t *testing.T) {
 		"Local.View.Reason":                  protocol,
 		"Local.View.Refused":                 protocol,
 		"Local.Shared.Attempt":               protocol,
+		"Local.Shared.PendingSince":          protocol,
 		"Local.Shared.Confirmed":             protocol,
 		"Local.Shared.Handoff.Announced":     protocol,
 		"Local.Shared.Handoff.Attempt":       protocol,

@@ -95,7 +95,7 @@ func TestListThatOverfillsTheTableInjectsNothing(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "would have 257 rules") {
 			t.Errorf("got %v, want an error about the table's size", err)
 		}
-		_, err = direct.AddFault(t.Context(), controlapi.NetworkFault{Kind: "partition", A: east + "/2", B: east + "/2"})
+		_, err = direct.AddFault(t.Context(), controlapi.NetworkFault{Kind: "partition", A: east + "/2", B: east + "/3"})
 		if err != nil {
 			t.Errorf("the last free rule was taken: %v", err)
 		}

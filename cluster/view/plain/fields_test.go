@@ -60,6 +60,7 @@ func TestReplicaHeadingUsesEveryField(t *testing.T) {
 		"Members.Inc":         protocol,
 		"Members.Init":        protocol,
 		"Members.Life":        protocol,
+		"PendingSince":        protocol,
 		"Version":             protocol,
 		"Writer":              protocol,
 		"Materials.RotatedAt": rotation,

@@ -82,8 +82,12 @@ func TestPairs(t *testing.T) {
 				r, err := Explore(t.Context(), o)
 				must(t, err)
 				i := slices.IndexFunc(r.Runs, func(run *Run) bool { return run.Fault.String() == c.fault })
-				if r.Problem != "" || i < 0 {
+				if i < 0 {
 					t.Fatalf("%s was not injected: %s", c.fault, r)
+				}
+				missesOutage := c.name == "await-rotation" // it never calls the Region that fails
+				if (r.Problem != "") != missesOutage {
+					t.Errorf("got the problem %q, want one only if no call meets the outage: %s", r.Problem, r)
 				}
 				if version == "fixed" && len(r.Findings) > 0 {
 					t.Errorf("want no finding: %s", r)

@@ -88,8 +88,9 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest); then
   sed -n '/^```python$/,/^```$/{/^```/!p}' "$dir/README.md" >test_readme.py
   files=$(tests_in cluster/examples/python)
   files+=" $(tests_in cluster/packages/python/tests | sed '/^test_standalone.py$/d; s,^,tests/,')"
+  # Some tests run pytest themselves, and its captured output would name more failures.
   check Python 's/^(FAILED|ERROR) ([^ ]+).*/\2/p' \
-    "$dir/venv/bin/python" -m pytest -q -rfE --tb=short test_readme.py $files
+    "$dir/venv/bin/python" -m pytest -q -rfE --tb=short --show-capture=no test_readme.py $files
   check unittest 's/^(FAIL|ERROR): ([^ ]+).*/\2/p' \
     "$dir/venv/bin/python" -m unittest discover --start-directory tests --pattern test_standalone.py
 else

@@ -60,7 +60,7 @@ func TestPurgeLeavesUsersFiles(t *testing.T) {
 	if diff := cmp.Diff(strings.Fields(listed), left); diff != "" {
 		t.Errorf("what Purge left (-want +got):\n%s", diff)
 	}
-	for _, name := range strings.Fields(own + " " + users) {
+	for name := range strings.FieldsSeq(own + " " + users) {
 		want := strings.Contains(" "+users+" ", " "+name+" ")
 		if got := Exists(filepath.Join(string(d), name)); got != want {
 			t.Errorf("%s exists: %t, want %t", name, got, want)

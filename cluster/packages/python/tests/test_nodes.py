@@ -57,6 +57,7 @@ def test_lost_write_fails_the_check(meridian, tmp_path):
         meridian.kill(US)
         shutil.rmtree(disk)
         shutil.move(earlier, disk)
+        shutil.rmtree(os.path.join(meridian.folder, "watermarks"))  # or the node would not start
     for label in ("recording", "report"):
         assert os.path.isfile(re.search(f"^{label}: (.+)", str(failure.value), re.MULTILINE)[1])
     assert "DisableKey left it Disabled" in meridian.verdicts()[0]["violation"]

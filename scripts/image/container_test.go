@@ -267,12 +267,14 @@ awslocal kms decrypt --ciphertext-blob "$blob" --query Plaintext`,
 
 func TestContainerReplacesMiniStack(t *testing.T) {
 	script := mount(t, "/docker-entrypoint-initaws.d/ready.d", map[string]string{"keys.sh": "aws kms create-key"})
-	c := start(t, fullImage, script, mount(t, "/data", nil), "-e", "MINISTACK_REGION=eu-west-1", "-e", "GATEWAY_PORT=4599",
-		"-e", "PERSIST_STATE=1").ready()
-	wantText(t, c.logs(), "ignoring the environment variable PERSIST_STATE")
+	c := start(t, fullImage, script, mount(t, "/data", nil),
+		"-e", "MINISTACK_REGION=eu-west-1", "-e", "GATEWAY_PORT=4599").ready()
 	podman(t, "healthcheck", "run", c.id)
 	wantText(t, c.exec("curl", "-fsS", "-X", "POST", "http://localhost:4599/_ministack/reset?init=1"), "ok")
 	if keys := c.exec("awslocal", "kms", "list-keys"); strings.Count(keys, ":eu-west-1:000000000000:") != 1 {
 		t.Errorf("want the one key of the script's second run, got %s", keys)
 	}
+
+	persistent := start(t, fullImage, "-e", "PERSIST_STATE=1").ready()
+	wantText(t, persistent.logs(), "created a cluster in /tmp/ministack-state/meridian")
 }

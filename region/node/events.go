@@ -15,6 +15,14 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
+const storeEvent = "StoreConnectionChanged"
+
+var (
+	lifeEvents = []string{"LifeBegun", "PeerSeen"}
+	// selectedEvents are the events that an eventSelector may select although they lack its key's ID.
+	selectedEvents = append([]string{storeEvent}, lifeEvents...)
+)
+
 // eventSelector selects the events of one response of getEvents. The zero value selects all.
 type eventSelector struct {
 	key      string // a key ID or, if isPrefix is set, its beginning
@@ -55,7 +63,7 @@ func (a *adminAPI) describe(stored keystore.Stored, s *eventSelector) []control.
 	if !slices.ContainsFunc(record.Events, s.mayMatch) {
 		return nil
 	}
-	return s.filter(control.EventsOf(a.config.Region.Name, stored.Seq, record))
+	return s.filter(control.SomeEventsOf(a.config.Region.Name, stored.Seq, record, s.needsContent))
 }
 
 // mayMatch rules out most events without decoding them, since an encoded event contains its IDs as text.
@@ -64,16 +72,21 @@ func (s *eventSelector) mayMatch(e eventlog.Event) bool {
 	return bytes.Contains(e.Body, []byte(s.key)) || s.matchesLife(name) || s.matchesStore(name, e.Body)
 }
 
+// needsContent reports whether filter may keep e. It can learn the key's store from an earlier event of e's record.
+func (s *eventSelector) needsContent(e eventlog.Event) bool {
+	return s.mayMatch(e) || codec.Name(e) == storeEvent
+}
+
 func (s *eventSelector) matchesKey(id string) bool {
 	return id == s.key || (s.isPrefix && strings.HasPrefix(id, s.key))
 }
 
 func (s *eventSelector) matchesLife(event string) bool {
-	return s.lives && (event == "LifeBegun" || event == "PeerSeen")
+	return s.lives && slices.Contains(lifeEvents, event)
 }
 
 func (s *eventSelector) matchesStore(event string, data []byte) bool {
-	return s.store != "" && event == "StoreConnectionChanged" && bytes.Contains(data, []byte(s.store))
+	return s.store != "" && event == storeEvent && bytes.Contains(data, []byte(s.store))
 }
 
 // filter returns the selected events of a record. The last event that it keeps of each command marks the

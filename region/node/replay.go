@@ -1,9 +1,11 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -12,9 +14,12 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
+// replayedEvents are replayed for every key. An alias can move between keys, and the other two suspend keys and end
+// alarms.
+var replayedEvents = []string{"AliasCreated", "AliasUpdated", "AliasDeleted", "LifeBegun", "LevelRaised"}
+
 // replayState is a Region's state at a past point, rebuilt by replaying the event log. For a single
-// key it applies only that key's events and all alias events, since an alias can move between keys.
-// Events of other keys therefore use no memory.
+// key it applies only that key's events and replayedEvents. Events of other keys therefore use no memory.
 type replayState struct {
 	keyID string // empty means all keys
 	place keyengine.Place
@@ -26,7 +31,8 @@ type replayState struct {
 // replayUntil rebuilds the state at a past point, for the key keyID or, if that is empty, for all keys.
 func (h *logHistory) replayUntil(ctx context.Context, keyID string, until control.Point) (*replayState, error) {
 	p := &replayState{keyID: keyID, place: h.config.place()}
-	if err := p.replay(ctx, h.allRecords(ctx, 1), until); err != nil {
+	log := h.recordsOfKey(ctx, keyID, replayedEvents, 1, h.seqAt(until))
+	if err := p.replay(ctx, log, until); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -52,25 +58,19 @@ func (p *replayState) replay(ctx context.Context, log iter.Seq2[keystore.Stored,
 			return nil
 		}
 		for _, encoded := range record.Events {
+			affectsAll := p.keyID == "" || slices.Contains(replayedEvents, codec.Name(encoded))
+			if !affectsAll && !bytes.Contains(encoded.Body, []byte(p.keyID)) {
+				continue
+			}
 			e, err := codec.Decode(encoded)
 			if err != nil {
 				return fmt.Errorf("replay record %d: %w", stored.Seq, err)
 			}
-			if p.concerns(e) {
+			if affectsAll || codec.KeyOf(e) == p.keyID {
 				keyengine.Evolve(&p.rows, p.place, e)
 			}
 		}
 		p.seq, p.at = stored.Seq, record.At
 	}
 	return nil
-}
-
-func (p *replayState) concerns(e keyengine.Event) bool {
-	switch e.(type) {
-	case keyengine.AliasCreated, keyengine.AliasUpdated, keyengine.AliasDeleted:
-		return true
-	case keyengine.LifeBegun, keyengine.LevelRaised: // they suspend keys and end alarms
-		return true
-	}
-	return p.keyID == "" || codec.KeyOf(e) == p.keyID
 }

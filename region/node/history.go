@@ -27,7 +27,9 @@ func (h *logHistory) records(ctx context.Context, from uint64, onMissing func(er
 }
 
 // orRetained yields the records of log. After an error it calls onMissing, and yields those in the store.
-func (h *logHistory) orRetained(log iter.Seq2[keystore.Stored, error], onMissing func(error)) iter.Seq[keystore.Stored] {
+func (h *logHistory) orRetained(
+	log iter.Seq2[keystore.Stored, error], onMissing func(error),
+) iter.Seq[keystore.Stored] {
 	return func(yield func(keystore.Stored) bool) {
 		for e, err := range log {
 			if err != nil {

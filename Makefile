@@ -60,7 +60,7 @@ BENCH_PORT   ?= 9300
 BENCH_FLAGS  ?=
 # A package whose tests run longer than this is assumed to hang. The limit leaves room for an overloaded machine.
 TEST_TIMEOUT ?= 2h
-E2E          := ./cluster/e2e
+E2E          := ./cluster/test/e2e
 # What `make test` runs. It prints these two with each failure.
 TEST_PACKAGE := ./...
 TEST_NAME    :=
@@ -74,7 +74,7 @@ unless_in_gate = $(if $(filter $(1),$(GATE_STEPS)),,$(2))
 build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 	GO=$(GO) scripts/build.sh $(BUILD_VERSION)
 
-# Each test states its own size; see keyengine/sizetest. Go's test cache skips the packages whose inputs have
+# Each test states its own size; see internal/sizetest. Go's test cache skips the packages whose inputs have
 # not changed. The tests have small heaps and allocate heavily, hence GOGC. Some packages mostly wait for
 # timeouts, which would leave one of two cores idle, hence -p. With ALL_TESTS=1, files are on a real disk.
 .PHONY: test
@@ -98,7 +98,7 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 	scripts/unformatted.sh
 	$(call analyze,browser,./...)
 	$(call analyze,nextlevel,./keyengine ./eventlog/codec ./replication ./region)
-	if command -v cc; then $(call analyze,softhsm pkcs11,./region/hsm ./region/rootlock,CGO_ENABLED=1); \
+	if command -v cc; then $(call analyze,softhsm pkcs11,./region/customstore/hsm ./region/storage/rootlock,CGO_ENABLED=1); \
 	else scripts/skip.sh "linting the PKCS #11 code" "needs a C compiler"; fi
 	$(GO) fix -diff ./...
 	$(call unless_in_gate,test,$(GOTEST) -count=1 ./scripts/archtest)
@@ -173,10 +173,10 @@ drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed no
 		MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestExamples$$//slow' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
-RACE_PACKAGES := ./eventlog/raftlog ./cluster/integration/frontdoor ./cluster/integration/controlapi \
-	./cluster/frontdoor ./cluster/internal/server/controlapi ./cluster/inprocess \
-	./cluster/kmstest ./cluster/internal/base/rules ./region/httpserver ./region/audit ./region/fault ./region/forward \
-	./region/mux ./region/network/memnet ./replication/membus ./eventlog/memlog ./eventlog/seldom
+RACE_PACKAGES := ./eventlog/raftlog ./cluster/test/integration/gateway ./cluster/test/integration/controlapi \
+	./cluster/gateway ./cluster/operate/controlapi ./cluster/operate/inprocess \
+	./cluster/kmstest ./cluster/internal/faults/rules ./region/api/httpserver ./region/api/audit ./region/peer/fault ./region/peer/forward \
+	./region/peer/internal/mux ./region/peer/network/memnet ./replication/membus ./eventlog/memlog ./internal/seldom
 
 # With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
 # golang/go#78156 for a similar report. The searches of power losses and damaged files would take most of the
@@ -184,7 +184,7 @@ RACE_PACKAGES := ./eventlog/raftlog ./cluster/integration/frontdoor ./cluster/in
 .PHONY: race-core
 race-core: ## run the tests of the concurrent packages under the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -timeout 20m -skip '^Test(PowerLoss|Damage$$)' $(RACE_PACKAGES)
-	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -run Concurrent ./cluster
+	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -run Concurrent ./cluster/operate
 
 .PHONY: replay
 replay: ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
@@ -193,13 +193,13 @@ replay: ## check that seeds of `chaos --simulate` replay exactly (the first buil
 
 .PHONY: replay-tests
 replay-tests: build simulator
-	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/base/seeded
-	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/tools/simulator ./scripts/simgo
+	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/chaos/simulator/seeded
+	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/chaos/simulator ./scripts/simgo
 	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_TEST_SIZE=long \
 		$(GOTEST) -count=1 -run '^TestExamples$$//simulated' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
-# The commit of the newest release in cluster/released/testdata. It is empty in a shallow clone.
-LAST_RELEASE := $(firstword $(shell git rev-list --no-walk --ignore-missing $(notdir $(wildcard cluster/released/testdata/*)) -- 2>/dev/null))
+# The commit of the newest release in cluster/test/released/testdata. It is empty in a shallow clone.
+LAST_RELEASE := $(firstword $(shell git rev-list --no-walk --ignore-missing $(notdir $(wildcard cluster/test/released/testdata/*)) -- 2>/dev/null))
 UPGRADE_FROM := $(or $(BEFORE),$(LAST_RELEASE:%=bin/released/%/meridian))
 
 # A release is built with its version, by which a start decides whether it may run beside that release.
@@ -242,7 +242,7 @@ AXE := bin/axe/node_modules/axe-core/axe.min.js
 browser: build site ## test the console, the site and the HTML reports in Chromium, with axe-core
 	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 \
 		|| scripts/skip.sh "accessibility checks" "npm cannot install axe-core"
-	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GOTEST) -count=1 -v -parallel 4 -timeout 40m -tags browser ./cluster/console/browser | grep -v '^=== '
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GOTEST) -count=1 -v -parallel 4 -timeout 40m -tags browser ./cluster/study/console/browser | grep -v '^=== '
 
 .PHONY: lessons
 lessons: ## run every lesson in the browser at three widths, and with the AWS CLI
@@ -251,7 +251,7 @@ lessons: ## run every lesson in the browser at three widths, and with the AWS CL
 
 .PHONY: softhsm
 softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
-	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GOTEST) -tags softhsm,pkcs11 ./region/hsm ./region/rootlock; \
+	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GOTEST) -tags softhsm,pkcs11 ./region/customstore/hsm ./region/storage/rootlock; \
 	else scripts/skip.sh "make softhsm" "needs SoftHSM 2 and a C compiler"; fi
 
 # $(call conda_prefix,NAME) installs tools from conda-forge and prints their prefix. If that fails, it prints
@@ -278,7 +278,7 @@ kubernetes: ## validate the manifests in cluster/deploy against kube-apiserver (
 
 .PHONY: last-release
 last-release: build ## run the last release's examples, recipes and library tests, unchanged, against today's code
-	cluster/released/programs.sh bin/meridian $(LAST_RELEASE)
+	cluster/test/released/programs.sh bin/meridian $(LAST_RELEASE)
 
 .PHONY: container
 container: image ## build both container images and test them under Podman (needs root; installs its tools)
@@ -300,13 +300,13 @@ vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability da
 
 .PHONY: mutants
 mutants: ## check that the tests detect every injected defect of the protocol and the server
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease \
-		./eventlog/raftlog ./cluster/judge/clients ./cluster/chaos ./cluster/scenario
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/peer/lease \
+		./eventlog/raftlog ./cluster/check/clients ./cluster/chaos ./cluster/study/scenario
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
 
 .PHONY: modelcheck
 modelcheck: ## model check the replication protocol in three Regions and with restores
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/tools/modelcheck
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./replication/check/modelcheck
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZ_TIME
@@ -324,13 +324,13 @@ sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
 
 .PHONY: scenarios
 scenarios: ## run every scenario of the library on all three backends
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess|TestSlowReaderOnRealNodes)$$' -timeout 20m ./cluster/scenario
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess|TestSlowReaderOnRealNodes)$$' -timeout 20m ./cluster/study/scenario
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
 
 .PHONY: answers
 answers: ## compare the answers of sim and of real nodes in ANSWER_SEEDS generated scenarios, from SEARCH_SEED
 	MERIDIAN_TEST_SIZE=$(ANSWER_SEEDS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
-		$(GOTEST) -count=1 -timeout 0 -run '^TestSimAnswersLikeRealNodes$$' ./cluster/scenario
+		$(GOTEST) -count=1 -timeout 0 -run '^TestSimAnswersLikeRealNodes$$' ./cluster/study/scenario
 
 .PHONY: slowlink
 slowlink: ## hand off a primary over a link with 12 s of latency, on real processes
@@ -355,7 +355,7 @@ search-replay: ## replay the FILE that a failure of the product search, `make li
 linear: ## check LINEAR_CALLS requests under faults for linearizability, and that no correct recording is rejected
 	MERIDIAN_TEST_SIZE=$(LINEAR_CALLS) $(call in_virtual_time,TestLinearizable)
 	MERIDIAN_TEST_SIZE=$(RECORDINGS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
-		$(GOTEST) -count=1 -timeout 0 -run 'Accepted$$' ./cluster/judge/clients ./cluster/chaos
+		$(GOTEST) -count=1 -timeout 0 -run 'Accepted$$' ./cluster/check/clients ./cluster/chaos
 
 .PHONY: fresh
 fresh: ## check read-your-writes at every node for FRESH_CHANGES changes of each kind, in virtual time
@@ -371,19 +371,19 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 
 .PHONY: lasting
 lasting: build ## check that writes and replication continue under faults that last, with LASTING_SEEDS from SEARCH_SEED
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLastingFaults' -timeout 0 ./cluster
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLastingFaults' -timeout 0 ./cluster/operate
 	MERIDIAN_TEST_SIZE=$(LASTING_SEEDS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
-		$(GOTEST) -count=1 -run '^TestLastingReplication' -timeout 0 ./cluster/integration
+		$(GOTEST) -count=1 -run '^TestLastingReplication' -timeout 0 ./cluster/test/integration
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLastingPartitionWithBacklog$$' -timeout $(TEST_TIMEOUT) $(E2E)
 	bin/meridian chaos --schedule cluster/chaos/testdata/lasting.txt --for 145s --regions us-east-1,eu-west-1
 
 .PHONY: reach
 reach: ## list the protocol's branches that 200 CPU-seconds of the default simulated search, from SEARCH_SEED, rarely execute
-	MERIDIAN_REACH=1 MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GOTEST) -count=1 -v -run '^TestReach$$' -timeout 0 ./cluster/internal/tools/simulator
+	MERIDIAN_REACH=1 MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GOTEST) -count=1 -v -run '^TestReach$$' -timeout 0 ./cluster/chaos/simulator
 
 .PHONY: detection
 detection: ## measure how many injected bugs the default simulated search finds (up to 200 CPU-seconds for each)
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/internal/tools/simulator | grep --line-buffered -v '^ *=== '
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/chaos/simulator | grep --line-buffered -v '^ *=== '
 
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files
@@ -393,7 +393,7 @@ powerloss: ## simulate 1,000 power-loss histories and 900 damaged files
 .PHONY: cover
 cover: ## write statement coverage to coverage/index.html
 	mkdir -p coverage
-	$(GOTEST) -coverpkg=./... -coverprofile=coverage/all.out $$($(GO) list ./... | grep -v '/cluster/e2e$$')
+	$(GOTEST) -coverpkg=./... -coverprofile=coverage/all.out $$($(GO) list ./... | grep -v '/cluster/test/e2e$$')
 	$(GO) tool cover -html=coverage/all.out -o coverage/index.html
 	$(GO) tool cover -func=coverage/all.out | tail -n 1
 
@@ -479,8 +479,8 @@ SMALL := -trimpath -gcflags=all=-l -ldflags '-s -w'
 .PHONY: site
 site: ## build the static site bin/site, which runs the engine as WebAssembly (needs xz)
 	rm -rf $(SITE) && mkdir -p $(SITE)
-	cp cluster/console/page/*.{js,css,svg,woff2,LICENSE} cluster/playground/page/* "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(SITE)
-	sed -e 's|/_meridian/console/||' -e 's|^\(<script type="module" src="\)console.js|\1world.js"></script>\n&|' cluster/console/page/index.html >$(SITE)/index.html
+	cp cluster/study/console/page/*.{js,css,svg,woff2,LICENSE} cluster/study/playground/page/* "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(SITE)
+	sed -e 's|/_meridian/console/||' -e 's|^\(<script type="module" src="\)console.js|\1world.js"></script>\n&|' cluster/study/console/page/index.html >$(SITE)/index.html
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o $(SITE)/playground ./cmd/playground
 	$(GO) run ./scripts/notices -system js-wasm -o $(SITE) ./cmd/playground
 	$(GO) run ./cmd/playground >$(SITE)/first.json
@@ -489,7 +489,7 @@ site: ## build the static site bin/site, which runs the engine as WebAssembly (n
 .PHONY: simulator
 simulator: ## build bin/meridian-simulator for `chaos --simulate`; its runtime is patched, so never distribute it
 	$(GO) run ./scripts/simgo build -ldflags "-X main.commit=$$(scripts/commit.sh)" -o bin/meridian-simulator \
-		./cluster/internal/tools/simulator/worker
+		./cluster/chaos/simulator/worker
 
 .PHONY: screenshot
 screenshot: build ## regenerate docs/console.png (needs Chromium and curl)
@@ -498,9 +498,9 @@ screenshot: build ## regenerate docs/console.png (needs Chromium and curl)
 
 .PHONY: diagrams
 diagrams: build ## regenerate the sequence diagrams and the Raft picture in docs (needs Chromium)
-	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GOTEST) -count=1 -tags browser -run '^Test(Diagrams|RaftPicture)$$' ./cluster/console/browser
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GOTEST) -count=1 -tags browser -run '^Test(Diagrams|RaftPicture)$$' ./cluster/study/console/browser
 
 .PHONY: released
 released: ## record the data, responses and CLI of the binary BEFORE as release NAME
-	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GOTEST) -count=1 -v -run '^TestKeep$$' ./cluster/released
+	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GOTEST) -count=1 -v -run '^TestKeep$$' ./cluster/test/released
 	$(GOTEST) -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cluster/cli -release $(NAME)

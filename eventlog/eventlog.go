@@ -7,7 +7,7 @@
 // Timestamps are in Region time, the Region's adjustable clock.
 //
 // Package raftlog implements [Log] on hashicorp/raft, and package memlog is an in-memory fake with
-// fault injection. Package region/keystore implements [StateMachine].
+// fault injection. Package region/storage/statedb implements [StateMachine].
 package eventlog
 
 import (

@@ -9,10 +9,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestAgainstTheModel applies random requests, replication messages and clock advances to three

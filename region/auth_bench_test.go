@@ -24,8 +24,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 )
 
 const benchUser = "arn:aws:iam::000000000000:user/alice"

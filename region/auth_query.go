@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
-	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 // AccessQuery asks whether a principal would be allowed to perform an action.

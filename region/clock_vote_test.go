@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // Clocks implements region.Peers. Each direction takes the node's clockDelay.

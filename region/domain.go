@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Domain implements keystore.Domain: the state machine that applies log records to a Region's rows.
+// Domain implements statedb.Domain: the state machine that applies log records to a Region's rows.
 // It is used both for live application and for replay during verification.
 type Domain struct{ Place keyengine.Place }
 

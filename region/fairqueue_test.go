@@ -9,7 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/api/httpserver"
 )
 
 // slotSpy is a context that records when its fair-queue slot is first released.

@@ -26,8 +26,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/peer/forward"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -66,7 +66,7 @@ type fixtureConfig struct {
 	relay func(replication.Region) region.Relay // nil disables cross-Region replication
 	// reads, if set, decorates node i's store, and applied observes each change to that store.
 	reads   func(i int, s region.Store) region.Store
-	applied func(i int, c keystore.Change)
+	applied func(i int, c statedb.Change)
 	// managers, if set, is the backend for custom key stores.
 	managers *fakeBackend
 	// log, if set, opens node i's log instead of the simulated one.
@@ -100,14 +100,14 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 	if err != nil {
 		t.Fatal(err)
 	}
-	var stores []*keystore.Store
+	var stores []*statedb.Store
 	var machines []eventlog.StateMachine
 	behind := make([]atomic.Pointer[region.Region], 3)
 	for i := range 3 {
-		s, err := keystore.Open(keystore.Config{
+		s, err := statedb.Open(statedb.Config{
 			Dir: "state", FS: vfs.NewMem(), ClusterID: "cluster", Region: place.Region, Domain: region.Domain{Place: place},
 			Fatal: func(err error) { t.Errorf("store %d: %v", i, err) },
-			OnApply: func(c keystore.Change) {
+			OnApply: func(c statedb.Change) {
 				if r := behind[i].Load(); r != nil {
 					r.OnApply(c.Keys, c.Erased, c.At, c.All)
 				}
@@ -139,7 +139,7 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 		if in.wrap != nil {
 			log = in.wrap(log)
 		}
-		var reads region.Store = keystore.Reads{Store: stores[i]}
+		var reads region.Store = statedb.Reads{Store: stores[i]}
 		if in.reads != nil {
 			reads = in.reads(i, reads)
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/httpserver"
 )
 
 // serve starts the production HTTP server on a loopback port and returns its address.

@@ -24,6 +24,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/attestation"
@@ -31,9 +32,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 )
 
 // canary prefixes all symmetric key material in a hostile fixture, so that tests can detect leaks.

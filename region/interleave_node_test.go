@@ -25,7 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keymanager"
+	"github.com/meridian-kms/meridian/region/customstore/keymanager"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/relay"
 )

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // The tests in this file check that a request acts on one state of its Region (see DESIGN.md). They run each

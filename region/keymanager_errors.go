@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/keymanager"
+	"github.com/meridian-kms/meridian/region/customstore/keymanager"
 )
 
 // managerErrorCodes maps key manager errors to AWS error codes, by operation:

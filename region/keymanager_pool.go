@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/panics"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/keymanager"
+	"github.com/meridian-kms/meridian/region/customstore/keymanager"
 )
 
 // maxManagerRequests limits this node's concurrent requests to one custom key store, so that a hung

@@ -15,12 +15,12 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/lease"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/forward"
+	"github.com/meridian-kms/meridian/region/peer/lease"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
-// The tests in cluster/lasting_test.go cover whole nodes. These cover other Configs, and single invitations.
+// The tests in cluster/operate/lasting_test.go cover whole nodes. These cover other Configs, and single invitations.
 
 // handoverRegion is three nodes on real Raft, with read leases and without a gateway.
 type handoverRegion struct {

@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/region/lease"
+	"github.com/meridian-kms/meridian/region/peer/lease"
 )
 
 // tooNew returns a command that the engine accepts but the proposer cannot write, because its

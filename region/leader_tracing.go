@@ -3,7 +3,7 @@ package region
 import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
-	"github.com/meridian-kms/meridian/replication/trace"
+	"github.com/meridian-kms/meridian/internal/trace"
 )
 
 // startAppendSpan starts the log append span in a command's trace and tells the replicator which

@@ -10,11 +10,11 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // crashingLog lets a number of appends pass. The next one waits for crash, and then fails.
@@ -47,7 +47,7 @@ func TestLifeBeginsForEveryKey(t *testing.T) {
 			able:    func(context.Context) (uint32, error) { return keyengine.Level20, nil },
 			wrap:    func(log eventlog.Log) eventlog.Log { return crashingLog{log, &appends, crash} },
 			configure: func(_ int, c *region.Config) {
-				store := c.Store.(keystore.Reads).Store
+				store := c.Store.(statedb.Reads).Store
 				c.LastRecord = func() *eventlog.Record {
 					stored, _ := store.Event(store.Applied().Seq)
 					record, _ := codec.DecodeRecord(stored.Record)

@@ -58,7 +58,7 @@ func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengin
 	check := func(owner keyengine.Ref, id, secretID family.MaterialID, spec string) {
 		leaf, wrapped, ok := v.Secret(secretID)
 		if !ok {
-			return // keystore.Verify and keystore.Rewrite report missing materials
+			return // statedb.Verify and statedb.Rewrite report missing materials
 		}
 		binding := keyring.Binding{
 			Partition: place.Partition, Account: owner.Account, KeyID: owner.KeyID, ID: id, Spec: spec,

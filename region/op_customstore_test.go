@@ -20,7 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
-	"github.com/meridian-kms/meridian/region/keymanager"
+	"github.com/meridian-kms/meridian/region/customstore/keymanager"
 )
 
 // fakeBackend is an in-memory HSM and XKS backend shared by all nodes of a fixture.

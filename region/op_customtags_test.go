@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
-	"github.com/meridian-kms/meridian/region/lease"
+	"github.com/meridian-kms/meridian/region/peer/lease"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 func newDropInFixture(t *testing.T) *fixture {
@@ -136,7 +136,7 @@ func TestWriteFindsChosenIDThatFollowerServed(t *testing.T) {
 			logger:    slog.New(slog.DiscardHandler),
 			choosable: true,
 			wrap:      func(log eventlog.Log) eventlog.Log { return firstTermLog{log} },
-			applied: func(i int, _ keystore.Change) {
+			applied: func(i int, _ statedb.Change) {
 				if i == slowFollower && len(pauses) > 0 {
 					resume := <-pauses
 					<-resume

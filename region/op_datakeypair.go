@@ -7,7 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
-	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/api/httpserver"
 )
 
 func (cr *cryptographer) generateDataKeyPair(

@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/lease"
+	"github.com/meridian-kms/meridian/region/peer/lease"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/lease"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/lease"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
 // newLeasedFixture returns a fixture whose first node leads, and whose nodes all hold read leases. It needs a synctest

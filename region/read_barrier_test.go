@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // recordingStore records which rows are read from a Store.
@@ -158,7 +158,7 @@ func TestCommandsChangeOnlyTheirSubjects(t *testing.T) {
 	var changed []string
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
-		applied: func(i int, c keystore.Change) {
+		applied: func(i int, c statedb.Change) {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, row := range c.Keys {

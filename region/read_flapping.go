@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/api/httpserver"
 )
 
 // nodePicker chooses a random node for each read at the Flapping consistency level, which simulates

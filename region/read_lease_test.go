@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/lease"
+	"github.com/meridian-kms/meridian/region/peer/forward"
+	"github.com/meridian-kms/meridian/region/peer/lease"
 )
 
 // followerLog is the log of a node that has heard of no leader after n1.

@@ -12,9 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/inject"
+	"github.com/meridian-kms/meridian/region/api/inject"
 	"github.com/meridian-kms/meridian/region/internal/journal"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // interruptedStore runs the function in interruption, if there is one, before it takes a snapshot.
@@ -47,7 +47,7 @@ func TestStaleTrialOfCommittedWriteEnds(t *testing.T) {
 					c.Journal, c.Store = undo, interruptedStore{c.Store, interruption}
 				}
 			},
-			applied: func(i int, c keystore.Change) {
+			applied: func(i int, c statedb.Change) {
 				if i == 0 && c.Record != nil {
 					undo.Append(journal.Change{Seq: c.Seq, Record: c.Record}, time.Now())
 				}

@@ -14,9 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/region/inject"
+	"github.com/meridian-kms/meridian/region/api/inject"
+	"github.com/meridian-kms/meridian/region/api/stale"
 	"github.com/meridian-kms/meridian/region/internal/journal"
-	"github.com/meridian-kms/meridian/region/stale"
 )
 
 // maxProbedStates limits how many earlier states a request is tried against when listing its

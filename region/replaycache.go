@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 )
 
 // duplicateWindow is how long a signature may be reused after its first use. boto3 and the AWS CLI

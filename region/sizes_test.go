@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/regiontest"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // TestSizes measures an on-disk Region as it grows: CreateKey latency, snapshot size and duration,
@@ -46,7 +46,7 @@ func TestSizes(t *testing.T) {
 	if sizetest.IsLong(t) {
 		return // replaying the log of a million keys takes minutes
 	}
-	report, err := keystore.Verify(nil, filepath.Join(dir, "state"), region.Domain{Place: place}, nil)
+	report, err := statedb.Verify(nil, filepath.Join(dir, "state"), region.Domain{Place: place}, nil)
 	if err != nil || !report.OK() {
 		t.Errorf("state does not match its log: %+v, %v", report, err)
 	}
@@ -96,16 +96,16 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 		float64(beside.Applying.At(0.99))/float64(quiet.Applying.At(0.99)))
 }
 
-func openStore(t *testing.T, c keystore.Config) *keystore.Store {
+func openStore(t *testing.T, c statedb.Config) *statedb.Store {
 	t.Helper()
-	s, err := keystore.Open(c)
+	s, err := statedb.Open(c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func closeStore(t *testing.T, s *keystore.Store) {
+func closeStore(t *testing.T, s *statedb.Store) {
 	t.Helper()
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -144,7 +144,7 @@ func measured(f func()) (s measurement) {
 
 // restoreSnapshot checks and then restores a snapshot, as a follower would, and measures both
 // phases.
-func restoreSnapshot(t *testing.T, c keystore.Config, path string, want keystore.Meta) (steps [2]measurement) {
+func restoreSnapshot(t *testing.T, c statedb.Config, path string, want statedb.Meta) (steps [2]measurement) {
 	t.Helper()
 	defer os.RemoveAll(c.Dir)
 	s := openStore(t, c)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/replication"
 )
 

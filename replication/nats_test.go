@@ -8,7 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )

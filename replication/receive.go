@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/panics"
 	"github.com/meridian-kms/meridian/internal/tuning"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"

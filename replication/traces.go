@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/trace"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/replication/relay"
-	"github.com/meridian-kms/meridian/replication/trace"
 )
 
 // Limits on the trace contexts that are remembered for changed keys.

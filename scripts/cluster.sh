@@ -42,7 +42,7 @@ if $build_simulator; then
     echo "building bin/meridian-simulator, which takes a few minutes the first time" >&2
     (cd "$here" && CGO_ENABLED=0 GOFLAGS=$(scripts/goflags.sh) \
         go run ./scripts/simgo build -ldflags "-X main.commit=$(scripts/commit.sh)" -o "$simulator" \
-        ./cluster/internal/tools/simulator/worker) || exit 1
+        ./cluster/chaos/simulator/worker) || exit 1
     touch "$simulator"
 fi
 exec "$program" "$@"

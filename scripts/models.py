@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Any
 
 KMS = Path("keyengine/kmsapi/model.json")
-# No code is generated for STS, so this outline records the model that region/sts was last checked against.
-STS = Path("region/sts/model.txt")
+# No code is generated for STS, so this outline records the model that region/api/sts was last checked against.
+STS = Path("region/api/sts/model.txt")
 STS_OPERATIONS = {
     "AssumeRole",
     "AssumeRoleWithWebIdentity",

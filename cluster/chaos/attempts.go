@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
 )
 
 // An Attempt is one HTTP request of the workload. The history has one entry for all attempts of a request.

@@ -17,10 +17,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/region/audit"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/api/audit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -29,8 +29,8 @@ const auditWriteTimeout = 30 * time.Second
 
 // checkAudit is the checker "audit": every request that a node authenticated and responded to must have a
 // record in that node's audit log, unless the log shows a gap at that time.
-func checkAudit(ctx context.Context, c *cluster.Cluster, attempts []Attempt) clients.Verdict {
-	statuses := map[string]control.Status{}
+func checkAudit(ctx context.Context, c *operate.Cluster, attempts []Attempt) clients.Verdict {
+	statuses := map[string]adminapi.Status{}
 	for i := range c.File.Regions {
 		maps.Copy(statuses, c.Client().Statuses(ctx, &c.File.Regions[i]))
 	}
@@ -50,7 +50,7 @@ func checkAudit(ctx context.Context, c *cluster.Cluster, attempts []Attempt) cli
 }
 
 // downloadAuditLogs copies the audit logs of nodes on other machines into the cluster's directory.
-func downloadAuditLogs(ctx context.Context, c *cluster.Cluster) error {
+func downloadAuditLogs(ctx context.Context, c *operate.Cluster) error {
 	for _, name := range c.File.Nodes() {
 		if n, _ := c.File.Node(name); !n.Remote {
 			continue

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 const (
@@ -27,12 +27,12 @@ type ClusterOptions struct {
 	Program process.Program
 	Note    func(format string, args ...any)
 
-	Identity *cluster.Identity // the accounts and credentials; may be nil
+	Identity *operate.Identity // the accounts and credentials; may be nil
 }
 
 // StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
 // the cluster and deletes the directory.
-func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, end func() error, err error) {
+func StartCluster(ctx context.Context, p ClusterOptions) (c *operate.Cluster, end func() error, err error) {
 	tmpDir := p.TempDir
 	if tmpDir == "" {
 		tmpDir, err = os.MkdirTemp(p.Dir, "meridian-chaos-")
@@ -42,9 +42,9 @@ func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, en
 	}
 	dir := filepath.Join(tmpDir, "cluster")
 	silent := func(string, ...any) {}
-	options := cluster.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}
+	options := operate.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}
 	options.Identity = p.Identity
-	c, err = cluster.Prepare(dir, options, p.Program, silent)
+	c, err = operate.Prepare(dir, options, p.Program, silent)
 	if err == nil {
 		err = shortenLog(ctx, dir)
 	}
@@ -54,7 +54,7 @@ func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, en
 	end = func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
-		_, err := cluster.Down(ctx, dir, silent)
+		_, err := operate.Down(ctx, dir, silent)
 		if err != nil {
 			return fmt.Errorf("stop the cluster in %s: %w", dir, err)
 		}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 

@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 )
 
 // TestCustomizerReadsAfterEachChange checks the orders of requests that show a property which travels, is lost in a

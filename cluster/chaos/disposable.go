@@ -7,14 +7,34 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/disposable"
-	"github.com/meridian-kms/meridian/internal/shortlog"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // This file makes a run of minutes meet Raft snapshots and deleted keys. It applies only to a cluster that the command
-// line has declared [disposable].
+// line has declared disposable: it is temporary, and holds nobody's keys.
+
+// LongerAdvances compares the generated clock advances of such a run with those of its printed schedule.
+const LongerAdvances = "ten days longer than the schedule says, so that keys are deleted"
+
+// A DisposableRun describes the only run that a disposable cluster serves.
+type DisposableRun struct {
+	Seed uint64
+	For  time.Duration
+}
+
+type runKey struct{}
+
+// WithDisposable returns the context in which to start a disposable cluster, and to perform its run.
+func WithDisposable(ctx context.Context, run DisposableRun) context.Context {
+	return context.WithValue(ctx, runKey{}, run)
+}
+
+// disposableRun returns the run that was given to [WithDisposable]. ok is false if the cluster is not disposable.
+func disposableRun(ctx context.Context) (run DisposableRun, ok bool) {
+	run, ok = ctx.Value(runKey{}).(DisposableRun)
+	return run, ok
+}
 
 // usualLogEvery is the distance between the seeds whose nodes keep the usual Raft log. Only those test how a node
 // catches up from many entries.
@@ -33,11 +53,11 @@ const maxStepping = 10 * time.Second
 // grow throughout a run, so a longer run keeps more entries.
 func shortenLog(ctx context.Context, dir string) error {
 	const entriesPerDefaultRun = 16
-	run, ok := disposable.FromContext(ctx)
+	run, ok := disposableRun(ctx)
 	if !ok || run.Seed%usualLogEvery == 0 {
 		return nil
 	}
-	return shortlog.Mark(dir, entriesPerDefaultRun*uint64(max(run.For/DefaultFor, 1)))
+	return layout.MarkShortLog(dir, entriesPerDefaultRun*uint64(max(run.For/DefaultFor, 1)))
 }
 
 // withLongAdvances returns a copy of s whose clock advances are longer by extraAdvance.
@@ -57,7 +77,7 @@ func (inj *injector) advanceFar(ctx context.Context, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, maxStepping)
 	defer cancel()
 	err := inj.stepClock(ctx, d)
-	if ctx.Err() == nil || !errors.Is(err, cluster.ErrUnknown) {
+	if ctx.Err() == nil || !errors.Is(err, operate.ErrUnknown) {
 		return err
 	}
 
@@ -66,7 +86,7 @@ func (inj *injector) advanceFar(ctx context.Context, d time.Duration) error {
 		return err
 	}
 	const format = "%w: work was still pending after %s, so the clock jumps the rest"
-	return fmt.Errorf(format, cluster.ErrUnknown, maxStepping)
+	return fmt.Errorf(format, operate.ErrUnknown, maxStepping)
 }
 
 // raiseClockOffset stores an offset of Region time. The supervisor applies it, as for a Region that missed an advance.

@@ -12,15 +12,14 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/disposable"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 const tenDays = 10 * 24 * time.Hour
@@ -32,13 +31,13 @@ func runInTwoRegions(
 	t *testing.T, isDisposable bool, o chaos.Options, setUp func(*bubbletest.Cluster),
 ) (report *chaos.Report, advanced time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: twoRegions.Regions, Nodes: 1}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: twoRegions.Regions, Nodes: 1}})
 		if setUp != nil {
 			setUp(c)
 		}
 		ctx := t.Context()
 		if isDisposable {
-			ctx = disposable.NewContext(ctx, disposable.Run{Seed: o.Seed, For: o.For})
+			ctx = chaos.WithDisposable(ctx, chaos.DisposableRun{Seed: o.Seed, For: o.For})
 		}
 		var err error
 		report, err = chaos.Run(ctx, c.Cluster.Cluster, o)

@@ -1,7 +1,7 @@
 // Package chaos injects faults into a running cluster under client load and checks the recorded
 // history for consistency violations, in the style of Jepsen.
 //
-//	c, stop, err := chaos.StartCluster(ctx, chaos.ClusterOptions{…}) // or cluster.Open
+//	c, stop, err := chaos.StartCluster(ctx, chaos.ClusterOptions{…}) // or operate.Open
 //	defer stop()
 //	report, err := chaos.Run(ctx, c, chaos.Options{Seed: 7, For: time.Minute})
 //	err = report.WriteHTML(file)

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/access/finallog"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/effects"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/effects"
+	"github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -29,7 +29,7 @@ func (r *run) recordWrites() {
 // checkEffects runs the checker "effects" on the recorded writes and the leaders' event logs. It does not look for
 // overdue work, because nothing bounds the delay of a real process.
 func (r *run) checkEffects(ctx context.Context) clients.Verdict {
-	c, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note) // faults may have replaced nodes
+	c, err := operate.Open(string(r.c.Dir), r.c.Program, r.Note) // faults may have replaced nodes
 	if err != nil {
 		return clients.Verdict{Judge: effects.Name, Undecided: err.Error()}
 	}
@@ -73,8 +73,8 @@ func mayHaveHadLag(dir layout.Dir) bool {
 }
 
 // readLog returns the event log of a Region, from a leader that has every acknowledged record.
-func readLog(ctx context.Context, c *cluster.Cluster, region *layout.Region) ([]effects.Record, error) {
-	leader, _, err := finallog.ConfirmedLeader(ctx, c.Client(), region)
+func readLog(ctx context.Context, c *operate.Cluster, region *layout.Region) ([]effects.Record, error) {
+	leader, _, err := recording.ConfirmedLeader(ctx, c.Client(), region)
 	if err != nil {
 		return nil, err
 	}

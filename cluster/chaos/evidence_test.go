@@ -11,17 +11,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/internal/base/disposable"
-	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/cluster/check/checkreport"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // recordedRun is a run without a load, whose clients a test drives.
@@ -31,7 +30,7 @@ type recordedRun struct {
 }
 
 func newRecordedRun(t *testing.T, regions ...string) *recordedRun {
-	c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: 1}})
+	c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: regions, Nodes: 1}})
 	r := &recordedRun{run: &run{c: c.Cluster.Cluster, keys: newKeyPool(regions)}}
 	r.Note = t.Logf
 	var err error
@@ -141,7 +140,7 @@ func TestUnsettledRunNamesAKey(t *testing.T) {
 }
 
 // adviseReplace is an auditor whose violation ends as those of `verify` do.
-func adviseReplace(context.Context, *cluster.Cluster) clients.Verdict {
+func adviseReplace(context.Context, *operate.Cluster) clients.Verdict {
 	return clients.Verdict{Judge: "advisor", Violation: "a node is damaged. Next: `meridian replace us-east-1/1`"}
 }
 
@@ -150,7 +149,7 @@ func TestOnlyLastingClusterGetsAdvice(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := t.Context()
 			if isDisposable {
-				ctx = disposable.NewContext(ctx, disposable.Run{})
+				ctx = WithDisposable(ctx, DisposableRun{})
 			}
 			o := Options{For: time.Second, Clients: 1, Auditors: []Auditor{adviseReplace}}
 			report, err := Run(ctx, newRecordedRun(t, "us-east-1").c, o)

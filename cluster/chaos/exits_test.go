@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/eventlog/panics"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/panics"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // logPanic returns a setup after which the log of node us-east-1/1 has a recovered panic from the start of the run.

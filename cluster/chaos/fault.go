@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
 )
 
 // maxAt limits a fault's start time and duration.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 )
 
 // Shape describes the cluster topology for which a fault schedule is generated.

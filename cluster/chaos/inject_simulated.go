@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -34,7 +34,7 @@ func (inj *injector) hardware(f Fault, nodes []string) error {
 const corruptFor = 5 * time.Second
 
 func (inj *injector) corrupt(f Fault, nodes []string) error {
-	if err := inj.bounded(inj.nodes((*cluster.Cluster).Kill, nodes)); err != nil {
+	if err := inj.bounded(inj.nodes((*operate.Cluster).Kill, nodes)); err != nil {
 		return err
 	}
 	repair, err := inj.breakHardware(inj.cleanupCtx, f, nodes)

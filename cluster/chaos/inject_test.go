@@ -11,14 +11,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // TestRequestAndKeyFaults checks that rules and lag are active during their faults and gone afterwards,
@@ -39,7 +39,7 @@ func TestRequestAndKeyFaults(t *testing.T) {
 	kmstest.OK(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		regions := []string{"us-east-1", "eu-west-1"}
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: 1}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: regions, Nodes: 1}})
 		api, err := controlapi.ForCluster(c.Client())
 		kmstest.OK(t, err)
 		active := func() (text string) {
@@ -52,7 +52,7 @@ func TestRequestAndKeyFaults(t *testing.T) {
 			}
 			return text
 		}
-		observe := func(ctx context.Context, _ *cluster.Cluster) clients.Verdict {
+		observe := func(ctx context.Context, _ *operate.Cluster) clients.Verdict {
 			time.Sleep(2 * time.Second)
 			wanted := []string{
 				"outage (refuse) on every operation in us-east-1", "probability 0.5", "up to 1s",
@@ -106,7 +106,7 @@ func (c rotationCounter) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestTransportCarriesTheRequestsOfFaults(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
 		var rotations atomic.Int32
 		_, err := chaos.Run(t.Context(), c.Cluster.Cluster, chaos.Options{
 			For:        time.Second,
@@ -128,7 +128,7 @@ func TestRunPrintsItsFaults(t *testing.T) {
 	schedule, err := chaos.ParseSchedule("1s restart --rolling\n3s kill us-east-1/leader us-east-1/1 --for 1s")
 	kmstest.OK(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
 		var notes strings.Builder
 		report, err := chaos.Run(t.Context(), c.Cluster.Cluster, chaos.Options{
 			For: 10 * time.Second, Clients: 1, Pace: time.Hour, Schedule: schedule,
@@ -156,7 +156,7 @@ func TestRunPrintsItsFaults(t *testing.T) {
 
 func TestDriverNeedsOneTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
 		var err error
 		for _, line := range []string{"kill us-east-1/1 us-east-1", "rule add outage", "partition us-east-1 us-east-1"} {
 			o := chaos.Options{Drive: func(context.Context, func(context.Context, chaos.Fault) chaos.Applied) {}}

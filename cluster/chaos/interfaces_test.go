@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
-	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/cluster/study/scenario"
 )
 
 func contentOf(t *testing.T, path string) string {
@@ -43,7 +43,7 @@ func TestDeclaredFaultsAreImplemented(t *testing.T) {
 func TestTableHasTheFaultsOfOtherInterfaces(t *testing.T) {
 	var names []string
 	declaration := regexp.MustCompile(`(?m)^\t\w+ +(?:Fault)?Kind = "(.+?)"`)
-	for _, path := range []string{"../../region/fault/table.go", "../scenario/world/world.go"} {
+	for _, path := range []string{"../../region/peer/fault/table.go", "../study/scenario/world/world.go"} {
 		found := declaration.FindAllStringSubmatch(contentOf(t, path), -1)
 		if len(found) == 0 {
 			t.Errorf("%s no longer declares the network faults", path)

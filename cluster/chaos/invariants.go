@@ -6,10 +6,10 @@ import (
 	"path"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/protocol"
-	"github.com/meridian-kms/meridian/internal/diagnosis"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/region/storage/diagnosis"
+	"github.com/meridian-kms/meridian/replication/check/protocol"
 )
 
 // inspectTimeout limits the final pass over the event logs. Most log records have already been read
@@ -20,7 +20,7 @@ const inspectTimeout = 10 * time.Minute
 // cross-Region replication protocol. It follows the logs until ctx is done and then makes a final
 // pass. The verdict counts decisions: the commands that a Region executed on a key. The first finding
 // becomes its Violation, and any others its Notes.
-func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
+func Invariants(ctx context.Context, c *operate.Cluster) clients.Verdict {
 	v := clients.Verdict{Judge: "invariants", Unit: "decisions"}
 	inspection := c.Client().NewInspection()
 	// Ignore read errors while following: the final pass catches up on a Region that was

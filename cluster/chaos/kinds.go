@@ -3,7 +3,7 @@ package chaos
 import (
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
 )
 
 // Kind identifies a type of injected fault.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
 )
 
 // TestManualListsEveryFault compares the table in docs/faults.md with the declarations.

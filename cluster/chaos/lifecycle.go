@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 )
 
 // This file has the clients that take new keys through CreateKey, ReplicateKey and UpdatePrimaryRegion. The random

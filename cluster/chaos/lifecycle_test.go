@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // runLifeCycles runs the life-cycle clients and the checker "effects" in two Regions, beside one client of the random
@@ -31,7 +31,7 @@ func runLifeCycles(
 	o.Effects = true
 	o.History = filepath.Join(t.TempDir(), "run.jsonl")
 	synctest.Test(t, func(t *testing.T) {
-		shape := cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1}
+		shape := operate.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1}
 		c := bubbletest.New(t, bubbletest.Options{Options: shape})
 		if meanwhile != nil {
 			time.AfterFunc(o.For/2, func() { meanwhile(c) })

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // TestLinearizable checks that one Region stays linearizable under node, network and membership

@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 func TestScheduleWithAList(t *testing.T) {
@@ -20,7 +20,7 @@ func TestScheduleWithAList(t *testing.T) {
 	schedule, err := chaos.ParseSchedule("0s partition us-east-1/majority us-east-1 --for 1s")
 	kmstest.OK(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 3}})
 		majority, err := c.Client().Resolve(t.Context(), "us-east-1/majority")
 		kmstest.OK(t, err)
 		var applied chaos.Applied
@@ -52,7 +52,7 @@ func TestScheduleWithAList(t *testing.T) {
 func TestBadListFailsBeforeTheRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		regions := []string{"us-east-1", "eu-west-1"}
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: 1}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: regions, Nodes: 1}})
 		for ends, want := range map[string]string{
 			"us-east-1 eu-west-1/1,eu-west-1/2": "no node eu-west-1/2",
 			"us-east-1 us-east-1/1,us-east-1/1": "covers no link",
@@ -71,7 +71,7 @@ func TestBadListFailsBeforeTheRun(t *testing.T) {
 
 func TestMajorityOmitsReadReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
 		_, err := c.Add(t.Context(), "us-east-1", true)
 		kmstest.OK(t, err)
 		majority, err := c.Client().Resolve(t.Context(), "us-east-1/majority")

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/eventlog/codec"
-	"github.com/meridian-kms/meridian/internal/diagnosis"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/storage/diagnosis"
 )
 
 // maxNamedKeys limits the keys that a violation of the checker "logs" adds to its text.
@@ -25,7 +25,7 @@ const recordTimeout = 5 * time.Second
 // verifyLogs runs the checker "logs", which is `meridian verify`. It has no timeout.
 func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	v := clients.Verdict{Judge: "logs", Unit: "records"}
-	c, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note)
+	c, err := operate.Open(string(r.c.Dir), r.c.Program, r.Note)
 	if err != nil {
 		v.Undecided = err.Error()
 		return v
@@ -55,7 +55,7 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 
 // describeProblems returns a violation with a node's name, its first problem, and the keys that its problems concern.
 func (r *run) describeProblems(
-	ctx context.Context, c *cluster.Cluster, n view.NodeVerification,
+	ctx context.Context, c *operate.Cluster, n view.NodeVerification,
 ) (string, *diagnosis.Subject) {
 	first := n.Findings[0]
 	if r.ownsCluster() {
@@ -82,7 +82,7 @@ func (r *run) describeProblems(
 
 // keysOfProblems returns the keys that a node's problems name, or whose events are in a log record that they name.
 // The other nodes' versions of that record come first, because they have what the node has lost.
-func keysOfProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerification) (keys []string) {
+func keysOfProblems(ctx context.Context, c *operate.Cluster, n view.NodeVerification) (keys []string) {
 	region, _ := c.File.Region(layout.RegionOf(n.Name))
 	others := slices.DeleteFunc(region.Names(), func(name string) bool { return name == n.Name })
 	for _, problem := range n.Findings {
@@ -98,14 +98,14 @@ func keysOfProblems(ctx context.Context, c *cluster.Cluster, n view.NodeVerifica
 }
 
 // keysOfRecord returns the keys that have events in one record of a node's log. It returns none if it cannot read it.
-func keysOfRecord(ctx context.Context, c *cluster.Cluster, name string, seq uint64) []string {
-	node, err := control.Connect(c.Program.Network, c.Dir, name)
+func keysOfRecord(ctx context.Context, c *operate.Cluster, name string, seq uint64) []string {
+	node, err := adminapi.Connect(c.Program.Network, c.Dir, name)
 	if err != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	var stored control.Record
+	var stored adminapi.Record
 	for stored = range node.Records(ctx, seq) {
 		break
 	}

@@ -12,21 +12,21 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
-	"github.com/meridian-kms/meridian/cluster/judge/protocol"
+	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
-	"github.com/meridian-kms/meridian/internal/diagnosis"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/storage/diagnosis"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
+	"github.com/meridian-kms/meridian/replication/check/protocol"
 )
 
 // damagedNode is the first of its Region, so that blaming those that differ from the first would be wrong.
@@ -34,7 +34,7 @@ const damagedRegion, damagedNode = "us-east-1", "us-east-1/1"
 
 // stopWithKey returns a cluster whose damagedNode has stopped after it applied the creation of a key.
 func stopWithKey(t *testing.T) (c *bubbletest.Cluster, key string) {
-	c = bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{damagedRegion}, Nodes: 3}})
+	c = bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{damagedRegion}, Nodes: 3}})
 	key = c.KMS(damagedRegion).Make(false)
 	c.At(damagedNode).Keys()
 	kmstest.OK(t, c.Stop(t.Context(), damagedNode))
@@ -49,8 +49,8 @@ func applyOffline(t *testing.T, c *bubbletest.Cluster, entry eventlog.Entry) {
 var soundDomain = region.Domain{Place: keyengine.Place{Partition: "aws", Region: damagedRegion}}
 
 // applyWith is like applyOffline, with a state machine that may have a defect.
-func applyWith(t *testing.T, c *bubbletest.Cluster, domain keystore.Domain, entry eventlog.Entry) {
-	store, err := keystore.Open(keystore.Config{
+func applyWith(t *testing.T, c *bubbletest.Cluster, domain statedb.Domain, entry eventlog.Entry) {
+	store, err := statedb.Open(statedb.Config{
 		Dir:       c.Dir.Node(damagedNode).State(),
 		ClusterID: c.File.ID,
 		Region:    damagedRegion,
@@ -70,7 +70,7 @@ func lastEntry(t *testing.T, c *bubbletest.Cluster) eventlog.Entry {
 	leader := c.Leader(damagedRegion)
 	status, err := c.Client().NodeStatus(t.Context(), leader)
 	kmstest.OK(t, err)
-	node, err := control.Connect(c.Program.Network, c.Dir, leader)
+	node, err := adminapi.Connect(c.Program.Network, c.Dir, leader)
 	kmstest.OK(t, err)
 	entry := eventlog.Entry{Index: status.LastIndex, Term: status.Term}
 	for stored, err := range node.Records(t.Context(), status.Seq) {

@@ -9,8 +9,8 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
-	"github.com/meridian-kms/meridian/keyengine/mutanttest"
+	"github.com/meridian-kms/meridian/cluster/chaos/simulator"
+	"github.com/meridian-kms/meridian/internal/mutanttest"
 )
 
 // TestMutants injects defects of CreateKey, ReplicateKey and UpdatePrimaryRegion that show only during a partition, and
@@ -77,20 +77,20 @@ var productMutants = []struct {
 	// Scheduling decides which of the reset, the start and the server fails first, and with what error.
 	// A node that still runs when the reset removes its files can also panic.
 	"a reset races with a start", 6, "", [][3]string{
-		{"../internal/server/controlapi/routes.go", "repairing(s, s.startRegion)", "s.startRegion"},
-		{"../internal/server/controlapi/routes.go", "repairing(s, s.heal)", "s.heal"},
+		{"../operate/controlapi/routes.go", "repairing(s, s.startRegion)", "s.startRegion"},
+		{"../operate/controlapi/routes.go", "repairing(s, s.heal)", "s.heal"},
 		{
-			"../inprocess/inprocess.go", "c.owner.Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
+			"../operate/inprocess/inprocess.go", "c.owner.Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
 			"lifecycle.New().Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
 		},
-		{"../internal/server/controlapi/nodes.go", "r, err := s.withRegions(r, r.PathValue(\"region\"))", "var err error"},
+		{"../operate/controlapi/nodes.go", "r, err := s.withRegions(r, r.PathValue(\"region\"))", "var err error"},
 	},
 }, {
 	"a Region stays down after start", 1, "but the faults are .*is stopped", [][3]string{
-		{"../internal/server/controlapi/outage.go", "o.ended.Store(true)", ""},
-		{"../internal/server/controlapi/nodes.go", "	for _, name := range names {\n		s.setOutage(layout.RegionOf(name), nil)\n	}\n", ""},
-		{"../internal/server/controlapi/nodes.go", "return none{}, s.startNodes(r, region.Names())", "defer s.setOutage(region.Name, nil)\nreturn none{}, s.startNodes(r, region.Names())"},
-		{"../internal/server/controlapi/faults.go", "	return s.startNodes(r, nodes) // also resumes", "for region := range outages {\ndefer s.setOutage(region, nil)\n}\nreturn s.startNodes(r, nodes)"},
+		{"../operate/controlapi/outage.go", "o.ended.Store(true)", ""},
+		{"../operate/controlapi/nodes.go", "	for _, name := range names {\n		s.setOutage(layout.RegionOf(name), nil)\n	}\n", ""},
+		{"../operate/controlapi/nodes.go", "return none{}, s.startNodes(r, region.Names())", "defer s.setOutage(region.Name, nil)\nreturn none{}, s.startNodes(r, region.Names())"},
+		{"../operate/controlapi/faults.go", "	return s.startNodes(r, nodes) // also resumes", "for region := range outages {\ndefer s.setOutage(region, nil)\n}\nreturn s.startNodes(r, nodes)"},
 	},
 }, {
 	"the link to a killed Region is up", 1, "shown as up", [][3]string{
@@ -102,7 +102,7 @@ var productMutants = []struct {
 	},
 }, {
 	"an on-demand Region depends on a stopped one", 28, "No node in|explains a delay", [][3]string{{
-		"../frontdoor/ondemand.go", "resp = d.ask(x, inject.Directive{Authenticate: true}, d.timing.probeTimeout, d.pools()...)",
+		"../gateway/ondemand.go", "resp = d.ask(x, inject.Directive{Authenticate: true}, d.timing.probeTimeout, d.pools()...)",
 		`x.pool = d.pools()[max(slices.IndexFunc(d.pools(), func(p *pool) bool { return p.pick(nil, 0) != nil }), 0)]
 		resp = d.proxy(x.w, x, inject.Directive{Authenticate: true})
 		if resp.Status == http.StatusOK {
@@ -111,8 +111,8 @@ var productMutants = []struct {
 	}},
 }, {
 	"a Region that has not reported counts as converged", 10, "a wait for convergence returned", [][3]string{
-		{"../client/lag.go", "round[c.File.Regions[i].Name] = report", "if report != nil {\nround[c.File.Regions[i].Name] = report\n}"},
-		{"../internal/base/converge/wait.go", " || (len(report.Links) == 0 && len(round) > 1)", ""},
+		{"../internal/client/lag.go", "round[c.File.Regions[i].Name] = report", "if report != nil {\nround[c.File.Regions[i].Name] = report\n}"},
+		{"../internal/client/converge/wait.go", " || (len(report.Links) == 0 && len(round) > 1)", ""},
 	},
 }}
 

@@ -13,15 +13,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/clustertest"
 	"github.com/meridian-kms/meridian/internal/cachetest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 func TestMain(m *testing.M) {
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 }
 
 // startFakeCluster starts a two-Region cluster of fake node processes.
-func startFakeCluster(t *testing.T) *cluster.Cluster {
+func startFakeCluster(t *testing.T) *operate.Cluster {
 	t.Helper()
 	p, err := process.ThisProgram()
 	if err != nil {
@@ -38,12 +38,12 @@ func startFakeCluster(t *testing.T) *cluster.Cluster {
 	}
 	port := clustertest.FreePort(t, 2, 3)
 	dir := filepath.Join(t.TempDir(), "c")
-	c, err := cluster.Prepare(dir, cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 3, Port: port}, p, t.Logf)
+	c, err := operate.Prepare(dir, operate.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 3, Port: port}, p, t.Logf)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if _, err := cluster.Down(context.Background(), dir, t.Logf); err != nil {
+		if _, err := operate.Down(context.Background(), dir, t.Logf); err != nil {
 			t.Error(err)
 		}
 	})
@@ -171,8 +171,8 @@ func TestFaultsAreReverted(t *testing.T) {
 
 // A fault that ends leaves the other faults on its link active, including the user's own.
 func TestOverlappingFaultsEndSeparately(t *testing.T) {
-	options := cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1, Port: clustertest.FreePort(t, 2, 1)}
-	c, err := cluster.Prepare(filepath.Join(t.TempDir(), "c"), options, process.Program{}, t.Logf)
+	options := operate.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1, Port: clustertest.FreePort(t, 2, 1)}
+	c, err := operate.Prepare(filepath.Join(t.TempDir(), "c"), options, process.Program{}, t.Logf)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -235,7 +235,7 @@ func TestOnlySimulationRetriesConflicts(t *testing.T) {
 			{&simulation{}, http.StatusBadRequest, false},
 		} {
 			inj := &injector{a: &Applied{}, simulation: c.simulation}
-			var next error = &control.ResponseError{Status: c.status}
+			var next error = &adminapi.ResponseError{Status: c.status}
 			rejectOnce := func(context.Context) error {
 				err := next
 				next = nil

@@ -10,7 +10,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 )
 
 // prepare does the setup of a chaos run that might never succeed once faults begin:

@@ -16,9 +16,9 @@ import (
 	"github.com/aws/smithy-go"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
@@ -80,7 +80,7 @@ func (b *keyBatch) sendToLeaders(ctx context.Context, keys []view.KeyRow, silent
 		own := slices.DeleteFunc(slices.Clone(keys), func(key view.KeyRow) bool { return key.Primary != region })
 		switch {
 		case slices.Contains(silent, region):
-			errs[i] = fmt.Errorf("%w: %s does not respond", cluster.ErrUnknown, region)
+			errs[i] = fmt.Errorf("%w: %s does not respond", operate.ErrUnknown, region)
 		case len(own) > 0:
 			wg.Go(func() { errs[i] = b.sendToLeader(ctx, region, own) })
 		}
@@ -98,7 +98,7 @@ func (b *keyBatch) sendToLeaders(ctx context.Context, keys []view.KeyRow, silent
 func (b *keyBatch) sendToLeader(ctx context.Context, region string, keys []view.KeyRow) error {
 	leader, err := b.leader(region)
 	if err != nil {
-		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
+		return fmt.Errorf("%w: %w", operate.ErrUnknown, err)
 	}
 	return b.sendTo(ctx, leader, keys)
 }
@@ -124,7 +124,7 @@ func (b *keyBatch) sendTo(ctx context.Context, name string, keys []view.KeyRow) 
 			defer cancel()
 			err := b.send(call, kms.New(options), key.Key)
 			if err != nil && !isRejection(err) {
-				return fmt.Errorf("%w: key %s: %w", cluster.ErrUnknown, key.Key, err)
+				return fmt.Errorf("%w: key %s: %w", operate.ErrUnknown, key.Key, err)
 			}
 			b.served.Store(true)
 			return nil

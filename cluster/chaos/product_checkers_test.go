@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 // route is an operation of the control API's OpenAPI document.
@@ -46,7 +46,7 @@ type schema struct {
 
 // loadRoutes returns every route of the control API, sorted by ID.
 func loadRoutes(t *testing.T) (routes []route) {
-	text, err := os.ReadFile("../internal/server/controlapi/openapi.json")
+	text, err := os.ReadFile("../operate/controlapi/openapi.json")
 	kmstest.OK(t, err)
 	var document struct {
 		Paths      map[string]map[string]route

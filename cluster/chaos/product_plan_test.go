@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -28,7 +28,7 @@ type mode struct {
 
 // defaultMode is `meridian serve` without flags, which the test libraries also run.
 func defaultMode() mode {
-	regions := append(cluster.DefaultRegions(), "us-west-2", "sa-east-1", "ca-central-1")
+	regions := append(operate.DefaultRegions(), "us-west-2", "sa-east-1", "ca-central-1")
 	return mode{onDemand: true, nodes: 1, regions: regions}
 }
 

@@ -12,12 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/stale"
+	"github.com/meridian-kms/meridian/region/api/stale"
 )
 
 // This file checks that clients never see a seed file half applied.
@@ -111,7 +111,7 @@ func (w *world) callAsSeedAccount(c *http.Client, region, operation string, inpu
 	defer cancel()
 	text, err := json.Marshal(input)
 	kmstest.OK(w.t, err)
-	url := fmt.Sprintf("http://%s:%d", cluster.DefaultHost, cluster.DefaultPort)
+	url := fmt.Sprintf("http://%s:%d", operate.DefaultHost, operate.DefaultPort)
 	r, err := client.NewSignedRequest(ctx, url, region, operation, text, client.DevelopmentKey(seedAccount))
 	kmstest.OK(w.t, err)
 	resp, err := c.Do(r)

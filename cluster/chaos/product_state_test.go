@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultmarks"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -162,7 +162,7 @@ func (w *world) checkVerdict(v clients.Verdict) {
 
 // checkHistory checks all requests of the run, across its resets and restarts.
 func (w *world) checkHistory() {
-	faultmarks.New(faultlog.Open(w.server.Dir, nil), w.recorder).Write()
+	recording.NewFaultMarker(faultlog.Open(w.server.Dir, nil), w.recorder).Write()
 	kmstest.OK(w.t, w.recorder.Flush())
 	h, err := history.Read(bytes.NewReader(w.history.Bytes()))
 	kmstest.OK(w.t, err)

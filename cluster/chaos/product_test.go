@@ -12,17 +12,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/internal/base/eventual"
-	"github.com/meridian-kms/meridian/cluster/internal/base/shrink"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/cluster/leak"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/cluster/chaos/leak"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/eventual"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/test/clustertest"
+	"github.com/meridian-kms/meridian/internal/shrink"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/peer/network"
 )
 
 // A property is something that users rely on.
@@ -214,7 +214,7 @@ type roundInfo struct {
 func (w *world) start() {
 	o := bubbletest.Options{Folder: w.dir}
 	if w.mode.up {
-		o.Options = cluster.Options{Regions: w.mode.regions, Nodes: w.mode.nodes, Consistency: w.mode.level}
+		o.Options = operate.Options{Regions: w.mode.regions, Nodes: w.mode.nodes, Consistency: w.mode.level}
 		o.StaleReads.Allow = true
 		if w.mode.eventual {
 			o.StaleReads.WindowMillis = eventual.DefaultWindow.Milliseconds()

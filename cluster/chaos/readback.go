@@ -8,7 +8,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

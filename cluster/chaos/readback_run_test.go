@@ -8,13 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/disposable"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // runNodeClients returns the history of a run in one Region of three nodes, which must pass.
@@ -30,10 +29,10 @@ func runNodeClients(t *testing.T, isDisposable bool, length time.Duration, fault
 		History:     filepath.Join(t.TempDir(), "run.jsonl"),
 	}
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 3}})
 		ctx := t.Context()
 		if isDisposable {
-			ctx = disposable.NewContext(ctx, disposable.Run{For: o.For})
+			ctx = chaos.WithDisposable(ctx, chaos.DisposableRun{For: o.For})
 		}
 		report, err := chaos.Run(ctx, c.Cluster.Cluster, o)
 		kmstest.OK(t, err)

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/leak"
+	"github.com/meridian-kms/meridian/cluster/chaos/leak"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 

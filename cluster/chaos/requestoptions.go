@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
 )
 
 // RequestOptions varies how the clients of the load send their requests. Each field is a probability, and the zero

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 )
 
 func TestLostResponseMakesTheSDKRetryOnlyWrites(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/internal/textfile"
 )
 
 // Size limits of a schedule file.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 var update = flag.Bool("update", false, "update the golden files")

@@ -19,10 +19,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/seeded"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/simulator"
+	"github.com/meridian-kms/meridian/cluster/chaos/simulator"
+	"github.com/meridian-kms/meridian/cluster/chaos/simulator/seeded"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // This file runs the searches of this package. When scripts/simgo has built the tests, a seed also fixes the

@@ -4,13 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/disposable"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/internal/shortlog"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func TestShortenLog(t *testing.T) {
-	for run, want := range map[*disposable.Run]uint64{
+	for run, want := range map[*DisposableRun]uint64{
 		nil:                         0,
 		{Seed: 8, For: time.Second}: 0,
 		{Seed: 7, For: time.Second}: 16,
@@ -18,10 +17,10 @@ func TestShortenLog(t *testing.T) {
 	} {
 		ctx, dir := t.Context(), t.TempDir()
 		if run != nil {
-			ctx = disposable.NewContext(ctx, *run)
+			ctx = WithDisposable(ctx, *run)
 		}
 		kmstest.OK(t, shortenLog(ctx, dir))
-		got, marked := shortlog.Entries(dir)
+		got, marked := layout.ShortLogEntries(dir)
 		if got != want || marked != (want > 0) {
 			t.Errorf("%+v: got %d entries (marked: %t), want %d", run, got, marked, want)
 		}

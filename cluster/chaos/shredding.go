@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -31,7 +31,7 @@ const (
 // The checker follows the event logs and opens the key rings soon after each such event. At the end of the run it
 // would be too late to notice an event that did not wait for a stopped or partitioned node.
 type shreddingChecker struct {
-	c       *cluster.Cluster
+	c       *operate.Cluster
 	rec     *history.Recorder // the clock
 	regions []*regionShredding
 }
@@ -71,7 +71,7 @@ type sighting struct {
 	at   int64 // nanoseconds since recording began
 }
 
-func newShreddingChecker(c *cluster.Cluster, rec *history.Recorder) *shreddingChecker {
+func newShreddingChecker(c *operate.Cluster, rec *history.Recorder) *shreddingChecker {
 	s := &shreddingChecker{c: c, rec: rec}
 	for _, region := range c.File.Regions {
 		r := &regionShredding{name: region.Name}
@@ -120,7 +120,7 @@ func (s *shreddingChecker) nodesOf(r *regionShredding) []layout.Node {
 
 // readLog reads the Region's unread log records from a node.
 func (s *shreddingChecker) readLog(ctx context.Context, r *regionShredding, name string) error {
-	node, err := control.Connect(s.c.Program.Network, s.c.Dir, name)
+	node, err := adminapi.Connect(s.c.Program.Network, s.c.Dir, name)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (s *shreddingChecker) readLog(ctx context.Context, r *regionShredding, name
 	return nil
 }
 
-func (r *regionShredding) addRecord(stored control.Record) error {
+func (r *regionShredding) addRecord(stored adminapi.Record) error {
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
 		return err

@@ -3,7 +3,7 @@ package chaos
 import (
 	"sync"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 )
 
 // maxKeyUses is the number of requests after which a key is replaced, so that keys are also created under faults, and

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // maxStableRTT is the longest round-trip time between a Region's nodes at which the Region must keep
@@ -45,7 +45,7 @@ func TestStabilitySearch(t *testing.T) {
 func checkLeaderIsStable(t *testing.T, seed uint64, rtt time.Duration, writers int) {
 	const region, settling, observed = "us-east-1", 10 * time.Second, 20 * time.Second
 	inBubble(t, seed, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{region}, Nodes: 3}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{region}, Nodes: 3}})
 		nodes := c.File.Nodes()
 		for i, a := range nodes {
 			for _, b := range nodes[:i] {

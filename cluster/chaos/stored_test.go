@@ -12,12 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 )
@@ -30,7 +30,7 @@ func deleteMaterial(
 	kmstest.OK(t, err)
 	verdicts := map[string]clients.Verdict{}
 	synctest.Test(t, func(t *testing.T) {
-		o.Options = cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3}
+		o.Options = operate.Options{Regions: []string{"us-east-1"}, Nodes: 3}
 		c := bubbletest.New(t, o)
 		report, err := chaos.Run(t.Context(), c.Cluster.Cluster, chaos.Options{
 			For:        6 * time.Second,
@@ -73,7 +73,7 @@ func TestAuditAndShreddingFindDefects(t *testing.T) {
 		}
 	}
 	// Another loses the records of one operation.
-	dropRecords := func(ctx context.Context, c *cluster.Cluster) clients.Verdict {
+	dropRecords := func(ctx context.Context, c *operate.Cluster) clients.Verdict {
 		<-ctx.Done()
 		path := filepath.Join(c.Dir.Node("us-east-1/1").Audit(), "00000001.jsonl")
 		text, err := os.ReadFile(path)

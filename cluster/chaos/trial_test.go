@@ -6,18 +6,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // A trial is a cluster configuration and the chaos run to perform on it. It serves the tests that add a
@@ -33,7 +33,7 @@ type trial struct {
 func oneRegion(t *testing.T, seed uint64) trial {
 	return trial{
 		cluster: bubbletest.Options{
-			Options:   cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3},
+			Options:   operate.Options{Regions: []string{"us-east-1"}, Nodes: 3},
 			Crashable: true,
 			Rough:     bubbletest.NewRough(seed),
 			Change:    delayApplies,
@@ -56,7 +56,7 @@ func (x trial) play(t *testing.T) (report *chaos.Report) {
 	inBubble(t, x.run.Seed, func(t *testing.T) {
 		c := bubbletest.New(t, x.cluster)
 		if x.extraChecker != nil {
-			audit := func(ctx context.Context, _ *cluster.Cluster) clients.Verdict { return x.extraChecker(ctx, c) }
+			audit := func(ctx context.Context, _ *operate.Cluster) clients.Verdict { return x.extraChecker(ctx, c) }
 			x.run.Auditors = append(x.run.Auditors, audit)
 		}
 		var err error
@@ -65,7 +65,7 @@ func (x trial) play(t *testing.T) (report *chaos.Report) {
 		for _, name := range c.File.Nodes() {
 			disk, dir := c.Machines.State(name)
 			place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
-			found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
+			found, err := statedb.Verify(disk, dir, region.Domain{Place: place}, nil)
 			if err != nil || !found.OK() {
 				t.Errorf("replaying the event log of %s does not reproduce its state: %v, %q",
 					name, err, found.Problems)

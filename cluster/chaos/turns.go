@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
 )
 
 // This file decides when a fault that is due begins, and accounts for those that did not run.

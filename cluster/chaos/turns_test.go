@@ -11,14 +11,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // runSchedule runs a schedule in one Region, under a light load of writes. setUp may be nil.
@@ -31,7 +31,7 @@ func runSchedule(t *testing.T, nodes int, o chaos.Options, faults string, setUp 
 	o.Operations = []string{"UpdateKeyDescription"}
 	var report *chaos.Report
 	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: nodes}})
+		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: nodes}})
 		if setUp != nil {
 			setUp(c)
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/requestgen"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 )
 
 // Class groups the workload's keys by the operations performed on them.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -30,7 +30,7 @@ again to resume.`,
   meridian add us-east-1/4 --read-replica`,
 		Args:              exactly(1),
 		ValidArgsFunction: a.completeTargets(),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			done, err := c.Add(ctx, args[0], readReplica)
 			if err != nil {
 				return err

@@ -9,16 +9,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // errAmbiguousTarget stops a command that could change another server than the user means.
 var errAmbiguousTarget = fmt.Errorf("%w: nothing was changed, because it is unclear which server you mean",
-	cluster.ErrUsage)
+	operate.ErrUsage)
 
 // changesServer reports whether a command may change the server that findTarget selects. It lists the others, so that
 // a new command is safe by default.
@@ -116,7 +116,7 @@ func (a *app) checkNoOtherServer(ctx context.Context, dir layout.Dir, file *layo
 // means: one that a variable names, or one that has taken the cluster's port.
 func (a *app) noteOtherServer(ctx context.Context, dir layout.Dir, file *layout.Cluster, running bool) {
 	source := a.endpointSources()[0]
-	if !isLoopbackURL(source.url) || (source.variable == "" && file.Port != cluster.DefaultPort) {
+	if !isLoopbackURL(source.url) || (source.variable == "" && file.Port != operate.DefaultPort) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, hintTimeout)

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) awsConfig() *cobra.Command {
@@ -16,7 +16,7 @@ func (a *app) awsConfig() *cobra.Command {
 		Example: `  meridian aws-config >> ~/.aws/config
   aws --profile kms-us-east-1 kms list-keys`,
 		Args: exactly(0),
-		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, _ []string) error {
+		RunE: with(a.open, func(_ context.Context, c *operate.Cluster, _ []string) error {
 			a.warnIfDevKeyRejected(c)
 			return a.show(map[string]string{"config": view.AWSConfig(c.File)}, view.AWSConfig(c.File))
 		}),

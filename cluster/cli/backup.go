@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 func (a *app) backup() *cobra.Command {
-	var o cluster.BackupOptions
+	var o operate.BackupOptions
 	cmd := &cobra.Command{
 		Use:   "backup [REGION FILE]",
 		Short: "Back up all Regions, or one",
@@ -40,13 +40,13 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
   meridian backup --to s3://backups/meridian --keyring /safe`,
 		Args:              between(0, 2),
 		ValidArgsFunction: a.completeTargets(),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			switch {
 			case len(args) > 0 && o.To != "":
-				return fmt.Errorf("%w: --to backs up all Regions, so it takes no REGION or FILE", cluster.ErrUsage)
+				return fmt.Errorf("%w: --to backs up all Regions, so it takes no REGION or FILE", operate.ErrUsage)
 			case len(args) == 1:
 				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`, "+
-					"or `meridian backup --to PLACE` for all Regions", cluster.ErrUsage, shellquote.Join(args[0]))
+					"or `meridian backup --to PLACE` for all Regions", operate.ErrUsage, shellquote.Join(args[0]))
 			case len(args) == 2:
 				if _, err := c.Client().Region(args[0]); err != nil {
 					return err
@@ -78,7 +78,7 @@ backups expire like the cluster's own.
 It does not change saved key rings, which stay until ` + "`meridian backup prune`" + `.`,
 		Example: `  meridian backup adopt`,
 		Args:    exactly(0),
-		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, _ []string) error {
+		RunE: with(a.open, func(_ context.Context, c *operate.Cluster, _ []string) error {
 			adopted, err := c.AdoptBackups(force)
 			if err != nil {
 				return err
@@ -109,10 +109,10 @@ not prune in a restore drill: the files belong to the original cluster, which st
 		Example: `  meridian backup prune
   meridian backup prune --accept-data-loss`,
 		Args: exactly(0),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, _ []string) error {
 			planned := 0
 			// PruneBackups calls confirm with its plan, and changes the files only if proceed is true.
-			confirm := func(files []cluster.PrunedFile) (proceed bool, err error) {
+			confirm := func(files []operate.PrunedFile) (proceed bool, err error) {
 				planned = len(files)
 				return accept, a.show(files, prunedText(files))
 			}
@@ -140,7 +140,7 @@ not prune in a restore drill: the files belong to the original cluster, which st
 	return cmd
 }
 
-func prunedText(files []cluster.PrunedFile) string {
+func prunedText(files []operate.PrunedFile) string {
 	var b strings.Builder
 	for _, f := range files {
 		escape.Fprintf(&b, "%s %s (%s of cluster %s)\n", f.Action, f.Path, f.Region, f.ClusterID)
@@ -161,7 +161,7 @@ func prunedText(files []cluster.PrunedFile) string {
 	return b.String()
 }
 
-func (a *app) printBackups(list []cluster.BackupInfo) error {
+func (a *app) printBackups(list []operate.BackupInfo) error {
 	return a.show(list, view.Table(func(row func(string, ...any)) {
 		row("FILE\tREGION\tLIFE\tSEQ\tTIME\tBYTES\tDIGEST")
 		for _, b := range list {

@@ -14,12 +14,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bench"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/access/portowner"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/keyengine/typo"
+	"github.com/meridian-kms/meridian/cluster/compare/bench"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/internal/typo"
 )
 
 // benchFlags holds the flags of `meridian bench`.
@@ -66,7 +65,7 @@ The benchmark creates keys in each cluster, in accounts of its own: 777788880000
 				return err
 			}
 			if len(o.beside) > 0 && cmd.Flags().Changed("against") {
-				return fmt.Errorf("%w: --beside and --against cannot be used together", cluster.ErrUsage)
+				return fmt.Errorf("%w: --beside and --against cannot be used together", operate.ErrUsage)
 			}
 			servers, cleanup, err := a.benchTargets(cmd.Context(), &o)
 			if err != nil {
@@ -115,7 +114,7 @@ func selectByName[T any](flag string, names []string, all []T, name func(T) stri
 				known = append(known, name(t))
 			}
 			return nil, fmt.Errorf("%w: %s %.80q is not one of %s%s",
-				cluster.ErrUsage, flag, n, strings.Join(known, ", "), typo.Hint(n, known))
+				operate.ErrUsage, flag, n, strings.Join(known, ", "), typo.Hint(n, known))
 		}
 		selected = append(selected, all[i])
 	}
@@ -217,7 +216,7 @@ func withBackgroundLoads(server bench.Server, loads []string) ([]bench.Server, e
 // localProcessesAt returns the IDs of the processes that listen on addr, or nil if addr is not local.
 func localProcessesAt(addr string) []int {
 	host, port, err := net.SplitHostPort(addr)
-	if err != nil || host != cluster.DefaultHost {
+	if err != nil || host != operate.DefaultHost {
 		return nil
 	}
 	return bench.ProcessesAt(port)
@@ -230,7 +229,7 @@ func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s benc
 	if err != nil {
 		return s, err
 	}
-	if err := portowner.Check(ctx, c); err != nil {
+	if err := client.CheckPortOwner(ctx, c); err != nil {
 		return s, err
 	}
 	status, err := c.Status(ctx)
@@ -254,7 +253,7 @@ func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s benc
 		s.Addr = strings.TrimPrefix(status.Endpoint, "http://")
 	}
 	if s.Addr == "" {
-		return s, fmt.Errorf("%w: Region %s of the cluster in %s has no leader", cluster.ErrUnknown, region.Region, dir)
+		return s, fmt.Errorf("%w: Region %s of the cluster in %s has no leader", operate.ErrUnknown, region.Region, dir)
 	}
 	return s, nil
 }

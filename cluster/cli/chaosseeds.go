@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 // A run that is longer than longRun is better split into seeds of suggestedRun each.
@@ -79,7 +79,7 @@ func (a *app) searchRealSeeds(
 	for n := range flags.seeds {
 		o.Seed = s.Next
 		report, kept, err := play(ctx, o)
-		if errors.Is(err, cluster.ErrUsage) {
+		if errors.Is(err, operate.ErrUsage) {
 			return err
 		}
 		if kept != nil {
@@ -111,7 +111,7 @@ func (a *app) searchRealSeeds(
 	case len(s.Problems) > 0:
 		return errors.Join(err, errInconclusive)
 	case ctx.Err() != nil:
-		return fmt.Errorf("%w: stopped after %d of %s", cluster.ErrUnknown, s.Seeds, view.Count(flags.seeds, "seed"))
+		return fmt.Errorf("%w: stopped after %d of %s", operate.ErrUnknown, s.Seeds, view.Count(flags.seeds, "seed"))
 	}
 	return err
 }

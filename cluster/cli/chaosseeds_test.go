@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func TestSearchOfRealSeeds(t *testing.T) {
@@ -27,10 +27,10 @@ func TestSearchOfRealSeeds(t *testing.T) {
 		{"ok ok ok", simulateFlags{}, 3, 0, nil},
 		{"ok ok ok", simulateFlags{stopAfter: 2 * time.Minute}, 2, 0, nil},
 		{"ok violated ok", simulateFlags{}, 2, 1, errReported},
-		{"undecided ok", simulateFlags{}, 1, 1, cluster.ErrUnknown},
-		{"broken ok", simulateFlags{}, 1, 1, cluster.ErrUnknown},
+		{"undecided ok", simulateFlags{}, 1, 1, operate.ErrUnknown},
+		{"broken ok", simulateFlags{}, 1, 1, operate.ErrUnknown},
 		{"broken undecided violated ok", simulateFlags{keepGoing: true}, 4, 3, errReported},
-		{"ok interrupted ok", simulateFlags{keepGoing: true}, 1, 0, cluster.ErrUnknown},
+		{"ok interrupted ok", simulateFlags{keepGoing: true}, 1, 0, operate.ErrUnknown},
 		{"interrupted,violated ok", simulateFlags{keepGoing: true}, 1, 1, errReported},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestSearchOfRealSeeds(t *testing.T) {
 			a := &app{out: &out, err: io.Discard, json: true}
 			tt.flags.seeds = len(runs)
 			err := a.searchRealSeeds(ctx, &chaosFlags{simulation: tt.flags}, play)
-			sameExitCode := errors.Is(err, cluster.ErrUnknown) == errors.Is(tt.want, cluster.ErrUnknown)
+			sameExitCode := errors.Is(err, operate.ErrUnknown) == errors.Is(tt.want, operate.ErrUnknown)
 			if !errors.Is(err, tt.want) || !sameExitCode {
 				t.Errorf("%s: got error %v, want %v", tt.runs, err, tt.want)
 			}

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/internal/view/report"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // noFault is the summary of a pass that says nothing about faults.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) clock() *cobra.Command {
@@ -60,7 +60,7 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
   meridian clock advance 1h30m -o json`,
 		Args: exactly(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := cluster.ParseSpan(args[0]); err != nil {
+			if _, err := operate.ParseSpan(args[0]); err != nil {
 				return err
 			}
 			return a.advanceClock(cmd.Context(), args[0])
@@ -71,7 +71,7 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 		text := err.Error()
 		isNegativeDuration := strings.Contains(text, "shorthand") && strings.ContainsAny(text, "0123456789")
 		if isNegativeDuration {
-			_, mustBePositive := cluster.ParseSpan("-1d") // any negative duration gives the same error
+			_, mustBePositive := operate.ParseSpan("-1d") // any negative duration gives the same error
 			return mustBePositive
 		}
 		return cmd.Root().FlagErrorFunc()(cmd, err)
@@ -96,7 +96,7 @@ func (a *app) advanceClock(ctx context.Context, by string) error {
 	case err != nil:
 		return err
 	case clock.Warning != "": // a Region is down, and will catch up when it starts
-		err = fmt.Errorf("%w: %s", cluster.ErrUnknown, clock.Warning)
+		err = fmt.Errorf("%w: %s", operate.ErrUnknown, clock.Warning)
 	}
 	var text strings.Builder
 	for _, e := range clock.Due {

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/compare"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/report"
 )
 
 // comparisonLabels names each verdict in the HTML report. The note defines it.

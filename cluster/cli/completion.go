@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/cluster/study/scenario"
+	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -137,7 +137,7 @@ func (a *app) completeTargets(roles ...string) cobra.CompletionFunc {
 }
 
 // regionNodes returns the names of the target's Regions and nodes, without contacting a node.
-func (a *app) regionNodes(ctx context.Context) (regions []frontdoor.RegionOverview) {
+func (a *app) regionNodes(ctx context.Context) (regions []gateway.RegionOverview) {
 	t, err := a.findTarget(ctx)
 	if err != nil || t.remote != nil {
 		return t.overview.Regions
@@ -147,7 +147,7 @@ func (a *app) regionNodes(ctx context.Context) (regions []frontdoor.RegionOvervi
 		return nil
 	}
 	for _, r := range c.File.Regions {
-		regions = append(regions, frontdoor.RegionOverview{Region: r.Name, Nodes: r.Names()})
+		regions = append(regions, gateway.RegionOverview{Region: r.Name, Nodes: r.Names()})
 	}
 	return regions
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 // controlPlane returns the control API for a command that needs nothing from the gateway's memory.

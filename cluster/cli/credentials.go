@@ -8,9 +8,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
@@ -27,7 +27,7 @@ func credentials(ctx context.Context, e endpoint.Endpoint, profile string) (aws.
 	}
 	c, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(profile))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		return nil, fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	return c.Credentials, nil
 }

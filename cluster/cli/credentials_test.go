@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 )
 
 // TestOnlyAWSGetsCredentials checks that an emulator receives at most an account ID, never the

@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 func (a *app) delay() *cobra.Command {

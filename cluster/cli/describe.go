@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 func (a *app) describe() *cobra.Command {
@@ -53,7 +53,7 @@ Sequence numbers and clocks are per Region.
 // state by time or by log sequence number. A sequence number needs a single Region, which a key's ARN
 // can supply.
 func (a *app) runDescribe(ctx context.Context, keyName string, regions []string, asOf string) error {
-	var at control.Point
+	var at adminapi.Point
 	if asOf != "" {
 		var err error
 		at, err = a.parsePoint(ctx, asOf)
@@ -68,7 +68,7 @@ func (a *app) runDescribe(ctx context.Context, keyName string, regions []string,
 	}
 	if at.Seq > 0 && len(regions) != 1 {
 		return fmt.Errorf("%w: sequence numbers are per Region: select exactly one Region with --region",
-			cluster.ErrUsage)
+			operate.ErrUsage)
 	}
 	in, key, err := a.inspectKey(ctx, keyName, regions)
 	if err != nil {
@@ -91,7 +91,7 @@ const (
 // an invariant is violated, or no Region has the key.
 func (a *app) printComparison(ctx context.Context, c view.Comparison, unreachable []string, onlyDiffs bool) error {
 	var err error
-	known := slices.ContainsFunc(c.States, func(s control.KeyState) bool { return s.Known })
+	known := slices.ContainsFunc(c.States, func(s adminapi.KeyState) bool { return s.Known })
 	if known || a.json && len(c.States) > 0 {
 		result := struct {
 			view.Comparison

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
-	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
+	"github.com/meridian-kms/meridian/internal/inherit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

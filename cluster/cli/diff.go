@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 func (a *app) diff() *cobra.Command {
@@ -56,7 +56,7 @@ func (a *app) runDiff(ctx context.Context, keyName string, sides []string, regio
 		return err
 	}
 	if slices.Contains(s.Regions, sides[0]) && slices.Contains(s.Regions, sides[1]) {
-		now := control.Point{}
+		now := adminapi.Point{}
 		found, err := in.KeyStates(ctx, sides, key, now)
 		if err != nil {
 			return err
@@ -72,7 +72,7 @@ func (a *app) runDiff(ctx context.Context, keyName string, sides []string, regio
 		}
 		if _, err := client.ParsePoint(side, s.Time); err != nil {
 			return fmt.Errorf("%w: %.80q is neither a Region of this cluster (%s) "+
-				"nor a point in history such as 42, now or 2026-01-31T12:00:00Z", cluster.ErrUsage, side, allRegions)
+				"nor a point in history such as 42, now or 2026-01-31T12:00:00Z", operate.ErrUsage, side, allRegions)
 		}
 	}
 	region = cmp.Or(region, key.Region)
@@ -81,7 +81,7 @@ func (a *app) runDiff(ctx context.Context, keyName string, sides []string, regio
 	}
 	if region == "" {
 		return fmt.Errorf("%w: --region is required to compare points in history; choose one of %s",
-			cluster.ErrUsage, allRegions)
+			operate.ErrUsage, allRegions)
 	}
 	return a.diffPast(ctx, in, key, region, sides)
 }
@@ -90,9 +90,9 @@ func (a *app) runDiff(ctx context.Context, keyName string, sides []string, regio
 func (a *app) diffPast(
 	ctx context.Context, in controlapi.Inspector, key client.KeyName, region string, points []string,
 ) error {
-	var two []control.KeyState
+	var two []adminapi.KeyState
 	for _, text := range points {
-		var at control.Point
+		var at adminapi.Point
 		var err error
 		if text != "now" {
 			at, err = a.parsePoint(ctx, text)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) doctor() *cobra.Command {
@@ -30,7 +30,7 @@ Exits with code 1 if it finds a serious problem.`,
 				}
 			}))
 			for _, f := range findings {
-				if f.Grade == cluster.Bad {
+				if f.Grade == operate.Bad {
 					err = errors.Join(err, errReported)
 				}
 			}
@@ -39,18 +39,18 @@ Exits with code 1 if it finds a serious problem.`,
 	}
 }
 
-func (a *app) diagnose(ctx context.Context) []cluster.Finding {
-	failed := func(err error) []cluster.Finding {
-		return []cluster.Finding{{Grade: cluster.Bad, About: "server", Says: message(classifyAPIError(err))}}
+func (a *app) diagnose(ctx context.Context) []operate.Finding {
+	failed := func(err error) []operate.Finding {
+		return []operate.Finding{{Grade: operate.Bad, About: "server", Says: message(classifyAPIError(err))}}
 	}
 	t, err := a.findTarget(ctx)
 	switch {
 	case err != nil && a.endpoint != "", errors.Is(err, errNoResponse):
 		return failed(err)
 	case err != nil: // check whether a cluster could start
-		return cluster.Diagnose(ctx, a.data, a.env)
+		return operate.Diagnose(ctx, a.data, a.env)
 	case t.remote == nil:
-		findings := cluster.Diagnose(ctx, t.dir, a.env)
+		findings := operate.Diagnose(ctx, t.dir, a.env)
 		if _, err := a.client(); err != nil {
 			return findings
 		}
@@ -60,22 +60,22 @@ func (a *app) diagnose(ctx context.Context) []cluster.Finding {
 	if err != nil {
 		return failed(err)
 	}
-	return a.withFaultFindings(ctx, cluster.DiagnoseServer(t.remote.URL, &status, a.env))
+	return a.withFaultFindings(ctx, operate.DiagnoseServer(t.remote.URL, &status, a.env))
 }
 
 // withFaultFindings adds a warning for each injected fault that findings does not mention yet. The lag
 // profile that the cluster started with is a setting, and gets no warning.
-func (a *app) withFaultFindings(ctx context.Context, findings []cluster.Finding) []cluster.Finding {
-	lag := slices.IndexFunc(findings, func(f cluster.Finding) bool { return f.About == "lag profile" })
+func (a *app) withFaultFindings(ctx context.Context, findings []operate.Finding) []operate.Finding {
+	lag := slices.IndexFunc(findings, func(f operate.Finding) bool { return f.About == "lag profile" })
 	for _, f := range a.injected(ctx) {
 		isLag := f.Kind == controlapi.KindLag
 		switch {
 		case isLag && f.AtStart && lag >= 0:
-			findings[lag].Grade = cluster.Good
+			findings[lag].Grade = operate.Good
 		case isLag && f.AtStart:
-			findings = append(findings, cluster.Finding{Grade: cluster.Good, About: "lag profile", Says: f.Text})
+			findings = append(findings, operate.Finding{Grade: operate.Good, About: "lag profile", Says: f.Text})
 		case isLag && lag < 0, !shownByStatus(f):
-			warning := cluster.Finding{Grade: cluster.Warning, About: "fault", Says: faultWithRemoval(f)}
+			warning := operate.Finding{Grade: operate.Warning, About: "fault", Says: faultWithRemoval(f)}
 			findings = append(findings, warning)
 		}
 	}

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/datadir"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -67,10 +67,10 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	if err != nil {
 		return err
 	}
-	wasRunning, err := cluster.Down(cmd.Context(), stopDir, a.note)
+	wasRunning, err := operate.Down(cmd.Context(), stopDir, a.note)
 	var left []string
 	if err == nil && purge {
-		left, err = cluster.Purge(a.data) // never the directory of a server that was only found
+		left, err = operate.Purge(a.data) // never the directory of a server that was only found
 	}
 	if err != nil {
 		return err

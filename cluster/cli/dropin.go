@@ -15,15 +15,15 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/dropin"
-	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/operate/dropin"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 // shutdownHookTimeout limits the run time of the shutdown scripts in drop-in
@@ -45,7 +45,7 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	o.emulator = emulator
 	flags := cmd.Flags()
 	if err := a.checkEmulatorEnv(cmd, o); err != nil {
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	if !flags.Changed("listen") && !flags.Changed("port") {
 		o.Door.ExtraPort = emulator.ExtraPort // a second port for the gateway
@@ -57,9 +57,9 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	o.SeedRegion = emulator.SeedRegion // the Region of seed file keys that name none
 
 	// The clients' default Region must be among those that the server starts.
-	needsExtraRegion := emulator.Region != "" && !slices.Contains(cluster.DefaultRegions(), emulator.Region)
+	needsExtraRegion := emulator.Region != "" && !slices.Contains(operate.DefaultRegions(), emulator.Region)
 	if needsExtraRegion && !flags.Changed("regions") {
-		o.Regions = append(cluster.DefaultRegions(), emulator.Region)
+		o.Regions = append(operate.DefaultRegions(), emulator.Region)
 		o.OnDemand = true // as without --regions, other Regions start on first use
 	}
 	if err := setUnsetFlags(flags, emulator); err != nil {
@@ -157,7 +157,7 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 	}
 	o.DropIn = new(true)
 	o.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
-	o.Door.UnsignedRegion = cmp.Or(o.emulator.Region, cluster.DefaultRegions()[0])
+	o.Door.UnsignedRegion = cmp.Or(o.emulator.Region, operate.DefaultRegions()[0])
 	stages.Run(ctx, dropin.Boot, nil)
 	stages.Run(ctx, dropin.Start, nil)
 	return stages, scriptError(stages)
@@ -236,10 +236,10 @@ export AWS_SECRET_ACCESS_KEY=%s
 func (a *app) imageEndpoint() string {
 	host, port, err := net.SplitHostPort(dropin.FromEnvironment(a.env).Listen)
 	if err != nil {
-		port = strconv.Itoa(cluster.DefaultPort)
+		port = strconv.Itoa(operate.DefaultPort)
 	}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
-		host = cluster.DefaultHost
+		host = operate.DefaultHost
 	}
 	return "http://" + net.JoinHostPort(host, port)
 }
@@ -266,7 +266,7 @@ func checkDropInHealth(ctx context.Context, o *clusterflags.Flags) error {
 	if err := o.LoadAddress(); err != nil {
 		return err
 	}
-	host, port := cluster.DefaultHost, cmp.Or(o.Port, cluster.DefaultPort)
+	host, port := operate.DefaultHost, cmp.Or(o.Port, operate.DefaultPort)
 	if o.Listen != nil && *o.Listen != "" && !net.ParseIP(*o.Listen).IsUnspecified() {
 		host = *o.Listen
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) envCommand() *cobra.Command {
@@ -71,7 +71,7 @@ func changeScript(changes awsenv.Changes) string {
 func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	if secure && a.endpoint != "" {
 		return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used "+
-			"with --endpoint", cluster.ErrUsage)
+			"with --endpoint", operate.ErrUsage)
 	}
 	t, err := a.findTarget(ctx)
 	if err != nil {
@@ -96,7 +96,7 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 
 // warnIfDevKeyRejected warns if the cluster rejects the development access key that `env` and
 // `aws-config` print.
-func (a *app) warnIfDevKeyRejected(c *cluster.Cluster) {
+func (a *app) warnIfDevKeyRejected(c *operate.Cluster) {
 	keys, err := c.Client().DevelopmentKeys()
 	switch {
 	case err != nil:

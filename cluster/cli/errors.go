@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -22,13 +22,13 @@ const (
 var errReported = errors.New("see above")
 
 // errInconclusive is like errReported, but gives exit code 3: the check neither passed nor failed.
-var errInconclusive = fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported)
+var errInconclusive = fmt.Errorf("%w: %w", operate.ErrUnknown, errReported)
 
 // message returns err's text without the ErrUsage or ErrUnknown prefix, which only selects the exit
 // code.
 func message(err error) string {
 	text := err.Error()
-	for _, kind := range []error{cluster.ErrUsage, cluster.ErrUnknown} {
+	for _, kind := range []error{operate.ErrUsage, operate.ErrUnknown} {
 		rest, hasPrefix := strings.CutPrefix(text, kind.Error()+": ")
 		if hasPrefix && rest != "" && errors.Is(err, kind) {
 			return rest
@@ -52,10 +52,10 @@ func (a *app) unreachableError(unreachable []string) error {
 		return nil
 	}
 	if a.targetIsStopped() {
-		return fmt.Errorf("%w: the cluster is not running: start it with `meridian up --detach`", cluster.ErrUnknown)
+		return fmt.Errorf("%w: the cluster is not running: start it with `meridian up --detach`", operate.ErrUnknown)
 	}
 	return fmt.Errorf("%w: no response from %s: run `meridian status` for the cause and next steps",
-		cluster.ErrUnknown, strings.Join(unreachable, ", "))
+		operate.ErrUnknown, strings.Join(unreachable, ", "))
 }
 
 // targetIsStopped reports whether the target is a data directory without a running process.

@@ -21,12 +21,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bench"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/endpoint"
-	recordingfile "github.com/meridian-kms/meridian/cluster/internal/base/recording"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	recordingfile "github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/cluster/compare/bench"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -152,9 +152,9 @@ func TestUserTextStaysText(t *testing.T) {
 		}
 	})
 	t.Run("log formats", func(t *testing.T) {
-		for _, format := range []string{"", cluster.LogJSON} {
+		for _, format := range []string{"", operate.LogJSON} {
 			var log strings.Builder
-			cluster.Logger(&layout.Cluster{LogFormat: format}, &log).Info(hostile, hostile, "\x7f")
+			operate.Logger(&layout.Cluster{LogFormat: format}, &log).Info(hostile, hostile, "\x7f")
 			checkInert(t, "log format "+format, log.String(), "Z9")
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
 )
 
 func (f keyFixture) events(t *testing.T, flags ...string) (entries []timeline.Entry) {

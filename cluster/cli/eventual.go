@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) eventualConsistency() *cobra.Command {
@@ -27,7 +27,7 @@ directory must have been started with --allow-stale-reads.`,
 		var active controlapi.Consistency
 		switch {
 		case len(args) == 0 && cmd.Flags().Changed("seed"):
-			return fmt.Errorf("%w: --seed requires a window, such as 2s", cluster.ErrUsage)
+			return fmt.Errorf("%w: --seed requires a window, such as 2s", operate.ErrUsage)
 		case len(args) == 0:
 			err = api.Do(ctx, http.MethodGet, "/consistency", nil, &active)
 		case args[0] == "off":

@@ -12,16 +12,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view/timeline"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/internal/advice"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process/nodelog"
+	"github.com/meridian-kms/meridian/cluster/internal/view/report"
+	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // Limits on the events in the evidence.
@@ -112,7 +112,7 @@ func drawEvents(ctx context.Context, c *client.Client, key string) string {
 	var text strings.Builder
 	out := escape.Writer(&text)
 	diagram := timeline.NewDiagram(out, regions, eventColumnWidth*max(len(regions), 2), color, showKeyIDs)
-	filter := newEventFilter(&eventsFlags{regions: regions, query: control.EventQuery{Key: key}})
+	filter := newEventFilter(&eventsFlags{regions: regions, query: adminapi.EventQuery{Key: key}})
 	err := filter.readCommands(ctx, controlapi.Inspect(c), diagram.DrawCommand)
 	switch {
 	case err != nil:

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 )
 
 func TestViolatedKeys(t *testing.T) {

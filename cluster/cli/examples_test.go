@@ -17,8 +17,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster/scenario"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/study/scenario"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // TestScenarioCommandsAreValid checks that every command suggested by a built-in scenario parses.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 // ownerPollInterval is how often --exit-with checks that the process still runs.
@@ -33,7 +33,7 @@ func exitWith(ctx context.Context, pid int32) (context.Context, context.CancelFu
 		return !errors.Is(syscall.Kill(owner, 0), syscall.ESRCH) && !isZombie(owner)
 	}
 	if !running() {
-		return nil, nil, fmt.Errorf("%w: invalid --exit-with: no running process has the ID %d", cluster.ErrUsage, pid)
+		return nil, nil, fmt.Errorf("%w: invalid --exit-with: no running process has the ID %d", operate.ErrUsage, pid)
 	}
 
 	ctx, cancel := context.WithCancel(ctx)

@@ -13,14 +13,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/internal/textfile"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/policy"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 func (a *app) explain() *cobra.Command {
@@ -92,7 +92,7 @@ func (a *app) explainServed(cmd *cobra.Command, args []string, region string) er
 	describesRequest := strings.Fields("principal action policy key via-service context grant-token consistency as-of")
 	if slices.ContainsFunc(describesRequest, cmd.Flags().Changed) || slices.Contains(args, "") {
 		return fmt.Errorf("%w: give a REQUEST from `meridian calls` and at most --region, "+
-			"or describe a request with --principal and --action", cluster.ErrUsage)
+			"or describe a request with --principal and --action", operate.ErrUsage)
 	}
 	var x controlapi.ExplainedRequest
 	path := "/explain?" + url.Values{"request": args, "region": {region}}.Encode()
@@ -136,7 +136,7 @@ func explainedText(x controlapi.ExplainedRequest) string {
 
 // explainFlags holds the flags of `meridian explain`.
 type explainFlags struct {
-	query      control.Question // the fields that flags set directly; see explainQuery
+	query      adminapi.Question // the fields that flags set directly; see explainQuery
 	region     string
 	asOf       string
 	policyFile string
@@ -181,7 +181,7 @@ func (a *app) runExplain(ctx context.Context, o *explainFlags) error {
 }
 
 // explainQuery returns o.query with the policy, the point in history and the context that the flags give.
-func (a *app) explainQuery(ctx context.Context, o *explainFlags) (control.Question, error) {
+func (a *app) explainQuery(ctx context.Context, o *explainFlags) (adminapi.Question, error) {
 	q := o.query
 	if o.policyFile != "" {
 		text, err := textfile.ReadFile(os.Open, o.policyFile, policy.MaxIAMBytes)
@@ -207,7 +207,7 @@ func (a *app) explainQuery(ctx context.Context, o *explainFlags) (control.Questi
 	for _, pair := range o.context {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || name == "" {
-			return q, fmt.Errorf("%w: --context %.80q is not NAME=VALUE", cluster.ErrUsage, pair)
+			return q, fmt.Errorf("%w: --context %.80q is not NAME=VALUE", operate.ErrUsage, pair)
 		}
 		q.Context[name] = value
 	}

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func TestExplainRejectsMalformedContext(t *testing.T) {
 	for _, pair := range []string{"app", "=orders"} {
 		_, err := new(app).explainQuery(t.Context(), &explainFlags{context: []string{pair}})
-		if !errors.Is(err, cluster.ErrUsage) {
+		if !errors.Is(err, operate.ErrUsage) {
 			t.Errorf("--context %s: got %v, want a usage error", pair, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	awscredentials "github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 )
 
 // listKeysOnce is the program that testdata/explore.txtar explores. Its bug is that it never retries.
@@ -59,7 +59,7 @@ func TestOnlyAnEmptyMotoIsReset(t *testing.T) {
 		around, err := flags.claimSurroundings(t.Context(), a, nil)
 		if err == nil {
 			for range 2 {
-				var server embedded.Config
+				var server inprocess.ServeConfig
 				if err := flags.configureServer(around.reset)(t.Context(), &server); err != nil || server.Door.OtherServices == nil {
 					t.Errorf("%s: the server does not forward: %v", tc.name, err)
 				}

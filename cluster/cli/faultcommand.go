@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // faultCommand builds a command that injects a network fault between two Regions or nodes. Its flags are the
@@ -48,7 +48,7 @@ expires. Running the command again replaces the fault.`,
 			}
 			r := faultspec.Fault{Spec: spec, Targets: args, Values: values}.NetworkRule()
 			if err := faultspec.ValidateRule(r); err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			request := controlapi.NetworkFault{Kind: kind, A: r.A, B: r.B, OneWay: r.OneWay, Probability: r.P}
 			if r.Latency > 0 {
@@ -77,7 +77,7 @@ expires. Running the command again replaces the fault.`,
 // wellFormedLists checks the syntax of the arguments that are lists.
 func wellFormedLists(_ *cobra.Command, args []string) error {
 	if err := faultspec.CheckLists(args...); err != nil {
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/cluster/scenario"
-	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
-	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/study/scenario"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/virtual"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 )
 
 // commandOf returns the command of a kind of fault, or nil.

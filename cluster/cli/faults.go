@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 func (a *app) faults() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/keyengine/duration"
+	"github.com/meridian-kms/meridian/internal/duration"
 )
 
 // durationFlag extends one of pflag's duration flags to the syntax of [duration.Parse].

@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/bench"
+	"github.com/meridian-kms/meridian/cluster/compare/bench"
 )
 
 // baselineName is the name of the minimal server that benchmarks compare against. It is both a

@@ -9,13 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
+	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/region/audit"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/api/audit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -37,7 +37,7 @@ type logSource struct {
 
 // Events implements controlapi.Inspector.
 func (s *logSource) Events(
-	ctx context.Context, regions []string, q control.EventQuery, show func(*timeline.Entry) error,
+	ctx context.Context, regions []string, q adminapi.EventQuery, show func(*timeline.Entry) error,
 ) error {
 	if !s.lacksRegion {
 		return s.Inspector.Events(ctx, regions, q, show)

@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 // startFollowing runs a command until the test ends. The result waits until its output matches a pattern.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) forcePromote() *cobra.Command {
@@ -36,10 +36,10 @@ fails if a node in the old primary's Region still responds, unless you add --for
 			switch {
 			case region == "":
 				return fmt.Errorf("%w: specify the Region of the replica to promote with --region REGION",
-					cluster.ErrUsage)
+					operate.ErrUsage)
 			case !accept:
 				return fmt.Errorf("%w: changes that the old primary has not replicated will be lost: "+
-					"confirm with --accept-data-loss", cluster.ErrUsage)
+					"confirm with --accept-data-loss", operate.ErrUsage)
 			}
 			return a.runForcePromote(cmd.Context(), args[0], region, force)
 		},

@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
-	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
+	"github.com/meridian-kms/meridian/cluster/gateway/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -33,7 +33,7 @@ const nodeWait = 15 * time.Second
 type forwarding struct {
 	url     string
 	enforce bool
-	cluster *cluster.Cluster
+	cluster *operate.Cluster
 	proxy   *stack.Proxy // nil without forwarding
 
 	mu      sync.Mutex
@@ -53,7 +53,7 @@ func (f *forwarding) register(cmd *cobra.Command) {
 // also arranges to copy that emulator's IAM entities into Meridian's identity file before the nodes
 // start. Without --forward-to, it uses the emulator moto if startMoto is set and moto is installed, and
 // otherwise changes nothing. The caller must call close.
-func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) error {
+func (f *forwarding) attach(a *app, server *inprocess.ServeConfig, startMoto bool) error {
 	f.url = cmp.Or(f.url, a.env(stack.EnvVar))
 	enforce, err := a.boolVar(stack.EnforceEnvVar)
 	if err != nil {
@@ -75,16 +75,16 @@ func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) err
 	log := slog.New(slog.NewTextHandler(a.err, nil))
 	proxy, err := stack.NewProxy(f.url, f, log) // the proxy reaches the cluster through f's methods
 	if err != nil {
-		return fmt.Errorf("%w: invalid --forward-to or %s: %w", cluster.ErrUsage, stack.EnvVar, err)
+		return fmt.Errorf("%w: invalid --forward-to or %s: %w", operate.ErrUsage, stack.EnvVar, err)
 	}
 	f.install(proxy, server)
 	// Prepared runs once the data directory exists, before any node starts.
-	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
+	server.Prepared = func(ctx context.Context, c *operate.Cluster) error {
 		f.cluster = c
 		// Forwarded requests are not authenticated, so they are allowed only in a cluster that accepts the
 		// publicly known development access key anyway.
 		if err := f.CheckDevelopmentKeys(); err != nil {
-			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 		}
 		if err := f.firstSync(ctx, a, proxy); err != nil { // copies the IAM entities
 			return fmt.Errorf("--forward-to: %w", err)
@@ -98,9 +98,9 @@ func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) err
 
 // attachMoto forwards to a moto that starts on first use. The user did not ask for it, so an identity
 // file that rules forwarding out does not keep KMS from starting.
-func (f *forwarding) attachMoto(a *app, server *embedded.Config, program string) {
+func (f *forwarding) attachMoto(a *app, server *inprocess.ServeConfig, program string) {
 	f.install(stack.NewMotoProxy(program, f, slog.New(slog.NewTextHandler(a.err, nil))), server)
-	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
+	server.Prepared = func(ctx context.Context, c *operate.Cluster) error {
 		f.cluster = c
 		if err := f.CheckDevelopmentKeys(); err != nil {
 			a.note("Only KMS and STS are available: %v", err)
@@ -115,7 +115,7 @@ func (f *forwarding) attachMoto(a *app, server *embedded.Config, program string)
 }
 
 // install makes the server's gateway send requests for other AWS services to proxy.
-func (f *forwarding) install(proxy *stack.Proxy, server *embedded.Config) {
+func (f *forwarding) install(proxy *stack.Proxy, server *inprocess.ServeConfig) {
 	proxy.EnforceKeys = f.enforce
 	server.Door.OtherServices = proxy
 	f.proxy = proxy

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
+	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
 )
 
 // isView reports whether a command shows or saves what it reads from one node of each Region.

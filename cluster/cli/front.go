@@ -6,11 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/console"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/cluster/study/console"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
@@ -22,7 +22,7 @@ func (a *app) front() *cobra.Command {
 interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 		Example: `  meridian front --data .meridian`,
 		Args:    exactly(0),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, _ []string) error {
 			return a.runGateway(ctx, c)
 		}),
 	}
@@ -30,12 +30,12 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 
 // runGateway runs c's gateway in this process until ctx is canceled or the data directory is removed.
 // "Front" and "door" are other names for the gateway.
-func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
+func (a *app) runGateway(ctx context.Context, c *operate.Cluster) error {
 	gatewayProcess := process.Front(c.Dir)
 	if err := gatewayProcess.Claim(); err != nil { // writes the pid file, unless another gateway is running
 		return err
 	}
-	log := cluster.Logger(c.File, a.err)
+	log := operate.Logger(c.File, a.err)
 	if err := node.DisableCoreDumps(); err != nil {
 		log.Warn("cannot disable core dumps; a core dump could expose plaintext", "err", err)
 	}
@@ -49,7 +49,7 @@ func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
 	if err != nil {
 		return err
 	}
-	config := frontdoor.Config{
+	config := gateway.Config{
 		File:    c.File,
 		Dir:     c.Dir,
 		Version: buildVersion(),

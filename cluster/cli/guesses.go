@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) heal() *cobra.Command {
@@ -39,10 +39,10 @@ and the clock stay as they are.`,
 				return err
 			}
 			if len(args) == 1 {
-				return fmt.Errorf("%w: heal takes either two Regions or nodes, or no arguments", cluster.ErrUsage)
+				return fmt.Errorf("%w: heal takes either two Regions or nodes, or no arguments", operate.ErrUsage)
 			}
 			if len(args) > 0 && request.All {
-				return fmt.Errorf("%w: heal --all takes no arguments", cluster.ErrUsage)
+				return fmt.Errorf("%w: heal --all takes no arguments", operate.ErrUsage)
 			}
 			return between(0, 2)(cmd, args)
 		},

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
@@ -36,7 +36,7 @@ and listens on the node's internal port for the request to resume.`,
 					_ = syscall.Kill(pid, syscall.SIGKILL)
 				}
 			})
-			return node.RunPauseHelper(c.Dir, name, pid, port, cluster.Logger(c.File, a.err))
+			return node.RunPauseHelper(c.Dir, name, pid, port, operate.Logger(c.File, a.err))
 		}),
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name of the node to pause")

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/internal/shellquote"
-	"github.com/meridian-kms/meridian/region/hsm"
+	"github.com/meridian-kms/meridian/region/customstore/hsm"
 )
 
 // hsms builds `meridian hsm`, which manages simulated CloudHSM clusters.
@@ -83,14 +83,14 @@ a kmsuser account. Prints the AWS CLI command that creates a custom key store fo
 		ValidArgsFunction: a.completeTargets(),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, args []string) error {
 			if _, ok := c.File.Region(args[0]); !ok {
-				return fmt.Errorf("%w: the cluster has no Region %q", cluster.ErrUsage, args[0])
+				return fmt.Errorf("%w: the cluster has no Region %q", operate.ErrUsage, args[0])
 			}
 			if password == "" {
 				password = strings.ToLower(rand.Text())
 			}
 			created, err := hsm.Create(c.Dir.HSMs(), args[0], backupOf, password, count)
 			if err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			anchor := filepath.Join(c.Dir.HSMs(), created.ID+".crt")
 			if err := os.WriteFile(anchor, []byte(created.TrustAnchor), 0o644); err != nil {
@@ -162,7 +162,7 @@ func setHSMsDown(dir string, clusters []*hsm.Cluster, names []string, down bool)
 	for _, name := range names {
 		if !matched[name] {
 			errs = append(errs, fmt.Errorf("%w: no HSM, cluster or zone %q found; list them with `meridian hsm`",
-				cluster.ErrUsage, name))
+				operate.ErrUsage, name))
 		}
 	}
 	return errors.Join(errs...)
@@ -200,7 +200,7 @@ reset the password before re-creating a key store.`,
 				return nil
 			})
 			if err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			return a.showHSMs(c)
 		},

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
+	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 )
 
@@ -68,7 +68,7 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 		Example: `  meridian identity reload
   meridian identity reload identity.yaml`,
 		Args: between(0, 1),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			path, err := c.IdentitySource()
 			if len(args) > 0 {
 				path, err = args[0], nil
@@ -80,7 +80,7 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 			if err != nil {
 				return err
 			}
-			results, err := c.ReloadIdentity(ctx, &cluster.Identity{Path: path, Text: text, KeepShares: len(args) == 0})
+			results, err := c.ReloadIdentity(ctx, &operate.Identity{Path: path, Text: text, KeepShares: len(args) == 0})
 			if results == nil && err != nil {
 				return err
 			}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // inspector returns read-only access to the target, through its data directory or over HTTP.
@@ -67,7 +67,7 @@ and without a date it is within the last 24 hours of Region time.`
 
 // parsePoint parses a sequence number or a time. It works without a cluster, so that bad input is
 // reported before a missing cluster. It says how it has read a time that lacks a date or a zone.
-func (a *app) parsePoint(ctx context.Context, text string) (control.Point, error) {
+func (a *app) parsePoint(ctx context.Context, text string) (adminapi.Point, error) {
 	now := time.Now()
 	if s, err := a.summary(ctx); err == nil {
 		now = s.Time

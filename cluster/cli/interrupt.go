@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
 )
 
 // interruptGrace is how long a command may take to return after a signal before the process exits

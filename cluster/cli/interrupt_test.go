@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/clustertest"
 )
 
 // runStubbed runs a command line with its action replaced by do, and sends a signal after a second.
@@ -82,8 +82,8 @@ func TestInterrupt(t *testing.T) {
 // inconclusive: success would claim that it passed, and failure that it found a bug.
 func TestInterruptBeforeTheRun(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cluster")
-	options := cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1, Port: clustertest.FreePort(t, 1, 1)}
-	if _, err := cluster.Prepare(dir, options, process.Program{}, t.Logf); err != nil {
+	options := operate.Options{Regions: []string{"us-east-1"}, Nodes: 1, Port: clustertest.FreePort(t, 1, 1)}
+	if _, err := operate.Prepare(dir, options, process.Program{}, t.Logf); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{
@@ -95,7 +95,7 @@ func TestInterruptBeforeTheRun(t *testing.T) {
 		signal()
 		root := a.root()
 		root.SetArgs(args)
-		if err := root.ExecuteContext(ctx); !errors.Is(err, cluster.ErrUnknown) {
+		if err := root.ExecuteContext(ctx); !errors.Is(err, operate.ErrUnknown) {
 			t.Errorf("%s returned %v, want ErrUnknown", args[0], err)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) invite() *cobra.Command {
@@ -29,7 +29,7 @@ cluster.`,
   meridian invite us-east-1/4 --read-replica --for 10m`,
 		Args:              exactly(1),
 		ValidArgsFunction: a.completeTargets(),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			done, err := c.Invite(ctx, args[0], readReplica, within, func(token string) {
 				a.note("run this on the other machine within %v:", within)
 				// If printing fails, the unused token expires.
@@ -42,6 +42,6 @@ cluster.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
-	cmd.Flags().DurationVar(&within, "for", cluster.DefaultInvitation, "how long the token remains valid")
+	cmd.Flags().DurationVar(&within, "for", operate.DefaultInvitation, "how long the token remains valid")
 	return cmd
 }

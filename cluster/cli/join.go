@@ -6,14 +6,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/trust"
+	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
 func (a *app) join() *cobra.Command {
-	var req cluster.JoinRequest
+	var req operate.JoinRequest
 	cmd := &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Join a cluster on another machine and run one of its nodes",
@@ -23,14 +23,14 @@ func (a *app) join() *cobra.Command {
 With a one-time token from ` + "`meridian invite`" + `, the directory must be empty or not exist. Restart
 the node later with ` + "`meridian node --name NODE`" + `.
 
-With a reusable token from ` + "`meridian token`" + `, set in ` + cluster.TokenVariable + `, use the same command
+With a reusable token from ` + "`meridian token`" + `, set in ` + operate.TokenVariable + `, use the same command
 for every start. It waits for the cluster and runs the node that ` + "`up --host`" + ` assigned to this
 machine, or adds a node to the Region if none was assigned. If the data directory was lost, a
 new node replaces the old one.
 
 Run administrative commands on the machine that has the cluster's data directory.`,
 		Example: `  meridian join m2Zm9v...
-  ` + cluster.TokenVariable + `=m2Zm9v... meridian join --region us-east-1 --address b.example.com`,
+  ` + operate.TokenVariable + `=m2Zm9v... meridian join --region us-east-1 --address b.example.com`,
 		Args: between(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.runJoin(cmd.Context(), args, req)
@@ -45,40 +45,40 @@ Run administrative commands on the machine that has the cluster's data directory
 
 // runJoin joins the cluster and replaces this process with the node. A token in args is a one-time
 // invitation. Without one, it uses the reusable token from the environment and waits for the cluster.
-func (a *app) runJoin(ctx context.Context, args []string, req cluster.JoinRequest) error {
+func (a *app) runJoin(ctx context.Context, args []string, req operate.JoinRequest) error {
 	program, err := process.ThisProgram()
 	if err != nil {
 		return err
 	}
 	invited := len(args) > 0
-	text := a.env(cluster.TokenVariable)
+	text := a.env(operate.TokenVariable)
 	if invited {
 		text = args[0]
 	}
 	if text == "" {
 		return fmt.Errorf("%w: missing token: pass one from `meridian invite`, or set %s to one from `meridian token`",
-			cluster.ErrUsage, cluster.TokenVariable)
+			operate.ErrUsage, operate.TokenVariable)
 	}
 	token, err := trust.ParseToken(text)
 	if err != nil {
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	if req.Host != "" {
-		if err := cluster.CheckHost(req.Host); err != nil {
-			return fmt.Errorf("%w: --address: %w", cluster.ErrUsage, err)
+		if err := operate.CheckHost(req.Host); err != nil {
+			return fmt.Errorf("%w: --address: %w", operate.ErrUsage, err)
 		}
 	}
 	if !invited && req.Region == "" {
 		return fmt.Errorf("%w: --region is required when the token comes from %s",
-			cluster.ErrUsage, cluster.TokenVariable)
+			operate.ErrUsage, operate.TokenVariable)
 	}
 
 	var dir layout.Dir
 	var name string
 	if invited {
-		dir, name, err = cluster.Join(ctx, a.data, token, req)
+		dir, name, err = operate.Join(ctx, a.data, token, req)
 	} else {
-		dir, name, err = cluster.JoinWithRetry(ctx, a.data, token, req, a.note)
+		dir, name, err = operate.JoinWithRetry(ctx, a.data, token, req, a.note)
 	}
 	if err != nil {
 		return err

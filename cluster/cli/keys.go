@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/keyengine/typo"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/internal/typo"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // listedKey is one row of `meridian keys`: a key in one Region.
@@ -78,7 +78,7 @@ func (a *app) checkRegions(ctx context.Context, names []string) error {
 	for _, name := range names {
 		if !slices.Contains(s.Regions, name) {
 			return fmt.Errorf("%w: the cluster has no Region %.80q; it has %s%s",
-				cluster.ErrUsage, name, strings.Join(s.Regions, ", "), typo.Hint(name, s.Regions))
+				operate.ErrUsage, name, strings.Join(s.Regions, ", "), typo.Hint(name, s.Regions))
 		}
 	}
 	return nil
@@ -93,7 +93,7 @@ func (a *app) fetchKeys(ctx context.Context, q controlapi.KeyQuery) (controlapi.
 }
 
 // listedKeys returns the keys that exist, sorted by account, ID and Region.
-func listedKeys(states []control.KeyState) []listedKey {
+func listedKeys(states []adminapi.KeyState) []listedKey {
 	keys := []listedKey{}
 	for _, s := range states {
 		if !s.Known || s.Own.State == "None" || s.Own.State == "Deleted" {

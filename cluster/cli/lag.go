@@ -14,10 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -73,10 +73,10 @@ type lagFlags struct {
 func (o lagFlags) validate() error {
 	switch {
 	case o.key != "" && o.allKeys:
-		return fmt.Errorf("%w: --key and --keys cannot be used together", cluster.ErrUsage)
+		return fmt.Errorf("%w: --key and --keys cannot be used together", operate.ErrUsage)
 	case o.wait && o.allKeys:
 		return fmt.Errorf("%w: --wait-converged cannot be used with --keys: omit --keys to wait for all keys, "+
-			"or use --key for one", cluster.ErrUsage)
+			"or use --key for one", operate.ErrUsage)
 	case o.key != "":
 		return controlapi.CheckKeyName(o.key)
 	}
@@ -231,7 +231,7 @@ Classes of delay within a Region:
 		ValidArgs: lagprofile.Presets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := change.validate(cmd, len(args) == 1); err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			return a.changeLag(cmd.Context(), args, change)
 		},
@@ -277,7 +277,7 @@ func (a *app) lagShow() *cobra.Command {
 			}
 			text, err := lagprofile.PresetText(args[0])
 			if err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			p, err := lagprofile.Parse(text)
 			if err != nil {

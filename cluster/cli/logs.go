@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
-	"github.com/meridian-kms/meridian/cluster/internal/base/startfail"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/process/startfail"
 )
 
 func (a *app) logs() *cobra.Command {

@@ -14,9 +14,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
+	"github.com/meridian-kms/meridian/cluster/test/clustertest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 )
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 			out: os.Stdout, err: os.Stderr, env: os.Getenv,
 			runNode: func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
 				if on.Colocated { // the fake has no network in memory
-					return embedded.RunNode(func(*node.Config) {})(ctx, dir, name, on, log)
+					return inprocess.RunNode(func(*node.Config) {})(ctx, dir, name, on, log)
 				}
 				return clustertest.Node(ctx, dir, name, log)
 			},

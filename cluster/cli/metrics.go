@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/metrics"
-	"github.com/meridian-kms/meridian/region/nodenet"
+	"github.com/meridian-kms/meridian/region/peer/nodenet"
 )
 
 func (a *app) metrics() *cobra.Command {

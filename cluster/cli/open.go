@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/console"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/cluster/study/console"
 )
 
 // runFunc is the type of [cobra.Command.RunE].
@@ -34,7 +34,7 @@ func with[C any](open func() (C, error), do func(context.Context, C, []string) e
 
 // open opens the target's data directory for administration, including starting and stopping its
 // processes.
-func (a *app) open() (*cluster.Cluster, error) {
+func (a *app) open() (*operate.Cluster, error) {
 	p, err := process.ThisProgram()
 	if err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (a *app) open() (*cluster.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := cluster.Open(dir, p, a.note)
+	c, err := operate.Open(dir, p, a.note)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, e
 		return nil, fmt.Errorf("the gateway is not responding, because process %d is suspended: see `meridian status`",
 			p.PID)
 	}
-	o, err := frontdoor.FetchOverview(ctx, c)
+	o, err := gateway.FetchOverview(ctx, c)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
 		if process.Front(c.Dir).Alive() {
@@ -138,15 +138,15 @@ func (a *app) withControl(do func(context.Context, *controlapi.Client, []string)
 // applied to the result of every command.
 func classifyAPIError(err error) error {
 	e, ok := errors.AsType[*controlapi.Error](err)
-	if !ok || errors.Is(err, cluster.ErrUsage) || errors.Is(err, cluster.ErrUnknown) {
+	if !ok || errors.Is(err, operate.ErrUsage) || errors.Is(err, operate.ErrUnknown) {
 		return err
 	}
 	switch e.Status {
 	case http.StatusBadRequest:
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	case http.StatusGatewayTimeout:
-		text := strings.TrimPrefix(err.Error(), cluster.ErrUnknown.Error()+": ")
-		return fmt.Errorf("%w: %s", cluster.ErrUnknown, text)
+		text := strings.TrimPrefix(err.Error(), operate.ErrUnknown.Error()+": ")
+		return fmt.Errorf("%w: %s", operate.ErrUnknown, text)
 	case http.StatusUnauthorized:
 		return errors.New("the server requires a valid access code: run \"meridian console\" on its machine, " +
 			"and set MERIDIAN_ACCESS_CODE to the code in the URL")

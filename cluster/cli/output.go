@@ -9,11 +9,11 @@ import (
 	"os"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/console"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/report"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/study/console"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // escapeOutput makes a.out and a.err escape control characters, so that no command can pass them
@@ -127,7 +127,7 @@ func writeReportWithMode(name string, mode os.FileMode, write func(io.Writer) er
 
 // noteInstantReplication tells the user who starts a cluster without lag what that hides, unless they
 // chose the profile "instant". The default profile has no name.
-func (a *app) noteInstantReplication(c *cluster.Cluster) {
+func (a *app) noteInstantReplication(c *operate.Cluster) {
 	settings, err := c.Client().ReplicationSettings()
 	if err != nil || a.json { // startup has already failed if the settings are unreadable
 		return
@@ -140,7 +140,7 @@ func (a *app) noteInstantReplication(c *cluster.Cluster) {
 
 // printEndpoints prints the cluster's URLs and suggests env, the command that configures a shell to
 // use them.
-func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
+func (a *app) printEndpoints(c *operate.Cluster, env string) error {
 	a.noteInstantReplication(c)
 
 	type endpoint struct {

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
-	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
+	"github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/datadir"
 )
 
 // isOutputFlag reports whether a flag of a top-level command names a file that the command replaces.
@@ -75,7 +75,7 @@ func (a *app) checkOutput(flag, path string) error {
 		return nil
 	}
 	return fmt.Errorf("%w: --%s would overwrite %s, which %s: choose another name",
-		cluster.ErrUsage, flag, path, victim)
+		operate.ErrUsage, flag, path, victim)
 }
 
 func (a *app) isInput(path string) bool {

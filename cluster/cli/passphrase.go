@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/rootlock"
+	"github.com/meridian-kms/meridian/region/storage/rootlock"
 )
 
 // ensurePassphrase prompts for the root key passphrase if the cluster in dir, or the requested

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/region/rootlock"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/region/storage/rootlock"
 )
 
 // typeAtTerminal makes standard input a pseudoterminal at which text was typed.
@@ -45,7 +45,7 @@ func typeAtTerminal(t *testing.T, text string) {
 func TestFirstPassphraseOfExistingClusterIsConfirmed(t *testing.T) {
 	t.Setenv(rootlock.PassphraseVariable, "")
 	dir := t.TempDir()
-	if _, err := cluster.Prepare(dir, cluster.Options{Nodes: 1, AnyPort: true}, process.Program{}, t.Logf); err != nil {
+	if _, err := operate.Prepare(dir, operate.Options{Nodes: 1, AnyPort: true}, process.Program{}, t.Logf); err != nil {
 		t.Fatal(err)
 	}
 	typeAtTerminal(t, "the rihgt passphrase\nthe right passphrase\n")

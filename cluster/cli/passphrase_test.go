@@ -3,15 +3,15 @@ package cli
 import (
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func TestServerInMemoryIgnoresClusterInWorkingDirectory(t *testing.T) {
 	dir := t.TempDir()
-	options := cluster.Options{Nodes: 1, AnyPort: true}
-	if _, err := cluster.Prepare(dir, options, process.Program{}, t.Logf); err != nil {
+	options := operate.Options{Nodes: 1, AnyPort: true}
+	if _, err := operate.Prepare(dir, options, process.Program{}, t.Logf); err != nil {
 		t.Fatal(err)
 	}
 	file, err := layout.ReadCluster(layout.Dir(dir))

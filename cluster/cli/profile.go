@@ -7,15 +7,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 func (a *app) profile() *cobra.Command {
 	duration := 10 * time.Second
 	cmd := &cobra.Command{
-		Use:   "profile NODE " + strings.Join(control.Profiles(), "|"),
+		Use:   "profile NODE " + strings.Join(adminapi.Profiles(), "|"),
 		Short: "Profile a running node",
 		Long: `Writes a Go runtime profile of a running node to stdout, for ` + "`go tool pprof`" + ` or, for a trace,
 ` + "`go tool trace`" + `. Profiles contain function names and counts, but no user data.`,
@@ -27,7 +27,7 @@ func (a *app) profile() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, ok := a.terminal(); ok {
 				return fmt.Errorf("%w: cannot print a binary profile to a terminal: redirect the output with > FILE",
-					cluster.ErrUsage)
+					operate.ErrUsage)
 			}
 			c, err := a.client()
 			if err != nil {
@@ -37,6 +37,6 @@ func (a *app) profile() *cobra.Command {
 		},
 	}
 	cmd.Flags().DurationVar(&duration, "for", duration,
-		fmt.Sprintf("duration of a cpu or trace profile, from 1s to %ds", control.MaxProfileSeconds))
+		fmt.Sprintf("duration of a cpu or trace profile, from 1s to %ds", adminapi.MaxProfileSeconds))
 	return cmd
 }

@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/attach"
-	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/cluster/apptest/attach"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/seed"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 )
 
@@ -23,7 +23,7 @@ func (a *app) userRegion() string {
 // regionsFrom returns the Regions of a program's server without --regions: first, unless it is empty, and then the
 // default ones.
 func regionsFrom(first string) []string {
-	regions := cluster.DefaultRegions()
+	regions := operate.DefaultRegions()
 	if first == "" {
 		return regions
 	}
@@ -34,7 +34,7 @@ func regionsFrom(first string) []string {
 // programRegion returns a program's default Region: the preferred one if the server has it, or else its first. The
 // result is empty if that is the Region which the program gets in any shell.
 func programRegion(preferred string, served []string) string {
-	usual := preferred == served[0] && preferred == cluster.DefaultRegions()[0]
+	usual := preferred == served[0] && preferred == operate.DefaultRegions()[0]
 	if usual || !slices.Contains(served, preferred) {
 		return ""
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/cluster/operate/seed"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 

@@ -16,10 +16,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
-	"github.com/meridian-kms/meridian/cluster/internal/server/stack"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/gateway/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 )
 
 // gatewayForwardVar passes --forward-to from chaos to the gateway process of its temporary cluster.
@@ -31,7 +31,7 @@ type programServerFlags struct {
 	forwardTo    string
 	enforceKeys  bool
 	identityFile string
-	identity     *cluster.Identity // of identityFile; may be nil
+	identity     *operate.Identity // of identityFile; may be nil
 }
 
 // programServerFlagNames lists the flags of programServerFlags.
@@ -63,7 +63,7 @@ func (o *programServerFlags) load(a *app) error {
 	if err != nil {
 		return fmt.Errorf("--identity: %w", err)
 	}
-	o.identity = &cluster.Identity{Path: o.identityFile, Text: text}
+	o.identity = &operate.Identity{Path: o.identityFile, Text: text}
 	const firstRelease = false // of the cluster, which would keep its development keys
 	if directory.Development(firstRelease) {
 		return nil
@@ -85,9 +85,9 @@ func directClient() *http.Client {
 // the variables that serve reads, so that only an explicit flag deletes data.
 func (o *programServerFlags) configureServer(
 	reset func(context.Context) error,
-) func(context.Context, *embedded.Config) error {
+) func(context.Context, *inprocess.ServeConfig) error {
 	quiet := &app{err: io.Discard, env: func(string) string { return "" }}
-	return func(ctx context.Context, server *embedded.Config) error {
+	return func(ctx context.Context, server *inprocess.ServeConfig) error {
 		if err := reset(ctx); err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ func (o *programServerFlags) configureServer(
 			return nil
 		}
 		mirrorIAM := server.Prepared // adds to the identity file, so it comes second
-		server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
+		server.Prepared = func(ctx context.Context, c *operate.Cluster) error {
 			_, err := c.ReloadIdentity(ctx, o.identity)
 			if err != nil || mirrorIAM == nil {
 				return err
@@ -120,12 +120,12 @@ func (o *programServerFlags) clusterEnv() []string {
 
 // gatewayForwarding returns the handler for other AWS services in the gateway process of c. It is nil unless
 // clusterEnv asks for one.
-func (a *app) gatewayForwarding(ctx context.Context, c *cluster.Cluster) (http.Handler, error) {
+func (a *app) gatewayForwarding(ctx context.Context, c *operate.Cluster) (http.Handler, error) {
 	f := &forwarding{url: a.env(gatewayForwardVar)}
 	if f.url == "" {
 		return nil, nil
 	}
-	var server embedded.Config
+	var server inprocess.ServeConfig
 	if err := f.attach(a, &server, false); err != nil { // starts no process, so f needs no close
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (a *app) gatewayForwarding(ctx context.Context, c *cluster.Cluster) (http.H
 // the endpoint of a local proxy that sends KMS and STS requests to the gateway, and others to the emulator at
 // --forward-to. The endpoint is empty if the gateway forwards them already. The caller must call stop.
 func (o *programServerFlags) forwardBeside(
-	ctx context.Context, a *app, c *cluster.Cluster,
+	ctx context.Context, a *app, c *operate.Cluster,
 ) (endpoint string, stop func(), err error) {
 	gateway := &url.URL{Scheme: "http", Host: c.File.Addr(c.File.Port)}
 	forwards, err := servesS3(ctx, gateway.String())
@@ -154,7 +154,7 @@ func (o *programServerFlags) forwardBeside(
 	if err != nil {
 		return "", nil, err
 	}
-	listener, err := net.Listen("tcp", net.JoinHostPort(cluster.DefaultHost, "0"))
+	listener, err := net.Listen("tcp", net.JoinHostPort(operate.DefaultHost, "0"))
 	if err != nil {
 		return "", nil, err
 	}

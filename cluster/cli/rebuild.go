@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"sync"
 
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/keyengine"
 )
 

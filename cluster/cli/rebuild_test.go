@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/keyengine"
 )
 

@@ -13,18 +13,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
-	"github.com/meridian-kms/meridian/cluster/internal/base/converge"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/base/nodelog"
-	"github.com/meridian-kms/meridian/cluster/internal/base/recording"
-	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/exits"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/exits"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/advice"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/client/converge"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/process/nodelog"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
@@ -67,10 +67,10 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	if err != nil {
 		return err
 	}
-	current, err := frontdoor.CurrentRecording(ctx, c)
+	current, err := gateway.CurrentRecording(ctx, c)
 	active := err == nil
 	if active && !isPartOf(current.File, file) {
-		return fmt.Errorf("%w: the active recording is %s, not %s", cluster.ErrUsage, current.File, file)
+		return fmt.Errorf("%w: the active recording is %s, not %s", operate.ErrUsage, current.File, file)
 	}
 	var warnings []string // they must not precede the reason for a failure
 	c.Note = func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
@@ -89,13 +89,13 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	h, missing, err := recording.Inspect(file)
 	if err != nil {
 		if !active {
-			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 		}
 		kept := &evidence{recording: file}
 		kept.saveLogs(c)
 		a.note("cannot read the recording: %v", err)
 		a.printEvidence(kept)
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, errReported)
+		return fmt.Errorf("%w: %w", operate.ErrUsage, errReported)
 	}
 	verdicts := clients.All(h, clients.Options{Search: 30 * time.Second})
 	doubts = append(doubts, recordingDoubts(missing, verdicts)...)
@@ -255,7 +255,7 @@ func completeRecording(ctx context.Context, c *client.Client, timeout time.Durat
 		return ctx.Err()
 	}
 
-	last, stopErr := frontdoor.StopRecording(ctx, c)
+	last, stopErr := gateway.StopRecording(ctx, c)
 	switch {
 	case convergeErr != nil || stopErr != nil:
 		return errors.Join(convergeErr, stopErr)

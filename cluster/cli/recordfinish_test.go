@@ -13,20 +13,20 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/panics"
 )
 
 func TestInterruptedFinishKeepsRecording(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "run.jsonl")
 	service := kmstest.Start(t, kmstest.Private(), kmstest.Regions("us-east-1"))
-	server, err := frontdoor.FetchOverviewAt(t.Context(), service.URL)
+	server, err := gateway.FetchOverviewAt(t.Context(), service.URL)
 	kmstest.OK(t, err)
 	c, err := client.Open(server.Folder, t.Logf)
 	kmstest.OK(t, err)
-	_, err = frontdoor.StartRecording(t.Context(), c, file, 1<<20)
+	_, err = gateway.StartRecording(t.Context(), c, file, 1<<20)
 	kmstest.OK(t, err)
 
 	interrupted, cancel := context.WithCancel(t.Context())
@@ -35,7 +35,7 @@ func TestInterruptedFinishKeepsRecording(t *testing.T) {
 	if err := a.finishRecording(interrupted, c, file, finishFlags{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got the error %v, want the interruption", err)
 	}
-	if _, err := frontdoor.CurrentRecording(t.Context(), c); err != nil {
+	if _, err := gateway.CurrentRecording(t.Context(), c); err != nil {
 		t.Errorf("got %v, want the recording to continue", err)
 	}
 }
@@ -43,11 +43,11 @@ func TestInterruptedFinishKeepsRecording(t *testing.T) {
 func TestFinishNamesSetLag(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "run.jsonl")
 	service := kmstest.Start(t, kmstest.Regions("us-east-1", "eu-west-1"), kmstest.Flags("--lag", "slow-replicas"))
-	server, err := frontdoor.FetchOverviewAt(t.Context(), service.URL)
+	server, err := gateway.FetchOverviewAt(t.Context(), service.URL)
 	kmstest.OK(t, err)
 	c, err := client.Open(server.Folder, t.Logf)
 	kmstest.OK(t, err)
-	_, err = frontdoor.StartRecording(t.Context(), c, file, 1<<20)
+	_, err = gateway.StartRecording(t.Context(), c, file, 1<<20)
 	kmstest.OK(t, err)
 	east := service.In("us-east-1")
 	key := east.Make(true)
@@ -71,11 +71,11 @@ func TestFinishNamesSetLag(t *testing.T) {
 func TestFinishOnlyWarnsOfRecoveredPanic(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "run.jsonl")
 	service := kmstest.Start(t, kmstest.Private(), kmstest.Regions("us-east-1"))
-	server, err := frontdoor.FetchOverviewAt(t.Context(), service.URL)
+	server, err := gateway.FetchOverviewAt(t.Context(), service.URL)
 	kmstest.OK(t, err)
 	c, err := client.Open(server.Folder, t.Logf)
 	kmstest.OK(t, err)
-	_, err = frontdoor.StartRecording(t.Context(), c, file, 1<<20)
+	_, err = gateway.StartRecording(t.Context(), c, file, 1<<20)
 	kmstest.OK(t, err)
 	service.In("us-east-1").Make(false)
 

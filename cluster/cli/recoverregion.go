@@ -6,12 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) recoverRegion() *cobra.Command {
 	var accept bool
-	var from cluster.RecoverOptions
+	var from operate.RecoverOptions
 	cmd := &cobra.Command{
 		Use:   "recover-region REGION --accept-data-loss",
 		Short: "Rebuild a Region that has permanently lost its quorum",
@@ -44,7 +44,7 @@ repair a Region needs. If the command is interrupted, run it again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !accept {
 				return fmt.Errorf("%w: writes stored only on the lost nodes will be lost permanently: "+
-					"confirm with --accept-data-loss", cluster.ErrUsage)
+					"confirm with --accept-data-loss", operate.ErrUsage)
 			}
 			c, err := a.open()
 			if err != nil {

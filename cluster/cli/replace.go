@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) replace() *cobra.Command {
@@ -26,9 +26,9 @@ is interrupted, run it again.`,
   meridian replace us-east-1/2 --force    # even if the node is running`,
 		Args:              exactly(1),
 		ValidArgsFunction: a.completeTargets(noderole.Leader),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			if err := noderole.CheckCommand("replace", args[0]); err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			name, err := c.Client().ResolveLeader(ctx, args[0])
 			if err != nil {

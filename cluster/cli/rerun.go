@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
+	"github.com/meridian-kms/meridian/cluster/internal/view/report"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 

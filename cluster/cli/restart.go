@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) restart() *cobra.Command {
@@ -25,7 +25,7 @@ at least three voting nodes.`, true)
 			return a.restartRolling(cmd.Context(), args)
 		case len(args) == 0:
 			return fmt.Errorf("%w: specify the nodes to restart, "+
-				"or restart all of them one at a time with `meridian restart --rolling`", cluster.ErrUsage)
+				"or restart all of them one at a time with `meridian restart --rolling`", operate.ErrUsage)
 		}
 		return restartNodes(cmd, args)
 	}

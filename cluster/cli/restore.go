@@ -10,16 +10,16 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/backup"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 func (a *app) restore() *cobra.Command {
-	var o cluster.RestoreOptions
+	var o operate.RestoreOptions
 	var check bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE...",
@@ -92,12 +92,12 @@ ring decrypts only some keys, the restore fails; --partial restores the rest. --
 }
 
 // runRestore creates a cluster in --data from backups, and prints the point to which each Region was restored.
-func (a *app) runRestore(ctx context.Context, o cluster.RestoreOptions) error {
+func (a *app) runRestore(ctx context.Context, o operate.RestoreOptions) error {
 	program, err := process.ThisProgram()
 	if err != nil {
 		return err
 	}
-	c, restored, err := cluster.Restore(ctx, a.data, o, program, a.note)
+	c, restored, err := operate.Restore(ctx, a.data, o, program, a.note)
 	if err != nil {
 		return err
 	}
@@ -114,8 +114,8 @@ func (a *app) runRestore(ctx context.Context, o cluster.RestoreOptions) error {
 
 // checkBackups lists the backups. If o names key rings, it also checks that they decrypt the backups
 // that a restore would use.
-func (a *app) checkBackups(ctx context.Context, o cluster.RestoreOptions) error {
-	list, err := cluster.CheckBackups(ctx, o.Backups, a.note)
+func (a *app) checkBackups(ctx context.Context, o operate.RestoreOptions) error {
+	list, err := operate.CheckBackups(ctx, o.Backups, a.note)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (a *app) checkBackups(ctx context.Context, o cluster.RestoreOptions) error 
 	if len(o.Keys) == 0 {
 		return nil
 	}
-	return cluster.TryRestore(ctx, o, a.note)
+	return operate.TryRestore(ctx, o, a.note)
 }
 
 // explainAmbiguity completes an error about a directory with several histories by the command for each.
@@ -160,5 +160,5 @@ func (a *app) explainAmbiguity(
 		words := slices.Concat([]string{cmd.Name()}, arguments(ambiguous.Place, files), flags)
 		return a.executable() + " " + shellquote.Join(words...)
 	})
-	return fmt.Errorf("%w: %s", cluster.ErrUsage, text)
+	return fmt.Errorf("%w: %s", operate.ErrUsage, text)
 }

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/stale"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/region/api/stale"
 )
 
 func (a *app) rule() *cobra.Command {
@@ -110,10 +110,10 @@ requests count as its retries. "all" cannot recognize the retries of other clien
 				r.For = lifetime.String()
 			}
 			if r.Probability == 0 { // Validate accepts 0, which a rule takes as unset, and so as 1
-				return fmt.Errorf("%w: --probability must be above 0 and at most 1", cluster.ErrUsage)
+				return fmt.Errorf("%w: --probability must be above 0 and at most 1", operate.ErrUsage)
 			}
 			if err := r.Validate(); err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			return add(cmd, args)
 		},

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 )
 
 func TestRuleCommands(t *testing.T) {

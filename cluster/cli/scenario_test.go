@@ -9,8 +9,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/meridian-kms/meridian/cluster/scenario"
-	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
+	"github.com/meridian-kms/meridian/cluster/study/scenario"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/virtual"
 )
 
 func TestScenarioListHasWhatSimRuns(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/scenario"
-	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
-	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
-	"github.com/meridian-kms/meridian/cluster/scenario/world"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/study/scenario"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/lesson"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/virtual"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 )
 
 func (a *app) scenarioList() *cobra.Command {

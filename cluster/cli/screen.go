@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // screen is a full-screen terminal view that is redrawn in place, like watch(1). It is also an

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 

@@ -9,17 +9,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/console"
-	"github.com/meridian-kms/meridian/cluster/dropin"
-	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/dropin"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
+	"github.com/meridian-kms/meridian/cluster/study/console"
 )
 
 // serveFlags holds the flags of `serve`. Those of the embedded configuration describe the server, and
 // the others concern its process.
 type serveFlags struct {
-	embedded.Config
+	inprocess.ServeConfig
 	processFlags
 	upstream    forwarding
 	dropIn      bool
@@ -104,7 +103,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	}
 	// Forward requests for other AWS services to another emulator: the one at --forward-to, or else moto.
 	startMoto := o.fullDropIn
-	if err := o.upstream.attach(a, &o.Config, startMoto); err != nil {
+	if err := o.upstream.attach(a, &o.ServeConfig, startMoto); err != nil {
 		return err
 	}
 	defer o.upstream.close()
@@ -115,7 +114,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 			return err
 		}
 	}
-	c, err := embedded.Start(ctx, &o.Config)
+	c, err := inprocess.Serve(ctx, &o.ServeConfig)
 	if err != nil {
 		return err
 	}
@@ -147,12 +146,12 @@ func (a *app) completeServeConfig(cmd *cobra.Command, o *serveFlags) error {
 	if err := a.ensurePassphrase(o.Dir, o.RootKey); err != nil {
 		return err
 	}
-	wait, err := a.boolVar(embedded.WaitForReplicasVar)
+	wait, err := a.boolVar(inprocess.WaitForReplicasVar)
 	if err != nil {
 		return err
 	}
 	o.WaitForReplicas = o.WaitForReplicas || wait
-	o.DefaultPort = cluster.DefaultPort
+	o.DefaultPort = operate.DefaultPort
 	o.Output = a.err
 	o.Note = a.note
 	o.Console = console.New
@@ -166,7 +165,7 @@ func (a *app) boolVar(name string) (bool, error) {
 	text := cmp.Or(a.env(name), "0")
 	value, err := strconv.ParseBool(text)
 	if err != nil {
-		return false, fmt.Errorf("%w: %s must be 1 or 0, not %.20q", cluster.ErrUsage, name, text)
+		return false, fmt.Errorf("%w: %s must be 1 or 0, not %.20q", operate.ErrUsage, name, text)
 	}
 	return value, nil
 }

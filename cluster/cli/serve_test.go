@@ -8,17 +8,17 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 )
 
-// Package embedded tests the effect of each of its flags. The others need a line in serve.txtar.
+// Package inprocess tests the effect of each of its flags. The others need a line in serve.txtar.
 func TestEveryFlagOfServeIsTested(t *testing.T) {
 	transcript, err := os.ReadFile("testdata/serve.txtar")
 	if err != nil {
 		t.Fatal(err)
 	}
 	server := pflag.NewFlagSet("", pflag.ContinueOnError)
-	new(embedded.Config).Register(server)
+	new(inprocess.ServeConfig).Register(server)
 	a := &app{out: io.Discard, err: io.Discard, env: os.Getenv}
 	a.serve().Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden && server.Lookup(f.Name) == nil && !strings.Contains(string(transcript), " --"+f.Name) {

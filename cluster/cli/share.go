@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // share builds `meridian share`, which emulates cross-account key sharing through AWS RAM.
@@ -40,21 +40,21 @@ and --identity overwrite them. A reload without FILE keeps them.`,
   meridian share alias/orders --end
   meridian share`,
 		Args: between(0, 1),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			if len(args) == 0 {
 				if len(principals)+len(actions)+len(regions) > 0 || unshare {
 					return fmt.Errorf("%w: --with, --allow, --region and --end require a KEY argument",
-						cluster.ErrUsage)
+						operate.ErrUsage)
 				}
 				return a.showShares(c)
 			}
 			if !unshare && len(principals) == 0 {
 				return fmt.Errorf("%w: specify --with ACCOUNT to share the key, or --end to stop sharing it",
-					cluster.ErrUsage)
+					operate.ErrUsage)
 			}
 			if unshare && len(actions) > 0 {
 				return fmt.Errorf("%w: --end ends all of a principal's permissions: "+
-					"to narrow them, share the key again with --allow", cluster.ErrUsage)
+					"to narrow them, share the key again with --allow", operate.ErrUsage)
 			}
 			keys, err := keyARNs(ctx, c.Client(), args[0], regions, unshare)
 			if err != nil {
@@ -89,7 +89,7 @@ func keyARNs(
 ) (keys []string, err error) {
 	name, _ := arn.Parse(text) // FindKey reports a malformed one
 	if name.Form.IsARN() && slices.ContainsFunc(regions, func(r string) bool { return r != name.Region }) {
-		return nil, fmt.Errorf("%w: the ARN is in %s: omit --region, or use the key ID", cluster.ErrUsage, name.Region)
+		return nil, fmt.Errorf("%w: the ARN is in %s: omit --region, or use the key ID", operate.ErrUsage, name.Region)
 	}
 	if name.Form == arn.KeyARN && ending {
 		return []string{text}, nil
@@ -101,14 +101,14 @@ func keyARNs(
 	if key.Region != "" { // text is an ARN, or an alias that was found in only this Region
 		regions = []string{key.Region}
 	}
-	now := control.Point{}
+	now := adminapi.Point{}
 	states, unreachable, err := c.KeyStates(ctx, regions, key, now)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(unreachable) > 0:
 		return nil, fmt.Errorf("%w: no response from %s: use --region to select only reachable Regions",
-			cluster.ErrUnknown, strings.Join(unreachable, ", "))
+			operate.ErrUnknown, strings.Join(unreachable, ", "))
 	}
 	for _, s := range states {
 		if s.Own != nil && (ending || s.Own.State != "Deleted") { // Own is the Region's own primary or replica
@@ -127,7 +127,7 @@ func keyARNs(
 	return keys, nil
 }
 
-func (a *app) showShares(c *cluster.Cluster) error {
+func (a *app) showShares(c *operate.Cluster) error {
 	shares, err := c.Shares()
 	if err != nil {
 		return err

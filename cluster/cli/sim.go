@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/sim"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/replication/check/sim"
 )
 
 func (a *app) sim() *cobra.Command {
@@ -30,18 +30,18 @@ Ctrl-C ends the run early, and the exit code then covers the seeds that ran.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("seeds") && o.Seeds == 0 {
 				return fmt.Errorf("%w: --seeds must be at least 1; omit it to run one seed, "+
-					"or to run until --for expires", cluster.ErrUsage)
+					"or to run until --for expires", operate.ErrUsage)
 			}
 			validKey := o.Key == "0" || o.Key == "1"
 			if o.Key != "" && (!trace || !validKey) {
-				return fmt.Errorf("%w: --key requires --trace and must be 0 or 1", cluster.ErrUsage)
+				return fmt.Errorf("%w: --key requires --trace and must be 0 or 1", operate.ErrUsage)
 			}
 			if !trace {
 				return a.printSim(sim.Run(cmd.Context(), o))
 			}
 			if o.Seeds > 1 || o.For > 0 {
 				return fmt.Errorf("%w: --trace shows one seed and cannot be used with --seeds or --for; "+
-					"select the seed with --seed", cluster.ErrUsage)
+					"select the seed with --seed", operate.ErrUsage)
 			}
 			if failure := sim.Trace(o.Base, o, a.out); failure != nil {
 				return failure

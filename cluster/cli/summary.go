@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/checkreport"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/check/checkreport"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // The summary of `chaos` and `check` repeats what failed on the last screen, as pytest does.

@@ -10,10 +10,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/base/report"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/internal/diagnosis"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/internal/view/report"
+	"github.com/meridian-kms/meridian/region/storage/diagnosis"
 )
 
 const summarizedKey = "mrk-0123456789abcdef0123456789abcdef"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) supervise() *cobra.Command {
@@ -18,8 +18,8 @@ exits. Stops the whole cluster when interrupted. ` + "`meridian up --detach`" + 
 background.`,
 		Example: `  meridian supervise --data .meridian`,
 		Args:    exactly(0),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			log := cluster.Logger(c.File, a.err)
+		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
+			log := operate.Logger(c.File, a.err)
 			c.Note = func(format string, args ...any) { log.Info(fmt.Sprintf(format, args...)) }
 			return c.Supervise(ctx)
 		}),

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/cluster/test/clustertest"
 )
 
 // unitSetting returns the values of a setting of the shipped systemd unit, separated by spaces.

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -52,7 +52,7 @@ func asContainer(t *testing.T, server, folder string) string {
 	mux := http.NewServeMux()
 	mux.Handle("/", httputil.NewSingleHostReverseProxy(u))
 	mux.HandleFunc("GET /_meridian/{$}", func(w http.ResponseWriter, r *http.Request) {
-		o, err := frontdoor.FetchOverviewAt(r.Context(), server)
+		o, err := gateway.FetchOverviewAt(r.Context(), server)
 		if err != nil {
 			t.Error(err)
 		}

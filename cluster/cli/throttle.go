@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) throttle() *cobra.Command {
@@ -39,7 +39,7 @@ quota gets ThrottlingException. Without an argument, shows the quotas.`,
 
 func setThrottle(ctx context.Context, api *controlapi.Client, value string) error {
 	if value == "" {
-		return fmt.Errorf("%w: the quotas must be aws, off or a file", cluster.ErrUsage)
+		return fmt.Errorf("%w: the quotas must be aws, off or a file", operate.ErrUsage)
 	}
 	text, err := clusterflags.ReadThrottle(value)
 	if err != nil {

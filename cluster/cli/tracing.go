@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/meridian-kms/meridian/replication/trace"
+	"github.com/meridian-kms/meridian/internal/trace"
 )
 
 // tracer returns the tracer of a node or the gateway, and a function that shuts it down. The

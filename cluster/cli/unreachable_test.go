@@ -4,10 +4,10 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
 func TestUnreachableGatewayIsNotCalledStopped(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/region/rootlock"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/region/storage/rootlock"
 )
 
 func (a *app) unseal() *cobra.Command {
@@ -35,7 +35,7 @@ there with the same --data as ` + "`meridian join`" + `.`,
 // runUnseal unseals the node or Region in args, or without an argument the nodes on this machine. A
 // sealed node is waiting for the secret that decrypts its root key.
 func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string) error {
-	c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
+	c := &operate.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
 	names := c.File.LocalNodes()
 	// On a machine that was added with `meridian join`, the cluster file is a copy that lists this machine's
 	// node as remote. So try all nodes: Unseal skips those that are not sealed here.

@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/linkfault"
-	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
-	"github.com/meridian-kms/meridian/cluster/internal/server/clusterflags"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // upFlags holds the flags of `up`.
@@ -85,10 +85,10 @@ Exit codes:
 	f := cmd.Flags()
 	f.StringVar(&o.ListenPeers, "listen-peers", "",
 		"host name or IP address at which nodes on other machines reach this one; "+
-			"see invite and join (default "+cluster.DefaultHost+")")
+			"see invite and join (default "+operate.DefaultHost+")")
 	f.StringToStringVar(&o.Hosts, "host", nil,
 		"place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
-	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
+	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", operate.DefaultNodes))
 	o.processFlags.register(f, "cluster")
 	f.DurationVar(&o.timeout, "timeout", 0,
 		"how long to wait for the cluster to become ready; without --detach or --exit-with, it keeps running "+
@@ -110,7 +110,7 @@ func (a *app) runUp(ctx context.Context, o *clusterflags.Flags, detach bool, tim
 		return a.upDetached(ctx, c, timeout, o)
 	}
 	err = c.ClaimSupervision()
-	if errors.Is(err, cluster.ErrSupervised) {
+	if errors.Is(err, operate.ErrSupervised) {
 		return a.upDetached(ctx, c, timeout, o)
 	}
 	if err != nil {
@@ -141,7 +141,7 @@ func (a *app) nodeProgram() (process.Program, error) {
 
 // prepare creates or opens the cluster in --data and applies the flags to it. It does not start the
 // cluster.
-func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Cluster, error) {
+func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*operate.Cluster, error) {
 	if err := o.Load(); err != nil { // validates the flags and reads the files that they name
 		return nil, err
 	}
@@ -152,7 +152,7 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 	if err := a.ensurePassphrase(a.data, o.RootKey); err != nil {
 		return nil, err
 	}
-	c, err := cluster.Prepare(a.data, o.Options, program, a.note)
+	c, err := operate.Prepare(a.data, o.Options, program, a.note)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 // rejection is the failure of a flag that shows only after the other flags have been stored.
 type rejection struct {
 	error
-	cluster *cluster.Cluster
+	cluster *operate.Cluster
 }
 
 func (r rejection) Unwrap() error { return r.error }
@@ -184,7 +184,7 @@ func revertIfRejected(ctx context.Context, err error) error {
 
 // upDetached starts the cluster under a background supervisor and waits until it is ready. On
 // failure it leaves the processes running for inspection.
-func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
+func (a *app) upDetached(ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
 	releaseClients, err := o.HoldClients(c)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 // startWithin calls launch to start the cluster's processes, and then finishStartup. timeout is that of
 // --timeout, or 0 for the default.
 func (a *app) startWithin(
-	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
+	ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags,
 	launch func(context.Context) error,
 ) error {
 	limited, cancel := context.WithTimeout(ctx, cmp.Or(timeout, readyTimeout))
@@ -234,7 +234,7 @@ func (a *app) startWithin(
 // A cluster that is only partly up, or not ready within timeout, keeps running. Any other startup error
 // stops it.
 func (a *app) upForeground(
-	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
+	ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags,
 ) error {
 	a.data = string(c.Dir) // an absolute path keeps printed commands valid in any directory
 	screen := a.screen()   // a status view that is redrawn in place; nil without a terminal
@@ -258,7 +258,7 @@ func (a *app) upForeground(
 	// Let clients in even after a timeout. Startup then continues in the background, and delays requests
 	// again while it creates the keys.
 	releaseClients()
-	if errors.Is(err, cluster.ErrIncomplete) { // only some Regions are up
+	if errors.Is(err, operate.ErrIncomplete) { // only some Regions are up
 		a.note("%v", err)
 		err = nil
 	}
@@ -286,7 +286,7 @@ func (a *app) upForeground(
 // awaitStartup returns the result of finishStartup. After timeout, or if injected faults prevent an election, it
 // returns nil instead: startup then continues in the background, and its result is only printed.
 func (a *app) awaitStartup(
-	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
+	ctx context.Context, c *operate.Cluster, timeout time.Duration, o *clusterflags.Flags,
 ) error {
 	faults, _ := c.Client().Faults() // the nodes report an unreadable table
 	started := make(chan error, 1)
@@ -325,11 +325,11 @@ func (a *app) awaitStartup(
 
 // blockedByFaults reports whether an error of AwaitReady is one that `meridian heal` can end.
 func blockedByFaults(err error) bool {
-	return errors.Is(err, cluster.ErrIncomplete) && errors.Is(err, cluster.ErrUnknown)
+	return errors.Is(err, operate.ErrIncomplete) && errors.Is(err, operate.ErrUnknown)
 }
 
 // awaitOtherFaults returns the network faults once they differ from known, or ctx is done.
-func awaitOtherFaults(ctx context.Context, c *cluster.Cluster, known []fault.Rule) []fault.Rule {
+func awaitOtherFaults(ctx context.Context, c *operate.Cluster, known []fault.Rule) []fault.Rule {
 	const interval = 200 * time.Millisecond
 	sameID := func(a, b fault.Rule) bool { return a.ID() == b.ID() }
 	for {
@@ -347,7 +347,7 @@ func awaitOtherFaults(ctx context.Context, c *cluster.Cluster, known []fault.Rul
 
 // finishStartup waits until the cluster is ready and any requested recording has started, then
 // creates the seed file's keys.
-func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, o *clusterflags.Flags) error {
+func (a *app) finishStartup(ctx context.Context, c *operate.Cluster, o *clusterflags.Flags) error {
 	awaitReady := func() error { return c.AwaitReady(ctx) }
 	if err := a.watchStep(ctx, c.Dir, waitcause.Startup, awaitReady); err != nil {
 		return err
@@ -364,7 +364,7 @@ func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, o *clusterf
 
 // followStatus displays the cluster's status until ctx is canceled: full-screen if screen is not
 // nil, otherwise as one line per change.
-func (a *app) followStatus(ctx context.Context, c *cluster.Cluster, screen *screen) error {
+func (a *app) followStatus(ctx context.Context, c *operate.Cluster, screen *screen) error {
 	const hint = "press Ctrl-C to stop the cluster"
 	if screen != nil {
 		defer screen.close()

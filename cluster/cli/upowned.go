@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/server/datadir"
-	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/datadir"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -38,7 +38,7 @@ func (a *app) runUpOwned(cmd *cobra.Command, o *upFlags) error {
 		userDir = ""
 	} else if process.CountAlive(layout.Dir(userDir)) > 0 {
 		return fmt.Errorf("%w: --exit-with cannot take over the running cluster in %s: stop it with `meridian down`",
-			cluster.ErrUsage, userDir)
+			operate.ErrUsage, userDir)
 	}
 
 	if o.readyFD != 0 {
@@ -68,7 +68,7 @@ func (a *app) superviseTemporary(ctx context.Context, o *upFlags) error {
 	a.data = dir
 	o.StaleReads.Allow = true // as in an in-memory server: only a test uses these keys
 	err = a.superviseOwned(ctx, o)
-	if errors.Is(err, cluster.ErrUnknown) { // a timeout, whose message refers to the logs
+	if errors.Is(err, operate.ErrUnknown) { // a timeout, whose message refers to the logs
 		err = fmt.Errorf("%w. That directory is now deleted: to keep the logs, run again with --data", err)
 	}
 

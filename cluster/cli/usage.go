@@ -10,15 +10,15 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/keyengine/typo"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/internal/typo"
 )
 
 // noSuchCommand returns the usage error for an unknown command, with a spelling suggestion if one
 // is close.
 func noSuchCommand(parent *cobra.Command, name string) error {
 	if advice := adviceForCommand(name); advice != "" && !parent.HasParent() {
-		return fmt.Errorf("%w: unknown command %q%s", cluster.ErrUsage, name, advice)
+		return fmt.Errorf("%w: unknown command %q%s", operate.ErrUsage, name, advice)
 	}
 	var names []string
 	for _, c := range parent.Commands() {
@@ -28,13 +28,13 @@ func noSuchCommand(parent *cobra.Command, name string) error {
 	}
 	if hint := typo.Hint(name, names); hint != "" {
 		typed := strings.TrimSpace(parentPath(parent) + name)
-		return fmt.Errorf("%w: unknown command %q%s", cluster.ErrUsage, typed, hint)
+		return fmt.Errorf("%w: unknown command %q%s", operate.ErrUsage, typed, hint)
 	}
 	if parent.HasParent() {
 		return fmt.Errorf("%w: unknown command %q; available subcommands: %s",
-			cluster.ErrUsage, parentPath(parent)+name, strings.Join(names, ", "))
+			operate.ErrUsage, parentPath(parent)+name, strings.Join(names, ", "))
 	}
-	return fmt.Errorf("%w: unknown command %q; run `meridian commands` for a list", cluster.ErrUsage, name)
+	return fmt.Errorf("%w: unknown command %q; run `meridian commands` for a list", operate.ErrUsage, name)
 }
 
 // parentPath returns the prefix of c's subcommands without the binary's name, such as "lag ". It is
@@ -58,10 +58,10 @@ func badFlag(cmd *cobra.Command, err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		flag := invalid.GetFlag()
 		if expected := describeFlagType(flag.Value.Type()); expected != "" {
-			return fmt.Errorf("%w: --%s %.80q is not %s", cluster.ErrUsage, flag.Name, invalid.GetValue(), expected)
+			return fmt.Errorf("%w: --%s %.80q is not %s", operate.ErrUsage, flag.Name, invalid.GetValue(), expected)
 		}
 	}
-	return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 }
 
 // noSuchFlag returns the usage error for an unknown flag, with a suggestion if one of cmd's flags is close.
@@ -78,11 +78,11 @@ func noSuchFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "--"+typed) })
 		if len(names) > 0 {
 			suggestions := strings.Join(names, " or ")
-			return fmt.Errorf("%w: unknown flag: -%s; did you mean %s?", cluster.ErrUsage, typed, suggestions)
+			return fmt.Errorf("%w: unknown flag: -%s; did you mean %s?", operate.ErrUsage, typed, suggestions)
 		}
 	}
 	advice := cmp.Or(adviceForFlag(cmd, typed), typo.Hint("--"+typed, names))
-	return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, advice)
+	return fmt.Errorf("%w: %w%s", operate.ErrUsage, err, advice)
 }
 
 // describeFlagType describes the values of a pflag type, or returns "" if it has no description.
@@ -111,7 +111,7 @@ func between(least, most int) cobra.PositionalArgs {
 			return noSuchCommand(cmd, args[0])
 		case len(args) > most:
 			advice := cmp.Or(adviceForArgument(cmd, args[most]), "; usage: "+usage(cmd))
-			return fmt.Errorf("%w: unexpected argument %.80q%s", cluster.ErrUsage, args[most], advice)
+			return fmt.Errorf("%w: unexpected argument %.80q%s", operate.ErrUsage, args[most], advice)
 		case len(args) < least:
 			return missingArgs(cmd)
 		}
@@ -123,7 +123,7 @@ func between(least, most int) cobra.PositionalArgs {
 // command's first example.
 func missingArgs(cmd *cobra.Command) error {
 	example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n")
-	return fmt.Errorf("%w: missing arguments for %s; example: %s", cluster.ErrUsage, usage(cmd), example)
+	return fmt.Errorf("%w: missing arguments for %s; example: %s", operate.ErrUsage, usage(cmd), example)
 }
 
 // usage returns the command's synopsis, such as "kill NODE...".
@@ -136,9 +136,9 @@ func checkNumericFlags(cmd *cobra.Command) (err error) {
 		switch {
 		case f.Value.Type() == "string":
 		case strings.HasPrefix(value, "-"):
-			err = fmt.Errorf("%w: --%s %s must not be negative", cluster.ErrUsage, f.Name, value)
+			err = fmt.Errorf("%w: --%s %s must not be negative", operate.ErrUsage, f.Name, value)
 		case value == "0s" && (f.Name == "timeout" || f.Name == "for"):
-			err = fmt.Errorf("%w: --%s %s must be greater than zero", cluster.ErrUsage, f.Name, value)
+			err = fmt.Errorf("%w: --%s %s must be greater than zero", operate.ErrUsage, f.Name, value)
 		}
 	})
 	return err

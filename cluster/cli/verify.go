@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/freshness"
-	"github.com/meridian-kms/meridian/cluster/judge/protocol"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/replication/check/protocol"
 )
 
 // lastReadTimeout limits the read with which `verify --follow` ends, so that a signal stops it in time.
@@ -48,7 +48,7 @@ Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
 			switch {
 			case follow && !invariants:
-				return fmt.Errorf("%w: --follow requires --invariants", cluster.ErrUsage)
+				return fmt.Errorf("%w: --follow requires --invariants", operate.ErrUsage)
 			case invariants:
 				return a.checkInvariants(ctx, c.NewInspection(), follow)
 			}
@@ -77,7 +77,7 @@ func (a *app) checkInvariants(ctx context.Context, inspection *client.Inspection
 	report, err := inspection.Finish(ctx)
 	complete := err == nil
 	if err != nil {
-		err = fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
+		err = fmt.Errorf("%w: %w", operate.ErrUnknown, err)
 	} else if !report.OK {
 		err = errReported
 	}
@@ -136,7 +136,7 @@ func (a *app) followInvariants(ctx context.Context, inspection *client.Inspectio
 		return errReported
 	case readErr != nil:
 		return fmt.Errorf("%w: not every event log was read to its end: %w; "+
-			"interrupt the command while all Regions run", cluster.ErrUnknown, readErr)
+			"interrupt the command while all Regions run", operate.ErrUnknown, readErr)
 	}
 	return nil
 }

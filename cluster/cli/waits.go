@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultlog"
-	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

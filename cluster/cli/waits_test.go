@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 )
 
 func TestWaitOf(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
-	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
+	"github.com/meridian-kms/meridian/cluster/internal/advice"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 const (
@@ -50,7 +50,7 @@ func (w *waitWatcher) run(ctx context.Context, command func() error) error {
 	expired := ctx.Err() != nil || (w.timeout > 0 && elapsed >= w.timeout)
 	waited := expired || elapsed >= waitThreshold
 	interrupted := errors.Is(ctx.Err(), context.Canceled)
-	if !waited || interrupted || !errors.Is(err, cluster.ErrUnknown) {
+	if !waited || interrupted || !errors.Is(err, operate.ErrUnknown) {
 		return err
 	}
 	return withCause(err, w.poll(context.WithoutCancel(ctx), finalPollTimeout))

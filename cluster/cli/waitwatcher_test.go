@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
-	"github.com/meridian-kms/meridian/cluster/internal/base/waitcause"
+	"github.com/meridian-kms/meridian/cluster/internal/advice"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 var (
@@ -71,7 +71,7 @@ func TestWatcherPrintsLastingCausesOnce(t *testing.T) {
 }
 
 func TestWatcherExplainsOnlyTimeouts(t *testing.T) {
-	advised := fmt.Errorf("%w: run `meridian start a`", cluster.ErrUnknown)
+	advised := fmt.Errorf("%w: run `meridian start a`", operate.ErrUnknown)
 	suffix := ". Cause: a is stopped. Next: `meridian start a`"
 	for name, tt := range map[string]struct {
 		err              error
@@ -79,12 +79,12 @@ func TestWatcherExplainsOnlyTimeouts(t *testing.T) {
 		signalled, polls bool
 		suffix           string
 	}{
-		"timeout":         {err: cluster.ErrUnknown, after: time.Minute, polls: true, suffix: suffix},
-		"short --timeout": {err: cluster.ErrUnknown, after: 1, timeout: 1, polls: true, suffix: suffix},
+		"timeout":         {err: operate.ErrUnknown, after: time.Minute, polls: true, suffix: suffix},
+		"short --timeout": {err: operate.ErrUnknown, after: 1, timeout: 1, polls: true, suffix: suffix},
 		"already advised": {err: advised, after: time.Minute, polls: true},
-		"no wait":         {err: cluster.ErrUnknown, after: time.Second},
+		"no wait":         {err: operate.ErrUnknown, after: time.Second},
 		"other error":     {err: io.EOF, after: time.Minute},
-		"Ctrl-C":          {err: cluster.ErrUnknown, after: time.Minute, signalled: true},
+		"Ctrl-C":          {err: operate.ErrUnknown, after: time.Minute, signalled: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -124,7 +124,7 @@ func TestHungNodeDoesNotDelayTimeout(t *testing.T) {
 		}}
 
 		start := time.Now()
-		err := w.run(t.Context(), failAfter(timeout, cluster.ErrUnknown))
+		err := w.run(t.Context(), failAfter(timeout, operate.ErrUnknown))
 		if late := time.Since(start) - timeout; late > 500*time.Millisecond {
 			t.Errorf("the error %q came %v after the timeout", err, late)
 		}

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/inherit"
+	"github.com/meridian-kms/meridian/internal/inherit"
 )
 
 // startWatchdog starts a shell that stops the cluster in dir and deletes it, if this process dies before it calls

@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/base/escape"
-	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/internal/shellquote"
-	"github.com/meridian-kms/meridian/region/xks"
+	"github.com/meridian-kms/meridian/region/customstore/xks"
+	"github.com/meridian-kms/meridian/region/customstore/xksproxy"
 )
 
 // defaultXKSHost is under the reserved domain example.com, so it cannot name a real proxy.
@@ -184,7 +184,7 @@ func (a *app) changeXKSProxy(cmd *cobra.Command, host string, change *xksChange)
 			host, shellquote.Join(host))
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	return a.showXKSProxy(dir)
 }

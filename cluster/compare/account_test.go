@@ -15,10 +15,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/compare"
-	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 )
 
 const (

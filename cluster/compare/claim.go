@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 

@@ -6,9 +6,9 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )

@@ -43,7 +43,7 @@
 // docs/differences.md. After changing either the claims or that list, regenerate the published
 // figures with
 //
-//	go test ./cluster/playground -run Gallery -args -rewrite
+//	go test ./cluster/study/playground -run Gallery -args -rewrite
 //
 // The package starts no goroutine.
 package compare

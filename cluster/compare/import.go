@@ -5,8 +5,8 @@ import (
 	"encoding/base64"
 	"fmt"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 )
 
 // wrap fetches import parameters and adds the token and the wrapped key material to input.

@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/internal/base/request"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -219,7 +218,7 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 		if time.Since(lastProgress) > r.Patience {
 			return scheduled, append(left, reasons...)
 		}
-		if err := request.Wait(ctx, pause); err != nil {
+		if err := endpoint.Wait(ctx, pause); err != nil {
 			return scheduled, append(left, reasons...)
 		}
 	}

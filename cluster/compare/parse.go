@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 

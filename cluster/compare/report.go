@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
+	"github.com/meridian-kms/meridian/internal/textfile"
 )
 
 // label returns the verdict as shown in text reports, such as "Matches AWS".

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/internal/base/request"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -65,7 +64,7 @@ func (r *runner) request(ctx context.Context, region string, st step, input map[
 		if !retryable || time.Since(start) > r.Patience { // Patience is the timeout for retries
 			return resp, nil
 		}
-		if err := request.Wait(ctx, pause); err != nil {
+		if err := endpoint.Wait(ctx, pause); err != nil {
 			return resp, err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/compare"
-	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/base/advice"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/advice"
 )
 
 // A Verdict is the result of one checker.
@@ -49,7 +49,7 @@ type Coverage struct {
 // and the nodes' logs, which are kept. CheckConsistency requires [Init].
 func (k *KMS) CheckConsistency(block func()) {
 	k.t.Helper()
-	server, err := frontdoor.FetchOverviewAt(k.t.Context(), k.URL)
+	server, err := gateway.FetchOverviewAt(k.t.Context(), k.URL)
 	OK(k.t, err)
 	if _, err := os.Stat(server.Folder); err != nil {
 		k.t.Fatal("CheckConsistency needs the server's data directory: use the option kmstest.Nodes(3)")

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 // commandVar is the environment variable that makes [Init] run the test binary as the meridian command.

@@ -20,11 +20,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/attach"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/apptest/attach"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 // defaultAccount is the account of the access key "test".
@@ -139,7 +139,7 @@ func attachedServer(t testing.TB, o *options) (*controlapi.Client, error) {
 		return nil, nil
 	}
 
-	overview, err := frontdoor.FetchOverviewAt(ctx, url)
+	overview, err := gateway.FetchOverviewAt(ctx, url)
 	if err == nil && len(overview.Regions) == 0 {
 		err = errors.New("it is not a Meridian server")
 	}
@@ -147,7 +147,7 @@ func attachedServer(t testing.TB, o *options) (*controlapi.Client, error) {
 		return nil, fmt.Errorf("cannot attach to MERIDIAN_ENDPOINT %s: %w", url, err)
 	}
 	for _, name := range o.regions {
-		if !slices.ContainsFunc(overview.Regions, func(r frontdoor.RegionOverview) bool { return r.Region == name }) {
+		if !slices.ContainsFunc(overview.Regions, func(r gateway.RegionOverview) bool { return r.Region == name }) {
 			return nil, nil
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/config"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 )
 
 // keepCredentialsVar is the environment variable that turns hideCredentials off.

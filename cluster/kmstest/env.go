@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/awsenv"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 )
 
 // redirects counts the calls of Setenv that are in effect.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/faultspec"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 // fault is a change to the server that ends with the test that made it.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/internal/tools/attach"
+	"github.com/meridian-kms/meridian/cluster/apptest/attach"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 const east, west = "us-east-1", "eu-west-1"

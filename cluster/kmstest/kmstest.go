@@ -6,9 +6,8 @@ import (
 	"io"
 	"sync"
 
-	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 )
 
 // server is a cluster that runs in this process.
@@ -33,7 +32,7 @@ func startServer(o *options, output io.Writer) (*server, error) {
 		return nil, err
 	}
 	config.Output = output
-	c, err := embedded.Start(context.Background(), config)
+	c, err := inprocess.Serve(context.Background(), config)
 	if err != nil {
 		return nil, err
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -183,7 +183,7 @@ func TestFailuresKeepEvidence(t *testing.T) {
 	sizetest.Slow(t)
 	const node = east + "/1"
 	cluster := kmstest.Start(t, kmstest.Nodes(1), kmstest.Regions(east))
-	server, err := frontdoor.FetchOverviewAt(t.Context(), cluster.URL)
+	server, err := gateway.FetchOverviewAt(t.Context(), cluster.URL)
 	kmstest.OK(t, err)
 	crashAndRestart := func() {
 		role := process.Node(layout.Dir(server.Folder), node)

@@ -16,9 +16,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/gateway"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // wantAdded checks which Regions run in addition to the three default ones.
@@ -28,7 +28,7 @@ func wantAdded(t *testing.T, service *kmstest.KMS, want ...string) {
 	resp, err := client.Get(service.URL + "/_meridian/")
 	kmstest.OK(t, err)
 	defer resp.Body.Close()
-	var overview frontdoor.Overview
+	var overview gateway.Overview
 	kmstest.OK(t, json.NewDecoder(resp.Body).Decode(&overview))
 	var got []string
 	for _, r := range overview.Regions[3:] {

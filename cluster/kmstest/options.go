@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/server/embedded"
+	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
@@ -71,8 +71,8 @@ func (o *options) args() []string {
 }
 
 // serverConfig returns the configuration of the server that the options describe.
-func (o *options) serverConfig() (*embedded.Config, error) {
-	c := new(embedded.Config)
+func (o *options) serverConfig() (*inprocess.ServeConfig, error) {
+	c := new(inprocess.ServeConfig)
 	if err := c.Parse(o.args()); err != nil {
 		return nil, fmt.Errorf("kmstest.Flags: %w", err)
 	}

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/rules"
-	"github.com/meridian-kms/meridian/cluster/internal/server/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 // Effect is what a [Rule] does to a request.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/smithy-go"
 
-	"github.com/meridian-kms/meridian/cluster/internal/base/testkit"
+	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 )
 
 // User is an AWS SDK KMS client for one Region, extended with test helpers.

@@ -15,8 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/internal/trace"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
-	"github.com/meridian-kms/meridian/replication/trace"
 )
 
 // BenchmarkObserved measures the overhead of metrics and disabled tracing as a share of a node's

@@ -21,7 +21,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/gateway"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -49,7 +49,7 @@ func TestReference(t *testing.T) {
 		served = scrape(t, "http://"+c.File.Regions[0].Nodes[0].KMS+"/metrics")
 		return served["meridian_replication_link_up"] != nil && served["meridian_node_staleness_seconds"] != nil
 	})
-	front := frontdoor.New(frontdoor.Config{File: &c.File, Dir: c.Dir, Version: "v1", Log: slog.New(slog.DiscardHandler)})
+	front := gateway.New(gateway.Config{File: &c.File, Dir: c.Dir, Version: "v1", Log: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup
 	watching.Go(func() { front.Watch(ctx) })

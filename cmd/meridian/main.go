@@ -9,7 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/cli"
 	"github.com/meridian-kms/meridian/cmd/meridian/otlp"
-	"github.com/meridian-kms/meridian/replication/trace"
+	"github.com/meridian-kms/meridian/internal/trace"
 )
 
 // version is set by the linker.

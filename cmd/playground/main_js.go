@@ -9,7 +9,7 @@ import (
 	"context"
 	"syscall/js"
 
-	"github.com/meridian-kms/meridian/cluster/playground"
+	"github.com/meridian-kms/meridian/cluster/study/playground"
 )
 
 func main() {

@@ -10,7 +10,7 @@ import (
 	"log"
 	"os"
 
-	"github.com/meridian-kms/meridian/cluster/playground"
+	"github.com/meridian-kms/meridian/cluster/study/playground"
 )
 
 func main() {

@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Counters is a keystore.Domain whose state is a set of named counters. Increments are not
+// Counters is a statedb.Domain whose state is a set of named counters. Increments are not
 // idempotent, so a lost or duplicated record shows up as a wrong count.
 type Counters struct{}
 
@@ -131,7 +131,7 @@ func (Counters) Evolve(w rows.Writer, _ uint64, r *eventlog.Record) error {
 	return nil
 }
 
-// Marks implements keystore.MarkerSupport. It always lets Raft store a marker (a small reference to
+// Marks implements statedb.MarkerSupport. It always lets Raft store a marker (a small reference to
 // the on-disk state) in place of a full snapshot.
 func (Counters) Marks(rows.Reader) bool { return true }
 

@@ -10,12 +10,12 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/memlog"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
-func store(t testing.TB) *keystore.Store {
+func store(t testing.TB) *statedb.Store {
 	t.Helper()
-	s, err := keystore.Open(keystore.Config{
+	s, err := statedb.Open(statedb.Config{
 		Dir: "state", FS: vfs.NewMem(), ClusterID: "c", Region: "us-east-1", Domain: logtest.Counters{},
 		Fatal: func(err error) { panic(err) }, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
 	})
@@ -28,7 +28,7 @@ func store(t testing.TB) *keystore.Store {
 type cluster struct {
 	*memlog.Group
 	t      testing.TB
-	stores []*keystore.Store
+	stores []*statedb.Store
 }
 
 func newCluster(t testing.TB) *cluster {

@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // server is a test node on an in-memory file system.
@@ -19,7 +19,7 @@ type server struct {
 	addr  string
 	fs    *vfs.MemFS
 	disk  *logtest.Disk
-	state *keystore.Store
+	state *statedb.Store
 	log   *raftlog.Log
 }
 
@@ -53,7 +53,7 @@ func start(net *logtest.Network, addr string, fs *vfs.MemFS, o options) (s *serv
 			err = errors.Join(err, s.stop())
 		}
 	}()
-	s.state, err = keystore.Open(keystore.Config{
+	s.state, err = statedb.Open(statedb.Config{
 		Dir: "state", FS: fs, ClusterID: "c", Region: "us-east-1", Domain: logtest.Counters{},
 		Fatal: func(err error) { panic(err) }, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
 	})

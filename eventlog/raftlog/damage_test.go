@@ -17,13 +17,13 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // diskNode is a single-node Raft group whose log is stored in real files.
 type diskNode struct {
-	state *keystore.Store
+	state *statedb.Store
 	log   *raftlog.Log
 }
 
@@ -37,7 +37,7 @@ func openDiskNode(t *testing.T, dir string, state vfs.FS) (n diskNode, err error
 			n.state.Close()
 		}
 	}()
-	n.state, err = keystore.Open(keystore.Config{
+	n.state, err = statedb.Open(statedb.Config{
 		Dir: "state", FS: state, ClusterID: "c", Region: "r", Domain: logtest.Counters{},
 		Fatal: func(err error) { panic(err) }, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
 		Precheck: func(sm eventlog.StateMachine) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // TestFilesStopGrowing simulates a week of updates to the same keys with one day of event
@@ -22,7 +22,7 @@ import (
 func TestFilesStopGrowing(t *testing.T) {
 	const day, perDay = int64(86_400_000), 400
 	dir, files := t.TempDir(), vfs.NewMem()
-	state, err := keystore.Open(keystore.Config{
+	state, err := statedb.Open(statedb.Config{
 		Dir: "state", FS: files, ClusterID: "c", Region: "r", Domain: logtest.Counters{},
 		Fatal: func(err error) { panic(err) }, MemTableBytes: 16 << 10, CacheBytes: 1 << 20,
 	})

@@ -4,13 +4,13 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // forgetful is a deliberately buggy state machine that does not persist its applied index, so it
 // applies entries a second time after a restart.
 type forgetful struct {
-	*keystore.Store
+	*statedb.Store
 	index uint64
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog"
-	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 var _ raft.BatchingFSM = fsm{}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
 // countingTransport counts pipelined RPCs. Heartbeats do not use the pipeline.

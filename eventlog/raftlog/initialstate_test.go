@@ -11,13 +11,13 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // memoryState returns an empty in-memory store with the Counters domain.
-func memoryState(t *testing.T) *keystore.Store {
+func memoryState(t *testing.T) *statedb.Store {
 	t.Helper()
-	s, err := keystore.Open(keystore.Config{
+	s, err := statedb.Open(statedb.Config{
 		Dir: "state", FS: vfs.NewMem(), ClusterID: "c", Region: "r", Domain: logtest.Counters{},
 		Fatal: func(err error) { panic(err) }, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
 	})

@@ -16,7 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
 // startDiskLeader opens a single-node Raft group in dir and waits until the node is leader.

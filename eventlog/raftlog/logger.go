@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/meridian-kms/meridian/eventlog/seldom"
+	"github.com/meridian-kms/meridian/internal/seldom"
 )
 
 var _ hclog.Logger = raftLogger{}

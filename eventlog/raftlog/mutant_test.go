@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/meridian-kms/meridian/keyengine/mutanttest"
+	"github.com/meridian-kms/meridian/internal/mutanttest"
 )
 
 // TestMutants checks that the power-loss tests notice a node that forgets its vote.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
 // Of three voters, the leader and one follower are a majority, so an entry that reaches a follower is as good as

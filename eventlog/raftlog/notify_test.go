@@ -13,7 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 )
 
 // awaitNotification waits for a commit notification. No virtual time passes, so Raft's timer cannot stand in for it.

@@ -15,8 +15,8 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // TestPowerLoss repeatedly cuts power to one, two or three nodes, keeping a random fraction of the
@@ -262,7 +262,7 @@ func (p *powerLoss) hasLeader() bool {
 }
 
 func verify(fs vfs.FS) error {
-	r, err := keystore.Verify(fs, "state", logtest.Counters{}, nil)
+	r, err := statedb.Verify(fs, "state", logtest.Counters{}, nil)
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/keystore"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // TestAppendAfterSnapshot checks that a follower accepts the entries after its snapshot, regardless
@@ -136,9 +136,9 @@ type fakeLeader struct {
 	from   raft.Transport
 	to     raft.ServerAddress
 	header raft.RPCHeader
-	state  *keystore.Store // the follower's state machine
-	disk   *logtest.Disk   // the follower's log store
-	files  vfs.FS          // holds the follower's directory "snapshots"
+	state  *statedb.Store // the follower's state machine
+	disk   *logtest.Disk  // the follower's log store
+	files  vfs.FS         // holds the follower's directory "snapshots"
 
 	log         *raftlog.Log  // the follower
 	restoreTime time.Duration // how long the follower takes to restore a snapshot
@@ -146,7 +146,7 @@ type fakeLeader struct {
 
 // slowRestore is a state machine whose Restore takes a given time.
 type slowRestore struct {
-	*keystore.Store
+	*statedb.Store
 	time *time.Duration
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // waitLeader waits until s is the Raft leader.
@@ -444,7 +444,7 @@ func TestMembership(t *testing.T) {
 // TestConfig checks that Open rejects an incomplete Config.
 func TestConfig(t *testing.T) {
 	_, trans := raft.NewInmemTransport("n1")
-	sm := new(keystore.Store)
+	sm := new(statedb.Store)
 	fatal := func(error) {}
 	for wantText, c := range map[string]raftlog.Config{
 		"ID and Addr":             {Dir: "d", Transport: trans, StateMachine: sm, Fatal: fatal},
@@ -461,8 +461,8 @@ func TestConfig(t *testing.T) {
 func TestFiles(t *testing.T) {
 	dir := t.TempDir()
 	fs := vfs.NewMem()
-	open := func() (*keystore.Store, *raftlog.Log, error) {
-		state, err := keystore.Open(keystore.Config{
+	open := func() (*statedb.Store, *raftlog.Log, error) {
+		state, err := statedb.Open(statedb.Config{
 			Dir: "state", FS: fs, ClusterID: "c", Region: "r", Domain: logtest.Counters{},
 			Fatal: func(err error) { panic(err) }, MemTableBytes: 64 << 10, CacheBytes: 1 << 20,
 		})

@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/attestation/attestationtest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // now is the fixed time at which these tests verify documents.

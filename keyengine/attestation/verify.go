@@ -13,7 +13,7 @@ import (
 	"math/big"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/internal/textfile"
 )
 
 // maxClockSkew is how far a document's timestamp may be ahead of the verifier's clock.

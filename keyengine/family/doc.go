@@ -48,7 +48,7 @@
 // # Protocol
 //
 // Comments cite the rules R1 to R16, which DESIGN.md lists. Each paragraph below ends with the
-// invariants that its rules protect, as named in package cluster/judge/protocol.
+// invariants that its rules protect, as named in package replication/check/protocol.
 //
 // Ordering (R1, R12). A member accepts only a newer record, and the primary accepts only a newer
 // status, so duplicates and reordering are harmless. Invariant: VersionMonotone.
@@ -91,7 +91,7 @@
 //
 // # Testing
 //
-// Package cluster/sim checks the invariants on long random histories, cluster/internal/tools/modelcheck
+// Package replication/check/sim checks the invariants on long random histories, replication/check/modelcheck
 // checks them on all short ones, and testdata holds scripted scenarios with their transcripts.
 // "make mutants" breaks one rule at a time and requires a test to fail.
 // Mutants match source text, so editing a rule may require an update to mutant_test.go.

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/keyengine/mutanttest"
+	"github.com/meridian-kms/meridian/internal/mutanttest"
 )
 
-// simulation names the randomized test in cluster/sim. The other tests in the mutant table are
+// simulation names the randomized test in replication/check/sim. The other tests in the mutant table are
 // scenarios in this package.
 const simulation = "TestSeeds"
 
-// mutants lists deliberate protocol bugs, each with the search of cluster/internal/tools/modelcheck and
+// mutants lists deliberate protocol bugs, each with the search of replication/check/modelcheck and
 // the other test that must detect it. No search detects NoSalvage, because the invariant checker
 // stops tracking key material once no Region holds it.
 var mutants = []struct {
@@ -106,7 +106,7 @@ var mutants = []struct {
 
 // TestMutants checks that each deliberate bug is detected by both of its tests, and prints how.
 func TestMutants(t *testing.T) {
-	const modelcheck, sim = "../../cluster/internal/tools/modelcheck", "../../cluster/sim"
+	const modelcheck, sim = "../../replication/check/modelcheck", "../../replication/check/sim"
 	edits := map[string][][3]string{}
 	for _, m := range mutants {
 		edits[m.name] = m.edits

@@ -5,7 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/meridian-kms/meridian/keyengine/strictyaml"
+	"github.com/meridian-kms/meridian/internal/strictyaml"
 )
 
 // Mirrored reports whether an account was copied from another AWS emulator's IAM service. Such an

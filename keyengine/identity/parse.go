@@ -7,8 +7,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/meridian-kms/meridian/internal/strictyaml"
 	"github.com/meridian-kms/meridian/keyengine/policy"
-	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
 // Limits of an identity file.

@@ -8,8 +8,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/meridian-kms/meridian/internal/strictyaml"
 	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
 // WithShares replaces the shares section of an identity file, preserving the other sections and

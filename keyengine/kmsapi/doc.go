@@ -17,7 +17,7 @@
 //	err = kmsapi.Validate(in)
 //
 // The package is stateless and safe for concurrent use. The operations are implemented in
-// keyengine, and the HTTP protocol in region/awsjson.
+// keyengine, and the HTTP protocol in region/api/awsjson.
 package kmsapi
 
 //go:generate go run github.com/meridian-kms/meridian/scripts/kmsgen

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // abortMemory is how long a wait for convergence keeps reporting an aborted handoff.
@@ -99,19 +99,19 @@ func (a abort) repeatable(key *family.MemberState) bool {
 }
 
 // repeatableHandoffs returns the aborted handoffs that a wait for convergence reports, sorted by key ID.
-func (a *adminAPI) repeatableHandoffs() []control.AbortedHandoff {
+func (a *adminAPI) repeatableHandoffs() []adminapi.AbortedHandoff {
 	aborts := a.aborted.recent() // before the snapshot, which must include them
 	snapshot := a.store.View()
 	defer snapshot.Close()
 	view := keyengine.NewView(snapshot, a.config.place())
 
-	list := []control.AbortedHandoff{}
+	list := []adminapi.AbortedHandoff{}
 	for ref, abort := range aborts {
 		if key, ok := view.Family(ref); ok && abort.repeatable(key) {
-			list = append(list, control.AbortedHandoff{Account: ref.Account, KeyID: ref.KeyID, Reason: abort.reason})
+			list = append(list, adminapi.AbortedHandoff{Account: ref.Account, KeyID: ref.KeyID, Reason: abort.reason})
 		}
 	}
-	slices.SortFunc(list, func(a, b control.AbortedHandoff) int { return strings.Compare(a.KeyID, b.KeyID) })
+	slices.SortFunc(list, func(a, b adminapi.AbortedHandoff) int { return strings.Compare(a.KeyID, b.KeyID) })
 	return list
 }
 

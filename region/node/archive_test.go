@@ -14,13 +14,13 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/archive"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/storage/archive"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -39,9 +39,9 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		c.Ready()
 		c.AwaitFeatureLevel()
 		ctx, names := t.Context(), c.File.Regions[0].Names()
-		admin := func(name string) *control.Client { return must(c.Connect(name))(t) }
+		admin := func(name string) *adminapi.Client { return must(c.Connect(name))(t) }
 		id := *create(c, kms.CreateKeyInput{}).KeyId
-		then := must(admin(east).Key(ctx, id, control.Point{}))(t)
+		then := must(admin(east).Key(ctx, id, adminapi.Point{}))(t)
 		archiveBeyond := func(beyond uint64) {
 			t.Helper()
 			for range 50 {
@@ -62,7 +62,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		archiveBeyond(c.Nodes[east].Status().Archived + 1)
 
 		eventRange := func(name string) (first, last uint64, err error) {
-			for e, err := range admin(name).Events(ctx, control.EventQuery{}) {
+			for e, err := range admin(name).Events(ctx, adminapi.EventQuery{}) {
 				if err != nil {
 					return first, last, err
 				}
@@ -77,13 +77,13 @@ func TestOldRecordsAreArchived(t *testing.T) {
 			if first, last, err := eventRange(name); err != nil || first != 1 || last <= c.Nodes[name].Status().Archived {
 				t.Errorf("%s listed records %d to %d, %v", name, first, last, err)
 			}
-			now, err := admin(name).Key(ctx, id, control.Point{Seq: then.Seq})
+			now, err := admin(name).Key(ctx, id, adminapi.Point{Seq: then.Seq})
 			if now.Head = then.Head; err != nil || !reflect.DeepEqual(now, then) {
 				t.Errorf("%s returned past state %+v, want %+v; %v", name, now, then, err)
 			}
 		}
 		c.Stop(names[1])
-		r, err := keystore.Verify(nil, c.Dir.Node(names[1]).State(), domain(), archived.Past(ctx))
+		r, err := statedb.Verify(nil, c.Dir.Node(names[1]).State(), domain(), archived.Past(ctx))
 		if err != nil {
 			t.Fatalf("Verify: %v", err)
 		}
@@ -102,7 +102,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		if seen := fmt.Sprint(err); !strings.Contains(seen, "is missing the file that ends with record") || first < 2 || last <= first {
 			t.Errorf("without a file: records %d to %d, %s", first, last, seen)
 		}
-		if _, err := admin(east).Key(ctx, id, control.Point{Seq: then.Seq}); err == nil || !strings.Contains(err.Error(), "is missing the file") {
+		if _, err := admin(east).Key(ctx, id, adminapi.Point{Seq: then.Seq}); err == nil || !strings.Contains(err.Error(), "is missing the file") {
 			t.Errorf("replay with a missing archive file: %v", err)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -96,7 +96,7 @@ func TestAttackBypassAuditLog(t *testing.T) {
 		admin := must(c.Connect(east))(t)
 		input := must(json.Marshal(map[string]any{"CiphertextBlob": encrypted.CiphertextBlob}))(t)
 		for _, account := range []string{"000000000000", "111122223333"} { // the key's owner, and a denied account
-			must(admin.Call(t.Context(), control.Call{Account: account, Operation: "Decrypt", Input: input}))(t)
+			must(admin.Call(t.Context(), adminapi.Call{Account: account, Operation: "Decrypt", Input: input}))(t)
 		}
 		var got []string
 		for _, record := range auditRecords(c, east) {

@@ -8,9 +8,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/audit"
-	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/sts"
+	"github.com/meridian-kms/meridian/region/api/audit"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/sts"
 )
 
 // auditor writes the node's audit log: the requests that package region does not log itself, and the events

@@ -14,11 +14,11 @@ import (
 
 	"github.com/aws/smithy-go/middleware"
 
-	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/api/audit"
+	"github.com/meridian-kms/meridian/region/api/throttle"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
-	"github.com/meridian-kms/meridian/region/throttle"
 )
 
 // TestRequestIsAuditedOnce checks that a request is audited only by the node that received it, even

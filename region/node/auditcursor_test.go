@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/api/audit"
 )
 
 // TestAuditCursorWaitsForItsEvents checks that a crash cannot lose an event that the saved cursor has passed.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
-	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/panics"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
@@ -22,8 +22,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/audit"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/api/audit"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 const (
@@ -119,7 +119,7 @@ type auditTracker struct {
 	auditor *auditor
 }
 
-// Evolve applies the events of a log record to the state. It implements keystore.Domain.
+// Evolve applies the events of a log record to the state. It implements statedb.Domain.
 func (t auditTracker) Evolve(w rows.Writer, seq uint64, record *eventlog.Record) error {
 	for _, e := range record.Events {
 		if !audited(e) {
@@ -148,7 +148,7 @@ func (t auditTracker) noteStore(v *keyengine.View, e eventlog.Event) {
 
 // eventsOf returns the audit events for one log record. It skips an unreadable record, even on a
 // panic, because the node would otherwise fail on the same record after every restart.
-func (a *auditor) eventsOf(stored keystore.Stored) (found []audit.Event) {
+func (a *auditor) eventsOf(stored statedb.Stored) (found []audit.Event) {
 	defer func() {
 		if p := recover(); p != nil {
 			a.config.Logger.Error("panic while auditing a log record; its events are missing from the audit log",

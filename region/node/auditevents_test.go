@@ -8,9 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/region/audit"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/api/audit"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // TestEventsOf checks the audit events derived from a log record that has one event of each type.
@@ -54,7 +54,7 @@ func TestEventsOf(t *testing.T) {
 		}
 	}
 	n := &auditor{config: &Config{Cluster: layout.Cluster{ID: "c"}, Region: layout.Region{Name: "eu-west-1"}}}
-	stored := keystore.Stored{Seq: 7, Record: canonical.Marshal(record)}
+	stored := statedb.Stored{Seq: 7, Record: canonical.Marshal(record)}
 	events := n.eventsOf(stored)
 	if len(events) != len(want) {
 		t.Fatalf("%d events are recorded, want %d: %+v", len(events), len(want), events)

@@ -5,10 +5,10 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/inject"
-	"github.com/meridian-kms/meridian/region/sigv4"
-	"github.com/meridian-kms/meridian/region/sts"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/inject"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
+	"github.com/meridian-kms/meridian/region/api/sts"
 )
 
 // withAuthenticateOnly lets the gateway have a request authenticated without executing it. For a

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/scratch"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
-	"github.com/meridian-kms/meridian/region/scratch"
 )
 
 // TestStartRemovesStaleCheckpoints checks that startup removes old checkpoints, except those that a

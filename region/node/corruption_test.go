@@ -18,15 +18,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // populatedDir returns the directory of a stopped one-node cluster that has keys and Raft
@@ -62,7 +62,7 @@ func TestFileCorruption(t *testing.T) {
 	sizetest.Slow(t)
 	seeds := sizetest.Budget(t, 48)
 	dir := populatedDir(t)
-	want, err := keystore.Verify(nil, dir.Node(east).State(), domain(), nil)
+	want, err := statedb.Verify(nil, dir.Node(east).State(), domain(), nil)
 	if err != nil || !want.OK() {
 		t.Fatal(want, err)
 	}
@@ -115,15 +115,15 @@ func imageOf(t *testing.T, dir layout.Dir) map[string]string {
 }
 
 // wantComplete checks that a stopped node has the history up to want, and can unwrap all of its keys.
-func wantComplete(t *testing.T, what string, d layout.NodeDir, want keystore.Meta) {
+func wantComplete(t *testing.T, what string, d layout.NodeDir, want statedb.Meta) {
 	t.Helper()
-	witness := keystore.ChainWitness{Life: want.Life, Seq: want.Seq, Chain: want.Chain}
-	got, err := keystore.Verify(nil, d.State(), domain(), nil, witness)
+	witness := statedb.ChainWitness{Life: want.Life, Seq: want.Seq, Chain: want.Chain}
+	got, err := statedb.Verify(nil, d.State(), domain(), nil, witness)
 	if err != nil || !got.OK() || got.Meta.Seq < want.Seq {
 		t.Errorf("%s: the node had %+v (%v), want %+v", what, got, err, want)
 	}
 	ring := must(d.Ring().Open())(t)
-	ok(t, keystore.Read(d.State(), func(state rows.Reader) {
+	ok(t, statedb.Read(d.State(), func(state rows.Reader) {
 		if check := region.CheckRing(state, ring); check.Unwrapped == 0 || check.Unwrapped != check.Total() {
 			t.Errorf("%s: keys were shredded: %+v", what, check)
 		}
@@ -133,7 +133,7 @@ func wantComplete(t *testing.T, what string, d layout.NodeDir, want keystore.Met
 // corruptible matches the files from which a node reads its identity and state.
 var corruptible = regexp.MustCompile(`/(node.json|root.key|keystore|CURRENT|.*\.sst|.*\.log|MANIFEST.*|marker.*|raft.db|state.bin|meta.json)$`)
 
-func domain() keystore.Domain {
+func domain() statedb.Domain {
 	return region.Domain{Place: keyengine.Place{Partition: "aws", Region: "us-east-1"}}
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // TestDivergedNodeStops checks that a node stops when its state digest differs from the leader's,
@@ -36,7 +36,7 @@ func TestDivergedNodeStops(t *testing.T) {
 			create(c, kms.CreateKeyInput{})
 			time.Sleep(time.Second)
 		}
-		if err := <-reasons; !errors.Is(err, keystore.ErrDiverged) || strings.Contains(err.Error(), "\n") {
+		if err := <-reasons; !errors.Is(err, statedb.ErrDiverged) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("the node stopped: %v", err)
 		}
 		create(c, kms.CreateKeyInput{})
@@ -47,7 +47,7 @@ func TestDivergedNodeStops(t *testing.T) {
 // log record differently.
 func corruptDigest(t *testing.T, state string) {
 	t.Helper()
-	r, err := keystore.Verify(nil, state, domain(), nil) // read the digest as of shutdown
+	r, err := statedb.Verify(nil, state, domain(), nil) // read the digest as of shutdown
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 const storeEvent = "StoreConnectionChanged"
@@ -27,7 +27,7 @@ var (
 type eventSelector struct {
 	key      string // a key ID or, if isPrefix is set, its beginning
 	isPrefix bool
-	lives    bool   // see [control.EventQuery.Lives]
+	lives    bool   // see [adminapi.EventQuery.Lives]
 	store    string // the ID of the key's custom key store, whose connection decides if the key is Unavailable
 }
 
@@ -54,7 +54,7 @@ func (a *adminAPI) newEventSelector(q url.Values, from uint64) *eventSelector {
 
 // describe decodes the selected events of a log record for the admin API. A decoding error is only logged,
 // because applying such a record would already have stopped the node.
-func (a *adminAPI) describe(stored keystore.Stored, s *eventSelector) []control.Event {
+func (a *adminAPI) describe(stored statedb.Stored, s *eventSelector) []adminapi.Event {
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
 		a.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
@@ -63,7 +63,7 @@ func (a *adminAPI) describe(stored keystore.Stored, s *eventSelector) []control.
 	if !slices.ContainsFunc(record.Events, s.mayMatch) {
 		return nil
 	}
-	return s.filter(control.SomeEventsOf(a.config.Region.Name, stored.Seq, record, s.needsContent))
+	return s.filter(adminapi.SomeEventsOf(a.config.Region.Name, stored.Seq, record, s.needsContent))
 }
 
 // mayMatch rules out most events without decoding them, since an encoded event contains its IDs as text.
@@ -91,11 +91,11 @@ func (s *eventSelector) matchesStore(event string, data []byte) bool {
 
 // filter returns the selected events of a record. The last event that it keeps of each command marks the
 // command's end.
-func (s *eventSelector) filter(events []control.Event) []control.Event {
+func (s *eventSelector) filter(events []adminapi.Event) []adminapi.Event {
 	if s.key == "" {
 		return events
 	}
-	var kept []control.Event
+	var kept []adminapi.Event
 	last := -1 // in kept; never an event about a life, because clients hide those
 	for _, e := range events {
 		switch {
@@ -115,7 +115,7 @@ func (s *eventSelector) filter(events []control.Event) []control.Event {
 	return kept
 }
 
-func (s *eventSelector) rememberStore(e *control.Event) {
+func (s *eventSelector) rememberStore(e *adminapi.Event) {
 	if e.Type != "KeyCreated" {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/format"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // TestClassifyFatal checks the exit code and the advice for each kind of fatal error.
@@ -24,7 +24,7 @@ func TestClassifyFatal(t *testing.T) {
 		{errors.New("checksum mismatch"), ExitFatal, "`meridian status`"},
 		{errors.New("input/output error"), ExitFatal, "repair or remount the disk"},
 		{errors.New("no space left on device"), ExitFatal, "make room"},
-		{keystore.ErrDiverged, ExitDiverged, "`meridian verify`"},
+		{statedb.ErrDiverged, ExitDiverged, "`meridian verify`"},
 		{format.ErrNewer, ExitOutdated, "nothing is wrong with its files"},
 	} {
 		if code, _, advice := c.classifyFatal(fmt.Errorf("it: %w", end.err)); code != end.code || !strings.Contains(advice, end.advice) {

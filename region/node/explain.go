@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // errBehind indicates that the read barrier failed, so the node's state may be stale.
@@ -23,7 +23,7 @@ var errBehind = errors.New(
 // state or a past one. Principals and identity policies are always the current ones, because they
 // come from the identity file and not from the log.
 func (a *adminAPI) explain(w http.ResponseWriter, r *http.Request) {
-	var q control.Question
+	var q adminapi.Question
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the query of a `meridian explain` request: %w", err))
 		return
@@ -45,20 +45,20 @@ func (a *adminAPI) explain(w http.ResponseWriter, r *http.Request) {
 // reasons explains why the request described by q would be allowed or denied. It uses the current
 // state, after a read barrier unless q asks for eventual consistency. If q names a past log record or
 // time, it rebuilds the key's state at that point from the event log.
-func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.ExplainResponse, error) {
+func (a *adminAPI) reasons(r *http.Request, q adminapi.Question) (adminapi.ExplainResponse, error) {
 	switch q.Consistency {
 	case "", "default", "strong":
 		if err := a.region.CatchUp(r.Context()); err != nil {
-			return control.ExplainResponse{}, fmt.Errorf("%w: %w", errBehind, err)
+			return adminapi.ExplainResponse{}, fmt.Errorf("%w: %w", errBehind, err)
 		}
 	case "eventual":
 	default:
-		return control.ExplainResponse{}, fmt.Errorf("consistency %.32q is neither strong nor eventual", q.Consistency)
+		return adminapi.ExplainResponse{}, fmt.Errorf("consistency %.32q is neither strong nor eventual", q.Consistency)
 	}
 
 	view := a.store.View()
 	defer view.Close()
-	out := control.ExplainResponse{Region: a.config.Region.Name, Seq: view.Meta().Seq}
+	out := adminapi.ExplainResponse{Region: a.config.Region.Name, Seq: view.Meta().Seq}
 	now := a.region.Now()
 	var state rows.Reader = view
 	if q.Served != nil {
@@ -70,7 +70,7 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 		if err != nil || name.Form.IsAlias() {
 			return out, errors.New("explaining a past state requires a key ID or key ARN")
 		}
-		past, err := a.history.replayUntil(r.Context(), name.ID, control.Point{Seq: q.Seq, AtMillis: q.AtMillis})
+		past, err := a.history.replayUntil(r.Context(), name.ID, adminapi.Point{Seq: q.Seq, AtMillis: q.AtMillis})
 		if err != nil {
 			return out, err
 		}
@@ -94,7 +94,7 @@ func (a *adminAPI) reasons(r *http.Request, q control.Question) (control.Explain
 		out.Conditions = a.identities.Directory().Tests()
 		out.Attachments = a.identities.Directory().Attachments(a.config.place().Partition)
 		for ref := range keys.Families() {
-			s, at := &control.KeyState{KeyID: ref.KeyID}, control.Point{Account: ref.Account, Grants: true}
+			s, at := &adminapi.KeyState{KeyID: ref.KeyID}, adminapi.Point{Account: ref.Account, Grants: true}
 			err = errors.Join(err, fillKeyState(s, state, a.config.place(), at, keyengine.MaxGrantsPerKey))
 			out.Keys = append(out.Keys, s)
 		}

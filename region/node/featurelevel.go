@@ -11,7 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // minFeatureLevel returns the lowest feature level among the Region's Raft members, including

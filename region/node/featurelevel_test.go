@@ -8,8 +8,8 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // TestMinFeatureLevel checks that the result is the lowest level that any Raft member reports, or

@@ -6,19 +6,19 @@ import (
 	"net/http"
 
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // fenceLost declares another Region permanently lost, so that multi-Region keys stop waiting for
 // their replicas in that Region.
 func (a *adminAPI) fenceLost(w http.ResponseWriter, r *http.Request) {
-	var req control.Fence
+	var req adminapi.Fence
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to declare a Region lost (fence): %w", err))
 		return
 	}
 	result, err := a.region.FenceLost(r.Context(), req.Lost, req.AcceptDataLoss)
-	resp := control.Fenced{Fencing: result}
+	resp := adminapi.Fenced{Fencing: result}
 	resp.Fault, err = splitAPIError(err)
 	if err != nil {
 		a.writeOperatorError(w, err)
@@ -37,13 +37,13 @@ func (a *adminAPI) getRecoveryWait(w http.ResponseWriter, _ *http.Request) {
 // forcePromote makes this Region's replica of a key the primary, without the old primary's
 // agreement.
 func (a *adminAPI) forcePromote(w http.ResponseWriter, r *http.Request) {
-	var req control.Promote
+	var req adminapi.Promote
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to promote a replica key: %w", err))
 		return
 	}
 	result, err := a.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})
-	resp := control.Promoted{Declared: result}
+	resp := adminapi.Promoted{Declared: result}
 	resp.Fault, err = splitAPIError(err)
 	if err != nil {
 		a.writeOperatorError(w, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -34,7 +34,7 @@ func TestSplitBrainMerges(t *testing.T) {
 		}
 
 		c.Stop(west)
-		fenced, err := must(c.Connect(east))(t).FenceLost(ctx, control.Fence{Lost: "eu-west-1"})
+		fenced, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: "eu-west-1"})
 		if err != nil {
 			t.Fatalf("FenceLost: %v", err)
 		}
@@ -47,7 +47,7 @@ func TestSplitBrainMerges(t *testing.T) {
 		if fenced.Keys[0].Before == fenced.Keys[0].After {
 			t.Fatalf("the fence left the key record at version %s, want a new version", fenced.Keys[0].After)
 		}
-		if again, err := must(c.Connect(east))(t).FenceLost(ctx, control.Fence{Lost: "eu-west-1"}); err != nil || len(again.Keys) != 0 {
+		if again, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: "eu-west-1"}); err != nil || len(again.Keys) != 0 {
 			t.Fatalf("fenced again %+v, %v", again, err)
 		}
 		rotate(east)
@@ -56,7 +56,7 @@ func TestSplitBrainMerges(t *testing.T) {
 
 		c.Start(west)
 		c.Ready()
-		lost, err := must(c.Connect(west))(t).FenceLost(ctx, control.Fence{Lost: "us-east-1"})
+		lost, err := must(c.Connect(west))(t).FenceLost(ctx, adminapi.Fence{Lost: "us-east-1"})
 		if err != nil || len(lost.Keys) != 0 || len(lost.Headless) != 1 {
 			t.Fatalf("headless %+v, %v", lost, err)
 		}
@@ -92,7 +92,7 @@ func TestSplitBrainMerges(t *testing.T) {
 				}
 			}
 			var seen []string
-			for e, err := range must(c.Connect(name))(t).Events(ctx, control.EventQuery{Key: *id}) {
+			for e, err := range must(c.Connect(name))(t).Events(ctx, adminapi.EventQuery{Key: *id}) {
 				ok(t, err)
 				seen = append(seen, e.Type)
 			}
@@ -138,7 +138,7 @@ func TestInvalidFenceAndPromote(t *testing.T) {
 		c.Ready()
 		ctx, id := t.Context(), replicated(c, kms.CreateKeyInput{})
 		for _, lost := range []string{"us-east-1", "nowhere", ""} {
-			if f, err := must(c.Connect(east))(t).FenceLost(ctx, control.Fence{Lost: lost}); err != nil || f.Fault == nil {
+			if f, err := must(c.Connect(east))(t).FenceLost(ctx, adminapi.Fence{Lost: lost}); err != nil || f.Fault == nil {
 				t.Errorf("fence %q: %+v, %v", lost, f, err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // The files API lets a remote operator read parts of the node directory: the process log, the audit
@@ -74,8 +74,8 @@ func (a *adminAPI) getFiles(w http.ResponseWriter, r *http.Request) {
 }
 
 // readableFiles lists the files in the node directory dir that the files API may serve.
-func (a *adminAPI) readableFiles(dir fs.FS) ([]control.File, error) {
-	list := []control.File{}
+func (a *adminAPI) readableFiles(dir fs.FS) ([]adminapi.File, error) {
+	list := []adminapi.File{}
 	err := fs.WalkDir(dir, ".", func(path string, e fs.DirEntry, err error) error {
 		switch {
 		case path == ".":
@@ -83,7 +83,7 @@ func (a *adminAPI) readableFiles(dir fs.FS) ([]control.File, error) {
 			return fs.SkipDir
 		case err == nil && a.readable(path) && e.Type().IsRegular():
 			if info, statErr := e.Info(); statErr == nil {
-				list = append(list, control.File{Path: path, Size: info.Size()})
+				list = append(list, adminapi.File{Path: path, Size: info.Size()})
 			}
 		}
 		return nil // ignore files deleted during the walk

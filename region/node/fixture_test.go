@@ -20,7 +20,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/meridian-kms/meridian/keyengine/policy"
-	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/api/audit"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"

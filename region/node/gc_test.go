@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 func TestBusyPercent(t *testing.T) {

@@ -8,29 +8,29 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // logHistory reads the Region's whole event log: the archived records, and those still in the store.
 type logHistory struct {
 	config *Config
-	store  *keystore.Store
+	store  *statedb.Store
 	index  *logIndex
 }
 
 // records yields the Region's log records starting at from, including archived ones. If the archive
 // cannot be read, it calls onMissing with the error and continues with the records still in the
 // log.
-func (h *logHistory) records(ctx context.Context, from uint64, onMissing func(error)) iter.Seq[keystore.Stored] {
+func (h *logHistory) records(ctx context.Context, from uint64, onMissing func(error)) iter.Seq[statedb.Stored] {
 	return h.orRetained(h.allRecords(ctx, from), onMissing)
 }
 
 // orRetained yields the records of log. After an error it calls onMissing, and yields those in the store.
 func (h *logHistory) orRetained(
-	log iter.Seq2[keystore.Stored, error], onMissing func(error),
-) iter.Seq[keystore.Stored] {
-	return func(yield func(keystore.Stored) bool) {
+	log iter.Seq2[statedb.Stored, error], onMissing func(error),
+) iter.Seq[statedb.Stored] {
+	return func(yield func(statedb.Stored) bool) {
 		for e, err := range log {
 			if err != nil {
 				onMissing(err)
@@ -45,8 +45,8 @@ func (h *logHistory) orRetained(
 }
 
 // allRecords is like records, but yields an error and stops if archived records are unavailable.
-func (h *logHistory) allRecords(ctx context.Context, from uint64) iter.Seq2[keystore.Stored, error] {
-	var archived keystore.ArchiveReader
+func (h *logHistory) allRecords(ctx context.Context, from uint64) iter.Seq2[statedb.Stored, error] {
+	var archived statedb.ArchiveReader
 	if h.config.Archive != nil {
 		archived = h.config.Archive.Past(ctx)
 	}
@@ -58,11 +58,11 @@ func (h *logHistory) allRecords(ctx context.Context, from uint64) iter.Seq2[keys
 // nothing.
 func (h *logHistory) recordsOfKey(
 	ctx context.Context, keyID string, events []string, from, keep uint64,
-) iter.Seq2[keystore.Stored, error] {
+) iter.Seq2[statedb.Stored, error] {
 	if !arn.ValidKeyID(keyID) {
 		return h.allRecords(ctx, from)
 	}
-	return func(yield func(keystore.Stored, error) bool) {
+	return func(yield func(statedb.Stored, error) bool) {
 		h.index.catchUp(ctx, h.store)
 		next := h.index.search(append([]string{keyID}, events...), keep)
 		seq := next(from)
@@ -83,7 +83,7 @@ func (h *logHistory) recordsOfKey(
 }
 
 // seqAt returns the last record at a point. For a time whose record is archived, it returns the last archived one.
-func (h *logHistory) seqAt(at control.Point) uint64 {
+func (h *logHistory) seqAt(at adminapi.Point) uint64 {
 	meta := h.store.Meta()
 	last := cmp.Or(at.Seq, meta.Seq)
 	if at.AtMillis == 0 || last <= meta.Archived.Seq {

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/httpserver"
 )
 
 const (
@@ -33,7 +33,7 @@ type clientHold struct {
 
 type holdLease struct {
 	until time.Time
-	scope *control.HoldScope // nil holds all requests
+	scope *adminapi.HoldScope // nil holds all requests
 }
 
 // active returns the current lease, or nil.
@@ -98,7 +98,7 @@ func (h *clientHold) wrap(next http.Handler, api *awsjson.Handler, region string
 
 // put starts, renews or ends the hold. Unless it ends it, it responds once the earlier requests have ended.
 func (h *clientHold) put(w http.ResponseWriter, r *http.Request) {
-	var hold control.Hold
+	var hold adminapi.Hold
 	if err := json.NewDecoder(r.Body).Decode(&hold); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode hold: %w", err))
 		return

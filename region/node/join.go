@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // joinPollInterval is how often a joining node checks whether it is in the Raft configuration.

@@ -1,12 +1,12 @@
 package node
 
 import (
-	"github.com/meridian-kms/meridian/region/hsm"
-	"github.com/meridian-kms/meridian/region/keymanager"
+	"github.com/meridian-kms/meridian/region/customstore/hsm"
+	"github.com/meridian-kms/meridian/region/customstore/keymanager"
+	"github.com/meridian-kms/meridian/region/customstore/xks"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network"
-	"github.com/meridian-kms/meridian/region/trust"
-	"github.com/meridian-kms/meridian/region/xks"
+	"github.com/meridian-kms/meridian/region/peer/network"
+	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
 // loadKeyManagers returns a factory for clients of a Region's custom key store backends. XKS

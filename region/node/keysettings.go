@@ -7,12 +7,12 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
-// postKeySettings serves a [control.SettingsQuery].
+// postKeySettings serves a [adminapi.SettingsQuery].
 func (a *adminAPI) postKeySettings(w http.ResponseWriter, r *http.Request) {
-	var q control.SettingsQuery
+	var q adminapi.SettingsQuery
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the query for a key's settings: %w", err))
 		return
@@ -34,21 +34,21 @@ func (a *adminAPI) postKeySettings(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, settings)
 }
 
-func (a *adminAPI) keySettings(q control.SettingsQuery) (s control.KeySettings, err error) {
+func (a *adminAPI) keySettings(q adminapi.SettingsQuery) (s adminapi.KeySettings, err error) {
 	state := a.store.View()
 	defer state.Close()
 	view, facts := keyengine.NewView(state, a.config.place()), a.region.OperatorFacts(q.Account)
 	ref := keyengine.Ref{Account: q.Account, KeyID: q.KeyID}
 	key, known := view.Inspect(ref)
 	if !known || !isVisible(key.Local) {
-		return control.KeySettings{Known: known}, nil
+		return adminapi.KeySettings{Known: known}, nil
 	}
 
 	described, err := view.DescribeKey(facts, &kmsapi.DescribeKeyRequest{KeyId: &q.KeyID})
 	if err != nil {
 		return s, err
 	}
-	s = control.KeySettings{
+	s = adminapi.KeySettings{
 		Known:        true,
 		Metadata:     described.KeyMetadata,
 		Policy:       key.Key.Policy,

@@ -12,8 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/meridian-kms/meridian/internal/storedkey"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/adminapi/storedkey"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -24,10 +24,10 @@ func TestHistoricalKeyState(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
-		clients := map[string]*control.Client{east: must(c.Connect(east))(t), west: must(c.Connect(west))(t)}
+		clients := map[string]*adminapi.Client{east: must(c.Connect(east))(t), west: must(c.Connect(west))(t)}
 		old := kms.CreateKeyInput{MultiRegion: new(true), Description: new("it is old")}
 		other, id := create(c, old).KeyId, create(c, old).KeyId
-		reported := map[string][]control.KeyState{}
+		reported := map[string][]adminapi.KeyState{}
 		for _, step := range []func(){
 			func() {
 				must(local.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: new("alias/a"), TargetKeyId: other}))(t)
@@ -52,13 +52,13 @@ func TestHistoricalKeyState(t *testing.T) {
 		} {
 			step()
 			for name, client := range clients {
-				reported[name] = append(reported[name], must(client.Key(ctx, *id, control.Point{}))(t))
+				reported[name] = append(reported[name], must(client.Key(ctx, *id, adminapi.Point{}))(t))
 			}
 			time.Sleep(2 * time.Second)
 		}
 		for name, then := range reported {
 			for _, want := range then {
-				got := must(clients[name].Key(ctx, *id, control.Point{Seq: want.Seq}))(t)
+				got := must(clients[name].Key(ctx, *id, adminapi.Point{Seq: want.Seq}))(t)
 				checkMatchesListing(t, clients[name], *id, want.Time)
 				want.Head, got.Head = 0, 0
 				if !reflect.DeepEqual(got, want) {
@@ -79,7 +79,7 @@ func TestHistoricalKeyState(t *testing.T) {
 		if first := reported[west][0]; first.Known {
 			t.Errorf("before it was replicated: %+v", first)
 		}
-		if _, err := clients[east].Key(ctx, *id, control.Point{Seq: 1 << 40}); err == nil || !strings.Contains(err.Error(), "ends with record") {
+		if _, err := clients[east].Key(ctx, *id, adminapi.Point{Seq: 1 << 40}); err == nil || !strings.Contains(err.Error(), "ends with record") {
 			t.Errorf("a record that is not there yet: %v", err)
 		}
 	})
@@ -96,7 +96,7 @@ func TestKeyRange(t *testing.T) {
 		}
 		slices.Sort(ids)
 		node := must(c.Connect(east))(t)
-		account := must(node.Key(t.Context(), ids[0], control.Point{}))(t).Shared.Account
+		account := must(node.Key(t.Context(), ids[0], adminapi.Point{}))(t).Shared.Account
 
 		for _, tt := range []struct {
 			keys storedkey.Range
@@ -124,11 +124,11 @@ func TestKeyRange(t *testing.T) {
 
 // checkMatchesListing checks that a key's state at a past time is the same whether it is queried
 // alone or in the list of all keys.
-func checkMatchesListing(t *testing.T, node *control.Client, id, at string) {
+func checkMatchesListing(t *testing.T, node *adminapi.Client, id, at string) {
 	t.Helper()
 	when := must(time.Parse(time.RFC3339, at))(t).UnixMilli()
-	one := must(node.Key(t.Context(), id, control.Point{AtMillis: when}))(t)
-	all := control.KeyState{Seq: one.Seq, Own: &control.OwnState{}}
+	one := must(node.Key(t.Context(), id, adminapi.Point{AtMillis: when}))(t)
+	all := adminapi.KeyState{Seq: one.Seq, Own: &adminapi.OwnState{}}
 	for line, err := range node.EveryKey(t.Context(), when) {
 		ok(t, err)
 		if line.Key != nil && line.Key.KeyID == id {
@@ -136,7 +136,7 @@ func checkMatchesListing(t *testing.T, node *control.Client, id, at string) {
 		}
 	}
 	if one.Own == nil {
-		one.Own = &control.OwnState{}
+		one.Own = &adminapi.OwnState{}
 	}
 	same := all.Known == one.Known && all.Seq == one.Seq && reflect.DeepEqual(all.Shared, one.Shared) &&
 		all.Own.Role == one.Own.Role && all.Own.State == one.Own.State && slices.Equal(all.Own.Aliases, one.Own.Aliases)
@@ -161,16 +161,16 @@ func TestFilteredKeys(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		for _, tt := range []struct {
-			filter  control.KeyFilter
+			filter  adminapi.KeyFilter
 			want    []string
 			omitted int
 		}{
-			{control.KeyFilter{}, ids, 0},
-			{control.KeyFilter{First: 1}, ids[1:2], 3},
-			{control.KeyFilter{First: 9}, ids[1:], 0},
-			{control.KeyFilter{Account: "000000000000", First: 2}, ids[1:3], 2},
-			{control.KeyFilter{Account: "111122223333", First: 2}, nil, 0},
-			{control.KeyFilter{Prefixes: []string{ids[0], ids[1][:13]}}, ids[:2], 0},
+			{adminapi.KeyFilter{}, ids, 0},
+			{adminapi.KeyFilter{First: 1}, ids[1:2], 3},
+			{adminapi.KeyFilter{First: 9}, ids[1:], 0},
+			{adminapi.KeyFilter{Account: "000000000000", First: 2}, ids[1:3], 2},
+			{adminapi.KeyFilter{Account: "111122223333", First: 2}, nil, 0},
+			{adminapi.KeyFilter{Prefixes: []string{ids[0], ids[1][:13]}}, ids[:2], 0},
 		} {
 			var got []string
 			omitted := -1

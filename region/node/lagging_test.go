@@ -11,10 +11,10 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // laggingNode is a node that tests cut off from Raft replication with a one-way partition. It can
@@ -99,8 +99,8 @@ func TestExplainOnLaggingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, key := withLaggingNode(t)
 		client := must(c.Connect(laggingNode))(t)
-		ask := func(consistency string) (control.ExplainResponse, error) {
-			return client.Explain(t.Context(), control.Question{
+		ask := func(consistency string) (adminapi.ExplainResponse, error) {
+			return client.Explain(t.Context(), adminapi.Question{
 				Principal: "arn:aws:iam::111122223333:user/alice", Action: "kms:Encrypt", Key: *key, Consistency: consistency,
 			})
 		}
@@ -112,7 +112,7 @@ func TestExplainOnLaggingNode(t *testing.T) {
 		if r, err := ask("eventual"); err != nil || r.Allowed {
 			t.Errorf("eventual, behind: %+v, %v", r, err)
 		}
-		var rejection *control.ResponseError
+		var rejection *adminapi.ResponseError
 		if r, err := ask("strong"); !errors.As(err, &rejection) || rejection.Status != http.StatusServiceUnavailable {
 			t.Errorf("strong consistency on a lagging node: %+v, %v; want 503", r, err)
 		}
@@ -135,7 +135,7 @@ func TestExplainAssumesSecureTransport(t *testing.T) {
 		key := create(c, kms.CreateKeyInput{Policy: new(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},
 			"Action":"kms:*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":"true"}}}]}`)})
 		for _, reqContext := range []map[string]string{nil, {"aws:SecureTransport": "false"}} {
-			r, err := must(c.Connect(east))(t).Explain(t.Context(), control.Question{
+			r, err := must(c.Connect(east))(t).Explain(t.Context(), adminapi.Question{
 				Principal: "arn:aws:iam::000000000000:root", Action: "kms:Encrypt", Key: *key.KeyId, Context: reqContext,
 			})
 			if err != nil || r.Allowed != (reqContext == nil) {

@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // logIndex tells a reader of one key's history which log records it can skip. Its terms are the key IDs in a record's
@@ -49,7 +49,7 @@ func postingsAfter(postings []posting, seq uint64) []posting {
 }
 
 // observe follows a change of the state store.
-func (x *logIndex) observe(change keystore.Change) {
+func (x *logIndex) observe(change statedb.Change) {
 	if change.All {
 		x.reset()
 	}
@@ -117,7 +117,7 @@ func appendKeyIDs(postings []posting, seq uint64, body []byte) []posting {
 }
 
 // catchUp indexes the records that store has and the index lacks. It may stop early, which only costs readers time.
-func (x *logIndex) catchUp(ctx context.Context, store *keystore.Store) {
+func (x *logIndex) catchUp(ctx context.Context, store *statedb.Store) {
 	last := x.dropThrough(store.Meta().Archived.Seq)
 	for stored := range store.Events(last + 1) {
 		record, err := codec.DecodeRecord(stored.Record)

@@ -9,14 +9,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/meridian-kms/meridian/region/archive"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/storage/archive"
 )
 
-func listEvents(t *testing.T, admin *control.Client, q control.EventQuery) (events []control.Event) {
+func listEvents(t *testing.T, admin *adminapi.Client, q adminapi.EventQuery) (events []adminapi.Event) {
 	t.Helper()
 	for e, err := range admin.Events(t.Context(), q) {
 		ok(t, err)
@@ -46,12 +46,12 @@ func TestKeyHistorySkipsOtherKeys(t *testing.T) {
 		create(c, kms.CreateKeyInput{})
 		costs := func() map[string]uint64 {
 			admin := must(c.Connect(east))(t)
-			head := must(admin.Key(t.Context(), id, control.Point{}))(t).Head
+			head := must(admin.Key(t.Context(), id, adminapi.Point{}))(t).Head
 			later := time.Now().Add(time.Hour).UnixMilli()
 			cost := map[string]uint64{}
 			synctest.Wait()
-			cost["events"] = allocations(func() { listEvents(t, admin, control.EventQuery{Key: id, Lives: true}) })
-			for name, at := range map[string]control.Point{"state at a record": {Seq: head}, "state at a time": {AtMillis: later}} {
+			cost["events"] = allocations(func() { listEvents(t, admin, adminapi.EventQuery{Key: id, Lives: true}) })
+			for name, at := range map[string]adminapi.Point{"state at a record": {Seq: head}, "state at a time": {AtMillis: later}} {
 				cost[name] = allocations(func() { must(admin.Key(t.Context(), id, at))(t) })
 			}
 			return cost
@@ -105,16 +105,16 @@ func TestKeyHistoryIsComplete(t *testing.T) {
 		check := func(when string) {
 			for _, name := range names {
 				admin := must(c.Connect(name))(t)
-				all := listEvents(t, admin, control.EventQuery{})
+				all := listEvents(t, admin, adminapi.EventQuery{})
 				for _, id := range ids {
 					for _, from := range []uint64{1, all[len(all)/2].Seq} {
-						var want []control.Event
+						var want []adminapi.Event
 						for _, e := range all {
 							if e.Key == *id && e.Seq >= from {
 								want = append(want, e)
 							}
 						}
-						got := listEvents(t, admin, control.EventQuery{Key: *id, From: from})
+						got := listEvents(t, admin, adminapi.EventQuery{Key: *id, From: from})
 						if diff := cmp.Diff(want, got); diff != "" {
 							t.Errorf("%s, %s from record %d (-want +got):\n%s", when, name, from, diff)
 						}

@@ -4,9 +4,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/peer/forward"
+	"github.com/meridian-kms/meridian/region/peer/network"
 )
 
 // Machine provides a node's network and disk, so that tests can simulate them. The zero value uses

@@ -14,8 +14,8 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 const (

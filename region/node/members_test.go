@@ -10,8 +10,8 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // IDs and addresses of a Region's nodes. The fourth ID replaces the third at the same address.

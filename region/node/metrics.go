@@ -1,9 +1,9 @@
 package node
 
 import (
-	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/sts"
 	"github.com/meridian-kms/meridian/region/node/metrics"
-	"github.com/meridian-kms/meridian/region/sts"
 )
 
 // registerMetrics registers the node's components as metric sources.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/trust"
+	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
 // Connections are authorized by the role in the peer's certificate (see package trust) and by

@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/network/memnet"
-	"github.com/meridian-kms/meridian/region/trust"
+	"github.com/meridian-kms/meridian/region/peer/forward"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
 // TestRaftStreamDialsOnlyTheNamedServer lets cluster.json change between the lookup of a server's address and the

@@ -12,12 +12,12 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
-	"github.com/meridian-kms/meridian/region/trust"
+	"github.com/meridian-kms/meridian/region/peer/forward"
+	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
 // TestCertificateRenewalUnderLoad runs clients for five minutes against nodes with one-minute

@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // replayedEvents are replayed for every key. An alias can move between keys, and the other two suspend keys and end
@@ -29,7 +29,7 @@ type replayState struct {
 }
 
 // replayUntil rebuilds the state at a past point, for the key keyID or, if that is empty, for all keys.
-func (h *logHistory) replayUntil(ctx context.Context, keyID string, until control.Point) (*replayState, error) {
+func (h *logHistory) replayUntil(ctx context.Context, keyID string, until adminapi.Point) (*replayState, error) {
 	p := &replayState{keyID: keyID, place: h.config.place()}
 	log := h.recordsOfKey(ctx, keyID, replayedEvents, 1, h.seqAt(until))
 	if err := p.replay(ctx, log, until); err != nil {
@@ -39,7 +39,7 @@ func (h *logHistory) replayUntil(ctx context.Context, keyID string, until contro
 }
 
 // replay applies log records, from the first one up to until. It stops early if ctx is canceled.
-func (p *replayState) replay(ctx context.Context, log iter.Seq2[keystore.Stored, error], until control.Point) error {
+func (p *replayState) replay(ctx context.Context, log iter.Seq2[statedb.Stored, error], until adminapi.Point) error {
 	for stored, err := range log {
 		if err != nil {
 			return fmt.Errorf("replaying a past state requires the complete event log: %w", err)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 )
@@ -41,7 +41,7 @@ func (a *adminAPI) putSettings(w http.ResponseWriter, r *http.Request) {
 
 // putLagExemption exempts a key from the lag profile while it is seeded, or ends all exemptions.
 func (a *adminAPI) putLagExemption(w http.ResponseWriter, r *http.Request) {
-	var e control.LagExemption
+	var e adminapi.LagExemption
 	if err := json.NewDecoder(r.Body).Decode(&e); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode lag exemption: %w", err))
 		return

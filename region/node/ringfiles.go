@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // ringFiles writes the node's key ring to disk. If the files are damaged while the node runs, its memory may hold the
@@ -25,7 +25,7 @@ func (f *ringFiles) save() error {
 }
 
 // repair rewrites the files from memory if they are damaged.
-func (f *ringFiles) repair() control.RingRepair {
+func (f *ringFiles) repair() adminapi.RingRepair {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -33,12 +33,12 @@ func (f *ringFiles) repair() control.RingRepair {
 	repaired, err := c.Safe.Repair(c.Ring, c.Random)
 	if err != nil {
 		c.Logger.Warn("the key ring on disk cannot be opened, and was not rewritten", "err", err)
-		return control.RingRepair{Error: err.Error()}
+		return adminapi.RingRepair{Error: err.Error()}
 	}
 	if repaired {
 		c.Logger.Warn("the key ring on disk was damaged, and has been rewritten from memory")
 	}
-	return control.RingRepair{Repaired: repaired}
+	return adminapi.RingRepair{Repaired: repaired}
 }
 
 // check returns why the files cannot be opened. It skips the check during a write, which repairs them anyway.

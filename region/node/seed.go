@@ -13,18 +13,18 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // seedKey creates a key with a caller-chosen ID and, optionally, caller-chosen key material.
 func (a *adminAPI) seedKey(w http.ResponseWriter, r *http.Request) {
-	var req control.SeedKey
+	var req adminapi.SeedKey
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to create a key from a seed file: %w", err))
 		return
 	}
 	defer clear(req.Material)
-	var seeded control.Seeded
+	var seeded adminapi.Seeded
 	var err error
 	seeded.Made, err = a.seed(r, req)
 	seeded.Fault, err = splitAPIError(err)
@@ -36,7 +36,7 @@ func (a *adminAPI) seedKey(w http.ResponseWriter, r *http.Request) {
 }
 
 // seed executes a request to seedKey, and reports whether it created the key.
-func (a *adminAPI) seed(r *http.Request, req control.SeedKey) (created bool, err error) {
+func (a *adminAPI) seed(r *http.Request, req adminapi.SeedKey) (created bool, err error) {
 	call, err := a.operatorCall(r, req.Account)
 	if err != nil {
 		return false, err
@@ -54,13 +54,13 @@ func (a *adminAPI) seed(r *http.Request, req control.SeedKey) (created bool, err
 
 // callAsRoot executes a KMS operation as the root user of an account.
 func (a *adminAPI) callAsRoot(w http.ResponseWriter, r *http.Request) {
-	var req control.Call
+	var req adminapi.Call
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the KMS call in an admin API request: %w", err))
 		return
 	}
 	out, err := a.dispatch(r, req)
-	var resp control.CallResponse
+	var resp adminapi.CallResponse
 	resp.Fault, err = splitAPIError(err)
 	if err == nil && resp.Fault == nil && out != nil {
 		resp.Output, err = json.Marshal(out)
@@ -72,7 +72,7 @@ func (a *adminAPI) callAsRoot(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, resp)
 }
 
-func (a *adminAPI) dispatch(r *http.Request, req control.Call) (any, error) {
+func (a *adminAPI) dispatch(r *http.Request, req adminapi.Call) (any, error) {
 	call, err := a.operatorCall(r, req.Account)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (a *adminAPI) operatorCall(r *http.Request, account string) (*kmsapi.Call, 
 	place := a.config.place()
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	return &kmsapi.Call{
-		SourceIP: host, UserAgent: control.OperatorAgent, // for the audit log
+		SourceIP: host, UserAgent: adminapi.OperatorAgent, // for the audit log
 		RequestID: id.String(), Region: place.Region,
 		// The cluster's level could give a stale response, or forward the request, which has no signature.
 		Consistency: "default",
@@ -127,10 +127,10 @@ func readInput(in kmsapi.Input, text json.RawMessage) error {
 
 // splitAPIError returns err as its first result if it is a KMS API error, and otherwise as its
 // second.
-func splitAPIError(err error) (*control.Fault, error) {
+func splitAPIError(err error) (*adminapi.Fault, error) {
 	var apiErr *kmsapi.Error
 	if errors.As(err, &apiErr) {
-		return &control.Fault{Code: apiErr.Code, Message: apiErr.Message}, nil
+		return &adminapi.Fault{Code: apiErr.Code, Message: apiErr.Message}, nil
 	}
 	return nil, err
 }

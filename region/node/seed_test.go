@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -18,14 +18,14 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 		c.Ready()
 		client := must(c.Connect(east))(t)
 		const account, id = "111122223333", "00000000-0000-4000-8000-000000000001"
-		key := control.SeedKey{Account: account, KeyID: id, Request: json.RawMessage(`{"Description":"seeded"}`)}
+		key := adminapi.SeedKey{Account: account, KeyID: id, Request: json.RawMessage(`{"Description":"seeded"}`)}
 		if s, err := client.SeedKey(t.Context(), key); err != nil || !s.Made || s.Fault != nil {
 			t.Fatalf("first: %+v, %v", s, err)
 		}
 		if s, err := client.SeedKey(t.Context(), key); err != nil || s.Made || s.Fault != nil {
 			t.Errorf("again: %+v, %v", s, err)
 		}
-		for what, k := range map[string]control.SeedKey{
+		for what, k := range map[string]adminapi.SeedKey{
 			"no account":          {KeyID: id, Request: key.Request},
 			"no key id":           {Account: account, KeyID: "key"},
 			"malformed input":     {Account: account, KeyID: id, Request: json.RawMessage(`[]`)},
@@ -44,7 +44,7 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 			}
 		}
 
-		call := control.Call{Account: account, Operation: "DescribeKey", Input: json.RawMessage(`{"KeyId":"` + id + `"}`)}
+		call := adminapi.Call{Account: account, Operation: "DescribeKey", Input: json.RawMessage(`{"KeyId":"` + id + `"}`)}
 		a, err := client.Call(t.Context(), call)
 		var d kmsapi.DescribeKeyResponse
 		if err != nil {
@@ -58,7 +58,7 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 			t.Errorf("Description = %q, want seeded", got)
 		}
 		for operation, want := range map[string]string{"DescribeKey": kmsapi.NotFoundException, "Destroy": kmsapi.ValidationException} {
-			a, err := client.Call(t.Context(), control.Call{Account: "000000000000", Operation: operation, Input: call.Input})
+			a, err := client.Call(t.Context(), adminapi.Call{Account: "000000000000", Operation: operation, Input: call.Input})
 			if err != nil || a.Fault == nil || a.Fault.Code != want {
 				t.Errorf("%s as another account: %+v, %v", operation, a, err)
 			}

@@ -9,12 +9,12 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
-// checkSeeds serves a [control.SeedCheck].
+// checkSeeds serves a [adminapi.SeedCheck].
 func (a *adminAPI) checkSeeds(w http.ResponseWriter, r *http.Request) {
-	var q control.SeedCheck
+	var q adminapi.SeedCheck
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the keys of a seed file: %w", err))
 		return
@@ -34,7 +34,7 @@ func (a *adminAPI) checkSeeds(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, complete)
 }
 
-func isSeeded(view *keyengine.View, names control.SeedNames, unfinished string) bool {
+func isSeeded(view *keyengine.View, names adminapi.SeedNames, unfinished string) bool {
 	info, _ := view.Inspect(keyengine.Ref{Account: names.Account, KeyID: names.KeyID})
 	if info.Key == nil || strings.Contains(info.Key.Policy, unfinished) {
 		return false

@@ -14,7 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -135,7 +135,7 @@ func TestShreddingWaitsForStoppedNode(t *testing.T) {
 // destroyed returns the IDs of the keys with a KeyMaterialDestroyed event in the named node's log.
 func destroyed(c *nodetest.Cluster, name string) (keys []string) {
 	c.T.Helper()
-	for e, err := range must(c.Connect(name))(c.T).Events(c.T.Context(), control.EventQuery{}) {
+	for e, err := range must(c.Connect(name))(c.T).Events(c.T.Context(), adminapi.EventQuery{}) {
 		ok(c.T, err)
 		if e.Type == "KeyMaterialDestroyed" {
 			keys = append(keys, e.Key)

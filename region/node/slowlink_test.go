@@ -12,9 +12,9 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // TestReadsOverSlowLinks checks that every node serves reads and rejects writes on links on which the Region keeps

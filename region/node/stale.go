@@ -8,15 +8,15 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
-	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/inject"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/inject"
 	"github.com/meridian-kms/meridian/region/internal/journal"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // journalChange adds an applied log record to the undo log that rebuilds earlier states. It does
 // nothing unless injected stale reads are enabled.
-func (n *Node) journalChange(c keystore.Change) {
+func (n *Node) journalChange(c statedb.Change) {
 	switch {
 	case n.journal == nil:
 	case c.All:

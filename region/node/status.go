@@ -7,15 +7,15 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // Status returns the node's identity, Raft role, readiness and applied log position.
-func (n *Node) Status() control.Status {
+func (n *Node) Status() adminapi.Status {
 	c := &n.config
 	meta := n.store.Meta()
 	lead := n.log.Leadership()
-	s := control.Status{
+	s := adminapi.Status{
 		ClusterID:    c.Cluster.ID,
 		Region:       c.Region.Name,
 		Name:         c.Node.Name,
@@ -23,7 +23,7 @@ func (n *Node) Status() control.Status {
 		PID:          os.Getpid(),
 		Version:      c.Version,
 		BuildID:      c.buildID,
-		Role:         control.Follower,
+		Role:         adminapi.Follower,
 		Term:         n.log.Term(),
 		Ready:        n.ready(),
 		Seq:          meta.Seq,
@@ -35,8 +35,8 @@ func (n *Node) Status() control.Status {
 		KnownLevel:   keyengine.FeatureLevel,             // the highest one that this binary supports
 		Endpoint:     "http://" + c.Node.KMS,
 		FaultVersion: c.Faults.Version(), // of the injected network faults
-		Identity:     control.Identity(n.identities.State()),
-		Clocks:       control.ClockHealth(n.region.ClockHealth()),
+		Identity:     adminapi.Identity(n.identities.State()),
+		Clocks:       adminapi.ClockHealth(n.region.ClockHealth()),
 		StartedAt:    n.started.UnixMilli(),
 	}
 
@@ -46,10 +46,10 @@ func (n *Node) Status() control.Status {
 	s.RecentElections = raft.RecentTerms
 	s.DirectRequests = n.directRequests.Load()
 	if own, member := n.membership(context.Background()); member && !own.Voter {
-		s.Role = control.Nonvoter
+		s.Role = adminapi.Nonvoter
 	}
 	if lead.Leader {
-		s.Role = control.Leader
+		s.Role = adminapi.Leader
 		s.WritesBlocked = n.region.WritesBlocked()
 	}
 
@@ -60,7 +60,7 @@ func (n *Node) Status() control.Status {
 
 	// The leader also reports the nodes that may still be able to decrypt deleted key material.
 	if backlog := n.region.ShredBacklog(); backlog != nil && len(backlog.Nodes) > 0 {
-		s.Undestroyed = &control.Undestroyed{Materials: backlog.Materials, Nodes: backlog.Nodes}
+		s.Undestroyed = &adminapi.Undestroyed{Materials: backlog.Materials, Nodes: backlog.Nodes}
 	}
 
 	// Match the leader by address, because a replaced node has a new ID that this node may not have

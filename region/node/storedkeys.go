@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/storedkey"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/adminapi/storedkey"
 )
 
 // maxStoredItems limits the grants and the rotations of one key, which must fit on a line of a recording.

@@ -12,10 +12,10 @@ import (
 	"unsafe"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 // withMonotonic has a monotonic reading, unlike the times in a synctest bubble.

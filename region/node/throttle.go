@@ -8,10 +8,10 @@ import (
 	"os"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/textfile"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/region/api/throttle"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/throttle"
 )
 
 // loadThrottle reads the cluster's request quotas. It returns nil, meaning unlimited, if the file

@@ -8,9 +8,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/region/api/throttle"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
-	"github.com/meridian-kms/meridian/region/throttle"
 )
 
 // TestThrottling checks that writes through any node are counted once, on the leader, and that each

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
 )
 
 // traced wraps h to record a span for each request, if tracing is enabled. prefix starts the span

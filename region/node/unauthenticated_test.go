@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/keyengine/canonical"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // These are regression tests for attacks by a local user who has no credentials and knows only the

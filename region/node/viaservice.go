@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
-	"github.com/meridian-kms/meridian/region/inject"
-	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/api/inject"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 )
 
 // requestVerifier authenticates the KMS requests of clients, and those that the gateway makes as an

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/watermark"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
+	"github.com/meridian-kms/meridian/region/storage/watermark"
 )
 
 // This file keeps the node's watermark, and compares its log with those of the Region's nodes on this machine. See
@@ -61,7 +61,7 @@ func (n *Node) openWatermark() (err error) {
 }
 
 // raiseWatermark records that the node has applied the log up to m.
-func (n *Node) raiseWatermark(m *keystore.Meta) {
+func (n *Node) raiseWatermark(m *statedb.Meta) {
 	ended := n.config.Machine.HasEnded
 	if n.watermark == nil || (ended != nil && ended()) {
 		return

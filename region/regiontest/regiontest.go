@@ -23,7 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // Config configures a LargeRegion.
@@ -32,14 +32,14 @@ type Config struct {
 	Ring    *keyring.Ring
 	Place   keyengine.Place
 	Regions []string // all Regions of the cluster
-	// MemTableBytes is passed to keystore.Config.
+	// MemTableBytes is passed to statedb.Config.
 	MemTableBytes uint64
 }
 
 // LargeRegion is a single-node Region with generated keys. Half are multi-Region keys, the other
 // half have an alias, and one in ten has a grant. It uses a fake log that applies entries directly.
 type LargeRegion struct {
-	Store *keystore.Store
+	Store *statedb.Store
 	Keys  int // number of keys created so far
 
 	t       testing.TB
@@ -63,7 +63,7 @@ func New(t testing.TB, config Config) *LargeRegion {
 // Open opens the store and starts the node in a new term.
 func (c *LargeRegion) Open() {
 	c.term++
-	store, err := keystore.Open(c.StoreConfig(c.config.Dir))
+	store, err := statedb.Open(c.StoreConfig(c.config.Dir))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func (c *LargeRegion) Open() {
 		Regions:    c.config.Regions,
 		Node:       c.config.Place.Region + "/1",
 		Nodes:      1,
-		Store:      keystore.Reads{Store: c.Store},
+		Store:      statedb.Reads{Store: c.Store},
 		Log:        directLog{owner: c},
 		Ring:       c.config.Ring,
 		Primitives: builtin.Set(),
@@ -109,8 +109,8 @@ func (c *LargeRegion) Mark() []byte {
 }
 
 // StoreConfig returns the configuration for a store of this Region in dir.
-func (c *LargeRegion) StoreConfig(dir string) keystore.Config {
-	return keystore.Config{
+func (c *LargeRegion) StoreConfig(dir string) statedb.Config {
+	return statedb.Config{
 		Dir:           dir,
 		ClusterID:     c.config.Ring.ClusterID(),
 		Region:        c.config.Place.Region,

@@ -16,8 +16,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/meridian-kms/meridian/internal/trace"
 	"github.com/meridian-kms/meridian/replication"
-	"github.com/meridian-kms/meridian/replication/trace"
 )
 
 // Fixture holds two Regions' endpoints of a lossless bus under test.

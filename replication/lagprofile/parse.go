@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/meridian-kms/meridian/keyengine/duration"
-	"github.com/meridian-kms/meridian/keyengine/strictyaml"
+	"github.com/meridian-kms/meridian/internal/duration"
+	"github.com/meridian-kms/meridian/internal/strictyaml"
 )
 
 // MaxBytes is the maximum size of a lag profile file.

@@ -20,8 +20,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/trace"
 	"github.com/meridian-kms/meridian/replication"
-	"github.com/meridian-kms/meridian/replication/trace"
 )
 
 // Options configures the faults and timing of a [Network].

@@ -18,8 +18,8 @@ import (
 	"github.com/nats-io/nkeys"
 	"go.uber.org/goleak"
 
-	"github.com/meridian-kms/meridian/region/network"
-	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/network"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/bustest"
 	"github.com/meridian-kms/meridian/replication/natsbus"

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/peer/network"
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // isolated returns a Region of a test cluster whose messages the test delivers itself.

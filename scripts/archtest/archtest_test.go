@@ -11,7 +11,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // rule is a named check that returns its violations.
@@ -23,9 +23,8 @@ type rule struct {
 func rules() []rule {
 	return []rule{
 		{"ImportsGoDown", ImportsGoDown},
-		{"ClusterImportsGoDown", clusterImportsGoDown},
 		{"NodeIsBlackBox", nodeIsBlackBox},
-		{"ComponentsAreAcyclic", ComponentsAreAcyclic},
+		{"SiblingsAreAcyclic", SiblingsAreAcyclic},
 		{"ScriptsAreAcyclic", scriptsAreAcyclic},
 		{"EngineIsPure", EngineIsPure},
 		{"NoInit", NoInit},
@@ -97,16 +96,13 @@ func project(t *testing.T) *Tree {
 func TestRulesDetectViolations(t *testing.T) {
 	triggered := map[string]bool{}
 	const pkg = "// Package p is an example.\npackage p\n"
-	const importsCluster = pkg + `import _ "` + Module + "/cluster"
-	const tierRows = "<!-- tiers -->\n| tier | packages |\n|---|---|\n" +
-		"| high | `cli`, `view/main` |\n| middle | `.` |\n| low | `view`, `internal/escape` |\n<!-- /tiers -->\n"
 	widest := "\t//" + strings.Repeat("é", maxColumns-tabColumns-2)
 	for _, c := range []struct {
 		rule, file, text string
 		finds            string // expected substring of the violation; empty if the example is valid
 	}{
 		{"ImportsGoDown", "keyengine/a.go", pkg + `import _ "github.com/meridian-kms/meridian/eventlog"`, "keyengine imports eventlog"},
-		{"ImportsGoDown", "region/node/a.go", pkg + `import _ "github.com/meridian-kms/meridian/cluster/view"`, "lower layer"},
+		{"ImportsGoDown", "region/node/a.go", pkg + `import _ "github.com/meridian-kms/meridian/cluster/internal/view"`, "lower layer"},
 		{"ImportsGoDown", "region/a.go", pkg + `import _ "github.com/meridian-kms/meridian/scripts/kmsgen"`, "lower layer"},
 		{"ImportsGoDown", "keyengine/a_test.go", pkg + `import _ "github.com/meridian-kms/meridian/eventlog"`, ""},
 		{"ImportsGoDown", "keyengine/a.go", pkg + `import _ "github.com/meridian-kms/meridian/keyengine/family"`, ""},
@@ -115,19 +111,14 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"ImportsGoDown", "region/a.go", pkg + `import _ "github.com/meridian-kms/meridian/cluster/internal/x"`, "lower layer"},
 		{"ImportsGoDown", "cluster/internal/x/a.go", pkg + `import _ "github.com/meridian-kms/meridian/region"`, ""},
 		{"ImportsGoDown", "cluster/cli/a.go", pkg + `import _ "github.com/meridian-kms/meridian/cmd/meridian/otlp"`, "lower layer"},
-		{"ClusterImportsGoDown", "cluster/view/a.go", importsCluster + `"`, "(low) imports cluster, which"},
-		{"ClusterImportsGoDown", "cluster/view/plain/a.go", importsCluster + `/cli"`, "higher tier (high)"},
-		{"ClusterImportsGoDown", "cluster/a.go", importsCluster + `/view/main"`, "higher tier (high)"},
-		{"ClusterImportsGoDown", "cluster/view/main/a.go", importsCluster + `"`, ""},
-		{"ClusterImportsGoDown", "cluster/view/a.go", importsCluster + `/internal/escape"`, ""},
-		{"ClusterImportsGoDown", "cluster/view/a_test.go", importsCluster + `/cli"`, ""},
-		{"ClusterImportsGoDown", "cluster/internal/fresh/a.go", pkg, "no tier"},
-		{"NodeIsBlackBox", "cluster/client/a.go", pkg + `import _ "` + Module + `/region/node"`, "use region/control"},
-		{"NodeIsBlackBox", "cluster/client/a_test.go", pkg + `import _ "` + Module + `/region/node"`, ""},
-		{"NodeIsBlackBox", "cluster/client/a.go", pkg + `import _ "` + Module + `/region/node/metrics"`, ""},
+		{"NodeIsBlackBox", "cluster/internal/client/a.go", pkg + `import _ "` + Module + `/region/node"`, "use region/adminapi"},
+		{"NodeIsBlackBox", "cluster/internal/client/a_test.go", pkg + `import _ "` + Module + `/region/node"`, ""},
+		{"NodeIsBlackBox", "cluster/internal/client/a.go", pkg + `import _ "` + Module + `/region/node/metrics"`, ""},
 		{"NodeIsBlackBox", "cluster/cli/a.go", pkg + `import _ "` + Module + `/region/node"`, ""},
-		{"ComponentsAreAcyclic", "region/above/a.go", pkg + `import _ "github.com/meridian-kms/meridian/region/below"`, "import cycle"},
-		{"ComponentsAreAcyclic", "region/below/b.go", pkg + `import _ "github.com/meridian-kms/meridian/region/below/deeper"`, ""},
+		{"SiblingsAreAcyclic", "region/above/a.go", pkg + `import _ "github.com/meridian-kms/meridian/region/below"`, "import cycle"},
+		{"SiblingsAreAcyclic", "region/below/b.go", pkg + `import _ "github.com/meridian-kms/meridian/region/below/deeper"`, ""},
+		{"SiblingsAreAcyclic", "region/peer/a/a.go", pkg + `import _ "` + Module + `/region/peer/b"`, "between region/peer/a and region/peer/b"},
+		{"SiblingsAreAcyclic", "region/peer/c/a.go", pkg + `import _ "` + Module + `/region/peer/b"`, ""},
 		{"ScriptsAreAcyclic", "region/a.js", "import { b } from './below/b.js';", "import cycle"},
 		{"ScriptsAreAcyclic", "region/a.js", "await import('./below/b.js');", "import cycle"},
 		{"ScriptsAreAcyclic", "region/a.js", "/** @type {import('./below/b.js').B} */", ""},
@@ -141,6 +132,8 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"EngineIsPure", "keyengine/a.go", pkg + `func f() { go f() }`, "a goroutine"},
 		{"EngineIsPure", "keyengine/a.go", pkg + `func f() { select {} }`, "a select"},
 		{"EngineIsPure", "eventlog/a.go", pkg + `import "os"; var _ = os.Args`, ""},
+		{"EngineIsPure", "internal/used/a.go", pkg + `import "os"; var _ = os.Args`, "must not access files"},
+		{"EngineIsPure", "internal/other/a.go", pkg + `import "os"; var _ = os.Args`, ""},
 		{"NoInit", "region/a.go", pkg + `func init() {}`, "func init"},
 		{"NoInit", "region/a.go", pkg + `type t int; func (t) init() {}`, ""},
 		{"TestsDoNotSleep", "region/a_test.go", pkg + `import "time"; func f() { time.Sleep(1) }`, "time.Sleep"},
@@ -184,10 +177,11 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(f.Sync(), f.Close())`, ""},
 	} {
 		files := fstest.MapFS{
-			"region/below/a.go": {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/region/above"`), Mode: 0o644},
-			"region/below/b.js": {Data: []byte("import { a } from '../a.js';"), Mode: 0o644},
-			tierPage:            {Data: []byte(tierRows), Mode: 0o644},
-			c.file:              {Data: []byte(c.text), Mode: 0o644},
+			"region/below/a.go":  {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/region/above"`), Mode: 0o644},
+			"region/below/b.js":  {Data: []byte("import { a } from '../a.js';"), Mode: 0o644},
+			"keyengine/b.go":     {Data: []byte(pkg + `import _ "` + Module + `/internal/used"`), Mode: 0o644},
+			"region/peer/b/a.go": {Data: []byte(pkg + `import _ "` + Module + `/region/peer/a/inner"`), Mode: 0o644},
+			c.file:               {Data: []byte(c.text), Mode: 0o644},
 		}
 		tree, err := Load(files, slices.Collect(maps.Keys(files)))
 		if err != nil {

@@ -8,10 +8,10 @@ import (
 
 // nodeImporters are the packages that run a node in their own process.
 var nodeImporters = []string{
-	"cluster/bubbletest",
+	"cluster/test/bubbletest",
 	"cluster/cli",
-	"cluster/internal/server/embedded",
-	"cluster/internal/tools/simulator/worker",
+	"cluster/operate/inprocess",
+	"cluster/chaos/simulator/worker",
 	"region/node/nodetest",
 }
 
@@ -23,7 +23,7 @@ func nodeIsBlackBox(t *Tree) []string {
 		for path, at := range p.Imports() {
 			if path == Module+"/region/node" && !slices.Contains(nodeImporters, p.Folder) {
 				violations = append(violations, fmt.Sprintf(
-					"%s: %s imports region/node; use region/control, because only these packages run a node: %s",
+					"%s: %s imports region/node; use region/adminapi, because only these packages run a node: %s",
 					at, p.Folder, strings.Join(nodeImporters, ", "),
 				))
 			}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // TestCINamesEveryTestTarget checks that .ci/run either runs each make target that tests something, or
@@ -78,7 +78,7 @@ func TestPrivilegedTestsExist(t *testing.T) {
 		t.Fatal("the Makefile does not set PRIVILEGED_TESTS")
 	}
 	for name := range strings.SplitSeq(string(list[1]), "|") {
-		grep := exec.Command("grep", "-rqF", "func Test"+name+"(", "../../cluster/e2e", "../../cluster/cli")
+		grep := exec.Command("grep", "-rqF", "func Test"+name+"(", "../../cluster/test/e2e", "../../cluster/cli")
 		if err := grep.Run(); err != nil {
 			t.Errorf("found no Test%s in the packages of `make privileged`: %v", name, err)
 		}

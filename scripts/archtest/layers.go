@@ -2,7 +2,6 @@ package archtest
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -44,18 +43,17 @@ func ImportsGoDown(t *Tree) []string {
 	return violations
 }
 
-// ComponentsAreAcyclic forbids import cycles between components. A component is a second-level
-// directory, such as region/node, with everything below it. A layer's root package is a component
-// of its own.
-func ComponentsAreAcyclic(t *Tree) []string {
-	uses := map[string]map[string]string{} // importer → imported component → position of an import
+// SiblingsAreAcyclic forbids import cycles between the entries of any directory. An entry is a subdirectory with
+// everything below it, or the directory's own package. Test files and test helper packages are exempt.
+func SiblingsAreAcyclic(t *Tree) []string {
+	uses := map[string]map[string]string{} // importer → imported sibling → position of an import
 	for _, p := range t.Packages {
 		for path, at := range p.Imports() {
 			dir, ours := strings.CutPrefix(path, Module+"/")
-			from, to := dirPrefix(p.Folder, 2), dirPrefix(dir, 2)
-			if !ours || from == to {
+			if !ours || p.isTestHelper() {
 				continue
 			}
+			from, to := siblings(p.Folder, dir)
 			if uses[from] == nil {
 				uses[from] = map[string]string{}
 			}
@@ -66,8 +64,7 @@ func ComponentsAreAcyclic(t *Tree) []string {
 	for from, imported := range uses {
 		for to, at := range imported {
 			if reaches(uses, to, from, map[string]bool{}) {
-				violations = append(violations,
-					fmt.Sprintf("%s: import cycle between components %s and %s", at, from, to))
+				violations = append(violations, fmt.Sprintf("%s: import cycle between %s and %s", at, from, to))
 			}
 		}
 	}
@@ -75,7 +72,18 @@ func ComponentsAreAcyclic(t *Tree) []string {
 	return violations
 }
 
-// reaches reports whether component from imports component to, directly or transitively.
+// siblings returns the entries that contain two different packages, in the deepest directory that contains both.
+// The directory's own package is the entry DIR/*.go.
+func siblings(a, b string) (string, string) {
+	a, b = a+"/*.go", b+"/*.go"
+	levels := 1
+	for dirPrefix(a, levels) == dirPrefix(b, levels) && a != b {
+		levels++
+	}
+	return dirPrefix(a, levels), dirPrefix(b, levels)
+}
+
+// reaches reports whether from imports to, directly or transitively.
 func reaches(uses map[string]map[string]string, from, to string, seen map[string]bool) bool {
 	if from == to {
 		return true
@@ -92,13 +100,8 @@ func reaches(uses map[string]map[string]string, from, to string, seen map[string
 	return false
 }
 
-var tierDirectory = regexp.MustCompile(`^cluster/internal/[^/]+/`)
-
-// dirPrefix returns the first levels elements of a directory path: 1 gives the layer and 2 the
-// component. LAYER/internal/NAME and cluster/internal/TIER/NAME are the component LAYER/NAME.
+// dirPrefix returns the first levels elements of a directory path. The first is the layer.
 func dirPrefix(dir string, levels int) string {
-	dir = tierDirectory.ReplaceAllString(dir, "cluster/")
-	dir = strings.Replace(dir, "/internal/", "/", 1)
 	parts := strings.SplitN(dir, "/", levels+1)
 	return strings.Join(parts[:min(levels, len(parts))], "/")
 }

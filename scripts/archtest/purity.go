@@ -49,14 +49,30 @@ func isEngine(dir string) bool {
 	return strings.HasPrefix(dir+"/", "keyengine/") && !handlesMaterial
 }
 
+// enginePackages returns the packages of the key engine, and those of this module that they import.
+func enginePackages(t *Tree) []*Package {
+	var engine []*Package
+	for _, p := range t.Packages {
+		if isEngine(p.Folder) && !p.isTestHelper() {
+			engine = append(engine, p)
+		}
+	}
+	for i := 0; i < len(engine); i++ {
+		imported := maps.Collect(engine[i].Imports())
+		for _, p := range t.Packages {
+			if imported[Module+"/"+p.Folder] != "" && !slices.Contains(engine, p) {
+				engine = append(engine, p)
+			}
+		}
+	}
+	return engine
+}
+
 // EngineIsPure keeps the key engine deterministic by forbidding I/O, clocks, randomness and
-// concurrency. Test files and test helper packages are exempt.
+// concurrency, also in the helpers that it imports. Test files and test helper packages are exempt.
 func EngineIsPure(t *Tree) []string {
 	var violations []string
-	for _, p := range t.Packages {
-		if !isEngine(p.Folder) || p.isTestHelper() {
-			continue
-		}
+	for _, p := range enginePackages(t) {
 		for _, s := range p.Sources {
 			if s.Test {
 				continue

@@ -14,7 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // Environment variables that container.sh sets to the names of the images.

@@ -1,7 +1,7 @@
 // Simgo runs `go build` or `go test` with the patched runtime of the simulator, under which a seed
 // decides everything that happens in a testing/synctest bubble.
 //
-//	go run ./scripts/simgo build -o bin/meridian-simulator ./cluster/internal/tools/simulator/worker
+//	go run ./scripts/simgo build -o bin/meridian-simulator ./cluster/chaos/simulator/worker
 //
 // The patch is an overlay that is generated from the installed Go source, which stays unchanged. It
 // makes crypto/rand predictable, so it must never be part of a program that handles real keys.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // sampleModule has a package for each way in which `go test` can end.

@@ -1,7 +1,7 @@
 package gotest
 
 // In each recipe, the lines marked "handling" stand for the application's error handling.
-// handling_test.go checks that the recipe fails without them.
+// Without them, the recipe fails.
 
 import (
 	"testing"

@@ -6,7 +6,7 @@ const { runInThisContext } = require("node:vm");
 
 // Prefixes of the variables that select other endpoints or credentials. The remaining AWS_ variables
 // are kept, because applications have their own, such as AWS_KMS_KEY_ID. A test compares this file
-// with the table in cluster/internal/base/awsenv.
+// with the table in cluster/internal/awsenv.
 const endpoints = [
   "AWS_ENDPOINT_URL_",
   "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",

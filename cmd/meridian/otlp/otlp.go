@@ -26,7 +26,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"github.com/meridian-kms/meridian/replication/trace"
+	"github.com/meridian-kms/meridian/internal/trace"
 )
 
 // closeTimeout limits how long shutdown waits to flush queued spans.

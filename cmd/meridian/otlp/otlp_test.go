@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cmd/meridian/otlp"
-	"github.com/meridian-kms/meridian/replication/trace"
+	"github.com/meridian-kms/meridian/internal/trace"
 )
 
 var quiet = slog.New(slog.DiscardHandler)

@@ -7,10 +7,10 @@ import (
 	"math/big"
 	"testing"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/ecdsa"
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 func TestConformance(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"os/exec"
 	"testing"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/hmac"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestVectors uses NIST's examples HMAC_SHA224.pdf to HMAC_SHA512.pdf (Cryptographic Standards and

@@ -10,9 +10,9 @@ import (
 
 	library "filippo.io/mldsa"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/mldsa"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestAccumulated uses the ML-DSA accumulated test vectors of C2SP's CCTV: a hash over 100 public

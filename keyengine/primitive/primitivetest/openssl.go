@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
 // OpenSSL runs openssl in a temporary directory that contains files, and returns its standard

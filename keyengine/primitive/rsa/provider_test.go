@@ -7,12 +7,12 @@ import (
 	"math/big"
 	"testing"
 
+	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/rsa"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
-	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // cached is a provider that returns the pregenerated keys of package rsatest, because RSA key

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/api/sigv4"
 )
 
 // Tolerance is how far apart clocks can be and still agree. Beyond it, their nodes cannot both accept a signature.

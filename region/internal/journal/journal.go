@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/region/stale"
+	"github.com/meridian-kms/meridian/region/api/stale"
 )
 
 // Size limits of a Journal. The oldest entries are dropped first.

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/region/stale"
+	"github.com/meridian-kms/meridian/region/api/stale"
 )
 
 func TestJournalIsBounded(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/audit"
-	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/api/audit"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
@@ -16,7 +16,7 @@ import (
 type Parts struct {
 	Log    func() raftlog.Stats
 	Region func() region.Stats
-	Store  func() keystore.Stats
+	Store  func() statedb.Stats
 	Audit  func() audit.Stats
 	Relay  func() replication.Stats
 	Lag    func() []relay.Lag // returns nil unless the node is the leader
@@ -38,7 +38,7 @@ func (n *Node) Watch(p Parts) {
 type sample struct {
 	log    raftlog.Stats
 	region region.Stats
-	store  keystore.Stats
+	store  statedb.Stats
 	audit  audit.Stats
 	relay  replication.Stats
 	ready  bool

@@ -47,14 +47,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
-	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/internal/argon2cost"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network"
-	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node"
-	"github.com/meridian-kms/meridian/region/trust"
+	"github.com/meridian-kms/meridian/region/peer/fault"
+	"github.com/meridian-kms/meridian/region/peer/network"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
+	"github.com/meridian-kms/meridian/region/peer/trust"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -314,8 +314,8 @@ func (c *Cluster) Client(name string) *kms.Client {
 }
 
 // Connect returns an admin API client for the named node.
-func (c *Cluster) Connect(name string) (*control.Client, error) {
-	return control.Connect(c.Network, c.Dir, name)
+func (c *Cluster) Connect(name string) (*adminapi.Client, error) {
+	return adminapi.Connect(c.Network, c.Dir, name)
 }
 
 // Faults replaces the injected network faults on all running nodes. With no rules, it heals all
@@ -334,7 +334,7 @@ func (c *Cluster) Faults(rules ...fault.Rule) {
 // Leader returns the name of a Region's Raft leader, or "" if there is none.
 func (c *Cluster) Leader(region string) string {
 	for name, n := range c.Nodes {
-		if s := n.Status(); s.Region == region && s.Role == control.Leader {
+		if s := n.Status(); s.Region == region && s.Role == adminapi.Leader {
 			return name
 		}
 	}

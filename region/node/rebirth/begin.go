@@ -12,8 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
 
 // ErrWrongRing is matched by the error of [Begin] when the key ring cannot decrypt the snapshot.
@@ -23,7 +23,7 @@ const wrongRingAdvice = "name the key ring that was saved with this backup, or a
 
 // Begun describes the state from which a recovered or restored Region starts.
 type Begun struct {
-	keystore.Rewritten
+	statedb.Rewritten
 	Life      uint64        // latest life (recovery epoch) in the snapshot; the new one must be greater
 	Ring      *keyring.Ring // the key ring of the new history
 	Unwrapped int           // key materials that the old ring decrypted: all that are not Lost
@@ -38,7 +38,7 @@ type Begun struct {
 // [ErrWrongRing] if one does not decrypt. Material whose key-encryption key the ring has destroyed
 // was deleted after the snapshot and is reported in Lost. So is material for which o.Opens, if set,
 // returns false.
-func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions) (Begun, error) {
+func Begin(in io.Reader, to string, ring *keyring.Ring, o statedb.RewriteOptions) (Begun, error) {
 	return BeginWithSavedRing(in, to, ring, o, nil)
 }
 
@@ -52,7 +52,7 @@ func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOption
 // decides whether the ring belongs to the snapshot's history. It is ignored if it is nil or describes another
 // ring.
 func BeginWithSavedRing(
-	in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions, savedWith *layout.Cluster,
+	in io.Reader, to string, ring *keyring.Ring, o statedb.RewriteOptions, savedWith *layout.Cluster,
 ) (b Begun, err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -68,7 +68,7 @@ func BeginWithSavedRing(
 	// destroyed, try to unwrap the rest, and record the results in found.
 	var found inspection
 	options := found.observe(o, ring)
-	b.Rewritten, err = keystore.Rewrite(in, to+".scratch", options, out)
+	b.Rewritten, err = statedb.Rewrite(in, to+".scratch", options, out)
 	b.Life = found.life               // the recovery epoch in the rewritten state
 	b.WrongLeaves = found.wrongLeaves // the wrapping keys that failed to unwrap their material
 	if err != nil {
@@ -90,7 +90,7 @@ func BeginWithSavedRing(
 	return b, out.Sync()
 }
 
-// inspection is what Begin learns about a snapshot while keystore.Rewrite copies it.
+// inspection is what Begin learns about a snapshot while statedb.Rewrite copies it.
 type inspection struct {
 	life        uint64
 	nextLeaf    uint64
@@ -101,7 +101,7 @@ type inspection struct {
 
 // observe returns o with hooks that fill in i, and that leave out the key material whose wrapping key
 // ring has destroyed. The hooks that o already has still run.
-func (i *inspection) observe(o keystore.RewriteOptions, ring *keyring.Ring) keystore.RewriteOptions {
+func (i *inspection) observe(o statedb.RewriteOptions, ring *keyring.Ring) statedb.RewriteOptions {
 	wanted, look := o.Opens, o.Look
 	o.Opens = func(leaf uint64) bool {
 		held := ring.HasLeaf(leaf) && (wanted == nil || wanted(leaf))

@@ -8,7 +8,7 @@
 // The old directories are not modified. All nodes start from the same state, in a new Raft group
 // and with new IDs, so a lost node that returns can neither join nor outvote them.
 //
-// Package cluster manages the processes, cluster.json and the key ring files. The first leader of
+// Package operate manages the processes, cluster.json and the key ring files. The first leader of
 // the recovered Region starts the new life (recovery epoch) that cluster.json specifies. No
 // goroutine outlives a call.
 package rebirth

@@ -1,0 +1,248 @@
+package readiness
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/client/keyscan"
+	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/internal/shellquote"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
+	"github.com/meridian-kms/meridian/region/adminapi"
+)
+
+// A fix is a command only if it cannot do harm: afterwards the target Region allows nothing new that the source
+// denies, and nothing fails there that worked. So a command only adds what the source has, and only to a replica
+// that is as strict as the source's key. Any other fix is a description that starts with its risk.
+
+// plannedReplica returns the key's replica or, if it has none, the one that replicateFix would create.
+func (d *diagnosis) plannedReplica() *regionalKey {
+	if d.replica != nil {
+		return d.replica
+	}
+	replica := &regionalKey{OwnState: &adminapi.OwnState{Policy: d.replicaPolicy()}, key: d.key}
+	replica.key.Region, replica.tags = d.ReadyIn, tagValues(d.replicaTags())
+	return replica
+}
+
+// riskOfAllowing returns the reason why a copy of a grant or an Allow statement for the callers could let the
+// target Region allow what the source denies, or "" if there is none.
+func (d *diagnosis) riskOfAllowing(callers audience) string {
+	id := fmt.Sprint(callers)
+	risk, cached := d.own.allowingRisks[id]
+	if cached {
+		return risk
+	}
+	replica := d.plannedReplica()
+	if !includes(replica.effects(d.Region, callers), d.own.effects(d.ReadyIn, callers), true) {
+		risk = "the replica's policy lacks a Deny of the key's policy in " + d.Region
+	} else if name := d.regionalTest(replica, callers); name != "" {
+		risk = "a policy tests " + name + ", which can have another result in " + d.ReadyIn
+	}
+	d.own.allowingRisks[id] = risk
+	return risk
+}
+
+// riskOfOpening is like riskOfAllowing for making the replica usable or giving it an alias, which affects all whom
+// it allows.
+func (d *diagnosis) riskOfOpening() string {
+	if d.own.openingRisk != nil {
+		return *d.own.openingRisk
+	}
+	replica := d.plannedReplica()
+	risk := "the replica's policy or grants allow more than those in " + d.Region
+	own, other := d.own.effects(d.ReadyIn, everyone), replica.effects(d.Region, everyone)
+	if includes(own, other, false) && includes(grantSet(d.own), grantSet(replica), false) {
+		risk = d.riskOfAllowing(d.admitted(replica))
+	}
+	d.own.openingRisk = &risk
+	return risk
+}
+
+// includes reports whether the effects in set include all those in part that deny, or else all those that allow.
+func includes(set, part map[string]bool, deny bool) bool {
+	for effect, denies := range part {
+		if _, found := set[effect]; denies == deny && !found {
+			return false
+		}
+	}
+	return true
+}
+
+// grantSet returns a key's grants in the form of [regionalKey.effects].
+func grantSet(k *regionalKey) map[string]bool {
+	set := map[string]bool{}
+	for _, g := range k.GrantList {
+		set[jsonText(grantArgs(g))] = false
+	}
+	return set
+}
+
+// regionalTest names a test by which a policy can tell the replica from the key for one of the callers, or returns
+// "". It ignores a Region's name where [regionalKey.effects] has compared it.
+func (d *diagnosis) regionalTest(replica *regionalKey, callers audience) string {
+	var tests []policy.Condition
+	for _, t := range testsOf(slices.Concat(d.own.statementsFor(callers), replica.statementsFor(callers))) {
+		if d.probes(t, d.Region) != nil {
+			t.Values = slices.DeleteFunc(slices.Clone(t.Values), func(v string) bool {
+				return swapRegions(jsonText(v), d.Region, d.ReadyIn) != jsonText(v)
+			})
+		}
+		tests = append(tests, t)
+	}
+	// Only a Deny in the source or an Allow in the target can make the target more permissive.
+	iam := slices.DeleteFunc(d.iamStatementsFor(callers, replica.key), func(s policy.Statement) bool {
+		if s.Deny {
+			return !mayApply(s, d.own.key)
+		}
+		return !mayApply(s, replica.key)
+	})
+	for _, t := range slices.Concat(tests, testsOf(iam)) {
+		text := strings.ToLower(fmt.Sprint(t.Key, t.Values)) // the values can have policy variables
+		differs := strings.Contains(text, "kms:multiregionkeytype") || strings.Contains(text, "kms:resourcealiases") ||
+			strings.Contains(text, "${aws:requestedregion")
+		if strings.Contains(text, "aws:resourcetag/") && !maps.Equal(d.own.tags, replica.tags) {
+			differs = true
+		}
+		if differs || d.dependsOnRegion(t) {
+			return cmp.Or(t.Key, "the key's ARN")
+		}
+	}
+	return ""
+}
+
+var policyVariable = regexp.MustCompile(`\$\{.*?}`)
+
+// dependsOnRegion reports whether a test can have different results in the two Regions.
+func (d *diagnosis) dependsOnRegion(t policy.Condition) bool {
+	source, target := d.probes(t, d.Region), d.probes(t, d.ReadyIn)
+	if source == nil {
+		values := jsonText(t.Values)
+		return strings.Contains(values, d.Region) || strings.Contains(values, d.ReadyIn)
+	}
+	for _, value := range t.Values { // a variable can match nothing, as below, or anything
+		widened := t
+		widened.Values = []string{policyVariable.ReplaceAllString(value, "*")}
+		if widened.Values[0] != value && d.dependsOnRegion(widened) {
+			return true
+		}
+	}
+	for i := range source {
+		inSource, inTarget := matches(t.Values, source[i]), matches(t.Values, target[i])
+		allowsOnlySource := t.Operator == "Allow" && !inTarget // which is harmless
+		if inSource != inTarget && !allowsOnlySource {
+			return true
+		}
+	}
+	return false
+}
+
+// probes returns what requests to a Region can have for a test's key, or nil if that does not include the Region.
+func (d *diagnosis) probes(t policy.Condition, region string) (values []string) {
+	switch strings.ToLower(t.Key) {
+	case "": // the resource
+		return []string{moveARN(d.ARN, d.Region, region)}
+	case "aws:requestedregion":
+		return []string{region}
+	case "kms:viaservice":
+		for _, value := range t.Values {
+			label, _, _ := strings.Cut(value, ".")
+			for end := range len(label) + 1 { // the service's name can end at any wildcard, as in s3*east*
+				host := label[:end] + "." + region + ".amazonaws.com"
+				values = append(values, host, host+".cn")
+			}
+		}
+	}
+	return values
+}
+
+// call returns an operation of the AWS CLI for a Region, quoted for a shell.
+func call(operation, region string, args ...string) string {
+	words := []string{operation, "--region", region}
+	for _, arg := range args {
+		if escaped := escape.Line(arg); json.Valid([]byte(escaped)) { // JSON's own escapes work in every shell
+			arg = escaped
+		}
+		words = append(words, arg)
+	}
+	return shellquote.Join(words...)
+}
+
+// command returns calls as a command if there is no risk, and otherwise as a description.
+func (d *diagnosis) command(risk string, calls ...string) string {
+	if risk != "" {
+		return caution(risk, "use "+strings.Join(calls, ", then "))
+	}
+	if d.before.AssumedIAM {
+		d.Notes = append(d.Notes, "the commands assume that IAM policies which were not given treat both Regions alike")
+	}
+	return "aws kms " + strings.Join(calls, " && aws kms ")
+}
+
+// caution puts the risk, if any, before the description of an edit.
+func caution(risk, edit string) string {
+	if risk == "" {
+		return edit
+	}
+	return "this has a risk: " + risk + ". If you accept it, " + edit
+}
+
+func (d *diagnosis) replicaPolicy() string {
+	return swapRegions(jsonText(json.RawMessage(d.own.Policy)), d.Region, d.ReadyIn)
+}
+
+// replicaTags returns the key's tags without those that only AWS can set.
+func (d *diagnosis) replicaTags() []kmsapi.Tag {
+	reserved := func(tag kmsapi.Tag) bool { return strings.HasPrefix(text(tag.TagKey), "aws:") }
+	return slices.DeleteFunc(slices.Clone(d.own.TagList), reserved)
+}
+
+// replicateFix creates a replica with the key's policy and tags. It would otherwise get the default policy.
+func (d *diagnosis) replicateFix() string {
+	args := []string{"--key-id", d.key.ID, "--replica-region", d.ReadyIn, "--policy", d.replicaPolicy()}
+	if tags := d.replicaTags(); len(tags) > 0 {
+		args = append(args, "--tags", jsonText(tags))
+	}
+	risk := d.riskOfOpening()
+	if risk == "" && strings.Contains(d.own.Policy, keyscan.DeletedAccount+":user/deleted-") {
+		risk = "the policy names a deleted principal, and KMS rejects it until you remove that"
+	}
+	return d.command(risk, call("replicate-key", d.own.primary, args...))
+}
+
+// grantFix copies a grant to the replica. Its name and retiring principal let its owner find and retire it.
+func (d *diagnosis) grantFix(g kmsapi.GrantListEntry) string {
+	if d.namesLostResource(g) {
+		return "this grant names a lost resource: create one in " + d.ReadyIn + " with a grant of its own"
+	}
+	args := append([]string{"--key-id", d.key.ID}, grantArgs(g)...)
+	if g.GranteeServicePrincipal != nil {
+		args[slices.Index(args, "--grantee-principal")] = "--grantee-service-principal"
+	}
+	if text(g.Name) != "" {
+		args = append(args, "--name", *g.Name)
+	}
+	if g.RetiringServicePrincipal != nil {
+		args = append(args, "--retiring-service-principal", *g.RetiringServicePrincipal)
+	} else if g.RetiringPrincipal != nil {
+		args = append(args, "--retiring-principal", *g.RetiringPrincipal)
+	}
+	for i, arg := range args {
+		if _, isService := serviceName(arg); isService {
+			args[i] = d.moveService(arg)
+		}
+	}
+	create := call("create-grant", d.ReadyIn, args...)
+	if d.movesContext && strings.Contains(jsonText(g.Constraints), ":"+d.Region+":") {
+		risk := "the grant is for a resource in " + d.ReadyIn + ", and the service creates one when you deploy that"
+		moved := strings.NewReplacer(":"+d.Region+":", ":"+d.ReadyIn+":", "."+d.Region+".", "."+d.ReadyIn+".")
+		return d.command(risk, moved.Replace(create))
+	}
+	return d.command(d.riskOfAllowing(audience{parsePrincipal(grantee(g))}), create)
+}

@@ -1,0 +1,117 @@
+package tfstate
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/meridian-kms/meridian/internal/sizetest"
+)
+
+const (
+	testAccount = "000000000000"
+	ofTest      = `{"resources": [{"arn": "arn:aws:kms:us-east-1:000000000000:key/k"}]}`
+	ofUser      = `{"resources": [{"arn": "arn:aws:kms:us-east-1:111122223333:key/k"}]}`
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+}
+
+// wantText checks a file's contents. An empty want stands for a missing file.
+func wantText(t *testing.T, path, want string) {
+	t.Helper()
+	if got, _ := os.ReadFile(path); string(got) != want {
+		t.Errorf("%s has %q, want %q", path, got, want)
+	}
+}
+
+func inProject(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "project")
+	write(t, filepath.Join(dir, "deploy.sh"), "cd ../outside && terraform apply")
+	t.Chdir(dir)
+}
+
+func TestUsersStatesAreLocked(t *testing.T) {
+	sizetest.Needs(t, "python3")
+	inProject(t)
+	states := []string{"terraform.tfstate", "a/b/terraform.tfstate.d/dev/terraform.tfstate", "../outside/old.tfstate"}
+	for _, path := range states {
+		write(t, path, ofUser)
+	}
+	canLock := func(path string) bool {
+		const script = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'r+'), fcntl.LOCK_EX | fcntl.LOCK_NB)"
+		return exec.CommandContext(t.Context(), "python3", "-S", "-c", script, path).Run() == nil
+	}
+
+	g, err := Protect([]string{"sh", "deploy.sh"}, nil)
+	must(t, err)
+	must(t, g.Reset()) // a program that touches no state goes on
+	for _, path := range states {
+		if canLock(path) {
+			t.Errorf("another process can lock %s", path)
+		}
+	}
+	must(t, g.Close())
+	if !canLock(states[0]) {
+		t.Error("Close has not released the lock")
+	}
+}
+
+func TestChangedStateIsRestored(t *testing.T) {
+	const path = "terraform.tfstate"
+	for name, change := range map[string]func(){
+		"overwritten": func() { write(t, path, ofTest) },
+		"removed":     func() { must(t, os.Remove(path)) },
+	} {
+		inProject(t)
+		write(t, path, ofUser)
+		g, err := Protect(nil, []string{testAccount})
+		must(t, err)
+		change()
+		if err := g.Close(); !errors.Is(err, ErrUsersState) {
+			t.Errorf("%s: got %v, want %v", name, err, ErrUsersState)
+		}
+		wantText(t, path, ofUser)
+	}
+}
+
+func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
+	inProject(t)
+	write(t, "tested/main.tf", "")
+	write(t, "real/main.tf", "")
+	g, err := Protect(nil, []string{testAccount})
+	must(t, err)
+	write(t, "tested/terraform.tfstate", ofTest)
+	write(t, "real/terraform.tfstate", ofUser)
+	must(t, g.Reset())
+	wantText(t, "tested/terraform.tfstate", "")
+
+	write(t, "tested/terraform.tfstate", `{"resources": [{"type": "random_id"}]}`) // a run that failed early
+	write(t, "tested/terraform.tfstate.backup", `{"resources": [{"type": "random_id"}]}`)
+	must(t, g.Close())
+	wantText(t, "tested/terraform.tfstate", "")
+	wantText(t, "tested/terraform.tfstate.backup", "")
+	wantText(t, "real/terraform.tfstate", ofUser)
+}
+
+func TestRemoteBackendStopsOnlyTerraform(t *testing.T) {
+	inProject(t)
+	write(t, ".terraform/terraform.tfstate", `{"backend": {"type": "http"}}`)
+	if _, err := Protect([]string{"/usr/bin/tofu", "apply"}, nil); !errors.Is(err, ErrUsersState) {
+		t.Errorf("got %v, want %v", err, ErrUsersState)
+	}
+	_, err := Protect([]string{"pytest"}, nil)
+	must(t, err)
+}

@@ -1,0 +1,166 @@
+package simulator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/internal/shrink"
+	"github.com/meridian-kms/meridian/internal/tuning"
+)
+
+// Numbers of goroutine orders that a smaller trial gets to show the failure in. Removing a fault shifts everything
+// after it, which can hide a race that the fault had no part in. Most tries are coarse, and a miss costs little,
+// because each remaining fault gets a thorough try at the end, when runs are cheapest.
+const (
+	coarseOrders   = 2
+	thoroughOrders = 8
+)
+
+// A ShrinkStep is one run of a smaller trial.
+type ShrinkStep struct {
+	Number int // counts the runs from 1
+	Trial  Trial
+	Fails  bool // the same checker still finds a violation, so shrinking continues from this trial
+}
+
+// Shrink returns the result of a smaller trial in which the same checker finds a violation. It calls
+// progress after each run. If ctx ends, it returns the smallest so far.
+func (r Runner) Shrink(ctx context.Context, failure *Result, progress func(ShrinkStep)) *Result {
+	s := shrinker{best: failure, progress: progress}
+	s.play = func(t Trial) (*Result, error) { return r.Run(ctx, Job{Trial: t}) }
+	s.run()
+	return s.best
+}
+
+type shrinker struct {
+	best     *Result
+	runs     int
+	play     func(Trial) (*Result, error)
+	progress func(ShrinkStep)
+}
+
+// try changes a copy of the best trial, and keeps it if it still fails in one of the given number of
+// interleavings.
+func (s *shrinker) try(orders int, change func(*Trial)) bool {
+	t := s.best.Trial
+	change(&t)
+	for range orders {
+		result, err := s.play(t)
+		if err != nil { // the trial is invalid, or shrinking was interrupted
+			return false
+		}
+		s.runs++
+		fails := result.Violation().Judge == s.best.Violation().Judge
+		s.progress(ShrinkStep{Number: s.runs, Trial: t, Fails: fails})
+		if fails {
+			s.best = result
+			return true
+		}
+		t.Interleaving++
+	}
+	return false
+}
+
+// run first applies the reductions that make the later runs cheapest.
+func (s *shrinker) run() {
+	s.cutAtViolation()
+	shrink.List(s.best.Trial.Faults, func(faults []string) bool {
+		return s.try(1, func(t *Trial) { t.Faults = faults })
+	})
+	s.cutAtViolation()
+	s.shrinkTime()
+	s.shrinkCluster()
+	if s.removeEachFault() {
+		s.shrinkTime()
+	}
+	s.shrinkWorkload()
+	s.best.Trial.Aim = "" // its faults may be gone
+}
+
+// shrinkMargin is the load that stays before the first fault, and after the last fault or the violation.
+const shrinkMargin = time.Second
+
+// cutAtViolation drops the faults and the load that come after the violation. The run is the same up to that
+// moment, so one interleaving is enough.
+func (s *shrinker) cutAtViolation() {
+	at, known := s.best.violatedAt()
+	if !known {
+		return
+	}
+	schedule, _ := s.best.Trial.Schedule() // it has been played
+	earlier := slices.DeleteFunc(schedule, func(f chaos.Fault) bool { return f.At > at })
+	end := min(s.best.Trial.For, Duration(max(at, 0).Truncate(time.Second)+2*shrinkMargin))
+	if len(earlier) == len(s.best.Trial.Faults) && end == s.best.Trial.For {
+		return
+	}
+	s.try(1, func(t *Trial) {
+		t.Faults = lines(earlier)
+		t.For = end
+	})
+}
+
+// removeEachFault keeps only the faults without which no interleaving fails. It reports whether it removed any.
+func (s *shrinker) removeEachFault() (removed bool) {
+	for i := len(s.best.Trial.Faults) - 1; i >= 0; i-- {
+		if s.try(thoroughOrders, func(t *Trial) { t.Faults = slices.Delete(slices.Clone(t.Faults), i, i+1) }) {
+			removed = true
+		}
+	}
+	return removed
+}
+
+// shrinkWorkload removes clients and operations.
+func (s *shrinker) shrinkWorkload() {
+	if s.best.Trial.Requests != (chaos.RequestOptions{}) {
+		s.try(1, func(t *Trial) { t.Requests = chaos.RequestOptions{} })
+	}
+	if s.best.Trial.NodeClients {
+		s.try(1, func(t *Trial) { t.NodeClients, t.FamiliesOnly = false, false })
+	}
+	for shrunk := true; shrunk && s.best.Trial.Clients > 1; {
+		shrunk = s.try(1, func(t *Trial) { t.Clients /= 2 })
+	}
+	shrink.List(s.best.Trial.Operations, func(operations []string) bool {
+		return s.try(1, func(t *Trial) { t.Operations = operations })
+	})
+}
+
+// shrinkTime removes the load after the last fault, and then the load before the first.
+func (s *shrinker) shrinkTime() {
+	schedule, _ := s.best.Trial.Schedule() // it has been played
+	if end := Duration(endOf(schedule) + 2*shrinkMargin); end < s.best.Trial.For {
+		s.try(coarseOrders, func(t *Trial) { t.For = end })
+	}
+	if len(schedule) == 0 || schedule[0].At <= shrinkMargin {
+		return
+	}
+	earlier := schedule[0].At - shrinkMargin
+	for i := range schedule {
+		schedule[i].At -= earlier
+	}
+	s.try(coarseOrders, func(t *Trial) {
+		t.Faults = lines(schedule)
+		t.For -= Duration(earlier)
+	})
+}
+
+// shrinkCluster removes Regions and nodes, and restores default settings.
+func (s *shrinker) shrinkCluster() {
+	for i := len(s.best.Trial.Regions) - 1; i >= 0 && len(s.best.Trial.Regions) > 1; i-- {
+		s.try(1, func(t *Trial) { t.Regions = slices.Delete(slices.Clone(t.Regions), i, i+1) })
+	}
+	for shrunk := true; shrunk && s.best.Trial.Nodes > 2; {
+		shrunk = s.try(1, func(t *Trial) { t.Nodes -= 2 })
+	}
+	if s.best.Trial.Lag != nil {
+		s.try(1, func(t *Trial) { t.Lag = nil })
+	}
+	if s.best.Trial.Tuning != (Tuning{}) {
+		s.try(1, func(t *Trial) { t.Tuning = Tuning{} })
+	}
+	if s.best.Trial.Tuning.Limits != (tuning.Limits{}) {
+		s.try(1, func(t *Trial) { t.Tuning.Limits = tuning.Limits{} })
+	}
+}

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/effects"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// checkEffects runs the checker "effects" on the recorded writes and the leaders' event logs.
+func (w *world) checkEffects(report *chaos.Report) clients.Verdict {
+	run := effects.Run{
+		Writes:             w.writes.Writes(),
+		Began:              w.began,
+		LoadBegan:          w.began.Add(time.Duration(report.LoadBegin)),
+		DelaysDeletion:     w.mayDelayDeletion(report.Faults),
+		IgnoresInvocations: slices.ContainsFunc(report.Faults, mayLoseResponseToWrite),
+	}
+	converged := func(v clients.Verdict) bool { return v.Judge == "settled" && v.OK() }
+	if slices.ContainsFunc(report.Verdicts, converged) {
+		if err := w.endCrashes(); err != nil {
+			return clients.Verdict{Judge: effects.Name, Undecided: err.Error()}
+		}
+		run.Converged = time.Now()
+		time.Sleep(effects.SchedulerDelay)
+	}
+
+	var err error
+	run.Logs, err = w.readLogs()
+	if err != nil {
+		return clients.Verdict{Judge: effects.Name, Undecided: err.Error()}
+	}
+	return effects.Check(run)
+}
+
+// endCrashes returns once all nodes are ready and none is going to crash. With Tuning.Rough, each start can arm another
+// crash, so a series of them can outlast the last fault and the convergence.
+func (w *world) endCrashes() error {
+	file, err := layout.ReadCluster(w.c.Dir)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+	defer cancel()
+
+	for _, region := range file.Regions {
+		backoff := client.NewBackoff()
+		for {
+			for _, name := range region.Names() {
+				w.c.Machines.Disarm(name)
+			}
+			if w.isReady(ctx, &region) {
+				break
+			}
+			if err := backoff.Wait(ctx); err != nil {
+				return fmt.Errorf("wait for the nodes of %s: %w", region.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// isReady reports whether a Region has a leader, and all of its nodes are ready.
+func (w *world) isReady(ctx context.Context, region *layout.Region) bool {
+	statuses := w.c.Client().Statuses(ctx, region)
+	leader, _ := client.LeaderOf(statuses)
+	notReady := func(name string) bool { return !statuses[name].Ready }
+	return leader != "" && !slices.ContainsFunc(region.Names(), notReady)
+}
+
+// mayDelayDeletion reports whether a lag profile of the run may have had a delay of the class "deletion".
+func (w *world) mayDelayDeletion(faults []chaos.Applied) bool {
+	if lag := w.job.Trial.Lag; lag != nil && lag.Deletion.Longest() > 0 {
+		return true
+	}
+	choosesClasses := func(a chaos.Applied) bool { return a.Fault.Kind == chaos.Lag && len(a.Fault.Flags) > 0 }
+	return slices.ContainsFunc(faults, choosesClasses)
+}
+
+// mayLoseResponseToWrite reports whether a fault is the rule lost-response with flags. By default, it spares writes.
+func mayLoseResponseToWrite(a chaos.Applied) bool {
+	return a.Fault.Kind == chaos.LostResponse && len(a.Fault.Flags) > 0
+}
+
+// readLogs returns the event log of each Region.
+func (w *world) readLogs() (map[string][]effects.Record, error) {
+	file, err := layout.ReadCluster(w.c.Dir) // faults may have replaced nodes
+	if err != nil {
+		return nil, err
+	}
+	logs := map[string][]effects.Record{}
+	for _, region := range file.Regions {
+		logs[region.Name], err = w.readLog(&region)
+		if err != nil {
+			return nil, fmt.Errorf("read the event log of %s: %w", region.Name, err)
+		}
+	}
+	return logs, nil
+}
+
+func (w *world) readLog(region *layout.Region) ([]effects.Record, error) {
+	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+	defer cancel()
+	leader, err := w.c.Client().Leader(ctx, region)
+	if err != nil {
+		return nil, err
+	}
+	log, err := effects.ReadLog(ctx, leader)
+	if err != nil {
+		return nil, err
+	}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range log {
+		log[i].Applied = w.applied[region.Name].of(log[i].Seq)
+	}
+	return log, nil
+}

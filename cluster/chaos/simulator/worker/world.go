@@ -1,0 +1,243 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/chaos/simulator"
+	"github.com/meridian-kms/meridian/cluster/chaos/simulator/internal/disk"
+	"github.com/meridian-kms/meridian/cluster/chaos/simulator/seeded"
+	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/effects"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/region/peer/network/memnet"
+)
+
+// A world is the simulated cluster of one trial, and what has been observed in it.
+type world struct {
+	t      *testing.T
+	dir    string
+	job    simulator.Job
+	log    *nodeLog
+	c      *bubbletest.Cluster
+	began  time.Time // of the recording
+	events []event
+	writes effects.Recorder
+
+	load     context.Context // canceled when a violation makes the rest of the load pointless
+	stopLoad func()
+
+	disks      *disk.Tracker        // nil if syncs cannot be observed
+	syncTraps  map[string]*syncTrap // by node
+	processors processors
+	slowDisks  slowdowns
+
+	mu         sync.Mutex
+	random     *rand.Rand
+	broken     map[string]chaos.Fault   // the active fault of the disk or power supply, by node
+	skews      map[string]time.Duration // of the wall clocks, by node
+	damaged    map[string]bool          // the IDs of the nodes with a damaged file
+	names      map[string]string        // of the nodes, by ID and by address
+	exits      clients.Verdict
+	exitedAt   time.Duration          // the time of that verdict's violation, since the recording began
+	restores   []logLine              // the times and nodes of snapshot installs
+	applied    map[string]*applyTimes // by Region
+	crashes    map[string]int         // by node
+	situations map[string]int
+}
+
+func newWorld(t *testing.T, dir string, job simulator.Job) *world {
+	log, err := newNodeLog(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	load, stopLoad := context.WithCancel(t.Context())
+	w := &world{
+		load:       load,
+		stopLoad:   stopLoad,
+		began:      time.Now(), // until the cluster has started
+		syncTraps:  map[string]*syncTrap{},
+		processors: processors{nodes: map[seeded.Group]string{}, lastLock: map[lockSite]time.Time{}},
+		skews:      map[string]time.Duration{},
+		damaged:    map[string]bool{},
+		names:      map[string]string{},
+		t:          t,
+		dir:        dir,
+		job:        job,
+		log:        log,
+		random:     rand.New(rand.NewPCG(job.Trial.Seed, 2<<32)),
+		broken:     map[string]chaos.Fault{},
+		exits:      clients.Verdict{Judge: "exits", Unit: "starts"},
+		applied:    map[string]*applyTimes{},
+		crashes:    map[string]int{},
+		situations: map[string]int{},
+	}
+	log.onPanic = w.recovered
+	return w
+}
+
+// play starts the simulated cluster, and runs the trial's workload and faults. The result has the
+// checkers' verdicts and counts the rare situations that occurred. For an invalid trial, it has only
+// Rejected.
+func (w *world) play() *simulator.Result {
+	trial := w.job.Trial
+	schedule, err := trial.Schedule()
+	if err != nil {
+		return &simulator.Result{Rejected: err.Error()}
+	}
+	if err := w.start(); err != nil {
+		return &simulator.Result{Rejected: err.Error()}
+	}
+	w.began = time.Now()
+	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{
+		Seed:         trial.Seed,
+		For:          time.Duration(trial.For),
+		Clients:      trial.Clients,
+		Pace:         time.Duration(trial.Pace),
+		NodeClients:  trial.NodeClients,
+		FamiliesOnly: trial.FamiliesOnly,
+		Operations:   trial.Operations,
+		Requests:     trial.Requests,
+		Transport:    w.writes.Wrap,
+		Schedule:     schedule,
+		Lag:          trial.Lag,
+		Plant:        trial.Plant, // injects a fake lost write, to test the checkers
+		History:      filepath.Join(w.dir, simulator.RecordingFile),
+		Version:      w.job.Version,
+		Hardware:     w.breakAimed, // injects power, disk and clock faults
+	})
+	if errors.Is(err, operate.ErrUsage) {
+		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), operate.ErrUsage.Error()+": ")}
+	}
+	if err != nil {
+		w.t.Fatal(cmp.Or(w.exits.Violation, err.Error()))
+	}
+	// The checker "logs" compares each node's event log with its state. Package chaos reads both from real
+	// files, which simulated nodes lack, so replace its verdict.
+	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
+	report.Verdicts[logs] = w.verifyStates(report.Faults)
+	if trial.Tuning.Limits.BarrierTimeout > 0 { // reads then fail during an election
+		isLoop := func(v clients.Verdict) bool { return v.Judge == "decrypt loop" }
+		report.Verdicts = slices.DeleteFunc(report.Verdicts, isLoop)
+	}
+	w.checkMaterials(report.Verdicts)
+	report.Verdicts = clients.Join(report.Verdicts, w.checkEffects(report))
+	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
+	// cluster may be unable to serve them, which is then no further error.
+	if err := w.readEvents(); err != nil && !report.Violated() {
+		w.t.Error(err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.countOverlaps(report.Faults) // adds to w.situations
+	report.Verdicts = clients.Join(report.Verdicts, checkRegionTime(w.events, report.Faults, w.began), w.exits)
+	return &simulator.Result{Report: report, Situations: w.situations, ExitedAt: w.exitedAt}
+}
+
+func (w *world) clusterDir() layout.Dir { return layout.Dir(filepath.Join(w.dir, "cluster")) }
+
+func (w *world) start() error {
+	w.observeSyncs()
+	trial := w.job.Trial
+	options := bubbletest.Options{
+		Options:     operate.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: operate.DefaultPort},
+		Folder:      string(w.clusterDir()),
+		Crashable:   true,
+		Halt:        true,
+		Change:      w.configure,
+		Failed:      w.nodeFailed,
+		StartFailed: w.startFailed,
+		OnCrash:     w.crashed,
+		Log:         w.log.logger(),
+	}
+	if trial.Tuning.Rough {
+		options.Rough = bubbletest.NewRough(trial.Seed)
+		options.Rough.OnCrash(w.countCrash)
+	}
+	// Invalid options are the user's mistake, but New would report them as a failure.
+	program := process.Program{Network: memnet.New().Host()}
+	_, err := operate.Prepare(filepath.Join(w.dir, "options"), options.Options, program, func(string, ...any) {})
+	if err != nil {
+		return err
+	}
+	w.c = bubbletest.New(w.t, options)
+	for _, region := range trial.Regions {
+		if trial.Tuning.ReadReplica {
+			if _, err := w.c.Add(w.load, region, true); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+	}
+	return nil
+}
+
+// messageDelay returns the delay of a message between Regions, which is zero for all but one in fifty.
+func (w *world) messageDelay() time.Duration {
+	if longest := time.Duration(w.job.Trial.Tuning.Straggler); longest > 0 && rand.N(50) == 0 {
+		return rand.N(longest)
+	}
+	return 0
+}
+
+// configure prepares a simulated node that is about to start. It applies the test's Raft and storage
+// tuning, gives the node a clock that faults can skew, and hooks its writes to record them and to add
+// disk latency.
+func (w *world) configure(c *node.Config) {
+	tuning, name := w.job.Trial.Tuning, c.Node.Name
+	if n := tuning.SnapshotEvery; n > 0 {
+		c.Snapshots = raftlog.Snapshots{Threshold: n, Trailing: max(n/2, 1), Interval: time.Second}
+	}
+	c.HashEvery = tuning.HashEvery // log records between comparisons of state digests
+	c.RaftBatch = tuning.Batch
+	c.Timeouts.Heartbeat = time.Duration(tuning.Election)
+	c.Timeouts.Election = time.Duration(tuning.Election)
+	c.Timeouts.Commit = time.Duration(tuning.Commit)
+	c.Wall = w.clockOf(name)
+	c.SystemTime = time.Now // a skew does not affect signatures
+	w.processors.assign(name)
+	c.Machine.OnApply = w.observeApplies(c)
+	nextHook := c.Machine.OnWrite
+	c.Machine.OnWrite = func(op string) {
+		if op == "restored" {
+			w.recordRestore(name)
+		}
+		if tuning.Disk > 0 && strings.HasPrefix(op, "write ") {
+			// The hook runs both before and after a write, so each call sleeps for half of a latency.
+			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2)
+		}
+		if tuning.Apply > 0 && op == "apply" {
+			time.Sleep(rand.N(time.Duration(tuning.Apply)))
+		}
+		if slow := w.slowDisks.of(name); slow != nil {
+			slow.wait(rand.N(slow.longest))
+		}
+		nextHook(op)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.names[c.Node.ID] = name
+	w.names[c.Node.Internal] = name
+	w.names[c.Node.KMS] = name
+	w.exits.Checked++ // the verdict on unexpected exits reports how many node starts it covers
+}
+
+// recordRestore notes that a node installs a snapshot, which is part of a rare situation.
+func (w *world) recordRestore(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.restores = append(w.restores, logLine{at: time.Now(), node: name})
+}

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/chaos/simulator"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// TestHardwareFaults plays each fault that only a simulation has. That needs no patched runtime.
+func TestHardwareFaults(t *testing.T) {
+	sizetest.Slow(t)
+	schedule, err := chaos.ParseSchedule(`
+1s  power-loss us-east-1 for 1s
+5s  skew us-east-1/leader by -960h for 2s
+8s  slow-disk us-east-1/2 by 100ms for 2s
+11s corrupt us-east-1/leader
+22s hung-disk us-east-1/leader for 40s
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := simulator.Settings{Regions: []string{"us-east-1"}, Clients: 2, Pace: time.Second, Schedule: schedule}
+	var w *world
+	defer ignoreLeaks(&w)
+	synctest.Test(t, func(t *testing.T) {
+		w = newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: settings.Trial(1)})
+		result := w.play()
+		w.log.close()
+		if result.Report == nil {
+			t.Fatal(result.Rejected)
+		}
+		if result.Word() != "ok" {
+			t.Errorf("verdict = %s, want ok:\n%s", result.Word(), result.Report)
+		}
+		if result.Worked != len(schedule) {
+			t.Errorf("%d of %d faults took effect, want all: %+v", result.Worked, len(schedule), result.Faults)
+		}
+		if result.Situations[simulator.ExitOnHungDisk] == 0 {
+			t.Errorf("situations %v lack %q", result.Situations, simulator.ExitOnHungDisk)
+		}
+		var account strings.Builder
+		if err := w.writeAccount(&account, result.Report, simulator.Filter{From: 4 * time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		for text, want := range map[string]bool{
+			"armed: power-loss": false, "begun: skew": true, "entering leader state": true, " response ": true,
+		} {
+			if strings.Contains(account.String(), text) != want {
+				t.Errorf("the account contains %q: %v", text, !want)
+			}
+		}
+	})
+}

@@ -1,0 +1,252 @@
+package clients
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/internal/escape"
+)
+
+const defaultSearch = 30 * time.Second
+
+// chunkSteps is the length from which an object's history is split. Porcupine's memory is quadratic
+// in the length of what it is given.
+const chunkSteps = 128
+
+// state is the state of an object at one point of a linearization.
+type state struct {
+	register
+	lifecycle // unused unless the object is a key
+}
+
+func (o *object) initialState() state {
+	s := state{register: register{value: o.initial}}
+	if o.key != nil {
+		s.possible = o.key.initial
+	}
+	return s
+}
+
+// unknownState returns a state that allows whatever any linearization of steps can allow.
+func (o *object) unknownState(steps []*step) state {
+	s := state{register: register{value: anyValue}, lifecycle: lifecycle{possible: anyState}}
+	for _, earlier := range steps {
+		if earlier.optional {
+			s, _ = o.next(s, earlier)
+		}
+	}
+	return s
+}
+
+// next is the model's transition function. It returns false if the response is impossible in state s.
+func (o *object) next(s state, st *step) (state, bool) {
+	var ok bool
+	s.register, ok = s.register.next(o, st)
+	if ok && o.key != nil {
+		s.lifecycle = s.lifecycle.next(o.key, st)
+		ok = s.possible != 0
+	}
+	return s, ok
+}
+
+// checker returns the name of the checker that reports the object's violations of linearizability.
+func (o *object) checker() string {
+	if o.shared {
+		return replicated
+	}
+	return linearizable
+}
+
+func notLinearizable(o *object, conflict string) string {
+	return fmt.Sprintf("these calls on %s are not linearizable: %s", o.name, conflict)
+}
+
+// span returns the interval in which Porcupine must place the step. An optional write only has to be
+// announced, and a gap matters where it ends.
+func (s *step) span() interval {
+	switch {
+	case s.optional:
+		return interval{s.start, s.start}
+	case s.gap:
+		return interval{s.end, s.end}
+	}
+	return s.interval
+}
+
+// linearSteps returns the steps that must be linearizable, by start.
+func (o *object) linearSteps() []*step {
+	exempt := func(s *step) bool { return !s.strong() || s.span().end == never }
+	steps := slices.DeleteFunc(slices.Clone(o.steps), exempt)
+	slices.SortStableFunc(steps, func(a, b *step) int { return cmp.Compare(a.span().start, b.span().start) })
+	return steps
+}
+
+// cuts returns the indexes, at least minLength apart, before which every earlier step has ended. They
+// include 0 and len(steps).
+func cuts(steps []*step, minLength int) []int {
+	found := []int{0}
+	end := always
+	for i, s := range steps {
+		if s.span().start > end && i-found[len(found)-1] >= minLength {
+			found = append(found, i)
+		}
+		end = max(end, s.span().end)
+	}
+	return append(found, len(steps))
+}
+
+// model returns the object's sequential specification for the linearizability checker Porcupine. Each
+// operation's input is a *step, which also holds the response, so outputs are unused.
+//
+// Porcupine does not return the state in which a linearization ends. A caller that needs it appends a last
+// operation with a nil step, at which the model copies the state to *final.
+func (o *object) model(initial state, final *state) porcupine.Model {
+	return porcupine.Model{
+		Init: func() any { return &initial },
+		Step: func(current, input, _ any) (bool, any) {
+			st := input.(*step)
+			if st == nil {
+				*final = *current.(*state)
+				return true, current
+			}
+			after, ok := o.next(*current.(*state), st)
+			return ok, &after
+		},
+		Equal: func(a, b any) bool {
+			x, y := a.(*state), b.(*state)
+			return x.value == y.value && x.lifecycle == y.lifecycle && slices.Equal(x.pending, y.pending)
+		},
+		DescribeOperation: func(input, _ any) string {
+			r := input.(*step).req
+			if r == nil { // the step is a gap in the recording
+				return "unrecorded changes"
+			}
+			return escape.Sprintf("%s %s %s", r.Operation, r.Outcome, r.Code)
+		},
+		// Only states need HTML escaping: Porcupine's page assigns them to innerHTML, but operations and
+		// annotations to textContent.
+		DescribeState: func(current any) string {
+			return escape.HTML(fmt.Sprintf("%v %q", current.(*state).possible, current.(*state).value))
+		},
+	}
+}
+
+func porcupineOperations(steps []*step) []porcupine.Operation {
+	clients := map[string]int{}
+	ops := make([]porcupine.Operation, 0, len(steps)+1)
+	for _, s := range steps {
+		name := ""
+		if s.req != nil {
+			name = s.req.Client
+		}
+		if _, ok := clients[name]; !ok {
+			clients[name] = len(clients)
+		}
+		span := s.span()
+		ops = append(ops, porcupine.Operation{ClientId: clients[name], Input: s, Call: span.start, Return: span.end})
+	}
+	return ops
+}
+
+// A search looks for linearizations of one object until a deadline.
+type search struct {
+	*object
+	deadline time.Time
+}
+
+// run looks for a linearization of steps that starts in a given state, and returns its last state.
+func (x search) run(from state, steps []*step) (state, porcupine.CheckResult) {
+	timeout := time.Until(x.deadline)
+	if timeout <= 0 {
+		return from, porcupine.Unknown
+	}
+	final := new(state)
+	ops := append(porcupineOperations(steps), porcupine.Operation{Input: (*step)(nil), Call: never, Return: never})
+	result := porcupine.CheckOperationsTimeout(x.model(from, final), ops, timeout)
+	if result != porcupine.Ok {
+		return from, result
+	}
+	return *final, result
+}
+
+// A failure is a part of an object's history that has no linearization.
+type failure struct {
+	from       state // allows everything that the earlier steps can lead to
+	start, end int
+}
+
+// all checks the steps chunk by chunk, each from the state in which a linearization of the earlier
+// ones ended. If a chunk fails, another linearization may have been the right one, so it is tried
+// again with more and more of its predecessors. The history fails only if they fail from every state.
+func (x search) all(steps []*step) (failure, porcupine.CheckResult) {
+	bounds := cuts(steps, chunkSteps)
+	reached := []state{x.initialState()}
+	for i := 1; i < len(bounds); i++ {
+		for back := 1; len(reached) == i; back *= 2 {
+			first := max(0, i-back)
+			part := steps[bounds[first]:bounds[i]]
+			after, result := x.run(reached[first], part)
+			if result == porcupine.Ok {
+				reached = append(reached, after)
+				continue
+			}
+			from := reached[0]
+			if first > 0 && result == porcupine.Illegal {
+				from = x.unknownState(steps[:bounds[first]])
+				_, result = x.run(from, part)
+			}
+			if result != porcupine.Ok {
+				return failure{from, bounds[first], bounds[i]}, result
+			}
+		}
+	}
+	return failure{}, porcupine.Ok
+}
+
+// checkLinearizable searches for a linearization of an object's history.
+func (a *analysis) checkLinearizable(o *object, options Options) {
+	steps := o.linearSteps()
+	x := search{o, time.Now().Add(cmp.Or(options.Search, defaultSearch))}
+	failed, result := x.all(steps)
+	switch {
+	case result == porcupine.Unknown:
+		a.timedOut = append(a.timedOut, o)
+	case result == porcupine.Illegal && a.violated(o.checker()):
+		a.failed = append(a.failed, o)
+	case result == porcupine.Illegal:
+		a.failed = append(a.failed, o)
+		x.deadline = time.Now().Add(shrinkTimeout)
+		a.reportFailure(o, x.shrink(steps, failed))
+	}
+}
+
+// Visualize writes Porcupine's HTML visualization of one key, alias or other object and returns that
+// object's name. It picks the first object that is not linearizable, or else the one with the most
+// requests.
+func Visualize(w io.Writer, h *history.History, o Options) (string, error) {
+	found := check(h, o, true)
+	shown := found.busiest
+	if len(found.failed) > 0 {
+		shown = found.failed[0]
+	}
+	if shown == nil || len(shown.linearSteps()) == 0 {
+		return "", errors.New("nothing to visualize: " +
+			"the history has no writes and no reads at the default or strong consistency level")
+	}
+	m := shown.model(shown.initialState(), nil)
+	ops := porcupineOperations(shown.linearSteps())
+	_, info := porcupine.CheckOperationsVerbose(m, ops, cmp.Or(o.Search, defaultSearch))
+	var marks []porcupine.Annotation
+	for _, mark := range h.Marks {
+		marks = append(marks, porcupine.Annotation{Tag: "faults", Start: mark.At, Description: escape.Line(mark.Text)})
+	}
+	info.AddAnnotations(marks)
+	return shown.name, porcupine.Visualize(m, info, w)
+}

@@ -1,0 +1,144 @@
+package recording
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/peer/fault"
+)
+
+// This file copies a cluster's history of faults into a recording, as marks.
+
+// slack widens each mark. A recording's times are strictly increasing, so under a virtual clock they
+// run a little ahead of the wall clock that the faults have.
+const slack = int64(100 * time.Microsecond)
+
+// A FaultMarker marks the faults and operator actions that overlap one recording. It is not safe for
+// concurrent use.
+type FaultMarker struct {
+	// AtClients is set if clients make the recording. They cannot tell a response that a fault rule has
+	// made up from a real one, so such a rule counts as a gap in the recording.
+	AtClients bool
+
+	log     *faultlog.Log
+	rec     *history.Recorder
+	marked  map[uint64]progress // by the sequence number of the fault log's entry
+	checked int64               // when the history was last read
+	start   int64               // from when faults are marked; negative after Backdate
+}
+
+// progress is how much of one fault has been marked.
+type progress int
+
+const (
+	unmarked progress = iota
+	beginMarked
+	endMarked
+)
+
+// NewFaultMarker returns a Writer from log to rec.
+func NewFaultMarker(log *faultlog.Log, rec *history.Recorder) *FaultMarker {
+	return &FaultMarker{log: log, rec: rec, marked: map[uint64]progress{}}
+}
+
+// Backdate makes w also mark the faults between t and the start of the recording. Call it before Write.
+func (w *FaultMarker) Backdate(t time.Time) {
+	w.start = min(0, w.rec.Time(t))
+	w.checked = w.start
+}
+
+// Write copies news from the cluster's log of injected faults to a recording of requests, which consistency
+// checkers read. It adds a mark (an annotation) for each fault that has begun or ended since the last call. If
+// part of the fault log is missing, it marks a gap, in which anything may have happened.
+func (w *FaultMarker) Write() {
+	lastCheck := w.checked // times are relative to the start of the recording
+	w.checked = w.rec.Now()
+	h, err := w.log.Read()
+	if err != nil {
+		w.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), lastCheck, w.rec.Now())
+		return
+	}
+	// The log may lack entries that ended up to CompleteAfter. That matters if it is later than the last read.
+	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > lastCheck {
+		w.markGap("the history of faults is incomplete", lastCheck, w.rec.Time(h.CompleteAfter))
+	}
+	for i := range h.Entries {
+		e := &h.Entries[i]
+		endedBeforeRecording := !e.Active() && w.rec.Time(e.End) < w.start
+		hasLastingEffects := outlasts(e.Kind) // such as a restore from backup or the forced promotion of a replica
+		if endedBeforeRecording && !hasLastingEffects {
+			continue
+		}
+		if w.marked[e.Seq] == unmarked {
+			w.rec.AddMark(w.beginning(e))
+			w.marked[e.Seq] = beginMarked
+		}
+		if w.marked[e.Seq] == beginMarked && !e.Active() {
+			// Mark the end a little late, because the recording's clock may run slightly ahead of the fault log's.
+			at := max(w.start, w.rec.Time(e.End)+slack)
+			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
+			w.marked[e.Seq] = endMarked
+		}
+	}
+}
+
+// outlasts reports whether an action can affect a recording that begins after it. A Region that was
+// taken over can still return, and one that was restored may still be recovering its keys.
+func outlasts(kind fault.Kind) bool {
+	switch kind {
+	case faultlog.Fence, faultlog.ForcePromote, faultlog.Restore, faultlog.Recover:
+		return true
+	}
+	return false
+}
+
+func (w *FaultMarker) markGap(text string, from, until int64) {
+	w.rec.AddMark(history.Mark{Text: text, Kind: history.KindBypass, At: from, Until: until})
+}
+
+func (w *FaultMarker) beginning(e *faultlog.Entry) history.Mark {
+	m := history.Mark{
+		Text:    "begun: " + e.Text,
+		At:      max(w.start, w.rec.Time(e.Begin)),
+		Kind:    string(e.Kind),
+		ID:      e.Seq,
+		Key:     e.Key,
+		Aliases: e.Aliases,
+		Subject: history.Subject{A: e.A, B: e.B, OneWay: e.OneWay, Delay: e.Latency + e.Jitter},
+	}
+	if e.Request != nil {
+		m.Subject.Effect = string(e.Request.Effect)
+	}
+	if len(e.Regions) == 1 {
+		m.Place = e.Regions[0]
+	}
+	if e.Kind == faultlog.Clock {
+		m.By = e.Span
+	}
+	if w.AtClients && e.Request != nil && misleads(e.Request) {
+		m.Kind = history.KindBypass
+	}
+	return m
+}
+
+// misleads reports whether a rule can make a response, or a retried write, look like a violation.
+func misleads(r *rules.Rule) bool {
+	switch r.Effect {
+	case rules.Error:
+		apiErr := kmsapi.Error{Code: r.Error}
+		return r.Error != "" && apiErr.StatusCode() < http.StatusInternalServerError
+	case rules.LostResponse:
+		return r.Operation == "" || slices.ContainsFunc(strings.Split(r.Operation, ","), func(name string) bool {
+			op, ok := kmsapi.Lookup(strings.TrimSpace(name))
+			return !ok || op.Mutating()
+		})
+	}
+	return false
+}

@@ -1,0 +1,472 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/meridian-kms/meridian/cluster/gateway/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/gate"
+	"github.com/meridian-kms/meridian/cluster/internal/process/startfail"
+	"github.com/meridian-kms/meridian/internal/seldom"
+	"github.com/meridian-kms/meridian/internal/trace"
+	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/api/httpserver"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/metrics"
+	"github.com/meridian-kms/meridian/region/peer/forward"
+	"github.com/meridian-kms/meridian/region/peer/network"
+	"github.com/meridian-kms/meridian/region/peer/trust"
+)
+
+// Config configures a gateway.
+type Config struct {
+	File    *layout.Cluster      // the Regions and their nodes
+	Network network.Network      // nil means TCP
+	Near    *forward.LocalNodes  // nodes in this process, which are reached without a socket; may be nil
+	Dir     layout.Dir           // polled for cluster.json and record.json; empty disables reloading and recording
+	Also    func(*http.ServeMux) // registers extra routes on every port; may be nil
+	Version string               // binary version, exported as a metric
+	Tracer  *trace.Tracer        // nil disables tracing
+	// ExtraPort, if not 0, is a second port that serves all Regions. If it is taken, it stays closed.
+	ExtraPort int
+	// UnsignedRegion receives requests that have no signature. If it is empty, they are rejected.
+	UnsignedRegion string
+	// StartRegions starts AWS Regions that an authenticated request needs, and calls [Door.Reload].
+	// If it is nil, requests for Regions outside the cluster are rejected.
+	StartRegions func(ctx context.Context, names ...string) error
+	// RequestID generates the ID of each incoming request. Nil means random UUIDs.
+	RequestID func() string
+	Console   http.Handler // serves /_meridian/console/, and /_meridian/ to browsers; may be nil
+	// OtherServices serves requests for AWS services other than KMS and STS. If it is nil, they are
+	// rejected.
+	OtherServices http.Handler
+	Log           *slog.Logger // repeated lines are rate-limited, so that clients cannot flood the log
+	// Rules holds the fault rules, and Calls receives the request log. New creates them if they are nil.
+	Rules *rules.Set
+	Calls *rules.Log
+	// KeepRules saves the rules in Dir, and continues with the saved ones. It is for a gateway that can crash alone.
+	KeepRules bool
+	// ResumeOutage returns the condition of the saved rule of a stopped Region. KeepRules requires it.
+	ResumeOutage func(rules.Rule) (lasts func() bool)
+	// Intercept wraps every KMS request. It may be nil.
+	Intercept rules.Interceptor
+	// InterceptSTS is like Intercept for STS requests. Their Region is the one that they are signed for, and their
+	// Account is empty if it is unknown.
+	InterceptSTS rules.Interceptor
+}
+
+// Door is the gateway, a reverse proxy for a cluster's nodes. It listens on one port for all
+// Regions and on one port per Region, and follows membership changes.
+type Door struct {
+	file         *layout.Cluster
+	network      network.Network
+	dir          layout.Dir
+	extraRoutes  func(*http.ServeMux)
+	log          *slog.Logger
+	tracer       *trace.Tracer
+	console      http.Handler
+	newRequestID func() string                   // generates request IDs
+	fixedIDs     atomic.Bool                     // they follow a seed, and so can repeat
+	identity     func() (*trust.Identity, error) // loads the certificate once
+	timing       timing
+	regions      map[string]*pool        // read-only; excludes on-demand Regions
+	onDemand     atomic.Pointer[[]*pool] // copy-on-write
+	startRegions func(context.Context, ...string) error
+	reloads      chan chan struct{} // see Reload
+	near         *forward.LocalNodes
+	metrics      *proxyMetrics
+	recorder     *recorder
+	rules        *rules.Set
+	keepRules    bool
+	resumeOutage func(rules.Rule) func() bool
+	calls        *rules.Log
+	stsDenials   rules.STSDenials
+	intercept    rules.Interceptor
+	interceptSTS rules.Interceptor
+	eventual     *eventual.Switch
+	faultLog     *faultlog.Log
+	queue        *httpserver.FairQueue
+	gate         gate.Gate
+	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
+	allowsStale  atomic.Bool // the cluster's consistency level allows stale reads
+
+	otherServices http.Handler // nil rejects services other than KMS and STS
+
+	unsignedRegion string // empty rejects unsigned requests
+	extraPort      int
+}
+
+// timing holds the gateway's intervals and timeouts.
+type timing struct {
+	probeInterval     time.Duration // maximum interval between readiness probes of a node
+	idleAfter         time.Duration // time without requests after which a Region is idle
+	idleProbeInterval time.Duration // interval between probes of an idle Region's ready nodes
+	reloadInterval    time.Duration // interval between reloads of cluster.json and record.json
+	probeTimeout      time.Duration // timeout of one readiness probe
+	attemptTimeout    time.Duration // timeout of one forwarded request
+	keygenTimeout     time.Duration // timeout of a forwarded request that may generate an RSA key
+	readyWait         time.Duration // how long a request waits for a ready node; also the shutdown grace period
+	sticky            time.Duration // how long one node receives all requests to its host
+}
+
+// New returns a gateway. Call [Door.Run] to start listening.
+func New(c Config) *Door {
+	d := &Door{
+		file:         c.File,
+		network:      network.Or(c.Network),
+		dir:          c.Dir,
+		extraRoutes:  c.Also,
+		log:          slog.New(seldom.Handler(c.Log.Handler())), // rate-limits repeated lines
+		tracer:       c.Tracer,
+		console:      c.Console,
+		newRequestID: c.RequestID,
+		startRegions: c.StartRegions,
+		reloads:      make(chan chan struct{}),
+		near:         c.Near, // the nodes in this process
+		regions:      make(map[string]*pool),
+		recorder:     newRecorder(c.File.ID),
+		metrics:      newProxyMetrics(c.Version),
+		// Many slots per CPU, because a request mostly waits for a node.
+		queue: httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)),
+		timing: timing{
+			probeInterval:     150 * time.Millisecond,
+			idleAfter:         time.Second,
+			idleProbeInterval: time.Second,
+			reloadInterval:    200 * time.Millisecond,
+			probeTimeout:      time.Second,
+			attemptTimeout:    6 * time.Second,
+			keygenTimeout:     28 * time.Second,
+			readyWait:         3 * time.Second,
+			sticky:            100 * time.Millisecond, // how long requests keep to one node of a host
+		},
+	}
+	d.initFaults(c)
+	// Other AWS services, such as S3, are forwarded to another emulator. The proxy for them sends its own KMS
+	// requests through this gateway, so that fault rules and the request log apply.
+	if proxy, ok := c.OtherServices.(*stack.Proxy); ok {
+		proxy.SetKMS(serviceCalls{d})
+	}
+	if c.OtherServices != nil {
+		d.otherServices = d.rejectCrossSite(c.OtherServices.ServeHTTP)
+	}
+	d.unsignedRegion = c.UnsignedRegion // receives requests without a signature, which name no Region
+	d.extraPort = c.ExtraPort
+	if d.newRequestID == nil {
+		d.newRequestID = uuid.NewString
+	}
+	for _, r := range c.File.Regions {
+		if !r.OnDemand {
+			d.regions[r.Name] = newPool(r, d.dial, c.Near)
+		}
+	}
+	d.identity = sync.OnceValues(func() (*trust.Identity, error) {
+		return trust.Load(c.Dir, c.File, trust.Name{Role: trust.Front})
+	})
+	// Regions that start on demand come and go, so they have a list of their own, which setOnDemand updates.
+	d.onDemand.Store(new([]*pool))
+	d.setOnDemand(c.File)
+	return d
+}
+
+// Run loads the gateway's certificate and its initial fault injection rules, opens its ports and serves until
+// ctx is done. It then shuts down gracefully, and closes the console if that is an [io.Closer].
+func (d *Door) Run(ctx context.Context) (err error) {
+	self, err := d.identity()
+	if err != nil {
+		return fmt.Errorf("the gateway cannot load its certificate: %w", err)
+	}
+	stopFaultLog := d.startFaultLog() // the history of which injected faults were active when
+	defer stopFaultLog()
+	if console, ok := d.console.(io.Closer); ok {
+		defer func() { err = errors.Join(err, console.Close()) }()
+	}
+	if err := d.startRules(); err != nil {
+		return fmt.Errorf("the gateway cannot load %s: %w", d.dir.StartRules(), err)
+	}
+	d.followLock() // if `meridian up` is still creating the initial keys, delay requests from the start
+	host := cmp.Or(d.file.Listen, d.file.Host)
+	ports, err := d.openPorts(host, self)
+	if err != nil {
+		return err
+	}
+	if d.dir != "" {
+		startfail.Clear(d.dir)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { d.Watch(ctx); return nil }) // probes the nodes and reloads the configuration
+	for _, p := range ports {
+		g.Go(func() error {
+			if err := p.server.Serve(p.listener); !errors.Is(err, http.ErrServerClosed) {
+				return err
+			}
+			return nil
+		})
+		g.Go(func() error {
+			<-ctx.Done()
+			grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.timing.readyWait)
+			defer cancel()
+			if p.server.Shutdown(grace) != nil {
+				p.server.Close()
+			}
+			return nil
+		})
+	}
+	d.log.Info("gateway listening", "addr", net.JoinHostPort(host, strconv.Itoa(d.file.Port)))
+	return g.Wait()
+}
+
+// An openPort is a listener of the gateway and the server for it.
+type openPort struct {
+	listener net.Listener
+	server   *httpserver.Server
+}
+
+// openPorts listens on the gateway's ports, but does not serve them yet. They are the shared port, which routes
+// to all Regions, one port per Region that is not started on demand, and an optional second shared port. If
+// any but the last fails to open, openPorts closes the others.
+func (d *Door) openPorts(host string, self *trust.Identity) ([]openPort, error) {
+	const allRegions = ""
+	var externalCert *trust.ExternalCert // the operator's own TLS certificate, if any
+	if c := d.file.Certificate; c != nil {
+		externalCert = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}
+	}
+	memory := new(httpserver.Memory) // one limit for the requests of all ports
+	var ports []openPort
+	addPort := func(port int, region string) error {
+		listeners, err := d.listen(host, port)
+		if errors.Is(err, syscall.EADDRNOTAVAIL) {
+			err = fmt.Errorf("%w; this machine does not have that address, so choose another with --listen", err)
+		}
+		if err != nil {
+			return fmt.Errorf("the gateway cannot listen: %w", err)
+		}
+		for _, l := range listeners {
+			l = self.Callers(l, externalCert) // accepts TLS as well as plain HTTP
+			ports = append(ports, openPort{listener: l, server: d.newServer(region, memory)})
+		}
+		return nil
+	}
+	err := addPort(d.file.Port, allRegions)
+	for _, r := range d.file.Regions {
+		if err == nil && !r.OnDemand {
+			err = addPort(r.Port, r.Name)
+		}
+	}
+	if err != nil {
+		for _, p := range ports {
+			p.listener.Close()
+		}
+		return nil, err
+	}
+	if d.extraPort != 0 {
+		if err := addPort(d.extraPort, allRegions); err != nil {
+			d.log.Warn("the gateway's second port stays closed", "port", d.extraPort, "err", err)
+		}
+	}
+	return ports, nil
+}
+
+// listen opens a port on host. Commands always reach the gateway at the cluster's loopback address, so listen also
+// opens the port there, unless host includes that address.
+func (d *Door) listen(host string, port int) ([]net.Listener, error) {
+	l, err := d.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
+	if err != nil {
+		return nil, err
+	}
+	bound, _, _ := net.SplitHostPort(l.Addr().String()) // host may be a name
+	if host == d.file.Host || bound == d.file.Host || net.ParseIP(bound).IsUnspecified() {
+		return []net.Listener{l}, nil
+	}
+	loopback, err := d.network.Listen(d.file.Addr(port))
+	if err != nil {
+		l.Close()
+		return nil, err
+	}
+	return []net.Listener{l, loopback}, nil
+}
+
+// newServer returns the HTTP server for a Region's port, or for a shared port if region is empty.
+func (d *Door) newServer(region string, memory *httpserver.Memory) *httpserver.Server {
+	return httpserver.New(httpserver.Config{
+		Handler: d.Handler(region),
+		Names:   d.file.CallerNames(),
+		Turns:   d.queue,
+		Memory:  memory,
+		Log:     d.log,
+		Closed:  func(c net.Conn) { d.recorder.forget(c.RemoteAddr().String()) },
+	})
+}
+
+// dial connects to a node's internal port and authenticates the node by its TLS certificate.
+func (d *Door) dial(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error) {
+	self, err := d.identity()
+	if err != nil {
+		return nil, err
+	}
+	dial := self.Dialer(d.network.DialContext, func(string) string { return n.ID })
+	return forward.DialFront(ctx, dial, d.file.ID, n, multiplexed)
+}
+
+// Handler returns the HTTP handler for a Region's port. An empty region selects the shared port,
+// which routes to all Regions. Besides the AWS APIs, every port serves health checks, an overview of the
+// cluster, metrics, the CA certificate, and the web console if there is one.
+func (d *Door) Handler(region string) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /_meridian/health", func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, http.StatusOK, map[string]string{"status": "ok"})
+	})
+	mux.HandleFunc("GET /_meridian/ready", d.serveReady)
+	mux.HandleFunc("GET /_meridian/{$}", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Vary", "Accept")
+		if d.console != nil && strings.Contains(r.Header.Get("Accept"), "text/html") { // only browsers ask for HTML
+			d.console.ServeHTTP(w, r)
+			return
+		}
+		writeJSON(w, http.StatusOK, d.overview())
+	})
+	if d.console != nil {
+		mux.Handle("/_meridian/console/", d.console)
+	}
+	if d.extraRoutes != nil {
+		d.extraRoutes(mux)
+	}
+	mux.HandleFunc("GET /_meridian/authority.pem", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/x-pem-file")
+		_, _ = w.Write(trust.Bundle(d.file.Authority)) // a write fails only if the client has disconnected
+	})
+	mux.HandleFunc("/_localstack/chaos", rejectLocalStackChaos)
+	mux.HandleFunc("/_localstack/chaos/", rejectLocalStackChaos)
+	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))
+	kmsAndSTS := func(w http.ResponseWriter, r *http.Request) { d.serveInstrumented(w, r, region) }
+	mux.Handle("/", d.rejectCrossSite(kmsAndSTS))
+	mux.Handle(pinnedPrefix, d.rejectCrossSite(d.servePinned))
+	// Requests for other AWS services bypass mux. No client may send the headers that nodes trust from the gateway.
+	return stripInternalHeaders(d.routeByService(mux))
+}
+
+// serveInstrumented serves one KMS or STS request, and records a trace span and metrics for it. portRegion is
+// the Region of the port that received the request, or "" for a shared port.
+func (d *Door) serveInstrumented(w http.ResponseWriter, r *http.Request, portRegion string) {
+	start := time.Now()
+	ctx, span := d.tracer.StartRequest(r.Context(), "front door", r.Header)
+	if span.Recording() {
+		r = r.WithContext(ctx)
+	}
+	targetRegion, resp := d.serveAPI(w, r, portRegion)
+	span.SetString("meridian.region", targetRegion)
+	span.SetString("meridian.request_id", resp.Header.Get(awsjson.RequestIDHeader))
+	span.SetInt("http.response.status_code", int64(resp.Status))
+	if resp.Status >= http.StatusInternalServerError {
+		span.SetError("failed")
+	}
+	span.End(nil)
+	regionLabel := cmp.Or(targetRegion, "none") // a request can be rejected before it is routed
+	d.metrics.calls.WithLabelValues(regionLabel, strconv.Itoa(resp.Status)).Inc()
+	d.metrics.duration.WithLabelValues(regionLabel).Observe(time.Since(start).Seconds())
+	resp.writeFor(w, r)
+}
+
+// serveAPI routes, forwards and records one API request. It returns the target Region, or "" if the
+// request was rejected before routing, and the response.
+func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (string, response) {
+	body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
+	if apiErr != nil {
+		return "", errorResponse(w, d.newRequestID(), apiErr) // the same error that a node would return
+	}
+	if apiErr := d.awaitGate(r.Context(), nil); apiErr != nil {
+		return "", errorResponse(w, d.newRequestID(), apiErr)
+	}
+	// A reset restarts the sequence of --fixed-ids, so an ID from before the wait would be given out again.
+	x := newExchange(w, r, d.newRequestID(), body)
+	if resp, ok := d.startMissingRegions(x, region); !ok {
+		return "", resp
+	}
+	if x.pool, apiErr = d.route(x, region); apiErr != nil {
+		return "", x.fail(apiErr)
+	}
+	x.Region = x.pool.region
+	resp := d.serveRouted(x)
+	if resp.Status == http.StatusOK {
+		d.queue.SetAccount(x.AccessKey, x.AccessKey)
+	}
+	return x.pool.region, resp
+}
+
+// Overview is the gateway's view of the cluster, served as JSON at /_meridian/.
+type Overview struct {
+	ClusterID string           `json:"clusterId"`
+	Folder    string           `json:"folder,omitempty"`
+	Endpoint  string           `json:"endpoint"`
+	Regions   []RegionOverview `json:"regions"`
+	Recording Recording        `json:"recording,omitzero"`
+	// Holding means that client requests wait for a reset or a seed file, and that none of those is at a node.
+	Holding bool `json:"holding,omitempty"`
+	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys.
+	// It is always true. The CLI of 1.10.0 reads it.
+	ScopedHolds bool `json:"scopedHolds,omitempty"`
+	// NodeRoutes means that the gateway sends a request for /_meridian/nodes/NAME to that node alone.
+	// It is always true. The test libraries of 1.10.0 require it.
+	NodeRoutes bool `json:"nodeRoutes,omitempty"`
+}
+
+// RegionOverview lists a Region's endpoint and nodes.
+type RegionOverview struct {
+	Region   string   `json:"region"`
+	Endpoint string   `json:"endpoint"`
+	Nodes    []string `json:"nodes"`
+	Ready    []string `json:"ready"` // nodes that currently pass the readiness probe
+}
+
+func (d *Door) overview() Overview {
+	o := Overview{
+		ClusterID: d.file.ID,
+		Folder:    string(d.dir),
+		Endpoint:  "http://" + d.file.Addr(d.file.Port),
+		Recording: d.recorder.state(),
+
+		ScopedHolds: true,
+		NodeRoutes:  true,
+	}
+	d.followLock() // the holder of the lock polls the overview
+	o.Holding = d.gate.Holding()
+	for _, p := range d.pools() {
+		ro := RegionOverview{Region: p.region, Endpoint: o.Endpoint, Ready: []string{}}
+		if r, ok := d.file.Region(p.region); ok {
+			ro.Endpoint = "http://" + d.file.RegionAddr(r)
+		}
+		for _, n := range p.nodes() {
+			ro.Nodes = append(ro.Nodes, n.name)
+			if n.ready.Load() {
+				ro.Ready = append(ro.Ready, n.name)
+			}
+		}
+		o.Regions = append(o.Regions, ro)
+	}
+	return o
+}
+
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(v) // a write fails only if the client has disconnected
+}

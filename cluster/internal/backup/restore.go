@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+	"github.com/meridian-kms/meridian/region/storage/statedb"
+)
+
+// Restored is the initial state of a Region that is restored from a backup.
+type Restored struct {
+	rebirth.Begun
+	Survey  Survey
+	Keyring string // the place that had the ring
+}
+
+// Find returns an error unless a key ring of the backup's cluster and Region can be opened.
+func (r *Rings) Find(b Info) error {
+	_, err := r.candidates(b)
+	return err
+}
+
+// Restore replays backup b into a new snapshot file at the path to. That needs the key ring that wrapped the
+// backup's key material. Several of the saved rings may fit, because every recovery of a Region creates a new
+// one. Restore tries each on a temporary file, and keeps the result in which the most material was unwrapped.
+//
+// A ring that merely lacks a wrapping key loses that material. One that has a different key in its place
+// is wrong. If all rings are wrong, Restore falls back to a partial restore with the nearest match,
+// provided that r.Partial allows it.
+func (r *Rings) Restore(b Info, to string, o statedb.RewriteOptions) (best Restored, err error) {
+	candidates, err := r.candidates(b)
+	if err != nil {
+		return best, err
+	}
+	var (
+		bestSource source   // the ring that produced best
+		nearest    mismatch // the wrong ring that unwrapped the most
+	)
+	temp := to + ".candidate"
+	for _, candidate := range candidates {
+		restored, err := r.replay(b, temp, candidate, o)
+		if errors.Is(err, rebirth.ErrWrongRing) {
+			firstWrong := nearest.err == nil
+			if firstWrong || restored.Unwrapped > nearest.begun.Unwrapped {
+				nearest = mismatch{source: candidate, begun: restored.Begun, err: err}
+			}
+			continue
+		}
+		if err != nil {
+			return best, fmt.Errorf("%s: %w", b.File, err)
+		}
+		firstFit := bestSource.ring == nil
+		if firstFit || restored.Unwrapped > best.Unwrapped {
+			best, bestSource = restored, candidate
+			err = os.Rename(temp, to)
+		} else {
+			err = os.Remove(temp)
+		}
+		if err != nil {
+			return best, fmt.Errorf("%s: %w", b.File, err)
+		}
+		if len(best.Lost) == 0 {
+			break
+		}
+	}
+	if bestSource.ring == nil { // every ring was wrong
+		best, err = r.restorePartially(b, to, nearest, o)
+		if err != nil {
+			return best, fmt.Errorf("%s: %w", b.File, err)
+		}
+	}
+	if len(best.Lost) > 0 && len(r.unopenedFor(b)) > 0 && !r.Partial {
+		return best, fmt.Errorf("%s: one key ring cannot be opened: %w. Remove the cause, or add --partial to restore "+
+			"everything but the key material of:%s", b.File, r.failure[b.Region], ListKeys(best.Survey.LostKeys))
+	}
+	return best, nil
+}
+
+// mismatch is a key ring that fails to decrypt some of a backup's key material.
+type mismatch struct {
+	source source
+	begun  rebirth.Begun
+	err    error
+}
+
+// restorePartially restores b without the key material that m cannot decrypt, if r.Partial allows it.
+func (r *Rings) restorePartially(b Info, to string, m mismatch, o statedb.RewriteOptions) (Restored, error) {
+	if len(r.unopenedFor(b)) > 0 {
+		m.err = fmt.Errorf("one key ring cannot be opened (%w), and with the others: %w", r.failure[b.Region], m.err)
+	}
+	if m.begun.Unwrapped == 0 {
+		return Restored{}, m.err
+	}
+	if !r.Partial {
+		keys := KeyARNs(b.Region, slices.Collect(maps.Values(m.begun.WrongLeaves)))
+		return Restored{}, fmt.Errorf("%w. If that ring is lost, add --partial to restore everything but the key "+
+			"material of:%s",
+			m.err, ListKeys(keys))
+	}
+	o.Opens = func(leaf uint64) bool {
+		_, wrong := m.begun.WrongLeaves[leaf]
+		return !wrong
+	}
+	return r.replay(b, to, m.source, o)
+}
+
+// replay restores b with one key ring.
+func (r *Rings) replay(b Info, to string, s source, o statedb.RewriteOptions) (Restored, error) {
+	restored := Restored{Keyring: s.place}
+	o.Look = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
+	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
+		restored.Begun, err = rebirth.BeginWithSavedRing(in, to, s.ring, o, s.cluster)
+		return err
+	})
+	return restored, err
+}
+
+// Try runs a trial restore of b.
+func (r *Rings) Try(b Info) (Restored, error) { return r.trial(os.TempDir(), b) }

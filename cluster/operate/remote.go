@@ -1,0 +1,123 @@
+package operate
+
+import (
+	"context"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/trust"
+)
+
+// TokenVariable is the environment variable with a reusable join token, which the supervisor
+// accepts for as long as it runs.
+const TokenVariable = "MERIDIAN_JOIN_TOKEN"
+
+// JoinPort is added to the cluster's API port to get the port on which the supervisor process
+// accepts join requests from other machines.
+const JoinPort = layout.InternalOffset
+
+// remotePollInterval is how often the supervisor checks remote nodes for outdated files.
+const remotePollInterval = 500 * time.Millisecond
+
+// runRemoteSync serves join requests and keeps the shared configuration files of remote nodes up to
+// date, until ctx is canceled.
+func (c *Cluster) runRemoteSync(ctx context.Context) {
+	if stop := c.acceptJoins(ctx); stop != nil {
+		defer stop(ctx)
+	}
+	var sent sync.Map // node ID to digest of the files last sent
+	for client.Wait(ctx, remotePollInterval) == nil {
+		current := c.reloaded()
+		files, err := c.Dir.Shared()
+		if err != nil {
+			continue // a concurrent writer; retry at the next poll
+		}
+		digest := files.Digest()
+		var g errgroup.Group
+		for _, name := range current.File.Nodes() {
+			if n, _ := current.File.Node(name); n.Remote {
+				g.Go(func() error {
+					current.syncRemote(ctx, n, files, digest, &sent)
+					return nil
+				})
+			}
+		}
+		_ = g.Wait()
+	}
+}
+
+// acceptJoins starts serving join requests that present the token in TokenVariable. It returns nil if
+// the variable is unset or, after logging the reason, if the server cannot start.
+func (c *Cluster) acceptJoins(ctx context.Context) (stop func(context.Context)) {
+	text := os.Getenv(TokenVariable)
+	if text == "" {
+		return nil
+	}
+	token, err := trust.ParseToken(text)
+	if err != nil {
+		c.Note("joining is disabled: invalid %s: %v", TokenVariable, err)
+		return nil
+	}
+	stop, err = c.membership().ServeJoins(token, func(req JoinRequest) (membership.JoinResponse, error) {
+		return c.reloaded().membership().HandleJoin(ctx, req)
+	})
+	if err != nil {
+		c.Note("joining is disabled: %v", err)
+		return nil
+	}
+	c.Note("accepting machines with the token in %s at %s", TokenVariable, token.Addr)
+	return stop
+}
+
+// reloaded returns a new handle with the current cluster.json, for use by one goroutine. If the
+// file cannot be read, the handle keeps c's copy.
+func (c *Cluster) reloaded() *Cluster {
+	own := &Cluster{Dir: c.Dir, File: c.snapshot(), Program: c.Program, Note: c.Note}
+	if file, err := layout.ReadCluster(c.Dir); err == nil {
+		own.File = file
+	}
+	return own
+}
+
+// syncRemote sends the shared configuration files to a remote node, unless it already has this
+// digest.
+func (c *Cluster) syncRemote(ctx context.Context, n *layout.Node, files layout.Files, digest string, sent *sync.Map) {
+	if _, err := c.Client().NodeStatus(ctx, n.Name); err != nil {
+		sent.Delete(n.ID) // the node may restart with older files
+	} else if has, _ := sent.Load(n.ID); has != digest && c.sendShared(ctx, n.Name, files) == nil {
+		sent.Store(n.ID, digest)
+	}
+}
+
+// sendShared sends the shared configuration files to a remote node.
+func (c *Cluster) sendShared(ctx context.Context, name string, files layout.Files) error {
+	node, err := adminapi.Connect(c.Program.Network, c.Dir, name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	return node.SetShared(ctx, files)
+}
+
+// connectSynced connects to a node that is about to reload its configuration. A remote node is
+// first sent the current shared files.
+func (c *Cluster) connectSynced(ctx context.Context, name string) (*adminapi.Client, error) {
+	if n, ok := c.snapshot().Node(name); ok && n.Remote {
+		files, err := c.Dir.Shared()
+		if err == nil {
+			err = c.sendShared(ctx, name, files)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return adminapi.Connect(c.Program.Network, c.Dir, name)
+}

@@ -1,0 +1,102 @@
+package operate_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/network"
+	"github.com/meridian-kms/meridian/region/peer/trust"
+)
+
+// reload makes c see the nodes that have joined through another handle.
+func reload(t *testing.T, c *bubbletest.Cluster) {
+	file, err := layout.ReadCluster(c.Dir)
+	must(t, err)
+	c.File = file
+}
+
+// A machine returns with an empty disk just as the other one fails, so the leader refuses to evict its old node.
+func TestJoinWaitsIfOldNodeCannotBeEvicted(t *testing.T) {
+	sizetest.Slow(t)
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
+		reload(t, c)
+		token, err := trust.ParseToken(os.Getenv(operate.TokenVariable))
+		must(t, err)
+		for _, g := range guests {
+			g.Off()
+		}
+		// Both machines are back at once and refuse connections, so the leader has had no time to step down.
+		for _, n := range c.File.Regions[0].Nodes[1:] {
+			listener, err := c.Machines.Net.HostAt(n.Host()).Listen(n.Internal)
+			must(t, err)
+			listener.Close()
+		}
+		host := guests[0].Addr
+		req := operate.JoinRequest{Region: east, Host: host, Network: c.Machines.Net.HostAt(host)}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		var log strings.Builder
+		logf := func(format string, args ...any) { fmt.Fprintf(&log, format+"\n", args...) }
+		_, _, err = operate.JoinWithRetry(ctx, t.TempDir(), token, req, logf)
+		want := "needs a new ID, because it may already have run and voted at " + host + ": "
+		if got := fmt.Sprint(log.String(), err); err == nil || !strings.Contains(got, want) || !strings.Contains(got, "no majority") {
+			t.Errorf("got %s, want %q", got, want)
+		}
+	})
+}
+
+// A leader rejects an address that its own cluster.json lacks, and a remote leader has only a copy of that file.
+func TestAddUnderRemoteLeader(t *testing.T) {
+	sizetest.Slow(t)
+	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+		reload(t, c)
+		const local = east + "/1"
+		must(t, c.Stop(t.Context(), local))
+		time.Sleep(10 * time.Second)
+		must(t, c.Start(t.Context(), local))
+		if c.Leader(east) == local {
+			t.Fatal("the local node is still the leader")
+		}
+		must(t, second(c.Add(t.Context(), east, false)))
+	})
+}
+
+// failingNetwork fails every dial with err.
+type failingNetwork struct {
+	network.Network
+	err error
+}
+
+func (n failingNetwork) DialContext(context.Context, string, string) (net.Conn, error) {
+	return nil, &net.OpError{Op: "dial", Err: n.err}
+}
+
+func TestStopWarnsOfUnreachableNode(t *testing.T) {
+	const name = east + "/3"
+	var note string
+	logf := func(format string, args ...any) { note = fmt.Sprintf(format, args...) }
+	o := operate.Options{Regions: []string{east}, Hosts: map[string]string{name: "c.example.com"}, AnyPort: true}
+	c, err := operate.Prepare(t.TempDir(), o, process.Program{}, logf)
+	must(t, err)
+	for cause, want := range map[error]string{
+		syscall.EHOSTUNREACH: "may still be running",
+		syscall.ECONNREFUSED: "is not running",
+	} {
+		c.Program.Network = failingNetwork{err: cause}
+		must(t, c.Stop(t.Context(), name))
+		if !strings.Contains(note, want) {
+			t.Errorf("%v: got %q, want %q", cause, note, want)
+		}
+	}
+}

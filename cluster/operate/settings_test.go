@@ -1,0 +1,52 @@
+package operate
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// TestLogging checks the logger's output for each format and level.
+func TestLogging(t *testing.T) {
+	for _, tc := range []struct {
+		ask   Logging
+		lines []string // expected line prefixes after logging at debug, info and warn
+		err   bool
+	}{
+		{ask: Logging{}, lines: []string{"time=", "time="}},
+		{ask: Logging{LogFormat: "text", LogLevel: "info"}, lines: []string{"time=", "time="}},
+		{ask: Logging{LogFormat: "json"}, lines: []string{`{"time":"`, `{"time":"`}},
+		{ask: Logging{LogFormat: "json", LogLevel: "debug"}, lines: []string{`{"time":"`, `{"time":"`, `{"time":"`}},
+		{ask: Logging{LogLevel: "error"}},
+		{ask: Logging{LogFormat: "xml"}, err: true},
+		{ask: Logging{LogLevel: "loud"}, err: true},
+	} {
+		file := &layout.Cluster{}
+		if err := tc.ask.apply(file); (err != nil) != tc.err || err != nil && !errors.Is(err, ErrUsage) {
+			t.Errorf("applying %+v returned %v, want a usage error: %t", tc.ask, err, tc.err)
+		}
+		if tc.err {
+			continue
+		}
+		var out strings.Builder
+		log := Logger(file, &out)
+		log.Debug("d")
+		log.Info("i")
+		log.Warn("w")
+		lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+		if out.Len() == 0 {
+			lines = nil
+		}
+		if len(lines) != len(tc.lines) {
+			t.Errorf("%+v writes %q", tc.ask, lines)
+			continue
+		}
+		for i, begin := range tc.lines {
+			if !strings.HasPrefix(lines[i], begin) {
+				t.Errorf("%+v writes %q", tc.ask, lines[i])
+			}
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package page
+
+import (
+	"context"
+	"net/url"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/study/scenario"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/virtual"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+)
+
+// stageOnly is a cluster that can only play a lesson. Any query panics.
+type stageOnly struct{ Cluster }
+
+func (stageOnly) Stage(s *scenario.Scenario) (world.World, error) {
+	w, err := virtual.New(virtual.Options{Regions: s.Regions})
+	return sleepingWorld{w}, err
+}
+
+// sleepingWorld lets time pass while a lesson waits, as a real cluster does.
+type sleepingWorld struct{ world.World }
+
+func (sleepingWorld) Pass(ctx context.Context) error {
+	time.Sleep(time.Second)
+	return ctx.Err()
+}
+
+func TestOtherViewsDoNotKeepALessonRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := New(t.Context(), new(sync.RWMutex).RLocker(), func() (Cluster, error) { return stageOnly{}, nil })
+		s, err := scenario.Parse("test", "title t\nsay One.\nin us-east-1 ListKeys\nsay Two.\nin us-east-1 ListKeys")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := h.Play(s); err != nil {
+			t.Fatal(err)
+		}
+		for range 16 {
+			if !h.Lessons.State().Playing {
+				t.Fatal("the lesson has ended before 15 minutes")
+			}
+			h.Next(t.Context(), url.Values{"part": {"lesson"}})
+			time.Sleep(58 * time.Second)
+		}
+		if l := h.Lessons.State(); l.Verdict != scenario.Stopped {
+			t.Errorf("after 15 minutes, the verdict is %q, want stopped", l.Verdict)
+		}
+	})
+}

@@ -1,0 +1,193 @@
+package scenario
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/study/scenario/internal/shorthand"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// fieldType returns the type of a request's field, or nil if the operation or the field is unknown.
+func fieldType(operation, name string) reflect.Type {
+	op, ok := kmsapi.Lookup(operation)
+	if !ok {
+		return nil
+	}
+	field, _ := reflect.TypeOf(op.New()).Elem().FieldByName(name)
+	return field.Type
+}
+
+// parseFields adds the leading Field=value words to the request, and returns the remaining words. It only collects
+// shorthand, because later lines decide whether that is expanded.
+func (c *requestAction) parseFields(words []string) ([]string, error) {
+	if _, err := language.Fields(c.operation, c.input, nil); err != nil { // an unknown operation
+		return nil, err
+	}
+	for len(words) > 0 && strings.Contains(words[0], "=") {
+		field := oneLine(words[0])
+		if _, err := language.Fields(c.operation, c.input, []string{field}); err != nil {
+			return nil, err
+		}
+		c.fields = append(c.fields, field)
+		name, value, _ := strings.Cut(words[0], "=")
+		words = words[1:]
+
+		delete(c.shorthand, name) // the last value of a repeated field counts
+		t := fieldType(c.operation, name)
+		severalStrings := strings.HasPrefix(value, `"`) && len(words) > 0 && continuesList(t, value, words[0])
+		if !isShorthand(name, t, value) && !severalStrings {
+			continue
+		}
+		c.shorthand[name] = []string{value}
+		for len(words) > 0 && continuesList(t, value, words[0]) {
+			c.shorthand[name] = append(c.shorthand[name], words[0])
+			words = words[1:]
+		}
+	}
+	return words, nil
+}
+
+var timestampType = reflect.TypeFor[*kmsapi.Timestamp]()
+
+// isShorthand reports whether the value of a field of type t is written as for the AWS CLI instead of the API.
+func isShorthand(name string, t reflect.Type, value string) bool {
+	switch {
+	case name == "Policy":
+		_, isQuoted := quotedJSON(value)
+		return isQuoted
+	case t == timestampType:
+		_, err := parseDate(value)
+		return err == nil
+	}
+	return shorthand.Applies(t) && !json.Valid([]byte(value))
+}
+
+// unquoteShell removes the single quotes with which a shell protects a whole word.
+func unquoteShell(word string) string {
+	if len(word) < 2 || word[0] != '\'' || word[len(word)-1] != '\'' {
+		return word
+	}
+	inner := word[1 : len(word)-1]
+	if !json.Valid([]byte(inner)) && strings.Contains(inner, "'") { // as in 'a'='b'
+		return word
+	}
+	return inner
+}
+
+// quotedJSON removes a shell's single quotes from a JSON object or list, and reports whether word is one.
+func quotedJSON(word string) (string, bool) {
+	text := unquoteShell(word)
+	isCompound := strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
+	return text, text != word && isCompound && json.Valid([]byte(text))
+}
+
+// parseDate parses an ISO 8601 date, with or without a time. The default time zone is UTC.
+func parseDate(word string) (date time.Time, err error) {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateOnly} {
+		date, err = time.Parse(layout, word)
+		if err == nil {
+			break
+		}
+	}
+	return date, err
+}
+
+// continuesList reports whether word is another entry of a list of type t, whose first entry is first. The AWS CLI
+// separates entries with spaces.
+func continuesList(t reflect.Type, first, word string) bool {
+	if !shorthand.IsList(t) || strings.HasPrefix(first, "[") || strings.HasPrefix(word, "#") {
+		return false
+	}
+	name, _, isPair := strings.Cut(word, "=")
+	if t.Elem().Kind() == reflect.Struct {
+		_, isField := t.Elem().FieldByName(strings.Trim(name, "{'"))
+		return isField
+	}
+	return !isPair && word != "as" && word != "with"
+}
+
+// expandShorthand replaces the shorthand in the request with the values that it stands for. A scenario can send a
+// malformed request on purpose: a value whose rejection it expects is sent as it is written.
+func (c *requestAction) expandShorthand() error {
+	if slices.Contains(c.expectedCodes, kmsapi.SerializationException) {
+		clear(c.shorthand)
+	}
+	if slices.Contains(c.expectedCodes, kmsapi.MalformedPolicyDocumentException) {
+		delete(c.shorthand, "Policy")
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.shorthand)) {
+		t := fieldType(c.operation, name)
+		v, err := parseShorthand(c.shorthand[name], t)
+		_, isAmbiguous := errors.AsType[shorthand.AmbiguityError](err)
+		switch {
+		case err == nil:
+			c.input[name] = v
+		case slices.Contains(c.expectedCodes, language.Unavailable) && !isAmbiguous: // no node may ever read the value
+			delete(c.shorthand, name)
+		default:
+			return fmt.Errorf("%s must be JSON or %s: %w", name, shorthand.Form(t), err)
+		}
+	}
+	return nil
+}
+
+// parseShorthand parses the words of one field. Only a list has several.
+func parseShorthand(words []string, t reflect.Type) (any, error) {
+	text, isQuoted := quotedJSON(words[0])
+	switch {
+	case len(words) > 1:
+	case t == timestampType:
+		date, err := parseDate(words[0])
+		return float64(date.UnixMilli()) / 1000, err
+	case !shorthand.Applies(t): // a policy
+		return oneLine(text), nil
+	case isQuoted:
+		return language.Literal(text), nil
+	case language.IsVariable(words[0]): // its type is known only when the step runs
+		return words[0], nil
+	case !shorthand.IsList(t):
+		return shorthand.Parse(unquoteShell(words[0]), t)
+	}
+	list := []any{}
+	for i, word := range words {
+		escapesSpace := strings.HasSuffix(word, `\`) && i < len(words)-1
+		if escapesSpace || strings.HasSuffix(word, `\,`) {
+			return nil, shorthand.ErrBackslash
+		}
+		entries, err := shorthand.Parse(unquoteShell(strings.TrimSuffix(word, ",")), t)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, entries.([]any)...)
+	}
+	return list, nil
+}
+
+// resolveInput returns the request's fields with the values of their variables. A variable that holds a string is
+// shorthand for a list of one entry.
+func (c *requestAction) resolveInput(vars map[string]any) map[string]any {
+	input := language.Resolve(c.input, vars).(map[string]any)
+	for name := range c.shorthand {
+		if text, isText := input[name].(string); isText && shorthand.IsList(fieldType(c.operation, name)) {
+			input[name] = []any{text}
+		}
+	}
+	return input
+}
+
+// checkFieldVariables verifies that every variable in the request's fields is defined.
+func (p *parser) checkFieldVariables(c *requestAction) error {
+	values := []any{c.input}
+	for _, words := range c.shorthand {
+		values = append(values, strings.Join(words, " "))
+	}
+	return p.checkVariables(values)
+}

@@ -1,0 +1,100 @@
+package live
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
+	"github.com/meridian-kms/meridian/cluster/internal/userkeys"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/region/peer/fault"
+)
+
+// kept is what a scenario found in a cluster that the user keeps.
+type kept struct {
+	keys   *userkeys.Guard // nil if the scenario does not advance the clock
+	found  operate.FaultSnapshot
+	undone operate.FaultSnapshot // those of found that the scenario may have ended
+}
+
+var _ world.Kept = (*World)(nil)
+
+// Begin implements world.Kept. It does nothing in a cluster that ends with the scenario.
+func (w *World) Begin(ctx context.Context, advance time.Duration) (err error) {
+	if w.temporary || w.kept != nil {
+		return nil
+	}
+	w.kept = new(kept)
+	if w.kept.found, err = w.c.SnapshotFaults(); err != nil || advance == 0 {
+		return err
+	}
+	if w.kept.keys, err = userkeys.NewGuard(ctx, w.c.Client()); err != nil {
+		return err
+	}
+	return w.checkAdvance(ctx, advance)
+}
+
+func (w *World) checkAdvance(ctx context.Context, d time.Duration) error {
+	if w.kept == nil || w.kept.keys == nil {
+		return nil
+	}
+	if err := w.kept.keys.Check(ctx, d); err != nil {
+		return fmt.Errorf("%w: %w", world.ErrUsersKeys, err)
+	}
+	return nil
+}
+
+// recordKey notes the key in a response to CreateKey as a scenario's.
+func (w *World) recordKey(output json.RawMessage) error {
+	var created struct{ KeyMetadata struct{ KeyId string } }
+	if w.kept == nil || json.Unmarshal(output, &created) != nil {
+		return nil
+	}
+	return userkeys.Record(w.c.Dir, created.KeyMetadata.KeyId)
+}
+
+// heal removes the network faults that match, and notes those that Close must restore.
+func (w *World) heal(ctx context.Context, match func(fault.Rule) bool) error {
+	return w.c.RemoveFaults(ctx, func(active fault.Rule) bool {
+		if !match(active) {
+			return false
+		}
+		isSame := func(r fault.Rule) bool { return r.ID() == active.ID() }
+		wasFound := w.kept != nil && slices.ContainsFunc(w.kept.found.Links, isSame)
+		if wasFound && active.Owner != linkfault.ScenarioOwner {
+			w.kept.undone.Links = append(w.kept.undone.Links, active)
+		}
+		return true
+	})
+}
+
+// touch notes which of the nodes the scenario found stopped or paused, before it acts on them.
+func (k *kept) touch(nodes []string) {
+	if k == nil {
+		return
+	}
+	for _, node := range nodes {
+		if slices.Contains(k.found.Stopped, node) && !slices.Contains(k.undone.Stopped, node) {
+			k.undone.Stopped = append(k.undone.Stopped, node)
+		}
+		if slices.Contains(k.found.Paused, node) && !slices.Contains(k.undone.Paused, node) {
+			k.undone.Paused = append(k.undone.Paused, node)
+		}
+	}
+}
+
+// restoreFound injects the user's faults that the scenario has ended.
+func (w *World) restoreFound(ctx context.Context) error {
+	if w.kept == nil {
+		return nil
+	}
+	undone := w.kept.undone
+	if w.isShuttingDown() {
+		undone = operate.FaultSnapshot{Links: undone.Links}
+	}
+	return w.c.RestoreFaults(ctx, undone)
+}

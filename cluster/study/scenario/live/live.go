@@ -1,0 +1,339 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/customstore/xksproxy"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/fault"
+	"github.com/meridian-kms/meridian/region/peer/network"
+)
+
+// Polling interval, simulated broker outage, and timeouts.
+const (
+	pollInterval   = 25 * time.Millisecond
+	brokerOutage   = 300 * time.Millisecond
+	requestTimeout = 15 * time.Second
+	closeTimeout   = time.Minute
+)
+
+// World implements world.World on a cluster of real nodes.
+type World struct {
+	c            *operate.Cluster
+	name         string
+	fencing      bool            // whether scenarios may permanently fence Regions
+	cleanup      func() error    // final cleanup step of Close
+	file         *layout.Cluster // initial layout; safe to read while the cluster is being changed
+	client       *http.Client
+	start        time.Time
+	stoppedNodes []string                  // killed or paused nodes, which Close restarts
+	shutdown     <-chan struct{}           // see SkipRestartsAfter; may be nil
+	faults       []fault.Rule              // injected faults, which Close removes
+	roleFaults   map[[2]string][]roleFault // by the faultspec.Key of their ends as given
+	lag          *lagChange                // nil if the scenario has set no lag profile
+	wasPaused    map[string]bool           // earlier state of the Regions that PauseSync changed
+	proxies      xksproxy.Fleet
+	temporary    bool  // the cluster ends with the scenario
+	kept         *kept // nil until Begin, and in a temporary cluster
+}
+
+// A roleFault is a network fault that was injected with a role at one end or both.
+type roleFault struct {
+	rules []fault.Rule        // one for each link
+	roles map[string][]string // the nodes that its roles meant
+}
+
+var _ world.World = (*World)(nil)
+
+// Running returns a backend for a running cluster. If fencing is true, scenarios may declare
+// Regions permanently lost, which affects every key in the cluster.
+func Running(c *operate.Cluster, fencing bool) *World {
+	transport := network.HTTP(c.Program.Network)
+	transport.MaxIdleConnsPerHost = 8
+	return &World{
+		c:          c,
+		name:       "cluster",
+		fencing:    fencing,
+		roleFaults: map[[2]string][]roleFault{},
+		wasPaused:  map[string]bool{},
+		cleanup:    func() error { return nil },
+		file:       c.File,
+		client:     &http.Client{Timeout: requestTimeout, Transport: transport},
+		start:      time.Now(),
+		proxies:    xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
+	}
+}
+
+// Name returns the backend's name for the --world flag. It implements world.World.
+func (w *World) Name() string { return w.name }
+
+// Regions returns the Region names in configuration order. It implements world.World.
+func (w *World) Regions() []string { return w.file.Names() }
+
+// Address returns the base URL of the cluster's gateway.
+func (w *World) Address() string { return "http://" + w.file.Addr(w.file.Port) }
+
+// Events calls visit for each event currently in the Regions' logs.
+func (w *World) Events(ctx context.Context, visit func(*timeline.Entry) error) error {
+	return w.c.Client().Events(ctx, nil, adminapi.EventQuery{}, visit)
+}
+
+// FaultTimeline returns the cluster's faults, to be shown between its events.
+func (w *World) FaultTimeline(ctx context.Context) ([]timeline.Fault, error) {
+	history, err := w.c.FaultHistory(ctx)
+	return timeline.FaultsOf(history.SinceReset(), w.c.Client().RegionClock(history)), err
+}
+
+// Nodes returns the names of a Region's nodes. It implements world.World.
+func (w *World) Nodes(region string) (names []string) {
+	r, ok := w.file.Region(region)
+	if !ok {
+		return nil
+	}
+	for _, n := range r.Nodes {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+// Can reports whether the backend supports a feature, with an error if it does not. It implements
+// world.World.
+func (w *World) Can(f world.Feature) error {
+	if f == world.IAMRoles {
+		return fmt.Errorf("%w %s: real nodes need the role's credentials; use --world sim", world.ErrUnsupported, f)
+	}
+	if f == world.Fencing && !w.fencing {
+		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it",
+			world.ErrUnsupported, f)
+	}
+	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.Pauses {
+		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process, "+
+			"and pass --world cluster", world.ErrUnsupported, f)
+	}
+	return nil
+}
+
+// Fault injects a network fault. It implements world.World.
+func (w *World) Fault(ctx context.Context, f world.Fault) error {
+	ends, err := faultspec.Expand(ctx, f.From, f.To, w.Resolve)
+	if err != nil {
+		return err
+	}
+	r := fault.Rule{
+		Kind:    fault.Kind(f.Kind),
+		OneWay:  f.OneWay,
+		Latency: f.Latency,
+		Jitter:  f.Jitter,
+		P:       f.P,
+		Owner:   linkfault.ScenarioOwner,
+	}
+	if f.For > 0 {
+		r.Until = time.Now().Add(f.For)
+	}
+	rules := ends.Rules(r)
+	w.faults = append(w.faults, rules...)
+	if len(ends.Roles) > 0 {
+		key := faultspec.Key(f.From, f.To)
+		w.roleFaults[key] = append(w.roleFaults[key], roleFault{rules, ends.Roles})
+	}
+	return w.c.AddFaults(ctx, rules...)
+}
+
+// Heal removes the network faults between a and b, or all of them if both are empty. It implements
+// world.World.
+func (w *World) Heal(ctx context.Context, a, b string) error {
+	if a == "" && b == "" {
+		clear(w.roleFaults)
+		return w.heal(ctx, func(fault.Rule) bool { return true })
+	}
+	// A role may have meant another node when the fault was injected.
+	named := w.roleFaults[faultspec.Key(a, b)]
+	delete(w.roleFaults, faultspec.Key(a, b))
+	for _, f := range named {
+		noderole.RecordAll(ctx, f.roles)
+		if err := w.removeRules(ctx, f.rules); err != nil {
+			return err
+		}
+	}
+	ends, err := faultspec.Expand(ctx, a, b, w.Resolve)
+	if err != nil && len(named) > 0 { // the Region has not elected another leader yet, or the roles now overlap
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return w.heal(ctx, func(r fault.Rule) bool { return ends.Joins(r.A, r.B) })
+}
+
+// removeRules removes network faults at once, and leaves the others on their links.
+func (w *World) removeRules(ctx context.Context, rules []fault.Rule) error {
+	if len(rules) == 0 {
+		return nil
+	}
+	return w.c.RemoveFaults(ctx, func(active fault.Rule) bool {
+		return slices.ContainsFunc(rules, func(r fault.Rule) bool { return r.ID() == active.ID() })
+	})
+}
+
+// WipeBroker implements world.World by briefly dropping all cross-Region messages.
+func (w *World) WipeBroker(ctx context.Context) error {
+	regions := w.Regions()
+	var rules []fault.Rule
+	for i, a := range regions {
+		for _, b := range regions[i+1:] {
+			rules = append(rules, fault.Rule{Kind: fault.Drop, A: a, B: b, P: 1, Owner: "wipe-broker"})
+		}
+	}
+	for _, r := range rules {
+		if err := w.c.AddFault(ctx, r); err != nil {
+			return err
+		}
+	}
+	err := client.Wait(ctx, brokerOutage)
+	for _, r := range rules {
+		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
+	}
+	return err
+}
+
+// Act kills, stops, starts, restarts, pauses or resumes the target nodes. It implements world.World.
+func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error {
+	var nodes []string
+	for _, target := range targets {
+		found, err := w.Resolve(ctx, target)
+		if err != nil {
+			return err
+		}
+		nodes = append(nodes, slices.DeleteFunc(found, func(n string) bool { return slices.Contains(nodes, n) })...)
+	}
+	w.kept.touch(nodes)
+	switch act {
+	case world.Kill:
+		w.stoppedNodes = append(w.stoppedNodes, nodes...)
+		return w.c.Kill(ctx, nodes...)
+	case world.Stop:
+		w.stoppedNodes = append(w.stoppedNodes, nodes...)
+		return w.c.Stop(ctx, nodes...)
+	case world.Restart:
+		w.stoppedNodes = append(w.stoppedNodes, nodes...) // in case the run is interrupted
+		return w.c.Restart(ctx, nodes...)
+	case world.Start:
+		return w.c.Start(ctx, nodes...)
+	case world.Pause:
+		w.stoppedNodes = append(w.stoppedNodes, nodes...)
+		return w.c.Pause(ctx, nodes...)
+	case world.Resume:
+		return w.c.Resume(ctx, nodes...)
+	}
+	return fmt.Errorf("unsupported node operation %s", act)
+}
+
+// Advance moves every Region's clock forward by d. It implements world.World.
+func (w *World) Advance(ctx context.Context, d time.Duration) error {
+	if err := w.checkAdvance(ctx, d); err != nil {
+		return err
+	}
+	err := w.c.AdvanceClock(ctx, d, func(view.DueEvent) error { return nil })
+	if errors.Is(err, operate.ErrAway) { // scenarios may advance the clock while a Region is down
+		return nil
+	}
+	return err
+}
+
+// Proxy changes the settings of the external key store (XKS) proxy for host. It implements
+// world.World.
+func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
+	return w.proxies.Change(host, change)
+}
+
+// Owed counts the keys that a Region has yet to replicate, plus its links that are down. It
+// implements world.World.
+func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
+	lags, unreachable := w.c.Client().Lag(ctx)
+	if slices.Contains(unreachable, region) {
+		return 0, fmt.Errorf("no reachable leader in Region %s", region)
+	}
+	for _, l := range lags {
+		if l.From != region {
+			continue
+		}
+		pending += l.PendingKeys
+		if !l.LinkUp {
+			pending++
+		}
+	}
+	return pending, nil
+}
+
+// Pass lets the backend run for one polling interval. It implements world.World.
+func (w *World) Pass(ctx context.Context) error { return client.Wait(ctx, pollInterval) }
+
+// Now returns the time elapsed since the backend started. It implements world.World.
+func (w *World) Now() time.Duration { return time.Since(w.start) }
+
+// Meanwhile calls f repeatedly in the background until stop is called. It implements world.World.
+func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ctx.Err() == nil {
+			f(ctx)
+			_ = client.Wait(ctx, pollInterval) // fails only if ctx is canceled, which ends the loop
+		}
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// SkipRestartsAfter makes Close leave killed and paused nodes as they are once shutdown is closed. A node
+// that starts while its cluster shuts down would outlive the cluster.
+func (w *World) SkipRestartsAfter(shutdown <-chan struct{}) { w.shutdown = shutdown }
+
+func (w *World) isShuttingDown() bool {
+	select {
+	case <-w.shutdown:
+		return true
+	default:
+		return false
+	}
+}
+
+// restartNodes starts the nodes that the scenario killed or paused.
+func (w *World) restartNodes(ctx context.Context) error {
+	if w.isShuttingDown() || len(w.stoppedNodes) == 0 {
+		return nil
+	}
+	slices.Sort(w.stoppedNodes)
+	return w.c.Start(ctx, slices.Compact(w.stoppedNodes)...)
+}
+
+// Close implements world.World.
+func (w *World) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	err := w.proxies.Close()
+	err = errors.Join(err, w.removeRules(ctx, w.faults)) // faults that users injected remain
+	err = errors.Join(err, w.restoreSettings(ctx))
+	err = errors.Join(err, w.restartNodes(ctx))
+	err = errors.Join(err, w.restoreFound(ctx))
+	w.client.CloseIdleConnections()
+	return errors.Join(err, w.cleanup())
+}

@@ -1,0 +1,27 @@
+package live
+
+import (
+	"context"
+
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+)
+
+// Resolve returns the nodes that a Region, a node or a role such as REGION/follower means now.
+func (w *World) Resolve(ctx context.Context, target string) ([]string, error) {
+	return w.c.Client().Resolve(ctx, target)
+}
+
+// ConfirmedLeader returns the node that a majority confirms as the Region's leader now, and its Raft term. The name
+// is empty if there is none.
+func (w *World) ConfirmedLeader(ctx context.Context, region string) (name string, term uint64) {
+	c := w.c.Client()
+	r, ok := c.File.Region(region)
+	if !ok {
+		return "", 0
+	}
+	name, term = client.LeaderOf(c.Statuses(ctx, r))
+	if name == "" || !client.ConfirmLeader(ctx, c, name) {
+		return "", 0
+	}
+	return name, term
+}

@@ -1,0 +1,195 @@
+package virtual
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/study/scenario/internal/caveat"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/relay"
+)
+
+// family returns the node's state for a key family (a primary and its replicas), or an empty state
+// if the key is unknown.
+func (n *node) family(ref keyengine.Ref) *family.MemberState {
+	l := new(family.MemberState)
+	n.repl.View(func(v *keyengine.View) {
+		if found, ok := v.Family(ref); ok {
+			l = found
+		}
+	})
+	return l
+}
+
+// relayState implements relay.State on the applied state of a Region's leader.
+type relayState struct {
+	*simRegion
+	*node
+}
+
+var _ relay.State = relayState{}
+
+// Family returns this Region's state of a multi-Region key. It implements relay.State.
+func (a relayState) Family(ref keyengine.Ref) *family.MemberState { return a.family(ref) }
+
+// Obligations yields the keys with updates waiting to be replicated to a peer Region. It implements
+// relay.State.
+func (a relayState) Obligations(to string) iter.Seq[keyengine.Ref] {
+	var refs []keyengine.Ref
+	a.repl.View(func(v *keyengine.View) { refs = slices.Collect(v.Obligations(to)) })
+	return slices.Values(refs)
+}
+
+// Life returns the recovery epoch recorded for a Region. It implements relay.State.
+func (a relayState) Life(of string) (life uint64) {
+	if of == a.simRegion.name {
+		return a.repl.Life()
+	}
+	a.repl.View(func(v *keyengine.View) { life = v.Peer(of) })
+	return life
+}
+
+// Lives returns the recovery epoch recorded for each peer Region. It implements relay.State.
+func (a relayState) Lives() (lives []family.Life) {
+	a.repl.View(func(v *keyengine.View) { lives = v.Lives() })
+	return lives
+}
+
+// Levels returns the feature levels (format versions) of this Region and a peer. It implements
+// relay.State.
+func (a relayState) Levels(of string) (own, other uint32) {
+	a.repl.View(func(v *keyengine.View) { own, other = v.Level(), v.PeerLevel(of) })
+	return own, other
+}
+
+// Refusal returns why this Region rejects the replica or primary role that r assigns to it, or ""
+// if it accepts. It implements relay.State.
+func (a relayState) Refusal(r *family.Record) (reason string, retryable bool) {
+	local := a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID})
+	p, needsCheck := replication.ConsentNeeded(a.simRegion.name, local, r)
+	if !needsCheck {
+		return "", false
+	}
+	f := a.repl.Precheck(context.Background(), p)
+	if f == nil {
+		return "", false
+	}
+	return f.Error(), f.StatusCode() >= 500
+}
+
+// Now returns the time on the Region's adjustable clock, in Unix milliseconds. It implements
+// relay.State.
+func (a relayState) Now() int64 { return a.repl.Now() }
+
+// Dues returns when the simulated replication delays allow a key's updates to be sent. It
+// implements relay.State.
+func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.Dues {
+	profile := a.world.settings.Current().Lag
+	if profile.Instant() {
+		return relay.Dues{}
+	}
+	return a.dates.Dues(&profile, a.simRegion.name, ref, a.family(ref), to, c, a.repl.Now())
+}
+
+// Paused reports whether replication with a peer Region is paused. It implements relay.State.
+func (a relayState) Paused(to string) bool { return a.world.settings.Pauses(a.simRegion.name, to) }
+
+// precheckTimeout is the longest round-trip time at which ReplicateKey or UpdatePrimaryRegion still
+// gets a response to its advance check (precheck) in the target Region.
+const precheckTimeout = time.Second
+
+// relayNotifier implements region.Relay by queuing a node's notifications for the Region's
+// relayDriver. Every node has one, but only the leader's matters.
+type relayNotifier struct{ *node }
+
+var _ region.Relay = relayNotifier{}
+
+// Start implements region.Relay.
+func (relayNotifier) Start(uint64) error { return nil }
+
+// Stop implements region.Relay.
+func (relayNotifier) Stop() {}
+
+// Changed notes which keys were modified and may need replication. It implements region.Relay.
+func (r relayNotifier) Changed(at int64, refs ...keyengine.Ref) {
+	r.recordChanges(at, refs)
+	r.region.changed = append(r.region.changed, refs...)
+}
+
+// TimeMoved notes that the Region's clock was advanced. It implements region.Relay.
+func (r relayNotifier) TimeMoved() { r.region.settingsChanged = true }
+
+// LevelRaised notes that the Region's feature level (format version) was raised. It implements
+// region.Relay.
+func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
+
+// Consent implements region.Relay: it asks Region dst in advance whether it would accept a new
+// replica or the primary role. It fails open: if dst is unreachable or too slow, the request
+// proceeds.
+func (r relayNotifier) Consent(
+	ctx context.Context, dst string, pre replication.ConsentRequest,
+) (agreed bool, fault *kmsapi.Error) {
+	w, src := r.region.world, r.region.name
+	other := w.region(dst)
+	if other == nil || w.settings.Pauses(src, dst) {
+		return false, nil
+	}
+	out, back := w.link(r.name, other.endpoint()), w.link(other.endpoint(), r.name)
+	rtt := 2*w.options.Latency + out.latency + back.latency
+	dropped := w.chance(out.drop)
+	if out.partitioned || dropped || rtt > precheckTimeout {
+		return false, nil
+	}
+	l := other.leader()
+	if l == nil || l.inactive() {
+		return false, nil
+	}
+	pre.From = src
+	f := l.repl.Precheck(ctx, pre)
+	if f != nil && f.StatusCode() < 500 {
+		return false, f
+	}
+	return f == nil, nil
+}
+
+// AwaitDelivery implements region.Relay. It does not wait, because messages move only between requests.
+func (relayNotifier) AwaitDelivery(context.Context, string, keyengine.Ref) {}
+
+// HandoffProgress implements region.Relay. It reports no backlog, so a handoff's time limit is never extended.
+func (relayNotifier) HandoffProgress(keyengine.Ref) (at int64, known bool) { return 0, true }
+
+// LinkTrace implements region.Relay. The simulation records no traces.
+func (relayNotifier) LinkTrace(string, ...string) {}
+
+// Lag returns the replication lag to each peer Region. It implements region.Relay.
+func (r relayNotifier) Lag() []relay.Lag {
+	if r.region.relay == nil {
+		return nil
+	}
+	return r.region.relay.Lag()
+}
+
+// Owed counts the keys that a Region has yet to replicate, plus its links that are down. It
+// implements world.World.
+func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
+	s := w.region(region)
+	if s == nil || s.leader() == nil {
+		return 0, errUnreachable
+	}
+	for _, lag := range (relayNotifier{s.leader()}).Lag() {
+		pending += lag.PendingKeys
+		if !lag.LinkUp {
+			pending++
+		}
+	}
+	if pending == 0 && caveat.From(ctx) == nil { // unlike a question, any other step waits for this
+		s.noteConverged()
+	}
+	return pending, nil
+}

@@ -1,0 +1,121 @@
+package bubbletest
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/region/peer/trust"
+)
+
+// Guest simulates a remote machine that joins the cluster with one node per Region. Like a service
+// manager, it reruns `join` whenever a node exits.
+type Guest struct {
+	Addr string
+
+	coordinator *Cluster
+	token       trust.Token
+	disk        string
+	services    []*service
+}
+
+// A service supervises a remote machine's node for one Region.
+type service struct {
+	region   string
+	dir      string
+	machines *nodetest.Machines
+	cancel   context.CancelFunc // nil while the machine is powered off
+	wg       sync.WaitGroup
+
+	mu   sync.Mutex
+	node string // name of the running node; empty if none
+}
+
+func (s *service) setNode(node string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.node = node
+}
+
+// Guest starts a simulated remote machine at addr, which joins the cluster with the given token.
+func (c *Cluster) Guest(addr string, token trust.Token) *Guest {
+	g := &Guest{Addr: addr, coordinator: c, token: token, disk: nodetest.TempDir(c.t)}
+	g.Wipe()
+	c.t.Cleanup(g.Off)
+	g.On()
+	return g
+}
+
+// On powers the machine on. It does nothing if the machine is already running.
+func (g *Guest) On() {
+	for _, s := range g.services {
+		if s.cancel != nil {
+			continue
+		}
+		ctx, end := context.WithCancel(context.Background())
+		s.cancel = end
+		s.wg.Go(func() { g.serve(ctx, s) })
+	}
+}
+
+func (g *Guest) serve(ctx context.Context, s *service) {
+	for ctx.Err() == nil {
+		req := operate.JoinRequest{Region: s.region, Host: g.Addr, Network: g.coordinator.Machines.Net.HostAt(g.Addr)}
+		d, name, err := operate.JoinWithRetry(ctx, s.dir, g.token, req, g.coordinator.logf)
+		if err == nil {
+			nodeCtx, stop := context.WithCancel(ctx)
+			_, err = g.coordinator.runOnce(nodeCtx, s.machines, d, name, g.coordinator.log, func(config *node.Config) {
+				config.Stop = stop
+				s.setNode(name)
+			})
+			stop()
+			s.setNode("")
+		}
+		if err != nil {
+			g.coordinator.logf("%s: %s: %v", g.Addr, s.region, err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// Off cuts the machine's power, if it is on. All data written so far survives.
+func (g *Guest) Off() {
+	for _, s := range g.services {
+		s.mu.Lock()
+		name := s.node
+		s.mu.Unlock()
+		if name != "" {
+			if err := s.machines.CutPower(name, 100, rand.New(rand.NewPCG(0, 0))); err != nil {
+				g.coordinator.t.Error(err)
+			}
+		}
+		if s.cancel != nil {
+			s.cancel()
+			s.wg.Wait()
+			s.cancel = nil
+		}
+	}
+}
+
+// Wipe erases the machine's disk. The machine must be powered off.
+func (g *Guest) Wipe() {
+	g.services = nil
+	for _, region := range g.coordinator.File.Names() {
+		dir := filepath.Join(g.disk, region)
+		if err := os.RemoveAll(dir); err != nil {
+			g.coordinator.t.Error(err)
+		}
+		machines := g.coordinator.Machines.OnSameNetwork(layout.Dir(dir), g.Addr)
+		g.services = append(g.services, &service{region: region, dir: dir, machines: machines})
+	}
+}

@@ -1,0 +1,9 @@
+package gateway_test
+
+import (
+	"testing"
+
+	"github.com/meridian-kms/meridian/internal/cachetest"
+)
+
+func TestMain(m *testing.M) { cachetest.Main(m) }

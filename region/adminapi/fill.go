@@ -1,0 +1,168 @@
+package adminapi
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+// Fill populates s from the key engine's inspection of a key.
+func (s *KeyState) Fill(i *keyengine.Inspection) {
+	// Up to release 17b5f415, a rebuilt Region could suspend a key without storing its key record.
+	s.Known = !i.Local.Shared.Version.IsZero()
+	s.Shared, s.Own = sharedState(&i.Local.Shared), ownState(s.Region, i)
+}
+
+// sharedState converts a key record, the state that a key's primary replicates to all of its Regions,
+// to the admin API's format. Empty lists are not nil, so that they encode as [] in JSON.
+func sharedState(r *family.Record) *SharedState {
+	s := &SharedState{
+		Version:     r.Version.String(),
+		Writer:      r.Writer,
+		Primary:     r.Primary,
+		Account:     r.Account,
+		MultiRegion: r.Multi,
+		Spec:        r.Spec,
+		Usage:       r.Usage,
+		Origin:      r.Origin,
+		Current:     idOf(r.Current),
+		Pending:     idOf(r.Pending),
+		Ended:       r.Ended,
+		Members:     []ListedMember{},
+		Materials:   []Material{},
+	}
+	for _, m := range r.Members {
+		s.Members = append(s.Members, ListedMember{
+			Region: m.Region,
+			Inc:    m.Inc.String(), // incarnation: distinguishes a re-created replica from a deleted one
+			Gone:   m.Gone,
+			Fenced: m.Fenced, // excluded because its Region was declared lost
+		})
+	}
+	for _, m := range r.Materials {
+		s.Materials = append(s.Materials, Material{
+			ID: m.ID.String(), Number: m.Number, CreatedAt: Time(m.CreatedAt), RotatedAt: Time(m.RotatedAt),
+		})
+	}
+	if r.Rotation.Enabled {
+		s.Rotation = &Rotation{PeriodDays: r.Rotation.PeriodDays, NextAt: Time(r.Rotation.NextAt)}
+	}
+	if r.Handoff != nil { // the primary is moving to another Region
+		s.Handoff = r.Handoff.To
+	}
+	return s
+}
+
+// ownState converts the part of a key's state that is specific to this Region to the admin API's
+// format.
+func ownState(region string, i *keyengine.Inspection) *OwnState {
+	local := i.Local
+	s := &OwnState{
+		Role:       roleOf(region, local),
+		State:      local.State.String(),
+		Complete:   local.Complete,     // has at some point held all of the key's material
+		Inc:        local.Inc.String(), // incarnation: distinguishes a re-created replica from a deleted one
+		SV:         local.SV,           // version of the status that it reports to the primary
+		Held:       []string{},         // IDs of the key material stored here
+		DeletionAt: Time(local.DeletionAt),
+		WindowDays: local.WindowDays,
+		Halted:     local.Halted, // the invariant violation that halted the key, if any
+		Awaits:     local.Awaits, // Regions that have yet to respond during recovery
+		Aliases:    i.Aliases,
+		Grants:     i.Grants,
+	}
+	if local.Updating { // the primary is moving; also show the underlying state, unless that is Enabled
+		s.State = "Updating"
+		if local.State != family.Enabled {
+			s.State += ", " + local.State.String()
+		}
+	}
+
+	switch reportsPrimary := local.ReportedPrimary() == region; {
+	case s.Role == "REPLICA" && reportsPrimary:
+		s.ReportedRole = "PRIMARY"
+	case s.Role == "PRIMARY" && !reportsPrimary:
+		s.ReportedRole = "REPLICA"
+	}
+	for _, id := range local.Held {
+		s.Held = append(s.Held, id.String())
+	}
+	for _, m := range local.Imports {
+		s.Imports = append(s.Imports, Imported{ID: m.ID.String(), ValidTo: Time(m.ValidTo)})
+	}
+
+	// This replica's response to a numbered attempt to make it the primary (a handoff), if any.
+	switch {
+	case local.Ready > 0:
+		s.Handoff = fmt.Sprintf("ready for attempt %d", local.Ready)
+	case local.Refused > 0:
+		s.Handoff = fmt.Sprintf("refused attempt %d: %s", local.Refused, local.Reason)
+	}
+
+	if k := i.Key; k != nil { // nil for a deleted key, and in listings
+		s.CreatedAt = Time(k.CreatedAt)
+		s.Description = k.Description
+		s.Policy = k.Policy
+		for _, t := range k.Tags {
+			s.Tags = append(s.Tags, t.Key+"="+t.Value)
+		}
+	}
+	fillReplication(region, local, s) // what it has received from other Regions, and has yet to send
+	return s
+}
+
+// fillReplication adds a multi-Region key's replication details to s: the status reports received
+// from other Regions, the unacknowledged messages, and the known moves of the primary.
+func fillReplication(region string, l *family.MemberState, s *OwnState) {
+	for _, v := range l.View {
+		s.Knows = append(s.Knows, KnownStatus{
+			From:    v.From,
+			Inc:     v.Inc.String(),
+			SV:      v.SV,
+			State:   v.State.String(),
+			Applied: v.Applied.String(),
+			Held:    len(v.Held),
+			Ready:   v.Ready,
+		})
+	}
+	kind := map[family.MessageKind]string{
+		family.SendRecord:   "record",
+		family.SendStatus:   "status",
+		family.SendQuestion: "question",
+	}
+	for _, o := range family.Obligations(region, l) {
+		s.Owes = append(s.Owes, PendingMessage{To: o.To, What: kind[o.What]})
+	}
+	for _, c := range l.Certificates {
+		s.Handovers = append(s.Handovers, HandoffRecord{Epoch: c.Epoch, From: c.From, To: c.To})
+	}
+}
+
+func roleOf(region string, l *family.MemberState) string {
+	switch {
+	case l.Orphan:
+		return "ORPHAN"
+	case !l.Shared.Multi:
+		return "SINGLE"
+	case l.Shared.Primary == region:
+		return "PRIMARY"
+	}
+	return "REPLICA"
+}
+
+func idOf(id family.MaterialID) string {
+	if id.IsZero() {
+		return ""
+	}
+	return id.String()
+}
+
+// Time formats Unix milliseconds as RFC 3339. It returns "" for zero.
+func Time(ms int64) string {
+	if ms == 0 {
+		return ""
+	}
+	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z07:00")
+}

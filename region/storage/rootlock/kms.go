@@ -1,0 +1,125 @@
+package rootlock
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/storage/internal/awsconfig"
+)
+
+// kmsTimeout limits a request to the external KMS, including retries.
+const kmsTimeout = 15 * time.Second
+
+// awsEndpoint matches the URLs of AWS KMS, including its FIPS, dual-stack and VPC endpoints.
+var awsEndpoint = regexp.MustCompile(
+	`^https://([\w-]+\.)?kms(-fips)?\.[\w-]+\.(vpce\.)?(amazonaws\.com(\.cn)?|api\.aws)(:443)?/?$`,
+)
+
+// kmsProvider protects the key that wraps root keys by encrypting it with a key in AWS KMS or
+// another Meridian cluster.
+type kmsProvider struct {
+	Key      string `json:"key"`                // ARN
+	Endpoint string `json:"endpoint,omitempty"` // empty means the AWS endpoint
+	Blob     []byte `json:"blob"`
+}
+
+func (r *kmsProvider) location() string { return r.Key + "," + r.Endpoint }
+
+func (r *kmsProvider) parse(text string) error {
+	key, rest, more := strings.Cut(text, ",")
+	if more {
+		given, err := settings(rest, "endpoint")
+		if err != nil {
+			return err
+		}
+		r.Endpoint = given["endpoint"]
+	}
+	r.Key = key
+	_, err := r.region()
+	return err
+}
+
+func (r *kmsProvider) region() (string, error) {
+	name, err := arn.Parse(r.Key)
+	if err != nil || name.Region == "" {
+		return "", fmt.Errorf("%.200q is not the ARN of a KMS key", r.Key)
+	}
+	return name.Region, nil
+}
+
+// context returns the encryption context, which also appears in the external KMS's audit log.
+func (r *kmsProvider) context() map[string]string {
+	return map[string]string{"meridian": "root key of a node"}
+}
+
+// loadConfig ignores the variables of `meridian env` only if the key is at AWS. Any other endpoint may be a Meridian
+// cluster that needs those credentials and certificates, and without them the node would stay sealed.
+func (r *kmsProvider) loadConfig(ctx context.Context, region string) (aws.Config, error) {
+	if r.Endpoint == "" || awsEndpoint.MatchString(r.Endpoint) {
+		return awsconfig.ForRegion(ctx, region)
+	}
+	return config.LoadDefaultConfig(ctx, config.WithRegion(region))
+}
+
+// client returns a KMS client for the key's Region. It ignores endpoint environment variables,
+// which may point to this cluster.
+func (r *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
+	region, err := r.region()
+	if err != nil {
+		return nil, err
+	}
+	c, err := r.loadConfig(ctx, region)
+	if err != nil {
+		return nil, err
+	}
+	endpoint := r.Endpoint
+	if endpoint == "" {
+		e, err := kms.NewDefaultEndpointResolverV2().ResolveEndpoint(ctx, kms.EndpointParameters{Region: &region})
+		if err != nil {
+			return nil, err
+		}
+		endpoint = e.URI.String()
+	}
+	return kms.NewFromConfig(c, func(o *kms.Options) { o.BaseEndpoint = aws.String(endpoint) }), nil
+}
+
+func (r *kmsProvider) make(ctx context.Context, _ Secrets) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
+	defer cancel()
+	client, err := r.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	key := make([]byte, keyBytes)
+	_, _ = rand.Read(key) // crypto/rand.Read never fails
+	out, err := client.Encrypt(ctx, &kms.EncryptInput{KeyId: &r.Key, Plaintext: key, EncryptionContext: r.context()})
+	if err != nil {
+		return nil, err
+	}
+	r.Blob = out.CiphertextBlob
+	return key, nil
+}
+
+func (r *kmsProvider) open(ctx context.Context, _ Secrets) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
+	defer cancel()
+	client, err := r.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	in := &kms.DecryptInput{KeyId: &r.Key, CiphertextBlob: r.Blob, EncryptionContext: r.context()}
+	out, err := client.Decrypt(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	return out.Plaintext, nil
+}

@@ -1,0 +1,26 @@
+package statedb
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestScanPacer checks in virtual time that a slow scan sleeps periodically and a fast one never
+// does.
+func TestScanPacer(t *testing.T) {
+	const rows = 1000
+	for each, rests := range map[time.Duration]time.Duration{0: 0, 100 * time.Microsecond: rows/rowsPerClockCheck - 1} {
+		synctest.Test(t, func(t *testing.T) {
+			started := time.Now()
+			m := scanPacer{pause: scanPause}
+			for range rows {
+				time.Sleep(each)
+				m.row()
+			}
+			if rested := time.Since(started) - rows*each; rested != rests*scanPause {
+				t.Errorf("%v per row: slept %v, want %v", each, rested, rests*scanPause)
+			}
+		})
+	}
+}

@@ -4,7 +4,7 @@
 // group commit. Reads and cryptographic operations are served from the node's applied state, by
 // default after a read barrier (a read lease or ReadIndex). The leader also runs scheduled work,
 // such as rotations and deletions, and cross-Region replication. Package keyengine defines the
-// operations, keystore stores the state, and awsjson, forward and natsbus provide transport.
+// operations, statedb stores the state, and awsjson, forward and natsbus provide transport.
 //
 // [New] starts the background goroutines and [Region.Close] stops them.
 //

@@ -43,7 +43,7 @@ const (
 	endMarked
 )
 
-// NewFaultMarker returns a Writer from log to rec.
+// NewFaultMarker returns a FaultMarker that copies from log to rec.
 func NewFaultMarker(log *faultlog.Log, rec *history.Recorder) *FaultMarker {
 	return &FaultMarker{log: log, rec: rec, marked: map[uint64]progress{}}
 }

@@ -1,4 +1,7 @@
-// Package recording treats the files of one gateway recording as one history.
+// Package recording completes a recording of requests for the checkers, and treats its files as one history.
+//
+// A [FaultMarker] adds the faults that overlap the recording, and [RecordFinalLog] ends it with what the Regions'
+// event logs hold of its writes.
 //
 // A gateway that restarts continues its recording in a new file, or part, whose header names the previous one.
 // [Resume] gives that gateway what it needs to know of the earlier parts, and [Load] joins the parts for the checkers.

@@ -8,6 +8,10 @@
 //	c, err := client.Open(".meridian", note)
 //	lags, silent := c.Lag(ctx)
 //
+// [ConfirmLeader] checks a node's claim to lead its Region, and [CheckPortOwner] detects another
+// cluster on this one's ports. [RecordAuditEnd] stores where a stopped node's audit log ended, so
+// that the log can still be verified after a recovery.
+//
 // A Client holds no connections and is safe for concurrent use. It does not change the cluster,
 // except through the KMS requests that [Client.Call] sends.
 package client

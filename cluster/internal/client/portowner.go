@@ -23,7 +23,7 @@ const (
 	maxResponse     = 1 << 20
 )
 
-// An identity is the part of a gateway's overview, or of a node's status, that names its cluster.
+// A portIdentity is the part of a gateway's overview, or of a node's status, that names its cluster.
 type portIdentity struct {
 	ClusterID string     `json:"clusterId"`
 	Dir       layout.Dir `json:"folder"` // only from a gateway

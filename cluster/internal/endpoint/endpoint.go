@@ -4,6 +4,9 @@
 // Errors distinguish an unreachable server, a timeout and a server that is not KMS. Requests are
 // signed with the dummy access key "test" unless the caller sets [Endpoint.Key]. The package starts
 // no goroutine.
+//
+// [NewSigned] builds a signed request for callers that send it themselves. It is here and not in
+// package client, so that a client of any KMS does not import Meridian's storage.
 package endpoint
 
 import (

@@ -5,9 +5,12 @@
 //	defer c.Close()
 //	err = c.Wait(ctx) // until ctx is canceled or a component fails
 //
-// These components use the same files and ports as the processes that package operate starts, so
-// all CLI commands work on such a cluster. There are two differences: killing a node shuts it down
-// gracefully, and a single node cannot be paused.
+// [Serve] builds on [Start]. It assembles the server of `meridian serve`, which the Go test library,
+// `explore` and scenarios also run.
+//
+// The nodes and the gateway use the same files and ports as the processes that package operate
+// starts, so all CLI commands work on such a cluster. There are two differences: killing a node
+// shuts it down gracefully, and a single node cannot be paused.
 //
 // Start returns when every Region is ready. Close stops all goroutines and closes all files.
 package inprocess

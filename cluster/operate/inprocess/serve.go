@@ -45,7 +45,7 @@ type ServeConfig struct {
 	Log    *slog.Logger         // if not nil, replaces the logger that the flags describe
 	Note   func(string, ...any) // receives progress messages; may be nil
 
-	// Serve sets Door.Near, and the fields that inprocess.Start sets.
+	// Serve sets Door.Near, and the fields that [Start] sets.
 	Door    gateway.Config
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler // may be nil
 	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
@@ -176,7 +176,7 @@ func Serve(ctx context.Context, c *ServeConfig) (*Cluster, error) {
 	// All nodes share one pool of pregenerated RSA keys, which outlives resets and outages.
 	var shared node.Machine
 	releaseKeys := shared.ShareKeyPool()
-	// prepare creates or opens the data directory. inprocess.Start calls it once per attempt to start, and
+	// prepare creates or opens the data directory. [Start] calls it once per attempt to start, and
 	// these two variables hold the results of the latest call.
 	var baseMachine node.Machine // the network and key pool that all nodes get
 	var prepared *operate.Cluster
@@ -282,7 +282,7 @@ func (c *ServeConfig) logger(file *layout.Cluster) *slog.Logger {
 	return operate.Logger(settings, c.Output)
 }
 
-// RunNode returns a value for Config.RunNode that leaves the process's settings alone and returns a
+// RunNode returns a value for ServeConfig.RunNode that leaves the process's settings alone and returns a
 // node's fatal error instead of exiting. change may edit each node's configuration.
 func RunNode(change func(*node.Config)) func(context.Context, layout.Dir, string, node.Machine, *slog.Logger) error {
 	return func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {

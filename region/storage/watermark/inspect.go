@@ -18,7 +18,7 @@ var (
 )
 
 // Inspect is like raftlog.Inspect, and also checks that the files have own, the node's watermark. cfg.StateMachine must
-// be the state that keystore passes to a Precheck.
+// be the state that statedb passes to a Precheck.
 func Inspect(cfg raftlog.Config, own Mark, domain statedb.Domain) error {
 	if err := raftlog.Inspect(cfg); err != nil {
 		return err

@@ -11,7 +11,7 @@ import { clock, commitName, el, form, href, input, json, link, note, ofURL, sele
 /** @typedef {import('./api.js').LogEvent} LogEvent */
 /** @typedef {import('./api.js').Page<LogEvent>} Events */
 /**
- * @typedef {object} KeyState see control.KeyState; shared and own are absent unless known
+ * @typedef {object} KeyState see adminapi.KeyState; shared and own are absent unless known
  * @property {string} region
  * @property {number} seq
  * @property {string} keyId

@@ -279,11 +279,11 @@ function free() {
   };
 }
 
-const signIn = () => form({ onSubmit: (e) => {
+const signIn = () => form({ id: 'sign-in', onSubmit: (e) => {
   e.preventDefault();
   useCode(e.target.code.value);
   e.target.reset();
-} }, label('Access code ', input({ name: 'code', type: 'password', autocomplete: 'off', required: true })), ' ', button({ class: 'main' }, 'Open'));
+} }, label('Access code ', input({ name: 'code', type: 'password', autocomplete: 'off', required: true })), button({ class: 'main' }, 'Open'));
 
 function says(now, line) {
   const odd = lasting(now && state.status && state.back === null && state.lesson.waits ? strange(judge(state.status)) : null);

@@ -37,7 +37,7 @@ const result = (c) => (c.status === 200 ? 'OK' : el('span', { class: 'fail' }, c
 const injectedFault = (c) => (c.rule ? `${c.injected} (rule ${c.rule})` : c.injected);
 
 /** @param {Call} c */
-const latency = (c) => `${c.latencyMs.toFixed(1)} ms`;
+const latency = (c) => el('span', { class: 'whole' }, `${c.latencyMs.toFixed(1)} ms`);
 
 /** @type {(c: Call) => unknown} The principal, such as role/app, below its account. */
 const caller = (c) => [c.account, c.caller ? el('small', { class: 'caller', title: c.caller }, c.caller.split(':').slice(5).join(':')) : null];

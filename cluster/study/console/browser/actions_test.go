@@ -141,8 +141,8 @@ func (p *page) copied(button string) string {
 	return value[string](p, `globalThis.copied`)
 }
 
-// runInShell runs a script beside the server whose data directory is dir.
-func runInShell(t *testing.T, dir layout.Dir, script string) {
+// runInShell runs a script beside the server at address, whose data directory is dir. The script has no credentials.
+func runInShell(t *testing.T, address string, dir layout.Dir, script string) {
 	t.Helper()
 	work := t.TempDir()
 	if err := os.Symlink(string(dir), filepath.Join(work, ".meridian")); err != nil {
@@ -153,7 +153,13 @@ func runInShell(t *testing.T, dir layout.Dir, script string) {
 	}
 	shell := exec.CommandContext(t.Context(), "timeout", "180", "bash", "-exc", script)
 	shell.Dir = work
-	shell.Env = []string{"HOME=" + work, "PATH=" + work + string(os.PathListSeparator) + os.Getenv("PATH")}
+	shell.Env = []string{
+		"HOME=" + work,
+		"PATH=" + work + string(os.PathListSeparator) + os.Getenv("PATH"),
+		// A script that fails to set up the AWS CLI must still reach no other host.
+		"AWS_ENDPOINT_URL=" + address,
+		"AWS_EC2_METADATA_DISABLED=true",
+	}
 	if out, err := shell.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s\nprinted:\n%s", err, script, out)
 	}
@@ -189,18 +195,41 @@ func TestCopiesRepeatTheSession(t *testing.T) {
 			t.Errorf("the scenario lacks %q", want)
 		}
 	}
-	runInShell(t, dir, "cat >s.txt <<'END'\n"+story+"END\nmeridian scenario run s.txt\nmeridian scenario run s.txt --world cluster")
+	runInShell(t, address, dir, "cat >s.txt <<'END'\n"+story+"END\nmeridian scenario run s.txt\nmeridian scenario run s.txt --world cluster")
 
 	commands := p.copied("first-child")
 	t.Logf("the commands:\n%s", commands)
 	if strings.Contains(commands, key) || strings.Contains(commands, doomed) {
-		t.Error("the commands act on the session's keys")
+		t.Fatal("the commands act on the session's keys")
 	}
 	if _, err := exec.LookPath("aws"); err != nil {
 		t.Skip("the commands need the AWS CLI")
 	}
-	runInShell(t, dir, commands)
+	runInShell(t, address, dir, commands)
 	p.until("three keys have moved to eu-west-1", `state.keys.rows.filter((r) => r.primary === 'eu-west-1').length === 3`)
+}
+
+func TestBackOutOfALessonOffersLeave(t *testing.T) {
+	const title = "What is lost when a Region fails?"
+	p, address := openView(t, "/requests", farRegion)
+	p.follow("nav", "Lessons", "in sync")
+	p.pressButton(title)
+	p.turnTo(4)
+	value[bool](p.page, `history.back() ?? true`)
+	p.waitText("h1", "Requests")
+	p.waitText("#page", title)
+	p.pressButton("Leave")
+	p.until("the lesson's faults are gone", `!document.querySelector('#banner')`)
+	if got := injected(t, address); got != "" {
+		t.Errorf("after Leave, the faults are %q", got)
+	}
+}
+
+// pressButton clicks the first button whose text starts with label.
+func (p *page) pressButton(label string) {
+	p.Helper()
+	p.until("press "+label, fmt.Sprintf(`((b) => b && (b.click() ?? true))(
+		[...document.querySelectorAll('button')].find((b) => b.textContent.startsWith(%q)))`, label))
 }
 
 func TestLessonIsVisibleInEveryView(t *testing.T) {
@@ -232,18 +261,23 @@ func TestLessonIsVisibleInEveryView(t *testing.T) {
 func TestDoubleClickSendsOneRequest(t *testing.T) {
 	p, address := openView(t, "/nodes")
 	const answered = `/created|accepted|: r1/.test(document.getElementById('notice').textContent)`
+	value[bool](p.page, `((send) => (globalThis.sent = [], globalThis.fetch = (url, init) => (sent.push(init?.body ?? ''), send(url, init)), true))(fetch)`)
+	wantOne := func(operation string) {
+		t.Helper()
+		p.until("the page has drawn the second click", `new Promise((drawn) => requestAnimationFrame(() => drawn(true)))`)
+		if n := value[int](p.page, fmt.Sprintf(`sent.filter((body) => body.includes(%q)).length`, operation)); n != 1 {
+			t.Errorf("the page sent %d %s requests, want one", n, operation)
+		}
+	}
 	p.doubleClick(`#play [aria-label="Create key"] button`, answered)
+	wantOne("CreateKey")
 	p.until("the key can be replicated", `document.querySelector('#play [aria-label=Replicate] button').ariaDisabled === 'false'`)
 	p.doubleClick(`#play [aria-label=Replicate] button`, `document.getElementById('notice').textContent.includes('accepted')`)
-	p.until("the page has drawn the second click", `new Promise((drawn) => requestAnimationFrame(() => drawn(true)))`)
-	p.waitText("#notice", "accepted")
+	wantOne("ReplicateKey")
 	p.kms("ListKeys", map[string]any{}, nil)
 	p.visit("requests", "Requests")
 	p.doubleClick("#view .again", answered)
 	p.waitText("#injected-faults", "rule r1")
-
-	p.visit("keys", "Keys")
-	p.waitText(".pager", "1–1 of 1")
 	if got := injected(t, address); got != "request" {
 		t.Errorf("the faults are %q, want one rule", got)
 	}

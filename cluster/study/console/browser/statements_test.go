@@ -99,17 +99,18 @@ func TestHistoryShowsTheMapOfEachEntry(t *testing.T) {
 	}
 }
 
-func TestOverviewAndRaftNameTheRightNodes(t *testing.T) {
+func TestSlowMotionNamesItsRegions(t *testing.T) {
 	address, _ := startBinary(t, "up", []string{east, west}, 3)
 	p := inspector{open(t, address+"/_meridian/#/nodes?region="+west, 1280, 800)}
 
 	p.click("#play .slow input")
 	p.waitText("#notice", "Slow motion: on")
 	p.follow("nav", "Raft", "Raft nodes")
-	p.waitText("#play .slow", "(on in eu-west-1)")
+	p.waitText("#logs", east)
 	if value[bool](p.page, `document.querySelector('#play .slow input').checked`) {
 		t.Error("slow motion is ticked, although us-east-1 is not slow")
 	}
+	p.waitText("#play .slow", "(on in eu-west-1)")
 	p.submit(`#logs button.entry[tabindex]`)
 	p.waitText("#logs .selection", "Close")
 	p.screenshot("slow")
@@ -117,9 +118,19 @@ func TestOverviewAndRaftNameTheRightNodes(t *testing.T) {
 	p.until("the description is closed", `!document.querySelector('#logs .selection').textContent`)
 	p.until("both Regions are slow", `document.querySelector('#play .slow').textContent === ' Slow motion'`)
 	p.waitText("#notice", "Slow motion: on")
-	control(t, address, "POST /heal {}")
+}
 
-	p.follow("nav", "Overview", "in sync")
+// openThreeNodes starts `meridian up` with three nodes in each of two Regions, and opens the Overview.
+func openThreeNodes(t *testing.T) (p inspector, address string) {
+	t.Helper()
+	address, _ = startBinary(t, "up", []string{east, west}, 3)
+	p = inspector{open(t, address+"/_meridian/#/overview", 1280, 800)}
+	p.waitText("#sentence", "in sync")
+	return p, address
+}
+
+func TestDeadNodesAreCountedByRegion(t *testing.T) {
+	p, address := openThreeNodes(t)
 	control(t, address, `POST /nodes/kill {"nodes": ["us-east-1/follower", "eu-west-1/follower"]}`)
 	p.waitText("#sentence", "1 node in us-east-1 and 1 node in eu-west-1 are down.")
 	p.audit("down")
@@ -128,8 +139,10 @@ func TestOverviewAndRaftNameTheRightNodes(t *testing.T) {
 	p.load(address + "/_meridian/?story=an-entry-is-overwritten")
 	p.waitText("#tell", "is stopped, and the scenario needs it")
 	p.click("#next")
+}
 
-	control(t, address, `POST /heal {"all": true}`)
+func TestPartitionMarksTheNodeThatIsCutOff(t *testing.T) {
+	p, address := openThreeNodes(t)
 	control(t, address, `POST /faults {"kind": "partition", "a": "us-east-1/1,us-east-1/2", "b": "us-east-1/3"}`)
 	p.waitText(`[data-region="us-east-1"]`, "partition between node 2 and node 3")
 	p.audit("split")
@@ -255,11 +268,16 @@ func TestDiagramEndsCreatingWhenAnotherRequestDoes(t *testing.T) {
 	first := p.kmsIn(east, "ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
 	p.visit("request?id="+first, "Request ")
 	p.waitDiagram("Creating replica")
-	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": farRegion}, nil)
+	second := p.kmsIn(east, "ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": farRegion}, nil)
 	control(t, address, `PUT /lag {"profile": "instant"}`)
 	control(t, address, "POST /converge")
 	p.waitDiagram("The replica in eu-west-1 became usable")
+
+	// The second request finds the replica in eu-west-1 Creating, and the first one's key material enables it.
+	p.visit("request?id="+second, "Request ")
+	p.waitDiagram("The replica in ap-southeast-2 became usable")
 	p.screenshot("two")
+	p.waitDiagram("Enabled replica", "Enabled replica")
 }
 
 func TestCauseIsAboutTheKeyThatFailed(t *testing.T) {
@@ -328,6 +346,14 @@ func TestDenialByASessionPolicy(t *testing.T) {
 	address, _ := startBinary(t, "serve", []string{east}, 1, "--identity", identityFile(t, true))
 	p := inspector{open(t, address+"/_meridian/#/requests", 1280, 800)}
 	id := deniedBySessionPolicy(t, address, p.createKey())
+	p.visit("request?id="+id, "Request ")
+	p.waitText("#authorization", "Decision")
+	if decision := p.text("#authorization dd"); decision != "Denied" {
+		t.Errorf("the decision is %q", decision)
+	}
+	p.audit("session")
+
+	p.visit("requests", "Requests")
 	p.waitText("[data-label=Caller]", "assumed-role/app/test")
 	p.audit("callers")
 	for _, filter := range []string{"caller=role/app", "error=accessdenied", "request=" + id[:13]} {
@@ -335,13 +361,6 @@ func TestDenialByASessionPolicy(t *testing.T) {
 		p.waitText(".pager", "1–1 of 1")
 		p.visit("keys", "Keys")
 	}
-
-	p.visit("request?id="+id, "Request ")
-	p.waitText("#authorization", "Decision")
-	if decision := p.text("#authorization dd"); decision != "Denied" {
-		t.Errorf("the decision is %q", decision)
-	}
-	p.audit("session")
 }
 
 func TestUsedUpRulesAreNotCounted(t *testing.T) {

@@ -174,7 +174,7 @@ drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed no
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
 RACE_PACKAGES := ./eventlog/raftlog ./cluster/test/integration/gateway ./cluster/test/integration/controlapi \
-	./cluster/gateway ./cluster/operate/controlapi ./cluster/operate/inprocess \
+	./cluster/gateway ./cluster/gateway/recorder ./cluster/operate/controlapi ./cluster/operate/inprocess \
 	./cluster/kmstest ./cluster/internal/faults/rules ./region/api/httpserver ./region/api/audit ./region/peer/fault ./region/peer/forward \
 	./region/peer/internal/mux ./region/peer/network/memnet ./replication/membus ./eventlog/memlog ./internal/seldom
 

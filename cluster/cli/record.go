@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
@@ -33,7 +33,7 @@ continues in a new file with a numeric suffix.`,
   meridian up --detach --record run.jsonl`,
 		Args: exactly(0),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
-			r, err := gateway.CurrentRecording(ctx, c)
+			r, err := recorder.Current(ctx, c)
 			return a.printRecording(r, "recording into", err)
 		}),
 	}
@@ -42,7 +42,7 @@ continues in a new file with a numeric suffix.`,
 }
 
 func (a *app) recordStart() *cobra.Command {
-	maxBytes := int64(gateway.DefaultRecordBytes)
+	maxBytes := int64(recorder.DefaultMaxBytes)
 	cmd := &cobra.Command{
 		Use:   "start FILE",
 		Short: "Start a recording",
@@ -51,7 +51,7 @@ func (a *app) recordStart() *cobra.Command {
   meridian record start run.jsonl --max-bytes 10000000`,
 		Args: exactly(1),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
-			r, err := gateway.StartRecording(ctx, c, args[0], maxBytes)
+			r, err := recorder.Start(ctx, c, args[0], maxBytes)
 			return a.printRecording(r, "recording into", err)
 		}),
 	}
@@ -85,7 +85,7 @@ recording and exits with code 3.`,
 					return err
 				}
 			}
-			r, err := gateway.StopRecording(ctx, c)
+			r, err := recorder.Stop(ctx, c)
 			return a.printRecording(r, "recorded into", err)
 		}),
 	}
@@ -102,12 +102,12 @@ func convergeRecording(ctx context.Context, c *client.Client, timeout time.Durat
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	return gateway.ConvergeRecording(ctx, c)
+	return recorder.Converge(ctx, c)
 }
 
 // printRecording prints the status of a request recording, prefixed with label. If err is not nil,
 // it returns err instead.
-func (a *app) printRecording(r gateway.Recording, label string, err error) error {
+func (a *app) printRecording(r recorder.Status, label string, err error) error {
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/exits"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/client/converge"
@@ -67,7 +67,7 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 	if err != nil {
 		return err
 	}
-	current, err := gateway.CurrentRecording(ctx, c)
+	current, err := recorder.Current(ctx, c)
 	active := err == nil
 	if active && !isPartOf(current.File, file) {
 		return fmt.Errorf("%w: the active recording is %s, not %s", operate.ErrUsage, current.File, file)
@@ -255,7 +255,7 @@ func completeRecording(ctx context.Context, c *client.Client, timeout time.Durat
 		return ctx.Err()
 	}
 
-	last, stopErr := gateway.StopRecording(ctx, c)
+	last, stopErr := recorder.Stop(ctx, c)
 	switch {
 	case convergeErr != nil || stopErr != nil:
 		return errors.Join(convergeErr, stopErr)

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/internal/panics"
@@ -26,7 +27,7 @@ func TestInterruptedFinishKeepsRecording(t *testing.T) {
 	kmstest.OK(t, err)
 	c, err := client.Open(server.Folder, t.Logf)
 	kmstest.OK(t, err)
-	_, err = gateway.StartRecording(t.Context(), c, file, 1<<20)
+	_, err = recorder.Start(t.Context(), c, file, 1<<20)
 	kmstest.OK(t, err)
 
 	interrupted, cancel := context.WithCancel(t.Context())
@@ -35,7 +36,7 @@ func TestInterruptedFinishKeepsRecording(t *testing.T) {
 	if err := a.finishRecording(interrupted, c, file, finishFlags{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got the error %v, want the interruption", err)
 	}
-	if _, err := gateway.CurrentRecording(t.Context(), c); err != nil {
+	if _, err := recorder.Current(t.Context(), c); err != nil {
 		t.Errorf("got %v, want the recording to continue", err)
 	}
 }
@@ -47,7 +48,7 @@ func TestFinishNamesSetLag(t *testing.T) {
 	kmstest.OK(t, err)
 	c, err := client.Open(server.Folder, t.Logf)
 	kmstest.OK(t, err)
-	_, err = gateway.StartRecording(t.Context(), c, file, 1<<20)
+	_, err = recorder.Start(t.Context(), c, file, 1<<20)
 	kmstest.OK(t, err)
 	east := service.In("us-east-1")
 	key := east.Make(true)
@@ -75,7 +76,7 @@ func TestFinishOnlyWarnsOfRecoveredPanic(t *testing.T) {
 	kmstest.OK(t, err)
 	c, err := client.Open(server.Folder, t.Logf)
 	kmstest.OK(t, err)
-	_, err = gateway.StartRecording(t.Context(), c, file, 1<<20)
+	_, err = recorder.Start(t.Context(), c, file, 1<<20)
 	kmstest.OK(t, err)
 	service.In("us-east-1").Make(false)
 

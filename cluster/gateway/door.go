@@ -21,7 +21,9 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/gateway/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
@@ -95,7 +97,7 @@ type Door struct {
 	reloads      chan chan struct{} // see Reload
 	near         *forward.LocalNodes
 	metrics      *proxyMetrics
-	recorder     *recorder
+	recorder     *recorder.Recorder
 	rules        *rules.Set
 	keepRules    bool
 	resumeOutage func(rules.Rule) func() bool
@@ -131,6 +133,7 @@ type timing struct {
 
 // New returns a gateway. Call [Door.Run] to start listening.
 func New(c Config) *Door {
+	nodes := &client.Client{Dir: c.Dir, File: c.File, Network: c.Network, Note: func(string, ...any) {}}
 	d := &Door{
 		file:         c.File,
 		network:      network.Or(c.Network),
@@ -144,7 +147,7 @@ func New(c Config) *Door {
 		reloads:      make(chan chan struct{}),
 		near:         c.Near, // the nodes in this process
 		regions:      make(map[string]*pool),
-		recorder:     newRecorder(c.File.ID),
+		recorder:     recorder.New(c.File.ID, nodes),
 		metrics:      newProxyMetrics(c.Version),
 		// Many slots per CPU, because a request mostly waits for a node.
 		queue: httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)),
@@ -313,7 +316,7 @@ func (d *Door) newServer(region string, memory *httpserver.Memory) *httpserver.S
 		Turns:   d.queue,
 		Memory:  memory,
 		Log:     d.log,
-		Closed:  func(c net.Conn) { d.recorder.forget(c.RemoteAddr().String()) },
+		Closed:  func(c net.Conn) { d.recorder.Forget(c.RemoteAddr().String()) },
 	})
 }
 
@@ -412,58 +415,8 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	return x.pool.region, resp
 }
 
-// Overview is the gateway's view of the cluster, served as JSON at /_meridian/.
-type Overview struct {
-	ClusterID string           `json:"clusterId"`
-	Folder    string           `json:"folder,omitempty"`
-	Endpoint  string           `json:"endpoint"`
-	Regions   []RegionOverview `json:"regions"`
-	Recording Recording        `json:"recording,omitzero"`
-	// Holding means that client requests wait for a reset or a seed file, and that none of those is at a node.
-	Holding bool `json:"holding,omitempty"`
-	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys.
-	// It is always true. The CLI of 1.10.0 reads it.
-	ScopedHolds bool `json:"scopedHolds,omitempty"`
-	// NodeRoutes means that the gateway sends a request for /_meridian/nodes/NAME to that node alone.
-	// It is always true. The test libraries of 1.10.0 require it.
-	NodeRoutes bool `json:"nodeRoutes,omitempty"`
-}
-
-// RegionOverview lists a Region's endpoint and nodes.
-type RegionOverview struct {
-	Region   string   `json:"region"`
-	Endpoint string   `json:"endpoint"`
-	Nodes    []string `json:"nodes"`
-	Ready    []string `json:"ready"` // nodes that currently pass the readiness probe
-}
-
-func (d *Door) overview() Overview {
-	o := Overview{
-		ClusterID: d.file.ID,
-		Folder:    string(d.dir),
-		Endpoint:  "http://" + d.file.Addr(d.file.Port),
-		Recording: d.recorder.state(),
-
-		ScopedHolds: true,
-		NodeRoutes:  true,
-	}
-	d.followLock() // the holder of the lock polls the overview
-	o.Holding = d.gate.Holding()
-	for _, p := range d.pools() {
-		ro := RegionOverview{Region: p.region, Endpoint: o.Endpoint, Ready: []string{}}
-		if r, ok := d.file.Region(p.region); ok {
-			ro.Endpoint = "http://" + d.file.RegionAddr(r)
-		}
-		for _, n := range p.nodes() {
-			ro.Nodes = append(ro.Nodes, n.name)
-			if n.ready.Load() {
-				ro.Ready = append(ro.Ready, n.name)
-			}
-		}
-		o.Regions = append(o.Regions, ro)
-	}
-	return o
-}
+// BeginReset prepares a recording for the deletion of the Regions' logs; see [recorder.Recorder.BeginReset].
+func (d *Door) BeginReset(ctx context.Context) (end func()) { return d.recorder.BeginReset(ctx) }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")

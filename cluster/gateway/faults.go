@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
@@ -20,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/region/api/sigv4"
 	"github.com/meridian-kms/meridian/region/api/stale"
 	"github.com/meridian-kms/meridian/region/api/sts"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // Rules returns the gateway's fault rules.
@@ -37,7 +37,6 @@ func (d *Door) initFaults(c Config) {
 	d.keepRules, d.resumeOutage = c.KeepRules, c.ResumeOutage
 	d.intercept = c.Intercept
 	d.interceptSTS = c.InterceptSTS
-	d.recorder.nodes = &client.Client{Dir: c.Dir, File: c.File, Network: c.Network, Note: func(string, ...any) {}}
 	d.eventual = eventual.New(c.File)
 	d.faultLog = faultlog.Open(c.Dir, func(format string, args ...any) { d.log.Warn(fmt.Sprintf(format, args...)) })
 	d.rules.Changed = d.logRule
@@ -119,13 +118,14 @@ func (d *Door) serveIntercepted(x *exchange) (resp response) {
 }
 
 func (d *Door) serveKMS(x *exchange) (resp response) {
-	pending := d.recorder.begin(x)
+	pending := d.recorder.Begin(x.r, &x.Request, x.start, x.readOnly())
 	if d.rules.Empty() && x.Rules == nil {
 		resp = d.forwardLagged(x)
 	} else {
 		resp = d.applyRules(x)
 	}
-	d.recorder.end(pending, resp, x.outcome.Injected) // a lost response is recorded as the node sent it
+	// A lost response is recorded as the node sent it.
+	d.recorder.End(pending, forward.Response(resp), x.outcome.Injected)
 	if x.outcome.Injected == rules.LostResponse {
 		resp = response{}
 	}
@@ -225,7 +225,7 @@ func (d *Door) injectFault(x *exchange, hit *rules.Hit) response {
 // identity-file keys and session credentials, so it queries a node, unless the access key's account
 // is cached and no rule depends on the caller.
 func (d *Door) identify(x *exchange) {
-	x.Account = d.recorder.account(x.AccessKey)
+	x.Account = d.recorder.Account(x.AccessKey)
 	if x.Account != "" && !d.rules.NeedsAccount(&x.Request) {
 		return
 	}
@@ -236,7 +236,7 @@ func (d *Door) identify(x *exchange) {
 
 // likelyAccount returns the account of the request's access key without asking a node, or "".
 func (d *Door) likelyAccount(x *exchange) string {
-	if account := d.recorder.account(x.AccessKey); account != "" {
+	if account := d.recorder.Account(x.AccessKey); account != "" {
 		return account
 	}
 	if account, ok := sigv4.DevelopmentAccountOf(x.AccessKey); ok {

@@ -143,7 +143,7 @@ func (p *pool) endAttempt(t ticket.Ticket, decided bool) {
 func (d *Door) Watch(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	defer d.recorder.shutDown()
+	defer d.recorder.ShutDown()
 
 	hasFiles := d.dir != "" // without a data directory, the initial configuration stays
 	clusterFile := cachedClusterFile{content: d.file}
@@ -151,9 +151,7 @@ func (d *Door) Watch(ctx context.Context) {
 	for {
 		d.applyCluster(ctx, clusterFile.content, &probes) // starts and stops the probes
 		if hasFiles {
-			if config, err := loadRecordConfig(d.dir); err == nil {
-				d.recorder.apply(config)
-			} else {
+			if err := d.recorder.Reload(d.dir); err != nil {
 				d.log.Warn("cannot read the recording configuration", "err", err)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/apptest/internal/command"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate"
@@ -230,9 +230,9 @@ func (l *leftovers) restore(ctx context.Context) error {
 	}
 
 	var errs []error
-	recording, _ := gateway.CurrentRecording(ctx, c.Client())    // fails if there is none
+	recording, _ := recorder.Current(ctx, c.Client())            // fails if there is none
 	if l.Dir != "" && strings.HasPrefix(recording.File, l.Dir) { // otherwise it is not this run's
-		_, err := gateway.StopRecording(ctx, c.Client())
+		_, err := recorder.Stop(ctx, c.Client())
 		errs = append(errs, err)
 	}
 	if l.Healed {

@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/operate/seed"
@@ -297,7 +297,7 @@ func CopyRecording(from, to string) error {
 func (r *run) recordingFile() string { return filepath.Join(r.dir, "program.jsonl") }
 
 func (r *run) startRecording(ctx context.Context) bool {
-	_, err := gateway.StartRecording(ctx, r.cluster.Client(), r.recordingFile(), gateway.DefaultRecordBytes)
+	_, err := recorder.Start(ctx, r.cluster.Client(), r.recordingFile(), recorder.DefaultMaxBytes)
 	if err != nil {
 		r.Note("the responses to your program will not be checked for consistency: %v", err)
 	}
@@ -308,10 +308,10 @@ func (r *run) startRecording(ctx context.Context) bool {
 func (r *run) checkRecording(ctx context.Context) string {
 	limit, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
-	if err := gateway.ConvergeRecording(limit, r.cluster.Client()); err != nil {
+	if err := recorder.Converge(limit, r.cluster.Client()); err != nil {
 		r.Note("the final state of your program's keys will not be checked: %v", err)
 	}
-	_, err := gateway.StopRecording(ctx, r.cluster.Client())
+	_, err := recorder.Stop(ctx, r.cluster.Client())
 	var h *history.History
 	if err == nil {
 		h, err = recording.Load(r.recordingFile())

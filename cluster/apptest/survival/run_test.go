@@ -18,7 +18,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
@@ -211,13 +211,13 @@ func (f *fixture) beginNextPart(ctx context.Context) error {
 	if err := os.Link(config, config+".kept"); err != nil {
 		return err
 	}
-	if _, err := gateway.StopRecording(ctx, c); err != nil {
+	if _, err := recorder.Stop(ctx, c); err != nil {
 		return err
 	}
 	if err := os.Rename(config+".kept", config); err != nil {
 		return err
 	}
-	_, err := gateway.AwaitRecording(ctx, c)
+	_, err := recorder.Await(ctx, c)
 	return err
 }
 

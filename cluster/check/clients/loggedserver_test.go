@@ -22,7 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
@@ -287,10 +287,10 @@ func TestAddedBytesDoNotFillRecording(t *testing.T) {
 		limit := len(added.ReplaceAll(s.recording(write), nil)) * 105 / 100
 
 		file := filepath.Join(t.TempDir(), "run.jsonl")
-		_, err := gateway.StartRecording(t.Context(), s.Client(), file, int64(limit))
+		_, err := recorder.Start(t.Context(), s.Client(), file, int64(limit))
 		kmstest.OK(t, err)
 		write()
-		last, err := gateway.StopRecording(t.Context(), s.Client())
+		last, err := recorder.Stop(t.Context(), s.Client())
 		kmstest.OK(t, err)
 		if last.Full {
 			t.Errorf("the recording is full at %d bytes, with a limit of %d", last.Bytes, limit)

@@ -25,7 +25,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
@@ -71,10 +71,10 @@ func record(t *testing.T, o setup, use func(server)) (text []byte) {
 // recording returns what the gateway records while use runs.
 func (s server) recording(use func()) []byte {
 	file := filepath.Join(s.t.TempDir(), "run.jsonl")
-	_, err := gateway.StartRecording(s.t.Context(), s.Client(), file, gateway.DefaultRecordBytes)
+	_, err := recorder.Start(s.t.Context(), s.Client(), file, recorder.DefaultMaxBytes)
 	kmstest.OK(s.t, err)
 	use()
-	_, err = gateway.StopRecording(s.t.Context(), s.Client())
+	_, err = recorder.Stop(s.t.Context(), s.Client())
 	kmstest.OK(s.t, err)
 	text, err := os.ReadFile(file)
 	kmstest.OK(s.t, err)
@@ -86,7 +86,7 @@ func (s server) sweep() error { return s.sweepWithin(5 * time.Second) }
 func (s server) sweepWithin(timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 	defer cancel()
-	return gateway.ConvergeRecording(ctx, s.Client())
+	return recorder.Converge(ctx, s.Client())
 }
 
 // want sends a request through the gateway, and fails the test unless it has the given error code.

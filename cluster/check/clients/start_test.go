@@ -16,7 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
@@ -340,7 +340,7 @@ func TestStartingStateKeepsTheNewestKeys(t *testing.T) {
 			newest = s.prepare("DisableKey", "single-Region", "").key
 		}
 		file := filepath.Join(s.t.TempDir(), "run.jsonl")
-		_, err := gateway.StartRecording(s.t.Context(), s.Client(), file, 16<<10)
+		_, err := recorder.Start(s.t.Context(), s.Client(), file, 16<<10)
 		kmstest.OK(s.t, err)
 
 		h, err := recording.Load(file)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate"
@@ -44,7 +44,7 @@ func (o *Flags) checkPlan(planned *operate.Cluster) error {
 		}
 	}
 	if o.record != "" {
-		return gateway.CheckRecording(planned.Client(), o.record)
+		return recorder.Check(planned.Client(), o.record)
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func (o *Flags) Apply(ctx context.Context, c *operate.Cluster) error {
 		return err
 	}
 	if o.record != "" {
-		return gateway.RequestRecording(c.Client(), o.record, gateway.DefaultRecordBytes)
+		return recorder.Request(c.Client(), o.record, recorder.DefaultMaxBytes)
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
 // Finish completes the start of a ready cluster. It waits until a requested recording has started,
 // and creates the keys of the seed file.
 func (o *Flags) Finish(ctx context.Context, c *operate.Cluster) error {
-	r, err := gateway.AwaitRecording(ctx, c.Client())
+	r, err := recorder.Await(ctx, c.Client())
 	leftover := o.record == ""
 	switch {
 	case err != nil && leftover && ctx.Err() == nil:

@@ -12,7 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/region/peer/network"
 	"github.com/meridian-kms/meridian/region/peer/network/memnet"
@@ -34,12 +34,12 @@ func TestDropInRetryIsFoundInTheLog(t *testing.T) {
 				}
 
 				file := filepath.Join(t.TempDir(), "run.jsonl")
-				_, err := gateway.StartRecording(t.Context(), s.Client(), file, 1<<20)
+				_, err := recorder.Start(t.Context(), s.Client(), file, 1<<20)
 				s.must(err)
 				for accessKey, invocation := range invocations {
 					s.attemptCreateKey(accessKey, invocation)
 				}
-				_, err = gateway.StopRecording(t.Context(), s.Client())
+				_, err = recorder.Stop(t.Context(), s.Client())
 				s.must(err)
 				s.wantLoggedKeys(file, len(invocations))
 			})

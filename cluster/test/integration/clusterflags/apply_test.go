@@ -12,7 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
@@ -142,7 +142,7 @@ func TestRecordReplacesOnlyAStoppedClustersRecording(t *testing.T) {
 	}
 
 	must(t, c.ClaimSupervision()) // as while the supervisor restarts the gateway
-	wantUsageError(t, "a third recording", gateway.CheckRecording(c.Client(), "third.jsonl"), "already being recorded")
+	wantUsageError(t, "a third recording", recorder.Check(c.Client(), "third.jsonl"), "already being recorded")
 	must(t, process.Supervisor(c.Dir).Release())
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
@@ -74,9 +75,9 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 1}})
 		ctx, us := t.Context(), c.KMS("us-east-1")
-		_, err := gateway.StartRecording(ctx, c.Client(), file, gateway.DefaultRecordBytes)
+		_, err := recorder.Start(ctx, c.Client(), file, recorder.DefaultMaxBytes)
 		kmstest.OK(t, err)
-		if _, err := gateway.StartRecording(ctx, c.Client(), file+"2", gateway.DefaultRecordBytes); err == nil {
+		if _, err := recorder.Start(ctx, c.Client(), file+"2", recorder.DefaultMaxBytes); err == nil {
 			t.Error("a second concurrent recording was accepted")
 		}
 		key = us.Make(false)
@@ -90,7 +91,7 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 			kmstest.OK(t, err)
 			time.Sleep(time.Second)
 		}
-		done, err := gateway.StopRecording(ctx, c.Client())
+		done, err := recorder.Stop(ctx, c.Client())
 		if kmstest.OK(t, err); done.File != file || done.Bytes == 0 {
 			t.Errorf("recorded %+v", done)
 		}

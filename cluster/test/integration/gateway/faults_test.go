@@ -26,6 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -258,7 +259,7 @@ func TestCheckersIgnoreInjectedResponses(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "run.jsonl")
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaultFixture(t, operate.Options{}, nil)
-		_, err := gateway.StartRecording(t.Context(), f.Client(), file, gateway.DefaultRecordBytes)
+		_, err := recorder.Start(t.Context(), f.Client(), file, recorder.DefaultMaxBytes)
 		kmstest.OK(t, err)
 		key := f.kms.Make(false)
 		blob := f.kms.Seal(key, "order")
@@ -276,7 +277,7 @@ func TestCheckersIgnoreInjectedResponses(t *testing.T) {
 		if m, err := f.kms.Describe(key); err != nil || m.Enabled {
 			t.Errorf("the request whose response was lost had no effect: %v", err)
 		}
-		_, err = gateway.StopRecording(t.Context(), f.Client())
+		_, err = recorder.Stop(t.Context(), f.Client())
 		kmstest.OK(t, err)
 	})
 	text, err := os.ReadFile(file)

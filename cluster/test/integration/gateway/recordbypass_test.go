@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
@@ -20,10 +20,10 @@ import (
 func recordBlock(t *testing.T, c *bubbletest.Cluster, block func()) *history.History {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "run.jsonl")
-	_, err := gateway.StartRecording(t.Context(), c.Client(), file, gateway.DefaultRecordBytes)
+	_, err := recorder.Start(t.Context(), c.Client(), file, recorder.DefaultMaxBytes)
 	kmstest.OK(t, err)
 	block()
-	_, err = gateway.StopRecording(t.Context(), c.Client())
+	_, err = recorder.Stop(t.Context(), c.Client())
 	kmstest.OK(t, err)
 	h, err := recording.Load(file)
 	kmstest.OK(t, err)

@@ -17,7 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
-	"github.com/meridian-kms/meridian/cluster/gateway"
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -39,7 +39,7 @@ func withRestarts(t *testing.T, test func(*restartFixture)) {
 		f := &restartFixture{t: t, path: filepath.Join(t.TempDir(), "run.jsonl")}
 		options := operate.Options{Regions: []string{firstRegion}, Nodes: 1}
 		f.Cluster = bubbletest.New(t, bubbletest.Options{Options: options})
-		_, err := gateway.StartRecording(t.Context(), f.Client(), f.path, gateway.DefaultRecordBytes)
+		_, err := recorder.Start(t.Context(), f.Client(), f.path, recorder.DefaultMaxBytes)
 		kmstest.OK(t, err)
 		f.key = endpoint.Text(f.call("CreateKey", `"MultiRegion":true`), "KeyMetadata.KeyId")
 		test(f)
@@ -127,7 +127,7 @@ func TestRestartRevealsLostWrite(t *testing.T) {
 		f.start()
 		ctx, cancel := context.WithTimeout(f.t.Context(), 10*time.Second)
 		defer cancel()
-		kmstest.OK(f.t, gateway.ConvergeRecording(ctx, f.Client()))
+		kmstest.OK(f.t, recorder.Converge(ctx, f.Client()))
 		f.stop()
 
 		f.wantViolation(false)

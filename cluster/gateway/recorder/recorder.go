@@ -1,4 +1,4 @@
-package gateway
+package recorder
 
 import (
 	"cmp"
@@ -22,44 +22,45 @@ import (
 	"github.com/meridian-kms/meridian/region/api/awsjson"
 	"github.com/meridian-kms/meridian/region/api/sigv4"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
 // maxRemembered bounds the recorder's maps of invocation IDs with unknown outcome and of access
 // keys.
 const maxRemembered = 4096
 
-// A Recording is the state of the gateway's request recording.
-type Recording struct {
+// A Status is the state of the gateway's request recording.
+type Status struct {
 	File  string `json:"file"` // path of the history file; empty if not recording
 	Calls uint64 `json:"calls"`
 	Bytes int64  `json:"bytes"`
 	Full  bool   `json:"full,omitempty"`  // the recording stopped at its size limit
 	Error string `json:"error,omitempty"` // why recording failed
-	Sweep Sweep  `json:"sweep,omitzero"`  // see [ConvergeRecording]
+	Sweep Sweep  `json:"sweep,omitzero"`  // see [Converge]
 	// Starting is set while the gateway reads the state of the existing keys.
 	Starting bool `json:"starting,omitempty"`
 	// Ending is set while the gateway reads the Regions' logs, after the last request.
 	Ending bool `json:"ending,omitempty"`
 }
 
-// recorder writes the requests that pass through the gateway to a history file while recording
+// A Recorder writes the requests that pass through the gateway to a history file while recording
 // is enabled. To keep the history self-contained, a request in flight when recording starts is
 // logged as starting at time zero, and one in flight when recording stops is logged with an unknown
 // outcome.
-type recorder struct {
+type Recorder struct {
 	cluster string // cluster ID
 	// nodes reaches the cluster's nodes and files. If it is nil, a recording gets no marks of faults.
 	nodes   *client.Client
 	closing sync.WaitGroup // a recording whose last marks are being written
 
 	mu           sync.Mutex
-	inflight     map[*pendingCall]struct{} // tracked even while recording is off
-	requestCount int                       // total number of requests seen
-	clients      map[string]string         // client name in the history, by remote address
-	connCount    int                       // total number of connections seen
-	accounts     map[string]string         // account ID by access key, learned from response headers
-	config       recordConfig              // the record.json currently applied
-	status       Recording
+	inflight     map[*Pending]struct{} // tracked even while recording is off
+	requestCount int                   // total number of requests seen
+	clients      map[string]string     // client name in the history, by remote address
+	connCount    int                   // total number of connections seen
+	accounts     map[string]string     // account ID by access key, learned from response headers
+	config       config                // the record.json currently applied
+	status       Status
 	rec          *history.Recorder // nil while not recording
 	file         *os.File
 	monitor      *monitor // nil unless both rec and nodes are set
@@ -75,9 +76,9 @@ type recorder struct {
 	firstAttempts, oldFirstAttempts map[string]time.Time
 }
 
-// pendingCall is an in-flight request. It is immutable, because stopping a recording reads it while
+// A Pending is an in-flight request. It is immutable, because stopping a recording reads it while
 // the request is still being served.
-type pendingCall struct {
+type Pending struct {
 	call       history.Exchange
 	arrived    time.Time
 	invocation string
@@ -86,10 +87,12 @@ type pendingCall struct {
 	rec *history.Recorder
 }
 
-func newRecorder(cluster string) *recorder {
-	return &recorder{
+// New returns a Recorder that is not recording. cluster is the cluster's ID, and nodes may be nil.
+func New(cluster string, nodes *client.Client) *Recorder {
+	return &Recorder{
 		cluster:          cluster,
-		inflight:         map[*pendingCall]struct{}{},
+		nodes:            nodes,
+		inflight:         map[*Pending]struct{}{},
 		clients:          map[string]string{},
 		accounts:         map[string]string{},
 		firstAttempts:    map[string]time.Time{},
@@ -97,16 +100,15 @@ func newRecorder(cluster string) *recorder {
 	}
 }
 
-// begin registers an in-flight KMS request for the history, the recording of requests that consistency checkers
-// read. It returns the value to pass to end. It does so even while recording is off, because a recording may
-// start before the response.
-func (r *recorder) begin(x *exchange) *pendingCall {
-	req := x.r
+// Begin registers an in-flight KMS request for the history, the recording of requests that consistency checkers
+// read. It returns the value to pass to End. It does so even while recording is off, because a recording may
+// start before the response. x is the parsed form of req.
+func (r *Recorder) Begin(req *http.Request, x *rules.Request, arrived time.Time, readOnly bool) *Pending {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	name := r.assignClientName(req)
-	pending := &pendingCall{
-		arrived:    x.start,
+	pending := &Pending{
+		arrived:    arrived,
 		invocation: x.InvocationID,
 		call: history.Exchange{
 			Client:    name,
@@ -122,7 +124,7 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 		pending.rec = r.rec
 		pending.call.Start = r.rec.Now()
 	}
-	if !x.readOnly() {
+	if !readOnly {
 		pending.writeID = x.RequestID
 		if r.monitor != nil {
 			// The monitor searches the Regions' logs for writes that bypassed the gateway. This one does not.
@@ -137,7 +139,7 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 //
 // Each connection counts as one client. At the consistency level "session", each request does, because
 // different sessions may share a connection.
-func (r *recorder) assignClientName(req *http.Request) string {
+func (r *Recorder) assignClientName(req *http.Request) string {
 	name := r.clients[req.RemoteAddr]
 	if name == "" {
 		r.connCount++
@@ -151,8 +153,8 @@ func (r *recorder) assignClientName(req *http.Request) string {
 	return name
 }
 
-// end records a request's response, and stops the recording if it has reached its size limit.
-func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effect) {
+// End records a request's response, and stops the recording if it has reached its size limit.
+func (r *Recorder) End(pending *Pending, resp forward.Response, injected rules.Effect) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.inflight, pending)
@@ -175,7 +177,7 @@ func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effec
 //
 // An SDK's retry may return the result of an earlier attempt whose outcome was unknown. write therefore
 // remembers when such an attempt arrived, by the SDK's invocation ID, and backdates its retries to that time.
-func (r *recorder) write(pending *pendingCall, resp response, injected rules.Effect) {
+func (r *Recorder) write(pending *Pending, resp forward.Response, injected rules.Effect) {
 	if r.rec == nil {
 		return
 	}
@@ -210,7 +212,7 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 
 // completeUntil returns a time such that the history has every write that began by then. If the gateway is killed,
 // that tells the checkers which of the recorded reads may have seen an unrecorded write. The caller holds r.mu.
-func (r *recorder) completeUntil() int64 {
+func (r *Recorder) completeUntil() int64 {
 	const start = 1 // of the recording; 0 would be omitted
 	until := int64(math.MaxInt64)
 	if r.monitor != nil {
@@ -230,7 +232,7 @@ func (r *recorder) completeUntil() int64 {
 
 // firstArrival returns when the request arrived or, if it retries an attempt with an unknown outcome, when that
 // attempt did. The caller holds r.mu.
-func (r *recorder) firstArrival(pending *pendingCall) (arrived time.Time, backdated bool) {
+func (r *Recorder) firstArrival(pending *Pending) (arrived time.Time, backdated bool) {
 	if first, ok := r.firstAttempts[pending.invocation]; ok {
 		return first, true
 	}
@@ -242,7 +244,7 @@ func (r *recorder) firstArrival(pending *pendingCall) (arrived time.Time, backda
 
 // rememberFirstArrival stores an arrival time for firstArrival. To bound the memory, a full map replaces the
 // previous one, whose entries are forgotten. The caller holds r.mu.
-func (r *recorder) rememberFirstArrival(invocation string, arrived time.Time) {
+func (r *Recorder) rememberFirstArrival(invocation string, arrived time.Time) {
 	if len(r.firstAttempts) >= maxRemembered {
 		r.oldFirstAttempts, r.firstAttempts = r.firstAttempts, map[string]time.Time{}
 	}
@@ -251,7 +253,7 @@ func (r *recorder) rememberFirstArrival(invocation string, arrived time.Time) {
 
 // startTime converts a request's arrival time to the clock of the active recording, which starts at zero. The
 // caller holds r.mu.
-func (r *recorder) startTime(pending *pendingCall, arrived time.Time) int64 {
+func (r *Recorder) startTime(pending *Pending, arrived time.Time) int64 {
 	now := r.rec.Now() // read before time.Since, so that the result errs early and never late
 	start := max(now-time.Since(arrived).Nanoseconds(), 0)
 	if arrivedInThisRecording := pending.rec == r.rec; arrivedInThisRecording {
@@ -261,9 +263,19 @@ func (r *recorder) startTime(pending *pendingCall, arrived time.Time) int64 {
 	return start
 }
 
+// Reload applies the record.json in dir. Calls must not overlap.
+func (r *Recorder) Reload(dir layout.Dir) error {
+	cfg, err := loadConfig(dir)
+	if err != nil {
+		return err
+	}
+	r.apply(cfg)
+	return nil
+}
+
 // apply starts, switches or stops the recording to match cfg; the zero value stops it. Calls must not
 // overlap.
-func (r *recorder) apply(cfg recordConfig) {
+func (r *Recorder) apply(cfg config) {
 	if r.continues(cfg) {
 		return
 	}
@@ -271,7 +283,7 @@ func (r *recorder) apply(cfg recordConfig) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.config = cfg
-	r.status = Recording{File: cfg.File}
+	r.status = Status{File: cfg.File}
 	if cfg.File == "" {
 		return
 	}
@@ -280,17 +292,17 @@ func (r *recorder) apply(cfg recordConfig) {
 	}
 }
 
-// shutDown ends this gateway's part of the recording, if there is one, and waits until its file is complete.
-func (r *recorder) shutDown() {
+// ShutDown ends this gateway's part of the recording, if there is one, and waits until its file is complete.
+func (r *Recorder) ShutDown() {
 	r.mu.Lock()
 	r.close(history.Mark{Text: recording.MarkEnd, Cause: recording.CauseShutdown})
 	r.mu.Unlock()
-	r.apply(recordConfig{})
+	r.apply(config{})
 }
 
 // continues reports whether cfg names the current recording. If so, it flushes the file and starts a
 // sweep that cfg asks for. Otherwise it closes the recording.
-func (r *recorder) continues(cfg recordConfig) bool {
+func (r *Recorder) continues(cfg config) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if cfg.File != r.config.File || cfg.MaxBytes != r.config.MaxBytes {
@@ -311,7 +323,7 @@ func (r *recorder) continues(cfg recordConfig) bool {
 	return true
 }
 
-func (r *recorder) finishSweep(s Sweep) {
+func (r *Recorder) finishSweep(s Sweep) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.status.Calls += uint64(s.Reads)
@@ -323,7 +335,7 @@ func (r *recorder) finishSweep(s Sweep) {
 // open starts a recording: it creates the history file and writes its header. If the recorder has access to the
 // nodes, open also starts the monitor, which adds injected faults and writes that bypass the gateway to the
 // history. The caller holds r.mu.
-func (r *recorder) open() (err error) {
+func (r *Recorder) open() (err error) {
 	earlier := recording.Files(r.config.File)
 	// If an earlier gateway process already created the file, try the suffixes .2, .3 and so on.
 	for n := 2; ; n++ {
@@ -373,7 +385,7 @@ func (r *recorder) open() (err error) {
 
 // beginStartingState records the state of the existing keys in the background, in at most half of the recording's
 // size. The caller holds r.mu.
-func (r *recorder) beginStartingState() {
+func (r *Recorder) beginStartingState() {
 	m, maxBytes := r.monitor, r.config.MaxBytes/2
 	r.status.Starting = true
 	m.tasks.Go(func() {
@@ -390,13 +402,13 @@ func (r *recorder) beginStartingState() {
 //
 // The Regions' logs must first be read, for the recorded writes and for those that bypassed the gateway. If there
 // is a monitor, the file is therefore finished in the background, and r.closing waits for that.
-func (r *recorder) close(end history.Mark) {
+func (r *Recorder) close(end history.Mark) {
 	if r.rec == nil {
 		return
 	}
 	const noFault = ""
 	for pending := range r.inflight {
-		r.write(pending, response{}, noFault) // without a response, the outcome is unknown
+		r.write(pending, forward.Response{}, noFault) // without a response, the outcome is unknown
 	}
 	rec, file, monitor := r.rec, r.file, r.monitor
 	r.rec = nil
@@ -436,43 +448,43 @@ func (r *recorder) close(end history.Mark) {
 
 // BeginReset prepares a recording for the deletion of the Regions' logs, by reading them for the recorded writes and
 // for those that bypassed the gateway. Call end when the new logs are ready for clients.
-func (d *Door) BeginReset(ctx context.Context) (end func()) {
-	m, finished := d.recorder.setResetting(true)
+func (r *Recorder) BeginReset(ctx context.Context) (end func()) {
+	m, finished := r.setResetting(true)
 	if finished != nil {
 		<-finished
 	}
 	if m != nil {
 		m.poll(ctx)
-		d.recorder.recordLogsBeforeReset(ctx, m)
+		r.recordLogsBeforeReset(ctx, m)
 		m.forgetLogs()
 	}
-	return func() { d.recorder.setResetting(false) }
+	return func() { r.setResetting(false) }
 }
 
 // setResetting returns the monitor of the active recording, or nil, and r.finished.
-func (r *recorder) setResetting(resetting bool) (*monitor, <-chan struct{}) {
+func (r *Recorder) setResetting(resetting bool) (*monitor, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resetting = resetting
 	return r.monitor, r.finished
 }
 
-// account returns the account of the latest authenticated request with this access key, or "".
-func (r *recorder) account(accessKey string) string {
+// Account returns the account of the latest authenticated request with this access key, or "".
+func (r *Recorder) Account(accessKey string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.accounts[accessKey]
 }
 
-// forget drops the client name of a closed connection.
-func (r *recorder) forget(addr string) {
+// Forget drops the client name of a closed connection.
+func (r *Recorder) Forget(addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.clients, addr)
 }
 
-// state returns a snapshot of the recording's state.
-func (r *recorder) state() Recording {
+// Status returns a snapshot of the recording's state.
+func (r *Recorder) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.status

@@ -1,48 +1,51 @@
-package gateway
+package recorder
 
 import (
 	"bytes"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/api/awsjson"
+	"github.com/meridian-kms/meridian/region/peer/forward"
 )
 
-// newRequest builds a KMS request from remote address addr. The header arguments alternate names
-// and values.
-func newRequest(addr, operation, accessKey string, header ...string) *http.Request {
-	r := &http.Request{RemoteAddr: addr, Header: http.Header{}, URL: &url.URL{Path: "/"}}
-	r.Header.Set("X-Amz-Target", "TrentService."+operation)
-	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential="+accessKey+"/20260101/us-east-1/kms/aws4_request, SignedHeaders=host, Signature=0")
+const invocationHeader = "Amz-Sdk-Invocation-Id"
+
+// begin registers a KMS request from remote address addr. The header arguments alternate names and values.
+func begin(r *Recorder, addr, operation, accessKey, region string, body []byte, header ...string) *Pending {
+	req := &http.Request{RemoteAddr: addr, Header: http.Header{}}
 	for i := 0; i < len(header); i += 2 {
-		r.Header.Set(header[i], header[i+1])
+		req.Header.Set(header[i], header[i+1])
 	}
-	return r
+	x := &rules.Request{Operation: operation, Region: region, AccessKey: accessKey, RequestID: "id", Body: body}
+	x.ReadHeaders(req.Header)
+	op, _ := kmsapi.Lookup(operation)
+	return r.Begin(req, x, time.Now(), op.ReadOnly())
 }
 
-func record(t *testing.T, r *recorder, maxBytes int64) string {
+func respond(status int, header http.Header, body []byte) forward.Response {
+	return forward.Response{Status: status, Header: header, Body: body}
+}
+
+func record(t *testing.T, r *Recorder, maxBytes int64) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "run.jsonl")
-	r.apply(recordConfig{File: file, MaxBytes: maxBytes})
-	if s := r.state(); s.Error != "" || s.File != file {
+	r.apply(config{File: file, MaxBytes: maxBytes})
+	if s := r.Status(); s.Error != "" || s.File != file {
 		t.Fatalf("recorder state = %+v, want the file %s and no error", s, file)
 	}
 	return file
-}
-
-func routed(r *http.Request, region string, body []byte) *exchange {
-	x := newExchange(nil, r, "id", body)
-	x.Region = region
-	return x
 }
 
 func recorded(t *testing.T, file string) *history.History {
@@ -61,22 +64,22 @@ func recorded(t *testing.T, file string) *history.History {
 // TestRecorderInFlightAndRetries checks that the history includes requests in flight when recording
 // starts or stops, and that a retry is backdated to its first attempt.
 func TestRecorderInFlightAndRetries(t *testing.T) {
-	r := newRecorder("cluster")
+	r := New("cluster", nil)
 	body := []byte(`{"KeyId":"k","Description":"d"}`)
-	before := r.begin(routed(newRequest("a", "UpdateKeyDescription", "test"), "us-east-1", body))
+	before := begin(r, "a", "UpdateKeyDescription", "test", "us-east-1", body)
 	file := record(t, r, 1<<20)
-	r.end(before, response{200, http.Header{}, nil}, "")
-	first := r.begin(routed(newRequest("a", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body))
-	r.end(first, response{500, http.Header{}, []byte(`{"__type":"KMSInternalException"}`)}, "")
-	between := r.begin(routed(newRequest("b", "DescribeKey", "test", "X-Meridian-Consistency", "session"), "us-east-1", body))
-	r.end(between, response{200, http.Header{}, []byte(`{}`)}, "")
-	again := r.begin(routed(newRequest("b", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body))
-	r.end(again, response{200, http.Header{}, nil}, "")
-	open := r.begin(routed(newRequest("c", "EnableKey", "AKIAOTHER", invocationHeader, "i2"), "eu-west-1", body))
-	r.apply(recordConfig{})
-	r.end(open, response{200, http.Header{}, nil}, "")
-	if r.state().File != "" {
-		t.Errorf("still recording: %+v", r.state())
+	r.End(before, respond(200, http.Header{}, nil), "")
+	first := begin(r, "a", "DisableKey", "test", "us-east-1", body, invocationHeader, "i1")
+	r.End(first, respond(500, http.Header{}, []byte(`{"__type":"KMSInternalException"}`)), "")
+	between := begin(r, "b", "DescribeKey", "test", "us-east-1", body, "X-Meridian-Consistency", "session")
+	r.End(between, respond(200, http.Header{}, []byte(`{}`)), "")
+	again := begin(r, "b", "DisableKey", "test", "us-east-1", body, invocationHeader, "i1")
+	r.End(again, respond(200, http.Header{}, nil), "")
+	open := begin(r, "c", "EnableKey", "AKIAOTHER", "eu-west-1", body, invocationHeader, "i2")
+	r.apply(config{})
+	r.End(open, respond(200, http.Header{}, nil), "")
+	if r.Status().File != "" {
+		t.Errorf("still recording: %+v", r.Status())
 	}
 
 	h := recorded(t, file)
@@ -104,14 +107,14 @@ func TestRecorderInFlightAndRetries(t *testing.T) {
 
 // A read can see a write that is still in flight, and that a killed gateway would never record.
 func TestRecorderNotesWriteInFlight(t *testing.T) {
-	r := newRecorder("cluster")
+	r := New("cluster", nil)
 	file := record(t, r, 1<<20)
 	body := []byte(`{"KeyId":"k"}`)
-	writing := r.begin(routed(newRequest("a", "DisableKey", "test"), "us-east-1", body))
-	reading := r.begin(routed(newRequest("b", "DescribeKey", "test"), "us-east-1", body))
-	r.end(reading, response{200, http.Header{}, nil}, "")
-	r.end(writing, response{200, http.Header{}, nil}, "")
-	r.apply(recordConfig{})
+	writing := begin(r, "a", "DisableKey", "test", "us-east-1", body)
+	reading := begin(r, "b", "DescribeKey", "test", "us-east-1", body)
+	r.End(reading, respond(200, http.Header{}, nil), "")
+	r.End(writing, respond(200, http.Header{}, nil), "")
+	r.apply(config{})
 
 	entries := recorded(t, file).Entries
 	if got, want := entries[0].Complete, writing.call.Start-1; got != want {
@@ -122,27 +125,27 @@ func TestRecorderNotesWriteInFlight(t *testing.T) {
 	}
 }
 
-// TestPendingCallIsImmutable checks that end does not modify a pendingCall, which a stopping
+// TestPendingIsImmutable checks that End does not modify a Pending, which a stopping
 // recording may also read.
-func TestPendingCallIsImmutable(t *testing.T) {
-	r := newRecorder("cluster")
-	f := r.begin(routed(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`)))
+func TestPendingIsImmutable(t *testing.T) {
+	r := New("cluster", nil)
+	f := begin(r, "a", "DescribeKey", "test", "us-east-1", []byte(`{"KeyId":"k"}`))
 	before := *f
-	r.end(f, response{200, http.Header{}, []byte(`{}`)}, "")
+	r.End(f, respond(200, http.Header{}, []byte(`{}`)), "")
 	if !reflect.DeepEqual(*f, before) {
-		t.Errorf("end modified the pendingCall: got %+v, want %+v", *f, before)
+		t.Errorf("End modified the Pending: got %+v, want %+v", *f, before)
 	}
 }
 
 // TestRecorderIsBounded checks that recording stops at the size limit and reports it, and that a
 // restarted gateway continues in a new file.
 func TestRecorderIsBounded(t *testing.T) {
-	r := newRecorder("cluster")
+	r := New("cluster", nil)
 	file := record(t, r, 4096)
 	for range 200 {
-		r.end(r.begin(routed(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`))), response{200, http.Header{}, []byte(`{}`)}, "")
+		r.End(begin(r, "a", "DescribeKey", "test", "us-east-1", []byte(`{"KeyId":"k"}`)), respond(200, http.Header{}, []byte(`{}`)), "")
 	}
-	s := r.state()
+	s := r.Status()
 	if !s.Full {
 		t.Error("the recording is not full after exceeding its limit")
 	}
@@ -155,14 +158,14 @@ func TestRecorderIsBounded(t *testing.T) {
 	if h := recorded(t, file); len(h.Entries) != int(s.Calls) || h.Marks[len(h.Marks)-1].Text != recording.MarkFull {
 		t.Errorf("%d calls, %+v", len(h.Entries), h.Marks)
 	}
-	next := newRecorder("cluster")
-	next.apply(recordConfig{File: file, MaxBytes: 4096})
-	if s := next.state(); s.File != file+".2" || s.Error != "" {
+	next := New("cluster", nil)
+	next.apply(config{File: file, MaxBytes: 4096})
+	if s := next.Status(); s.File != file+".2" || s.Error != "" {
 		t.Errorf("state of the next recorder = %+v, want the file %s.2 and no error", s, file)
 	}
-	next.apply(recordConfig{})
-	next.apply(recordConfig{File: filepath.Join(t.TempDir(), "no", "such", "folder"), MaxBytes: 4096})
-	if s := next.state(); s.Error == "" {
+	next.apply(config{})
+	next.apply(config{File: filepath.Join(t.TempDir(), "no", "such", "folder"), MaxBytes: 4096})
+	if s := next.Status(); s.Error == "" {
 		t.Errorf("no error for a file in a missing directory: %+v", s)
 	}
 }
@@ -170,13 +173,13 @@ func TestRecorderIsBounded(t *testing.T) {
 // TestRecorderCachesAccounts checks that a request without a response is attributed to the account
 // from an earlier response for the same access key.
 func TestRecorderCachesAccounts(t *testing.T) {
-	r := newRecorder("cluster")
+	r := New("cluster", nil)
 	file := record(t, r, 1<<20)
 	answered := http.Header{awsjson.AccountHeader: {"111122223333"}}
-	r.end(r.begin(routed(newRequest("a", "CreateAlias", "AKIAALICE"), "us-east-1", []byte(`{}`))), response{200, answered, nil}, "")
-	r.end(r.begin(routed(newRequest("a", "DeleteAlias", "AKIAALICE"), "us-east-1", []byte(`{}`))), response{0, http.Header{}, nil}, "")
-	r.end(r.begin(routed(newRequest("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`))), response{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil}, "")
-	r.apply(recordConfig{})
+	r.End(begin(r, "a", "CreateAlias", "AKIAALICE", "us-east-1", []byte(`{}`)), respond(200, answered, nil), "")
+	r.End(begin(r, "a", "DeleteAlias", "AKIAALICE", "us-east-1", []byte(`{}`)), respond(0, http.Header{}, nil), "")
+	r.End(begin(r, "a", "CreateAlias", "test", "us-east-1", []byte(`{}`)), respond(200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil), "")
+	r.apply(config{})
 	h := recorded(t, file)
 	accounts := []string{h.Entries[0].Account, h.Entries[1].Account, h.Entries[2].Account}
 	if diff := cmp.Diff([]string{"111122223333", "111122223333", ""}, accounts); diff != "" {
@@ -187,26 +190,26 @@ func TestRecorderCachesAccounts(t *testing.T) {
 // The checkers consider every account for an unacknowledged write only if it is recorded without one.
 func TestRecorderLeavesUnknownAccountEmpty(t *testing.T) {
 	for accessKey, want := range map[string]string{"AKIAALICE": "", "111122223333": "111122223333"} {
-		r := newRecorder("cluster")
+		r := New("cluster", nil)
 		file := record(t, r, 1<<20)
-		pending := r.begin(routed(newRequest("a", "DisableKey", accessKey), "us-east-1", []byte(`{}`)))
-		r.end(pending, response{}, "")
-		r.apply(recordConfig{})
+		pending := begin(r, "a", "DisableKey", accessKey, "us-east-1", []byte(`{}`))
+		r.End(pending, forward.Response{}, "")
+		r.apply(config{})
 		if got := recorded(t, file).Entries[0].Account; got != want {
 			t.Errorf("access key %s: recorded the account %q, want %q", accessKey, got, want)
 		}
 	}
 }
 
-// FuzzParseRecordConfig checks that every accepted record.json has an absolute path and a positive
+// FuzzParseConfig checks that every accepted record.json has an absolute path and a positive
 // size.
-func FuzzParseRecordConfig(f *testing.F) {
+func FuzzParseConfig(f *testing.F) {
 	f.Add([]byte(`{"format":1,"file":"/tmp/run.jsonl","maxBytes":100}`))
 	f.Add([]byte(`{"format":2}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		o, err := parseRecordConfig(b)
-		if (err == nil) != (filepath.IsAbs(o.File) && o.MaxBytes > 0 && o.Format == recordConfigFormat) {
-			t.Errorf("parseRecordConfig = %+v, %v; want either a valid configuration or an error", o, err)
+		o, err := parseConfig(b)
+		if (err == nil) != (filepath.IsAbs(o.File) && o.MaxBytes > 0 && o.Format == configFormat) {
+			t.Errorf("parseConfig = %+v, %v; want either a valid configuration or an error", o, err)
 		}
 	})
 }

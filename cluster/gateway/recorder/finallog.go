@@ -1,4 +1,4 @@
-package gateway
+package recorder
 
 import (
 	"context"
@@ -23,7 +23,7 @@ func (m *monitor) recordFinalLogs(maxBytes int64) {
 }
 
 // recordLogsBeforeReset is like recordFinalLogs, for a recording that continues.
-func (r *recorder) recordLogsBeforeReset(ctx context.Context, m *monitor) {
+func (r *Recorder) recordLogsBeforeReset(ctx context.Context, m *monitor) {
 	m.polling <- struct{}{}
 	defer func() { <-m.polling }()
 	r.mu.Lock() // requests are recorded under it

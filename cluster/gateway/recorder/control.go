@@ -1,13 +1,11 @@
-package gateway
+package recorder
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,26 +17,24 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/peer/forward"
-	"github.com/meridian-kms/meridian/region/peer/network"
 )
 
-// DefaultRecordBytes is the default size limit of a recording.
-const DefaultRecordBytes = 256 << 20
+// DefaultMaxBytes is the default size limit of a recording.
+const DefaultMaxBytes = 256 << 20
 
 // Limits for controlling a recording through record.json.
 const (
-	maxRecordConfigBytes = 64 << 10         // maximum size of record.json
-	controlTimeout       = 10 * time.Second // how long a command waits for the gateway to apply a change
-	controlPollInterval  = 100 * time.Millisecond
+	maxConfigBytes      = 64 << 10         // maximum size of record.json
+	controlTimeout      = 10 * time.Second // how long a command waits for the gateway to apply a change
+	controlPollInterval = 100 * time.Millisecond
 )
 
-// recordConfigFormat is the format version of record.json.
-const recordConfigFormat = 1
+// configFormat is the format version of record.json.
+const configFormat = 1
 
-// recordConfig is the content of record.json, which enables request recording. The file stays in
+// config is the content of record.json, which enables request recording. The file stays in
 // the cluster directory, so recording resumes after the gateway restarts.
-type recordConfig struct {
+type config struct {
 	Format   int    `json:"format"`
 	File     string `json:"file"` // absolute path of the history file
 	MaxBytes int64  `json:"maxBytes"`
@@ -48,59 +44,41 @@ type recordConfig struct {
 	QuietSince time.Time `json:"quietSince,omitzero"`
 }
 
-// parseRecordConfig parses and validates record.json.
-func parseRecordConfig(b []byte) (cfg recordConfig, err error) {
+// parseConfig parses and validates record.json.
+func parseConfig(b []byte) (cfg config, err error) {
 	if err := json.Unmarshal(b, &cfg); err != nil {
-		return recordConfig{}, err
+		return config{}, err
 	}
-	if err := format.Check("recording configuration", cfg.Format, recordConfigFormat); err != nil {
-		return recordConfig{}, err
+	if err := format.Check("recording configuration", cfg.Format, configFormat); err != nil {
+		return config{}, err
 	}
 	if !filepath.IsAbs(cfg.File) || cfg.MaxBytes <= 0 {
 		const invalid = "the recording configuration needs an absolute file path and a positive maxBytes"
-		return recordConfig{}, errors.New(invalid)
+		return config{}, errors.New(invalid)
 	}
 	return cfg, nil
 }
 
-func loadRecordConfig(d layout.Dir) (recordConfig, error) {
-	return layout.Load(d.RecordFile(), maxRecordConfigBytes, recordConfig{}, parseRecordConfig)
+func loadConfig(d layout.Dir) (config, error) {
+	return layout.Load(d.RecordFile(), maxConfigBytes, config{}, parseConfig)
 }
 
-// FetchOverview fetches the [Overview] from a cluster's gateway.
-func FetchOverview(ctx context.Context, c *client.Client) (Overview, error) {
-	return fetchOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port))
-}
-
-// FetchOverviewAt fetches the [Overview] from the gateway at url.
-func FetchOverviewAt(ctx context.Context, url string) (Overview, error) {
-	return fetchOverview(ctx, nil, url)
-}
-
-func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Overview, err error) {
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/_meridian/", nil)
-	if err != nil {
-		return cfg, err
+// fetchStatus reads the recording's state from the gateway's overview.
+func fetchStatus(ctx context.Context, c *client.Client) (Status, error) {
+	var overview struct {
+		Recording Status `json:"recording"`
 	}
-	transport := network.HTTP(nw)
-	transport.DisableKeepAlives = true
-	resp, err := (&http.Client{Transport: transport}).Do(req)
-	if err != nil {
-		return cfg, fmt.Errorf("the gateway is not responding: %w", err)
-	}
-	defer resp.Body.Close()
-	return cfg, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxResponse)).Decode(&cfg)
+	err := client.ReadOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port), &overview)
+	return overview.Recording, err
 }
 
-// RequestRecording writes record.json so that the gateway records every request to file, now or
+// Request writes record.json so that the gateway records every request to file, now or
 // when it next starts. The file must not exist, because a history file holds exactly one recording.
-func RequestRecording(c *client.Client, file string, maxBytes int64) error {
-	return requestRecording(c, recordConfig{File: file, MaxBytes: maxBytes})
+func Request(c *client.Client, file string, maxBytes int64) error {
+	return requestRecording(c, config{File: file, MaxBytes: maxBytes})
 }
 
-func requestRecording(c *client.Client, cfg recordConfig) error {
+func requestRecording(c *client.Client, cfg config) error {
 	file, err := filepath.Abs(cfg.File)
 	if err != nil {
 		return err
@@ -114,21 +92,21 @@ func requestRecording(c *client.Client, cfg recordConfig) error {
 		return err
 	}
 	defer unlock()
-	if err := CheckRecording(c, file); err != nil {
+	if err := Check(c, file); err != nil {
 		return err
 	}
-	earlier, _ := loadRecordConfig(c.Dir) // a damaged file names no recording
+	earlier, _ := loadConfig(c.Dir) // a damaged file names no recording
 	if earlier.File != "" && earlier.File != file && c.Note != nil {
 		c.Note("the earlier recording %s does not continue; its files stay as they are", earlier.File)
 	}
-	cfg.Format = recordConfigFormat
+	cfg.Format = configFormat
 	cfg.File = file
 	return layout.WriteFile(c.Dir.RecordFile(), cfg, 0o644)
 }
 
-// CheckRecording returns an error if file exists, its directory does not, or another recording is
+// Check returns an error if file exists, its directory does not, or another recording is
 // active. One that a stopped cluster has left is not active, and can be replaced. It changes nothing.
-func CheckRecording(c *client.Client, file string) error {
+func Check(c *client.Client, file string) error {
 	_, err := os.Lstat(file)
 	if err == nil {
 		return fmt.Errorf("%w: %s already exists: a recording needs a new file", client.ErrUsage, file)
@@ -144,7 +122,7 @@ func CheckRecording(c *client.Client, file string) error {
 	if err != nil && dir != c.Dir { // a new cluster's data directory is created after this check
 		return fmt.Errorf("%w: create the directory of the recording first: %w", client.ErrUsage, err)
 	}
-	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" && hasGateway(c.Dir) {
+	if cfg, err := loadConfig(c.Dir); err == nil && cfg.File != "" && hasGateway(c.Dir) {
 		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first",
 			client.ErrUsage, cfg.File)
 	}
@@ -158,29 +136,29 @@ func hasGateway(d layout.Dir) bool {
 	return process.Front(d).Alive() || (supervised && !supervisor.Shared)
 }
 
-// StartRecording is like [RequestRecording], but requires a running gateway and waits until
+// Start is like [Request], but requires a running gateway and waits until
 // recording has started. The recording begins with the state of the existing keys.
-func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes int64) (Recording, error) {
-	if _, err := FetchOverview(ctx, c); err != nil {
-		return Recording{}, fmt.Errorf("cannot start recording: %w", err)
+func Start(ctx context.Context, c *client.Client, file string, maxBytes int64) (Status, error) {
+	if _, err := fetchStatus(ctx, c); err != nil {
+		return Status{}, fmt.Errorf("cannot start recording: %w", err)
 	}
-	if err := requestRecording(c, recordConfig{File: file, MaxBytes: maxBytes, StartingState: true}); err != nil {
-		return Recording{}, err
+	if err := requestRecording(c, config{File: file, MaxBytes: maxBytes, StartingState: true}); err != nil {
+		return Status{}, err
 	}
-	return AwaitRecording(ctx, c)
+	return Await(ctx, c)
 }
 
-// AwaitRecording waits until the gateway has started the requested recording. If the gateway
+// Await waits until the gateway has started the requested recording. If the gateway
 // reports an error, the request is withdrawn. If no recording was requested, it returns the zero
-// Recording.
-func AwaitRecording(ctx context.Context, c *client.Client) (Recording, error) {
-	cfg, err := loadRecordConfig(c.Dir)
+// Status.
+func Await(ctx context.Context, c *client.Client) (Status, error) {
+	cfg, err := loadConfig(c.Dir)
 	if err != nil || cfg.File == "" {
-		return Recording{}, err
+		return Status{}, err
 	}
-	now, err := await(ctx, c, func(r Recording) bool { return r.Error != "" || strings.HasPrefix(r.File, cfg.File) })
+	now, err := await(ctx, c, func(r Status) bool { return r.Error != "" || strings.HasPrefix(r.File, cfg.File) })
 	if err == nil && now.Starting {
-		now, err = await(ctx, c, func(r Recording) bool { return !r.Starting })
+		now, err = await(ctx, c, func(r Status) bool { return !r.Starting })
 	}
 	if err == nil && now.Error != "" {
 		err = errors.Join(fmt.Errorf("the gateway cannot record: %s", now.Error), os.Remove(c.Dir.RecordFile()))
@@ -188,29 +166,29 @@ func AwaitRecording(ctx context.Context, c *client.Client) (Recording, error) {
 	return now, err
 }
 
-// CurrentRecording returns the state of the active recording, or an error if there is none.
-func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) {
-	cfg, err := loadRecordConfig(c.Dir)
+// Current returns the state of the active recording, or an error if there is none.
+func Current(ctx context.Context, c *client.Client) (Status, error) {
+	cfg, err := loadConfig(c.Dir)
 	if err != nil {
-		return Recording{}, err
+		return Status{}, err
 	}
 	if cfg.File == "" {
 		const nextStep = ": start one with `meridian record start FILE`"
-		return Recording{}, advice.Append(errors.New("no recording is active"), nextStep)
+		return Status{}, advice.Append(errors.New("no recording is active"), nextStep)
 	}
-	now, err := FetchOverview(ctx, c)
-	if err != nil || now.Recording.File == "" {
-		return Recording{File: cfg.File, Error: "the gateway is not responding"}, nil
+	now, err := fetchStatus(ctx, c)
+	if err != nil || now.File == "" {
+		return Status{File: cfg.File, Error: "the gateway is not responding"}, nil
 	}
-	return now.Recording, nil
+	return now, nil
 }
 
-// ConvergeRecording adds the cluster's converged state to the active recording of requests, so that checkers can
+// Converge adds the cluster's converged state to the active recording of requests, so that checkers can
 // verify it. It waits until no replication is pending or ctx is done. It then has the gateway run a sweep: add
 // the mark "quiet" to the recording, and record reads of each of its keys in every Region. The recording
 // continues. If the Regions do not converge, the error names the active faults.
-func ConvergeRecording(ctx context.Context, c *client.Client) error {
-	current, err := CurrentRecording(ctx, c)
+func Converge(ctx context.Context, c *client.Client) error {
+	current, err := Current(ctx, c)
 	switch {
 	case err != nil:
 		return err
@@ -239,7 +217,7 @@ func ConvergeRecording(ctx context.Context, c *client.Client) error {
 // awaitSweep polls the gateway until the sweep identified by since is done. The timeout of await applies to each
 // poll, so the sweep may take any time as long as the gateway keeps reporting it.
 func awaitSweep(ctx context.Context, c *client.Client, since time.Time) (Sweep, error) {
-	hasSweep := func(r Recording) bool { return r.Sweep.Since.Equal(since) }
+	hasSweep := func(r Status) bool { return r.Sweep.Since.Equal(since) }
 	for {
 		status, err := await(ctx, c, hasSweep)
 		if err != nil || status.Sweep.Done {
@@ -255,7 +233,7 @@ func requestSweep(c *client.Client, since time.Time) error {
 		return err
 	}
 	defer unlock()
-	cfg, err := loadRecordConfig(c.Dir)
+	cfg, err := loadConfig(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -283,10 +261,10 @@ func activeFaults(c *client.Client) string {
 	return "; active faults: " + strings.Join(texts, "; ")
 }
 
-// StopRecording stops the active recording, waits until its file is complete and returns its final
+// Stop stops the active recording, waits until its file is complete and returns its final
 // state.
-func StopRecording(ctx context.Context, c *client.Client) (Recording, error) {
-	last, err := CurrentRecording(ctx, c)
+func Stop(ctx context.Context, c *client.Client) (Status, error) {
+	last, err := Current(ctx, c)
 	if err != nil {
 		return last, err
 	}
@@ -294,7 +272,7 @@ func StopRecording(ctx context.Context, c *client.Client) (Recording, error) {
 		return last, err
 	}
 	// The timeout of await applies to each poll, because reading the Regions' logs takes time in proportion to them.
-	stopsOrEnds := func(r Recording) bool {
+	stopsOrEnds := func(r Status) bool {
 		if r.File != "" {
 			last = r
 		}
@@ -313,16 +291,16 @@ func StopRecording(ctx context.Context, c *client.Client) (Recording, error) {
 }
 
 // await polls the gateway until its recording state satisfies done, for at most controlTimeout.
-func await(ctx context.Context, c *client.Client, done func(Recording) bool) (Recording, error) {
+func await(ctx context.Context, c *client.Client, done func(Status) bool) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	for {
-		if cfg, err := FetchOverview(ctx, c); err == nil && done(cfg.Recording) {
-			return cfg.Recording, nil
+		if now, err := fetchStatus(ctx, c); err == nil && done(now) {
+			return now, nil
 		}
 		select {
 		case <-ctx.Done():
-			return Recording{}, fmt.Errorf("%w: the gateway did not apply the recording change within %v",
+			return Status{}, fmt.Errorf("%w: the gateway did not apply the recording change within %v",
 				client.ErrUnknown, controlTimeout)
 		case <-time.After(controlPollInterval):
 		}

@@ -1,0 +1,73 @@
+package gateway
+
+import (
+	"context"
+
+	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+)
+
+// Overview is the gateway's view of the cluster, served as JSON at /_meridian/.
+type Overview struct {
+	ClusterID string           `json:"clusterId"`
+	Folder    string           `json:"folder,omitempty"`
+	Endpoint  string           `json:"endpoint"`
+	Regions   []RegionOverview `json:"regions"`
+	Recording recorder.Status  `json:"recording,omitzero"`
+	// Holding means that client requests wait for a reset or a seed file, and that none of those is at a node.
+	Holding bool `json:"holding,omitempty"`
+	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys.
+	// It is always true. The CLI of 1.10.0 reads it.
+	ScopedHolds bool `json:"scopedHolds,omitempty"`
+	// NodeRoutes means that the gateway sends a request for /_meridian/nodes/NAME to that node alone.
+	// It is always true. The test libraries of 1.10.0 require it.
+	NodeRoutes bool `json:"nodeRoutes,omitempty"`
+}
+
+// RegionOverview lists a Region's endpoint and nodes.
+type RegionOverview struct {
+	Region   string   `json:"region"`
+	Endpoint string   `json:"endpoint"`
+	Nodes    []string `json:"nodes"`
+	Ready    []string `json:"ready"` // nodes that currently pass the readiness probe
+}
+
+func (d *Door) overview() Overview {
+	o := Overview{
+		ClusterID: d.file.ID,
+		Folder:    string(d.dir),
+		Endpoint:  "http://" + d.file.Addr(d.file.Port),
+		Recording: d.recorder.Status(),
+
+		ScopedHolds: true,
+		NodeRoutes:  true,
+	}
+	d.followLock() // the holder of the lock polls the overview
+	o.Holding = d.gate.Holding()
+	for _, p := range d.pools() {
+		ro := RegionOverview{Region: p.region, Endpoint: o.Endpoint, Ready: []string{}}
+		if r, ok := d.file.Region(p.region); ok {
+			ro.Endpoint = "http://" + d.file.RegionAddr(r)
+		}
+		for _, n := range p.nodes() {
+			ro.Nodes = append(ro.Nodes, n.name)
+			if n.ready.Load() {
+				ro.Ready = append(ro.Ready, n.name)
+			}
+		}
+		o.Regions = append(o.Regions, ro)
+	}
+	return o
+}
+
+// FetchOverview fetches the [Overview] from a cluster's gateway.
+func FetchOverview(ctx context.Context, c *client.Client) (o Overview, err error) {
+	err = client.ReadOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port), &o)
+	return o, err
+}
+
+// FetchOverviewAt fetches the [Overview] from the gateway at url.
+func FetchOverviewAt(ctx context.Context, url string) (o Overview, err error) {
+	err = client.ReadOverview(ctx, nil, url, &o)
+	return o, err
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/chaos/evidence"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
@@ -72,7 +73,7 @@ type seedSearch struct {
 // searchRealSeeds implements --seeds without --simulate. play runs the seed o.Seed. The summary is printed even if the
 // search is interrupted.
 func (a *app) searchRealSeeds(
-	ctx context.Context, o *chaosFlags, play func(context.Context, *chaosFlags) (*chaos.Report, *evidence, error),
+	ctx context.Context, o *chaosFlags, play func(context.Context, *chaosFlags) (*chaos.Report, *evidence.Files, error),
 ) error {
 	s := &seedSearch{Next: o.Seed, Problems: map[uint64]string{}, Evidence: map[uint64]string{}}
 	flags, began := &o.simulation, time.Now()
@@ -84,7 +85,7 @@ func (a *app) searchRealSeeds(
 		}
 		if kept != nil {
 			a.printEvidence(kept)
-			s.Evidence[o.Seed] = kept.recording
+			s.Evidence[o.Seed] = kept.Recording
 		}
 		unfinished := report == nil || (report.Stopped != "" && !report.Violated())
 		if ctx.Err() != nil && unfinished {
@@ -100,11 +101,11 @@ func (a *app) searchRealSeeds(
 		}
 	}
 
-	outcome := searchOutcome{seeds: s.Seeds, faults: s.Faults, problems: s.Problems, failure: s.Failure}
+	outcome := evidence.SearchOutcome{Seeds: s.Seeds, Faults: s.Faults, Problems: s.Problems, Failure: s.Failure}
 	if s.Failure != nil {
-		outcome.recording = s.Evidence[s.Failure.Seed]
+		outcome.Recording = s.Evidence[s.Failure.Seed]
 	}
-	err := a.showChaos(s, s.String(), summarizeSearch(outcome, o.rerun))
+	err := a.showChaos(s, s.String(), evidence.SummarizeSearch(outcome, o.rerun))
 	switch {
 	case s.violated:
 		return errors.Join(err, errReported)

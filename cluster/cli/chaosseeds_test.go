@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/chaos/evidence"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
@@ -37,7 +38,7 @@ func TestSearchOfRealSeeds(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())
 			defer interrupt()
 			runs := strings.Fields(tt.runs)
-			play := func(_ context.Context, o *chaosFlags) (*chaos.Report, *evidence, error) {
+			play := func(_ context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error) {
 				time.Sleep(time.Minute)
 				report := &chaos.Report{Seed: o.Seed}
 				for event := range strings.SplitSeq(runs[o.Seed], ",") {

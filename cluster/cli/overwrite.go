@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/cluster/internal/filestat"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/datadir"
 )
@@ -55,7 +56,7 @@ func (a *app) checkOutputs(cmd *cobra.Command, args []string) error {
 // checkOutput returns an error if the file that flag asks for would replace an input, a cluster's data, or a recording
 // that the command has not written.
 func (a *app) checkOutput(flag, path string) error {
-	if !isRegularFile(path) {
+	if !filestat.IsRegular(path) {
 		return nil
 	}
 	resolved, _ := filepath.EvalSymlinks(path)
@@ -79,7 +80,7 @@ func (a *app) checkOutput(flag, path string) error {
 }
 
 func (a *app) isInput(path string) bool {
-	return slices.ContainsFunc(a.inputs, func(input string) bool { return isSameEntry(input, path) })
+	return slices.ContainsFunc(a.inputs, func(input string) bool { return filestat.Same(input, path) })
 }
 
 // writeOutput is os.WriteFile for a file whose name the command has derived, and which checkOutputs has thus not seen.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/chaos/evidence"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/exits"
 	"github.com/meridian-kms/meridian/cluster/check/history"
@@ -91,8 +92,8 @@ func (a *app) finishRecording(ctx context.Context, c *client.Client, file string
 		if !active {
 			return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 		}
-		kept := &evidence{recording: file}
-		kept.saveLogs(c)
+		kept := &evidence.Files{Recording: file}
+		kept.SaveLogs(c)
 		a.note("cannot read the recording: %v", err)
 		a.printEvidence(kept)
 		return fmt.Errorf("%w: %w", operate.ErrUsage, errReported)
@@ -224,9 +225,9 @@ func (a *app) keepEvidence(
 	ctx context.Context, c *client.Client, file string, h *history.History, verdicts []clients.Verdict, doubts []string,
 ) error {
 	page := checkPage(file, h, verdicts, doubts)
-	kept := collectEvidence(ctx, c, file, verdicts)
+	kept := evidence.Collect(ctx, c, file, verdicts, drawEvents)
 	defer a.printEvidence(kept)
-	return kept.writeReport("", page.Write)
+	return writeEvidenceReport(kept, "", page.Write)
 }
 
 // writeVerdicts writes the file of --verdicts, unless name is empty.

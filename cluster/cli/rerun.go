@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/filestat"
 	"github.com/meridian-kms/meridian/cluster/internal/view/report"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )
@@ -50,7 +51,7 @@ func (a *app) newRerun(cmd *cobra.Command, schedule chaos.Schedule) report.Rerun
 // process's descriptors.
 func canReadAgain(path string) bool {
 	isDescriptor := path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/")
-	return isRegularFile(path) && !isDescriptor
+	return filestat.IsRegular(path) && !isDescriptor
 }
 
 // printCommand returns a shell command that prints the schedule.

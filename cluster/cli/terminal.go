@@ -72,11 +72,3 @@ func foldRows(table string, width int) string {
 	}
 	return b.String()
 }
-
-// truncate shortens line to width runes, ending it with an ellipsis if it was longer.
-func truncate(line string, width int) string {
-	if utf8.RuneCountInString(line) > width {
-		return string([]rune(line)[:max(width-1, 0)]) + "…"
-	}
-	return line
-}

@@ -2,7 +2,6 @@ package view
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -63,17 +62,18 @@ func (r *Row) write(b *strings.Builder, nameWidth int, widths []int) {
 			if n < len(cells[i]) {
 				text = cells[i][n]
 			}
-			line += "  " + pad(truncate(text), widths[i])
+			line += "  " + pad(Truncate(text, maxColumnWidth), widths[i])
 		}
 		fmt.Fprintf(b, "%s\n", strings.TrimRight(line, " "))
 	}
 }
 
-func truncate(s string) string {
-	if runes := []rune(s); len(runes) > maxColumnWidth {
-		return string(slices.Concat(runes[:maxColumnWidth-1], []rune("…")))
+// Truncate shortens line to width runes, ending it with an ellipsis if it was longer.
+func Truncate(line string, width int) string {
+	if utf8.RuneCountInString(line) > width {
+		return string([]rune(line)[:max(width-1, 0)]) + "…"
 	}
-	return s
+	return line
 }
 
 func pad(s string, width int) string {

@@ -1,8 +1,7 @@
-package cli
+package evidence
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/checkreport"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
@@ -17,34 +17,19 @@ import (
 const (
 	maxSummaryLines = 10
 	summaryWidth    = 120
-	maxDetailLines  = 4 // for one checker
-	minCauseLines   = 2 // of details for the first checker, however many have failed
-	detailIndent    = "    "
+	maxDetailLines  = 4  // for one checker
+	minCauseLines   = 2  // of details for the first checker, however many have failed
 	maxNamedNodes   = 3  // for one checker
 	shortKeyWidth   = 13 // in the details, whose heading has the whole ID
 )
 
-// showWithSummary is like show for the text body+closing, and prints the summary's lines to stderr between the two.
-// A reader may leave after the body, so the command must have called outliveReaders.
-func (a *app) showWithSummary(v any, body string, summary []string, closing string) error {
-	if a.aborted() {
-		return context.Canceled
-	}
-	if a.json {
-		return a.printJSON(v)
-	}
-	_, bodyErr := fmt.Fprint(a.out, body)
-	for _, line := range summary {
-		fmt.Fprintln(a.err, line) // a.note would rewrite a command
-	}
-	_, err := fmt.Fprint(a.out, closing)
-	return cmp.Or(bodyErr, err)
-}
+// DetailIndent begins a line of the summary that continues the one before.
+const DetailIndent = "    "
 
-// summarize returns the findings of the checkers that did not pass, followed by footer, in at most maxSummaryLines.
+// Summarize returns the findings of the checkers that did not pass, followed by footer, in at most maxSummaryLines.
 // The first checker, which is the likeliest cause, gets a heading and details. The others get headings while those
 // fit, and the lines that are left go to details too.
-func summarize(verdicts []clients.Verdict, footer ...string) (lines []string) {
+func Summarize(verdicts []clients.Verdict, footer ...string) (lines []string) {
 	findings := findingsOf(verdicts)
 	room := maxSummaryLines - len(footer)
 	if len(findings)+minCauseLines > room {
@@ -103,10 +88,10 @@ var grantID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
 // newFinding takes the place from the verdict's subject, or its wrong response, or else its text and its requests.
 func newFinding(v clients.Verdict) finding {
 	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
-	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return truncate(id, shortKeyWidth) })
+	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return view.Truncate(id, shortKeyWidth) })
 	if keys := keysOf(v); len(keys) > 0 {
 		f.key = keys[0]
-		f.text = strings.ReplaceAll(f.text, f.key, truncate(f.key, shortKeyWidth))
+		f.text = strings.ReplaceAll(f.text, f.key, view.Truncate(f.key, shortKeyWidth))
 	}
 
 	suspects := v.Example // any of their responses may be the wrong one
@@ -166,7 +151,7 @@ func (f finding) heading() string {
 	if len(f.nodes) == 0 && f.region != "" {
 		parts = append(parts, "Region "+f.region)
 	}
-	return truncate(escape.Line(strings.Join(parts, ", ")), summaryWidth)
+	return view.Truncate(escape.Line(strings.Join(parts, ", ")), summaryWidth)
 }
 
 // listCheckers names the checkers for which the summary has no line of their own.
@@ -196,11 +181,11 @@ func wrapDetail(text string, limit int) (lines []string) {
 		if last >= 0 && (len(lines) == limit || len(lines[last])+len(word) < summaryWidth) {
 			lines[last] += " " + word
 		} else {
-			lines = append(lines, detailIndent+word)
+			lines = append(lines, DetailIndent+word)
 		}
 	}
 	for i, line := range lines {
-		lines[i] = truncate(line, summaryWidth)
+		lines[i] = view.Truncate(line, summaryWidth)
 	}
 	return lines
 }

@@ -1,4 +1,4 @@
-package cli
+package evidence
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ import (
 const summarizedKey = "mrk-0123456789abcdef0123456789abcdef"
 
 func TestSummaryBeginsWithNodes(t *testing.T) {
-	got := summarize([]clients.Verdict{
+	got := Summarize([]clients.Verdict{
 		{Judge: "audit", Undecided: "cannot read eu-west-1/2"},
 		{Judge: "sessions", Checked: 1},
 		{Judge: "fresh", Violation: "key " + summarizedKey + " was stale\nrerun: forged", Wrong: 2, Example: []history.Entry{
@@ -48,7 +48,7 @@ func TestSummaryBeginsWithNodes(t *testing.T) {
 }
 
 func TestSummaryBeginsWithBrokenInvariant(t *testing.T) {
-	got := summarize([]clients.Verdict{
+	got := Summarize([]clients.Verdict{
 		{Judge: "responses", Violation: "a symptom"},
 		{Judge: "effects", Violation: "a consequence"},
 		{Judge: "invariants", Violation: "the cause"},
@@ -60,7 +60,7 @@ func TestSummaryBeginsWithBrokenInvariant(t *testing.T) {
 
 // If two reads contradict each other, the checker does not know which is wrong.
 func TestSummaryNamesNodesOfConflict(t *testing.T) {
-	got := summarize([]clients.Verdict{{Judge: "fresh", Violation: "stale in eu-west-1", Example: []history.Entry{
+	got := Summarize([]clients.Verdict{{Judge: "fresh", Violation: "stale in eu-west-1", Example: []history.Entry{
 		{Region: "eu-west-1"},
 		{Region: "eu-west-1", Node: "eu-west-1/2"},
 		{Region: "eu-west-1", Node: "eu-west-1/3"},
@@ -77,7 +77,7 @@ func TestSummaryPrefersSubjectToText(t *testing.T) {
 		"key first, Region us-east-1":        {Keys: []string{"first", "second"}, Region: "us-east-1"},
 	} {
 		verdicts := []clients.Verdict{{Judge: "logs", Violation: text, Subject: subject}}
-		if got := summarize(verdicts)[0]; got != "violated: logs, "+want {
+		if got := Summarize(verdicts)[0]; got != "violated: logs, "+want {
 			t.Errorf("got the heading %q, want it to name %s", got, want)
 		}
 		if got := violatedKeys(verdicts); !slices.Equal(got, subject.Keys) {
@@ -90,7 +90,7 @@ func TestSummaryFitsAndNamesEveryChecker(t *testing.T) {
 	var verdicts []clients.Verdict
 	for n := range 21 {
 		verdicts = append(verdicts, clients.Verdict{Judge: fmt.Sprintf("c%02d", n), Violation: strings.Repeat("long ", 200)})
-		lines := summarize(verdicts, "one footer", "another")
+		lines := Summarize(verdicts, "one footer", "another")
 		if len(lines) > maxSummaryLines {
 			t.Errorf("%d checkers take %d lines", len(verdicts), len(lines))
 		}
@@ -112,7 +112,7 @@ func TestSummaryKeepsTextOfFirstFinding(t *testing.T) {
 	verdicts := []clients.Verdict{{Judge: "exits", Violation: cause}}
 	for n := range 20 {
 		verdicts = append(verdicts, clients.Verdict{Judge: fmt.Sprintf("c%02d", n), Violation: "a symptom"})
-		lines := summarize(verdicts, "one footer", "another")
+		lines := Summarize(verdicts, "one footer", "another")
 		if got := strings.Join(strings.Fields(lines[1]+lines[2]), " "); got != cause {
 			t.Errorf("with %d checkers, the first has the text %q, want %q", len(verdicts), got, cause)
 		}
@@ -120,41 +120,20 @@ func TestSummaryKeepsTextOfFirstFinding(t *testing.T) {
 }
 
 func TestSummaryShortensGrantID(t *testing.T) {
-	got := summarize([]clients.Verdict{{Judge: "fresh", Violation: "grant " + strings.Repeat("ab", 32) + " is stale"}})
+	got := Summarize([]clients.Verdict{{Judge: "fresh", Violation: "grant " + strings.Repeat("ab", 32) + " is stale"}})
 	if want := "    grant abababababab… is stale"; got[1] != want {
 		t.Errorf("got the details %q, want %q", got[1], want)
 	}
 }
 
-func TestSummaryPrecedesTheLastLine(t *testing.T) {
-	var both, stdout, stderr strings.Builder
-	show := func(a *app) {
-		if err := a.showChaos("result", "first\nsecond\nlast\n", []string{"summary"}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	show(&app{out: &both, err: &both})
-	if want := "first\nsecond\nsummary\nlast\n"; both.String() != want {
-		t.Errorf("got the output %q, want %q", &both, want)
-	}
-	show(&app{out: &stdout, err: &stderr})
-	show(&app{out: &stdout, err: &stderr, json: true})
-	if want := "first\nsecond\nlast\n\"result\"\n"; stdout.String() != want {
-		t.Errorf("as text and then as JSON, stdout is %q, want %q", &stdout, want)
-	}
-	if want := "summary\n"; stderr.String() != want {
-		t.Errorf("as text and then as JSON, stderr is %q, want %q", &stderr, want)
-	}
-}
-
 func TestSummaryOfAPass(t *testing.T) {
 	for name, test := range map[string]struct{ got, want []string }{
-		"with a fault":    {summarizeRun(&chaos.Report{Worked: 1}, report.Rerun{}), nil},
-		"without a fault": {summarizeRun(&chaos.Report{}, report.Rerun{}), []string{noFault}},
-		"interrupted":     {summarizeRun(&chaos.Report{Stopped: "1s"}, report.Rerun{}), nil},
-		"a search":        {summarizeSearch(searchOutcome{seeds: 2, faults: 1}, report.Rerun{}), nil},
-		"an idle search":  {summarizeSearch(searchOutcome{seeds: 2}, report.Rerun{}), []string{noFault}},
-		"an empty search": {summarizeSearch(searchOutcome{}, report.Rerun{}), nil},
+		"with a fault":    {SummarizeRun(&chaos.Report{Worked: 1}, report.Rerun{}), nil},
+		"without a fault": {SummarizeRun(&chaos.Report{}, report.Rerun{}), []string{noFault}},
+		"interrupted":     {SummarizeRun(&chaos.Report{Stopped: "1s"}, report.Rerun{}), nil},
+		"a search":        {SummarizeSearch(SearchOutcome{Seeds: 2, Faults: 1}, report.Rerun{}), nil},
+		"an idle search":  {SummarizeSearch(SearchOutcome{Seeds: 2}, report.Rerun{}), []string{noFault}},
+		"an empty search": {SummarizeSearch(SearchOutcome{}, report.Rerun{}), nil},
 	} {
 		if !slices.Equal(test.got, test.want) {
 			t.Errorf("%s: got %q, want %q", name, test.got, test.want)
@@ -163,40 +142,22 @@ func TestSummaryOfAPass(t *testing.T) {
 }
 
 func TestSummaryOfASearch(t *testing.T) {
-	outcome := searchOutcome{problems: map[uint64]string{9: "late", 3: "no cluster"}}
+	outcome := SearchOutcome{Problems: map[uint64]string{9: "late", 3: "no cluster"}}
 	again := report.Rerun{Program: "meridian"}
 	want := []string{
 		"seed 3 has no result", "    no cluster", "seeds that did not pass: 3, 9", "rerun: meridian chaos --seed 3",
 	}
-	if diff := cmp.Diff(want, summarizeSearch(outcome, again)); diff != "" {
+	if diff := cmp.Diff(want, SummarizeSearch(outcome, again)); diff != "" {
 		t.Errorf("without a report (-want +got):\n%s", diff)
 	}
 
-	outcome.failure = &chaos.Report{Seed: 9, Verdicts: []clients.Verdict{{Judge: "progress", Undecided: "late"}}}
-	outcome.recording = "run.jsonl"
+	outcome.Failure = &chaos.Report{Seed: 9, Verdicts: []clients.Verdict{{Judge: "progress", Undecided: "late"}}}
+	outcome.Recording = "run.jsonl"
 	want = []string{
 		"undecided: progress", "    late", "seeds that did not pass: 3, 9",
 		"the evidence of seed 9 is in run.jsonl*", "rerun: meridian chaos --seed 9",
 	}
-	if diff := cmp.Diff(want, summarizeSearch(outcome, again)); diff != "" {
+	if diff := cmp.Diff(want, SummarizeSearch(outcome, again)); diff != "" {
 		t.Errorf("with a report (-want +got):\n%s", diff)
-	}
-}
-
-func TestPrintMentionsLongerAdvances(t *testing.T) {
-	for flags, want := range map[string]bool{
-		"--faults clock":            true,
-		"--faults kill":             false,
-		"--faults clock -o json":    false,
-		"--faults clock --simulate": false,
-	} {
-		var stdout, stderr strings.Builder
-		a := &app{out: &stdout, err: &stderr, env: func(string) string { return "" }}
-		if code := a.main(strings.Fields("chaos --print --seed 1 --for 20s " + flags)); code != 0 {
-			t.Fatalf("%s: exit code %d: %s", flags, code, &stderr)
-		}
-		if got := strings.Contains(stderr.String(), "ten days longer"); got != want {
-			t.Errorf("%s: stderr is %q", flags, &stderr)
-		}
 	}
 }

@@ -1,6 +1,8 @@
-package cli
+package evidence
 
 import (
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,7 +20,11 @@ func createFiles(t *testing.T, names ...string) {
 	}
 }
 
-func TestMoveEvidenceAside(t *testing.T) {
+func noteTo(w io.Writer) func(string, ...any) {
+	return func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+}
+
+func TestMoveAside(t *testing.T) {
 	for _, test := range []struct{ name, before, report, dir, moved string }{
 		{"a lone recording", "r", "", "", ""},
 		{"no recording", "r.html r.logs/a", "", "", ""},
@@ -32,7 +38,7 @@ func TestMoveEvidenceAside(t *testing.T) {
 			t.Chdir(t.TempDir())
 			createFiles(t, strings.Fields(test.before)...)
 			var notes strings.Builder
-			(&app{err: &notes}).moveEvidenceAside("r", test.report)
+			MoveAside("r", test.report, noteTo(&notes))
 
 			var wantNotes string
 			if test.dir != "" {
@@ -60,7 +66,7 @@ func TestLinkedRecordingIsCopiedAside(t *testing.T) {
 	t.Chdir(t.TempDir())
 	createFiles(t, "target", "r.html")
 	kmstest.OK(t, os.Symlink("target", "r"))
-	(&app{err: t.Output()}).moveEvidenceAside("r", "")
+	MoveAside("r", "", t.Logf)
 
 	if _, err := os.Readlink("r"); err != nil {
 		t.Errorf("the link is gone: %v", err)
@@ -75,7 +81,7 @@ func TestEvidenceThatCannotMoveIsAWarning(t *testing.T) {
 	name := strings.Repeat("r", 250) // too long for the directory's suffix
 	createFiles(t, name, name+".html")
 	var notes strings.Builder
-	(&app{err: &notes}).moveEvidenceAside(name, "")
+	MoveAside(name, "", noteTo(&notes))
 	if !strings.HasPrefix(notes.String(), "warning: this run overwrites") {
 		t.Errorf("got the notes %q, want a warning", &notes)
 	}

@@ -1,4 +1,4 @@
-package cli
+package evidence
 
 import (
 	"errors"
@@ -7,25 +7,27 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/meridian-kms/meridian/cluster/internal/filestat"
 )
 
-// moveEvidenceAside saves the evidence of an earlier failure from a run that is about to write the given recording and
+// MoveAside saves the evidence of an earlier failure from a run that is about to write the given recording and
 // report. A violation on real processes may never recur, and the first thing that people try is the same command.
-func (a *app) moveEvidenceAside(recording, report string) {
+func MoveAside(recording, report string, note func(format string, args ...any)) {
 	files := earlierEvidence(recording, report)
 	if len(files) == 0 {
 		return
 	}
 	dir, err := createAsideDir(recording)
 	if err != nil {
-		a.note("warning: this run overwrites the evidence of an earlier one, which cannot be moved aside: %v", err)
+		note("warning: this run overwrites the evidence of an earlier one, which cannot be moved aside: %v", err)
 		return
 	}
 
 	moved := 0
 	for _, file := range files {
 		if err := moveInto(dir, file); err != nil {
-			a.note("warning: this run may overwrite a file of an earlier one, which cannot be moved aside: %v", err)
+			note("warning: this run may overwrite a file of an earlier one, which cannot be moved aside: %v", err)
 		} else {
 			moved++
 		}
@@ -34,27 +36,27 @@ func (a *app) moveEvidenceAside(recording, report string) {
 		_ = os.Remove(dir) // it does no harm if it stays
 		return
 	}
-	a.note("moved the evidence of an earlier run to %s", dir)
+	note("moved the evidence of an earlier run to %s", dir)
 }
 
 // earlierEvidence returns the recording and the files beside it, if a failed run has left them. report is the file of
 // --report, which a run that passes leaves too. It is therefore no sign of a failure, but goes with the other files.
 func earlierEvidence(recording, report string) []string {
-	if !isRegularFile(recording) {
+	if !filestat.IsRegular(recording) {
 		return nil
 	}
 	var beside []string
-	for _, suffix := range []string{logsSuffix, eventsSuffix, reportSuffix} {
+	for _, suffix := range []string{logsSuffix, eventsSuffix, ReportSuffix} {
 		file := recording + suffix
-		if _, err := os.Stat(file); err == nil && !isSameEntry(file, report) {
+		if _, err := os.Stat(file); err == nil && !filestat.Same(file, report) {
 			beside = append(beside, file)
 		}
 	}
 	if len(beside) == 0 {
 		return nil
 	}
-	isBeside := isSameEntry(filepath.Dir(report), filepath.Dir(recording))
-	if isBeside && isRegularFile(report) && !isSameEntry(report, recording) {
+	isBeside := filestat.Same(filepath.Dir(report), filepath.Dir(recording))
+	if isBeside && filestat.IsRegular(report) && !filestat.Same(report, recording) {
 		beside = append(beside, report)
 	}
 	return slices.Insert(beside, 0, recording)
@@ -75,7 +77,7 @@ func createAsideDir(recording string) (string, error) {
 // the new one, and its content is copied.
 func moveInto(dir, file string) error {
 	target := filepath.Join(dir, filepath.Base(file))
-	if _, err := os.Readlink(file); err != nil || !isRegularFile(file) {
+	if _, err := os.Readlink(file); err != nil || !filestat.IsRegular(file) {
 		return os.Rename(file, target)
 	}
 	content, err := os.ReadFile(file)
@@ -83,16 +85,4 @@ func moveInto(dir, file string) error {
 		return err
 	}
 	return os.WriteFile(target, content, 0o600)
-}
-
-func isRegularFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
-}
-
-// isSameEntry reports whether two paths exist, and lead to the same file or directory.
-func isSameEntry(a, b string) bool {
-	first, firstErr := os.Stat(a)
-	second, secondErr := os.Stat(b)
-	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }

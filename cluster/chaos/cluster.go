@@ -27,7 +27,8 @@ type ClusterOptions struct {
 	Program process.Program
 	Note    func(format string, args ...any)
 
-	Identity *operate.Identity // the accounts and credentials; may be nil
+	Identity   *operate.Identity // the accounts and credentials; may be nil
+	Disposable *DisposableRun    // nil unless the cluster is for a run with Options.Disposable
 }
 
 // StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
@@ -46,7 +47,7 @@ func StartCluster(ctx context.Context, p ClusterOptions) (c *operate.Cluster, en
 	options.Identity = p.Identity
 	c, err = operate.Prepare(dir, options, p.Program, silent)
 	if err == nil {
-		err = shortenLog(ctx, dir)
+		err = shortenLog(dir, p.Disposable)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(tmpDir))

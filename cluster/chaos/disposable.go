@@ -23,19 +23,6 @@ type DisposableRun struct {
 	For  time.Duration
 }
 
-type runKey struct{}
-
-// WithDisposable returns the context in which to start a disposable cluster, and to perform its run.
-func WithDisposable(ctx context.Context, run DisposableRun) context.Context {
-	return context.WithValue(ctx, runKey{}, run)
-}
-
-// disposableRun returns the run that was given to [WithDisposable]. ok is false if the cluster is not disposable.
-func disposableRun(ctx context.Context) (run DisposableRun, ok bool) {
-	run, ok = ctx.Value(runKey{}).(DisposableRun)
-	return run, ok
-}
-
 // usualLogEvery is the distance between the seeds whose nodes keep the usual Raft log. Only those test how a node
 // catches up from many entries.
 const usualLogEvery = 8
@@ -47,14 +34,13 @@ const extraAdvance = 10 * 24 * time.Hour
 // for replication, so under faults or lag the advance could take minutes, and still not reach the first deletion.
 const maxStepping = 10 * time.Second
 
-// shortenLog gives the new cluster in dir a short Raft log, if it is disposable and its seed calls for one.
+// shortenLog gives the new cluster in dir a short Raft log, if it has a disposable run whose seed calls for one.
 //
 // A node that has installed a snapshot needs the entries that were written meanwhile, or else it starts over. Snapshots
 // grow throughout a run, so a longer run keeps more entries.
-func shortenLog(ctx context.Context, dir string) error {
+func shortenLog(dir string, run *DisposableRun) error {
 	const entriesPerDefaultRun = 16
-	run, ok := disposableRun(ctx)
-	if !ok || run.Seed%usualLogEvery == 0 {
+	if run == nil || run.Seed%usualLogEvery == 0 {
 		return nil
 	}
 	return layout.MarkShortLog(dir, entriesPerDefaultRun*uint64(max(run.For/DefaultFor, 1)))

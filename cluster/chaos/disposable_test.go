@@ -35,12 +35,9 @@ func runInTwoRegions(
 		if setUp != nil {
 			setUp(c)
 		}
-		ctx := t.Context()
-		if isDisposable {
-			ctx = chaos.WithDisposable(ctx, chaos.DisposableRun{Seed: o.Seed, For: o.For})
-		}
+		o.Disposable = isDisposable
 		var err error
-		report, err = chaos.Run(ctx, c.Cluster.Cluster, o)
+		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, o)
 		kmstest.OK(t, err)
 		file, err := layout.ReadCluster(c.Dir)
 		kmstest.OK(t, err)

@@ -15,7 +15,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/checkreport"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
-	"github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
@@ -147,12 +146,8 @@ func adviseReplace(context.Context, *operate.Cluster) clients.Verdict {
 func TestOnlyLastingClusterGetsAdvice(t *testing.T) {
 	for _, isDisposable := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx := t.Context()
-			if isDisposable {
-				ctx = WithDisposable(ctx, DisposableRun{})
-			}
-			o := Options{For: time.Second, Clients: 1, Auditors: []Auditor{adviseReplace}}
-			report, err := Run(ctx, newRecordedRun(t, "us-east-1").c, o)
+			o := Options{For: time.Second, Clients: 1, Auditors: []Auditor{adviseReplace}, Disposable: isDisposable}
+			report, err := Run(t.Context(), newRecordedRun(t, "us-east-1").c, o)
 			kmstest.OK(t, err)
 			if text := report.String(); strings.Contains(text, "`meridian ") == isDisposable {
 				t.Errorf("disposable: %t, but the report is:\n%s", isDisposable, text)
@@ -167,14 +162,13 @@ func TestRecordingIsCompleteBeforeTheChecks(t *testing.T) {
 		o := Options{For: time.Second, Clients: 1, History: filepath.Join(t.TempDir(), "run.jsonl")}
 		o.Note = func(format string, _ ...any) { notes = append(notes, format) }
 		var complete []byte
-		hooks := recording.HooksOf(t.Context())
-		hooks.Complete = func() {
+		o.AfterRecording = func() {
 			complete, _ = os.ReadFile(o.History) // compared below
 			if last := notes[len(notes)-1]; !strings.HasPrefix(last, "faults healed") {
 				t.Errorf("the recording was complete only after the step %q", last)
 			}
 		}
-		_, err := Run(recording.WithHooks(t.Context(), hooks), newRecordedRun(t, "us-east-1").c, o)
+		_, err := Run(t.Context(), newRecordedRun(t, "us-east-1").c, o)
 		kmstest.OK(t, err)
 
 		final, err := os.ReadFile(o.History)

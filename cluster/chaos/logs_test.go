@@ -87,7 +87,7 @@ func lastEntry(t *testing.T, c *bubbletest.Cluster) eventlog.Entry {
 // Without texts, it must pass.
 func expectLogs(t *testing.T, c *bubbletest.Cluster, key string, texts ...string) {
 	t.Helper()
-	r := &run{Options: Options{Note: t.Logf}, c: c.Cluster.Cluster, disposable: true}
+	r := &run{Options: Options{Note: t.Logf, Disposable: true}, c: c.Cluster.Cluster}
 	v := r.verifyLogs(t.Context())
 	if len(texts) == 0 {
 		if !v.OK() {

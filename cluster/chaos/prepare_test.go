@@ -81,7 +81,7 @@ func TestSetupReportsLastCompleteAttempt(t *testing.T) {
 }
 
 func TestFailedSetupOfTemporaryClusterGetsNoAdvice(t *testing.T) {
-	r := &run{disposable: true, report: &Report{}}
+	r := &run{Options: Options{Disposable: true}, report: &Report{}}
 	_ = r.failSetup(errors.New("no replica: check `meridian faults`"))
 	if got, want := r.report.Verdicts[0].Undecided, "no replica"; got != want {
 		t.Errorf("the report gives the reason %q, want %q", got, want)

@@ -25,16 +25,13 @@ func runNodeClients(t *testing.T, isDisposable bool, length time.Duration, fault
 		Clients:     2,
 		Operations:  []string{"DescribeKey"},
 		NodeClients: true,
+		Disposable:  isDisposable,
 		Schedule:    append(chaos.Schedule{}, schedule...),
 		History:     filepath.Join(t.TempDir(), "run.jsonl"),
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 3}})
-		ctx := t.Context()
-		if isDisposable {
-			ctx = chaos.WithDisposable(ctx, chaos.DisposableRun{For: o.For})
-		}
-		report, err := chaos.Run(ctx, c.Cluster.Cluster, o)
+		report, err := chaos.Run(t.Context(), c.Cluster.Cluster, o)
 		kmstest.OK(t, err)
 		for _, v := range report.Verdicts {
 			if !v.OK() {

@@ -15,11 +15,8 @@ func TestShortenLog(t *testing.T) {
 		{Seed: 7, For: time.Second}: 16,
 		{Seed: 7, For: time.Hour}:   320,
 	} {
-		ctx, dir := t.Context(), t.TempDir()
-		if run != nil {
-			ctx = WithDisposable(ctx, *run)
-		}
-		kmstest.OK(t, shortenLog(ctx, dir))
+		dir := t.TempDir()
+		kmstest.OK(t, shortenLog(dir, run))
 		got, marked := layout.ShortLogEntries(dir)
 		if got != want || marked != (want > 0) {
 			t.Errorf("%+v: got %d entries (marked: %t), want %d", run, got, marked, want)

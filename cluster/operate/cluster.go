@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -26,6 +27,8 @@ type Cluster struct {
 	File    *layout.Cluster
 	Program process.Program
 	Note    func(format string, args ...any) // reports progress to the operator
+
+	TraceMembership membership.Trace // called by Add, Remove and Replace; may be nil
 
 	fileMu sync.RWMutex // held only to load or store the File pointer
 

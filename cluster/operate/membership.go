@@ -119,6 +119,7 @@ func (c *Cluster) membership() *membership.Manager {
 		Cluster: managedCluster{c},
 		Network: c.Program.Network,
 		Logf:    c.Note,
+		Trace:   c.TraceMembership,
 	}
 }
 

@@ -35,8 +35,8 @@ func StartGuard(ctx context.Context, argv []string, running *operate.Cluster) (*
 // Dir returns the directory for the run's temporary cluster.
 func (g *Guard) Dir() string { return g.janitor.Dir }
 
-// Track returns the context for the run, through which the Guard learns of its changes of membership.
-func (g *Guard) Track(ctx context.Context) context.Context { return g.janitor.track(ctx) }
+// TraceMembership is the run's membership.Trace, through which the Guard learns of its changes of membership.
+func (g *Guard) TraceMembership(name string) (end func()) { return g.janitor.traceMembership(name) }
 
 // DiscardRecording adds the temporary directory of the run's recording to what is cleaned up.
 func (g *Guard) DiscardRecording(dir string) {

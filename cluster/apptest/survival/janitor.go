@@ -21,7 +21,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
-	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/cluster/study/console"
 	"github.com/meridian-kms/meridian/internal/inherit"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -118,17 +117,15 @@ func (j *janitor) register(ctx context.Context, c *operate.Cluster) error {
 	return nil
 }
 
-// track returns a context whose changes of membership the janitor undoes. It leaves alone those of other commands.
-func (j *janitor) track(ctx context.Context) context.Context {
+// traceMembership is the run's membership.Trace. The janitor undoes these changes, and not those of other commands.
+func (j *janitor) traceMembership(name string) (end func()) {
 	if j.Running == "" {
-		return ctx
+		return func() {}
 	}
-	return membership.WithTrace(ctx, func(name string) (end func()) {
-		j.update(func(l *leftovers) { l.beginChange(name) })
-		return func() {
-			j.update(func(l *leftovers) { l.endChange(name) })
-		}
-	})
+	j.update(func(l *leftovers) { l.beginChange(name) })
+	return func() {
+		j.update(func(l *leftovers) { l.endChange(name) })
+	}
 }
 
 // beginChange records a node before the run first changes it.

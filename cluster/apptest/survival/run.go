@@ -234,7 +234,7 @@ func (r *run) test(ctx context.Context) (err error) {
 	}
 	// chaos.Run calls Drive, which runs the command and decides when to inject each fault.
 	var driveErr error
-	checked, err := chaos.Run(r.janitor.track(ctx), r.cluster, chaos.Options{
+	checked, err := chaos.Run(ctx, r.cluster, chaos.Options{
 		Seed:     r.Seed,
 		For:      r.For,
 		Clients:  r.Clients,
@@ -248,6 +248,7 @@ func (r *run) test(ctx context.Context) (err error) {
 		Drive: func(ctx context.Context, inject func(context.Context, chaos.Fault) chaos.Applied) {
 			driveErr = r.drive(ctx, inject)
 		},
+		TraceMembership: r.janitor.traceMembership,
 	})
 	r.janitor.update(func(l *leftovers) { l.Healed = true }) // chaos.Run has undone the faults itself
 	if failed, ok := errors.AsType[SetupError](err); ok && ctx.Err() == nil {

@@ -35,7 +35,7 @@ func (m *Manager) Add(ctx context.Context, place string, readReplica bool) (resu
 	if !resuming {
 		name = layout.NodeName(region.Name, m.newNumber(place))
 	}
-	endTrace := traceChange(ctx, name)
+	endTrace := m.traceChange(name)
 	defer endTrace()
 
 	switch {

@@ -51,6 +51,18 @@ type Manager struct {
 	Cluster Cluster
 	Network network.Network                  // nil means TCP
 	Logf    func(format string, args ...any) // reports progress to the operator
+	Trace   Trace                            // may be nil
+}
+
+// A Trace is called with a node's name before Add, Remove or Replace changes anything. They call end when they return,
+// even with an error. They hold the Region's lock during both calls.
+type Trace func(name string) (end func())
+
+func (m *Manager) traceChange(name string) (end func()) {
+	if m.Trace == nil {
+		return func() {}
+	}
+	return m.Trace(name)
 }
 
 func (m *Manager) client() *client.Client {

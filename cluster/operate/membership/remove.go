@@ -34,7 +34,7 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (resu
 		return result, err
 	}
 	defer unlock()
-	endTrace := traceChange(ctx, name)
+	endTrace := m.traceChange(name)
 	defer endTrace()
 
 	if region, _ := m.File.Region(layout.RegionOf(name)); !n.ReadReplica && len(region.Voters()) == 1 {

@@ -26,7 +26,7 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 		return result, err
 	}
 	defer unlock()
-	endTrace := traceChange(ctx, name)
+	endTrace := m.traceChange(name)
 	defer endTrace()
 
 	region, _ := m.File.Region(layout.RegionOf(name))

@@ -77,6 +77,9 @@ func (p *processors) beforeLock(g seeded.Group, caller string) {
 	s.wait(stall)
 }
 
+// simulatedCode holds parts of the import paths of our packages that must not stall.
+var simulatedCode = []string{"cluster/", "region/node/nodetest", "region/peer/network/memnet", "rsatest"}
+
 // isServerCode reports whether a function belongs to the server or to Raft. The simulated machines and network
 // must not stall, because nodes share them. Nor may other libraries, in which the number of locks can depend on the
 // garbage collector.
@@ -85,7 +88,7 @@ func isServerCode(function string) bool {
 	if !ours {
 		return strings.HasPrefix(function, "github.com/hashicorp/raft.")
 	}
-	for _, simulated := range []string{"cluster/", "region/node/nodetest", "region/peer/network/memnet", "rsatest"} {
+	for _, simulated := range simulatedCode {
 		if strings.Contains(name, simulated) {
 			return false
 		}

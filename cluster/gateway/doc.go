@@ -1,6 +1,7 @@
 // Package gateway implements the gateway, a reverse proxy that routes
 // each request to a ready node of the Region that the request is for.
 //
+//	gateway.go   the gateway itself, type Door, and its ports
 //	guard.go     strips internal headers and rejects cross-site requests
 //	exchange.go  parses a request and its outcome
 //	gate.go      holds requests while the cluster is reset or seeded

@@ -1,5 +1,5 @@
 // Package clients checks a recorded history of KMS requests for consistency violations visible to
-// clients.
+// clients. It includes the linearizability checker.
 //
 //	h, err := history.Read(file)
 //	for _, v := range clients.All(h, clients.Options{}) {

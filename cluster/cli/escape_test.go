@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +22,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
-	recordingfile "github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/compare/bench"
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/operate"
@@ -158,7 +156,6 @@ func TestUserTextStaysText(t *testing.T) {
 			checkInert(t, "log format "+format, log.String(), "Z9")
 		}
 	})
-	t.Run("Porcupine visualization", func(t *testing.T) { checkVisualization(t, values["HISTORY"]) })
 	t.Run("chaos and bench reports", func(t *testing.T) {
 		var page strings.Builder
 		report := chaos.Report{Verdicts: []clients.Verdict{{Judge: "sessions", Notes: []string{"Z9\x1b\u202e<img>"}}}}
@@ -219,33 +216,6 @@ func checkReport(t *testing.T, path string) {
 	checkInert(t, "report", string(page), "Z9")
 	if bytes.Contains(page, []byte("<img")) || bytes.Contains(page, []byte("script>")) {
 		t.Error("the report contains user text as markup")
-	}
-}
-
-// checkVisualization checks Porcupine's page, which assigns state descriptions to innerHTML.
-func checkVisualization(t *testing.T, recording string) {
-	t.Helper()
-	h, err := recordingfile.Load(recording)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var buf bytes.Buffer
-	if _, err := clients.Visualize(&buf, h, clients.Options{}); err != nil {
-		t.Fatal(err)
-	}
-	page := buf.Bytes()
-	checkInert(t, "report", string(page), "Z9")
-	if bytes.Contains(page, []byte("<img")) || bytes.Count(page, []byte("</script>")) != 1 {
-		t.Error("user text breaks out of the report's script")
-	}
-	states := regexp.MustCompile(`"StateDescription":("(?:[^"\\]|\\.)*")`).FindAllSubmatch(page, -1)
-	if len(states) == 0 {
-		t.Error("the report has no state descriptions")
-	}
-	for _, match := range states {
-		if state, err := strconv.Unquote(string(match[1])); err != nil || strings.Contains(state, "<") {
-			t.Errorf("state description %s is markup (%v)", match[1], err)
-		}
 	}
 }
 

@@ -239,12 +239,6 @@ func (c *Cluster) claimBackups() error {
 	return backup.Claim(c.Dir, c.Note)
 }
 
-// InspectBackup reads a backup to its end. The error for a damaged file gives the position.
-func InspectBackup(ctx context.Context, file string) (BackupInfo, error) {
-	info, err := backup.Inspect(ctx, file)
-	return backupInfo(info), err
-}
-
 // CheckBackups inspects the named backups. For a directory it inspects every file, and calls note
 // for each one that is not an intact backup.
 func CheckBackups(ctx context.Context, names []string, note func(string, ...any)) (list []BackupInfo, err error) {
@@ -253,12 +247,6 @@ func CheckBackups(ctx context.Context, names []string, note func(string, ...any)
 		list = append(list, backupInfo(info))
 	}
 	return list, asUsage(err)
-}
-
-// Backups expands each directory or S3 prefix in names to the files that it contains.
-func Backups(ctx context.Context, names ...string) (files []string, err error) {
-	files, err = backup.Files(ctx, names...)
-	return files, asUsage(err)
 }
 
 // asUsage converts a backup.UsageError to an error that matches ErrUsage.

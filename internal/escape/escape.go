@@ -16,7 +16,6 @@ package escape
 
 import (
 	"fmt"
-	"html"
 	"io"
 	"strings"
 	"unicode"
@@ -28,10 +27,6 @@ func Line(s string) string { return escape(s, "") }
 
 // Text is like [Line] but keeps newlines and tabs.
 func Text(s string) string { return escape(s, "\n\t") }
-
-// HTML escapes a value that a page will parse as markup. Pages built with html/template need only
-// a [Writer].
-func HTML(s string) string { return html.EscapeString(Line(s)) }
 
 // escape replaces the characters of s that could disrupt a terminal or a log with backslash escapes,
 // except those in keep. They are control characters, bidirectional controls, line and paragraph

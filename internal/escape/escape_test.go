@@ -51,9 +51,6 @@ func FuzzEscape(f *testing.F) {
 		if !utf8.ValidString(line) || strings.ContainsFunc(line, unicode.IsControl) || Line(line) != line {
 			t.Errorf("Line(%q) = %q", s, line)
 		}
-		if got := HTML(s); strings.ContainsAny(got, `<>"'`) {
-			t.Errorf("HTML(%q) = %q", s, got)
-		}
 		var encoded bytes.Buffer
 		if err := json.NewEncoder(Writer(&encoded)).Encode(s); err != nil {
 			t.Fatal(err)

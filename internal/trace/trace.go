@@ -118,15 +118,6 @@ func Detach(ctx context.Context) context.Context {
 	return oteltrace.ContextWithSpan(context.Background(), span)
 }
 
-// ID returns the trace ID of ctx, for logging, or "" if ctx is not being traced.
-func ID(ctx context.Context) string {
-	c := oteltrace.SpanContextFromContext(ctx)
-	if !c.IsValid() || !c.IsSampled() {
-		return ""
-	}
-	return c.TraceID().String()
-}
-
 // withRemoteParent returns ctx with the remote span that the traceparent value parent identifies.
 func withRemoteParent(ctx context.Context, parent string) context.Context {
 	if len(parent) > maxParent {

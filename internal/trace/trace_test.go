@@ -66,7 +66,7 @@ func TestNilTracerDoesNotAllocate(t *testing.T) {
 		ctx, span := trace.Start(ctx, "decide")
 		span.SetString("meridian.operation", "Encrypt")
 		trace.Inject(ctx, h)
-		if trace.Parent(ctx) != "" || trace.ID(ctx) != "" || span.Recording() {
+		if trace.Parent(ctx) != "" || traceID(ctx) != "" || span.Recording() {
 			t.Error("a trace without a tracer")
 		}
 		span.End(nil)
@@ -87,11 +87,11 @@ func TestDetach(t *testing.T) {
 	ctx, span := tracer.StartRequest(ended, "door", http.Header{})
 	defer span.End(nil)
 	cancel()
-	if d := trace.Detach(ctx); d.Err() != nil || trace.ID(d) != trace.ID(ctx) || trace.ID(d) == "" {
-		t.Errorf("detached: %v, trace %q of %q", d.Err(), trace.ID(d), trace.ID(ctx))
+	if d := trace.Detach(ctx); d.Err() != nil || traceID(d) != traceID(ctx) || traceID(d) == "" {
+		t.Errorf("detached: %v, trace %q of %q", d.Err(), traceID(d), traceID(ctx))
 	}
-	if d := trace.Detach(ended); d.Err() != nil || trace.ID(d) != "" {
-		t.Errorf("a context without a trace: %v, %q", d.Err(), trace.ID(d))
+	if d := trace.Detach(ended); d.Err() != nil || traceID(d) != "" {
+		t.Errorf("a context without a trace: %v, %q", d.Err(), traceID(d))
 	}
 }
 
@@ -108,13 +108,13 @@ func FuzzParent(f *testing.F) {
 	f.Fuzz(func(t *testing.T, parent string) {
 		ctx, span := tracer.Continue(t.Context(), "heard", trace.Incoming(trace.WithIncoming(t.Context(), parent)))
 		defer span.End(nil)
-		if id := trace.ID(ctx); id != "" && !strings.Contains(strings.ToLower(parent), id) {
+		if id := traceID(ctx); id != "" && !strings.Contains(strings.ToLower(parent), id) {
 			t.Errorf("%q led to the trace %s", parent, id)
 		}
 		ctx, span = tracer.StartRequest(t.Context(), "door", http.Header{trace.Header: {parent}})
 		defer span.End(nil)
 		parsed := oteltrace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": parent}))
-		if unsampled := parsed.IsValid() && !parsed.IsSampled(); trace.ID(ctx) == "" && !unsampled {
+		if unsampled := parsed.IsValid() && !parsed.IsSampled(); traceID(ctx) == "" && !unsampled {
 			t.Errorf("traceparent %q disabled tracing although it is not a valid unsampled context", parent)
 		}
 	})
@@ -132,4 +132,13 @@ func BenchmarkUntraced(b *testing.B) {
 		span.End(nil)
 		root.End(nil)
 	}
+}
+
+// traceID returns the trace ID of ctx, or "" if ctx is not being traced.
+func traceID(ctx context.Context) string {
+	c := oteltrace.SpanContextFromContext(ctx)
+	if !c.IsValid() || !c.IsSampled() {
+		return ""
+	}
+	return c.TraceID().String()
 }

@@ -61,7 +61,7 @@ type Policies struct {
 	Alone bool
 	// Grants holds the key's grants, or is nil if it has none.
 	Grants Grants
-	// Retirement is the grant that a RetireGrant request names, or nil. See [EvaluateRetire].
+	// Retirement is the grant that a RetireGrant request names, or nil.
 	Retirement *Retirement
 	// Identity holds the identity policies of the user and its groups, or of the role.
 	Identity []Attached

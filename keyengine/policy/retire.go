@@ -1,22 +1,17 @@
 package policy
 
 // Retirement holds the fields of a grant that are needed to authorize RetireGrant.
+//
+// A grant can be retired by its retiring principal, by the issuing account, and by its grantee if it
+// includes RetireGrant. If one of these is an account, its principals need an IAM policy that allows
+// kms:RetireGrant. So does a caller whose account neither owns the key nor issued the grant. The key
+// policy has no effect.
 type Retirement struct {
 	Grant     string // grant ID
 	Grantee   string // ARN of the grantee principal
 	Retiring  string // ARN of the retiring principal, or empty
 	Issuer    string // root ARN of the account that created the grant
 	ByGrantee bool   // the grant's operations include RetireGrant
-}
-
-// EvaluateRetire authorizes a RetireGrant request. A grant can be retired by its retiring
-// principal, by the issuing account, and by its grantee if it includes RetireGrant. If one of these
-// is an account, its principals need an IAM policy that allows kms:RetireGrant. So does a caller
-// whose account neither owns the key nor issued the grant. The key policy has no effect.
-func EvaluateRetire(r *Request, p *Policies, g *Retirement) Decision {
-	withGrant := *p
-	withGrant.Retirement = g
-	return Evaluate(r, &withGrant)
 }
 
 // ignoresKeyPolicy reports whether a key policy can neither allow nor deny the request.

@@ -46,7 +46,8 @@ func TestRetire(t *testing.T) {
 		{"a retiring principal whom a policy denies", "A/user/alice", policy.Retirement{Retiring: alice}, policy.Policies{Identity: []policy.Attached{{Document: denies}}}, policy.ExplicitDeny},
 	} {
 		r := &policy.Request{Principal: caller(c.who), Action: "kms:RetireGrant", Resource: policy.Resource{ARN: "arn:aws:kms:us-east-1:111122223333:key/x", Account: accountA}}
-		if got := policy.EvaluateRetire(r, &c.policies, &c.grant); got.Reason != c.want || got.Allowed != (c.want == policy.ByGrant) {
+		c.policies.Retirement = &c.grant
+		if got := policy.Evaluate(r, &c.policies); got.Reason != c.want || got.Allowed != (c.want == policy.ByGrant) {
 			t.Errorf("%s: %v, want %v", c.name, got.Reason, c.want)
 		}
 	}

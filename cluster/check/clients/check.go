@@ -219,29 +219,3 @@ func Join(verdicts []Verdict, others ...Verdict) []Verdict {
 func Linearizable(h *history.History, o Options) Verdict {
 	return check(h, o, true).verdict(linearizable)
 }
-
-// Sessions checks that each read reflects the session token sent with it, and that a client at the
-// level session reads its own writes and never goes back.
-func Sessions(h *history.History) Verdict { return check(h, Options{}, false).verdict(sessions) }
-
-// Fresh checks read staleness. Reads at the default and strong consistency levels must be current,
-// and reads at bounded=<ms> must be within that bound. The verdict's notes give the maximum staleness
-// per level, measured from the acknowledgment of the first missed write.
-//
-// A value that was never written is not stale, but violates the checker "responses". Fresh then returns that verdict.
-func Fresh(h *history.History) Verdict {
-	found := check(h, Options{}, false)
-	if found.violated(responses) && !found.violated(fresh) {
-		return found.verdict(responses)
-	}
-	return found.verdict(fresh)
-}
-
-// Decrypts checks the requests, in any Region, that present a ciphertext, signature or MAC from the
-// history to its key. None may be rejected as invalid, and Decrypt must return the original plaintext.
-func Decrypts(h *history.History) Verdict { return check(h, Options{}, false).verdict(decrypts) }
-
-// Converged checks the responses after the history's "quiet" mark. All Regions must show each
-// multi-Region key's current shared properties, every listed replica must exist, and no key may still
-// be Creating or Updating. Without the mark, nothing is checked.
-func Converged(h *history.History) Verdict { return check(h, Options{}, false).verdict(converged) }

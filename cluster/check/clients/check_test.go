@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -369,19 +368,6 @@ func TestDeclinedReplicaIsCreatedAgain(t *testing.T) {
 	}
 }
 
-// TestVisualize checks that a history renders as HTML and that an empty history is an error.
-func TestVisualize(t *testing.T) {
-	h := newFakeService(3).fill(300)
-	var page bytes.Buffer
-	shown, err := Visualize(&page, h, Options{})
-	if err != nil || shown == "" || !strings.Contains(page.String(), "<html") {
-		t.Fatalf("shown %q, %d bytes, %v", shown, page.Len(), err)
-	}
-	if _, err := Visualize(&page, historyOf(), Options{}); err == nil {
-		t.Error("got no error for an empty history")
-	}
-}
-
 // BenchmarkLinearizable checks a history of 20,000 requests.
 func BenchmarkLinearizable(b *testing.B) {
 	h := newFakeService(1).fill(20_000)
@@ -391,3 +377,29 @@ func BenchmarkLinearizable(b *testing.B) {
 		}
 	}
 }
+
+// Sessions checks that each read reflects the session token sent with it, and that a client at the
+// level session reads its own writes and never goes back.
+func Sessions(h *history.History) Verdict { return check(h, Options{}, false).verdict(sessions) }
+
+// Fresh checks read staleness. Reads at the default and strong consistency levels must be current,
+// and reads at bounded=<ms> must be within that bound. The verdict's notes give the maximum staleness
+// per level, measured from the acknowledgment of the first missed write.
+//
+// A value that was never written is not stale, but violates the checker "responses". Fresh then returns that verdict.
+func Fresh(h *history.History) Verdict {
+	found := check(h, Options{}, false)
+	if found.violated(responses) && !found.violated(fresh) {
+		return found.verdict(responses)
+	}
+	return found.verdict(fresh)
+}
+
+// Decrypts checks the requests, in any Region, that present a ciphertext, signature or MAC from the
+// history to its key. None may be rejected as invalid, and Decrypt must return the original plaintext.
+func Decrypts(h *history.History) Verdict { return check(h, Options{}, false).verdict(decrypts) }
+
+// Converged checks the responses after the history's "quiet" mark. All Regions must show each
+// multi-Region key's current shared properties, every listed replica must exist, and no key may still
+// be Creating or Updating. Without the mark, nothing is checked.
+func Converged(h *history.History) Verdict { return check(h, Options{}, false).verdict(converged) }

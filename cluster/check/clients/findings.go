@@ -40,7 +40,6 @@ type findings struct {
 
 	retries          []*request // the attempts that a Region must have deduplicated
 	objectCount      int
-	busiest          *object
 	failed, timedOut []*object
 	coverage         Coverage
 }
@@ -87,9 +86,6 @@ func (a *analysis) checkObject(o *object, options Options, linearize bool) {
 		return
 	}
 	a.objectCount++
-	if a.busiest == nil || len(o.steps) > len(a.busiest.steps) {
-		a.busiest = o
-	}
 	for _, s := range o.steps {
 		if s.req != nil && s.strong() && !o.shared && !s.req.synthetic {
 			a.countOnce(linearizable, s.req)

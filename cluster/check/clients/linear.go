@@ -2,16 +2,11 @@ package clients
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
-
-	"github.com/meridian-kms/meridian/cluster/check/history"
-	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 const defaultSearch = 30 * time.Second
@@ -123,34 +118,14 @@ func (o *object) model(initial state, final *state) porcupine.Model {
 			x, y := a.(*state), b.(*state)
 			return x.value == y.value && x.lifecycle == y.lifecycle && slices.Equal(x.pending, y.pending)
 		},
-		DescribeOperation: func(input, _ any) string {
-			r := input.(*step).req
-			if r == nil { // the step is a gap in the recording
-				return "unrecorded changes"
-			}
-			return escape.Sprintf("%s %s %s", r.Operation, r.Outcome, r.Code)
-		},
-		// Only states need HTML escaping: Porcupine's page assigns them to innerHTML, but operations and
-		// annotations to textContent.
-		DescribeState: func(current any) string {
-			return escape.HTML(fmt.Sprintf("%v %q", current.(*state).possible, current.(*state).value))
-		},
 	}
 }
 
 func porcupineOperations(steps []*step) []porcupine.Operation {
-	clients := map[string]int{}
 	ops := make([]porcupine.Operation, 0, len(steps)+1)
 	for _, s := range steps {
-		name := ""
-		if s.req != nil {
-			name = s.req.Client
-		}
-		if _, ok := clients[name]; !ok {
-			clients[name] = len(clients)
-		}
 		span := s.span()
-		ops = append(ops, porcupine.Operation{ClientId: clients[name], Input: s, Call: span.start, Return: span.end})
+		ops = append(ops, porcupine.Operation{Input: s, Call: span.start, Return: span.end})
 	}
 	return ops
 }
@@ -225,28 +200,4 @@ func (a *analysis) checkLinearizable(o *object, options Options) {
 		x.deadline = time.Now().Add(shrinkTimeout)
 		a.reportFailure(o, x.shrink(steps, failed))
 	}
-}
-
-// Visualize writes Porcupine's HTML visualization of one key, alias or other object and returns that
-// object's name. It picks the first object that is not linearizable, or else the one with the most
-// requests.
-func Visualize(w io.Writer, h *history.History, o Options) (string, error) {
-	found := check(h, o, true)
-	shown := found.busiest
-	if len(found.failed) > 0 {
-		shown = found.failed[0]
-	}
-	if shown == nil || len(shown.linearSteps()) == 0 {
-		return "", errors.New("nothing to visualize: " +
-			"the history has no writes and no reads at the default or strong consistency level")
-	}
-	m := shown.model(shown.initialState(), nil)
-	ops := porcupineOperations(shown.linearSteps())
-	_, info := porcupine.CheckOperationsVerbose(m, ops, cmp.Or(o.Search, defaultSearch))
-	var marks []porcupine.Annotation
-	for _, mark := range h.Marks {
-		marks = append(marks, porcupine.Annotation{Tag: "faults", Start: mark.At, Description: escape.Line(mark.Text)})
-	}
-	info.AddAnnotations(marks)
-	return shown.name, porcupine.Visualize(m, info, w)
 }

@@ -150,3 +150,6 @@ func (tc *trackedConn) CloseWrite() error {
 	}
 	return nil
 }
+
+// Socket lets [hangup.FromContext] find the connection's socket.
+func (tc *trackedConn) Socket() hangup.Socket { return tc.socket }

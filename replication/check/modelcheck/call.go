@@ -24,7 +24,7 @@ const (
 // Create is the operation that starts every search's setup, by creating the modeled key.
 const Create = "CreateKey"
 
-// Operations that only [Check] supports.
+// Operations that [Outcomes] does not support.
 const (
 	createExternal = "CreateExternalKey"
 	importMaterial = "ImportKeyMaterial"

@@ -49,8 +49,10 @@ func (k Key) String() string {
 	return text
 }
 
-// Outcomes is like [Check], and also returns the distinct outcomes of c.Calls. The calls must be
+// Outcomes visits every reachable state, and returns the distinct outcomes of c.Calls. The calls must be
 // among [Operations] and not Ordered, and the setup must consist of [Create] and such calls.
+//
+// The error is a [*Violation] if the protocol is wrong, and wraps [ErrStateLimit] if the search is incomplete.
 func Outcomes(ctx context.Context, c Config) (*Race, error) {
 	x := newSearch(c)
 	if err := x.run(ctx); err != nil {

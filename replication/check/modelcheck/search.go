@@ -53,14 +53,6 @@ func (v *Violation) Error() string {
 	return strings.Join(append([]string{"violation of " + v.Finding + ", after:"}, v.Trace...), "\n  ")
 }
 
-// Check visits every reachable state and returns their number. The error is a [*Violation] if the
-// protocol is wrong, and wraps [ErrStateLimit] if the search is incomplete.
-func Check(ctx context.Context, c Config) (states int, err error) {
-	x := newSearch(c)
-	err = x.run(ctx)
-	return len(x.edges), err
-}
-
 // search is a breadth-first search in progress.
 type search struct {
 	Config

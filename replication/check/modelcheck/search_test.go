@@ -277,3 +277,11 @@ func TestAnnouncementsAreReached(t *testing.T) {
 		}
 	}
 }
+
+// Check visits every reachable state and returns their number. The error is a [*Violation] if the
+// protocol is wrong, and wraps [ErrStateLimit] if the search is incomplete.
+func Check(ctx context.Context, c Config) (states int, err error) {
+	x := newSearch(c)
+	err = x.run(ctx)
+	return len(x.edges), err
+}

@@ -45,17 +45,8 @@ func NewDiagram(w io.Writer, regions []string, width int, colour, keys bool) *Di
 	return d
 }
 
-// Draw renders one entry. The first call also writes the header with the Region names.
-func (d *Diagram) Draw(e *Entry) error {
-	text := e.Text
-	if d.keys && e.Key != "" {
-		text = ShortKey(e.Key) + " " + text
-	}
-	return d.draw(e, text+d.cause(e), nil)
-}
-
 // DrawCommand renders the heading of a command with the number of its log record, and the given events below it.
-// It omits the key if the previous heading had the same one.
+// It omits the key if the previous heading had the same one. The first call also writes the Region names.
 func (d *Diagram) DrawCommand(heading *Entry, events []Entry) error {
 	text := fmt.Sprintf("#%d %s%s", heading.Seq, heading.FullText(), d.cause(heading))
 	if d.keys && heading.Key != "" && heading.Key != d.lastKey {

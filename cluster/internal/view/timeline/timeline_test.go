@@ -403,7 +403,7 @@ func FuzzDraw(f *testing.F) {
 		}
 		for _, width := range []int{0, 45, 120} {
 			var b bytes.Buffer
-			if err := NewDiagram(&b, []string{"a", "b"}, width, false, true).Draw(&e); err != nil {
+			if err := NewDiagram(&b, []string{"a", "b"}, width, false, true).DrawCommand(&e, []Entry{e}); err != nil {
 				t.Fatal(err)
 			}
 			if bytes.ContainsAny(b.Bytes(), "\x1b\r\x07\x00") {
@@ -461,4 +461,13 @@ func TestStatusSummaryShowsConsent(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
+}
+
+// Draw renders one entry, without the command that it belongs to.
+func (d *Diagram) Draw(e *Entry) error {
+	text := e.Text
+	if d.keys && e.Key != "" {
+		text = ShortKey(e.Key) + " " + text
+	}
+	return d.draw(e, text+d.cause(e), nil)
 }

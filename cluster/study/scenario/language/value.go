@@ -121,16 +121,6 @@ func Variables(v any) (names []string) {
 // "#" yields the length of a list, or the size in bytes of a base64 blob.
 func At(v any, path string) (any, bool) { return jsonpath.At(v, path) }
 
-// Paths returns the dotted path of every object field in v, with prefix prepended. It does not
-// descend into lists.
-func Paths(v any, prefix string) (all []string) {
-	fields, _ := v.(map[string]any)
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		all = append(append(all, prefix+name), Paths(fields[name], prefix+name+".")...)
-	}
-	return all
-}
-
 // Equal reports whether two decoded JSON values are deeply equal. In the strings of want, "…" is
 // a wildcard.
 func Equal(v, want any) bool {

@@ -20,8 +20,8 @@ func (b *batch) startAppendSpan(pr *proposal, events []eventlog.Event) {
 	}
 	var keys []string
 	for _, e := range events {
-		if _, key, _, err := codec.Describe(e); err == nil && key != "" {
-			keys = append(keys, key)
+		if _, key, _, err := codec.Describe(e); err == nil && key.KeyID != "" {
+			keys = append(keys, key.KeyID)
 		}
 	}
 	b.p.linkTrace(trace.Parent(ctx), keys...)

@@ -109,7 +109,7 @@ func TestSlowLongAdvanceJumps(t *testing.T) {
 			kmstest.OK(t, err)
 		}
 		rule := fault.Rule{Kind: fault.Delay, A: "us-east-1", B: "eu-west-1", Latency: 300 * time.Millisecond}
-		kmstest.OK(t, c.AddFault(context.Background(), rule))
+		kmstest.OK(t, c.AddFaults(context.Background(), rule))
 	}
 	report, advanced := runInTwoRegions(t, true, o, manySlowSteps)
 	wantVerdict(t, report, "schedule", "ok", "incomplete: ", "the clock jumps the rest")

@@ -126,7 +126,7 @@ func TestUnsettledRunNamesAKey(t *testing.T) {
 		r := newRecordedRun(t, from, to)
 		c := r.factory.newClient("c1", "", 0, r.keys)
 		// The partition comes first, because createKey may already replicate the key.
-		kmstest.OK(t, r.c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: from, B: to}))
+		kmstest.OK(t, r.c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: from, B: to}))
 		key := c.createKey(t.Context(), newSlots(Mobile)[0], from, "")
 		c.generator.Do(t.Context(), key, requestgen.Step{Operation: "ReplicateKey", Region: from, Other: to})
 

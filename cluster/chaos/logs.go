@@ -117,8 +117,8 @@ func keysOfRecord(ctx context.Context, c *operate.Cluster, name string, seq uint
 	var keys []string
 	for _, event := range record.Events {
 		_, key, _, _ := codec.Describe(event)
-		if key != "" {
-			keys = append(keys, key)
+		if key.KeyID != "" {
+			keys = append(keys, key.KeyID)
 		}
 	}
 	return keys

@@ -187,7 +187,7 @@ func TestOverlappingFaultsEndSeparately(t *testing.T) {
 `)
 		rec, recErr := history.NewRecorder(io.Discard, history.Header{})
 		own := fault.Rule{Kind: fault.Drop, A: "us-east-1", B: "eu-west-1", P: 0.5}
-		if err := errors.Join(err, recErr, c.AddFault(t.Context(), own)); err != nil {
+		if err := errors.Join(err, recErr, c.AddFaults(t.Context(), own)); err != nil {
 			t.Fatal(err)
 		}
 		defer rec.Close()

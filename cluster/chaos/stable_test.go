@@ -49,7 +49,7 @@ func checkLeaderIsStable(t *testing.T, seed uint64, rtt time.Duration, writers i
 		nodes := c.File.Nodes()
 		for i, a := range nodes {
 			for _, b := range nodes[:i] {
-				kmstest.OK(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: rtt / 2}))
+				kmstest.OK(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: rtt / 2}))
 			}
 		}
 		time.Sleep(settling) // the sudden step in latency may itself end a lease

@@ -155,7 +155,7 @@ func TestOutageNeedsAnExcuse(t *testing.T) {
 
 	inPlace := func(c *bubbletest.Cluster) {
 		lossy := fault.Rule{Kind: fault.Drop, A: "us-east-1/2", B: "us-east-1/3", P: 0.001}
-		kmstest.OK(t, c.AddFault(context.Background(), lossy))
+		kmstest.OK(t, c.AddFaults(context.Background(), lossy))
 	}
 	wantVerdict(t, runSchedule(t, 3, o, kill, inPlace), "progress", "ok")
 }

@@ -81,7 +81,7 @@ func TestCompareRejectsBadInput(t *testing.T) {
 func TestTextAndHTMLReportsUseSameVerdictLabels(t *testing.T) {
 	for _, v := range compare.Verdicts() {
 		r := compare.Report{Results: []compare.Result{{Verdict: v}}}
-		if text, label := r.Text(r.Results), comparisonLabels[v].Text; strings.Count(text, label) != 2 {
+		if text, label := r.Text(r.Results, nil), comparisonLabels[v].Text; strings.Count(text, label) != 2 {
 			t.Errorf("want %q beside the result and as a column heading:\n%s", label, text)
 		}
 	}

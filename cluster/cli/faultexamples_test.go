@@ -162,7 +162,7 @@ func checkInScenario(t *testing.T, example string, cmd *cobra.Command) {
 	}
 	defer backend.Close()
 	w := &observedWorld{World: backend}
-	if report := scenario.Run(t.Context(), s, w, io.Discard); report.Verdict != scenario.Passed {
+	if report := scenario.Run(t.Context(), s, w, io.Discard, scenario.Options{}); report.Verdict != scenario.Passed {
 		t.Fatal(report.Reason)
 	}
 	if strings.HasSuffix(cmd.Use, " A B") && w.fault != linkFaultOf(cmd) {

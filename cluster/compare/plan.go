@@ -119,9 +119,6 @@ func (p *planner) addStep(st step) {
 	}
 }
 
-// Text is Describe with default options.
-func (p Plan) Text(url string) string { return p.Describe(url, Options{}) }
-
 // Describe explains what a run at url would create, cost and leave behind, and which IAM policy it
 // needs.
 func (p Plan) Describe(url string, o Options) string {

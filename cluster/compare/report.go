@@ -58,13 +58,10 @@ func (r *Report) Score() string {
 	return fmt.Sprintf("%d of %d claims match AWS", matches, len(counted))
 }
 
-// Text formats the given results, followed by the verdict counts and the score of the whole report.
-func (r *Report) Text(results []Result) string { return r.TextWithKnown(results, nil) }
-
-// TextWithKnown formats the given results, usually a selection of r.Results, followed by the verdict counts and
+// Text formats the given results, usually a selection of r.Results, followed by the verdict counts and
 // the score of the whole report. A result shows its test case (claim) and, if it differs from AWS, the request
 // and both responses. If known lists that difference as expected, it also shows the reason.
-func (r *Report) TextWithKnown(results []Result, known Known) string {
+func (r *Report) Text(results []Result, known Known) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s: %d claims\n", r.Endpoint, strings.Join(r.Regions, " and "), len(r.Results))
 	for i, result := range results {

@@ -42,7 +42,7 @@ func TestRunAndCleanRemoveOwnResources(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := report.Text(report.Results)
+	text := report.Text(report.Results, nil)
 	if worse, _ := report.Against(nil, compare.Strictness{}); len(worse) > 0 {
 		t.Errorf("%d claims do not match, want none:\n%s", len(worse), text)
 	}
@@ -109,7 +109,7 @@ func TestReportShowsValuesAndKnownDifferences(t *testing.T) {
 		t.Errorf("got the expectation %q, want %q", result.AWS, want)
 	}
 	for verdict, marked := range map[compare.Verdict]bool{compare.Otherwise: true, compare.OtherWords: false} {
-		text := report.TextWithKnown(report.Results, compare.Known{"a-b": {Verdict: verdict, Reason: "on purpose"}})
+		text := report.Text(report.Results, compare.Known{"a-b": {Verdict: verdict, Reason: "on purpose"}})
 		if strings.Contains(text, "known on purpose\n") != marked {
 			t.Errorf("known as %s:\n%s", verdict, text)
 		}
@@ -141,14 +141,14 @@ func TestPlan(t *testing.T) {
 	if p.Keys != 4 { // the discovery key, $macOff, $family and its replica
 		t.Errorf("%d keys", p.Keys)
 	}
-	if text := p.Text("https://kms.us-east-1.amazonaws.com"); !strings.Contains(text, `"kms:ReplicateKey"`) || !strings.Contains(text, "4 US dollars a month") {
+	if text := p.Describe("https://kms.us-east-1.amazonaws.com", compare.Options{}); !strings.Contains(text, `"kms:ReplicateKey"`) || !strings.Contains(text, "4 US dollars a month") {
 		t.Error(text)
 	}
 }
 
 // Cleanup cannot delete AWS managed keys, so the plan must name them.
 func TestPlanNamesManagedKeys(t *testing.T) {
-	text := compare.PlanOf(choose(t, "managed-policy-sns")).Text("https://kms.us-east-1.amazonaws.com")
+	text := compare.PlanOf(choose(t, "managed-policy-sns")).Describe("https://kms.us-east-1.amazonaws.com", compare.Options{})
 	if !strings.Contains(text, "stay in the account:\n  alias/aws/sns\n") {
 		t.Error(text)
 	}

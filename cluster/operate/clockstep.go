@@ -322,7 +322,7 @@ func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
 	}
 	for {
 		overdue := s.firstOverdue()
-		err := converge.WaitWhileProgressing(ctx, stepTimeout, poll)
+		err := converge.Wait(ctx, stepTimeout, poll)
 		s.each(ctx, readClock)
 		if err == nil {
 			return ""

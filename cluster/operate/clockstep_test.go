@@ -32,7 +32,7 @@ func TestAdvanceClock(t *testing.T) {
 		for _, member := range []kmstest.User{us, eu} {
 			must(t, second(member.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)})))
 		}
-		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Delay, A: east, B: west, Latency: time.Second}))
+		must(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Delay, A: east, B: west, Latency: time.Second}))
 		must(t, second(us.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: &moving, PrimaryRegion: aws.String(west)})))
 
 		advance := func(d time.Duration, want ...string) {
@@ -82,7 +82,7 @@ func TestAdvanceClockGivesUpOnLeaderThatCannotWrite(t *testing.T) {
 		old := c.Leader(west)
 		followers := []string{west + "/1", west + "/2", west + "/3"}
 		followers = slices.DeleteFunc(followers, func(name string) bool { return name == old })
-		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: followers[0], B: followers[1], OneWay: true}))
+		must(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: followers[0], B: followers[1], OneWay: true}))
 		must(t, c.Kill(ctx, old))
 		c.Leader(west)
 		must(t, second(us.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key})))

@@ -35,7 +35,7 @@ func TestCutOffLeaderHandsOver(t *testing.T) {
 				leader, peerLeader := c.Leader(east), c.Leader(west)
 				rule := tt.rule(leader)
 				rule.Kind = fault.Partition
-				must(t, c.AddFault(ctx, rule))
+				must(t, c.AddFaults(ctx, rule))
 				must(t, second(us.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key})))
 				time.Sleep(75 * time.Second)
 

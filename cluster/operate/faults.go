@@ -20,10 +20,8 @@ import (
 // pushTimeout limits how long a running node may take to acknowledge a configuration change.
 const pushTimeout = 10 * time.Second
 
-// AddFault injects a network fault and waits until every running node applies it.
-func (c *Cluster) AddFault(ctx context.Context, r fault.Rule) error { return c.AddFaults(ctx, r) }
-
-// AddFaults is like [Cluster.AddFault] for several faults. It injects all or none, and each node applies them at once.
+// AddFaults injects network faults and waits until every running node applies them. It injects all or none, and
+// each node applies them at once.
 func (c *Cluster) AddFaults(ctx context.Context, rules ...fault.Rule) error {
 	for _, r := range rules {
 		if err := r.Validate(); err != nil {

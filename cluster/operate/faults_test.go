@@ -56,8 +56,8 @@ func TestFaultsReachEveryLiveNode(t *testing.T) {
 	must(t, c.Pause(t.Context(), east+"/1"))
 	must(t, c.Kill(t.Context(), west+"/2"))
 	cut := fault.Rule{Kind: fault.Partition, A: east, B: west}
-	must(t, c.AddFault(t.Context(), cut))
-	must(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Drop, A: east + "/1", B: west, P: 0.5}))
+	must(t, c.AddFaults(t.Context(), cut))
+	must(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Drop, A: east + "/1", B: west, P: 0.5}))
 
 	rules, err := c.Client().Faults()
 	if must(t, err); len(rules) != 2 || rules[0] != cut {
@@ -91,6 +91,6 @@ func TestFaultsReachEveryLiveNode(t *testing.T) {
 	_, err = c.Client().AwaitConverged(t.Context())
 	must(t, err)
 
-	wantError(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: "mars-1"}), operate.ErrUsage, "mars-1", east)
-	wantError(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Drop, A: east, B: west}), operate.ErrUsage, "probability")
+	wantError(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: "mars-1"}), operate.ErrUsage, "mars-1", east)
+	wantError(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Drop, A: east, B: west}), operate.ErrUsage, "probability")
 }

@@ -78,13 +78,13 @@ func TestFenceWaitsOnlyForUnrecoveredKeys(t *testing.T) {
 
 				partition := fault.Rule{Kind: fault.Partition, A: west, B: third}
 				if !recovered {
-					must(t, c.AddFault(ctx, partition))
+					must(t, c.AddFaults(ctx, partition))
 				}
 				must(t, c.Stop(ctx, third+"/1"))
 				must(t, second(c.RecoverRegion(ctx, third, operate.RecoverOptions{Force: true})))
 				if recovered {
 					must(t, awaitConverged(t, c))
-					must(t, c.AddFault(ctx, partition))
+					must(t, c.AddFaults(ctx, partition))
 				}
 				must(t, second(eu.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key})))
 				must(t, c.Stop(ctx, east+"/1"))
@@ -128,7 +128,7 @@ func TestFenceWaitsOnlyForLostReplicas(t *testing.T) {
 
 				partition := fault.Rule{Kind: fault.Partition, A: west, B: third}
 				if tt.lost {
-					must(t, c.AddFault(ctx, partition))
+					must(t, c.AddFaults(ctx, partition))
 				}
 				if tt.newPrimary {
 					primary.Replicate(key, eu)
@@ -138,7 +138,7 @@ func TestFenceWaitsOnlyForLostReplicas(t *testing.T) {
 				must(t, second(c.RecoverRegion(ctx, third, operate.RecoverOptions{Force: true, Empty: true})))
 				if !tt.lost {
 					must(t, awaitConverged(t, c))
-					must(t, c.AddFault(ctx, partition))
+					must(t, c.AddFaults(ctx, partition))
 				}
 				if tt.newReplica {
 					in := &kms.ReplicateKeyInput{KeyId: new(eu.Make(true)), ReplicaRegion: new(third)}

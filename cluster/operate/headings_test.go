@@ -131,7 +131,7 @@ func TestHeadingsMatchDescribeKey(t *testing.T) {
 				Logged:    func(region string, seq uint64, r *eventlog.Record) { checkers[region].add(seq, r) },
 			})
 			must(t, err)
-			scenario.Run(t.Context(), s, w, io.Discard) // package scenario tests the result
+			scenario.Run(t.Context(), s, w, io.Discard, scenario.Options{}) // package scenario tests the result
 			must(t, w.Close())
 		})
 	}

@@ -34,19 +34,19 @@ func TestWaitsAllowForInjectedFaults(t *testing.T) {
 			{Kind: fault.Drop, A: follower, B: east, P: 1},
 		} {
 			must(t, c.Heal(ctx, "", ""))
-			must(t, c.AddFault(ctx, rule))
+			must(t, c.AddFaults(ctx, rule))
 			must(t, c.Restart(ctx, follower))
 			must(t, awaitReady())
 		}
 		wantError(t, c.RollingRestart(ctx, east), operate.ErrUnknown, "still injected: drop "+follower)
 
 		split := fault.Rule{Kind: fault.Partition, A: east, B: east}
-		must(t, c.AddFault(ctx, split))
+		must(t, c.AddFaults(ctx, split))
 		wantError(t, awaitReady(), operate.ErrIncomplete, "cannot elect a leader", split.String())
 
 		// A fault that expires is worth waiting for.
 		split.Until = time.Now().Add(35 * time.Second)
-		must(t, c.AddFault(ctx, split))
+		must(t, c.AddFaults(ctx, split))
 		time.Sleep(10 * time.Second)
 		wantError(t, awaitReady(), operate.ErrUnknown, "a leader of "+east, split.String())
 		must(t, awaitReady())

@@ -85,17 +85,17 @@ func (c *faultyRegion) step(words []string) error {
 	}
 	switch words[0] {
 	case "cut":
-		return c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b})
+		return c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b})
 	case "oneway": // a cannot connect to b
-		return c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b, OneWay: true})
+		return c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: a, B: b, OneWay: true})
 	case "delay": // in each direction
-		return c.AddFault(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3)})
+		return c.AddFaults(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3)})
 	case "jitter": // a delay of up to twice the duration
-		return c.AddFault(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3), Jitter: duration(3)})
+		return c.AddFaults(ctx, fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: duration(3), Jitter: duration(3)})
 	case "drop":
 		p, err := strconv.ParseFloat(words[3], 64)
 		must(c.t, err)
-		return c.AddFault(ctx, fault.Rule{Kind: fault.Drop, A: a, B: b, P: p})
+		return c.AddFaults(ctx, fault.Rule{Kind: fault.Drop, A: a, B: b, P: p})
 	case "disk":
 		slowDown(c.Cluster, "", duration(2), a)
 		c.t.Cleanup(func() { c.Machines.SetDisk(a, nil) })

@@ -132,7 +132,7 @@ func TestAddAndRemoveNodes(t *testing.T) {
 		}
 		for _, name := range []string{added.Name, replica.Name} {
 			c.At(name).Opens(blob, "through all of it")
-			must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: name, B: west}))
+			must(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: name, B: west}))
 		}
 
 		gone := c.Leader(east)
@@ -209,7 +209,7 @@ func TestReadReplica(t *testing.T) {
 		c.At(added.Name).Opens(blob, "read here")
 
 		for _, voter := range append(followers, leader) {
-			must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: voter, B: added.Name}))
+			must(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: voter, B: added.Name}))
 		}
 		time.Sleep(time.Minute)
 		_, err = c.At(added.Name).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: blob})

@@ -94,7 +94,7 @@ func TestElectionsDuringStalls(t *testing.T) {
 			before := firstRegion(t, c).Term
 			for range 8 {
 				delay := fault.Rule{Kind: fault.Delay, A: c.Leader(east), B: east, OneWay: true, Latency: tc.stall}
-				must(t, c.AddFault(t.Context(), delay))
+				must(t, c.AddFaults(t.Context(), delay))
 				time.Sleep(tc.stall)
 				must(t, c.Heal(t.Context(), "", ""))
 				time.Sleep(2 * time.Second)
@@ -122,7 +122,7 @@ func TestReadLeaseIgnoresElectionTimeout(t *testing.T) {
 	o := operate.Options{Regions: []string{east}, Nodes: 3, ElectionTimeout: layout.MaxElectionTimeout}
 	withOptions(t, o, func(t *testing.T, c *bubbletest.Cluster) {
 		key, leader := c.KMS(east).Make(false), c.Leader(east)
-		must(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: leader, B: east}))
+		must(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: leader, B: east}))
 		time.Sleep(1100 * time.Millisecond)
 		if now := firstRegion(t, c).Leader; now != leader {
 			t.Fatalf("%q leads, want %s still", now, leader)
@@ -303,7 +303,7 @@ func withEvacuation(t *testing.T, keys int, test func(*evacuation)) {
 
 func (e *evacuation) inject(r fault.Rule) {
 	r.A, r.B = east, west
-	must(e.t, e.c.AddFault(e.t.Context(), r))
+	must(e.t, e.c.AddFaults(e.t.Context(), r))
 }
 
 // move calls UpdatePrimaryRegion for all keys at once.

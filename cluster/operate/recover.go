@@ -227,7 +227,7 @@ func (r *recoverer) replay(s candidate, file string, o statedb.RewriteOptions) (
 	}
 	defer in.Close()
 	o.Look = func(state rows.Reader) { done.Survey = backup.SurveyState(state, r.region.Name) }
-	if done.Begun, err = rebirth.Begin(in, file, s.ring, o); err != nil {
+	if done.Begun, err = rebirth.Begin(in, file, s.ring, o, nil); err != nil {
 		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
 	}
 	return done, nil

@@ -39,9 +39,10 @@ func readBackup(file string) (statedb.Meta, []wrappedMaterial, error) {
 		return statedb.Meta{}, nil, err
 	}
 	var state rows.Memory
-	meta, err := statedb.Inspect(bytes.NewReader(data), func(key, value []byte) {
+	header, _, err := statedb.Inspect(bytes.NewReader(data), func(key, value []byte) {
 		state.Put(bytes.Clone(key), bytes.Clone(value))
 	})
+	meta := header.Meta
 	if err != nil {
 		return meta, nil, err
 	}
@@ -65,7 +66,7 @@ func readBackup(file string) (statedb.Meta, []wrappedMaterial, error) {
 func readSealedKeys(t *testing.T, file string) []byte {
 	data, err := os.ReadFile(file)
 	must(t, err)
-	_, keys, err := statedb.InspectBackup(bytes.NewReader(data), nil)
+	_, keys, err := statedb.Inspect(bytes.NewReader(data), nil)
 	must(t, err)
 	return keys
 }

@@ -177,7 +177,7 @@ func (d *disaster) fill() {
 func (d *disaster) injectLosses() {
 	t, c, ctx := d.t, d.c, d.t.Context()
 	if d.IntN(3) == 0 {
-		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		must(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 	}
 	machines := 0 // number of machines that keep their disks
 	for _, g := range d.guests {

@@ -158,7 +158,7 @@ func TestStatusNamesLinkThatStaysDown(t *testing.T) {
 			}
 		}
 		ctx := t.Context()
-		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		must(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 		check("during an injected fault", 30*time.Second, false)
 		must(t, c.Heal(ctx, "", ""))
 		must(t, c.Stop(ctx, west+"/1"))

@@ -43,7 +43,7 @@ func (p *promotion) replicate(regions ...string) {
 }
 
 func (p *promotion) partition(a, b string) {
-	must(p.t, p.c.AddFault(p.t.Context(), fault.Rule{Kind: fault.Partition, A: a, B: b}))
+	must(p.t, p.c.AddFaults(p.t.Context(), fault.Rule{Kind: fault.Partition, A: a, B: b}))
 }
 
 func (p *promotion) losePrimary() { must(p.t, p.c.Stop(p.t.Context(), east+"/1")) }

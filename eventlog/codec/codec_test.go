@@ -401,8 +401,8 @@ func TestDescribe(t *testing.T) {
 	if name != "StatusReceived" {
 		t.Errorf("event name = %q, want StatusReceived", name)
 	}
-	if key != e.Ref.KeyID {
-		t.Errorf("key = %q, want %q", key, e.Ref.KeyID)
+	if key != e.Ref {
+		t.Errorf("key = %v, want %v", key, e.Ref)
 	}
 	if diff := cmp.Diff(want, string(content)); diff != "" {
 		t.Errorf("content (-want +got):\n%s", diff)

@@ -69,7 +69,7 @@ func TestIdleLeaderSurvivesSlowLinks(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					tr := raftlog.NewTransport(distantStream{stream{l, host}, &rtt}, nil, nil)
+					tr := raftlog.Timeouts{}.NewTransport(distantStream{stream{l, host}, &rtt}, nil, nil)
 					defer host.Kill()
 					defer tr.Close()
 					transports, voters[i].Addr = append(transports, tr), string(tr.LocalAddr())

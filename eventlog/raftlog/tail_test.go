@@ -2,6 +2,7 @@ package raftlog_test
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ import (
 func (l *fakeLeader) tail(maxBytes int) raftlog.Tail {
 	l.t.Helper()
 	synctest.Wait()
-	tail, err := l.log.Tail(4, maxBytes)
+	tail, err := l.log.Tail(math.MaxUint64, 4, maxBytes)
 	if err != nil {
 		l.t.Fatal(err)
 	}

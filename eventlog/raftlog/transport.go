@@ -51,12 +51,7 @@ type Network struct {
 }
 
 // NewTransport returns a Raft transport over stream that looks up each node's current address with
-// resolver, if it is not nil.
-func NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
-	return Timeouts{}.NewTransport(stream, resolver, log)
-}
-
-// NewTransport is like the function [NewTransport], with an RPC timeout that grows with t.Election.
+// resolver, if it is not nil. Its RPC timeout grows with t.Election.
 func (t Timeouts) NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
 	timeout := t.scale(rpcTimeout)
 	ctx, cancel := context.WithCancel(context.Background())

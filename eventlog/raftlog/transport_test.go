@@ -41,7 +41,7 @@ func loggingTransport(t *testing.T, network *memnet.Net, log *slog.Logger) (*raf
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := raftlog.NewTransport(stream{l, host}, nil, log)
+	tr := raftlog.Timeouts{}.NewTransport(stream{l, host}, nil, log)
 	t.Cleanup(func() {
 		tr.Close()
 		host.Kill() // closes the transport's idle pooled connections
@@ -171,7 +171,7 @@ func TestVoteAfterRestart(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			voter = raftlog.NewTransport(stream{l, host}, nil, nil)
+			voter = raftlog.Timeouts{}.NewTransport(stream{l, host}, nil, nil)
 			defer voter.Close()
 			respondWith(t, voter, raft.AppendEntriesResponse{})
 			if err := ask(candidate, addr); err != nil {

@@ -39,7 +39,7 @@ func SomeEventsOf(region string, seq uint64, record *eventlog.Record, decode fun
 }
 
 func (e *Event) setContent(encoded eventlog.Event) {
-	name, key, content, err := codec.DescribeRef(encoded)
+	name, key, content, err := codec.Describe(encoded)
 	e.Type = name
 	e.Key, e.Account = key.KeyID, key.Account
 	if err != nil {

@@ -13,12 +13,7 @@ type Hold struct {
 }
 
 // HoldClients makes the requests on the node's own port wait for the next d, and returns once those in
-// progress have ended. A d of 0 ends the hold.
-func (c *Client) HoldClients(ctx context.Context, d time.Duration) error {
-	return c.HoldClientsIn(ctx, nil, d)
-}
-
-// HoldClientsIn is like [Client.HoldClients], but holds only the requests that scope covers, unless it is nil.
-func (c *Client) HoldClientsIn(ctx context.Context, scope *HoldScope, d time.Duration) error {
+// progress have ended. It holds only the requests that scope covers, unless scope is nil. A d of 0 ends the hold.
+func (c *Client) HoldClients(ctx context.Context, scope *HoldScope, d time.Duration) error {
 	return c.call(ctx, http.MethodPut, "/v1/hold", Hold{Millis: d.Milliseconds(), Scope: scope}, nil)
 }

@@ -33,11 +33,8 @@ type RaftEntry struct {
 	Rejected   bool     `json:"rejected,omitempty"`   // it was decided in another term, so no node applies it
 }
 
-// RaftTail returns the end of the node's Raft log.
-func (c *Client) RaftTail(ctx context.Context) (RaftTail, error) { return c.RaftTailUpTo(ctx, 0) }
-
-// RaftTailUpTo is like [Client.RaftTail], but leaves out the entries after the index end, unless that is 0.
-func (c *Client) RaftTailUpTo(ctx context.Context, end uint64) (RaftTail, error) {
+// RaftTail returns the end of the node's Raft log, without the entries after the index end, unless that is 0.
+func (c *Client) RaftTail(ctx context.Context, end uint64) (RaftTail, error) {
 	var tail RaftTail
 	err := c.call(ctx, http.MethodGet, "/v1/raft-tail?end="+strconv.FormatUint(end, 10), nil, &tail)
 	return tail, err

@@ -47,7 +47,7 @@ func TestReplicaUnderFaults(t *testing.T) {
 		region, _ := c.File.Region(west)
 		follower := slices.DeleteFunc(region.Names(), func(name string) bool { return name == leader })[0]
 		slow := fault.Rule{Kind: fault.Delay, A: leader, B: follower, Latency: 100 * time.Millisecond}
-		kmstest.OK(t, c.AddFault(ctx, slow))
+		kmstest.OK(t, c.AddFaults(ctx, slow))
 		for _, value := range []string{"1", "2", "3"} {
 			tags := []types.Tag{{TagKey: new("n"), TagValue: &value}}
 			_, _ = recorded(c.At(leader)).TagResource(ctx, &kms.TagResourceInput{KeyId: &key, Tags: tags})

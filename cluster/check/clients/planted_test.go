@@ -170,7 +170,7 @@ func TestScheduledWorkIsOnTime(t *testing.T) {
 			}
 		}), "converged +unjudged"},
 		"a deletion after an advance during a fault": {func(s server) {
-			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+			kmstest.OK(s.t, s.AddFaults(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 			pendingFor8Days(s)
 		}, advanceBy(30 * day), "converged +unjudged"},
 		"a replaced expiry": {func(s server) {
@@ -337,7 +337,7 @@ func TestRejectedCiphertextOfImportedKey(t *testing.T) {
 			s.converge()
 			s.ok(west, "ImportKeyMaterial", s.materialInput(west, key, 1))
 			s.converge()
-			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+			kmstest.OK(s.t, s.AddFaults(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 			s.ok(east, "RotateKeyOnDemand", input{"KeyId": key})
 			use(s, key, input{"KeyId": key, "KeyMaterialId": id}, encrypt(s, key))
 		}

@@ -157,7 +157,7 @@ func (s server) materialInput(region, key string, n byte) input {
 
 // splitBrain partitions the Regions, and makes each of them the only member of a key whose primary is in east.
 func (s server) splitBrain(key string) {
-	kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+	kmstest.OK(s.t, s.AddFaults(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 	_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
 	kmstest.OK(s.t, err)
 	_, err = s.FenceLost(s.t.Context(), west, operate.FenceOptions{Force: true})
@@ -470,7 +470,7 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			s.ok(east, "Decrypt", input{"CiphertextBlob": blob})
 		}},
 		"a handoff that times out": {"", func(s server, key string, in input) {
-			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+			kmstest.OK(s.t, s.AddFaults(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 			s.ok(east, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": west})
 			if err := s.sweep(); err == nil || !strings.Contains(err.Error(), "active faults: partition") {
 				s.t.Errorf("a sweep during a partition returned %v, want an error that names it", err)

@@ -163,7 +163,7 @@ func TestScenariosAreAccepted(t *testing.T) {
 					s := o.start(t)
 					text = s.recording(func() {
 						backend := live.Running(s.Cluster.Cluster.Cluster, true)
-						report := scenario.Run(t.Context(), script, backend, io.Discard)
+						report := scenario.Run(t.Context(), script, backend, io.Discard, scenario.Options{})
 						if o.lag == "" && report.Verdict != scenario.Passed && report.Verdict != scenario.Skipped {
 							t.Errorf("verdict = %s (%s), want passed or skipped", report.Verdict, report.Reason)
 						}

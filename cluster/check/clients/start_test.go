@@ -287,7 +287,7 @@ func TestVerdictNamesUnknownStartingState(t *testing.T) {
 			kmstest.OK(s.t, s.Kill(s.t.Context(), west+"/1"))
 		},
 		"replication or a rotation was in progress": func(s server, x subject) {
-			kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+			kmstest.OK(s.t, s.AddFaults(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 			s.ok(east, "EnableKeyRotation", x.write)
 		},
 	} {
@@ -375,7 +375,7 @@ func TestHandoffFromBeforeTheRecording(t *testing.T) {
 	var text []byte
 	withServer(t, func(s server) {
 		x := s.prepare("UpdatePrimaryRegion", "primary", "")
-		kmstest.OK(s.t, s.AddFault(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		kmstest.OK(s.t, s.AddFaults(s.t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: west}))
 		s.ok(east, "UpdatePrimaryRegion", x.write)
 		text = s.recording(func() {
 			s.ok(east, "EnableKeyRotation", input{"KeyId": x.key})
@@ -414,7 +414,7 @@ func TestHandoffBackFromBeforeTheRecording(t *testing.T) {
 
 		// The precheck must time out, but no update may: its retry would skip to the newest key record.
 		slowLink := fault.Rule{Kind: fault.Delay, A: west, B: east, OneWay: true, Latency: 2 * time.Second}
-		kmstest.OK(s.t, s.AddFault(s.t.Context(), slowLink))
+		kmstest.OK(s.t, s.AddFaults(s.t.Context(), slowLink))
 		s.ok(east, "UpdatePrimaryRegion", x.write)
 		await(west, "Enabled", west)
 		s.ok(west, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": east})

@@ -156,7 +156,7 @@ func inspect(r io.Reader, visit func(key, value []byte)) (Info, statedb.Meta, er
 	var size byteCounter
 	var firstRecord []byte // the oldest that was not archived
 	life := uint64(0)
-	h, keys, err := statedb.InspectBackup(io.TeeReader(r, &size), func(key, value []byte) {
+	h, keys, err := statedb.Inspect(io.TeeReader(r, &size), func(key, value []byte) {
 		life = max(life, keyengine.LifeIn(key, value))
 		if firstRecord == nil && bytes.HasPrefix(key, []byte("e/")) {
 			firstRecord = bytes.Clone(value)

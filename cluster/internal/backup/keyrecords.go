@@ -22,7 +22,7 @@ func KeyRecords(snapshot string) (map[keyengine.Ref]*adminapi.SharedState, error
 	defer in.Close()
 	records := map[keyengine.Ref]*adminapi.SharedState{}
 	var rowErr error
-	_, err = statedb.Inspect(in, func(key, row []byte) {
+	_, _, err = statedb.Inspect(in, func(key, row []byte) {
 		if !bytes.HasPrefix(key, []byte("f/")) {
 			return
 		}

@@ -115,7 +115,7 @@ func (r *Rings) replay(b Info, to string, s source, o statedb.RewriteOptions) (R
 	restored := Restored{Keyring: s.place}
 	o.Look = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
 	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
-		restored.Begun, err = rebirth.BeginWithSavedRing(in, to, s.ring, o, s.cluster)
+		restored.Begun, err = rebirth.Begin(in, to, s.ring, o, s.cluster)
 		return err
 	})
 	return restored, err

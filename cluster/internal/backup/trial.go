@@ -86,7 +86,7 @@ func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
 	}
 	return runTrial(ctx, string(m.Dir), b, func(ctx context.Context, to string, o statedb.RewriteOptions) error {
 		return withFile(ctx, b.File, func(in io.Reader) error {
-			begun, err := rebirth.Begin(in, to, ring, o)
+			begun, err := rebirth.Begin(in, to, ring, o, nil)
 			if err == nil && len(begun.Lost) > 0 {
 				m.Logf("%s: %d key materials were deleted during the backup", b.File, len(begun.Lost))
 			}

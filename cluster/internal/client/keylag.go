@@ -186,7 +186,7 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.
 		roundCounts := len(unreachable) == 0 // the key's state could be read in every Region
 		return round, roundCounts, cmp.Or(checkNotHalted(round), err)
 	}
-	err = converge.WaitWhileProgressing(ctx, c.StallTimeout, pollRound)
+	err = converge.Wait(ctx, c.StallTimeout, pollRound)
 	if err == nil {
 		backlogs.noteAbortedHandoffs(ctx, round, &key)
 	}

@@ -39,7 +39,7 @@ func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 		round = reports.poll(ctx, previous)
 		return round, linksReady(round), checkNotHalted(round)
 	}
-	err := converge.WaitWhileProgressing(ctx, c.StallTimeout, poll)
+	err := converge.Wait(ctx, c.StallTimeout, poll)
 	if err == nil {
 		reports.noteAbortedHandoffs(ctx, round, nil)
 		return c.linksOf(round), nil

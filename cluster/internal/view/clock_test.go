@@ -13,11 +13,11 @@ func TestDueEventDescriptions(t *testing.T) {
 	const key = "mrk-1234abcd12ab34cd56ef1234567890ab"
 	ref := keyengine.Ref{Account: "111122223333", KeyID: key}
 	event := func(e keyengine.Event) adminapi.Event {
-		name, id, data, err := codec.Describe(codec.Encode(e))
+		name, key, data, err := codec.Describe(codec.Encode(e))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return adminapi.Event{Region: "us-east-1", Time: "2026-01-01T00:00:00.000Z", Type: string(name), Key: id, Data: data}
+		return adminapi.Event{Region: "us-east-1", Time: "2026-01-01T00:00:00.000Z", Type: string(name), Key: key.KeyID, Data: data}
 	}
 	for _, tc := range []struct {
 		event keyengine.Event

@@ -121,7 +121,7 @@ func setLeases(ctx context.Context, c *operate.Cluster, scope *adminapi.HoldScop
 	for _, name := range c.Client().File.Nodes() {
 		calls.Go(func() {
 			if node, err := adminapi.Connect(c.Program.Network, c.Dir, name); err == nil {
-				_ = node.HoldClientsIn(ctx, scope, lease)
+				_ = node.HoldClients(ctx, scope, lease)
 			}
 		})
 	}

@@ -33,7 +33,7 @@ func TestResetClearsState(t *testing.T) {
 			_, err := us.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &deleted, PendingWindowInDays: aws.Int32(7)})
 			kmstest.OK(t, err)
 			kmstest.OK(t, c.AdvanceClock(ctx, 8*24*time.Hour, func(view.DueEvent) error { return nil }))
-			kmstest.OK(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+			kmstest.OK(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 
 			kmstest.OK(t, c.Reset(ctx, layout.Fixed{}))
 			if keys := us.Keys(); len(keys) > 0 {

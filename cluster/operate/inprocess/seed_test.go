@@ -69,7 +69,7 @@ func TestPartitionDoesNotHangSeeding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := bubbletest.Options{Folder: nodetest.TempDir(t)}
 		c := bubbletest.Serve(t, o, twoRegions, "--seed-file", writeFile(t, seededKey))
-		kmstest.OK(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"}))
+		kmstest.OK(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"}))
 		kmstest.OK(t, c.Close())
 
 		c = bubbletest.Serve(t, o, "--seed-file", writeFile(t, replicated))
@@ -105,7 +105,7 @@ func TestNodePortWaitsForSeeding(t *testing.T) {
 		kmstest.OK(t, err)
 		for _, lease := range []time.Duration{0, 5 * time.Second} { // released, and left by a killed seeder
 			if lease > 0 {
-				kmstest.OK(t, node.HoldClients(ctx, lease))
+				kmstest.OK(t, node.HoldClients(ctx, nil, lease))
 			}
 			start := time.Now()
 			direct.Keys()
@@ -113,7 +113,7 @@ func TestNodePortWaitsForSeeding(t *testing.T) {
 				t.Errorf("a request waited %v for a lease of %v", waited, lease)
 			}
 		}
-		kmstest.OK(t, node.HoldClients(ctx, time.Minute))
+		kmstest.OK(t, node.HoldClients(ctx, nil, time.Minute))
 		if _, err := direct.ListKeys(ctx, nil); err == nil || !strings.Contains(err.Error(), "seed file") {
 			t.Errorf("a request that waited too long got %v", err)
 		}

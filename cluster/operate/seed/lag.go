@@ -73,7 +73,7 @@ func (e *lagExemptions) close(ctx context.Context) {
 	}
 	settle, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	_ = converge.Wait(settle, e.pollBacklogs) // what is still pending continues under the profile
+	_ = converge.Wait(settle, 0, e.pollBacklogs) // what is still pending continues under the profile
 
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), electionWait)
 	defer cancel()

@@ -19,7 +19,7 @@ func TestApplyWaitsForRecovery(t *testing.T) {
 		_, err := applyKeys(t, c, key)
 		kmstest.OK(t, err)
 
-		kmstest.OK(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		kmstest.OK(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 		kmstest.OK(t, c.Stop(ctx, east+"/1"))
 		_, err = c.RecoverRegion(ctx, east, operate.RecoverOptions{Empty: true, Force: true})
 		kmstest.OK(t, err)

@@ -31,7 +31,7 @@ func TestKeyIndexHasOnlyThatKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return scenario.Run(t.Context(), s, w, t.Output())
+		return scenario.Run(t.Context(), s, w, t.Output(), scenario.Options{})
 	}
 	key := run("repeat 5\nin us-east-1 CreateKey\nend").Created[2]
 	c, err := client.Open(dir, func(string, ...any) {})

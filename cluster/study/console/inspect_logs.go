@@ -190,7 +190,7 @@ func (w *logWatcher) readLog(ctx context.Context, c *client.Client, n raftNode) 
 	if err != nil {
 		return last
 	}
-	tail, err := node.RaftTail(ctx)
+	tail, err := node.RaftTail(ctx, 0)
 	if err != nil {
 		return last
 	}

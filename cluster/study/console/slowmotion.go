@@ -42,7 +42,7 @@ func (c *console) switchSlowMotion(r inspectRequest) (any, error) {
 func startSlowMotion(ctx context.Context, c *operate.Cluster, regions []string) (err error) {
 	for _, region := range regions {
 		delay := fault.Rule{Kind: fault.Delay, A: region, B: region, Latency: slowMotionDelay, Owner: slowMotionOwner}
-		err = errors.Join(err, c.AddFault(ctx, delay))
+		err = errors.Join(err, c.AddFaults(ctx, delay))
 	}
 	return err
 }

@@ -102,7 +102,7 @@ func TestAskStillFails(t *testing.T) {
 	} {
 		s := mustParse(t, withCiphertext+steps)
 		var out bytes.Buffer
-		report := scenario.Run(t.Context(), s, corruptingBackend{simulated(t, s, 1)}, &out)
+		report := scenario.Run(t.Context(), s, corruptingBackend{simulated(t, s, 1)}, &out, scenario.Options{})
 		if report.Verdict != scenario.Failed || finalStep(report).Line != 6 {
 			t.Errorf("%q did not fail at its first line:\n%s", steps, &out)
 		}
@@ -202,7 +202,7 @@ func TestHintsAreNotInTranscript(t *testing.T) {
 	} {
 		s := mustParse(t, "nodes 3\n"+replicating+steps)
 		var out, notes bytes.Buffer
-		scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
+		scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
 		if !strings.Contains(notes.String(), want) || strings.Contains(out.String(), want) {
 			t.Errorf("want %q only in the notes, got:\n%s\nnotes:\n%s", want, &out, &notes)
 		}

@@ -35,7 +35,7 @@ func TestBackendsAgree(t *testing.T) {
 		t.Run(s.Name+"/sim", func(t *testing.T) {
 			for seed := range uint64(6) {
 				var out bytes.Buffer
-				checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, seed), &out), &out)
+				checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, seed), &out, scenario.Options{}), &out)
 			}
 		})
 		t.Run(s.Name+"/nodes", func(t *testing.T) { checkPassesOnNodes(t, s) })

@@ -133,7 +133,7 @@ func TestCaveats(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := mustParse(t, c.steps)
 			var out, notes bytes.Buffer
-			report := scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
+			report := scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
 			checkPassed(t, report, &out)
 
 			hint := finalStep(report).Hint

@@ -27,7 +27,7 @@ func runWithWrongPlaintext(t *testing.T, text string) (noticed bool) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	scenario.Run(t.Context(), s, wrongPlaintext{simulated(t, s, 1)}, &out)
+	scenario.Run(t.Context(), s, wrongPlaintext{simulated(t, s, 1)}, &out, scenario.Options{})
 	return strings.Contains(out.String(), "wrong plaintext")
 }
 

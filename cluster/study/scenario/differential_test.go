@@ -119,7 +119,7 @@ func gist(step scenario.Step) string {
 func runWithResponses(t *testing.T, s *scenario.Scenario, w world.World) scenario.Report {
 	t.Helper()
 	var out bytes.Buffer
-	report := scenario.RunWith(t.Context(), s, w, &out, scenario.Options{Responses: true})
+	report := scenario.Run(t.Context(), s, w, &out, scenario.Options{Responses: true})
 	if report.Verdict != scenario.Passed {
 		t.Fatalf("%s: %s\n%s", report.Verdict, report.Reason, &out)
 	}

@@ -3,7 +3,7 @@
 // running cluster.
 //
 //	s, err := scenario.Parse("my.txt", text)
-//	report := scenario.Run(ctx, s, backend, out)
+//	report := scenario.Run(ctx, s, backend, out, scenario.Options{})
 //
 // A scenario is a list of steps: KMS requests with their expected responses, injected faults, and
 // conditions to wait for. docs/scenario-language.md describes the language, and [Library] returns the

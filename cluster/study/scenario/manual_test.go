@@ -50,7 +50,7 @@ func TestErrorOfBrokenStepIsPrintedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &out)
+	scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &out, scenario.Options{})
 	if n := strings.Count(out.String(), "injected backend failure"); n != 1 {
 		t.Errorf("the transcript has the error %d times, want once:\n%s", n, &out)
 	}

@@ -27,7 +27,7 @@ kill us-east-1/follower`)
 		t.Fatal(err)
 	}
 	var out, notes bytes.Buffer
-	report := scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
+	report := scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Notes: &notes})
 
 	var got []map[string][]string
 	for _, step := range report.Steps {
@@ -102,7 +102,7 @@ func TestBackendThatReportsNoLeaderIsBroken(t *testing.T) {
 	}
 	var out bytes.Buffer
 	minimal := struct{ world.World }{simulated(t, s, 1)}
-	if report := scenario.Run(t.Context(), s, minimal, &out); report.Verdict != scenario.Broken {
+	if report := scenario.Run(t.Context(), s, minimal, &out, scenario.Options{}); report.Verdict != scenario.Broken {
 		t.Errorf("verdict = %s, want broken:\n%s", report.Verdict, &out)
 	}
 }

@@ -179,7 +179,7 @@ func TestLogConditionNeedsProof(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		report := scenario.Run(t.Context(), s, fixedLogs{simulated(t, s, 1), test.tails}, &out)
+		report := scenario.Run(t.Context(), s, fixedLogs{simulated(t, s, 1), test.tails}, &out, scenario.Options{})
 		if report.Verdict != test.want {
 			t.Errorf("%s: verdict = %s, want %s:\n%s", test.name, report.Verdict, test.want, &out)
 		}

@@ -90,7 +90,7 @@ func runOn(t *testing.T, w world.World, steps string) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
+	checkPassed(t, scenario.Run(t.Context(), s, w, &out, scenario.Options{}), &out)
 }
 
 // TestSlowReader plays each lesson in the simulation or, if it cannot run there, on real nodes in virtual time.
@@ -160,8 +160,8 @@ func TestKeyStoreScenariosCleanUp(t *testing.T) {
 			}
 			w := simulated(t, s, 1)
 			var out bytes.Buffer
-			checkPassed(t, scenario.Run(t.Context(), abandoned, w, &out), &out)
-			checkPassed(t, scenario.Run(t.Context(), complete, w, &out), &out)
+			checkPassed(t, scenario.Run(t.Context(), abandoned, w, &out, scenario.Options{}), &out)
+			checkPassed(t, scenario.Run(t.Context(), complete, w, &out, scenario.Options{}), &out)
 			runOn(t, w, "in us-east-1 DescribeCustomKeyStores\nexpect CustomKeyStores.# = 1")
 		})
 	}

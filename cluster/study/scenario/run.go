@@ -77,7 +77,7 @@ func (r *Response) String() string {
 	return formatOutcome(world.Response{Code: r.Code, Text: r.Message})
 }
 
-// Options configures [RunWith].
+// Options configures [Run].
 type Options struct {
 	// Responses prints each response and adds it to the report, including any plaintext in it.
 	Responses bool
@@ -159,12 +159,7 @@ type runner struct {
 var errStop = errors.New("scenario aborted after a failed step")
 
 // Run executes a scenario on backend w and prints each step's result to out.
-func Run(ctx context.Context, s *Scenario, w world.World, out io.Writer) Report {
-	return RunWith(ctx, s, w, out, Options{})
-}
-
-// RunWith is like [Run], with options.
-func RunWith(ctx context.Context, s *Scenario, w world.World, out io.Writer, o Options) Report {
+func Run(ctx context.Context, s *Scenario, w world.World, out io.Writer, o Options) Report {
 	_, report := run(ctx, s, w, out, noAudience{}, o)
 	return report
 }

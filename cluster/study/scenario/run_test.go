@@ -122,7 +122,7 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 		}},
 	} {
 		var out bytes.Buffer
-		report := scenario.Run(t.Context(), s, tamperingBackend{simulated(t, s, 1), c.change}, &out)
+		report := scenario.Run(t.Context(), s, tamperingBackend{simulated(t, s, 1), c.change}, &out, scenario.Options{})
 		if report.Verdict != scenario.Failed || !strings.Contains(out.String(), c.got) {
 			t.Errorf("%s: verdict = %s, want a failure with %q:\n%s", c.name, report.Verdict, c.got, &out)
 		}
@@ -163,7 +163,7 @@ func TestUnsupportedScenarioIsSkipped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		report := scenario.Run(t.Context(), s, featurelessBackend{simulated(t, three, 1)}, &bytes.Buffer{})
+		report := scenario.Run(t.Context(), s, featurelessBackend{simulated(t, three, 1)}, &bytes.Buffer{}, scenario.Options{})
 		if report.Verdict != scenario.Skipped {
 			t.Errorf("scenario %q: verdict = %v, want %v", text, report.Verdict, scenario.Skipped)
 		}
@@ -190,7 +190,7 @@ func TestBackendErrorIsBroken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &bytes.Buffer{})
+	report := scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &bytes.Buffer{}, scenario.Options{})
 	if report.Verdict != scenario.Broken {
 		t.Errorf("verdict = %v, want %v", report.Verdict, scenario.Broken)
 	}
@@ -219,7 +219,7 @@ func TestCanceledRunIsStopped(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var out bytes.Buffer
-	report := scenario.Run(ctx, s, cancelingBackend{simulated(t, s, 1), stop}, &out)
+	report := scenario.Run(ctx, s, cancelingBackend{simulated(t, s, 1), stop}, &out, scenario.Options{})
 	if report.Verdict != scenario.Stopped {
 		t.Errorf("verdict = %v, want %v", report.Verdict, scenario.Stopped)
 	}
@@ -238,7 +238,7 @@ func runSimulated(t *testing.T, text string) (scenario.Report, *bytes.Buffer) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	return scenario.Run(t.Context(), s, simulated(t, s, 1), &out), &out
+	return scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{}), &out
 }
 
 func TestSimulatedFaultsBetweenRegions(t *testing.T) {

@@ -114,7 +114,7 @@ func TestRerunOnSameBackend(t *testing.T) {
 			w := simulated(t, s, 1)
 			for range 2 {
 				var out bytes.Buffer
-				checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
+				checkPassed(t, scenario.Run(t.Context(), s, w, &out, scenario.Options{}), &out)
 			}
 		})
 	}
@@ -134,7 +134,7 @@ func TestCloseKeepsManualFaults(t *testing.T) {
 		if err := w.Heal(t.Context(), "us-east-1", "eu-west-1"); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"}); err != nil { // injected outside the scenario
+		if err := c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"}); err != nil { // injected outside the scenario
 			t.Fatal(err)
 		}
 		if err := w.Close(); err != nil {
@@ -172,7 +172,7 @@ wait until us-east-1 silent`)
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, 1), &out), &out)
+	checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{}), &out)
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: operate.Options{Regions: s.Regions, Nodes: s.Nodes}})
 		checkPassed(t, runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out), &out)
@@ -186,7 +186,7 @@ func TestLibraryInTheSimulation(t *testing.T) {
 	for _, s := range simLibrary(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			var out bytes.Buffer
-			report := scenario.Run(t.Context(), s, simulated(t, s, 1), &out)
+			report := scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{})
 			table.WriteString(string(report.Verdict) + "\t" + s.Name + " " + report.Reason + "\n")
 			if report.Verdict != scenario.Passed {
 				t.Errorf("verdict = %s (%s), want passed:\n%s", report.Verdict, report.Reason, &out)
@@ -221,7 +221,7 @@ func TestSeedDeterminesMessageLoss(t *testing.T) {
 	for seed := range uint64(10) {
 		var first, again bytes.Buffer
 		for _, out := range []*bytes.Buffer{&first, &again} {
-			if r := scenario.Run(t.Context(), s, simulated(t, s, seed), out); r.Verdict != scenario.Passed {
+			if r := scenario.Run(t.Context(), s, simulated(t, s, seed), out, scenario.Options{}); r.Verdict != scenario.Passed {
 				t.Errorf("seed %d: %s: %s", seed, r.Verdict, r.Reason)
 			}
 		}
@@ -295,7 +295,7 @@ func TestInThisProcess(t *testing.T) {
 
 // runAndClose runs a scenario and then closes the backend.
 func runAndClose(t *testing.T, s *scenario.Scenario, w world.World, out io.Writer) scenario.Report {
-	report := scenario.Run(t.Context(), s, w, out)
+	report := scenario.Run(t.Context(), s, w, out, scenario.Options{})
 	if err := w.Close(); err != nil {
 		t.Error(err)
 	}
@@ -320,7 +320,7 @@ func runText(t *testing.T, text string) (scenario.Report, string) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	return scenario.Run(context.Background(), s, simulated(t, s, 1), &out), out.String()
+	return scenario.Run(context.Background(), s, simulated(t, s, 1), &out, scenario.Options{}), out.String()
 }
 
 func TestGrantLessonWaitsForItsReader(t *testing.T) {
@@ -335,5 +335,5 @@ func TestGrantLessonWaitsForItsReader(t *testing.T) {
 	}
 	s = mustParse(t, before+granted+"clock advance 6d\n"+after)
 	var out bytes.Buffer
-	checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, 1), &out), &out)
+	checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{}), &out)
 }

@@ -30,7 +30,7 @@ save $mine = KeyMetadata.KeyId
 in us-east-1 CreateAlias AliasName=alias/mine TargetKeyId=$mine
 in us-east-1 ScheduleKeyDeletion KeyId=$mine PendingWindowInDays=7`)
 			var out bytes.Buffer
-			checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
+			checkPassed(t, scenario.Run(t.Context(), s, w, &out, scenario.Options{}), &out)
 			runOn(t, w, "in us-east-1 DescribeKey KeyId=alias/mine\nexpect KeyMetadata.KeyState = PendingDeletion")
 		})
 	}
@@ -46,7 +46,7 @@ func TestKeyStoreScenariosDoNotUseUpQuota(t *testing.T) {
 			w := simulated(t, s, 1)
 			for range keyengine.MaxCustomStores + 1 {
 				var out bytes.Buffer
-				checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
+				checkPassed(t, scenario.Run(t.Context(), s, w, &out, scenario.Options{}), &out)
 			}
 			runOn(t, w, "in us-east-1 DescribeCustomKeyStores\nexpect CustomKeyStores.1 absent")
 		})
@@ -101,7 +101,7 @@ func TestSkippedOnlyIfLagBreaksIt(t *testing.T) {
 			w := simulated(t, s, 1)
 			runOn(t, w, "lag aws-like")
 			var out bytes.Buffer
-			passed := scenario.Run(t.Context(), s, w, &out).Verdict == scenario.Passed
+			passed := scenario.Run(t.Context(), s, w, &out, scenario.Options{}).Verdict == scenario.Passed
 			reason := scenario.SkipReason(s, awsLike{w})
 			if passed != (reason == "") {
 				t.Errorf("passed = %t, but the skip reason is %q:\n%s", passed, reason, &out)

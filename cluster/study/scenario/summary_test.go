@@ -19,7 +19,7 @@ func TestShownOutputIsPartOfResponse(t *testing.T) {
 	for _, s := range simLibrary(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			requests := 0
-			for _, step := range scenario.RunWith(t.Context(), s, simulated(t, s, 1), io.Discard, scenario.Options{Responses: true}).Steps {
+			for _, step := range scenario.Run(t.Context(), s, simulated(t, s, 1), io.Discard, scenario.Options{Responses: true}).Steps {
 				if step.Response != nil {
 					requests++
 					checkExcerpt(t, step)
@@ -68,7 +68,7 @@ expect EncryptionAlgorithm = SYMMETRIC_DEFAULT`)
 		t.Fatal(err)
 	}
 	decrypt := func(o scenario.Options) string {
-		return scenario.RunWith(t.Context(), s, simulated(t, s, 1), io.Discard, o).Steps[2].Says.Text
+		return scenario.Run(t.Context(), s, simulated(t, s, 1), io.Discard, o).Steps[2].Says.Text
 	}
 	if got, want := decrypt(scenario.Options{Responses: true}), "Plaintext: \"aGVsbG8=\"\nEncryptionAlgorithm: \"SYMMETRIC_DEFAULT\""; got != want {
 		t.Errorf("with responses: got %q, want %q", got, want)

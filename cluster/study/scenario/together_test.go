@@ -150,7 +150,7 @@ func TestResponsesOption(t *testing.T) {
 	}
 	for _, on := range []bool{false, true} {
 		var out bytes.Buffer
-		report := scenario.RunWith(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Responses: on})
+		report := scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{Responses: on})
 		printed := strings.Contains(out.String(), `"KeyState": "Enabled"`) && strings.Count(out.String(), "does not exist") == 1
 		if printed != on || (report.Steps[0].Response != nil) != on {
 			t.Errorf("Responses=%v:\n%s", on, &out)

@@ -44,7 +44,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 			t.Errorf("Regions differ after convergence: %+v", quiet)
 		}
 
-		kmstest.OK(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		kmstest.OK(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 		_, err := us.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &name.ID})
 		kmstest.OK(t, err)
 		cut := states(adminapi.Point{}, east, west)

@@ -108,7 +108,7 @@ func TestWaitsDoNotPause(t *testing.T) {
 		})
 		s.wantReady(key, east, east, west)
 
-		kmstest.OK(t, s.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		kmstest.OK(t, s.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 		s.must(s.KMS(east).EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key}))
 		time.Sleep(100 * time.Millisecond)
 		s.within(limit, "healing", func() {
@@ -309,7 +309,7 @@ func TestLaterWritesDoNotProlongAWait(t *testing.T) {
 				s.replicate(key, south)
 				s.replicate(hot, west)
 				s.converge()
-				kmstest.OK(t, s.AddFault(t.Context(), fault.Rule{Kind: fault.Delay, A: east, B: west, Latency: latency}))
+				kmstest.OK(t, s.AddFaults(t.Context(), fault.Rule{Kind: fault.Delay, A: east, B: west, Latency: latency}))
 				writes := 0
 				defer keepWriting(latency, func() {
 					writes++

@@ -153,7 +153,7 @@ func (r *lastingRun) injectFaults() {
 	stopWriter()
 
 	if r.partition > 0 {
-		kmstest.OK(r.t, r.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		kmstest.OK(r.t, r.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 	}
 	r.strike()
 	r.buildBacklog()

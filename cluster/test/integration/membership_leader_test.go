@@ -193,7 +193,7 @@ func (c *realCluster) addIsolatedNonvoter() {
 	}
 	_, err := c.Add(ctx, east, false)
 	c.wantError(err, true, "run `meridian add us-east-1/2` to resume")
-	kmstest.OK(c.t, c.AddFault(c.t.Context(), fault.Rule{Kind: fault.Partition, A: east + "/2", B: east + "/1"}))
+	kmstest.OK(c.t, c.AddFaults(c.t.Context(), fault.Rule{Kind: fault.Partition, A: east + "/2", B: east + "/1"}))
 	c.notes = nil
 }
 

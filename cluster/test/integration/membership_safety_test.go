@@ -27,7 +27,7 @@ func TestReplacementDoesNotVoteForPredecessor(t *testing.T) {
 		}
 		for _, a := range []string{replaced, sleeper} {
 			for _, b := range []string{east + "/2", east + "/4", east + "/5"} {
-				kmstest.OK(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: a, B: b}))
+				kmstest.OK(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: a, B: b}))
 			}
 		}
 		kmstest.OK(t, c.Stop(t.Context(), replaced))

@@ -58,7 +58,7 @@ func TestReleasedConfigFilesParse(t *testing.T) {
 			if s, ok := found.(*scenario.Scenario); ok {
 				w, err := virtual.New(virtual.Options{Seed: 1, Regions: s.Regions, Nodes: s.Nodes})
 				kmstest.OK(t, err)
-				if r := scenario.Run(context.Background(), s, w, io.Discard); r.Verdict != scenario.Passed {
+				if r := scenario.Run(context.Background(), s, w, io.Discard, scenario.Options{}); r.Verdict != scenario.Passed {
 					t.Errorf("scenario %s: verdict = %s, want passed: %+v", name, r.Verdict, r)
 				}
 				kmstest.OK(t, w.Close())

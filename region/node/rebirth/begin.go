@@ -31,27 +31,19 @@ type Begun struct {
 	WrongLeaves map[uint64]keyengine.Ref
 }
 
-// Begin reads a snapshot and writes the initial snapshot of a new history to the file to, which
-// must not exist. It leaves no file behind on failure.
+// Begin prepares the state from which a recovered or restored Region starts. It rewrites the snapshot in, up to
+// the restore point in o, to the file to, which must not exist. It leaves no file behind on failure. The result has
+// a copy (fork) of ring for the new Region.
 //
-// Begin unwraps every key material with ring, the key ring of the old history, and fails with
-// [ErrWrongRing] if one does not decrypt. Material whose key-encryption key the ring has destroyed
-// was deleted after the snapshot and is reported in Lost. So is material for which o.Opens, if set,
-// returns false.
-func Begin(in io.Reader, to string, ring *keyring.Ring, o statedb.RewriteOptions) (Begun, error) {
-	return BeginWithSavedRing(in, to, ring, o, nil)
-}
-
-// BeginWithSavedRing prepares the state from which a recovered or restored Region starts. Like [Begin], it:
-//  1. rewrites the input snapshot, up to the restore point in o, to the file named by to;
-//  2. checks that ring, which holds one wrapping key (leaf) per key material, unwraps the snapshot's material;
-//  3. returns a copy (fork) of ring for the new Region.
+// Begin unwraps every key material with ring, the key ring of the old history, and fails with [ErrWrongRing] if
+// one does not decrypt. Material whose wrapping key (leaf) the ring has destroyed was deleted after the snapshot
+// and is reported in Lost. So is material for which o.Opens, if set, returns false.
 //
-// If the ring has destroyed the wrapping keys of all of that material, step 2 has nothing to unwrap, so even
+// If the ring has destroyed the wrapping keys of all of the material, there is nothing to unwrap, so even
 // an unrelated ring would pass. In that case savedWith, the copy of cluster.json that was saved with ring,
 // decides whether the ring belongs to the snapshot's history. It is ignored if it is nil or describes another
 // ring.
-func BeginWithSavedRing(
+func Begin(
 	in io.Reader, to string, ring *keyring.Ring, o statedb.RewriteOptions, savedWith *layout.Cluster,
 ) (b Begun, err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)

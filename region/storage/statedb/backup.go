@@ -81,8 +81,10 @@ func WriteBackup(snapshot io.Reader, out io.Writer, o BackupOptions) error {
 	return s.end()
 }
 
-// InspectBackup is like [Inspect], but also returns the origin, and the encrypted keys of a sealed backup.
-func InspectBackup(r io.Reader, visit func(key, value []byte)) (h Header, keys []byte, err error) {
+// Inspect validates the framing, checksums, hash chain and digest of a snapshot from any Region. It returns the
+// header, and the encrypted keys of a sealed backup. Errors include the offset of the bad frame. If visit is not
+// nil, it is called for every row.
+func Inspect(r io.Reader, visit func(key, value []byte)) (h Header, keys []byte, err error) {
 	in, err := newStreamReader(r, stateMagic)
 	if err != nil {
 		return Header{}, nil, fmt.Errorf("read snapshot: %w", err)

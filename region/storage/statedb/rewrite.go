@@ -47,14 +47,6 @@ type Rewritten struct {
 	Lost [][32]byte
 }
 
-// Inspect validates the framing, checksums, hash chain and digest of a snapshot from any Region,
-// and returns its metadata. Errors include the offset of the bad frame. If visit is not nil, it is
-// called for every row.
-func Inspect(r io.Reader, visit func(key, value []byte)) (Meta, error) {
-	h, _, err := InspectBackup(r, visit)
-	return h.Meta, err
-}
-
 // Rewrite replays a snapshot's event log up to the restore point in o and writes a new snapshot
 // under o's cluster ID and life (recovery epoch). Each replayed record must reproduce its stored
 // digest. The scratch directory must not exist, and is removed afterwards.

@@ -149,20 +149,20 @@ func timedEntries(at ...int64) (entries []eventlog.Entry) {
 func TestInspectDetectsCorruption(t *testing.T) {
 	s := filled(t, vfs.NewMem(), 13, 40)
 	snap := stream(t, s)
-	if m, err := Inspect(bytes.NewReader(snap), nil); err != nil || m != s.Meta() {
+	if m, _, err := Inspect(bytes.NewReader(snap), nil); err != nil || m.Meta != s.Meta() {
 		t.Fatalf("a whole snapshot: %v", err)
 	}
 	for i := range snap {
 		corrupted := bytes.Clone(snap)
 		corrupted[i] ^= 0x10
-		_, err := Inspect(bytes.NewReader(corrupted), nil)
+		_, _, err := Inspect(bytes.NewReader(corrupted), nil)
 		if err == nil {
 			t.Errorf("byte %d changed unnoticed", i)
 		}
 		if i == len(snap)-1 && !strings.Contains(err.Error(), "in the frame at byte ") {
 			t.Errorf("byte %d: %v", i, err)
 		}
-		if _, err := Inspect(bytes.NewReader(snap[:i]), nil); err == nil {
+		if _, _, err := Inspect(bytes.NewReader(snap[:i]), nil); err == nil {
 			t.Errorf("cut after %d bytes unnoticed", i)
 		}
 	}

@@ -58,7 +58,7 @@ func AwaitRecovery(ctx context.Context, regions []layout.Region, find FindLeader
 		intact.dropOrdinaryUpdates(ctx, round, leaders)
 		return round, compared, nil
 	}
-	return WaitWhileProgressing(ctx, recoveryStallTimeout, poll)
+	return Wait(ctx, recoveryStallTimeout, poll)
 }
 
 // fetchFrom returns a Region's leader and its report, which is nil if the Region does not report.

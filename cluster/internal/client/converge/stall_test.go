@@ -40,7 +40,7 @@ func TestOnlyRelevantUpdatesRenewWait(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			err := WaitWhileProgressing(t.Context(), stallTimeout, func(context.Context, Round) (Round, bool, error) {
+			err := Wait(t.Context(), stallTimeout, func(context.Context, Round) (Round, bool, error) {
 				a := &relay.Backlog{ReceivedAll: true, PendingAll: true, Links: []relay.Lag{{LinkUp: true}}}
 				b := &relay.Backlog{ReceivedAll: true, PendingAll: true, Links: []relay.Lag{{LinkUp: true}}}
 				if time.Since(start) < pendingFor {

@@ -106,7 +106,7 @@ func TestWaitCoversEarlierWrites(t *testing.T) {
 				m.busy = func() { m.write("k", "a", 1, false) }
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-			err := Wait(ctx, m.poll)
+			err := Wait(ctx, 0, m.poll)
 			cancel()
 			if err != nil || slices.ContainsFunc(m.updates, func(u update) bool { return u.earlier }) {
 				t.Fatalf("seed %d: Wait returned %v with the updates %+v", seed, err, m.updates)
@@ -144,7 +144,7 @@ func TestWait(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			began, rounds := time.Now(), 0
-			err := Wait(ctx, func(context.Context, Round) (Round, bool, error) {
+			err := Wait(ctx, 0, func(context.Context, Round) (Round, bool, error) {
 				rounds++
 				return Round{"a": report(), "b": c.reports[min(rounds, len(c.reports))-1]}, true, nil
 			})

@@ -20,7 +20,7 @@ func TestReplicaHeadingUsesEveryField(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		heading, _ := n.Heading(command("ReceiveRecord", name, string(data)))
+		_, heading, _ := n.Heading(command("ReceiveRecord", name, string(data)))
 		return heading
 	}
 	prepare := func(r *family.Record) {

@@ -62,7 +62,7 @@ func (g *Grouper) finish(region string) *Command {
 	events := g.partial[region]
 	delete(g.partial, region)
 	c := &Command{Heading: mainEvent(events), Events: events}
-	c.Title, c.Heading.Text, c.Observable = g.narrator.TitledHeading(events)
+	c.Title, c.Heading.Text, c.Observable = g.narrator.Heading(events)
 	changes := g.keys.apply(events)
 	if change := changes[resource{region, c.Heading.Account, c.Heading.Key}]; change.before != change.after {
 		c.NewState = change.after.state

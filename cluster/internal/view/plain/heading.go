@@ -14,18 +14,12 @@ import (
 )
 
 // Heading describes the events of one command, such as "ReplicateKey to eu-west-1" or "replica is Creating".
-// It also reports whether the command is a request, or changed what a client can observe.
+// The title is for where space is short: the operation of a request, or else the first change without its reason.
+// Heading also reports whether the command is a request, or changed what a client can observe.
 //
 // Pass all of a Region's commands in log order: an update from another Region contains a whole key record,
 // so only a comparison with the previous one shows what changed.
-func (t *Narrator) Heading(events []timeline.Entry) (text string, observable bool) {
-	_, text, observable = t.TitledHeading(events)
-	return text, observable
-}
-
-// TitledHeading is like [Narrator.Heading], and also returns a title for where space is short: the operation of a
-// request, or else the first change without its reason.
-func (t *Narrator) TitledHeading(events []timeline.Entry) (title, text string, observable bool) {
+func (t *Narrator) Heading(events []timeline.Entry) (title, text string, observable bool) {
 	var operation, argument, internal string
 	var changes []string
 	for i := range events {

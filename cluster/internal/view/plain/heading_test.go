@@ -41,7 +41,7 @@ func TestHeading(t *testing.T) {
 		{"", "ReplicaAdded", `{"region":"a"}`, "lists the replica in a"}, // from a node of an earlier release
 		{"Future", "FromALaterRelease", `{}`, "FromALaterRelease"},
 	} {
-		got, observable := new(Narrator).Heading(command(c.operation, c.event, c.data))
+		_, got, observable := new(Narrator).Heading(command(c.operation, c.event, c.data))
 		if got != c.want || !observable {
 			t.Errorf("%s: got %q, observable %v; want %q", c.event, got, observable, c.want)
 		}
@@ -66,7 +66,7 @@ func TestHeadingComparesKeyRecords(t *testing.T) {
 	} {
 		var n Narrator
 		n.Heading(command("ReceiveRecord", "ReplicaCreated", `{"record":{"multi":true,`+c.before+`}}`))
-		got, observable := n.Heading(command("ReceiveRecord", "RecordAccepted", `{"record":{"multi":true,`+c.after+`}}`))
+		_, got, observable := n.Heading(command("ReceiveRecord", "RecordAccepted", `{"record":{"multi":true,`+c.after+`}}`))
 		if got != c.want || observable != (c.want != unobservable) {
 			t.Errorf("%s to %s: got %q, observable %v; want %q", c.before, c.after, got, observable, c.want)
 		}

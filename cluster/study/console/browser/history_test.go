@@ -34,7 +34,7 @@ partition us-east-1 eu-west-1`)
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = w.Close() })
-	if report := scenario.Run(t.Context(), s, w, t.Output()); report.Verdict != scenario.Passed {
+	if report := scenario.Run(t.Context(), s, w, t.Output(), scenario.Options{}); report.Verdict != scenario.Passed {
 		t.Fatalf("verdict = %s (%s), want passed", report.Verdict, report.Reason)
 	}
 

@@ -48,7 +48,7 @@ func reportedLog(t *testing.T, data layout.Dir, name string) (entries []drawnEnt
 	if err != nil {
 		t.Fatal(err)
 	}
-	tail, err := node.RaftTail(t.Context())
+	tail, err := node.RaftTail(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func TestFirstVisit(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	r := scenario.Run(t.Context(), s, w, &out)
+	r := scenario.Run(t.Context(), s, w, &out, scenario.Options{})
 	if r.Verdict != scenario.Passed {
 		t.Errorf("verdict = %s (%s), want passed:\n%s", r.Verdict, r.Reason, &out)
 	}

@@ -63,7 +63,7 @@ func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, e
 	defer stop(nil)
 	output := &outputLimit{stop: stop} // cancels ctx once the scenario has written too much
 	// WebAssembly has no preemption, so yieldingContext yields at each poll to let the timeout fire.
-	report := scenario.RunWith(yieldingContext{ctx}, s, backend, output, scenario.Options{Responses: true})
+	report := scenario.Run(yieldingContext{ctx}, s, backend, output, scenario.Options{Responses: true})
 	if report.Verdict == scenario.Stopped {
 		report.Reason += fmt.Sprintf(": %v; use `meridian scenario run` instead", context.Cause(ctx))
 	}

@@ -201,7 +201,7 @@ func (w *World) WipeBroker(ctx context.Context) error {
 		}
 	}
 	for _, r := range rules {
-		if err := w.c.AddFault(ctx, r); err != nil {
+		if err := w.c.AddFaults(ctx, r); err != nil {
 			return err
 		}
 	}

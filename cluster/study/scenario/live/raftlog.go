@@ -24,5 +24,5 @@ func (w *World) RaftTail(ctx context.Context, node string, end uint64) (adminapi
 	}
 	ctx, cancel := context.WithTimeout(ctx, raftTailTimeout)
 	defer cancel()
-	return admin.RaftTailUpTo(ctx, end)
+	return admin.RaftTail(ctx, end)
 }

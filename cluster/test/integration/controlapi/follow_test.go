@@ -123,7 +123,7 @@ func TestFollowMovesToNewLeaderAndNodes(t *testing.T) {
 		records := startFollower(t, overHTTP(t, c), readAudit)
 		old := c.Leader(east)
 		c.At(old).Make(false)
-		kmstest.OK(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: old, B: east}))
+		kmstest.OK(t, c.AddFaults(ctx, fault.Rule{Kind: fault.Partition, A: old, B: east}))
 		time.Sleep(catchUpTime)
 		c.KMS(east).Make(false)
 		events.wantLog(c)

@@ -33,7 +33,7 @@ func TestPinnedRequests(t *testing.T) {
 				key = pinned(node).Make(false) // the leader verifies a forwarded write's signature again
 			}
 
-			kmstest.OK(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: follower, B: firstRegion}))
+			kmstest.OK(t, c.AddFaults(t.Context(), fault.Rule{Kind: fault.Partition, A: follower, B: firstRegion}))
 			time.Sleep(10 * time.Second) // until it is not ready
 			_, err := pinned(follower).Describe(key)
 			kmstest.Refused(t, err, kmsapi.KMSInternalException)

@@ -145,7 +145,7 @@ func (w *world) call(account, region, operation string, input map[string]any, he
 	ctx, cancel := context.WithTimeout(w.ctx, w.clientTimeout(account, region, operation))
 	defer cancel()
 	headers = append(headers, "Amz-Sdk-Invocation-Id", id)
-	r, err := client.NewSignedRequest(ctx, w.url, region, operation, body, client.DevelopmentKey(account), headers...)
+	r, err := client.NewSignedRequest(ctx, w.url, region, operation, body, endpoint.DevelopmentKey(account), headers...)
 	kmstest.OK(w.t, err)
 
 	x := &exchange{account: account, region: region, operation: operation, start: time.Now()}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
@@ -112,7 +113,7 @@ func (w *world) callAsSeedAccount(c *http.Client, region, operation string, inpu
 	text, err := json.Marshal(input)
 	kmstest.OK(w.t, err)
 	url := fmt.Sprintf("http://%s:%d", operate.DefaultHost, operate.DefaultPort)
-	r, err := client.NewSignedRequest(ctx, url, region, operation, text, client.DevelopmentKey(seedAccount))
+	r, err := client.NewSignedRequest(ctx, url, region, operation, text, endpoint.DevelopmentKey(seedAccount))
 	kmstest.OK(w.t, err)
 	resp, err := c.Do(r)
 	if err != nil {

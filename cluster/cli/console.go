@@ -64,6 +64,6 @@ func (a *app) consoleURL(ctx context.Context) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) && console.AllowsAnonymous(c) {
 		return address, nil
 	}
-	code, err := console.Code(c.Dir)
+	code, err := controlapi.IssueAccessCode(c.Dir)
 	return address + "#code=" + code, err
 }

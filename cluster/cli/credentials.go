@@ -8,7 +8,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -20,7 +19,7 @@ import (
 func credentials(ctx context.Context, e endpoint.Endpoint, profile string) (aws.CredentialsProvider, error) {
 	if e.OfAWS() == "" && profile == "" {
 		if number := os.Getenv("AWS_ACCESS_KEY_ID"); arn.ValidAccount(number) {
-			retrieve := func(context.Context) (aws.Credentials, error) { return client.DevelopmentKey(number), nil }
+			retrieve := func(context.Context) (aws.Credentials, error) { return endpoint.DevelopmentKey(number), nil }
 			return aws.CredentialsProviderFunc(retrieve), nil
 		}
 		return nil, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/operate/dropin"
 	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 	"github.com/meridian-kms/meridian/internal/shellquote"
@@ -156,7 +157,7 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 		stages.ListForwarded(a.env("SERVICES"))
 	}
 	o.DropIn = new(true)
-	o.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
+	o.Door.Also = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
 	o.Door.UnsignedRegion = cmp.Or(o.emulator.Region, operate.DefaultRegions()[0])
 	stages.Run(ctx, dropin.Boot, nil)
 	stages.Run(ctx, dropin.Start, nil)

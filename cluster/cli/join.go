@@ -8,12 +8,13 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
 func (a *app) join() *cobra.Command {
-	var req operate.JoinRequest
+	var req membership.JoinRequest
 	cmd := &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Join a cluster on another machine and run one of its nodes",
@@ -45,7 +46,7 @@ Run administrative commands on the machine that has the cluster's data directory
 
 // runJoin joins the cluster and replaces this process with the node. A token in args is a one-time
 // invitation. Without one, it uses the reusable token from the environment and waits for the cluster.
-func (a *app) runJoin(ctx context.Context, args []string, req operate.JoinRequest) error {
+func (a *app) runJoin(ctx context.Context, args []string, req membership.JoinRequest) error {
 	program, err := process.ThisProgram()
 	if err != nil {
 		return err
@@ -64,7 +65,7 @@ func (a *app) runJoin(ctx context.Context, args []string, req operate.JoinReques
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	if req.Host != "" {
-		if err := operate.CheckHost(req.Host); err != nil {
+		if err := membership.CheckHost(req.Host); err != nil {
 			return fmt.Errorf("%w: --address: %w", operate.ErrUsage, err)
 		}
 	}
@@ -76,9 +77,9 @@ func (a *app) runJoin(ctx context.Context, args []string, req operate.JoinReques
 	var dir layout.Dir
 	var name string
 	if invited {
-		dir, name, err = operate.Join(ctx, a.data, token, req)
+		dir, name, err = membership.Join(ctx, a.data, token, req)
 	} else {
-		dir, name, err = operate.JoinWithRetry(ctx, a.data, token, req, a.note)
+		dir, name, err = membership.JoinWithRetry(ctx, a.data, token, req, a.note)
 	}
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
@@ -33,7 +34,7 @@ set the variable to a new token and restart the cluster.`,
 			if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 				return fmt.Errorf("%w: invalid port %.20q: must be between 1 and 65535", operate.ErrUsage, port)
 			}
-			if err := operate.CheckHost(host); err != nil {
+			if err := membership.CheckHost(host); err != nil {
 				return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 			}
 			text := trust.NewToken(net.JoinHostPort(host, port)).String()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
-	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -105,7 +105,7 @@ func regionOfARN(s, fallback string) string {
 // not inherit the description, and any of them may have become the primary.
 func (r *runner) addFamily(region, id string, described any) {
 	const config = "KeyMetadata.MultiRegionConfiguration."
-	replicas, _ := language.At(described, config+"ReplicaKeys")
+	replicas, _ := jsonpath.At(described, config+"ReplicaKeys")
 	list, _ := replicas.([]any)
 	for _, replica := range list {
 		r.created.add(replicaResource, endpoint.Text(replica, "Region"), id)

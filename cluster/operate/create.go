@@ -99,7 +99,7 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 		return nil, err
 	}
 	for name, host := range o.Hosts {
-		if err := CheckHost(host); err != nil {
+		if err := membership.CheckHost(host); err != nil {
 			return nil, fmt.Errorf("%w: --host %s: %w", ErrUsage, name, err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/adminapi"
@@ -162,10 +163,10 @@ type remoteMachine struct {
 // join joins the cluster with an empty disk and starts the assigned node.
 func (g *remoteMachine) join(token trust.Token) (name, id string) {
 	g.t.Helper()
-	req := operate.JoinRequest{Region: east, Host: "127.0.0.1", Network: g.coordinator.Machines.Net.Host()}
+	req := membership.JoinRequest{Region: east, Host: "127.0.0.1", Network: g.coordinator.Machines.Net.Host()}
 	ctx, cancel := context.WithTimeout(g.t.Context(), 10*time.Second)
 	defer cancel()
-	d, name, err := operate.JoinWithRetry(ctx, filepath.Join(nodetest.TempDir(g.t), "there"), token, req, g.t.Logf)
+	d, name, err := membership.JoinWithRetry(ctx, filepath.Join(nodetest.TempDir(g.t), "there"), token, req, g.t.Logf)
 	if err != nil {
 		g.t.Logf("join failed: %v", err)
 		return "", ""

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/cluster/test/clustertest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/trust"
@@ -49,7 +50,7 @@ func TestTokenAdmitsOneNode(t *testing.T) {
 	text, ended := invite(ctx, t, c, time.Minute)
 	join := func(token trust.Token) (string, error) {
 		dir := filepath.Join(t.TempDir(), "away")
-		_, _, err := operate.Join(t.Context(), dir, token, operate.JoinRequest{})
+		_, _, err := membership.Join(t.Context(), dir, token, membership.JoinRequest{})
 		if _, there := os.Stat(dir); err != nil && there == nil {
 			t.Errorf("something is left in %s", dir)
 		}
@@ -107,6 +108,6 @@ func TestInvitationExpires(t *testing.T) {
 	token, err := trust.ParseToken(text)
 	must(t, err)
 	wantError(t, <-ended, operate.ErrUnknown, "the token has expired")
-	_, _, err = operate.Join(t.Context(), filepath.Join(t.TempDir(), "away"), token, operate.JoinRequest{})
+	_, _, err = membership.Join(t.Context(), filepath.Join(t.TempDir(), "away"), token, membership.JoinRequest{})
 	wantError(t, err, nil, "cannot reach the cluster")
 }

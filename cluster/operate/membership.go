@@ -9,32 +9,19 @@ import (
 	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/peer/trust"
 )
 
 // DefaultInvitation is the default validity period of an invitation token.
 const DefaultInvitation = time.Hour
-
-// Addition describes the node that Add or Invite added.
-type Addition = membership.Addition
-
-// Removal describes the node that Remove removed.
-type Removal = membership.Removal
-
-// Replacement is the result of Replace.
-type Replacement = membership.Replacement
-
-// JoinRequest describes a remote machine that wants to run a node.
-type JoinRequest = membership.JoinRequest
 
 // Add adds a node to a running Region and waits until it is a ready voter, or a caught-up non-voter
 // if readReplica is set. place is a node name, or a Region name to use the lowest free node number.
 // The node does not count toward the quorum until it has caught up.
 //
 // Calling Add again resumes an interrupted addition.
-func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addition, error) {
+func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (membership.Addition, error) {
 	if err := c.admitStart(ctx); err != nil {
-		return Addition{}, err
+		return membership.Addition{}, err
 	}
 	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, place, "a node is added: "+place))
 	result, err := c.membership().Add(ctx, place, readReplica)
@@ -47,7 +34,7 @@ func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addi
 // Remove changes nothing if the remaining voters would have no reachable quorum.
 //
 // Calling Remove again completes an interrupted removal.
-func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Removal, error) {
+func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (membership.Removal, error) {
 	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, name, name+" is removed"))
 	result, err := c.membership().Remove(ctx, name, deleteDir)
 	if err == nil {
@@ -63,9 +50,9 @@ func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Remo
 //
 // Replacing a running node requires force. An interruption leaves the Region one voter short, and
 // calling Replace again resumes or restarts the replacement.
-func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replacement, error) {
+func (c *Cluster) Replace(ctx context.Context, name string, force bool) (membership.Replacement, error) {
 	if err := c.admitStart(ctx); err != nil {
-		return Replacement{}, err
+		return membership.Replacement{}, err
 	}
 	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, name, name+" is replaced"))
 	result, err := c.membership().Replace(ctx, name, force)
@@ -81,30 +68,12 @@ func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replace
 // If the node does not become ready, Invite removes it from the cluster before returning.
 func (c *Cluster) Invite(
 	ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string),
-) (Addition, error) {
+) (membership.Addition, error) {
 	if err := c.admitStart(ctx); err != nil {
-		return Addition{}, err
+		return membership.Addition{}, err
 	}
 	return c.membership().Invite(ctx, place, readReplica, within, onToken)
 }
-
-// Join presents token to a cluster's coordinator host, stores the node that it receives in dir, and
-// returns the node's name. dir must be empty or absent, and stays that way if the token is
-// rejected.
-func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (d layout.Dir, name string, err error) {
-	return membership.Join(ctx, dir, token, req)
-}
-
-// JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
-// cluster accepts it, and reuses the node already in dir if that is still in the cluster.
-func JoinWithRetry(
-	ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any),
-) (d layout.Dir, name string, err error) {
-	return membership.JoinWithRetry(ctx, dir, token, req, note)
-}
-
-// CheckHost returns an error unless host is a DNS name or a specific IP address, without a port.
-func CheckHost(host string) error { return membership.CheckHost(host) }
 
 // runAdmission admits joining nodes to their Raft groups until ctx is canceled.
 func (c *Cluster) runAdmission(ctx context.Context) {

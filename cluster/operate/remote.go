@@ -65,7 +65,7 @@ func (c *Cluster) acceptJoins(ctx context.Context) (stop func(context.Context)) 
 		c.Note("joining is disabled: invalid %s: %v", TokenVariable, err)
 		return nil
 	}
-	stop, err = c.membership().ServeJoins(token, func(req JoinRequest) (membership.JoinResponse, error) {
+	stop, err = c.membership().ServeJoins(token, func(req membership.JoinRequest) (membership.JoinResponse, error) {
 		return c.reloaded().membership().HandleJoin(ctx, req)
 	})
 	if err != nil {

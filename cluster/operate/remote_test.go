@@ -32,7 +32,7 @@ func TestNodeIDIsDeliveredOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	join := func(attempt string) (membership.JoinResponse, error) {
-		return c.membership().HandleJoin(t.Context(), JoinRequest{Region: "us-east-1", Host: host, Attempt: attempt})
+		return c.membership().HandleJoin(t.Context(), membership.JoinRequest{Region: "us-east-1", Host: host, Attempt: attempt})
 	}
 	node := path.Join(name, "node.json")
 	first, err := join("first")
@@ -61,7 +61,7 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	token := trust.NewToken(c.File.Addr(c.File.Port + JoinPort))
-	end, err := c.membership().ServeJoins(token, func(req JoinRequest) (membership.JoinResponse, error) {
+	end, err := c.membership().ServeJoins(token, func(req membership.JoinRequest) (membership.JoinResponse, error) {
 		return c.reloaded().membership().HandleJoin(t.Context(), req)
 	})
 	if err != nil {
@@ -71,7 +71,7 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	machine := layout.Dir(t.TempDir())
 	join := func() (id string) {
 		t.Helper()
-		_, got, err := JoinWithRetry(t.Context(), string(machine), token, JoinRequest{Region: "us-east-1", Host: host}, t.Logf)
+		_, got, err := membership.JoinWithRetry(t.Context(), string(machine), token, membership.JoinRequest{Region: "us-east-1", Host: host}, t.Logf)
 		if err != nil || got != name {
 			t.Fatalf("it got %q: %v", got, err)
 		}

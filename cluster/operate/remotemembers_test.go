@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -43,12 +44,12 @@ func TestJoinWaitsIfOldNodeCannotBeEvicted(t *testing.T) {
 			listener.Close()
 		}
 		host := guests[0].Addr
-		req := operate.JoinRequest{Region: east, Host: host, Network: c.Machines.Net.HostAt(host)}
+		req := membership.JoinRequest{Region: east, Host: host, Network: c.Machines.Net.HostAt(host)}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		var log strings.Builder
 		logf := func(format string, args ...any) { fmt.Fprintf(&log, format+"\n", args...) }
-		_, _, err = operate.JoinWithRetry(ctx, t.TempDir(), token, req, logf)
+		_, _, err = membership.JoinWithRetry(ctx, t.TempDir(), token, req, logf)
 		want := "needs a new ID, because it may already have run and voted at " + host + ": "
 		if got := fmt.Sprint(log.String(), err); err == nil || !strings.Contains(got, want) || !strings.Contains(got, "no majority") {
 			t.Errorf("got %s, want %q", got, want)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/test/clustertest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
@@ -124,7 +125,7 @@ func TestReplaceIsRepeatable(t *testing.T) {
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		name := c.Leader(east)
 		place := c.Dir.Node(name)
-		replace := func() operate.Replacement {
+		replace := func() membership.Replacement {
 			t.Helper()
 			got, err := c.Replace(t.Context(), name, false)
 			must(t, err)
@@ -133,7 +134,7 @@ func TestReplaceIsRepeatable(t *testing.T) {
 			}
 			return got
 		}
-		brokenOff := func(force bool) operate.Replacement {
+		brokenOff := func(force bool) membership.Replacement {
 			t.Helper()
 			got, err := c.Replace(cancelAtNonvoter(t, c), name, force)
 			wantError(t, err, operate.ErrUnknown, "not a voter yet", "meridian replace "+name)

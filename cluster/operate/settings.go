@@ -85,7 +85,7 @@ func (a Access) apply(f *layout.Cluster) error {
 		})
 	}
 	if a.ListenPeers != "" && a.ListenPeers != membership.PeersHost(f) {
-		if err := CheckHost(a.ListenPeers); err != nil {
+		if err := membership.CheckHost(a.ListenPeers); err != nil {
 			return fmt.Errorf("%w: --listen-peers: %w", ErrUsage, err)
 		}
 		if hasRemoteNodes := len(f.LocalNodes()) < len(f.Nodes()); hasRemoteNodes {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -142,7 +143,7 @@ func TestRemoteNodeAddresses(t *testing.T) {
 		"b": true, "b.example.com": true, "10.0.0.1": true, "fd00::1": true, "us_east_1.default.svc": true,
 		"": false, "0.0.0.0": false, "::": false, "b c": false, "b:80": false, "-b": false, "b..c": false, "b/../c": false,
 	} {
-		if err := CheckHost(host); (err == nil) != good {
+		if err := membership.CheckHost(host); (err == nil) != good {
 			t.Errorf("CheckHost(%q) = %v, want valid: %t", host, err, good)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/storage/statedb"
 )
@@ -21,11 +22,11 @@ func TestClassifyFatal(t *testing.T) {
 		code   int
 		advice string
 	}{
-		{errors.New("checksum mismatch"), ExitFatal, "`meridian status`"},
-		{errors.New("input/output error"), ExitFatal, "repair or remount the disk"},
-		{errors.New("no space left on device"), ExitFatal, "make room"},
-		{statedb.ErrDiverged, ExitDiverged, "`meridian verify`"},
-		{format.ErrNewer, ExitOutdated, "nothing is wrong with its files"},
+		{errors.New("checksum mismatch"), adminapi.ExitFatal, "`meridian status`"},
+		{errors.New("input/output error"), adminapi.ExitFatal, "repair or remount the disk"},
+		{errors.New("no space left on device"), adminapi.ExitFatal, "make room"},
+		{statedb.ErrDiverged, adminapi.ExitDiverged, "`meridian verify`"},
+		{format.ErrNewer, adminapi.ExitOutdated, "nothing is wrong with its files"},
 	} {
 		if code, _, advice := c.classifyFatal(fmt.Errorf("it: %w", end.err)); code != end.code || !strings.Contains(advice, end.advice) {
 			t.Errorf("%v: code %d, %s", end.err, code, advice)
@@ -39,12 +40,12 @@ func TestExitReportTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ends := make(chan int, 2)
 		runExit := func(takes time.Duration) {
-			exit(func(code int) { ends <- code }, ExitDiverged, func() { time.Sleep(takes) })
+			exit(func(code int) { ends <- code }, adminapi.ExitDiverged, func() { time.Sleep(takes) })
 		}
 		for takes, most := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: exitReportTimeout} {
 			start := time.Now()
 			go runExit(takes)
-			if code, after := <-ends, time.Since(start); code != ExitDiverged || after != most {
+			if code, after := <-ends, time.Since(start); code != adminapi.ExitDiverged || after != most {
 				t.Errorf("report took %v; exited with code %d after %v", takes, code, after)
 			}
 			<-ends // the fake exit function returns, so it is called twice

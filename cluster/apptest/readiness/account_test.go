@@ -9,7 +9,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
@@ -26,7 +25,7 @@ func (f *fixture) checkAccount(records ...object) *Report {
 }
 
 func (f *fixture) runAccount(records ...object) (*Report, error) {
-	file, root := f.Client().File, credentials.StaticCredentialsProvider{Value: client.DevelopmentKey(owner)}
+	file, root := f.Client().File, credentials.StaticCredentialsProvider{Value: endpoint.DevelopmentKey(owner)}
 	e := endpoint.Endpoint{URL: "http://" + file.Addr(file.Port), HTTP: f.HTTP, Key: root}
 	o := Options{Region: east, ReadyIn: west, External: true, AssumeIAM: true, Note: f.t.Logf}
 	return RunAccount(f.t.Context(), e, nil, o, writeTrail(f.t, records))

@@ -24,6 +24,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -73,7 +74,7 @@ func (i *invocation) send(s server, code string) {
 
 func (i *invocation) loseResponse(s server) {
 	s.addRule(rules.Rule{Effect: rules.LostResponse, Operation: "CreateKey", Count: 1})
-	addr, key := s.File.Addr(s.File.Port), client.DevelopmentKey("")
+	addr, key := s.File.Addr(s.File.Port), endpoint.DevelopmentKey("")
 	r, err := client.NewSignedRequest(s.t.Context(), addr, east, "CreateKey", []byte("{}"), key, i.headers()...)
 	kmstest.OK(s.t, err)
 	if resp, err := s.HTTP.Do(r); err == nil {

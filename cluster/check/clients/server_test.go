@@ -51,7 +51,7 @@ type server struct {
 
 // as returns the server as the root user of an account sees it.
 func (s server) as(account string) server {
-	s.key = client.DevelopmentKey(account)
+	s.key = endpoint.DevelopmentKey(account)
 	return s
 }
 
@@ -94,7 +94,7 @@ func (s server) want(code, region, operation string, in input, headers ...string
 	s.t.Helper()
 	body, err := json.Marshal(in)
 	kmstest.OK(s.t, err)
-	addr, key := s.File.Addr(s.File.Port), cmp.Or(s.key, client.DevelopmentKey(""))
+	addr, key := s.File.Addr(s.File.Port), cmp.Or(s.key, endpoint.DevelopmentKey(""))
 	r, err := client.NewSignedRequest(s.t.Context(), addr, region, operation, body, key, headers...)
 	kmstest.OK(s.t, err)
 	resp, err := s.HTTP.Do(r)

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
@@ -79,7 +80,7 @@ func (x *traffic) send(ctx context.Context, r requestgen.Request, headers []stri
 	defer cancel()
 	body, err := json.Marshal(r.Input)
 	kmstest.OK(x.t, err)
-	addr, key := x.File.Addr(x.File.Port), client.DevelopmentKey(r.Account)
+	addr, key := x.File.Addr(x.File.Port), endpoint.DevelopmentKey(r.Account)
 	signed, err := client.NewSignedRequest(ctx, addr, r.Region, r.Operation, body, key, headers...)
 	kmstest.OK(x.t, err)
 	resp, err := x.HTTP.Do(signed)

@@ -24,7 +24,8 @@ func AccessCodeRequired(c *client.Client) bool {
 	return err != nil || !keys.Work
 }
 
-// IssueAccessCode returns the cluster's access code, and rotates it after half its lifetime.
+// IssueAccessCode returns the cluster's access code, and rotates it after half its lifetime. The code is
+// stored in the cluster directory, whose owner already has all the privileges that it gives.
 func IssueAccessCode(dir layout.Dir) (string, error) {
 	if code, age := read(dir); code != "" && age < AccessCodeTTL/2 {
 		return code, nil

@@ -370,11 +370,8 @@ func (c *Cluster) restartEmpty(ctx context.Context, fixed layout.Fixed) error {
 	return c.unlessFailed(ctx, c.AwaitReady)
 }
 
-// ResetPath is the gateway's HTTP route that deletes all data. Its query parameters override the
+// Query parameters of [controlapi.ResetPath], which are also flags of `meridian serve`. They override the
 // startup values of the fixed clock and ID seed until the next reset.
-const ResetPath = controlapi.ResetPath
-
-// Query parameters of ResetPath, which are also flags of `meridian serve`.
 const (
 	FixedClock = "fixed-clock"
 	FixedIDs   = "fixed-ids"
@@ -399,7 +396,7 @@ func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 	return f, err
 }
 
-// resetOnRequest serves ResetPath and the control API's reset. Every error is a [*controlapi.Error].
+// resetOnRequest serves both of the control API's routes for a reset. Every error is a [*controlapi.Error].
 func (c *Cluster) resetOnRequest(ctx context.Context, query url.Values) error {
 	if c.options.Folder != "" {
 		message := "Nothing was reset: this cluster stores its data in " + c.options.Folder +

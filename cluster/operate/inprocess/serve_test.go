@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/gateway"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/gate"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -121,7 +122,7 @@ func TestWritesWithOneFixedIDAreBothExecuted(t *testing.T) {
 		c := bubbletest.Serve(t, o, "--regions", east, "--fixed-ids", "orders")
 		createKey := func(node string) (requestID string) {
 			pinned := c.File.Addr(c.File.Port) + "/_meridian/nodes/" + node
-			r, err := client.NewSignedRequest(t.Context(), pinned, east, "CreateKey", []byte("{}"), client.DevelopmentKey(""))
+			r, err := client.NewSignedRequest(t.Context(), pinned, east, "CreateKey", []byte("{}"), endpoint.DevelopmentKey(""))
 			if err != nil {
 				t.Error(err)
 				return ""

@@ -5,12 +5,11 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // Header is the CSRF header that every console API request must carry. Its value is "1", or the
-// access code from [Code]. A cross-origin page cannot send it, because the console grants no CORS
-// preflight.
+// access code from [controlapi.IssueAccessCode]. A cross-origin page cannot send it, because the
+// console grants no CORS preflight.
 const Header = "Meridian-Console"
 
 // contentSecurityPolicy restricts the page to same-origin resources and enforces Trusted Types
@@ -33,11 +32,6 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r)
 	})
 }
-
-// Code returns the access code for a console that requires authentication, and rotates it after
-// half its lifetime. The code is stored in the cluster directory, whose owner already has all the
-// console's privileges.
-func Code(dir layout.Dir) (string, error) { return controlapi.IssueAccessCode(dir) }
 
 // AllowsAnonymous reports whether the console may be used without an access code. The rule is that
 // of the control API: no code is needed while the development access keys work.

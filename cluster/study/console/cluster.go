@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
@@ -118,7 +119,7 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, er
 		if err := lc.NeedDevelopmentKeys("The console"); err != nil {
 			return nil, fmt.Errorf("%w. Enter another access key", err)
 		}
-		key = client.DevelopmentKey(t.Account)
+		key = endpoint.DevelopmentKey(t.Account)
 	}
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()

@@ -200,7 +200,7 @@ func TestIdentityFileRequiresCode(t *testing.T) {
 	if faults, _ := c.Faults(); len(faults) > 0 {
 		t.Errorf("active faults: %v", faults)
 	}
-	code, err := Code(c.Dir)
+	code, err := controlapi.IssueAccessCode(c.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +305,7 @@ func TestLessonListWithoutDevelopmentKeys(t *testing.T) {
 	if err := layout.WriteText(c.Dir.IdentityFile(), []byte("developmentKeys: false"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	code, err := Code(c.Dir)
+	code, err := controlapi.IssueAccessCode(c.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
+	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 	"github.com/meridian-kms/meridian/replication"
@@ -21,7 +22,7 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 	if err := os.WriteFile(c.Dir.IdentityFile(), []byte("developmentKeys: false"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	code, err := Code(c.Dir)
+	code, err := controlapi.IssueAccessCode(c.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}

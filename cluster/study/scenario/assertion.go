@@ -6,6 +6,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/responsepath"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 )
 
 // A misspelled path or value would satisfy every "!=" and "absent". The parser therefore rejects an assertion whose
@@ -42,7 +43,7 @@ func (r *runner) recheckAssertion(operation string, e language.Expectation, out 
 	// A word such as "password" is valid base64, so only the response shows that it was meant as text.
 	word, _ := e.Value.(string)
 	if word != "" {
-		got, _ := language.At(out, responsepath.Canonical(operation, e.Path))
+		got, _ := jsonpath.At(out, responsepath.Canonical(operation, e.Path))
 		if got == base64.StdEncoding.EncodeToString([]byte(word)) {
 			return fmt.Errorf("%s holds bytes: write %s", e.Path, textLiteral(word))
 		}

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -76,7 +76,7 @@ func plaintextOf(out any) string {
 
 // textAt returns the string at a path in decoded JSON, or "" if there is none.
 func textAt(v any, path string) string {
-	field, _ := language.At(v, path)
+	field, _ := jsonpath.At(v, path)
 	text, _ := field.(string)
 	return text
 }

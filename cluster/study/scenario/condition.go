@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -195,7 +196,7 @@ func (c metadataCondition) holds(ctx context.Context, r *runner) (bool, string, 
 	if err != nil || a.Code != "" {
 		return false, formatOutcome(a), err
 	}
-	v, ok := language.At(out, responsepath.Canonical("DescribeKey", c.path))
+	v, ok := jsonpath.At(out, responsepath.Canonical("DescribeKey", c.path))
 	got := "absent"
 	if ok {
 		got = cmp.Or(language.Show(v, r.vars), `""`)

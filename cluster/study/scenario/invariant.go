@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -29,8 +29,8 @@ func (invariantsCondition) holds(ctx context.Context, r *runner) (bool, string, 
 			if response.Code == kmsapi.NotFoundException || unavailable(response) {
 				continue
 			}
-			role, _ := language.At(out, "KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType")
-			state, _ := language.At(out, "KeyMetadata.KeyState")
+			role, _ := jsonpath.At(out, "KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType")
+			state, _ := jsonpath.At(out, "KeyMetadata.KeyState")
 			if role == "PRIMARY" && state != "Updating" { // two Regions may report the role while it moves
 				primaries = append(primaries, region)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/region/customstore/xksproxy"
 )
 
@@ -117,7 +118,7 @@ func (c storeStateCondition) holds(ctx context.Context, r *runner) (bool, string
 	}
 	got := ""
 	for _, path := range []string{"CustomKeyStores.0.ConnectionState", "CustomKeyStores.0.ConnectionErrorCode"} {
-		if v, ok := language.At(out, path); ok && (got == "" || c.code != "") {
+		if v, ok := jsonpath.At(out, path); ok && (got == "" || c.code != "") {
 			got = strings.TrimSpace(got + " " + fmt.Sprint(v))
 		}
 	}

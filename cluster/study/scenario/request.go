@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/study/scenario/internal/shorthand"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -283,7 +284,7 @@ func (c *requestAction) checkResponse(r *runner, req world.Call, response world.
 	}
 	for _, s := range c.captures {
 		s.path = responsepath.Canonical(req.Operation, s.path)
-		v, ok := language.At(out, s.path)
+		v, ok := jsonpath.At(out, s.path)
 		if !ok {
 			return &mismatchError{want: s.path + " in the response", got: language.Show(out, r.vars)}
 		}

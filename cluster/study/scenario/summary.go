@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/responsepath"
-	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 )
 
 // maxSummaryValue is the number of characters after which a summary shortens a value with "…".
@@ -68,7 +68,7 @@ func summarize(region string, a world.Response, paths []string) *ResponseSummary
 	}
 	var lines []string
 	for _, path := range paths {
-		v, ok := language.At(out, path)
+		v, ok := jsonpath.At(out, path)
 		if !ok {
 			continue
 		}

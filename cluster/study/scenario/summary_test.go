@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/study/scenario"
-	"github.com/meridian-kms/meridian/cluster/study/scenario/language"
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
@@ -45,7 +45,7 @@ func checkExcerpt(t *testing.T, step scenario.Step) {
 	_ = json.Unmarshal(response.Output, &output) // operations without output leave it nil
 	for line := range strings.Lines(shown) {
 		path, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
-		field, found := language.At(output, path)
+		field, found := jsonpath.At(output, path)
 		actual, _ := json.Marshal(field)
 		prefix, shortened := strings.CutSuffix(value, "…")
 		if !found || value != string(actual) && (!shortened || !strings.HasPrefix(string(actual), prefix)) {

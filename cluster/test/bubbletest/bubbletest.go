@@ -33,6 +33,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/internal/fileerr"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -176,11 +177,11 @@ func (c *Cluster) recordStartFailure(name string, err error) error {
 	}
 	code := 1
 	if errors.As(err, new(node.Unusable)) {
-		code = node.ExitUnusable
+		code = adminapi.ExitUnusable
 	} else if errors.Is(err, fileerr.ErrInaccessible) {
-		code = node.ExitFatal
+		code = adminapi.ExitFatal
 	} else if errors.Is(err, eventlog.ErrContradicted) {
-		code = node.ExitContradicted
+		code = adminapi.ExitContradicted
 	}
 	if err := process.Node(c.dir, name).Fail(code); err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -67,8 +67,9 @@ func (g *Guest) On() {
 
 func (g *Guest) serve(ctx context.Context, s *service) {
 	for ctx.Err() == nil {
-		req := operate.JoinRequest{Region: s.region, Host: g.Addr, Network: g.coordinator.Machines.Net.HostAt(g.Addr)}
-		d, name, err := operate.JoinWithRetry(ctx, s.dir, g.token, req, g.coordinator.logf)
+		host := g.coordinator.Machines.Net.HostAt(g.Addr)
+		req := membership.JoinRequest{Region: s.region, Host: g.Addr, Network: host}
+		d, name, err := membership.JoinWithRetry(ctx, s.dir, g.token, req, g.coordinator.logf)
 		if err == nil {
 			nodeCtx, stop := context.WithCancel(ctx)
 			_, err = g.coordinator.runOnce(nodeCtx, s.machines, d, name, g.coordinator.log, func(config *node.Config) {

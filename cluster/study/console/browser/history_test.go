@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/study/console"
 	"github.com/meridian-kms/meridian/cluster/study/scenario"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/live"
@@ -93,11 +94,11 @@ func TestHistoryFollowsNewLeader(t *testing.T) {
 	}
 }
 
-// createKeyAt creates a key in the first Region through the given endpoint, and returns its ID.
-func createKeyAt(t *testing.T, endpoint string) string {
+// createKeyAt creates a key in the first Region through the endpoint at url, and returns its ID.
+func createKeyAt(t *testing.T, url string) string {
 	t.Helper()
-	addr := strings.TrimPrefix(endpoint, "http://")
-	request, err := client.NewSignedRequest(t.Context(), addr, east, "CreateKey", []byte("{}"), client.DevelopmentKey(""))
+	addr := strings.TrimPrefix(url, "http://")
+	request, err := client.NewSignedRequest(t.Context(), addr, east, "CreateKey", []byte("{}"), endpoint.DevelopmentKey(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +116,7 @@ func createKeyAt(t *testing.T, endpoint string) string {
 		t.Fatal(err)
 	}
 	if response.StatusCode != http.StatusOK {
-		t.Fatalf("CreateKey at %s: %s: %s", endpoint, response.Status, body.Message)
+		t.Fatalf("CreateKey at %s: %s: %s", url, response.Status, body.Message)
 	}
 	return body.KeyMetadata.KeyID
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/meridian-kms/meridian/internal/jsonpath"
 )
 
 // Expectation is a parsed "expect" line. It applies to the response's error if Code is set, and to
@@ -67,7 +69,7 @@ func (e Expectation) String() string {
 
 // Check compares a decoded response body with the expectation and returns nil if they match.
 func (e Expectation) Check(out any, vars map[string]any) *Mismatch {
-	v, ok := At(out, e.Path)
+	v, ok := jsonpath.At(out, e.Path)
 	want := Resolve(e.Value, vars)
 	switch {
 	case e.Op == "exists" || e.Op == "absent":

@@ -52,15 +52,3 @@ func TestEllipsisWildcard(t *testing.T) {
 		t.Error("Equal did not apply the … wildcard inside a list")
 	}
 }
-
-func TestPathLength(t *testing.T) {
-	response := map[string]any{"Tags": []any{1.0, 2.0}, "Mac": "AAAA", "Name": "?"}
-	for path, want := range map[string]any{"Tags.#": 2.0, "Mac.#": 3.0} {
-		if got, _ := language.At(response, path); got != want {
-			t.Errorf("At(%s) = %v", path, got)
-		}
-	}
-	if got, ok := language.At(response, "Name.#"); ok {
-		t.Errorf("At returned length %v for a string that is not base64", got)
-	}
-}

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/responsepath"
-	"github.com/meridian-kms/meridian/internal/jsonpath"
 )
 
 // Text is the prefix of a literal that is base64-encoded for a blob field, as in
@@ -116,10 +115,6 @@ func Variables(v any) (names []string) {
 	}
 	return names
 }
-
-// At returns the value at a dotted path in decoded JSON, such as Tags.0.TagKey. The path element
-// "#" yields the length of a list, or the size in bytes of a base64 blob.
-func At(v any, path string) (any, bool) { return jsonpath.At(v, path) }
 
 // Equal reports whether two decoded JSON values are deeply equal. In the strings of want, "…" is
 // a wildcard.

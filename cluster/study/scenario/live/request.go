@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 	"github.com/meridian-kms/meridian/region/api/awsjson"
@@ -36,7 +37,7 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) 
 		}
 		addr = n.KMS
 	}
-	r, err := client.NewSignedRequest(ctx, addr, c.Region, c.Operation, c.Input, client.DevelopmentKey(c.Account),
+	r, err := client.NewSignedRequest(ctx, addr, c.Region, c.Operation, c.Input, endpoint.DevelopmentKey(c.Account),
 		"Amz-Sdk-Invocation-Id", c.Invocation,
 		awsjson.ConsistencyHeader, c.Consistency,
 		awsjson.SessionHeader, c.Session,

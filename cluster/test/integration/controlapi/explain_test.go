@@ -72,7 +72,7 @@ accounts:
 )
 
 var (
-	root = client.DevelopmentKey("111122223333")
+	root = endpoint.DevelopmentKey("111122223333")
 	ann  = aws.Credentials{AccessKeyID: "AKIAANNEXAMPLE000001", SecretAccessKey: "anns-secret-for-tests"}
 )
 
@@ -205,7 +205,7 @@ func TestExplainNamesTheCause(t *testing.T) {
 			x.deny(root, "Decrypt", x.decryption())
 		}, `explicit-deny.*statement 2.*StringNotEquals kms:EncryptionContext:app "bank": it is "shop"`},
 		"no Allow for another account": {func(x explainer) {
-			x.deny(client.DevelopmentKey(""), "Decrypt", x.decryption())
+			x.deny(endpoint.DevelopmentKey(""), "Decrypt", x.decryption())
 		}, `no statement of the key policy.*the principal arn:aws:iam::000000000000:root is not among`},
 		"no Allow in an IAM policy": {func(x explainer) {
 			x.deny(ann, "Encrypt", x.encryption())
@@ -424,7 +424,7 @@ func TestExplainReproducesRandomRequests(t *testing.T) {
 		var ids, operations []string
 		g := requestgen.Generator{Accounts: [2]string{"111122223333", "444455556666"}, Unusual: true}
 		g.Send = func(_ context.Context, r requestgen.Request) requestgen.Response {
-			out := x.send(client.DevelopmentKey(r.Account), r.Region, r.Operation, r.Input)
+			out := x.send(endpoint.DevelopmentKey(r.Account), r.Region, r.Operation, r.Input)
 			ids = append(ids, endpoint.Text(out, "id"))
 			code := endpoint.Text(out, "__type")
 			return requestgen.Response{OK: code == "", Output: out, Code: code}

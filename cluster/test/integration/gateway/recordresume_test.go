@@ -61,7 +61,7 @@ func (f *restartFixture) call(operation, fields string, headers ...string) (outp
 	time.Sleep(time.Millisecond)
 	body := "{" + strings.TrimSuffix(fmt.Sprintf(`"KeyId":%q,%s`, f.key, fields), ",") + "}"
 	addr := f.File.Addr(f.File.Port)
-	key := client.DevelopmentKey("")
+	key := endpoint.DevelopmentKey("")
 	r, err := client.NewSignedRequest(f.t.Context(), addr, firstRegion, operation, []byte(body), key, headers...)
 	kmstest.OK(f.t, err)
 	resp, err := f.HTTP.Do(r)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/internal/clockvote"
 )
@@ -102,7 +103,7 @@ func (r *Region) yieldIfOutvoted(ctx context.Context) {
 		voted := r.clock.agreed.Wait()
 		if r.ClockHealth().Outvoted {
 			r.stepDown(ctx)
-			sleep(ctx, clockRetryInterval)
+			wake.Sleep(ctx, clockRetryInterval)
 			continue
 		}
 		select {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
@@ -54,7 +55,7 @@ func (b *batch) continuation() *proposal {
 // awaitLife waits until this node has applied the start of the life that Config.LeastLife requires.
 func (r *Region) awaitLife(ctx context.Context) error {
 	for r.life() < r.LeastLife && ctx.Err() == nil {
-		sleep(ctx, leaderRetryDelay)
+		wake.Sleep(ctx, leaderRetryDelay)
 	}
 	return ctx.Err()
 }

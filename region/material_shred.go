@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/internal/tuning"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -110,9 +111,9 @@ func (r *Region) maintainRing(ctx context.Context) {
 			r.Logger.Error("failed to save the key ring; "+
 				"deleted key material remains recoverable from disk until a retry succeeds",
 				"err", err)
-			sleep(ctx, saveRetryDelay)
+			wake.Sleep(ctx, saveRetryDelay)
 		}
-		sleep(ctx, max(minSaveInterval, saveDelayFactor*time.Since(start)))
+		wake.Sleep(ctx, max(minSaveInterval, saveDelayFactor*time.Since(start)))
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 const (
@@ -50,7 +52,7 @@ func (r *Region) awaitSilence(ctx context.Context, limit time.Duration) error {
 			r.probeLeader(leader.Addr)
 		}
 
-		sleep(ctx, leaderProbeInterval)
+		wake.Sleep(ctx, leaderProbeInterval)
 		if err := ctx.Err(); err != nil {
 			return err
 		}

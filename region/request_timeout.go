@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // maxRequestTime limits a request that a working leader has yet to finish. It is below 30 seconds, the
@@ -40,7 +41,7 @@ func (w *leaderWait) start(ctx context.Context, interval, limit time.Duration) (
 	timer := time.AfterFunc(interval, func() {
 		defer cancel()
 		for w.inProgress() && ctx.Err() == nil {
-			sleep(ctx, interval)
+			wake.Sleep(ctx, interval)
 		}
 	})
 	return ctx, func() {

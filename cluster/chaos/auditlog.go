@@ -19,6 +19,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/api/audit"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -35,7 +36,7 @@ func checkAudit(ctx context.Context, c *operate.Cluster, attempts []Attempt) cli
 		maps.Copy(statuses, c.Client().Statuses(ctx, &c.File.Regions[i]))
 	}
 	for wait := 100 * time.Millisecond; ; wait *= 4 {
-		sleep(ctx, wait)
+		wake.Sleep(ctx, wait)
 		v := clients.Verdict{Judge: "audit", Unit: "responses"}
 		if err := downloadAuditLogs(ctx, c); err != nil {
 			v.Undecided = err.Error()

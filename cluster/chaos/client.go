@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/network"
@@ -193,7 +194,7 @@ func (c *client) work(ctx context.Context, script *Script) {
 	for ctx.Err() == nil {
 		s := script.Next()
 		c.step(context.WithoutCancel(ctx), s)
-		sleep(ctx, s.Pause)
+		wake.Sleep(ctx, s.Pause)
 	}
 }
 
@@ -325,14 +326,4 @@ func errorCode(err error) string {
 		return fault.ErrorCode()
 	}
 	return ""
-}
-
-// sleep waits until d has elapsed or ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -78,7 +79,7 @@ func (c *customizer) follow(ctx context.Context, regions []string, first int) {
 			moves := !c.deletes || (first+n)%2 == 1
 			c.testKey(ctx, moves)
 		}
-		sleep(ctx, time.Duration(n)*customizerSlowdown)
+		wake.Sleep(ctx, time.Duration(n)*customizerSlowdown)
 	}
 }
 
@@ -181,7 +182,7 @@ func (c *customizer) deleteReplicas(ctx context.Context, regions []string) bool 
 	}
 	for _, region := range regions {
 		for ctx.Err() == nil && c.describe(ctx, region).Code != kmsapi.NotFoundException {
-			sleep(ctx, c.pollPause)
+			wake.Sleep(ctx, c.pollPause)
 		}
 	}
 	return ctx.Err() == nil
@@ -201,7 +202,7 @@ func (c *customizer) reach(ctx context.Context, region, want string, change func
 			change()
 		}
 		if poll > 0 { // the first change usually takes effect at once
-			sleep(ctx, c.pollPause)
+			wake.Sleep(ctx, c.pollPause)
 		}
 	}
 	return false

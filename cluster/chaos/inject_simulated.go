@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -58,10 +59,10 @@ func (inj *injector) degrade(f Fault, nodes []string) error {
 	if err != nil {
 		return err
 	}
-	sleep(inj.ctx, f.For)
+	wake.Sleep(inj.ctx, f.For)
 	repair()
 	if f.Kind == skew { // or one sample could also read the next wrong clock
-		sleep(inj.cleanupCtx, clockSampleTime)
+		wake.Sleep(inj.cleanupCtx, clockSampleTime)
 	}
 	return nil
 }
@@ -83,7 +84,7 @@ func (inj *injector) clog(f Fault, nodes []string) (err error) {
 	left := f.For
 	for by := clogStep; by < left && err == nil && inj.ctx.Err() == nil; by += clogStep {
 		err = inj.bounded(inj.rulesOn(delay(by), slow))
-		sleep(inj.ctx, clogStep)
+		wake.Sleep(inj.ctx, clogStep)
 		left -= clogStep
 	}
 	stall := delay(min(left, fault.MaxLatency))
@@ -95,7 +96,7 @@ func (inj *injector) divide(f Fault, nodes []string) error {
 	region, _ := inj.c.File.Region(regionOf(nodes[0]))
 	others := slices.DeleteFunc(region.Names(), func(name string) bool { return name == nodes[0] })
 	if len(others) < 2 {
-		sleep(inj.ctx, f.For)
+		wake.Sleep(inj.ctx, f.For)
 		return nil
 	}
 	r := newRand(f.seed(), streamLinks)
@@ -154,7 +155,7 @@ func (inj *injector) awaitStepDown(region string) {
 	ctx, cancel := context.WithTimeout(inj.ctx, stepDownTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
-		sleep(ctx, 200*time.Millisecond)
+		wake.Sleep(ctx, 200*time.Millisecond)
 		if _, err := inj.c.Client().ResolveLeader(ctx, region+"/leader"); err != nil {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // This file has the clients that take new keys through CreateKey, ReplicateKey and UpdatePrimaryRegion. The random
@@ -83,7 +84,7 @@ func (r *run) newPacedClient(load context.Context, name string) *client {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(load), c.timeout)
 		defer cancel()
 		response := c.send(ctx, request)
-		sleep(load, r.Pace)
+		wake.Sleep(load, r.Pace)
 		return response
 	}
 	return c
@@ -113,7 +114,7 @@ func (c *client) createKeys(ctx context.Context, keys []newKey) {
 			c.generator.Do(ctx, key, step)
 			k.setKey(key)
 		}
-		sleep(ctx, time.Duration(i)*slowdown)
+		wake.Sleep(ctx, time.Duration(i)*slowdown)
 	}
 }
 
@@ -135,10 +136,10 @@ func (c *client) promoteReplicas(ctx context.Context, keys []newKey, pace time.D
 		for _, k := range keys {
 			if c.promoteReplica(ctx, k) {
 				moved++
-				sleep(ctx, time.Duration(moved)*slowdown)
+				wake.Sleep(ctx, time.Duration(moved)*slowdown)
 			}
 		}
-		sleep(ctx, pace) // the slots are empty at first
+		wake.Sleep(ctx, pace) // the slots are empty at first
 	}
 }
 

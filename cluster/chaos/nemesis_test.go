@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/test/clustertest"
 	"github.com/meridian-kms/meridian/internal/cachetest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
@@ -104,7 +105,7 @@ func TestFaultsAreReverted(t *testing.T) {
 							break
 						}
 						if rules = len(found); rules == 0 {
-							sleep(ctx, 10*time.Millisecond)
+							wake.Sleep(ctx, 10*time.Millisecond)
 						}
 					}
 					cancel()
@@ -216,7 +217,7 @@ func TestSleepHonorsContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		begun := time.Now()
-		sleep(ctx, time.Hour)
+		wake.Sleep(ctx, time.Hour)
 		if took := time.Since(begun); took != time.Second {
 			t.Errorf("slept for %s", took)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // prepare does the setup of a chaos run that might never succeed once faults begin:
@@ -102,7 +103,7 @@ func retrySetup(ctx context.Context, pause time.Duration, try func() error) erro
 			return cmp.Or(last, fmt.Errorf("the first attempt was cut short: %w", err))
 		}
 		last = err
-		sleep(ctx, pause)
+		wake.Sleep(ctx, pause)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // A rejectingTransport fails every request of one operation.
@@ -67,7 +68,7 @@ func TestSetupReportsLastCompleteAttempt(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			err := retrySetup(ctx, 2*time.Second, func() error {
-				sleep(ctx, 2*time.Second)
+				wake.Sleep(ctx, 2*time.Second)
 				if ctx.Err() != nil {
 					return errors.New("no leader")
 				}

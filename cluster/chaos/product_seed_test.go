@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/api/stale"
 )
@@ -95,7 +96,7 @@ func (w *world) useSeededNames(c *http.Client) (stop func()) {
 		clients.Go(func() {
 			for pause := 100 * time.Microsecond; running.Err() == nil; pause += pause / 10 {
 				request()
-				_ = client.Wait(running, pause)
+				wake.Sleep(running, pause)
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/chaos/requestgen"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -124,7 +125,7 @@ func (w *readBackWriter) work(ctx context.Context, script *Script) {
 		} else {
 			w.changeOwnKey(context.WithoutCancel(ctx), s)
 		}
-		sleep(ctx, s.Pause)
+		wake.Sleep(ctx, s.Pause)
 	}
 }
 

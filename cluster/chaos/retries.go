@@ -9,6 +9,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // This file makes clients retry writes that have committed. Faults alone rarely do: one must strike in the moment
@@ -76,11 +78,11 @@ func (c *retrier) follow(ctx context.Context, s Schedule, pace time.Duration) {
 			continue
 		}
 		c.due = origin.Add(f.At)
-		sleep(ctx, time.Until(c.due)-retrierLead)
+		wake.Sleep(ctx, time.Until(c.due)-retrierLead)
 		for c.faultIsPending() && ctx.Err() == nil { // a fault can wait or last for longer than a call
 			c.sent = time.Now()
 			c.createKey(context.WithoutCancel(ctx), at, c.region, "retried after a fault")
-			sleep(ctx, pace)
+			wake.Sleep(ctx, pace)
 		}
 	}
 }
@@ -94,6 +96,6 @@ func (c *retrier) awaitFault(ctx context.Context) {
 	ctx, cancel := context.WithDeadline(ctx, c.sent.Add(maxRetryWait))
 	defer cancel()
 	for c.faultIsPending() && ctx.Err() == nil {
-		sleep(ctx, turnPollInterval)
+		wake.Sleep(ctx, turnPollInterval)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -42,7 +43,7 @@ func (r *run) sampleLag(ctx context.Context) {
 			samples = samples[:maxSamples/2]
 			keepEvery *= 2
 		}
-		sleep(ctx, sampleInterval)
+		wake.Sleep(ctx, sampleInterval)
 	}
 	r.report.Samples = samples
 }

@@ -1,7 +1,6 @@
 package chaos_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,7 +16,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos/simulator"
 	"github.com/meridian-kms/meridian/cluster/chaos/simulator/seeded"
@@ -228,11 +226,4 @@ func (c *counters) String() string {
 		parts = append(parts, fmt.Sprintf("%s: %d", name, c.n[name]))
 	}
 	return strings.Join(parts, ", ")
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

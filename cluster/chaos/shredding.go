@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/region/adminapi"
@@ -97,7 +98,7 @@ func (s *shreddingChecker) follow(ctx context.Context) {
 				if len(r.destroyed) > known {
 					s.openRings(r, r.destroyed[known:])
 				}
-				sleep(ctx, shreddingInterval)
+				wake.Sleep(ctx, shreddingInterval)
 			}
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
@@ -65,7 +66,7 @@ func checkLeaderIsStable(t *testing.T, seed uint64, rtt time.Duration, writers i
 		var clients sync.WaitGroup
 		for range writers {
 			clients.Go(func() {
-				for user := c.KMS(region); ctx.Err() == nil; wait(ctx, 100*time.Millisecond) {
+				for user := c.KMS(region); ctx.Err() == nil; wake.Sleep(ctx, 100*time.Millisecond) {
 					if _, err := user.CreateKey(t.Context(), nil); err != nil {
 						t.Errorf("round trip of %v: %v", rtt, err)
 					}

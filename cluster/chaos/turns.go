@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // This file decides when a fault that is due begins, and accounts for those that did not run.
@@ -107,9 +108,9 @@ func (n *nemesis) dequeue(t *turn) {
 func (n *nemesis) awaitSchedule(ctx context.Context, s Schedule, length time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, length+maxOvertime)
 	defer cancel()
-	sleep(ctx, length)
+	wake.Sleep(ctx, length)
 	for n.countDue() < len(s) && ctx.Err() == nil { // on a busy machine, play can be behind
-		sleep(ctx, turnPollInterval)
+		wake.Sleep(ctx, turnPollInterval)
 	}
 
 	n.mu.Lock()

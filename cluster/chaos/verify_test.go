@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 type transportFunc func(*http.Request) (*http.Response, error)
@@ -50,7 +51,7 @@ func newRunWithKeys(t *testing.T) *recordedRun {
 func TestFinalReadsMustBeServed(t *testing.T) {
 	const operation = "GetKeyPolicy"
 	rejectSlowly := func(request *http.Request) (*http.Response, error) {
-		sleep(request.Context(), finalReadTimeout-time.Second)
+		wake.Sleep(request.Context(), finalReadTimeout-time.Second)
 		if err := request.Context().Err(); err != nil {
 			return nil, err
 		}

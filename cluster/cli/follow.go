@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/api/audit"
@@ -118,7 +119,7 @@ func (a *app) readLogs(ctx context.Context, s *logSource, read func(context.Cont
 func (a *app) awaitLogs(ctx context.Context, s *logSource) error {
 	ctx = freshness.Watch(ctx, func(freshness.Notice) {}) // a starting cluster has no leaders
 	announce := sync.OnceFunc(func() { a.noteUnlessJSON("waiting for %s to name one key again", s.keyName) })
-	for client.Wait(ctx, reopenInterval) == nil {
+	for wake.Sleep(ctx, reopenInterval) == nil {
 		err := a.reopenLogs(ctx, s)
 		serverStopped := s.endpoint == "" && errors.As(err, new(*url.Error))
 		if serverStopped {

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -139,7 +140,7 @@ func (f *forwarding) firstSync(ctx context.Context, a *app, proxy *stack.Proxy) 
 		if first {
 			a.note("Waiting up to %s for the emulator behind --forward-to: %v", upstreamWait, err)
 		}
-		if err := client.Wait(ctx, 200*time.Millisecond); err != nil {
+		if err := wake.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -178,7 +179,7 @@ func (f *forwarding) EditIdentity(ctx context.Context, edit func([]byte) ([]byte
 	// may already have read the old file, so wait until it can be told to reload.
 	for deadline := time.Now().Add(nodeWait); ; {
 		_, err := f.cluster.ReloadIdentity(ctx, nil)
-		if err == nil || time.Now().After(deadline) || client.Wait(ctx, 50*time.Millisecond) != nil {
+		if err == nil || time.Now().After(deadline) || wake.Sleep(ctx, 50*time.Millisecond) != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -118,7 +119,7 @@ func (a *app) watch(ctx context.Context, source statusSource, show func(*view.St
 			return err
 		}
 		show(&s)
-		if client.Wait(ctx, time.Second) != nil {
+		if wake.Sleep(ctx, time.Second) != nil {
 			return nil
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/advice"
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 const (
@@ -65,7 +65,7 @@ func (w *waitWatcher) watch(ctx context.Context) {
 	printed := ""
 	pause := waitThreshold
 	for i := 0; ; i++ {
-		if err := client.Wait(ctx, pause); err != nil {
+		if err := wake.Sleep(ctx, pause); err != nil {
 			return
 		}
 		pause = waitPollInterval

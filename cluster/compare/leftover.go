@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -218,7 +219,7 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 		if time.Since(lastProgress) > r.Patience {
 			return scheduled, append(left, reasons...)
 		}
-		if err := endpoint.Wait(ctx, pause); err != nil {
+		if err := wake.Sleep(ctx, pause); err != nil {
 			return scheduled, append(left, reasons...)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -64,7 +65,7 @@ func (r *runner) request(ctx context.Context, region string, st step, input map[
 		if !retryable || time.Since(start) > r.Patience { // Patience is the timeout for retries
 			return resp, nil
 		}
-		if err := endpoint.Wait(ctx, pause); err != nil {
+		if err := wake.Sleep(ctx, pause); err != nil {
 			return resp, err
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/internal/changemark"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
@@ -144,7 +144,7 @@ func (c *Cluster) pushTo(ctx context.Context, name, subject string, send nodeUpd
 			c.Note("the machine of node %s is unreachable; it will receive %s when it returns", name, subject)
 			return nil
 		}
-		if client.Wait(ctx, 50*time.Millisecond) != nil {
+		if wake.Sleep(ctx, 50*time.Millisecond) != nil {
 			c.markMissed(name) // a debugger or a cgroup freezer suspends a node without SIGSTOP
 			return fmt.Errorf("%w: node %s did not acknowledge %s: %w", ErrUnknown, name, subject, err)
 		}

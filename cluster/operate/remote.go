@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/operate/membership"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/trust"
@@ -33,7 +33,7 @@ func (c *Cluster) runRemoteSync(ctx context.Context) {
 		defer stop(ctx)
 	}
 	var sent sync.Map // node ID to digest of the files last sent
-	for client.Wait(ctx, remotePollInterval) == nil {
+	for wake.Sleep(ctx, remotePollInterval) == nil {
 		current := c.reloaded()
 		files, err := c.Dir.Shared()
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -84,7 +85,7 @@ func (c *Cluster) awaitAllReady(ctx context.Context, r layout.Region) (leader st
 		if leader != "" && len(missing) == 0 {
 			return leader, nil
 		}
-		if client.Wait(ctx, 100*time.Millisecond) != nil {
+		if wake.Sleep(ctx, 100*time.Millisecond) != nil {
 			return "", fmt.Errorf("%w: not all nodes of %s are ready (waiting for %v)%s: "+
 				"the rolling restart was aborted", ErrUnknown, r.Name, missing, c.faultHint(r.Name))
 		}

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/storage/objectstore"
 )
@@ -117,7 +117,7 @@ const (
 func (c *Cluster) runBackups(ctx context.Context) {
 	ctx = freshness.Print(ctx, c.Note)
 	var failed time.Time
-	for client.Wait(ctx, backupPollInterval) == nil {
+	for wake.Sleep(ctx, backupPollInterval) == nil {
 		now := c.reloaded()
 		if now.File.Backups == nil || time.Since(failed).Abs() < backupRetry {
 			continue

@@ -1,9 +1,10 @@
 // Package wake helps background goroutines to wake rarely. Waking an idle process costs far more CPU
 // time than the checks that these goroutines run, so they should block on a [Signal] where they can,
-// and otherwise share their wakeups through [Tick].
+// and otherwise share their wakeups through [Tick]. [Sleep] is a pause that a context can end.
 package wake
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 )
@@ -47,4 +48,17 @@ func Tick(interval time.Duration) <-chan time.Time {
 		delay += interval
 	}
 	return time.After(delay)
+}
+
+// Sleep pauses for d, or returns ctx's error if ctx is done first. A caller that checks ctx itself, or goes on
+// either way, may ignore the result.
+func Sleep(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-timer.C:
+		return nil
+	}
 }

@@ -1,6 +1,8 @@
 package wake
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -43,6 +45,25 @@ func TestTicksAreAligned(t *testing.T) {
 		}
 		if want := []time.Duration{200 * ms, 400 * ms, 800 * ms, 1400 * ms}; !slices.Equal(got, want) {
 			t.Errorf("ticks at %v, want %v", got, want)
+		}
+	})
+}
+
+func TestSleep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+
+		// The deadline falls into the second sleep.
+		for _, want := range []struct {
+			slept time.Duration
+			err   error
+		}{{2 * time.Second, nil}, {time.Second, context.DeadlineExceeded}} {
+			start := time.Now()
+			err := Sleep(ctx, 2*time.Second)
+			if slept := time.Since(start); slept != want.slept || !errors.Is(err, want.err) {
+				t.Errorf("Sleep returned %v after %v, want %v after %v", err, slept, want.err, want.slept)
+			}
 		}
 	})
 }

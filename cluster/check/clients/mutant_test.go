@@ -88,7 +88,7 @@ func TestMutants(t *testing.T) {
 	}{{
 		"a new leader loses a replica's DisableKey", "DisableKey left it Disabled, but then Encrypt succeeded",
 		[3]string{"../../../region/leader_scheduler.go", scheduler, scheduler + `
-			sleep(ctx, 40*leaderRetryDelay)
+			wake.Sleep(ctx, 40*leaderRetryDelay)
 			for ref, l := range r.view().Families() {
 				p, err := r.activeProposer()
 				if err == nil && l.State.String() == "Disabled" && l.Shared.Primary != r.Place.Region {

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // A load holds the prepared request bodies for one server.
@@ -55,7 +57,7 @@ func (l *load) sign(ctx context.Context, into *requests) error {
 
 // keepSigned re-signs the requests every resignInterval until ctx is done.
 func (l *load) keepSigned(ctx context.Context, calls *requests) {
-	for wait(ctx, resignInterval); ctx.Err() == nil; wait(ctx, resignInterval) {
+	for wake.Sleep(ctx, resignInterval); ctx.Err() == nil; wake.Sleep(ctx, resignInterval) {
 		_ = l.sign(ctx, calls) // fails only when the measurement has ended
 	}
 }
@@ -90,12 +92,12 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 		wg.Go(func() { backgroundLoad(ctx, other) })
 	}
 
-	wait(ctx, o.WarmUp)
+	wake.Sleep(ctx, o.WarmUp)
 	measuring.Store(true)
 	began := time.Now()
 	serverBefore := cpuTime(l.server.Processes)
 	clientBefore := cpuTime([]int{os.Getpid()})
-	wait(ctx, o.Turn)
+	wake.Sleep(ctx, o.Turn)
 	lasted := time.Since(began)
 	serverTime := cpuTime(l.server.Processes) - serverBefore
 	clientTime := cpuTime([]int{os.Getpid()}) - clientBefore
@@ -134,15 +136,6 @@ func curve(took []time.Duration) (points []Point) {
 		points = append(points, Point{share, quantile(took, share)})
 	}
 	return points
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }
 
 // sendLoop cycles through the requests on one connection, starting at index first, until ctx is

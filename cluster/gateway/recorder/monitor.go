@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view/logevent"
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/api/awsjson"
@@ -112,7 +113,7 @@ func startMonitor(c client.Client, rec *history.Recorder, earlier []recording.Fi
 	}
 	m.faults.Write()
 	m.tasks.Go(func() {
-		for client.Wait(m.ctx, monitorInterval) == nil {
+		for wake.Sleep(m.ctx, monitorInterval) == nil {
 			m.poll(m.ctx)
 		}
 	})

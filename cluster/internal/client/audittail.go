@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/api/audit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -41,7 +42,7 @@ type auditLog struct {
 // follow polls the logs until ctx is done or the cluster is replaced, and passes each batch of new records to
 // show, sorted by time.
 func (t *auditTail) follow(ctx context.Context, show func(*audit.Record) error) error {
-	for Wait(ctx, auditPoll) == nil {
+	for wake.Sleep(ctx, auditPoll) == nil {
 		updateErr := t.update(ctx) // the files that are open can be read in any case
 		var batch []*audit.Record
 		for _, log := range t.logs {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
 	"github.com/meridian-kms/meridian/cluster/internal/view/logevent"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -59,7 +60,7 @@ func (t *eventTail) run(ctx context.Context) {
 		if !moved {
 			t.merger.send(ctx, arrival{region: t.region, checkedAt: start})
 		}
-		_ = Wait(ctx, sourceCheckInterval)
+		wake.Sleep(ctx, sourceCheckInterval)
 	}
 }
 

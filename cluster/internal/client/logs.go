@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/internal/process/startfail"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // maxLine is the maximum length of a log line in bytes. Longer lines are split.
@@ -57,7 +58,7 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 		if !follow {
 			return nil
 		}
-		if err := Wait(ctx, 100*time.Millisecond); err != nil { // poll the files for new lines
+		if err := wake.Sleep(ctx, 100*time.Millisecond); err != nil { // poll the files for new lines
 			return nil
 		}
 		_ = c.downloadProcessLogs(ctx, names) // an unreachable node has no new lines to show

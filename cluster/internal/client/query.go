@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -213,9 +213,6 @@ func IsAPIError(err error, code string) bool {
 	return errors.As(err, &fault) && fault.Code == code
 }
 
-// Wait sleeps for d, or returns ctx's error if ctx is done first.
-func Wait(ctx context.Context, d time.Duration) error { return endpoint.Wait(ctx, d) }
-
 // Backoff is an exponential backoff for polling loops. The delay grows from 0.5 ms to at most 50 ms
 // by a quarter at a time, so a loop overshoots its condition by about a quarter of its wait at most.
 type Backoff struct{ next time.Duration }
@@ -227,5 +224,5 @@ func NewBackoff() *Backoff { return &Backoff{next: 500 * time.Microsecond} }
 func (p *Backoff) Wait(ctx context.Context) error {
 	now := p.next
 	p.next = min(now+now/4, 50*time.Millisecond)
-	return Wait(ctx, now)
+	return wake.Sleep(ctx, now)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/advice"
 	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -67,7 +68,7 @@ func (c *Client) readAcrossResets(ctx context.Context, regions []string, read fu
 
 // awaitCluster returns a new Client once c.Dir holds a cluster with the given Regions, or nil if ctx is done first.
 func (c *Client) awaitCluster(ctx context.Context, regions []string) *Client {
-	for Wait(ctx, reopenInterval) == nil {
+	for wake.Sleep(ctx, reopenInterval) == nil {
 		file, err := layout.ReadCluster(c.Dir)
 		if err != nil {
 			continue

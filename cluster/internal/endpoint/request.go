@@ -39,13 +39,3 @@ func NewSigned(
 	sum := sha256.Sum256(input)
 	return r, v4.NewSigner().SignHTTP(ctx, key, r, hex.EncodeToString(sum[:]), "kms", region, time.Now())
 }
-
-// Wait sleeps for d, or returns ctx's error if ctx is done first.
-func Wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // The delay before a retry doubles from minBackoff up to maxBackoff.
@@ -28,7 +30,7 @@ func (e Endpoint) Call(ctx context.Context, region, operation string, input any)
 			return a, err
 		}
 		// Jitter keeps clients that share a request quota from retrying in step.
-		if Wait(ctx, backoff/2+rand.N(backoff/2)) != nil {
+		if wake.Sleep(ctx, backoff/2+rand.N(backoff/2)) != nil {
 			return Response{}, ctx.Err()
 		}
 		backoff = min(2*backoff, maxBackoff)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -99,7 +100,7 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 		case time.Since(lastSeen) > unresponsiveTimeout:
 			return stuck()
 		}
-		if waitErr := client.Wait(ctx, pollInterval); waitErr != nil {
+		if waitErr := wake.Sleep(ctx, pollInterval); waitErr != nil {
 			return stuck()
 		}
 		if err != nil && time.Since(lastLog) > progressInterval {
@@ -155,7 +156,7 @@ func (m *Manager) observe(ctx context.Context, n layout.Node) (at stage, leader 
 func RunAdmission(ctx context.Context, load func() *Manager) {
 	admitted := map[string]bool{} // by node ID
 	lastLog := time.Now()         // errors recur in every poll, so their logging is rate-limited
-	for client.Wait(ctx, admissionInterval) == nil {
+	for wake.Sleep(ctx, admissionInterval) == nil {
 		m := load()
 		for _, region := range m.File.Names() {
 			// A Region that waits for remote machines can run on a temporary node, its stand-in. Remove that

@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/operate/datadir"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/network"
 	"github.com/meridian-kms/meridian/region/peer/trust"
@@ -93,7 +94,7 @@ func joinUntilAccepted(
 			lastMessage = message
 			note("waiting: %s", message)
 		}
-		if waitErr := client.Wait(ctx, time.Second); waitErr != nil {
+		if waitErr := wake.Sleep(ctx, time.Second); waitErr != nil {
 			return d, "", err
 		}
 	}
@@ -142,7 +143,7 @@ func rejoin(
 		if busy := errors.As(err, new(busyError)); !busy {
 			return name, ctx.Err()
 		}
-		if err := client.Wait(reqCtx, time.Second); err != nil {
+		if err := wake.Sleep(reqCtx, time.Second); err != nil {
 			return name, ctx.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/operate/datadir"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -31,7 +32,7 @@ func (m *Manager) LockRegion(ctx context.Context, name string) (unlock func(), e
 			logged = true
 			m.Logf("waiting: %v", err)
 		}
-		if client.Wait(ctx, pollInterval) != nil {
+		if wake.Sleep(ctx, pollInterval) != nil {
 			return nil, fmt.Errorf("%w: %w", client.ErrUnknown, err)
 		}
 	}

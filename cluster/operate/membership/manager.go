@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/network"
@@ -104,7 +105,7 @@ func (m *Manager) members(
 		if err == nil {
 			return leader, list, nil
 		}
-		if waitErr := client.Wait(ctx, pollInterval); waitErr != nil {
+		if waitErr := wake.Sleep(ctx, pollInterval); waitErr != nil {
 			return nil, nil, fmt.Errorf("%w: %w: membership changes require a running majority of the Region's nodes",
 				client.ErrUnknown, err)
 		}

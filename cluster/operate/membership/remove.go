@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/operate/datadir"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -97,7 +98,7 @@ func (m *Manager) evict(ctx context.Context, n layout.Node) error {
 			return fmt.Errorf("node %s was not removed, because %s cannot safely continue without it right now: %w",
 				n.Name, region, err)
 		}
-		if waitErr := client.Wait(changeCtx, pollInterval); waitErr != nil {
+		if waitErr := wake.Sleep(changeCtx, pollInterval); waitErr != nil {
 			return fmt.Errorf("%w: node %s may still be a member of %s: %w", client.ErrUnknown, n.Name, region, err)
 		}
 	}

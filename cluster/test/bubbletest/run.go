@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -110,7 +111,7 @@ func (r *nodeRun) awaitEnd(ctx context.Context, machines *nodetest.Machines, nam
 		restart = true
 		err = machines.Kill(name)
 		if c.options.Halt {
-			defer sleep(ctx, exitDelay) // delay the restart, as a service manager would
+			defer wake.Sleep(ctx, exitDelay) // delay the restart, as a service manager would
 		}
 	case <-machine.Gone: // crash injection, or a kill command that also cancels ctx
 		restart = true
@@ -121,13 +122,6 @@ func (r *nodeRun) awaitEnd(ctx context.Context, machines *nodetest.Machines, nam
 
 // exitDelay slows down the restarts of a node that keeps exiting, as a service manager would.
 const exitDelay = time.Second
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
 
 // fatal implements node.Config.Fatal.
 func (r *nodeRun) fatal(err error) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -180,7 +181,7 @@ func (r *lastingRun) checkWait(ctx context.Context) {
 		}
 		r.confirmed = len(earlier)
 	}
-	sleep(ctx, max(r.longestLag/4, 5*time.Second))
+	wake.Sleep(ctx, max(r.longestLag/4, 5*time.Second))
 }
 
 // keepRunning calls f again and again, until stop cancels its context.
@@ -196,13 +197,6 @@ func keepRunning(ctx context.Context, f func(context.Context)) (stop func()) {
 	return func() {
 		cancel()
 		<-done
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -243,7 +244,7 @@ func (r *lastingRun) startWriter(minInterval time.Duration) (stop func()) {
 	return keepRunning(r.t.Context(), func(ctx context.Context) {
 		r.changeRecord()
 		r.changeStatus()
-		sleep(ctx, max(r.longestLag/40, time.Second/2, minInterval))
+		wake.Sleep(ctx, max(r.longestLag/40, time.Second/2, minInterval))
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/api/sigv4"
 	"github.com/meridian-kms/meridian/region/customstore/xks"
@@ -43,23 +44,13 @@ type Proxy struct {
 
 // newProxy returns a proxy that uses the given settings and no files.
 func newProxy(host string, settings func() *Settings, log *slog.Logger) (*Proxy, error) {
-	p := &Proxy{Host: host, log: log, settings: settings, wait: sleep}
+	p := &Proxy{Host: host, log: log, settings: settings, wait: wake.Sleep}
 	p.verifier = sigv4.Verifier{
 		Service: xks.Service, Now: time.Now, Regions: func(string) bool { return true }, Credentials: p.credential,
 	}
 	authority, err := xks.NewAuthority("Authority of "+host, time.Now())
 	p.certificates = certificates{host: host, authority: authority}
 	return p, err
-}
-
-// sleep waits for d or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // Open loads the proxy in dir. If none exists, it creates one with a new access key and the keys key-1

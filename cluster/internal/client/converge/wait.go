@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
@@ -79,10 +80,7 @@ func Wait(ctx context.Context, stallTimeout time.Duration, poll Poll) error {
 // slow round, because a leader cannot replicate while it lists its backlog.
 func pause(ctx context.Context, waited, roundTime time.Duration) {
 	longest := min(max(100*time.Millisecond, 10*roundTime), 5*time.Second)
-	select {
-	case <-ctx.Done():
-	case <-time.After(min(waited/8+100*time.Microsecond, longest)):
-	}
+	wake.Sleep(ctx, min(waited/8+100*time.Microsecond, longest))
 }
 
 // Fetch returns a leader's report. previous is the Region's report in the previous round, or nil.

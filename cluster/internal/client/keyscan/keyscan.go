@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/endpoint"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -42,7 +42,7 @@ func untilFound(ctx context.Context, read func() error) error {
 		if !notFound || delay > 4*time.Second {
 			return err
 		}
-		if err := client.Wait(ctx, delay); err != nil {
+		if err := wake.Sleep(ctx, delay); err != nil {
 			return err
 		}
 	}

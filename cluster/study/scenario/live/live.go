@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
@@ -18,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/customstore/xksproxy"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -205,7 +205,7 @@ func (w *World) WipeBroker(ctx context.Context) error {
 			return err
 		}
 	}
-	err := client.Wait(ctx, brokerOutage)
+	err := wake.Sleep(ctx, brokerOutage)
 	for _, r := range rules {
 		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
 	}
@@ -282,7 +282,7 @@ func (w *World) Owed(ctx context.Context, region string) (pending int, err error
 }
 
 // Pass lets the backend run for one polling interval. It implements world.World.
-func (w *World) Pass(ctx context.Context) error { return client.Wait(ctx, pollInterval) }
+func (w *World) Pass(ctx context.Context) error { return wake.Sleep(ctx, pollInterval) }
 
 // Now returns the time elapsed since the backend started. It implements world.World.
 func (w *World) Now() time.Duration { return time.Since(w.start) }
@@ -294,7 +294,7 @@ func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop fu
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			f(ctx)
-			_ = client.Wait(ctx, pollInterval) // fails only if ctx is canceled, which ends the loop
+			wake.Sleep(ctx, pollInterval)
 		}
 	})
 	return func() {

@@ -2,14 +2,12 @@ package requestgen
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/base64"
 	"fmt"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/keyimport"
 	"github.com/meridian-kms/meridian/internal/jsonpath"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -85,13 +83,5 @@ func wrap(material []byte, publicKey string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	public, err := x509.ParsePKIXPublicKey(der)
-	if err != nil {
-		return nil, err
-	}
-	wrappingKey, ok := public.(*rsa.PublicKey)
-	if !ok {
-		return nil, fmt.Errorf("the wrapping key is a %T, not an RSA key", public)
-	}
-	return rsa.EncryptOAEP(sha256.New(), rand.Reader, wrappingKey, material, nil)
+	return keyimport.Wrap(der, material)
 }

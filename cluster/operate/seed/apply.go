@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/rsa"
-	"crypto/sha256"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/keyimport"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -298,7 +296,7 @@ func (s seeder) send(ctx context.Context, region string, request adminapi.SeedKe
 // importMaterial imports the material of k in one Region. It wraps a private key with RSA and AES,
 // because RSA alone cannot wrap material as long as an RSA or P-521 key. Other keys allow only RSA.
 func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error {
-	algorithm, wrap := kmsapi.AlgorithmSpec("RSAES_OAEP_SHA_256"), wrapWithRSA
+	algorithm, wrap := kmsapi.AlgorithmSpec("RSAES_OAEP_SHA_256"), keyimport.Wrap
 	if spec, _ := keyspec.Lookup(spec(k)); spec.Class == keyspec.Asymmetric {
 		algorithm, wrap = "RSA_AES_KEY_WRAP_SHA_256", wrapWithRSAAndAES
 	}
@@ -309,15 +307,7 @@ func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error
 	if err != nil {
 		return err
 	}
-	parsed, err := x509.ParsePKIXPublicKey(params.PublicKey)
-	if err != nil {
-		return fmt.Errorf("wrapping key: %w", err)
-	}
-	public, ok := parsed.(*rsa.PublicKey)
-	if !ok {
-		return fmt.Errorf("wrapping key has type %T, expected an RSA public key", parsed)
-	}
-	wrapped, err := wrap(public, k.Material)
+	wrapped, err := wrap(params.PublicKey, k.Material)
 	if err != nil {
 		return fmt.Errorf("wrap the material: %w", err)
 	}
@@ -327,15 +317,11 @@ func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error
 	}, nil)
 }
 
-func wrapWithRSA(public *rsa.PublicKey, material []byte) ([]byte, error) {
-	return rsa.EncryptOAEP(sha256.New(), rand.Reader, public, material, nil)
-}
-
-func wrapWithRSAAndAES(public *rsa.PublicKey, material []byte) ([]byte, error) {
+func wrapWithRSAAndAES(public, material []byte) ([]byte, error) {
 	aesKey := make([]byte, 32)
 	defer clear(aesKey)
 	rand.Read(aesKey) // never fails
-	wrappedKey, err := wrapWithRSA(public, aesKey)
+	wrappedKey, err := keyimport.Wrap(public, aesKey)
 	if err != nil {
 		return nil, err
 	}

@@ -67,17 +67,12 @@ func (e *evaluation) findGrant(grantee, op string, preferOwn bool) (found string
 			continue
 		}
 		found = id
-		own = issuedBy(g, e.Principal.Account)
+		own = g.IssuedBy(e.Principal.Account)
 		if own || !preferOwn {
 			break
 		}
 	}
 	return found, own
-}
-
-func issuedBy(g Grant, account string) bool {
-	issued, ok := g.(interface{ IssuedBy(account string) bool })
-	return ok && issued.IssuedBy(account)
 }
 
 // grantee is a grantee principal name that matches the caller.

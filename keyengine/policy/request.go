@@ -88,12 +88,12 @@ type Grants interface {
 	Fitting(grantee, operation string, context map[string]string) iter.Seq2[string, Grant]
 }
 
-// Grant is a KMS grant. Operation names have no "kms:" prefix. A Grant should also have the method
-// IssuedBy(account string) bool; without it, a grantee in another account always needs an IAM
-// policy.
+// Grant is a KMS grant. Operation names have no "kms:" prefix.
 type Grant interface {
 	// Allows reports whether the grant covers an operation with this encryption context.
 	Allows(operation string, context map[string]string) bool
+	// IssuedBy reports whether a principal of the account created the grant.
+	IssuedBy(account string) bool
 	// WhyNot explains why the grant does not allow the operation, or returns "" if it does. Only
 	// Explain calls it.
 	WhyNot(operation string, context map[string]string) string

@@ -41,8 +41,8 @@ type GrantRef struct {
 	ID  string // 64 hexadecimal digits
 }
 
-// ValidGrantID reports whether id consists of 64 lower-case hexadecimal digits.
-func ValidGrantID(id string) bool {
+// validGrantID reports whether id consists of 64 lower-case hexadecimal digits.
+func validGrantID(id string) bool {
 	if len(id) != 64 {
 		return false
 	}
@@ -90,7 +90,7 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 // newGrantID returns the ID under which to store g: generated, or for a named grant an ID derived
 // from its parameters. It fails if the key has reached its grant quota or the ID is in use.
 func (d *draft) newGrantID(t *target, g *Grant, generated string) (string, error) {
-	if !ValidGrantID(generated) {
+	if !validGrantID(generated) {
 		panic("keyengine: CreateGrant with a malformed id: " + generated)
 	}
 	id := generated

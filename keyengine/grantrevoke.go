@@ -86,7 +86,7 @@ func (d *draft) grantToDelete(op string, keyID, grantID *string, dry *bool) (*ta
 
 // checkGrantID returns InvalidGrantIdException if id is malformed.
 func checkGrantID(id string) error {
-	if ValidGrantID(id) {
+	if validGrantID(id) {
 		return nil
 	}
 	return apiError(kmsapi.InvalidGrantIdException, "Invalid grant ID %s", id)

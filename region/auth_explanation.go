@@ -10,10 +10,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// HeaderExplain is the request header that asks for an explanation of the authorization decision,
+// headerExplain is the request header that asks for an explanation of the authorization decision,
 // and the response header that carries it.
 const (
-	HeaderExplain        = "x-meridian-explain"
+	headerExplain        = "x-meridian-explain"
 	headerExplainRequest = "X-Meridian-Explain"
 	// maxExplanation limits the explanation header, in bytes, because clients reject longer
 	// headers.
@@ -51,8 +51,8 @@ type NearMiss struct {
 	Failed []string `json:"failed"`
 }
 
-// NewExplanation converts an authorization decision to its human-readable form.
-func NewExplanation(d keyengine.AuthDecision) Explanation {
+// newExplanation converts an authorization decision to its human-readable form.
+func newExplanation(d keyengine.AuthDecision) Explanation {
 	e := Explanation{
 		Action: d.Action, Resource: d.Resource, Principal: d.Principal,
 		Allowed: d.Allowed, Reason: d.Reason.String(), Message: d.Message, Soft: d.Soft, Tested: d.Conditions,
@@ -107,7 +107,7 @@ type decisionLog struct {
 func (l *decisionLog) add(d keyengine.AuthDecision) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := NewExplanation(d)
+	e := newExplanation(d)
 	for i := range l.list { // a request can be authorized more than once: keep the latest decision
 		if l.list[i].Action == e.Action && l.list[i].Resource == e.Resource {
 			l.list[i] = e
@@ -121,7 +121,7 @@ func (l *decisionLog) add(d keyengine.AuthDecision) {
 // near misses (statements and grants that almost matched) and conditions as needed to fit in maxExplanation.
 func setExplainHeader(call *kmsapi.Call) {
 	decisions, ok := call.Judgements.(*decisionLog)
-	if !ok || call.ResponseHeader(HeaderExplain) != "" {
+	if !ok || call.ResponseHeader(headerExplain) != "" {
 		return
 	}
 	decisions.mu.Lock()
@@ -136,7 +136,7 @@ func setExplainHeader(call *kmsapi.Call) {
 			return
 		}
 		if text := escapeNonASCII(b); len(text) <= maxExplanation {
-			call.Set(HeaderExplain, text)
+			call.Set(headerExplain, text)
 			return
 		}
 		if !dropDetail(list) {

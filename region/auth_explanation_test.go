@@ -17,7 +17,7 @@ func TestExplainHeaderDropsNearMissesBeforeConditions(t *testing.T) {
 	}}}
 	setExplainHeader(call)
 	var got []Explanation
-	if err := json.Unmarshal([]byte(call.ResponseHeader(HeaderExplain)), &got); err != nil {
+	if err := json.Unmarshal([]byte(call.ResponseHeader(headerExplain)), &got); err != nil {
 		t.Fatal(err)
 	}
 	if len(got) != 2 || len(got[1].Near) != 0 || len(got[1].Tested) != 3 {

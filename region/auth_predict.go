@@ -166,7 +166,7 @@ func (p *Prediction) authorize(q *RecordedRequest, r policy.Request, all policy.
 	case p.AssumedIAM || byKeyMissing == nil:
 		d, missing = byKey, byKeyMissing
 	}
-	p.Explanation = NewExplanation(keyengine.AuthDecision{Decision: d})
+	p.Explanation = newExplanation(keyengine.AuthDecision{Decision: d})
 	p.Missing, p.Grant = missing, d.By.Grant
 	for _, where := range []policy.Where{d.Via, d.By} {
 		if where.Layer == policy.LayerResource && where.Policy != policy.SharedName {

@@ -75,7 +75,7 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 	if decision == nil { // no policy was evaluated, for example because the key does not exist
 		return Explanation{}, err
 	}
-	e := NewExplanation(*decision)
+	e := newExplanation(*decision)
 	if status == identity.Unlisted && decision.Reason == policy.NoIdentity {
 		e.addNote("the result depends on the IAM policies of " + q.Principal +
 			", but no identity file has its account " + account)
@@ -221,7 +221,7 @@ func (r *Region) ExplainServed(v *keyengine.View, q *ServedRequest) (e Explanati
 		_, missing = policy.EvaluatePartial(request, all, q.lacks)
 		return policy.Explain(request, all)
 	}
-	auth.Decided = func(d keyengine.AuthDecision) { e = NewExplanation(d) }
+	auth.Decided = func(d keyengine.AuthDecision) { e = newExplanation(d) }
 
 	switch {
 	case q.Failed != nil && q.Failed.Check == kmsapi.CheckSession:

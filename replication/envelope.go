@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// EnvelopeVersion is the current version of the [Envelope] wire format.
-const EnvelopeVersion = 1
+// envelopeVersion is the current version of the [Envelope] wire format.
+const envelopeVersion = 1
 
 // MaxMaterials is the maximum number of key materials in one message. Any others are sent in later
 // messages.
@@ -95,7 +95,7 @@ func DecodeEnvelope(b []byte) (*Envelope, error) {
 		return nil, fmt.Errorf("envelope: %w", err)
 	}
 	switch {
-	case e.Version != EnvelopeVersion:
+	case e.Version != envelopeVersion:
 		return nil, fmt.Errorf("unsupported envelope version %d", e.Version)
 	case len(e.Signature) != ed25519.SignatureSize:
 		return nil, errors.New("envelope: invalid signature length")
@@ -146,7 +146,7 @@ func (r *Relay) verifyEnvelope(e *Envelope, src string, kind Kind) error {
 // make the peer accept a stale message.
 func (r *Relay) envelope(dst string, life uint64, kind Kind, body []byte, sealed *Sealed) []byte {
 	e := &Envelope{
-		Version: EnvelopeVersion, ClusterID: r.config.ClusterID,
+		Version: envelopeVersion, ClusterID: r.config.ClusterID,
 		Src: r.config.Place.Region, SrcLife: life, Dst: dst,
 		Kind: kind, Body: body, Sealed: sealed,
 	}

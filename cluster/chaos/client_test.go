@@ -47,7 +47,7 @@ func TestEveryOperationSucceeds(t *testing.T) {
 			}
 			return response
 		}
-		script := NewScript(1, 0, shape, 0)
+		script := newScript(1, 0, shape, 0)
 		for range 10_000 {
 			if len(missing) == 0 {
 				return

@@ -145,7 +145,7 @@ func TestWorkloadReachesEveryRole(t *testing.T) {
 				f := familyClient{client: c, plan: &p, slot: p.newSlot(0), alias: aliasOf(p.client), random: random}
 				planned = append(planned, f)
 			}
-			script := NewScript(seed, 1, shape, 0) // an odd client uses all Regions
+			script := newScript(seed, 1, shape, 0) // an odd client uses all Regions
 			for i := 0; i < stepsPerRun && len(missing) > 0; i++ {
 				step := script.Next()
 				c.step(t.Context(), step)
@@ -165,7 +165,7 @@ func TestWorkloadReachesEveryRole(t *testing.T) {
 
 // A run on a user's cluster has only the random clients, and leaves its aliases there.
 func TestRandomClientsKeepTheirAliasNames(t *testing.T) {
-	script := NewScript(1, 1, threeRegions(), 0)
+	script := newScript(1, 1, threeRegions(), 0)
 	names := map[string]bool{}
 	for range 5000 {
 		names[script.Next().Alias] = true

@@ -28,7 +28,7 @@ func TestSeedIsDeterministic(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# seed 7, a minute\n" + GenerateSchedule(7, threeRegions(), time.Minute).String())
 	for client := range 2 {
-		script := NewScript(7, client, threeRegions(), DefaultPace)
+		script := newScript(7, client, threeRegions(), DefaultPace)
 		for range 12 {
 			s := script.Next()
 			b.WriteString(strings.Join([]string{"#", s.Text + ":", s.Operation, string(s.Class), s.Region, s.Other, s.Alias, s.Pause.Round(time.Microsecond).String()}, " ") + "\n")
@@ -114,7 +114,7 @@ func TestGeneratedSchedules(t *testing.T) {
 func TestScriptsCoverAllOperations(t *testing.T) {
 	texts, ops := map[string]bool{}, map[string]int{}
 	for client := range 3 {
-		script := NewScript(1, client, threeRegions(), 0)
+		script := newScript(1, client, threeRegions(), 0)
 		for range 1000 {
 			s := script.Next()
 			if texts[s.Text] {

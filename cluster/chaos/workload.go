@@ -244,10 +244,10 @@ type Script struct {
 
 const anyRegion = -1
 
-// NewScript returns the request generator for a client, numbered from 0. The mean delay between
+// newScript returns the request generator for a client, numbered from 0. The mean delay between
 // requests is pace. Even-numbered clients use only one Region, so that a healthy Region stays under
 // load while other clients block on an unavailable one.
-func NewScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
+func newScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
 	c := &Script{r: newRand(seed, streamClients+client), client: client, shape: s, pace: pace}
 	c.guestEvery = 4
 	c.home = anyRegion

@@ -222,5 +222,5 @@ func (s *Set) find(id string) *Claim {
 	return s.Claims[i]
 }
 
-// ErrSyntax is wrapped by every error from [Set.Parse].
-var ErrSyntax = fmt.Errorf("claims")
+// errSyntax is wrapped by every error from [Set.Parse].
+var errSyntax = fmt.Errorf("claims")

@@ -46,17 +46,17 @@ type parser struct {
 func (s *Set) Parse(subject, text string) error {
 	p := &parser{Set: s, subject: subject, vars: map[string]bool{}}
 	if len(text) > maxBytes {
-		return fmt.Errorf("%w: %s: file is %d bytes, limit is %d", ErrSyntax, subject, len(text), maxBytes)
+		return fmt.Errorf("%w: %s: file is %d bytes, limit is %d", errSyntax, subject, len(text), maxBytes)
 	}
 	n := 0
 	for line := range strings.Lines(text) {
 		n++
 		if err := p.line(n, strings.TrimSpace(line)); err != nil {
-			return fmt.Errorf("%w: %s: line %d: %w", ErrSyntax, subject, n, err)
+			return fmt.Errorf("%w: %s: line %d: %w", errSyntax, subject, n, err)
 		}
 	}
 	if err := p.end(); err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrSyntax, subject, err)
+		return fmt.Errorf("%w: %s: %w", errSyntax, subject, err)
 	}
 	return nil
 }

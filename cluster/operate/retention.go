@@ -11,14 +11,14 @@ import (
 // Retention configures how long nodes keep event log records. Zero fields keep the stored settings;
 // the default is to keep records forever.
 type Retention struct {
-	KeepEvents string // KeepForever, an age, a size or both: 90d, 10GiB or 90d,10GiB
+	KeepEvents string // keepForever, an age, a size or both: 90d, 10GiB or 90d,10GiB
 	Archive    string // destination for expired records: a directory or s3://BUCKET/PREFIX
 }
 
-// KeepForever is the KeepEvents value that disables event log truncation.
-const KeepForever = "forever"
+// keepForever is the KeepEvents value that disables event log truncation.
+const keepForever = "forever"
 
-// apply validates the retention settings and stores them in f. KeepEvents is KeepForever, or an age, a
+// apply validates the retention settings and stores them in f. KeepEvents is keepForever, or an age, a
 // size or both, separated by a comma. It replaces both stored limits, unless it is empty.
 func (r Retention) apply(f *layout.Cluster) error {
 	var h layout.History
@@ -28,7 +28,7 @@ func (r Retention) apply(f *layout.Cluster) error {
 	if r.KeepEvents != "" {
 		h.Millis, h.Bytes = 0, 0 // no limits
 	}
-	if r.KeepEvents != "" && r.KeepEvents != KeepForever {
+	if r.KeepEvents != "" && r.KeepEvents != keepForever {
 		for limit := range strings.SplitSeq(r.KeepEvents, ",") {
 			if size, ok := parseSize(limit); ok {
 				h.Bytes = size
@@ -37,7 +37,7 @@ func (r Retention) apply(f *layout.Cluster) error {
 			age, err := ParseSpan(limit)
 			if err != nil {
 				return fmt.Errorf("%w: --keep-events %.40q is neither %s nor an age or a size such as 90d, "+
-					"10GiB or 90d,10GiB", ErrUsage, r.KeepEvents, KeepForever)
+					"10GiB or 90d,10GiB", ErrUsage, r.KeepEvents, keepForever)
 			}
 			h.Millis = age.Milliseconds()
 		}

@@ -113,8 +113,8 @@ func (a Access) apply(f *layout.Cluster) error {
 	return nil
 }
 
-// MaxGrantDelay is the upper limit for Decisions.GrantDelay.
-const MaxGrantDelay = time.Hour
+// maxGrantDelay is the upper limit for Decisions.GrantDelay.
+const maxGrantDelay = time.Hour
 
 // Decisions configures authorization. Zero fields keep the stored settings; the defaults match AWS.
 type Decisions struct {
@@ -123,12 +123,12 @@ type Decisions struct {
 	DropIn        *bool  // accept any access key, and let tags set key IDs and material
 	DropInAccount string // the account of the access key "test" and of unknown ones; only for a new cluster
 	DropInHost    string // with DropIn, one more host name that clients may use
-	GrantDelay    string // grant propagation delay in Region time, or GrantDelayLag
+	GrantDelay    string // grant propagation delay in Region time, or grantDelayLag
 }
 
-// GrantDelayLag is the GrantDelay value that takes the grant propagation delay from the lag profile
+// grantDelayLag is the GrantDelay value that takes the grant propagation delay from the lag profile
 // (the configured replication delays).
-const GrantDelayLag = "lag"
+const grantDelayLag = "lag"
 
 // apply validates the authorization settings and stores them in f. Unset fields keep the stored
 // settings, and a default is stored as the zero value.
@@ -150,13 +150,13 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	}
 	switch d.GrantDelay { // the time until a new grant takes effect
 	case "":
-	case GrantDelayLag:
+	case grantDelayLag:
 		f.GrantDelayMillis = nil // use the configured replication delays (the lag profile)
 	default:
 		delay, err := duration.Parse(d.GrantDelay)
-		if err != nil || delay < 0 || delay > MaxGrantDelay {
+		if err != nil || delay < 0 || delay > maxGrantDelay {
 			return fmt.Errorf("%w: --grant-delay %.40q is neither a duration from 0s to %v nor %s",
-				ErrUsage, d.GrantDelay, MaxGrantDelay, GrantDelayLag)
+				ErrUsage, d.GrantDelay, maxGrantDelay, grantDelayLag)
 		}
 		f.GrantDelayMillis = new(delay.Milliseconds())
 	}

@@ -230,7 +230,7 @@ func TestMalformedEvents(t *testing.T) {
 		"truncated":      {Type: peer.Type, Version: 1, Body: peer.Body[:len(peer.Body)-1]},
 		"trailing":       {Type: peer.Type, Version: 1, Body: append(bytes.Clone(peer.Body), 0)},
 		"wrong type":     {Type: 1, Version: 1, Body: peer.Body},
-		"too long":       {Type: peer.Type, Version: 1, Body: make([]byte, MaxEventBytes+1)},
+		"too long":       {Type: peer.Type, Version: 1, Body: make([]byte, maxEventBytes+1)},
 		"invalid key ID": thawed,
 	} {
 		if _, err := Decode(e); err == nil || errors.Is(err, format.ErrNewer) {
@@ -343,23 +343,23 @@ func TestMalformedEntries(t *testing.T) {
 	entry := EncodeEntry(record(), nil)
 	for _, whole := range [][]byte{entry, Compress(EncodeEntry(repetitiveRecord(64), nil))} {
 		for n := range len(whole) {
-			if _, _, err := SplitEntry(whole[:n]); !errors.Is(err, ErrEntry) {
+			if _, _, err := SplitEntry(whole[:n]); !errors.Is(err, errEntry) {
 				t.Fatalf("cut at %d of %d: %v", n, len(whole), err)
 			}
 		}
 	}
-	huge := eventlog.Secret{Wrapped: make([]byte, MaxWrappedBytes+1)}
+	huge := eventlog.Secret{Wrapped: make([]byte, maxWrappedBytes+1)}
 	for name, data := range map[string][]byte{
 		"trailing":                   append(bytes.Clone(entry), 0),
-		"too long":                   make([]byte, MaxEntryBytes+1),
+		"too long":                   make([]byte, maxEntryBytes+1),
 		"huge secret":                EncodeEntry(record(), []eventlog.Secret{huge}),
-		"many secrets":               EncodeEntry(record(), make([]eventlog.Secret, MaxSecrets+1)),
+		"many secrets":               EncodeEntry(record(), make([]eventlog.Secret, maxSecrets+1)),
 		"not compressed":             append([]byte{compressedTag}, entry...),
-		"too long when decompressed": Compress(frameEntry(nil, make([]byte, MaxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
+		"too long when decompressed": Compress(frameEntry(nil, make([]byte, maxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
 		"huge compressed length":     bytes.Repeat([]byte{0xff}, 64),
 		"huge uncompressed length":   bytes.Repeat([]byte{compressedTag - 1}, 64),
 	} {
-		if _, _, err := SplitEntry(data); !errors.Is(err, ErrEntry) {
+		if _, _, err := SplitEntry(data); !errors.Is(err, errEntry) {
 			t.Errorf("%s: SplitEntry returned %v, want ErrEntry", name, err)
 		}
 	}
@@ -374,7 +374,7 @@ func TestMalformedRecords(t *testing.T) {
 		"negative events": func(r *eventlog.Record) { r.Commands[0].Events, r.Commands[1].Events = 2, -1 },
 		"short dedup key": func(r *eventlog.Record) { r.Commands[0].Dedup = []byte{1} },
 		"huge reply":      func(r *eventlog.Record) { r.Commands[0].Reply = canonical.Marshal(make([]byte, maxReplyBytes)) },
-		"many commands":   func(r *eventlog.Record) { r.Commands = make([]eventlog.Command, MaxCommands+1) },
+		"many commands":   func(r *eventlog.Record) { r.Commands = make([]eventlog.Command, maxCommands+1) },
 	} {
 		r := record()
 		corrupt(r)
@@ -445,9 +445,9 @@ func FuzzSplitEntry(f *testing.F) {
 		}
 		limit := len(data)
 		if data[0] == compressedTag {
-			limit = MaxEntryBytes
+			limit = maxEntryBytes
 		}
-		if len(raw) > limit || len(secrets) > MaxSecrets {
+		if len(raw) > limit || len(secrets) > maxSecrets {
 			t.Fatalf("%d bytes, %d secrets of %d bytes", len(raw), len(secrets), len(data))
 		}
 	})

@@ -15,11 +15,11 @@ import (
 
 // Size limits for one log entry.
 const (
-	MaxEntryBytes   = 4 << 20
-	MaxCommands     = 1024
-	MaxEvents       = 16384
-	MaxSecrets      = 1024
-	MaxWrappedBytes = 64 << 10
+	maxEntryBytes   = 4 << 20
+	maxCommands     = 1024
+	maxEvents       = 16384
+	maxSecrets      = 1024
+	maxWrappedBytes = 64 << 10
 	maxReplyBytes   = 1 << 20
 	dedupBytes      = 32
 )
@@ -35,11 +35,11 @@ const compressedTag = 0xff
 // page either way.
 const minCompressBytes = 4 << 10
 
-// ErrEntry is wrapped by every error about a log entry's framing.
-var ErrEntry = errors.New("malformed log entry")
+// errEntry is wrapped by every error about a log entry's framing.
+var errEntry = errors.New("malformed log entry")
 
 // EncodeEntry encodes a log entry as the length-prefixed record followed by the length-prefixed key
-// material. The caller must keep the entry within MaxEntryBytes.
+// material. The caller must keep the entry within maxEntryBytes.
 func EncodeEntry(rec *eventlog.Record, secrets []eventlog.Secret) []byte {
 	return frameEntry(nil, canonical.Marshal(rec), canonical.Marshal(secrets))
 }
@@ -71,35 +71,35 @@ func frameEntry(head, record, secretBytes []byte) []byte {
 // An entry consists of an optional compression tag, the length-prefixed record and the length-prefixed
 // key material. The size limit also applies to the entry once decompressed.
 func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err error) {
-	if len(data) > MaxEntryBytes {
-		return nil, nil, fmt.Errorf("%w: %d bytes exceeds the limit of %d", ErrEntry, len(data), MaxEntryBytes)
+	if len(data) > maxEntryBytes {
+		return nil, nil, fmt.Errorf("%w: %d bytes exceeds the limit of %d", errEntry, len(data), maxEntryBytes)
 	}
 	data, isCompressed := bytes.CutPrefix(data, []byte{compressedTag}) // no valid length starts with this byte
 	record, rest, ok := cutLengthPrefixed(data)
 	if !ok {
-		return nil, nil, fmt.Errorf("%w: record is truncated", ErrEntry)
+		return nil, nil, fmt.Errorf("%w: record is truncated", errEntry)
 	}
 	if isCompressed {
 		otherBytes := lengthBytes + len(rest) // the record's length prefix, and the key material section
-		record, err = decompress(record, MaxEntryBytes-otherBytes)
+		record, err = decompress(record, maxEntryBytes-otherBytes)
 		if err != nil {
-			return nil, nil, fmt.Errorf("%w: compressed record: %w", ErrEntry, err)
+			return nil, nil, fmt.Errorf("%w: compressed record: %w", errEntry, err)
 		}
 	}
 	secretBytes, rest, ok := cutLengthPrefixed(rest)
 	if !ok || len(rest) != 0 {
-		return nil, nil, fmt.Errorf("%w: key material section is truncated or has trailing data", ErrEntry)
+		return nil, nil, fmt.Errorf("%w: key material section is truncated or has trailing data", errEntry)
 	}
 	if err := canonical.Unmarshal(secretBytes, &secrets); err != nil {
-		return nil, nil, fmt.Errorf("%w: decode key material: %w", ErrEntry, err)
+		return nil, nil, fmt.Errorf("%w: decode key material: %w", errEntry, err)
 	}
-	if len(secrets) > MaxSecrets {
-		return nil, nil, fmt.Errorf("%w: %d key materials exceed the limit of %d", ErrEntry, len(secrets), MaxSecrets)
+	if len(secrets) > maxSecrets {
+		return nil, nil, fmt.Errorf("%w: %d key materials exceed the limit of %d", errEntry, len(secrets), maxSecrets)
 	}
 	for _, s := range secrets {
-		if len(s.Wrapped) > MaxWrappedBytes {
+		if len(s.Wrapped) > maxWrappedBytes {
 			return nil, nil, fmt.Errorf("%w: wrapped key material of %d bytes exceeds the limit of %d",
-				ErrEntry, len(s.Wrapped), MaxWrappedBytes)
+				errEntry, len(s.Wrapped), maxWrappedBytes)
 		}
 	}
 	return record, secrets, nil
@@ -128,8 +128,8 @@ func cutLengthPrefixed(data []byte) (first, rest []byte, ok bool) {
 
 // DecodeRecord decodes and validates a log record. The events stay encoded; see [Decode].
 func DecodeRecord(b []byte) (*eventlog.Record, error) {
-	if len(b) > MaxEntryBytes {
-		return nil, fmt.Errorf("log record of %d bytes exceeds the limit of %d", len(b), MaxEntryBytes)
+	if len(b) > maxEntryBytes {
+		return nil, fmt.Errorf("log record of %d bytes exceeds the limit of %d", len(b), maxEntryBytes)
 	}
 	rec := new(eventlog.Record)
 	if err := canonical.Unmarshal(b, rec); err != nil {
@@ -145,9 +145,9 @@ func DecodeRecord(b []byte) (*eventlog.Record, error) {
 }
 
 func checkRecord(rec *eventlog.Record) error {
-	if len(rec.Commands) > MaxCommands || len(rec.Events) > MaxEvents {
+	if len(rec.Commands) > maxCommands || len(rec.Events) > maxEvents {
 		return fmt.Errorf("%d commands and %d events exceed the limits of %d and %d",
-			len(rec.Commands), len(rec.Events), MaxCommands, MaxEvents)
+			len(rec.Commands), len(rec.Events), maxCommands, maxEvents)
 	}
 	events := 0
 	for _, c := range rec.Commands {

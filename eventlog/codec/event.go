@@ -12,9 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// MaxEventBytes limits the size of an event body. It fits the replicated state of a multi-Region
+// maxEventBytes limits the size of an event body. It fits the replicated state of a multi-Region
 // key with several dozen pending replicas, each with a 32 KiB policy.
-const MaxEventBytes = 2 << 20
+const maxEventBytes = 2 << 20
 
 // familyBody wraps a cross-Region replication event with the account and ID of its key.
 type familyBody struct {
@@ -52,8 +52,8 @@ func Decode(e eventlog.Event) (keyengine.Event, error) {
 		return nil, fmt.Errorf("event type %d version %d is not supported by this build: %w",
 			e.Type, e.Version, format.ErrNewer)
 	}
-	if len(e.Body) > MaxEventBytes {
-		return nil, fmt.Errorf("event %s of %d bytes exceeds the limit of %d", k.name(), len(e.Body), MaxEventBytes)
+	if len(e.Body) > maxEventBytes {
+		return nil, fmt.Errorf("event %s of %d bytes exceeds the limit of %d", k.name(), len(e.Body), maxEventBytes)
 	}
 	if k.isFamilyEvent() {
 		return decodeFamily(k, e.Body)

@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// MaxBytes is the maximum input length for Parse, equal to the limit of KMS's KeyId parameter.
-const MaxBytes = 2048
+// maxBytes is the maximum input length for Parse, equal to the limit of KMS's KeyId parameter.
+const maxBytes = 2048
 
 const (
 	service     = "kms"  // service field of key and alias ARNs
@@ -99,7 +99,7 @@ func (a Alias) String() string { return format(a.Partition, a.Region, a.Account,
 // Parse parses a KeyId parameter. On failure it returns a Malformed Name and ErrName or ErrARN.
 func Parse(s string) (Name, error) {
 	switch {
-	case len(s) > MaxBytes:
+	case len(s) > maxBytes:
 		return Name{}, ErrName
 	case strings.HasPrefix(s, "arn:"):
 		return parseARN(s)

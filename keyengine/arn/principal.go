@@ -6,26 +6,26 @@ import (
 	"strings"
 )
 
-// MaxPrincipalBytes is the maximum length of a principal ARN.
-const MaxPrincipalBytes = 256
+// maxPrincipalBytes is the maximum length of a principal ARN.
+const maxPrincipalBytes = 256
 
-// ErrPrincipal means that a string is not a valid principal ARN.
-var ErrPrincipal = errors.New("not a valid principal ARN")
+// errPrincipal means that a string is not a valid principal ARN.
+var errPrincipal = errors.New("not a valid principal ARN")
 
 // Principal is a parsed IAM or STS principal ARN. Resource is "root", user/…, role/…,
 // federated-user/… or assumed-role/<role>/<session>.
 type Principal struct{ Partition, Account, Resource string }
 
 // ParsePrincipal parses the ARN of a root user, user, role, federated user or role session. It
-// returns ErrPrincipal for anything else, including groups, organizations and services.
+// returns errPrincipal for anything else, including groups, organizations and services.
 func ParsePrincipal(s string) (Principal, error) {
 	part := strings.SplitN(s, ":", 6)
-	if len(s) > MaxPrincipalBytes || len(part) != 6 || part[0] != "arn" || part[3] != "" {
-		return Principal{}, ErrPrincipal
+	if len(s) > maxPrincipalBytes || len(part) != 6 || part[0] != "arn" || part[3] != "" {
+		return Principal{}, errPrincipal
 	}
 	p := Principal{Partition: part[1], Account: part[4], Resource: part[5]}
 	if !ValidPartition(p.Partition) || !ValidAccount(p.Account) || !validResource(part[2], p.Resource) {
-		return Principal{}, ErrPrincipal
+		return Principal{}, errPrincipal
 	}
 	return p, nil
 }

@@ -42,9 +42,9 @@ func TestParsePrincipalRejectsInvalidARNs(t *testing.T) {
 		"arn:aws:sts::111122223333:role/r",
 		"arn:aws:kms::111122223333:key/k",
 		"ARN:aws:iam::111122223333:root",
-		"arn:aws:iam::111122223333:user/" + strings.Repeat("a", MaxPrincipalBytes),
+		"arn:aws:iam::111122223333:user/" + strings.Repeat("a", maxPrincipalBytes),
 	} {
-		if p, err := ParsePrincipal(s); !errors.Is(err, ErrPrincipal) || p != (Principal{}) {
+		if p, err := ParsePrincipal(s); !errors.Is(err, errPrincipal) || p != (Principal{}) {
 			t.Errorf("ParsePrincipal(%q) = %+v, %v; want no principal and ErrPrincipal", s, p, err)
 		}
 	}

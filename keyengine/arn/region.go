@@ -2,8 +2,8 @@ package arn
 
 import "strings"
 
-// MaxRegionBytes is the maximum length of a Region name.
-const MaxRegionBytes = 32
+// maxRegionBytes is the maximum length of a Region name.
+const maxRegionBytes = 32
 
 // PartitionOf derives the AWS partition, such as aws-cn, from a Region name. Multi-Region keys
 // never span partitions.
@@ -35,7 +35,7 @@ func ValidPartition(p string) bool {
 // ValidRegion reports whether s is a well-formed Region name: two or three lowercase words and a
 // number, separated by hyphens.
 func ValidRegion(s string) bool {
-	if len(s) > MaxRegionBytes {
+	if len(s) > maxRegionBytes {
 		return false
 	}
 	words := 0

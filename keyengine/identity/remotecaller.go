@@ -12,9 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// MaxRemoteCallerBytes is the maximum size of an encoded RemoteCaller. It is large enough for any
+// maxRemoteCallerBytes is the maximum size of an encoded RemoteCaller. It is large enough for any
 // session that fits in a session token.
-const MaxRemoteCallerBytes = 16 << 10
+const maxRemoteCallerBytes = 16 << 10
 
 // remoteCallerVersion is the newest format of an encoded RemoteCaller, whose first byte is the
 // oldest version that has all its fields. It makes an older reader reject a newer format instead of
@@ -26,10 +26,10 @@ const maxRequestIDBytes = 128
 
 // Errors from decoding and resolving a RemoteCaller.
 var (
-	// ErrRemoteCaller means that an encoded RemoteCaller is malformed.
-	ErrRemoteCaller = errors.New("malformed caller identity from another Region")
-	// ErrUnknownCaller means that this Region's identity file does not define the remote caller.
-	ErrUnknownCaller = errors.New("caller is not defined in this Region's identity file")
+	// errRemoteCaller means that an encoded RemoteCaller is malformed.
+	errRemoteCaller = errors.New("malformed caller identity from another Region")
+	// errUnknownCaller means that this Region's identity file does not define the remote caller.
+	errUnknownCaller = errors.New("caller is not defined in this Region's identity file")
 )
 
 // A RemoteCaller describes a caller to another Region, so that the peer can authorize the same
@@ -89,16 +89,16 @@ func (c *Caller) RemoteCaller() RemoteCaller {
 	}
 }
 
-// Encode returns the wire format, or an error if it exceeds MaxRemoteCallerBytes. It truncates an
+// Encode returns the wire format, or an error if it exceeds maxRemoteCallerBytes. It truncates an
 // oversized request ID. It never shortens or drops a value that policies can test, because a Deny
 // statement might then not match in the other Region.
 func (rc RemoteCaller) Encode() ([]byte, error) {
 	rc.RequestID = rc.RequestID[:min(len(rc.RequestID), maxRequestIDBytes)]
 	b := append([]byte{rc.version()}, canonical.Marshal(rc)...)
-	if len(b) > MaxRemoteCallerBytes {
+	if len(b) > maxRemoteCallerBytes {
 		return nil, fmt.Errorf(
 			"the caller's session and user agent are %d bytes, over the limit of %d for cross-Region requests",
-			len(b), MaxRemoteCallerBytes,
+			len(b), maxRemoteCallerBytes,
 		)
 	}
 	return b, nil
@@ -106,25 +106,25 @@ func (rc RemoteCaller) Encode() ([]byte, error) {
 
 // DecodeRemoteCaller decodes and validates the output of [RemoteCaller.Encode].
 func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
-	if len(b) == 0 || len(b) > MaxRemoteCallerBytes || b[0] == 0 {
-		return nil, ErrRemoteCaller
+	if len(b) == 0 || len(b) > maxRemoteCallerBytes || b[0] == 0 {
+		return nil, errRemoteCaller
 	}
 	if err := format.Check("the caller's session", b[0], remoteCallerVersion); err != nil {
 		return nil, err
 	}
 	rc := new(RemoteCaller)
 	if err := canonical.Unmarshal(b[1:], rc); err != nil {
-		return nil, ErrRemoteCaller
+		return nil, errRemoteCaller
 	}
 	if rc.ARN == "" || len(rc.Tags)%2 != 0 || len(rc.Tags) > 2*maxTags || len(rc.PolicyNames) > maxSessionPolicies {
-		return nil, ErrRemoteCaller
+		return nil, errRemoteCaller
 	}
 	return rc, nil
 }
 
 // RemoteCaller resolves a caller from another Region and attaches its policies from the local identity
 // file. It does not check session expiry, because the session was valid when the original request was
-// made. It returns ErrUnknownCaller if the file has no such principal, and ErrRemoteCaller if the
+// made. It returns errUnknownCaller if the file has no such principal, and errRemoteCaller if the
 // session's attributes are invalid.
 func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
 	// A federated user is not in the file. It derives from its Issuer, the user who requested its token.
@@ -135,12 +135,12 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 		var err error
 		known, err = d.federatedCaller(partition, *known, session)
 		if err != nil {
-			return nil, ErrRemoteCaller
+			return nil, errRemoteCaller
 		}
 	}
 	// The unique ID must match too: the same ARN may belong to a re-created user or role here.
 	if !ok || known.Who.ARN != rc.ARN || known.Who.UserID != rc.UserID || known.Who.Account != rc.Account {
-		return nil, ErrUnknownCaller
+		return nil, errUnknownCaller
 	}
 	c := *known
 	c.AccessKeyID = rc.AccessKeyID
@@ -153,10 +153,10 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 	// A role session also has tags and session policies, which may name managed policies of its account.
 	a, _, ok := d.roleOf(&c)
 	if !ok {
-		return nil, ErrUnknownCaller
+		return nil, errUnknownCaller
 	}
 	if err := c.applySession(a, rc.Tags, rc.Policy, rc.PolicyNames); err != nil {
-		return nil, ErrRemoteCaller
+		return nil, errRemoteCaller
 	}
 	return &c, nil
 }

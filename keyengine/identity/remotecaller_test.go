@@ -103,12 +103,12 @@ func TestRemoteCallerValidation(t *testing.T) {
 		"no ARN, and no service's": {ARN: "x"},
 		"a role and no session":    {ARN: auditor, UserID: known.Who.UserID},
 	} {
-		if c, err := d.RemoteCaller("aws", &remoteCaller); !errors.Is(err, ErrUnknownCaller) {
+		if c, err := d.RemoteCaller("aws", &remoteCaller); !errors.Is(err, errUnknownCaller) {
 			t.Errorf("%s: RemoteCaller = %+v, %v; want ErrUnknownCaller", name, c, err)
 		}
 	}
 	broken := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Who.UserID, Policy: "{"}
-	if _, err := d.RemoteCaller("aws", &broken); !errors.Is(err, ErrRemoteCaller) {
+	if _, err := d.RemoteCaller("aws", &broken); !errors.Is(err, errRemoteCaller) {
 		t.Errorf("an invalid session policy: %v", err)
 	}
 	removed := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Who.UserID, PolicyNames: []string{"arn:aws:iam::111122223333:policy/gone"}}
@@ -129,9 +129,9 @@ func TestRemoteCallerValidation(t *testing.T) {
 		want  error
 	}{
 		"a later version": {append([]byte{remoteCallerVersion + 1}, b[1:]...), format.ErrNewer},
-		"nothing":         {nil, ErrRemoteCaller},
-		"half":            {b[:len(b)/2], ErrRemoteCaller},
-		"too long":        {append(b, make([]byte, MaxRemoteCallerBytes)...), ErrRemoteCaller},
+		"nothing":         {nil, errRemoteCaller},
+		"half":            {b[:len(b)/2], errRemoteCaller},
+		"too long":        {append(b, make([]byte, maxRemoteCallerBytes)...), errRemoteCaller},
 	} {
 		if _, err := DecodeRemoteCaller(tt.bytes); !errors.Is(err, tt.want) {
 			t.Errorf("%s: %v, want %v", name, err, tt.want)
@@ -171,7 +171,7 @@ func TestLargestRemoteCallerEncodes(t *testing.T) {
 	if back.Policy != s.Policy {
 		t.Errorf("Policy = %q, want %q", back.Policy, s.Policy)
 	}
-	long := strings.Repeat("x", MaxRemoteCallerBytes)
+	long := strings.Repeat("x", maxRemoteCallerBytes)
 	for name, rc := range map[string]RemoteCaller{"policy": {Policy: long}, "user agent": {UserAgent: long}, "source IP": {SourceIP: long}} {
 		if _, err := rc.Encode(); err == nil {
 			t.Errorf("Encode accepted an oversized %s", name)

@@ -25,8 +25,8 @@ const (
 	federatedVersion = 2
 )
 
-// ErrSession means that a session is malformed or that its access key or role no longer exists.
-var ErrSession = errors.New("session is invalid or revoked")
+// errSession means that a session is malformed or that its access key or role no longer exists.
+var errSession = errors.New("session is invalid or revoked")
 
 // A Session is the plaintext of an STS session token. Its references are resolved on each use, so
 // deleting or re-creating the role, or deleting the issuing access key, revokes the session.
@@ -71,14 +71,14 @@ func (s *Session) Encode() []byte {
 // DecodeSession decodes a decrypted session token.
 func DecodeSession(b []byte) (*Session, error) {
 	if len(b) > MaxSessionBytes {
-		return nil, ErrSession
+		return nil, errSession
 	}
 	var s wireSession
 	if err := canonical.Unmarshal(b, &s); err != nil {
-		return nil, ErrSession
+		return nil, errSession
 	}
 	if s.Version != (*Session)(&s).version() || len(s.Tags)%2 != 0 || len(s.Tags) > 2*maxTags {
-		return nil, ErrSession
+		return nil, errSession
 	}
 	out := Session(s)
 	return &out, nil
@@ -88,7 +88,7 @@ func DecodeSession(b []byte) (*Session, error) {
 type wireSession Session
 
 // Caller resolves an STS session to its caller, with the current policies of its role or user. It
-// returns ErrSession if the role, or the access key that requested the session, is no longer valid. The
+// returns errSession if the role, or the access key that requested the session, is no longer valid. The
 // lookupKey function returns the owner of an active access key, or nil.
 func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKeyID string) *Caller) (*Caller, error) {
 	issuedAtMillis := 1000 * s.IssuedAt
@@ -97,7 +97,7 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	if s.Issuer != "" {
 		issuer := lookupKey(s.Issuer)
 		if issuer == nil || issuer.Who.Account != s.Account {
-			return nil, fmt.Errorf("access key %s is deleted or inactive: %w", s.Issuer, ErrSession)
+			return nil, fmt.Errorf("access key %s is deleted or inactive: %w", s.Issuer, errSession)
 		}
 		c := *issuer
 		c.AccessKeyID = s.AccessKeyID
@@ -111,7 +111,7 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	}
 	a, r := d.role(s.Account, s.Role)
 	if r == nil || r.id != s.RoleID {
-		return nil, fmt.Errorf("role %s was deleted or re-created: %w", s.Role, ErrSession)
+		return nil, fmt.Errorf("role %s was deleted or re-created: %w", s.Role, errSession)
 	}
 	c := d.roleCaller(partition, a, r, s.Name)
 	c.AccessKeyID = s.AccessKeyID
@@ -137,7 +137,7 @@ func (c *Caller) applySession(a *account, tags []string, text string, names []st
 	if text != "" {
 		doc, err := sessionPolicy.read(text)
 		if err != nil {
-			return fmt.Errorf("invalid session policy: %w", ErrSession)
+			return fmt.Errorf("invalid session policy: %w", errSession)
 		}
 		c.Policies.Session = append(c.Policies.Session, policy.Attached{Name: "given with AssumeRole", Document: doc})
 	}

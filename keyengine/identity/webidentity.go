@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// InvalidIdentityToken is the STS error code for an unusable web identity token.
-const InvalidIdentityToken = "InvalidIdentityToken"
+// invalidIdentityToken is the STS error code for an unusable web identity token.
+const invalidIdentityToken = "InvalidIdentityToken"
 
 // maxWebToken is STS's limit on the length of a web identity token.
 const maxWebToken = 20000
@@ -34,7 +34,7 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 	t := &WebToken{}
 	parts := strings.SplitN(text, ".", 4)
 	if len(text) > maxWebToken || len(parts) != 3 {
-		return nil, kmsapi.Errorf(InvalidIdentityToken,
+		return nil, kmsapi.Errorf(invalidIdentityToken,
 			"The web identity token must be a JWT of three dot-separated parts and at most %d characters.", maxWebToken)
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(parts[1]), "="))
@@ -42,13 +42,13 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 		err = json.Unmarshal(payload, &t.claims)
 	}
 	if err != nil {
-		return nil, kmsapi.Errorf(InvalidIdentityToken,
+		return nil, kmsapi.Errorf(invalidIdentityToken,
 			"The payload of the web identity token is not a base64url-encoded JSON object.")
 	}
 
 	for _, name := range []string{"iss", "sub", "aud"} {
 		if t.claim(name) == nil {
-			return nil, kmsapi.Errorf(InvalidIdentityToken, "Missing a required claim: %s", name)
+			return nil, kmsapi.Errorf(invalidIdentityToken, "Missing a required claim: %s", name)
 		}
 	}
 
@@ -56,7 +56,7 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 	notBefore, _ := t.claims["nbf"].(float64)
 	switch seconds := float64(now) / 1000; {
 	case !ok:
-		return nil, kmsapi.Errorf(InvalidIdentityToken, "Missing a required claim: exp")
+		return nil, kmsapi.Errorf(invalidIdentityToken, "Missing a required claim: exp")
 	case seconds >= expires:
 		return nil, &kmsapi.Error{
 			Code:    kmsapi.ExpiredTokenException,
@@ -64,14 +64,14 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 			Message: "Token expired: the exp claim is in the past.",
 		}
 	case seconds < notBefore:
-		return nil, kmsapi.Errorf(InvalidIdentityToken,
+		return nil, kmsapi.Errorf(invalidIdentityToken,
 			"The web identity token is not valid yet: the nbf claim is in the future.")
 	}
 
 	if name := t.claims[sessionNameClaim]; name != nil {
 		t.SessionName, _ = name.(string)
 		if !isSessionName(t.SessionName) {
-			return nil, kmsapi.Errorf(InvalidIdentityToken,
+			return nil, kmsapi.Errorf(invalidIdentityToken,
 				"The claim %s must be a string of 2 to 64 letters, digits and characters of _+=,.@-", sessionNameClaim)
 		}
 	}

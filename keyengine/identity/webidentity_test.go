@@ -68,9 +68,9 @@ func TestAssumeRoleWithWebIdentity(t *testing.T) {
 		{"missing role", "gone", jwt(pod), 0, AccessDenied},
 		{"session too long", "pod", jwt(pod), 7200, ValidationError},
 		{"expired", "pod", jwt(strings.Replace(pod, "1001", "1000", 1)), 0, "ExpiredTokenException"},
-		{"not valid yet", "pod", jwt(pod + `,"nbf":1000.5`), 0, InvalidIdentityToken},
-		{"no claims", "pod", jwt(""), 0, InvalidIdentityToken},
-		{"not a JWT", "pod", "a.b.c", 0, InvalidIdentityToken},
+		{"not valid yet", "pod", jwt(pod + `,"nbf":1000.5`), 0, invalidIdentityToken},
+		{"no claims", "pod", jwt(""), 0, invalidIdentityToken},
+		{"not a JWT", "pod", "a.b.c", 0, invalidIdentityToken},
 	} {
 		token, apiErr := ParseWebToken(tt.token, now)
 		if apiErr == nil {

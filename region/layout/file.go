@@ -155,8 +155,8 @@ func decode(path string, b []byte, v any) error {
 	return nil
 }
 
-// CheckRegion validates a Region name, which is used in paths and host names.
-func CheckRegion(name string) error {
+// checkRegion validates a Region name, which is used in paths and host names.
+func checkRegion(name string) error {
 	if !arn.ValidRegion(name) {
 		return fmt.Errorf("%q is not the name of a Region, such as us-east-1", name)
 	}
@@ -183,7 +183,7 @@ func (c *Cluster) Validate() error {
 		return fmt.Errorf("%d Regions, want 1 to %d", named, MaxRegions)
 	}
 
-	if err := CheckPort(c.Port); err != nil {
+	if err := checkPort(c.Port); err != nil {
 		return err
 	}
 	if c.ClockOffsetSeconds < 0 {
@@ -192,7 +192,7 @@ func (c *Cluster) Validate() error {
 
 	seen := make(map[string]bool)
 	for i, r := range c.Regions {
-		if err := CheckRegion(r.Name); err != nil {
+		if err := checkRegion(r.Name); err != nil {
 			return err
 		}
 		if seen[r.Name] {
@@ -235,8 +235,8 @@ func (r *Region) validateNodes() error {
 	return nil
 }
 
-// CheckPort checks that the base port leaves room above it for all ports of a maximum-size cluster.
-func CheckPort(port int) error {
+// checkPort checks that the base port leaves room above it for all ports of a maximum-size cluster.
+func checkPort(port int) error {
 	if last := 65535 - NATSOffset - 10*MaxRegions - MaxNodes; port < 1 || port > last {
 		return fmt.Errorf("port %d is not between 1 and %d: a cluster needs ports above it", port, last)
 	}

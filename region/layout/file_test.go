@@ -156,7 +156,7 @@ func TestRegionNames(t *testing.T) {
 		"us-east-1": true, "ap-southeast-2": true, "us-gov-west-1": true, "cn-north-1": true, "us-iso-east-1": true,
 		"": false, "us": false, "US-EAST-1": false, "us-east-1/1": false, "us-east-1\n": false, "us-east-": false, ".": false,
 	} {
-		if err := CheckRegion(name); (err == nil) != good {
+		if err := checkRegion(name); (err == nil) != good {
 			t.Errorf("CheckRegion(%q) = %v, want valid: %t", name, err, good)
 		}
 	}

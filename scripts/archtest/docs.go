@@ -12,9 +12,9 @@ import (
 	"unicode"
 )
 
-// PackagesAreDocumented requires a package comment that starts with "Package <name>". Commands may
+// packagesAreDocumented requires a package comment that starts with "Package <name>". Commands may
 // use any wording, and test-only packages are exempt.
-func PackagesAreDocumented(t *Tree) []string {
+func packagesAreDocumented(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
 		documented, onlyTests := false, true
@@ -37,10 +37,10 @@ func PackagesAreDocumented(t *Tree) []string {
 	return violations
 }
 
-// ExportedNamesAreDocumented requires a doc comment on every exported name. One comment covers a
+// exportedNamesAreDocumented requires a doc comment on every exported name. One comment covers a
 // whole declaration block, or a run of functions with no blank line between them. Well-known
 // methods such as String are exempt.
-func ExportedNamesAreDocumented(t *Tree) []string {
+func exportedNamesAreDocumented(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
@@ -129,8 +129,8 @@ func wellKnown() []string {
 // the limit does not discourage paragraphs.
 const maxLines = 600
 
-// FilesAreShort limits Go files to maxLines lines, to keep each file on one subject.
-func FilesAreShort(t *Tree) []string {
+// filesAreShort limits Go files to maxLines lines, to keep each file on one subject.
+func filesAreShort(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
@@ -150,8 +150,8 @@ var (
 	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
 )
 
-// LinksResolve requires every relative Markdown link to point to an existing file and heading.
-func LinksResolve(t *Tree) []string {
+// linksResolve requires every relative Markdown link to point to an existing file and heading.
+func linksResolve(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		if path.Ext(name) != ".md" {

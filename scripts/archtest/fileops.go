@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// GlobPatternsAreLiteral requires the pattern of filepath.Glob and fs.Glob to be a string literal.
+// globPatternsAreLiteral requires the pattern of filepath.Glob and fs.Glob to be a string literal.
 // A path that is only known at run time may contain metacharacters, and then silently matches the
 // wrong files or none. Test files are exempt, because they choose their own paths.
-func GlobPatternsAreLiteral(t *Tree) []string {
+func globPatternsAreLiteral(t *Tree) []string {
 	var violations []string
 	for _, importPath := range []string{"path/filepath", "io/fs"} {
 		for s, call := range t.callsTo(importPath, "Glob") {
@@ -25,13 +25,13 @@ func GlobPatternsAreLiteral(t *Tree) []string {
 	return violations
 }
 
-// FileStepsStopAtFirstError keeps dependent file operations out of errors.Join, whose arguments
+// fileStepsStopAtFirstError keeps dependent file operations out of errors.Join, whose arguments
 // all run even if an earlier one fails.
 //
 // A step that creates or renames a file may not be an argument at all. A step that destroys a file
 // may follow an error value or a Close, which is how a temporary file is cleaned up, but no other
 // call. Steps are recognized by name, so the rule misses those wrapped in a helper.
-func FileStepsStopAtFirstError(t *Tree) []string {
+func fileStepsStopAtFirstError(t *Tree) []string {
 	creates := []string{"Rename", "Link", "Symlink", "Mkdir", "MkdirAll", "Mkfifo", "WriteFile", "WriteText"}
 	destroys := []string{"Remove", "RemoveAll", "Truncate", "Erase"}
 	harmless := []string{"Close", "Errorf", "New"}

@@ -21,8 +21,8 @@ func topLevel() []string {
 	}
 }
 
-// TopLevelIsFixed rejects entries in the repository root that topLevel does not list.
-func TopLevelIsFixed(t *Tree) []string {
+// topLevelIsFixed rejects entries in the repository root that topLevel does not list.
+func topLevelIsFixed(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		if top, _, _ := strings.Cut(name, "/"); !slices.Contains(topLevel(), top) {
@@ -53,9 +53,9 @@ func mayBeNonPortable(line []byte) bool {
 	return false
 }
 
-// NoLocalPathsOrRegistries rejects machine-specific paths and package registry hosts in any text
+// noLocalPathsOrRegistries rejects machine-specific paths and package registry hosts in any text
 // file.
-func NoLocalPathsOrRegistries(t *Tree) []string {
+func noLocalPathsOrRegistries(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		text, err := fs.ReadFile(t.fsys, name)
@@ -81,8 +81,8 @@ func NoLocalPathsOrRegistries(t *Tree) []string {
 	return violations
 }
 
-// ProgramsAreExecutable requires shell scripts and .ci/run to have the executable bit set.
-func ProgramsAreExecutable(t *Tree) []string {
+// programsAreExecutable requires shell scripts and .ci/run to have the executable bit set.
+func programsAreExecutable(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		if path.Ext(name) != ".sh" && name != ".ci/run" {

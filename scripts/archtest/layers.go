@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Module is the path of the module that the rules check.
-const Module = "github.com/meridian-kms/meridian"
+// module is the path of the module that the rules check.
+const module = "github.com/meridian-kms/meridian"
 
-// Layers returns the top-level source directories, highest layer first. A package may import only
+// layers returns the top-level source directories, highest layer first. A package may import only
 // its own layer and lower ones.
-func Layers() []string {
+func layers() []string {
 	return []string{
 		"cmd",         // main packages
 		"cluster",     // multi-node tooling: commands, processes, gateway, checkers, scenarios, chaos
@@ -23,19 +23,19 @@ func Layers() []string {
 	}
 }
 
-// ImportsGoDown forbids imports from a higher layer. Test files are exempt, so that they can
+// importsGoDown forbids imports from a higher layer. Test files are exempt, so that they can
 // combine real components.
-func ImportsGoDown(t *Tree) []string {
+func importsGoDown(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
-		fromLayer := slices.Index(Layers(), dirPrefix(p.Folder, 1))
+		fromLayer := slices.Index(layers(), dirPrefix(p.Folder, 1))
 		for path, at := range p.Imports() {
-			dir, ours := strings.CutPrefix(path, Module+"/")
-			toLayer := slices.Index(Layers(), dirPrefix(dir, 1))
+			dir, ours := strings.CutPrefix(path, module+"/")
+			toLayer := slices.Index(layers(), dirPrefix(dir, 1))
 			if ours && fromLayer >= 0 && toLayer < fromLayer {
 				violations = append(violations, fmt.Sprintf(
 					"%s: %s imports %s: a package may import only its own or a lower layer (%s)",
-					at, p.Folder, dir, strings.Join(Layers(), " → "),
+					at, p.Folder, dir, strings.Join(layers(), " → "),
 				))
 			}
 		}
@@ -43,13 +43,13 @@ func ImportsGoDown(t *Tree) []string {
 	return violations
 }
 
-// SiblingsAreAcyclic forbids import cycles between the entries of any directory. An entry is a subdirectory with
+// siblingsAreAcyclic forbids import cycles between the entries of any directory. An entry is a subdirectory with
 // everything below it, or the directory's own package. Test files and test helper packages are exempt.
-func SiblingsAreAcyclic(t *Tree) []string {
+func siblingsAreAcyclic(t *Tree) []string {
 	uses := map[string]map[string]string{} // importer → imported sibling → position of an import
 	for _, p := range t.Packages {
 		for path, at := range p.Imports() {
-			dir, ours := strings.CutPrefix(path, Module+"/")
+			dir, ours := strings.CutPrefix(path, module+"/")
 			if !ours || p.isTestHelper() {
 				continue
 			}

@@ -26,8 +26,8 @@ func bannedImports() map[string]string {
 		"path/filepath": "it must not access files",
 		"testing":       "only tests may import testing",
 
-		Module + "/keyengine/keyring":   "it must handle only the IDs of key material, never its bytes",
-		Module + "/keyengine/primitive": "it must leave cryptography to its caller",
+		module + "/keyengine/keyring":   "it must handle only the IDs of key material, never its bytes",
+		module + "/keyengine/primitive": "it must leave cryptography to its caller",
 	}
 }
 
@@ -60,7 +60,7 @@ func enginePackages(t *Tree) []*Package {
 	for i := 0; i < len(engine); i++ {
 		imported := maps.Collect(engine[i].Imports())
 		for _, p := range t.Packages {
-			if imported[Module+"/"+p.Folder] != "" && !slices.Contains(engine, p) {
+			if imported[module+"/"+p.Folder] != "" && !slices.Contains(engine, p) {
 				engine = append(engine, p)
 			}
 		}
@@ -68,9 +68,9 @@ func enginePackages(t *Tree) []*Package {
 	return engine
 }
 
-// EngineIsPure keeps the key engine deterministic by forbidding I/O, clocks, randomness and
+// engineIsPure keeps the key engine deterministic by forbidding I/O, clocks, randomness and
 // concurrency, also in the helpers that it imports. Test files and test helper packages are exempt.
-func EngineIsPure(t *Tree) []string {
+func engineIsPure(t *Tree) []string {
 	var violations []string
 	for _, p := range enginePackages(t) {
 		for _, s := range p.Sources {
@@ -131,8 +131,8 @@ func concurrency(s *Source) (violations []string) {
 	return violations
 }
 
-// NoInit forbids init functions, so that importing a package has no side effects.
-func NoInit(t *Tree) []string {
+// noInit forbids init functions, so that importing a package has no side effects.
+func noInit(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
@@ -147,9 +147,9 @@ func NoInit(t *Tree) []string {
 	return violations
 }
 
-// TestsDoNotSleep forbids time.Sleep in tests, which should wait for events instead. Packages that
+// testsDoNotSleep forbids time.Sleep in tests, which should wait for events instead. Packages that
 // use testing/synctest are exempt, because they sleep in virtual time.
-func TestsDoNotSleep(t *Tree) []string {
+func testsDoNotSleep(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
 		if slices.ContainsFunc(p.Sources, (*Source).usesSynctest) {

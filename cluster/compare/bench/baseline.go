@@ -44,9 +44,9 @@ const (
 	baselineTimeout = 10 * time.Second
 )
 
-// NewBaseline creates a baseline server, which does only the unavoidable work of a request. It generates
+// newBaseline creates a baseline server, which does only the unavoidable work of a request. It generates
 // the keys for Sign, starts the Raft nodes with their logs in dir, and waits for a leader.
-func NewBaseline(dir string) (b *Baseline, err error) {
+func newBaseline(dir string) (b *Baseline, err error) {
 	b = new(Baseline)
 	defer func() {
 		if err != nil {
@@ -177,7 +177,7 @@ func ServeBaseline(stdin io.Reader, stdout io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	f, err := NewBaseline(dir)
+	f, err := newBaseline(dir)
 	if err != nil {
 		return fmt.Errorf("start the baseline server: %w", err)
 	}

@@ -20,7 +20,7 @@ import (
 
 // TestBaselineWorkloads runs every workload against the baseline server and renders the HTML page.
 func TestBaselineWorkloads(t *testing.T) {
-	f, err := NewBaseline(t.TempDir())
+	f, err := newBaseline(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

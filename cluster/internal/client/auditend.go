@@ -45,9 +45,9 @@ func RecordAuditEnd(dir layout.NodeDir, ring *keyring.Ring) error {
 	return layout.WriteFile(filepath.Join(dir.Audit(), fileName), n, 0o600)
 }
 
-// ReadAuditEnd returns what [RecordAuditEnd] has noted for the log in dir. ok is false unless Region r has signed
+// readAuditEnd returns what [RecordAuditEnd] has noted for the log in dir. ok is false unless Region r has signed
 // that for the node.
-func ReadAuditEnd(dir string, r *layout.Region, nodeID string) (end audit.Head, ok bool) {
+func readAuditEnd(dir string, r *layout.Region, nodeID string) (end audit.Head, ok bool) {
 	text, err := os.ReadFile(filepath.Join(dir, fileName))
 	if err != nil {
 		return end, false

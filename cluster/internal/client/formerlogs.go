@@ -57,7 +57,7 @@ func (f *formerLogs) check(dir string, r *layout.Region, owner logOwner, heads [
 		heads = slices.DeleteFunc(slices.Clone(heads), func(h audit.Head) bool { return h.Number > owner.last })
 	}
 	checked, err := audit.CheckStopped(dir, heads)
-	end, recovered := ReadAuditEnd(dir, r, owner.id)
+	end, recovered := readAuditEnd(dir, r, owner.id)
 	if recovered && len(checked.Problems) > 0 && checked.Last <= end.Number {
 		checked, err = audit.CheckStopped(dir, []audit.Head{end})
 		if len(checked.Problems) == 0 {

@@ -24,8 +24,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// ErrClosed means that the gate stayed closed for as long as a request could wait.
-var ErrClosed = errors.New("the server is being reset or is applying its seed file")
+// errClosed means that the gate stayed closed for as long as a request could wait.
+var errClosed = errors.New("the server is being reset or is applying its seed file")
 
 // A Gate is open while nobody holds it. The zero value is open.
 type Gate struct {
@@ -123,9 +123,9 @@ func (g *Gate) LeaveOutside(scope *adminapi.HoldScope) {
 }
 
 // AwaitOpenFor waits until the gate is open for a request. covers, unless it is nil, reports whether a scope
-// covers that request. AwaitOpenFor returns [ErrClosed] after timeout.
+// covers that request. AwaitOpenFor returns [errClosed] after timeout.
 func (g *Gate) AwaitOpenFor(ctx context.Context, timeout time.Duration, covers func(*adminapi.HoldScope) bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, ErrClosed)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errClosed)
 	defer cancel()
 	var held *adminapi.HoldScope // the last scope that covered the request
 	return g.await(ctx, func(closed, _ bool) bool {

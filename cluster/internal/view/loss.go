@@ -202,7 +202,7 @@ func lostMaterials(local *adminapi.KeyState, others []*adminapi.KeyState) (list 
 			impact = "it belongs to an unfinished rotation: " +
 				"nothing is encrypted under it yet, so only the rotation is lost"
 		}
-		text := fmt.Sprintf("key material %s exists in no other Region; %s", ShortID(id), impact)
+		text := fmt.Sprintf("key material %s exists in no other Region; %s", shortID(id), impact)
 		list = append(list, Lost{What: LostMaterial, Says: text})
 	}
 	return list

@@ -51,8 +51,8 @@ func properties() []property {
 		{name: "members", shared: members, sharedText: membersText},
 		{name: "materials", shared: materials},
 		// The key material that encrypts, and the one that a rotation is still replicating.
-		{name: "current", shared: func(s *shared) string { return ShortID(s.Current) }},
-		{name: "pending", shared: func(s *shared) string { return ShortID(s.Pending) }},
+		{name: "current", shared: func(s *shared) string { return shortID(s.Current) }},
+		{name: "pending", shared: func(s *shared) string { return shortID(s.Pending) }},
 		{name: "rotation", shared: rotation},
 		{name: "spec", shared: func(s *shared) string { return s.Spec }},
 		{name: "usage", shared: func(s *shared) string { return s.Usage }},
@@ -70,7 +70,7 @@ func properties() []property {
 		{name: "incarnation", own: func(s *own) string { return s.Inc }},
 		// A status is a replica's numbered report of its own state to the primary.
 		{name: "status no.", label: "status version", own: statusVersion},
-		{name: "holds", label: "materials held", own: func(s *own) string { return lines(s.Held, ShortID) }},
+		{name: "holds", label: "materials held", own: func(s *own) string { return lines(s.Held, shortID) }},
 		{name: "imported", own: func(s *own) string { return lines(s.Imports, imported) }},
 		{name: "owes", label: "unacknowledged", own: func(s *own) string { return lines(s.Owes, formatPending) }},
 		{name: "has heard", label: "peer status", own: peerStatus},
@@ -88,8 +88,8 @@ func properties() []property {
 	}
 }
 
-// ShortID abbreviates a key material ID to eight characters for display.
-func ShortID(id string) string { return fmt.Sprintf("%.8s", id) }
+// shortID abbreviates a key material ID to eight characters for display.
+func shortID(id string) string { return fmt.Sprintf("%.8s", id) }
 
 func textIf(cond bool, text string) string {
 	if cond {
@@ -127,7 +127,7 @@ func reportsAnotherRole(s adminapi.KeyState) bool { return s.Known && s.Own.Repo
 func materials(s *adminapi.SharedState) string {
 	return lines(s.Materials, func(m adminapi.Material) string {
 		marks := textIf(m.ID == s.Current, " current") + textIf(m.ID == s.Pending, " pending")
-		return fmt.Sprintf("%d: %s%s", m.Number, ShortID(m.ID), marks)
+		return fmt.Sprintf("%d: %s%s", m.Number, shortID(m.ID), marks)
 	})
 }
 
@@ -153,7 +153,7 @@ func deletion(s *adminapi.OwnState) string {
 }
 
 func imported(m adminapi.Imported) string {
-	return ShortID(m.ID) + textIf(m.ValidTo != "", " until "+m.ValidTo)
+	return shortID(m.ID) + textIf(m.ValidTo != "", " until "+m.ValidTo)
 }
 
 func formatPending(o adminapi.PendingMessage) string { return o.What + " to " + o.To }

@@ -31,9 +31,9 @@ const (
 	maxKeys = 16_384
 )
 
-// ErrOverloaded is returned by [AcquireSlot] when the account's queued requests have already waited
+// errOverloaded is returned by [AcquireSlot] when the account's queued requests have already waited
 // too long.
-var ErrOverloaded = errors.New("too many requests from this account are queued")
+var errOverloaded = errors.New("too many requests from this account are queued")
 
 // FairQueue gives each account an equal share of CPU time, however many requests it sends. A
 // request must hold one of a limited number of slots to run. Several servers can share a queue.
@@ -95,7 +95,7 @@ func (q *FairQueue) newSlot() *slot {
 }
 
 // AcquireSlot blocks until the fair queue lets r run. Call it after reading the whole body. It
-// returns ErrOverloaded immediately if the account's oldest request has been queued for over ten
+// returns errOverloaded immediately if the account's oldest request has been queued for over ten
 // seconds.
 func AcquireSlot(r *http.Request) error {
 	sl, _ := r.Context().Value(slotKey{}).(*slot)
@@ -113,7 +113,7 @@ func AcquireSlot(r *http.Request) error {
 	sl.queuedAt = time.Now()
 	if oldest := q.pending.first(accountID); oldest != nil && sl.queuedAt.Sub(oldest.queuedAt) > maxWait {
 		q.mu.Unlock()
-		return ErrOverloaded
+		return errOverloaded
 	}
 	if accountID != q.lastAccount { // dispatch raises the limit while only one account is active
 		q.lastAccount, q.lastSwitch = accountID, sl.queuedAt

@@ -40,7 +40,7 @@ const ivBytes = 12
 
 // Open returns a client for a custom key store. The client logs in on first use.
 func Open(dir string, store keymanager.Settings) *Client {
-	read := func() (*Cluster, error) { return Read(dir, store.Cluster) }
+	read := func() (*Cluster, error) { return read(dir, store.Cluster) }
 	return &Client{dir: dir, store: store, cluster: layout.Follow(clusterFile(dir, store.Cluster), read)}
 }
 

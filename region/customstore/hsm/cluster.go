@@ -55,8 +55,8 @@ var clusterID = regexp.MustCompile(`\Acluster-[2-7a-zA-Z]{11,16}\z`)
 
 func clusterFile(dir, id string) string { return filepath.Join(dir, id+".json") }
 
-// Read loads a cluster. If it does not exist, the error has kind keymanager.ClusterNotFound.
-func Read(dir, id string) (*Cluster, error) {
+// read loads a cluster. If it does not exist, the error has kind keymanager.ClusterNotFound.
+func read(dir, id string) (*Cluster, error) {
 	if !clusterID.MatchString(id) {
 		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not a valid CloudHSM cluster ID", id)
 	}
@@ -80,7 +80,7 @@ func List(dir string) ([]*Cluster, error) {
 		if !ok || !clusterID.MatchString(id) {
 			continue
 		}
-		c, err := Read(dir, id)
+		c, err := read(dir, id)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) 
 		}
 		c.TrustAnchor = string(authority.PEM())
 	} else {
-		from, err := Read(dir, backupOf)
+		from, err := read(dir, backupOf)
 		if err != nil {
 			return nil, err
 		}
@@ -147,7 +147,7 @@ func Change(dir, id string, change func(*Cluster) error) error {
 		return err
 	}
 	defer unlock()
-	c, err := Read(dir, id)
+	c, err := read(dir, id)
 	if err != nil {
 		return err
 	}

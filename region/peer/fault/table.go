@@ -176,8 +176,8 @@ func (t Table) Without(a, b string, now time.Time) Table {
 	return Table{Format: Format, Version: t.Version + 1, Rules: rules}
 }
 
-// Parse decodes and validates a fault table from untrusted input.
-func Parse(b []byte) (Table, error) {
+// parse decodes and validates a fault table from untrusted input.
+func parse(b []byte) (Table, error) {
 	var t Table
 	if len(b) > maxBytes {
 		return Table{}, fmt.Errorf("fault table of %d bytes is too large", len(b))
@@ -193,5 +193,5 @@ func Parse(b []byte) (Table, error) {
 
 // Load reads a fault table from path. A missing file yields an empty table.
 func Load(path string) (Table, error) {
-	return layout.Load(path, maxBytes, Table{Format: Format}, Parse)
+	return layout.Load(path, maxBytes, Table{Format: Format}, parse)
 }

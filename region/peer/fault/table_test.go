@@ -86,7 +86,7 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"format":1,"version":3,"rules":[{"kind":"delay","a":"a","b":"b","latencyNanos":5,"until":"2026-01-02T03:04:05Z"}]}`))
 	f.Add([]byte(`{"format":2}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		tab, err := Parse(b)
+		tab, err := parse(b)
 		if err != nil {
 			return
 		}
@@ -94,7 +94,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			t.Fatalf("an accepted table cannot be written: %v", err)
 		}
-		again, err := Parse(enc)
+		again, err := parse(enc)
 		if err != nil || !reflect.DeepEqual(len(tab.Rules), len(again.Rules)) || tab.Version != again.Version {
 			t.Fatalf("round trip: %+v, %v", again, err)
 		}

@@ -89,7 +89,7 @@ func (b *batch) apply(d Domain, e eventlog.Entry) error {
 		return err
 	}
 	for _, secret := range materials {
-		b.w.Put(SecretKey(secret.ID), canonical.Marshal(secretRow{Leaf: secret.Leaf, Wrapped: secret.Wrapped}))
+		b.w.Put(secretKey(secret.ID), canonical.Marshal(secretRow{Leaf: secret.Leaf, Wrapped: secret.Wrapped}))
 	}
 	if err := b.applyEvents(d, raw, record); err != nil {
 		return err

@@ -42,8 +42,8 @@ func rowHash(key, value []byte) (sum [32]byte) {
 	return sum
 }
 
-// ChainStart returns the initial value of the event log's hash chain.
-func ChainStart(clusterID, region string, life uint64) (sum [32]byte) {
+// chainStart returns the initial value of the event log's hash chain.
+func chainStart(clusterID, region string, life uint64) (sum [32]byte) {
 	h := sha256.New()
 	write(h, []byte("meridian/chain/1"), []byte(clusterID), []byte(region), binary.BigEndian.AppendUint64(nil, life))
 	h.Sum(sum[:0])

@@ -46,8 +46,8 @@ func eventSeq(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(key[2:]), nil
 }
 
-// SecretKey returns the row key of the wrapped key material with the given ID.
-func SecretKey(id [32]byte) []byte { return append([]byte("m/"), id[:]...) }
+// secretKey returns the row key of the wrapped key material with the given ID.
+func secretKey(id [32]byte) []byte { return append([]byte("m/"), id[:]...) }
 
 // prefixEnd returns the smallest key greater than every key with the given prefix, or nil if there
 // is none.

@@ -42,7 +42,7 @@ type Archived struct {
 // start returns the sequence number and hash chain value that precede the oldest retained record.
 func (m Meta) start() Stored {
 	if m.Archived.Seq == 0 {
-		return Stored{Chain: ChainStart(m.ClusterID, m.Region, m.Life)}
+		return Stored{Chain: chainStart(m.ClusterID, m.Region, m.Life)}
 	}
 	return Stored{Seq: m.Archived.Seq, Chain: m.Archived.Chain}
 }

@@ -147,7 +147,7 @@ func (w *rewriter) initMeta() {
 	if w.options.Life != 0 {
 		w.Meta.Life = w.options.Life
 	}
-	w.Meta.Chain = ChainStart(w.Meta.ClusterID, w.Meta.Region, w.Meta.Life)
+	w.Meta.Chain = chainStart(w.Meta.ClusterID, w.Meta.Region, w.Meta.Life)
 }
 
 // copyRows copies the state's rows instead of replaying the log. It is used to restore the latest
@@ -241,7 +241,7 @@ func (w *rewriter) copySecrets() error {
 		if id == [32]byte{} { // marks a rotation that never had key material, so nothing is lost
 			continue
 		}
-		value, ok := from.Get(SecretKey(id))
+		value, ok := from.Get(secretKey(id))
 		if ok && w.options.Opens != nil {
 			leaf, err := leafOf(value)
 			if err != nil {
@@ -253,7 +253,7 @@ func (w *rewriter) copySecrets() error {
 			w.Lost = append(w.Lost, id)
 			continue
 		}
-		if err := w.new.Set(SecretKey(id), value, pebble.NoSync); err != nil {
+		if err := w.new.Set(secretKey(id), value, pebble.NoSync); err != nil {
 			return err
 		}
 	}

@@ -177,7 +177,7 @@ func (s *Store) load(name string) error {
 // initialMeta returns the metadata of an empty store.
 func (s *Store) initialMeta() Meta {
 	m := Meta{ClusterID: s.cfg.ClusterID, Region: s.cfg.Region, Life: s.cfg.Life}
-	m.Chain = ChainStart(m.ClusterID, m.Region, m.Life)
+	m.Chain = chainStart(m.ClusterID, m.Region, m.Life)
 	return m
 }
 

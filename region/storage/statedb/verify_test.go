@@ -68,8 +68,8 @@ func TestVerify(t *testing.T) {
 		{"extra counter", set([]byte("k/z"), []byte{1}), true, `row "k/z" was not produced by the event log`},
 		{"index row removed", del([]byte("o/b")), true, `row "o/b" is missing`},
 		{"extra index row", set([]byte("o/z"), nil), true, `row "o/z" was not produced by the event log`},
-		{"secret removed", del(SecretKey(logtest.SecretID("s"))), true, "is missing"},
-		{"extra secret", set(SecretKey(logtest.SecretID("z")), nil), true, "is not used by any key"},
+		{"secret removed", del(secretKey(logtest.SecretID("s"))), true, "is missing"},
+		{"extra secret", set(secretKey(logtest.SecretID("z")), nil), true, "is not used by any key"},
 		{"record removed", del(eventKey(2)), false, "record 3 follows record 1"},
 		{"last record removed", del(eventKey(5)), false, "the event log ends at record 4, but the state is at record 5"},
 		{"record changed", change(eventKey(2), stored(func(e *Stored) { e.Record = otherRecord })), false, "the hash chain breaks at record 2"},
@@ -157,7 +157,7 @@ func TestVerifyMissingStore(t *testing.T) {
 // TestGoldenEncodings pins the encodings of the hash chain, the digest and the stored rows.
 // Changing them requires a new Format.
 func TestGoldenEncodings(t *testing.T) {
-	chain := ChainNext(ChainStart("cluster", "us-east-1", 1), []byte("record"))
+	chain := ChainNext(chainStart("cluster", "us-east-1", 1), []byte("record"))
 	var d Digest
 	d.Add([]byte("k/a"), []byte("1"))
 	one := d

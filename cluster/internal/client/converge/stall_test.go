@@ -24,7 +24,7 @@ func TestOnlyRelevantUpdatesRenewWait(t *testing.T) {
 		{name: "no update", change: func(_, _ *relay.Backlog) {}, want: stallTimeout},
 		{name: "the awaited key", change: func(_, b *relay.Backlog) { b.Received = []keyengine.Ref{awaited} }, want: pendingFor},
 		{name: "another key", change: func(_, b *relay.Backlog) { b.Received = []keyengine.Ref{other} }, want: stallTimeout},
-		{name: "too many to list", change: func(_, b *relay.Backlog) { b.ReceivedAll = false }, want: MaxWait},
+		{name: "too many to list", change: func(_, b *relay.Backlog) { b.ReceivedAll = false }, want: maxWait},
 		{name: "the update waits for the log", want: stallTimeout, change: func(_, b *relay.Backlog) {
 			b.Received = []keyengine.Ref{awaited}
 			b.AwaitingLog = true

@@ -16,16 +16,16 @@ import (
 // does not hold yet, and the round does not count.
 type Poll func(ctx context.Context, previous Round) (round Round, ready bool, err error)
 
-// MaxWait ends a wait that progress keeps renewing. While a backlog is too long to list, the updates of other
+// maxWait ends a wait that progress keeps renewing. While a backlog is too long to list, the updates of other
 // clients count as progress too, and those may never end.
-const MaxWait = 10 * time.Minute
+const maxWait = 10 * time.Minute
 
 // ErrStalled is the timeout of [Wait].
 var ErrStalled = fmt.Errorf("replication has stalled: %w", context.DeadlineExceeded)
 
 // Wait polls until the earlier writes have taken effect in every Region. It returns poll's error,
 // or ctx's if ctx is done first. If stallTimeout is positive, it returns ErrStalled once no Region has
-// applied an update to a key that it waits for in that time, and after MaxWait at the latest.
+// applied an update to a key that it waits for in that time, and after maxWait at the latest.
 //
 // Each poll returns a round: one report of the replication backlog per Region. The reports are not
 // simultaneous, so one empty round proves nothing. A tracker compares successive rounds to decide which
@@ -66,7 +66,7 @@ func Wait(ctx context.Context, stallTimeout time.Duration, poll Poll) error {
 			lastProgress = time.Now()
 			continue
 		}
-		stalled := time.Since(lastUpdate) >= stallTimeout || time.Since(start) >= MaxWait
+		stalled := time.Since(lastUpdate) >= stallTimeout || time.Since(start) >= maxWait
 		if stallTimeout > 0 && stalled {
 			return ErrStalled
 		}

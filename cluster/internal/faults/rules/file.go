@@ -26,7 +26,7 @@ func ParseFile(text []byte) (list []Rule, err error) {
 		return nil, err
 	}
 	readList := func(n *yaml.Node) {
-		r.List(n, "rules", MaxRules, func(item *yaml.Node) { list = append(list, readRule(r, item)) })
+		r.List(n, "rules", maxRules, func(item *yaml.Node) { list = append(list, readRule(r, item)) })
 	}
 	if root.Kind == yaml.SequenceNode {
 		readList(root)

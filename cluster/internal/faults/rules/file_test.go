@@ -49,7 +49,7 @@ func TestInvalidFiles(t *testing.T) {
 		"- {effect: error, seed: -1}":                   "seed",
 		"- {effect: error, region: []}":                 "at least one",
 		"- {effect: latency, latency: [1s]}":            "single value",
-		strings.Repeat("- effect: error\n", MaxRules+1): "limit",
+		strings.Repeat("- effect: error\n", maxRules+1): "limit",
 	} {
 		if _, err := ParseFile([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60q: got error %v, want %q", text, err, want)

@@ -13,8 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// LogSize is the number of latest requests that a Log retains.
-const LogSize = 10000
+// logSize is the number of latest requests that a Log retains.
+const logSize = 10000
 
 // accountShare is the number of older requests that a Log retains for each account, so that a busy
 // account does not push out the requests of the others.
@@ -59,7 +59,7 @@ type Filter struct {
 
 // A Log holds the latest requests in a ring buffer. An entry that leaves the ring moves to a smaller
 // ring of its account. There can be any number of accounts, so those rings are kept in two
-// generations, and the older one is discarded when the newer one holds LogSize entries.
+// generations, and the older one is discarded when the newer one holds logSize entries.
 //
 // A Log is safe for concurrent use. The zero value is an empty log.
 type Log struct {
@@ -259,7 +259,7 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	entry, full := l.latest.next(LogSize)
+	entry, full := l.latest.next(logSize)
 	if full {
 		// The ring buffer reuses its oldest slot. Move that call to a smaller ring for its account, so that a busy
 		// account does not evict the calls of the others.
@@ -301,7 +301,7 @@ func appendBounded[T string | []byte](b []byte, value T) []byte {
 
 // retire moves the entry in s to the ring of its account, and leaves a reusable buffer in s.
 func (l *Log) retire(s *slot) {
-	if l.newer.size == LogSize {
+	if l.newer.size == logSize {
 		for k, seq := range l.older.last {
 			l.discarded.add(k, seq)
 		}

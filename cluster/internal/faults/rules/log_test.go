@@ -55,7 +55,7 @@ func TestLoggedKey(t *testing.T) {
 // TestLogOfManyAccounts gives every request its own account, so that generations are discarded.
 func TestLogOfManyAccounts(t *testing.T) {
 	var l Log
-	const total = 3*LogSize + 1
+	const total = 3*logSize + 1
 	for i := range total {
 		l.Append(&Request{Account: fmt.Sprint(i)}, Response{}, time.Time{})
 	}
@@ -71,10 +71,10 @@ func TestLogOfManyAccounts(t *testing.T) {
 
 // TestLossOfOtherKindsIsNotReported floods the log with one operation in one Region.
 func TestLossOfOtherKindsIsNotReported(t *testing.T) {
-	for _, accounts := range []int{1, 4 * LogSize} { // overwritten in the account's ring, or discarded
+	for _, accounts := range []int{1, 4 * logSize} { // overwritten in the account's ring, or discarded
 		var l Log
 		l.Append(&Request{Account: "0", Operation: "Sign", Region: "us-east-1"}, Response{}, time.Time{})
-		for i := range 4 * LogSize {
+		for i := range 4 * logSize {
 			flood := Request{Account: fmt.Sprint(i % accounts), Operation: "ListKeys", Region: "us-east-1"}
 			l.Append(&flood, Response{}, time.Time{})
 		}

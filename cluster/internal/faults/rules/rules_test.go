@@ -213,12 +213,12 @@ func TestLogIsBounded(t *testing.T) {
 	var l Log
 	req, resp := request(`{"KeyId":"alias/app","Plaintext":"c2VjcmV0"}`), Response{Status: 400, Error: &kmsapi.Error{Code: "NotFoundException"}}
 	appendOne := func() { l.Append(req, resp, time.Now()) }
-	for range LogSize + 5 {
+	for range logSize + 5 {
 		appendOne()
 	}
 	calls, dropped := l.Calls(Filter{After: 2})
-	if len(calls) != LogSize {
-		t.Fatalf("number of logged requests = %v, want %v", len(calls), LogSize)
+	if len(calls) != logSize {
+		t.Fatalf("number of logged requests = %v, want %v", len(calls), logSize)
 	}
 	if dropped != 3 {
 		t.Errorf("dropped requests = %v, want 3", dropped)
@@ -244,7 +244,7 @@ func TestLogIsBounded(t *testing.T) {
 	l.Clear()
 	appendOne()
 	for f, want := range map[Filter]int{{}: 1, {Region: "eu-west-1"}: 0, {Operation: "Sign"}: 0, {Account: "0"}: 0, {After: 1 << 63}: 0} {
-		if calls, dropped := l.Calls(f); len(calls) != want || dropped != 0 || slices.ContainsFunc(calls, func(c Call) bool { return c.Seq <= LogSize }) {
+		if calls, dropped := l.Calls(f); len(calls) != want || dropped != 0 || slices.ContainsFunc(calls, func(c Call) bool { return c.Seq <= logSize }) {
 			t.Errorf("after Clear, %+v selects %+v with %d dropped", f, calls, dropped)
 		}
 	}
@@ -412,13 +412,13 @@ func TestBusyAccountKeepsOthersCalls(t *testing.T) {
 	var l Log
 	quiet, busy := request("{}"), &Request{Account: "222222222222"}
 	l.Append(quiet, Response{}, time.Time{})
-	for range 5 * LogSize {
+	for range 5 * logSize {
 		l.Append(busy, Response{}, time.Time{})
 	}
 	if calls, dropped := l.Calls(Filter{Account: account}); len(calls) != 1 || dropped != 0 {
 		t.Errorf("the quiet account has %d calls and %d dropped", len(calls), dropped)
 	}
-	if calls, dropped := l.Calls(Filter{Account: busy.Account}); len(calls) != LogSize+accountShare || int(dropped)+len(calls) != 5*LogSize {
+	if calls, dropped := l.Calls(Filter{Account: busy.Account}); len(calls) != logSize+accountShare || int(dropped)+len(calls) != 5*logSize {
 		t.Errorf("the busy account has %d calls and %d dropped", len(calls), dropped)
 	}
 }
@@ -430,7 +430,7 @@ func TestLogReportsEveryLoss(t *testing.T) {
 	for _, accounts := range []int{3, 30, 30000} {
 		var l Log
 		var all []string // the account of each entry
-		for len(all) < 6*LogSize {
+		for len(all) < 6*logSize {
 			all = append(all, fmt.Sprint(random.IntN(1+random.IntN(accounts))))
 			l.Append(&Request{Account: all[len(all)-1]}, Response{}, time.Time{})
 			if len(all)%500 != 0 {
@@ -447,12 +447,12 @@ func TestLogReportsEveryLoss(t *testing.T) {
 			for _, c := range calls {
 				got = append(got, c.Seq)
 			}
-			recent := len(all)-int(f.After) <= LogSize
+			recent := len(all)-int(f.After) <= logSize
 			if len(got)+int(dropped) < len(want) || (dropped == 0 && !slices.Equal(got, want)) || (recent && dropped != 0) {
 				t.Fatalf("%d accounts, %d entries, %+v: got %d of %d, and %d dropped", accounts, len(all), f, len(got), len(want), dropped)
 			}
 		}
-		if size := l.older.size + l.newer.size; size > 2*LogSize {
+		if size := l.older.size + l.newer.size; size > 2*logSize {
 			t.Errorf("%d accounts: the log keeps %d older entries", accounts, size)
 		}
 	}

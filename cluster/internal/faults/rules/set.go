@@ -16,11 +16,11 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// MaxRules is the maximum number of rules in a Set.
-const MaxRules = 1000
+// maxRules is the maximum number of rules in a Set.
+const maxRules = 1000
 
 // maxRemoved is the number of removed rules that a Set remembers, so that a test can learn whether its rule matched.
-const maxRemoved = 2 * MaxRules
+const maxRemoved = 2 * maxRules
 
 // A Request is one attempt of a KMS request.
 type Request struct {
@@ -109,8 +109,8 @@ func (s *Set) AddWhile(r Rule, while func() bool) (Rule, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.active) >= MaxRules {
-		return Rule{}, fmt.Errorf("there are already %d rules: remove some first", MaxRules)
+	if len(s.active) >= maxRules {
+		return Rule{}, fmt.Errorf("there are already %d rules: remove some first", maxRules)
 	}
 	r.AtStart = false
 	return s.addLocked(r, while), nil

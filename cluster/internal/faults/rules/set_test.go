@@ -58,8 +58,8 @@ func TestAddedRuleStartsAfresh(t *testing.T) {
 }
 
 func TestSetLimits(t *testing.T) {
-	s := newSet(t, slices.Repeat([]Rule{{Effect: Throttle}}, MaxRules)...)
-	if _, err := s.Add(Rule{Effect: Throttle}); err == nil || len(s.Clear()) != MaxRules {
+	s := newSet(t, slices.Repeat([]Rule{{Effect: Throttle}}, maxRules)...)
+	if _, err := s.Add(Rule{Effect: Throttle}); err == nil || len(s.Clear()) != maxRules {
 		t.Errorf("a full set accepted a rule: %v", err)
 	}
 	if _, err := s.Add(Rule{Effect: Error, Message: strings.Repeat("m", maxText+1)}); err == nil {

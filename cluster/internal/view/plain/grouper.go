@@ -68,7 +68,7 @@ func (g *Grouper) finish(region string) *Command {
 		c.NewState = change.after.state
 	}
 	c.Heading.Outcome = outcome(c.Heading.Text, changes)
-	c.Heading.OwnChoice = OwnChoice(events)
+	c.Heading.OwnChoice = ownChoice(events)
 	c.Observable = c.Observable || c.Heading.Outcome != ""
 	if logevent.Type(events[0].Type) == logevent.ClockAdvanced {
 		c.Continues = g.addClockStep(&events[0])

@@ -226,8 +226,8 @@ var ownChoices = map[logevent.Type]string{
 // OwnChoices returns, for each type of event that is not known of AWS, a line that says so.
 func OwnChoices() map[logevent.Type]string { return maps.Clone(ownChoices) }
 
-// OwnChoice returns the line of [OwnChoices] for the first such event of a command, or "".
-func OwnChoice(events []timeline.Entry) (line string) {
+// ownChoice returns the line of [OwnChoices] for the first such event of a command, or "".
+func ownChoice(events []timeline.Entry) (line string) {
 	for i := range events {
 		line = cmp.Or(line, ownChoices[logevent.Type(events[i].Type)])
 	}

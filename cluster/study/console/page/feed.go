@@ -23,8 +23,8 @@ type Feed struct {
 	list  []json.RawMessage
 }
 
-// NewFeed returns a Feed that serves the newest limit entries.
-func NewFeed(limit int) *Feed {
+// newFeed returns a Feed that serves the newest limit entries.
+func newFeed(limit int) *Feed {
 	return &Feed{limit: limit, id: strconv.FormatInt(time.Now().UnixNano(), 36)}
 }
 

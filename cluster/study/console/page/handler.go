@@ -136,7 +136,7 @@ func (h *Handler) Next(ctx context.Context, marks url.Values) map[string]Update 
 // Reset discards the status and health history. Call it when open starts to return a different
 // cluster.
 func (h *Handler) Reset() {
-	h.health, h.snapshots = NewFeed(maxHistory), NewSnapshots(maxHistory)
+	h.health, h.snapshots = newFeed(maxHistory), NewSnapshots(maxHistory)
 	h.lastStatus.Store(nil)
 }
 

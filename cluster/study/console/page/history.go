@@ -61,7 +61,7 @@ type History struct {
 }
 
 // NewHistory returns a History that serves the newest limit entries.
-func NewHistory(limit int) *History { return &History{Feed: NewFeed(limit)} }
+func NewHistory(limit int) *History { return &History{Feed: newFeed(limit)} }
 
 // Event takes the next event of a Region's log, and adds the events of a command when it has all of them. It skips
 // KeyUsed, which is not a change to the key.

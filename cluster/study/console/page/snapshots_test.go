@@ -30,7 +30,7 @@ func TestSnapshots(t *testing.T) {
 
 // A client receives each entry once, or the whole list if it has fallen too far behind.
 func TestFeed(t *testing.T) {
-	f := NewFeed(3)
+	f := newFeed(3)
 	next := func(mark string) (string, string) {
 		update := f.since(mark)
 		var more FeedDelta

@@ -56,7 +56,7 @@ func (c *crash) run(to, from string) error {
 		c.detachAll(n, seen)
 	}
 	for n, path := range c.copies {
-		n.written = []span{{offset: Anywhere}}
+		n.written = []span{{offset: anywhere}}
 		if err := c.attach(n, path); err != nil {
 			return err
 		}

@@ -54,8 +54,8 @@ type inode struct {
 // A span is a range of bytes in a file.
 type span struct{ offset, length int64 }
 
-// Anywhere is the offset of a change whose position is unknown, such as a truncation.
-const Anywhere = -1
+// anywhere is the offset of a change whose position is unknown, such as a truncation.
+const anywhere = -1
 
 // Path returns the present path of an open file.
 func Path(fd int) string {
@@ -112,7 +112,7 @@ func (t *Tracker) inodeAt(path string) (*inode, error) {
 	if n := t.inodes[idOf(&stat)]; n != nil {
 		return n, nil
 	}
-	n := &inode{written: []span{{offset: Anywhere}}}
+	n := &inode{written: []span{{offset: anywhere}}}
 	if stat.Mode&syscall.S_IFMT == syscall.S_IFDIR {
 		n.entries = map[string]*inode{}
 	}
@@ -173,7 +173,7 @@ func (t *Tracker) sync(n *inode) (err error) {
 	if err != nil {
 		return err
 	}
-	unknown := slices.ContainsFunc(written, func(s span) bool { return s.offset == Anywhere })
+	unknown := slices.ContainsFunc(written, func(s span) bool { return s.offset == anywhere })
 	if unknown || info.Size() != int64(len(n.data)) {
 		n.data, err = n.read()
 		return err

@@ -139,7 +139,7 @@ func TestKilledProcessCannotChangeDurableFiles(t *testing.T) {
 	m.do("remove a; kill")
 	_, err = unlinked.WriteString("new")
 	m.check(err)
-	m.Wrote(int(unlinked.Fd()), Anywhere, 0)
+	m.Wrote(int(unlinked.Fd()), anywhere, 0)
 	m.check(m.Synced(int(unlinked.Fd())))
 	if files, _ := m.cutPower(0, 0); files != "a=old" {
 		t.Errorf("files after the power loss = %q, want a=old", files)

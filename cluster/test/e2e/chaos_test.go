@@ -52,6 +52,7 @@ func (c *cluster) runChaos(t *testing.T, schedule string, flags ...string) {
 			Judge                string
 			Checked              int
 			Violation, Undecided string
+			Notes                []string
 		}
 	}
 	if broken := json.Unmarshal([]byte(out), &report); broken != nil {
@@ -68,6 +69,10 @@ func (c *cluster) runChaos(t *testing.T, schedule string, flags ...string) {
 	}
 	for _, v := range report.Verdicts {
 		mayBeIdle := slices.Contains([]string{"shredding", "access", "isolation"}, v.Judge) // in a short run
+		// The checker reads the nodes' logs, and says so if they are elsewhere.
+		if v.Judge == "exits" && strings.Contains(strings.Join(v.Notes, "\n"), "is on another machine") {
+			mayBeIdle = true
+		}
 		if v.Violation != "" || v.Undecided != "" || (v.Checked == 0 && !mayBeIdle) {
 			t.Errorf("checker %s examined %d requests: %s%s", v.Judge, v.Checked, v.Violation, v.Undecided)
 		}

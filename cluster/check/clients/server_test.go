@@ -81,7 +81,8 @@ func (s server) recording(use func()) []byte {
 	return text
 }
 
-func (s server) sweep() error { return s.sweepWithin(5 * time.Second) }
+// sweep leaves time for the round of anti-entropy that a promotion needs. Rounds are at least five seconds apart.
+func (s server) sweep() error { return s.sweepWithin(10 * time.Second) }
 
 func (s server) sweepWithin(timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)

@@ -17,6 +17,9 @@ const (
 	maxScriptBytes = 64 << 10
 )
 
+// initFile is where `terraform init` stores a module's backend, if it has one.
+const initFile = ".terraform/terraform.tfstate"
+
 // moduleDirs returns the directories below the working directory that have a configuration or a state.
 func moduleDirs() (dirs []string) {
 	root, err := os.Getwd()
@@ -32,7 +35,7 @@ func moduleDirs() (dirs []string) {
 		case err != nil: // the program cannot read it either
 		case e.IsDir() && slices.Contains([]string{".git", ".terraform", ".venv", "node_modules"}, e.Name()):
 			return fs.SkipDir
-		case slices.Contains([]string{".tf", ".tofu", stateSuffix}, filepath.Ext(strings.TrimSuffix(path, ".json"))):
+		case isConfig(path), filepath.Ext(path) == stateSuffix:
 			dirs = append(dirs, filepath.Join(root, filepath.Dir(path)))
 		}
 		return nil
@@ -70,11 +73,45 @@ func namedDirs(commands []string) (dirs []string, runsTerraform bool) {
 	return slices.Compact(dirs), runsTerraform
 }
 
+var (
+	// localBackend matches that backend's settings in HCL, in JSON, and in the file that `terraform init` writes.
+	localBackend = regexp.MustCompile(`"local"[^{}]*\{[^{}]*\}`)
+	pathSetting  = regexp.MustCompile(`\b(path|workspace_dir)"?\s*[=:]\s*"([^"]+)"`)
+)
+
+// configuredPaths returns the states and the directories of workspaces that the local backends of modules name.
+func configuredPaths(modules []string) (states, workspaceDirs []string) {
+	for _, dir := range modules {
+		configs, _ := fs.Glob(os.DirFS(dir), "*.t*") // fails only on a malformed pattern
+		configs = slices.DeleteFunc(configs, func(name string) bool { return !isConfig(name) })
+		for _, name := range append(configs, initFile) {
+			text, _ := os.ReadFile(filepath.Join(dir, name))
+			settings := strings.Join(localBackend.FindAllString(string(text), -1), "\n")
+			for _, match := range pathSetting.FindAllStringSubmatch(settings, -1) {
+				path := match[2]
+				if !filepath.IsAbs(path) {
+					path = filepath.Join(dir, path)
+				}
+				if match[1] == "path" {
+					states = append(states, path)
+				} else {
+					workspaceDirs = append(workspaceDirs, path)
+				}
+			}
+		}
+	}
+	return states, workspaceDirs
+}
+
+func isConfig(name string) bool {
+	return slices.Contains([]string{".tf", ".tofu"}, filepath.Ext(strings.TrimSuffix(name, ".json")))
+}
+
 // checkBackends rejects a module that was initialized with a remote state, which no Guard can lock. One in S3 is out of
 // the program's reach, like all of AWS.
 func checkBackends(dirs []string) error {
 	for _, dir := range dirs {
-		text, _ := os.ReadFile(filepath.Join(dir, ".terraform", "terraform"+stateSuffix)) // missing without a backend
+		text, _ := os.ReadFile(filepath.Join(dir, initFile))
 		var initialized struct{ Backend struct{ Type string } }
 		_ = json.Unmarshal(text, &initialized)
 		if kind := initialized.Backend.Type; !slices.Contains([]string{"", "local", "s3"}, kind) {

@@ -36,10 +36,12 @@ var ErrUsersState = errors.New("the command uses a Terraform state that was ther
 
 // A Guard protects the states in the directories that a program may use.
 type Guard struct {
-	dirs     []string
-	accounts []string
-	users    map[string]*saved // the states from before, and their backups, by path
-	own      map[string]bool   // the paths of the states that the runs have created
+	dirs          []string
+	workspaceDirs []string // each has a subdirectory for a workspace
+	states        []string // those that a backend names, which may be anywhere and have any name
+	accounts      []string
+	users         map[string]*saved // the states from before, and their backups, by path
+	own           map[string]bool   // the paths of the states that the runs have created
 }
 
 // saved is a file of the user's.
@@ -61,6 +63,10 @@ func Protect(commands, accounts []string) (*Guard, error) {
 		}
 	}
 	g := &Guard{dirs: append(named, moduleDirs()...), accounts: accounts}
+	g.states, g.workspaceDirs = configuredPaths(g.dirs)
+	for _, dir := range g.dirs {
+		g.workspaceDirs = append(g.workspaceDirs, filepath.Join(dir, "terraform.tfstate.d"))
+	}
 	g.users = map[string]*saved{}
 	g.own = map[string]bool{}
 	for _, path := range g.files() {
@@ -71,15 +77,30 @@ func Protect(commands, accounts []string) (*Guard, error) {
 
 // files returns the states and their backups, in all workspaces.
 func (g *Guard) files() (paths []string) {
-	for _, dir := range g.dirs {
-		ofDefault, _ := fs.Glob(os.DirFS(dir), "*.tfstate*") // fails only on a malformed pattern
-		ofOthers, _ := fs.Glob(os.DirFS(dir), "terraform.tfstate.d/*/*.tfstate*")
-		for _, name := range append(ofDefault, ofOthers...) {
-			path, err := filepath.EvalSymlinks(filepath.Join(dir, name))
-			if err == nil && strings.HasSuffix(strings.TrimSuffix(name, backupSuffix), stateSuffix) {
-				paths = append(paths, path)
+	add := func(path string) {
+		if resolved, err := filepath.EvalSymlinks(path); err == nil {
+			paths = append(paths, resolved)
+		}
+	}
+	addStates := func(dir string, names []string) {
+		for _, name := range names {
+			if strings.HasSuffix(strings.TrimSuffix(name, backupSuffix), stateSuffix) {
+				add(filepath.Join(dir, name))
 			}
 		}
+	}
+
+	for _, dir := range g.dirs {
+		names, _ := fs.Glob(os.DirFS(dir), "*.tfstate*") // fails only on a malformed pattern
+		addStates(dir, names)
+	}
+	for _, dir := range g.workspaceDirs {
+		names, _ := fs.Glob(os.DirFS(dir), "*/*.tfstate*")
+		addStates(dir, names)
+	}
+	for _, path := range g.states {
+		add(path)
+		add(path + backupSuffix)
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)

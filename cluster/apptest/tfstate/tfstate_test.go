@@ -106,6 +106,35 @@ func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
 	wantText(t, "real/terraform.tfstate", ofUser)
 }
 
+func TestStateThatBackendNamesIsRestored(t *testing.T) {
+	for name, tc := range map[string]struct{ config, text, state string }{
+		"HCL":  {"m/main.tf", `terraform { backend "local" { path = "../../s/prod.json" } }`, "../s/prod.json"},
+		"JSON": {"main.tf.json", `{"backend": {"local": {"workspace_dir": "../s"}}}`, "../s/dev/terraform.tfstate"},
+		"init": {initFile, `{"backend": {"type": "local", "config": {"path": "../s/a.tfstate"}}}`, "../s/a.tfstate"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inProject(t)
+			write(t, tc.config, tc.text)
+			files := []string{tc.state, tc.state + backupSuffix}
+			for _, path := range files {
+				write(t, path, ofUser)
+			}
+			g, err := Protect(nil, []string{testAccount})
+			must(t, err)
+			for _, path := range files {
+				write(t, path, ofTest)
+			}
+
+			if err := g.Close(); !errors.Is(err, ErrUsersState) {
+				t.Errorf("got %v, want %v", err, ErrUsersState)
+			}
+			for _, path := range files {
+				wantText(t, path, ofUser)
+			}
+		})
+	}
+}
+
 func TestRemoteBackendStopsOnlyTerraform(t *testing.T) {
 	inProject(t)
 	write(t, ".terraform/terraform.tfstate", `{"backend": {"type": "http"}}`)

@@ -77,16 +77,20 @@ func Purge(d layout.Dir) (left []string, err error) {
 		}
 	}
 
+	for _, path := range users {
+		if name, _ := filepath.Rel(string(d), path); !outlastsCluster(name) {
+			left = append(left, name)
+		}
+	}
+	if len(left) > 0 { // what is left may be secret, such as the key rings of backups
+		own = slices.DeleteFunc(own, isOwnIgnoreFile)
+	}
+
 	// cluster.json comes last, so that an interrupted purge can be retried.
 	own = slices.DeleteFunc(own, func(path string) bool { return path == d.ClusterFile() })
 	for _, path := range append(own, d.ClusterFile()) {
 		if err := os.RemoveAll(path); err != nil {
 			return nil, err
-		}
-	}
-	for _, path := range users {
-		if name, _ := filepath.Rel(string(d), path); !outlastsCluster(name) {
-			left = append(left, name)
 		}
 	}
 	return left, nil

@@ -67,3 +67,20 @@ func TestPurgeLeavesUsersFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatPurgeLeavesStaysIgnored(t *testing.T) {
+	for _, users := range []string{"", "safe/root.key"} {
+		d := layout.Dir(t.TempDir())
+		writeFiles(t, d, "cluster.json us-east-1/1/root.key "+users)
+		const node = `{"clusterId": "c", "region": "us-east-1"}`
+		must(t, os.WriteFile(d.Node("us-east-1/1").NodeFile(), []byte(node), 0o600))
+		ignore := filepath.Join(string(d), ignoreFile)
+		must(t, os.WriteFile(ignore, []byte(ignoreAll), 0o600))
+
+		_, err := Purge(d)
+		must(t, err)
+		if got, want := Exists(ignore), users != ""; got != want {
+			t.Errorf("beside %q, the ignore file exists: %t, want %t", users, got, want)
+		}
+	}
+}

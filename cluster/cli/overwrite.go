@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,6 +26,9 @@ func isOutputFlag(command string, f *pflag.Flag) bool {
 	return f.Value.Type() == "string" && slices.Contains(outputs, f.Name)
 }
 
+// shellWord matches the words of a value that is a shell command.
+var shellWord = regexp.MustCompile(`[^\s"'=;&|()<>]+`)
+
 // checkOutputs rejects a command line before it runs, if one of its outputs would destroy something. Every other word
 // on it counts as a possible input, so that a new flag is safe by default.
 func (a *app) checkOutputs(cmd *cobra.Command, args []string) error {
@@ -43,9 +47,22 @@ func (a *app) checkOutputs(cmd *cobra.Command, args []string) error {
 			values = slices.Concat(values, []string{f.Value.String()})
 		}
 	})
-	a.inputs = slices.Concat(values, strings.Fields(strings.Join(values, " "))) // a value may be a shell command
+	line := strings.Join(values, " ")
+	a.inputs = slices.Concat(values, strings.Fields(line), shellWord.FindAllString(line, -1))
+	for _, v := range values {
+		_, value, _ := strings.Cut(v, "=") // as in --config=FILE, where FILE may have spaces
+		a.inputs = append(a.inputs, value)
+	}
 
+	flagOf := map[string]string{}
 	for _, o := range outputs {
+		path, _ := filepath.Abs(o.path)
+		isDevice := datadir.Exists(path) && !filestat.IsRegular(path)
+		if other := flagOf[path]; other != "" && o.path != "-" && !isDevice {
+			return fmt.Errorf("%w: --%s and --%s would both write %s: choose another name",
+				operate.ErrUsage, other, o.flag, o.path)
+		}
+		flagOf[path] = o.flag
 		if err := a.checkOutput(o.flag, o.path); err != nil {
 			return err
 		}

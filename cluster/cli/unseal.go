@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,6 +36,9 @@ there with the same --data as ` + "`meridian join`" + `.`,
 // runUnseal unseals the node or Region in args, or without an argument the nodes on this machine. A
 // sealed node is waiting for the secret that decrypts its root key.
 func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string) error {
+	if _, err := a.findTarget(ctx); errors.Is(err, errAmbiguousTarget) {
+		return err
+	}
 	c := &operate.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
 	names := c.File.LocalNodes()
 	// On a machine that was added with `meridian join`, the cluster file is a copy that lists this machine's

@@ -22,22 +22,29 @@ const keepCredentialsVar = "MERIDIAN_KEEP_CREDENTIALS"
 // parallel tests.
 var hidden struct {
 	sync.Mutex
-	handles int
-	changes []change
+	layers []*layer // oldest first
+}
+
+// A layer holds the changes of one call of hideCredentials.
+type layer struct {
+	changes  []change
+	released bool
 }
 
 // A change replaces the user's value of an environment variable. An empty value stands for a variable that is not set.
 type change struct{ name, user, test string }
 
-// hideCredentials makes the test key the SDK's default credentials, until t and all other tests that called it end.
+// hideCredentials makes the test key the SDK's default credentials until t ends, so that every new handle finds the
+// user's hidden.
+//
+// Other code can put them back while a handle is open, so each call adds a layer of changes. Layers are undone newest
+// first, so a handle that closes never exposes a later one.
 func hideCredentials(t testing.TB) {
-	hidden.Lock()
-	defer hidden.Unlock()
-	t.Cleanup(restoreCredentials)
-	hidden.handles++
-	if keep := os.Getenv(keepCredentialsVar); hidden.handles > 1 || keep == "1" || keep == "true" {
+	if keep := os.Getenv(keepCredentialsVar); keep == "1" || keep == "true" {
 		return
 	}
+	hidden.Lock()
+	defer hidden.Unlock()
 
 	values := map[string]string{}
 	for _, variable := range os.Environ() {
@@ -49,32 +56,42 @@ func hideCredentials(t testing.TB) {
 		values[v[0]] = v[1]
 	}
 	values["AWS_ACCESS_KEY_ID"] = view.DevAccessKey
+	if key := redirectKey.Load(); key != nil {
+		values["AWS_ACCESS_KEY_ID"] = *key
+	}
 	values["AWS_SECRET_ACCESS_KEY"] = view.DevSecretKey
 	values["AWS_REGION"] = defaultRegion(t.Context())
 
+	l := &layer{}
 	for name, value := range values {
-		hidden.changes = append(hidden.changes, change{name, os.Getenv(name), value})
+		l.changes = append(l.changes, change{name, os.Getenv(name), value})
 		setenv(name, value)
 	}
+	hidden.layers = append(hidden.layers, l)
+	t.Cleanup(l.release)
 }
 
-func restoreCredentials() {
+func (l *layer) release() {
 	hidden.Lock()
 	defer hidden.Unlock()
-	hidden.handles--
-	if hidden.handles > 0 {
-		return
-	}
-	for _, c := range hidden.changes {
-		if c.inEffect() {
-			setenv(c.name, c.user)
+	l.released = true
+	for i, newest := range slices.Backward(hidden.layers) {
+		if !newest.released {
+			return
 		}
+		newest.undo(os.Getenv, setenv)
+		hidden.layers = hidden.layers[:i]
 	}
-	hidden.changes = nil
 }
 
-// inEffect reports false if other code has set or restored the variable since.
-func (c change) inEffect() bool { return os.Getenv(c.name) == c.test }
+// undo restores the variables, except those that other code has set or restored since.
+func (l *layer) undo(get func(name string) string, set func(name, value string)) {
+	for _, c := range l.changes {
+		if get(c.name) == c.test {
+			set(c.name, c.user)
+		}
+	}
+}
 
 // userEnvironment returns the environment of a meridian process, whose backups and root keys need the user's
 // credentials. After [KMS.Setenv], the process gets the test's environment, like any other.
@@ -82,16 +99,25 @@ func userEnvironment() []string {
 	hidden.Lock()
 	defer hidden.Unlock()
 	env := os.Environ()
-	if redirects.Load() > 0 {
+	if redirectKey.Load() != nil {
 		return env
 	}
-	for _, c := range hidden.changes {
-		if !c.inEffect() {
-			continue
+
+	restored := map[string]string{}
+	get := func(name string) string {
+		if value, ok := restored[name]; ok {
+			return value
 		}
-		env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, c.name+"=") })
-		if c.user != "" {
-			env = append(env, c.name+"="+c.user)
+		return os.Getenv(name)
+	}
+	for _, l := range slices.Backward(hidden.layers) {
+		l.undo(get, func(name, value string) { restored[name] = value })
+	}
+
+	for name, value := range restored {
+		env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
+		if value != "" {
+			env = append(env, name+"="+value)
 		}
 	}
 	return env

@@ -78,6 +78,36 @@ func TestHandlesHideUsersCredentials(t *testing.T) {
 	}
 }
 
+func TestEveryHandleHidesCredentials(t *testing.T) {
+	signer := asDeveloper(t)
+	wantKey := func(t *testing.T, key string) {
+		t.Helper()
+		if got, want := signer(t), key+" in eu-north-1"; got != want {
+			t.Errorf("a request was signed by %s, want %s", got, want)
+		}
+	}
+	server := kmstest.Start(t, kmstest.Regions("eu-west-1"), kmstest.Account("111122223333"))
+	t.Setenv("AWS_ACCESS_KEY_ID", "LATER")
+
+	t.Run("new handle", func(t *testing.T) {
+		server.For(t)
+		wantKey(t, "test")
+		env := kmstest.UserEnvironment()
+		for _, variable := range []string{"AWS_ACCESS_KEY_ID=LATER", "AWS_PROFILE=dev"} {
+			if !slices.Contains(env, variable) {
+				t.Errorf("meridian commands do not get %s", variable)
+			}
+		}
+	})
+	wantKey(t, "LATER")
+
+	server.Setenv("eu-west-1")
+	server.For(t)
+	if got, want := os.Getenv("AWS_ACCESS_KEY_ID"), "111122223333"; got != want {
+		t.Errorf("a new handle changed the redirect's access key to %s, want %s", got, want)
+	}
+}
+
 func TestKeepCredentials(t *testing.T) {
 	signer := asDeveloper(t)
 	t.Setenv("MERIDIAN_KEEP_CREDENTIALS", "1")

@@ -1,4 +1,7 @@
-// Keeps the user's AWS account out of reach while any handle is open.
+// Keeps the user's AWS account out of reach: every new handle finds the credentials hidden.
+//
+// Other code can put them back while a handle is open, as a hook that restores process.env does. Each handle therefore
+// adds a layer of changes. Layers are undone newest first, so a handle that closes never exposes a later one.
 "use strict";
 
 const { readFileSync } = require("node:fs");
@@ -8,40 +11,50 @@ const { apply, credentialChanges, environments, isRedirected } = require("./envi
 
 /** @typedef {import("./environment.js").Variables} Variables */
 
-/** @type {Set<object>} */
-const holders = new Set();
-/** @type {Variables} */
-let changes = {};
 /**
- * The earlier values by object, because tests may replace process.env.
- * @type {Map<Variables, Variables>}
+ * @typedef {object} Layer
+ * @property {Variables} changes
+ * @property {Map<Variables, Variables>} saved the earlier values by object, because tests may replace process.env
+ * @property {boolean} released
  */
-const saved = new Map();
 
-/** Makes the test key the SDKs' default credentials, until every caller has called the returned function. */
+/**
+ * Oldest first.
+ * @type {Layer[]}
+ */
+const layers = [];
+
+/** Makes the test key the SDKs' default credentials, and returns a function that releases them. */
 function hideCredentials() {
-  if (holders.size === 0 && !["1", "true"].includes(process.env.MERIDIAN_KEEP_CREDENTIALS ?? "")) {
-    changes = credentialChanges();
-    const region = process.env.AWS_REGION || profileRegion();
-    if (region) changes.AWS_REGION = region;
-    for (const env of new Set(environments())) {
-      saved.set(env, Object.fromEntries(Object.keys(changes).map((name) => [name, env[name]])));
-      apply(env, changes);
-    }
-  }
+  if (["1", "true"].includes(process.env.MERIDIAN_KEEP_CREDENTIALS ?? "")) return () => {};
 
-  const holder = {};
-  holders.add(holder);
-  return () => {
-    if (holders.delete(holder) && holders.size === 0) restoreCredentials();
-  };
+  const changes = credentialChanges();
+  const region = process.env.AWS_REGION || profileRegion();
+  if (region) changes.AWS_REGION = region;
+
+  /** @type {Layer} */
+  const layer = { changes, saved: new Map(), released: false };
+  for (const env of new Set(environments())) {
+    layer.saved.set(env, Object.fromEntries(Object.keys(changes).map((name) => [name, env[name]])));
+    apply(env, changes);
+  }
+  layers.push(layer);
+  return () => release(layer);
+}
+
+/** @param {Layer} layer */
+function release(layer) {
+  layer.released = true;
+  while (layers.at(-1)?.released) {
+    const newest = layers[layers.length - 1];
+    for (const env of new Set([...newest.saved.keys(), process.env])) undo(newest, env, env);
+    layers.pop();
+  }
 }
 
 /** Restores the user's credentials, even if handles are open. */
 function restoreCredentials() {
-  for (const env of new Set([...saved.keys(), process.env])) apply(env, hiddenValues(env));
-  holders.clear();
-  saved.clear();
+  for (const layer of [...layers]) release(layer);
 }
 
 /**
@@ -50,17 +63,20 @@ function restoreCredentials() {
  */
 function userEnvironment() {
   const env = { ...process.env };
-  if (!isRedirected()) apply(env, hiddenValues(process.env));
+  if (isRedirected()) return env;
+  for (const layer of [...layers].reverse()) undo(layer, process.env, env);
   return env;
 }
 
 /**
- * Returns the user's variables, except those that other code has set or restored since.
- * @type {(env: Variables) => Variables}
+ * Gives target the values that a layer saved for env, except those that other code has set or restored since.
+ * @type {(layer: Layer, env: Variables, target: Variables) => void}
  */
-function hiddenValues(env) {
-  const [original = {}] = saved.values(); // for a copy of process.env that was made meanwhile
-  return Object.fromEntries(Object.entries(saved.get(env) ?? original).filter(([name]) => env[name] === changes[name]));
+function undo(layer, env, target) {
+  // A copy of process.env that was made meanwhile gets the values from before the first handle.
+  const [original = {}] = layer === layers[0] ? layer.saved.values() : [];
+  const saved = Object.entries(layer.saved.get(env) ?? original);
+  apply(target, Object.fromEntries(saved.filter(([name]) => target[name] === layer.changes[name])));
 }
 
 /** Returns the Region of the selected profile, which clients still need once the profile is hidden. */

@@ -73,13 +73,13 @@ function isRedirected() {
 }
 
 /**
- * Returns the changes that replace the user's credentials and profiles with the test key.
+ * Returns the changes that replace the user's credentials and profiles with the test key, or a redirect's.
  * @returns {Variables}
  */
 function credentialChanges() {
   return {
     ...unsetAll(credentials),
-    AWS_ACCESS_KEY_ID: "test",
+    AWS_ACCESS_KEY_ID: active.at(-1)?.changes.AWS_ACCESS_KEY_ID ?? "test",
     AWS_SECRET_ACCESS_KEY: "test",
     AWS_CONFIG_FILE: devNull,
     AWS_SHARED_CREDENTIALS_FILE: devNull,

@@ -149,7 +149,8 @@ async function createHandle(server, account, owner, log) {
     setEnv(region = server.region) {
       if (typeof region !== "string") throw new TypeError(`region is ${JSON.stringify(region)}: want a string`);
       if (stopped) throw new Error("setEnv was called after stop, so nothing would restore the environment");
-      restoreEnv.push(redirect(url, account, region));
+      const release = hideCredentials(); // or the redirect could save the user's key, and put it back
+      restoreEnv.push(redirect(url, account, region), release);
     },
 
     async addRule(effect, options = {}) {

@@ -24,6 +24,7 @@ for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete
 Object.assign(process.env, { AWS_CONFIG_FILE: join(dir, "config"), AWS_PROFILE: "dev", AWS_ENDPOINT_URL_S3: endpoint });
 const before = { ...process.env };
 
+const changed = () => Object.keys({ ...before, ...process.env }).filter((name) => before[name] !== process.env[name]);
 const signer = async () => (await new KMS({ endpoint }).listKeys({})).NextMarker;
 
 test("credentials are hidden until the last handle stops", async (t) => {
@@ -36,7 +37,33 @@ test("credentials are hidden until the last handle stops", async (t) => {
   assert.equal(process.env.AWS_ENDPOINT_URL_S3, endpoint);
   await second.stop();
   assert.equal(await signer(), "MINE in eu-north-1");
-  assert.deepEqual(Object.keys({ ...before, ...process.env }).filter((name) => before[name] !== process.env[name]), []);
+  assert.deepEqual(changed(), []);
+});
+
+test("every handle hides them, also after a hook has restored process.env", async (t) => {
+  const original = process.env;
+  t.after(() => (process.env = original));
+  const first = await forTest(t);
+  process.env = { ...before };
+  const second = await forTest(t);
+  const third = await forTest(t);
+  await first.stop();
+  await second.stop();
+  assert.equal(await signer(), "test in eu-north-1");
+  await third.stop();
+  assert.deepEqual(changed(), []);
+  process.env = original;
+  assert.deepEqual(changed(), []);
+});
+
+test("a redirect and a later handle keep their keys", async (t) => {
+  const first = await forTest(t);
+  Object.assign(process.env, before);
+  first.setEnv();
+  await forTest(t);
+  assert.equal(process.env.AWS_ACCESS_KEY_ID, first.account);
+  await first.stop();
+  assert.equal(await signer(), "test in eu-north-1");
 });
 
 test("MERIDIAN_KEEP_CREDENTIALS keeps them", async (t) => {

@@ -88,3 +88,62 @@ with meridian_kms.start():
     del os.environ["AWS_ACCESS_KEY_ID"]
 assert "AWS_ACCESS_KEY_ID" not in os.environ
 """)
+
+
+def test_every_handle_hides_them(as_developer):
+    as_developer("""
+before = dict(os.environ)
+first = meridian_kms.start()
+os.environ.update(before)
+assert signer() == "MINE in eu-north-1"
+second, third = meridian_kms.start(), meridian_kms.start()
+assert meridian_kms._credentials.user_environment() == before
+first.stop()
+second.stop()
+assert signer() == "test in eu-north-1"
+third.stop()
+assert dict(os.environ) == before
+""", AWS_ACCESS_KEY_ID="MINE", AWS_SECRET_ACCESS_KEY="x")
+
+
+def test_every_test_with_a_handle_finds_them_hidden(as_developer):
+    script = """
+import pytest
+def test_puts_the_key_back(meridian):
+    os.environ["AWS_ACCESS_KEY_ID"] = "MINE"
+    assert signer() == "MINE in eu-north-1"
+def test_own_handle(meridian):
+    assert signer() == "test in eu-north-1"
+def test_handle_of_the_session(meridian_process):
+    assert signer() == "test in eu-north-1"
+@pytest.fixture
+def own_key(meridian_process, monkeypatch):
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "OWN")
+def test_own_key(own_key):
+    assert signer() == "OWN in eu-north-1"
+"""
+    as_developer(script, "-m", "pytest", "-q")
+
+
+def test_redirect_and_later_handle_keep_their_keys(as_developer):
+    as_developer("""
+first = meridian_kms.start(account="111111111111")
+os.environ["AWS_ACCESS_KEY_ID"] = "MINE"
+first.set_env()
+with meridian_kms.start():
+    assert os.environ["AWS_ACCESS_KEY_ID"] == "111111111111"
+    first.stop()
+    assert signer() == "test in eu-north-1"
+""")
+
+
+def test_handle_that_outlives_moto_leaves_no_key_behind(as_developer):
+    as_developer("""
+from unittest import mock
+before = dict(os.environ)
+with meridian_kms.start():
+    with mock.patch.dict(os.environ, AWS_ACCESS_KEY_ID="FOOBARKEY", AWS_SECRET_ACCESS_KEY="FOOBARSECRET"):
+        second = meridian_kms.start()
+    second.stop()
+assert dict(os.environ) == before
+""")

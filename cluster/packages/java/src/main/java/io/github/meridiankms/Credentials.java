@@ -3,6 +3,8 @@ package io.github.meridiankms;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
@@ -12,49 +14,62 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
-/** Keeps the user's AWS account out of reach while any handle is open. */
+/**
+ * Keeps the user's AWS account out of reach: every new handle finds the credentials hidden.
+ *
+ * <p>Other code can set them while a handle is open, so each handle adds a layer of changes. Layers are undone newest
+ * first, so a handle that closes never exposes a later one.
+ */
 final class Credentials {
     private static final String KEEP = "MERIDIAN_KEEP_CREDENTIALS";
     private static final Pattern KEY_OF_AWS = Pattern.compile("A[KS]IA[A-Z0-9]{16}");
     private static final Pattern SECTION = Pattern.compile("\\[(?:profile\\s+)?(.*?)\\s*].*");
     private static final Pattern REGION = Pattern.compile("region\\s*=\\s*([\\w-]+).*");
 
+    private static final Deque<Layer> LAYERS = new ArrayDeque<>(); // newest first
     private static final Set<Meridian> HOLDERS = new HashSet<>();
-    // In both maps, null stands for a property that is not set.
-    private static final Map<String, String> CHANGES = new HashMap<>();
-    private static final Map<String, String> SAVED = new HashMap<>();
+
+    /** What one call of {@link #hide} changed. In both maps, null stands for a property that is not set. */
+    private record Layer(Meridian holder, Map<String, String> changes, Map<String, String> saved) {
+        void undo() {
+            saved.forEach((name, value) -> {
+                if (Objects.equals(System.getProperty(name), changes.get(name))) { // or other code has set it since
+                    SystemProperties.swap(name, value);
+                }
+            });
+        }
+    }
 
     private Credentials() {}
 
-    /** Makes the test key the SDKs' default credentials, until every holder has called {@link #restore}. */
+    /** Makes the test key the SDKs' default credentials, until the holder calls {@link #restore}. */
     static synchronized void hide(Meridian holder) {
-        boolean keep = Set.of("1", "true").contains(System.getenv().getOrDefault(KEEP, ""));
-        if (HOLDERS.isEmpty() && !keep) {
-            checkSdk1();
-            CHANGES.put("aws.accessKeyId", "test");
-            CHANGES.put("aws.secretAccessKey", Meridian.SECRET_ACCESS_KEY);
-            CHANGES.put("aws.secretKey", Meridian.SECRET_ACCESS_KEY); // the SDK for Java 1
-            CHANGES.put("aws.sessionToken", null);
-            CHANGES.put("aws.configFile", "/dev/null");
-            CHANGES.put("aws.sharedCredentialsFile", "/dev/null");
-            CHANGES.put("aws.disableEc2Metadata", "true");
-            CHANGES.put("aws.region", setting("aws.region", "AWS_REGION", profileRegion()));
-            CHANGES.forEach((name, value) -> SAVED.put(name, SystemProperties.swap(name, value)));
+        if (Set.of("1", "true").contains(System.getenv().getOrDefault(KEEP, ""))) {
+            return;
         }
+        checkSdk1();
+
+        Map<String, String> changes = new HashMap<>();
+        changes.put("aws.accessKeyId", SystemProperties.account().orElse("test"));
+        changes.put("aws.secretAccessKey", Meridian.SECRET_ACCESS_KEY);
+        changes.put("aws.secretKey", Meridian.SECRET_ACCESS_KEY); // the SDK for Java 1
+        changes.put("aws.sessionToken", null);
+        changes.put("aws.configFile", "/dev/null");
+        changes.put("aws.sharedCredentialsFile", "/dev/null");
+        changes.put("aws.disableEc2Metadata", "true");
+        changes.put("aws.region", setting("aws.region", "AWS_REGION", profileRegion()));
+
+        Map<String, String> saved = new HashMap<>();
+        changes.forEach((name, value) -> saved.put(name, SystemProperties.swap(name, value)));
+        LAYERS.push(new Layer(holder, changes, saved));
         HOLDERS.add(holder);
     }
 
     static synchronized void restore(Meridian holder) {
-        if (!HOLDERS.remove(holder) || !HOLDERS.isEmpty()) {
-            return;
+        HOLDERS.remove(holder);
+        while (!LAYERS.isEmpty() && !HOLDERS.contains(LAYERS.peek().holder())) {
+            LAYERS.pop().undo();
         }
-        SAVED.forEach((name, value) -> {
-            if (Objects.equals(System.getProperty(name), CHANGES.get(name))) { // or other code has set it since
-                SystemProperties.swap(name, value);
-            }
-        });
-        CHANGES.clear();
-        SAVED.clear();
     }
 
     /** The SDK for Java 1 prefers the environment, which a JVM cannot change, to system properties. */

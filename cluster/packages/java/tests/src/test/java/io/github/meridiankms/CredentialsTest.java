@@ -79,6 +79,23 @@ class CredentialsTest {
         assertNull(System.getProperty("aws.region"));
     }
 
+    @Test
+    void everyHandleHidesThem() {
+        try (Meridian first = Meridian.start()) {
+            System.setProperty("aws.accessKeyId", "LATER");
+            Meridian second = first.child();
+            Meridian third = first.child();
+            try {
+                second.close();
+                assertEquals("test in " + System.getenv().getOrDefault("AWS_REGION", "eu-north-1"), signer());
+            } finally {
+                third.close();
+            }
+            assertEquals("LATER", System.getProperty("aws.accessKeyId"));
+        }
+        assertEquals("x", System.getProperty("aws.secretAccessKey"));
+    }
+
     static class WithExtension {
         @RegisterExtension
         static final MeridianExtension MERIDIAN = MeridianExtension.of(Meridian.options());

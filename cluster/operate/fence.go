@@ -75,6 +75,9 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, o FenceOptions) (f
 		}
 	}
 
+	if err := c.setFenced(lost, true); err != nil { // a silent Region may be lost too, and must not block the clock
+		return f, err
+	}
 	if len(f.Silent) > 0 {
 		return f, fmt.Errorf("%w: try again when %s can be reached, unless lost too",
 			ErrUnknown, strings.Join(f.Silent, " and "))
@@ -83,7 +86,7 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, o FenceOptions) (f
 	if lookupErr != nil && !omitted && len(f.Keys)+len(f.Headless) == 0 { // nothing knows that Region
 		return f, lookupErr
 	}
-	return f, c.setFenced(lost, true)
+	return f, nil
 }
 
 // fenceRecoveredKeys repeats the fence until it affects no further key. A recovering Region learns of keys, replicas

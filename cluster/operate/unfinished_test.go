@@ -93,7 +93,11 @@ func TestClockWaitsForRegionOnOtherMachine(t *testing.T) {
 
 		wantError(t, c.AdvanceClock(ctx, day, ignoreDueEvent), operate.ErrNotAdvanced, "fence "+west)
 		wantOffset(reached)
-		must(t, second(c.FenceLost(ctx, west, operate.FenceOptions{})))
+
+		// The fence counts although east misses it, which could be lost too.
+		must(t, c.EndNode(ctx, east+"/1", true))
+		wantError(t, second(c.FenceLost(ctx, west, operate.FenceOptions{})), operate.ErrUnknown, east)
+		must(t, c.Start(ctx, east+"/1"))
 		wantError(t, c.AdvanceClock(ctx, day, ignoreDueEvent), operate.ErrAway)
 		wantOffset(reached + day)
 	})

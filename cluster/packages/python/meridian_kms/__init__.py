@@ -29,6 +29,7 @@ try:
 except ImportError:
     pass
 else:  # this module is also the pytest plugin
+    from ._plugin import _meridian_credentials as _meridian_credentials
     from ._plugin import meridian as meridian
     from ._plugin import meridian_env as meridian_env
     from ._plugin import meridian_process as meridian_process

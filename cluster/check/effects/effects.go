@@ -122,11 +122,17 @@ func (c *checker) newReplay(name string) *replay {
 }
 
 func (r *replay) check() {
+	var dueAtConvergence map[keyengine.Ref]bool // nil until the replay reaches that time
 	for i := range r.log {
 		record := &r.log[i]
 		if r.RealProcesses {
 			advanced := keyengine.NewView(&r.state, r.place).ClockOffset()
 			record.Applied = time.UnixMilli(int64(record.at) - advanced)
+		}
+		if !record.Applied.After(r.Converged) {
+			dueAtConvergence = nil // an earlier record only seemed late, as its date may have been ahead
+		} else if dueAtConvergence == nil {
+			dueAtConvergence = r.keysWithDueWork()
 		}
 		for _, c := range record.commands {
 			r.applyCommand(record, c)
@@ -136,9 +142,13 @@ func (r *replay) check() {
 	for _, w := range r.writes {
 		r.checkResponses(w)
 	}
-	if !r.Converged.IsZero() {
-		r.checkOverdueWork()
+	if r.Converged.IsZero() {
+		return
 	}
+	if dueAtConvergence == nil {
+		dueAtConvergence = r.keysWithDueWork()
+	}
+	r.checkOverdueWork(dueAtConvergence)
 }
 
 // applyCommand applies a command's events. If the command is a client's write, it also checks the effect.

@@ -205,6 +205,16 @@ func TestScheduledWork(t *testing.T) {
 			record.at -= minute
 		}}
 		cases[event+" is overdue"] = testCase{violation: "is overdue since", edit: omit}
+		cases[event+" becomes due after convergence"] = testCase{edit: func(e *editor) {
+			omit(e)
+			for i := range e.Logs[east] {
+				e.Logs[east][i].Applied = e.Converged.Add(time.Millisecond)
+			}
+		}}
+		cases[event+" is overdue after a record that seems late"] = testCase{violation: "is overdue since", edit: func(e *editor) {
+			omit(e)
+			e.Logs[east][0].Applied = e.Converged.Add(time.Millisecond)
+		}}
 		cases[event+" is late before convergence"] = testCase{edit: func(e *editor) {
 			omit(e)
 			e.Converged = time.Time{}

@@ -62,7 +62,7 @@ func recordRun(t *testing.T) (run Run) {
 			log, err := ReadLog(t.Context(), leader)
 			kmstest.OK(t, err)
 			for i := range log {
-				log[i].Applied = time.Now()
+				log[i].Applied = run.Converged
 			}
 			run.Logs[region.Name] = log
 		}

@@ -150,12 +150,24 @@ func (t transition) checkRotationStays(event family.Event) error {
 	return equal("automatic rotation", t.after.Shared.Rotation, t.before.Shared.Rotation)
 }
 
-// checkOverdueWork checks that the final state has no work left that was due when the Regions had converged.
-func (r *replay) checkOverdueWork() {
+// keysWithDueWork returns the keys whose current state has work with a date up to the Regions' convergence.
+func (r *replay) keysWithDueWork() map[keyengine.Ref]bool {
+	view := keyengine.NewView(&r.state, r.place)
+	now := date(r.Converged.UnixMilli() + view.ClockOffset())
+	due := map[keyengine.Ref]bool{}
+	for ref, key := range view.Families() {
+		due[ref] = overdueWork(key, r.place.Region, now) != nil
+	}
+	return due
+}
+
+// checkOverdueWork checks that the final state has no work left that was due when the Regions had converged. An old
+// date alone does not show that: a later rotation makes the past expiry of its pending material due only then.
+func (r *replay) checkOverdueWork(dueAtConvergence map[keyengine.Ref]bool) {
 	view := keyengine.NewView(&r.state, r.place)
 	now := date(r.Converged.UnixMilli() + view.ClockOffset())
 	for ref, key := range view.Families() {
-		if err := overdueWork(key, r.place.Region, now); err != nil {
+		if err := overdueWork(key, r.place.Region, now); err != nil && dueAtConvergence[ref] {
 			r.report(r.Converged, "the Regions have converged at Region time %s, but for key %s, %v",
 				now, ref.KeyID, err)
 		}

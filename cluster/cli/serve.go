@@ -90,13 +90,17 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 		o.beginDetached()
 	}
 	o.dropIn = o.dropIn || o.fullDropIn
-	if o.dropIn || o.healthCheck { // LocalStack's and local-kms's variables can set the address and more
+	if o.healthCheck {
+		// Take only the address from the environment: the server's flags may override any other variable.
+		if err := setUnsetFlags(cmd.Flags(), dropin.Settings{Listen: a.emulatorSettings(o).Listen}); err != nil {
+			return err
+		}
+		return checkDropInHealth(ctx, &o.Flags)
+	}
+	if o.dropIn {
 		if err := a.applyEmulatorEnv(cmd, o); err != nil {
 			return err
 		}
-	}
-	if o.healthCheck {
-		return checkDropInHealth(ctx, &o.Flags)
 	}
 	if err := a.completeServeConfig(cmd, o); err != nil {
 		return err

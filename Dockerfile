@@ -33,8 +33,9 @@ RUN mkdir -p ~/.aws /etc/floci/aws \
  && printf '%s\n' '[default]' 'region = us-east-1' 'aws_access_key_id = test' 'aws_secret_access_key = test' \
       | tee ~/.aws/config >/etc/floci/aws/config \
  && echo 'cli_binary_format = raw-in-base64-out' >>~/.aws/config \
- && echo 'endpoint_url = http://localhost:4566' >>/etc/floci/aws/config \
- && install -d -m 1777 /var/lib/localstack
+ && echo 'endpoint_url = http://localhost:4566' >>/etc/floci/aws/config
+# The other emulators' data directories, for any --user. /data must be missing, because it marks a local-kms set-up.
+RUN install -d -m 1777 /app /app/data /tmp/localstack /tmp/ministack-state /var/lib/localstack
 
 FROM tools
 COPY --from=build /out/meridian /usr/bin/

@@ -39,6 +39,8 @@ func TestContainerKeepsKeys(t *testing.T) {
 	for _, tc := range []struct{ name, image, user, flags string }{
 		{"minimal", minimalImage, "65532:65532", "--volume=/var/lib/localstack"},
 		{"full, arbitrary user", fullImage, "12345:12345", "--volume=/var/lib/localstack --user=12345:12345 --cap-drop=ALL"},
+		{"minimal, floci's volume", minimalImage, "65532:65532", "--volume=/app/data"},
+		{"full, floci's volume", fullImage, "12345:12345", "--volume=/app/data --user=12345:12345"},
 		{"full, root-owned mount", fullImage, "", mount(t, "/var/lib/localstack", nil)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

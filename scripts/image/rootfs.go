@@ -54,12 +54,15 @@ func rootFiles(binary string) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, h := range []tar.Header{
+		dir("app/", 0o755, user), dir("app/data/", 0o755, user), // floci's
 		dir("bin/", 0o755, root), file("bin/meridian", 0o755),
 		dir("data/", 0o755, user),
 		dir("etc/", 0o755, root), dir("etc/ssl/", 0o755, root), dir("etc/ssl/certs/", 0o755, root),
 		file("etc/ssl/certs/ca-certificates.crt", 0o644),
 		dir("licenses/", 0o755, root), file("licenses/LICENSE", 0o644), file("licenses/THIRD_PARTY_NOTICES", 0o644),
 		dir("tmp/", 0o1777, root),
+		// A new named volume gets its owner from the image's directory, and would otherwise belong to root.
+		dir("tmp/localstack/", 0o755, user), dir("tmp/ministack-state/", 0o755, user),
 		dir("var/", 0o755, root), dir("var/lib/", 0o755, root),
 		dir("var/lib/localstack/", 0o755, user), // the data directory when the image replaces LocalStack's
 	} {

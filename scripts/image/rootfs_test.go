@@ -27,6 +27,12 @@ func writePlaceholders(t *testing.T, dir string, names ...string) {
 // imageFile returns a file of the image, which must be readable by the image's user.
 func imageFile(t *testing.T, name string) []byte {
 	t.Helper()
+	_, data := imageEntry(t, name)
+	return data
+}
+
+func imageEntry(t *testing.T, name string) (*tar.Header, []byte) {
+	t.Helper()
 	dir := t.TempDir()
 	writePlaceholders(t, dir, "meridian", "LICENSE", "THIRD_PARTY_NOTICES")
 	layer, err := rootFiles(filepath.Join(dir, "meridian"))
@@ -43,7 +49,19 @@ func imageFile(t *testing.T, name string) []byte {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return data
+			return h, data
+		}
+	}
+}
+
+// The server must be able to write where the other emulators keep their data. A new named volume also gets
+// its owner from the image's directory.
+func TestImageUserOwnsDataDirectories(t *testing.T) {
+	for _, name := range []string{
+		"app/", "app/data/", "data/", "tmp/localstack/", "tmp/ministack-state/", "var/lib/localstack/",
+	} {
+		if h, _ := imageEntry(t, name); h.Uid != user {
+			t.Errorf("%s belongs to user %d, want %d", name, h.Uid, user)
 		}
 	}
 }

@@ -98,3 +98,26 @@ func manifestCommands(v any, found func(args []string)) {
 		}
 	}
 }
+
+// `docker compose up --wait` takes the coordinator's health check as proof that the cluster serves.
+func TestComposeHealthCheckNeedsEveryRegion(t *testing.T) {
+	text, err := os.ReadFile("../../cluster/deploy/compose.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var compose struct {
+		Services map[string]struct{ Healthcheck struct{ Test []string } }
+	}
+	if err := yaml.Unmarshal(text, &compose); err != nil {
+		t.Fatal(err)
+	}
+	f := newKeyFixture(t)
+	check := compose.Services["home"].Healthcheck.Test[2:] // after CMD and the binary
+	check = append(check, "--data", f.data)                // overrides the container's directory
+
+	runWithEnv(nil, check...).want(t, 0, "")
+	runWithEnv(nil, "stop", "eu-west-1", "--data", f.data).want(t, 0, "")
+	if r := runWithEnv(nil, check...); r.code == 0 {
+		t.Errorf("meridian %q passes while a Region is stopped", check)
+	}
+}

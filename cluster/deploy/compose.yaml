@@ -21,7 +21,8 @@ services:
       - --regions=us-east-1,eu-west-1
       - --host=us-east-1/1=us-1,us-east-1/2=us-2,us-east-1/3=us-3
       - --host=eu-west-1/1=eu-1,eu-west-1/2=eu-2,eu-west-1/3=eu-3
-    healthcheck: { test: [CMD, /bin/meridian, status, --data=/data/home], interval: 10s, timeout: 10s, start_period: 1m }
+    # Unlike `status`, this fails unless every Region has a leader. A node must therefore not depend on a healthy `home`.
+    healthcheck: { test: [CMD, /bin/meridian, clock, status, --data=/data/home], interval: 10s, timeout: 10s, start_period: 1m }
     volumes: ["home:/data", "./identity.yaml:/etc/meridian/identity.yaml:ro"]
 
   us-1: { <<: *machine, entrypoint: [/bin/meridian, join, --data=/data/node, --region=us-east-1, --address=us-1], volumes: ["us-1:/data"] }

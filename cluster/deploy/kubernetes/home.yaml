@@ -43,7 +43,8 @@ spec:
             - { name: MERIDIAN_JOIN_TOKEN, valueFrom: { secretKeyRef: { name: meridian, key: token } } }
           envFrom: [{ secretRef: { name: backups, optional: true } }] # AWS credentials and settings for `meridian backup`
           ports: [{ name: kms, containerPort: 4566 }, { name: join, containerPort: 5566 }]
-          # No readiness probe: the gateway must keep serving the other Regions when one is down.
+          # No readiness probe: the gateway must keep serving the other Regions when one is down. This pod is
+          # therefore ready before any Region is. To wait for KMS, wait for the nodes' pods.
           startupProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 5, failureThreshold: 120 }
           livenessProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           resources: { requests: { cpu: 100m, memory: 128Mi }, limits: { memory: 1Gi } }

@@ -40,18 +40,18 @@ type Settings struct {
 	ExtraPort int
 }
 
-// Default paths in the container images of LocalStack (data) and local-kms (seed file).
-const (
-	dataDir  = "/var/lib/localstack"
-	seedFile = "/init/seed.yaml"
-)
+// seedFile is the default path in local-kms's container image.
+const seedFile = "/init/seed.yaml"
 
 // FromEnvironment reads the other emulators' environment variables through env. It translates them to
 // Meridian's settings, and lists in s.Ignored those that are set but unsupported or unusable. To find
 // the unsupported variables of floci and MiniStack, it also tries the names in the process's environment.
-func FromEnvironment(env func(string) string) (s Settings) {
+func FromEnvironment(env func(string) string) Settings { return settings(env, dataDirectory(env, "/")) }
+
+// settings implements FromEnvironment for a server with the data directory data.
+func settings(env func(string) string, data string) (s Settings) {
 	s.Listen = s.listenAddress(env)
-	s.Data = dataDirectory(env)
+	s.Data = data
 	s.LogLevel = logLevel(env)
 	s.SeedFile = s.firstValid(env, exists, "KMS_SEED_PATH", "SEED_PATH")
 	if firstSet(env, "KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
@@ -74,6 +74,7 @@ func FromEnvironment(env func(string) string) (s Settings) {
 			s.Ignored = append(s.Ignored, name)
 		}
 	}
+	s.ignoreUnusedDirectories(env)
 	s.ignoreUnfollowed(env)
 	return s
 }

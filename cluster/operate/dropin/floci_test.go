@@ -33,8 +33,9 @@ func TestFlociAndMiniStackVariables(t *testing.T) {
 		{"FLOCI_STORAGE_MODE=hybrid MERIDIAN_IN_IMAGE=1", Settings{Data: "/app/data/meridian"}},
 		{"FLOCI_STORAGE_SERVICES_KMS_MODE=wal FLOCI_STORAGE_PERSISTENT_PATH=/state", Settings{Data: "/state/meridian"}},
 		{"FLOCI_STORAGE_MODE=memory FLOCI_STORAGE_PERSISTENT_PATH=/state", Settings{}},
+		{"FLOCI_STORAGE_MODE=wal LOCALSTACK_PERSISTENCE=1", Settings{Data: "/var/lib/localstack/meridian"}},
 		{
-			"FLOCI_STORAGE_MODE=wal LOCALSTACK_PERSISTENCE=1",
+			"FLOCI_STORAGE_MODE=memory LOCALSTACK_PERSISTENCE=1",
 			Settings{Data: "/var/lib/localstack/meridian", Ignored: []string{"FLOCI_STORAGE_MODE"}},
 		},
 		{

@@ -13,7 +13,6 @@ const (
 	localKMSPort    = 8080
 	localKMSRegion  = "eu-west-2"
 	localKMSAccount = "111122223333"
-	localKMSData    = "/data"
 	localStackPort  = 4566
 )
 
@@ -23,17 +22,20 @@ func FullFromEnvironment(env func(string) string) Settings { return fullSettings
 
 // fullSettings implements FullFromEnvironment for the file system at root.
 func fullSettings(env func(string) string, root string) Settings {
-	s := FromEnvironment(env)
+	localKMS := isLocalKMS(env, root)
+	var implied []string
+	if localKMS && exists(filepath.Join(root, localKMSData)) {
+		implied = []string{localKMSData}
+	}
+	s := settings(env, dataDirectory(env, root, implied...))
+
 	port, extra := localStackPort, localKMSPort
-	if isLocalKMS(env, root) {
+	if localKMS {
 		port, extra = extra, port
 		s.SeedRegion = cmp.Or(s.SeedRegion, localKMSRegion)
 		s.Region = s.SeedRegion
 		s.Account = cmp.Or(s.Account, localKMSAccount)
 		s.ignoreUnfollowed(env) // the Region has changed
-		if data := filepath.Join(root, localKMSData); s.Data == "" && exists(data) {
-			s.Data = filepath.Join(data, "meridian")
-		}
 	}
 	if s.Listen == "" {
 		s.Listen = "0.0.0.0:" + strconv.Itoa(port)

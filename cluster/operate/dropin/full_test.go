@@ -90,7 +90,6 @@ func TestFullSettings(t *testing.T) {
 	} {
 		root := writeTree(t, tc.files)
 		got := fullSettings(func(name string) string { return tc.env[name] }, root)
-		got.Data = strings.TrimPrefix(got.Data, root)
 		if !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, tc.want)
 		}

@@ -418,6 +418,9 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 // BeginReset prepares a recording for the deletion of the Regions' logs; see [recorder.Recorder.BeginReset].
 func (d *Door) BeginReset(ctx context.Context) (end func()) { return d.recorder.BeginReset(ctx) }
 
+// FinishRecording ends a recording that no later gateway can continue; see [recorder.Recorder.Finish].
+func (d *Door) FinishRecording(ctx context.Context) { d.recorder.Finish(ctx) }
+
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

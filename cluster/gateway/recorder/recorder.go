@@ -300,6 +300,14 @@ func (r *Recorder) ShutDown() {
 	r.apply(config{})
 }
 
+// Finish ends the recording for good, before a shutdown that discards the Regions' logs. It reads those first.
+func (r *Recorder) Finish(ctx context.Context) {
+	defer r.BeginReset(ctx)()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.close(history.Mark{Text: recording.MarkEnd, Cause: recording.CauseStop})
+}
+
 // continues reports whether cfg names the current recording. If so, it flushes the file and starts a
 // sweep that cfg asks for. Otherwise it closes the recording.
 func (r *Recorder) continues(cfg config) bool {

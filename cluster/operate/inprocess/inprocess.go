@@ -570,7 +570,7 @@ func (c *Cluster) shutDown() error {
 	c.stopMaintenance()
 	defer adminapi.Disconnect(c.Dir)
 	if c.options.Folder == "" && c.door != nil {
-		c.recordLogs()
+		c.finishRecording()
 	}
 	return errors.Join(
 		c.stopNodes(),
@@ -581,12 +581,11 @@ func (c *Cluster) shutDown() error {
 	)
 }
 
-// recordLogs lets an active recording read the Regions' logs before a shutdown discards them, as it does before a
-// reset. A cluster with a data directory keeps its logs for the part that continues the recording.
-func (c *Cluster) recordLogs() {
+// finishRecording completes an active recording before a shutdown discards the Regions' logs. A cluster with a data
+// directory keeps its logs for the part that continues the recording.
+func (c *Cluster) finishRecording() {
 	const timeout = 5 * time.Second // Docker kills a container ten seconds after SIGTERM
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	end := c.door.BeginReset(ctx)
-	end()
+	c.door.FinishRecording(ctx)
 }

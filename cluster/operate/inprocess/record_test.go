@@ -47,13 +47,19 @@ func TestDropInRetryIsFoundInTheLog(t *testing.T) {
 	}
 }
 
-func TestLogsAreReadBeforeAShutdownDiscardsThem(t *testing.T) {
+func TestShutdownCompletesAnInMemoryRecording(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "run.jsonl")
 		s := startServer(t, dropInConfig(t), "--regions", east, "--record", file)
 		s.attemptCreateKey("test", uuid.NewString())
 		s.must(s.Close())
 		s.wantLoggedKeys(file, 1)
+
+		_, missing, err := recording.Inspect(file)
+		s.must(err)
+		if len(missing) > 0 {
+			t.Errorf("the recording is incomplete: %q", missing)
+		}
 	})
 }
 

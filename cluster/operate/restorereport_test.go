@@ -158,6 +158,21 @@ func TestPartialRestore(t *testing.T) {
 	})
 }
 
+func TestVerifyNeedsThePassphraseOfAStoppedNode(t *testing.T) {
+	nodetest.CheapPassphrases(t)
+	t.Setenv(rootlock.PassphraseVariable, rightPassphrase)
+	synctest.Test(t, func(t *testing.T) {
+		o := operate.Options{Regions: []string{east}, Nodes: 1, RootKey: "passphrase"}
+		c := bubbletest.New(t, bubbletest.Options{Options: o})
+		c.KMS(east).Make(false)
+		must(t, c.EndNode(t.Context(), east+"/1", false))
+		must(t, second(c.Client().Verify(t.Context())))
+
+		t.Setenv(rootlock.PassphraseVariable, "")
+		wantError(t, second(c.Client().Verify(t.Context())), operate.ErrUnknown, rootlock.PassphraseVariable)
+	})
+}
+
 func TestRestoreNamesWrongPassphrase(t *testing.T) {
 	nodetest.CheapPassphrases(t)
 	t.Setenv(rootlock.PassphraseVariable, "the right passphrase")

@@ -55,9 +55,7 @@ func (c *verifier) verifyRing(ctx context.Context, n *view.NodeVerification, sta
 		var err error
 		ringFiles.Lock, err = rootlock.Open(ctx, lockNote, rootlock.SecretsFromEnv())
 		if err != nil {
-			c.Note("%s: key material was not checked, because the node is stopped and its root key is locked: %v",
-				n.Name, err)
-			return nil
+			return fmt.Errorf("its key material was not checked, because its root key is locked: %w", err)
 		}
 	}
 	ring, err := ringFiles.Open()

@@ -38,6 +38,7 @@ func TestOnlyAnEmptyMotoIsReset(t *testing.T) {
 		message    string
 	}{
 		{"empty", `{"s3": {"FakeBucket": []}}`, http.StatusOK, 3, ""},
+		{"only probed", `{"iam": {"AccountSummary": [{}]}, "s3": {"FakeGrantee": [{}]}}`, http.StatusOK, 3, ""},
 		{"in use", `{"s3": {"FakeBucket": [{}]}, "sqs": {"Queue": []}}`, http.StatusOK, 0, "has data of s3, and"},
 		{"unreadable", "", http.StatusInternalServerError, 0, "has data"},
 		{"another emulator", "", http.StatusNotFound, 0, "warning"},

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
@@ -248,6 +249,7 @@ func (a *app) imageEndpoint() string {
 // initScriptEnv returns the variables that point the AWS clients in init scripts at the cluster.
 func (a *app) initScriptEnv(o *serveFlags, endpoint, region string) [][2]string {
 	env := append(view.Env(endpoint, region, ""), [2]string{"AWS_ENDPOINT_URL", endpoint})
+	env = append(env, awsenv.ForShell(endpoint, a.env).Export...)
 	if o.fullDropIn {
 		// Scripts for LocalStack choose their Region with AWS_DEFAULT_REGION or `aws configure`, which
 		// these variables would override.

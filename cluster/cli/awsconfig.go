@@ -13,8 +13,8 @@ func (a *app) awsConfig() *cobra.Command {
 	return &cobra.Command{
 		Use:   "aws-config",
 		Short: "Print an AWS profile for each Region, for ~/.aws/config",
-		Example: `  meridian aws-config >> ~/.aws/config
-  aws --profile kms-us-east-1 kms list-keys`,
+		Example: `  meridian aws-config > meridian.config
+  AWS_CONFIG_FILE=meridian.config aws --profile kms-us-east-1 kms list-keys`,
 		Args: exactly(0),
 		RunE: with(a.open, func(_ context.Context, c *operate.Cluster, _ []string) error {
 			a.warnIfDevKeyRejected(c)

@@ -76,7 +76,7 @@ ring decrypts only some keys, the restore fails; --partial restores the rest. --
 	f.StringSliceVar(&o.Until, "until", nil,
 		"restore up to a time (RFC 3339), "+
 			"or up to and including a log record given as REGION=SEQ (repeat for each Region)")
-	f.StringVar(&o.RootKey, "root-key", "", clusterflags.RootKeyUsage)
+	f.StringVar(&o.RootKey, "root-key", "", clusterflags.RootKeyUsage+" (default: same as the original cluster)")
 	f.StringVar(&o.Archive, "event-archive", "",
 		"location of the event archive, which --until needs for archived log records")
 	f.IntVar(&o.Nodes, "nodes", 0, "number of nodes per Region (default: same as the original cluster)")

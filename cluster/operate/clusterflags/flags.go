@@ -29,9 +29,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// RootKeyUsage is the help text of --root-key.
-const RootKeyUsage = "provider that protects the nodes' root keys: " + operate.RootInFile + ", " + rootlock.Forms +
-	" (default " + operate.RootInFile + ")"
+// RootKeyUsage is the help text of --root-key, without its default.
+const RootKeyUsage = "provider that protects the nodes' root keys: " + operate.RootInFile + ", " + rootlock.Forms
 
 // Flags holds the values of the flags. A caller without a command line sets the exported fields
 // instead of calling Register.
@@ -110,7 +109,7 @@ func (o *Flags) Register(f *pflag.FlagSet) {
 	f.StringVar(&o.BackupKeep, "backup-keep", "", "retention period of scheduled backups, such as 90d (default 30d)")
 	f.StringVar(&o.BackupKeyring, "backup-keyring", "",
 		"directory to copy the key rings to with each scheduled backup; keep it separate from the backups")
-	f.StringVar(&o.RootKey, "root-key", "", RootKeyUsage)
+	f.StringVar(&o.RootKey, "root-key", "", RootKeyUsage+" (default "+operate.RootInFile+")")
 	f.StringVar(&o.roots, "attestation-roots", "",
 		"PEM file of root certificates trusted for enclave attestation documents; copied to the data directory")
 	f.StringVar(&o.identityFile, "identity", "",

@@ -146,7 +146,8 @@ func (s *Server) removeBetween(r request, a, b string, selected func(fault.Rule)
 	for _, f := range active {
 		if selected(f) && !ends.Joins(f.A, f.B) && faultspec.MayHaveJoined(a, b, f.A, f.B) {
 			return errorf(http.StatusConflict, "nothing was healed, because a role may have moved since the %s "+
-				"between %s and %s: name the nodes, as in `meridian heal %[2]s %[3]s`", f.Kind, f.A, f.B)
+				"between %s and %s: run `meridian heal %[2]s %[3]s` for that fault, or `meridian heal %s %s` for the "+
+				"node that has the role now", f.Kind, f.A, f.B, ends.Links[0][0], ends.Links[0][1])
 		}
 	}
 	return r.cluster.RemoveFaults(r.Context(), func(f fault.Rule) bool { return selected(f) && ends.Joins(f.A, f.B) })

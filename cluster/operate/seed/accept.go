@@ -72,7 +72,7 @@ func (f *File) accept(ctx context.Context, c *client.Client) (postponed bool, er
 	if len(rejected) > 0 {
 		const advice = "A seed file does not change an existing key. Revert the entry, or change the key through " +
 			"the API after a start without the seed file. For other key material or another kind of key, " +
-			"use a new key ID"
+			"use a new key ID, and first delete the old key's aliases"
 		return false, fmt.Errorf("%s\n%s", strings.Join(rejected, "\n"), advice)
 	}
 	if !changed {

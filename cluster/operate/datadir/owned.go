@@ -38,7 +38,8 @@ func names(expressions ...string) *regexp.Regexp {
 func clusterContents() *contents {
 	node := contents{whole: names(
 		`(admin|exit|node|sealed|unreported-usage)\.json`, `(keystore|root\.key)(\.tmp-\d+)?`, `checkpoint-[0-9a-z]+`,
-		`audit`, `faults\.mark`, `heads\.jsonl`, `log(\.old)?`, `pid`, `raft`, `state`, `unseal`,
+		`audit`, `faults\.mark`, `heads\.jsonl`, `log(\.old)?`, `pid`, `raft`, `state`, `unseal`, `\.modes-\d+`,
+		`cluster\.json`, `materials\.[0-9a-f]+(\.imports)?`, // beside the key ring that a recovery has set aside
 	)}
 	region := contents{
 		whole:  names(`\.new-node`, `\.state-\d+`, `audit`),
@@ -49,7 +50,7 @@ func clusterContents() *contents {
 	}
 	return &contents{
 		whole: names(
-			`\.new-regions`, `\.lost-\d.*`, `\.meridian-new-\d+`,
+			`\.new-regions`, `\.lost-\d.*`, `\.meridian-new-\d+`, `\.trial-\d+`,
 			`(backups|cluster|dials|failed-nodes|failed-start|faults|owner|record)\.json`,
 			`(seeded|seeding-scope|supervisor)\.json`,
 			`(backups|keyrings)\.`+anyRegion+`\.json`, `(fault-history|processes)\.jsonl`,

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/operate/seed"
@@ -58,6 +59,8 @@ type Options struct {
 	Clients       int                 // of the built-in load
 	Pace          time.Duration       // of the built-in load
 	Record        string              // file for the recording that the checkers examine; may be empty
+	// KeyCreated, if not nil, is called at least once with the key ID of each successful CreateKey request.
+	KeyCreated func(id string)
 	// OnViolation, if not nil, is called if Meridian has failed or the run ends with a [SetupError], before the cluster
 	// and the recording are deleted.
 	OnViolation func(c *operate.Cluster, recording string, verdicts []clients.Verdict)
@@ -143,6 +146,7 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 		return nil, err
 	}
 	defer r.broker.Close()
+	defer r.reportCreatedKeys(ctx)
 
 	if err := r.prepare(ctx); err != nil {
 		return nil, err
@@ -161,6 +165,27 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 		o.OnViolation(r.cluster, r.history, r.report.Checkers)
 	}
 	return r.report, nil
+}
+
+// calls reads the gateway's request log, and passes the new keys in it to [Options.KeyCreated].
+func (r *run) calls(ctx context.Context, f rules.Filter) (controlapi.Calls, error) {
+	log, err := r.api.Calls(ctx, f)
+	for _, c := range log.Calls {
+		if c.Operation == "CreateKey" && c.ImpliedKey != "" && r.KeyCreated != nil {
+			r.KeyCreated(c.ImpliedKey)
+		}
+	}
+	return log, err
+}
+
+// reportCreatedKeys reports the keys that no tracker has seen, such as those of a setup command that has failed.
+func (r *run) reportCreatedKeys(ctx context.Context) {
+	if r.api == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
+	defer cancel()
+	_, _ = r.calls(ctx, rules.Filter{Operation: "CreateKey"}) // at worst, a Terraform state stays
 }
 
 // prepare starts the cluster, creates the seeded keys and runs the setup command.

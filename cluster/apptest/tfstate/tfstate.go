@@ -4,6 +4,9 @@
 // A program may start Terraform in any way, or not at all. So a [Guard] does not intercept it, but holds Terraform's
 // own lock on each state that was there before. It also restores a state that was changed despite the lock, and
 // removes those that the runs have created.
+//
+// The user, or another search, may create a state meanwhile. A path therefore belongs to the runs only once the state
+// there has named a key whose random ID a run's server has generated.
 package tfstate
 
 import (
@@ -19,8 +22,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -34,14 +39,30 @@ const (
 // ErrUsersState means that the program uses a state that it has not created.
 var ErrUsersState = errors.New("the command uses a Terraform state that was there before")
 
+// ErrLeftState means that a run has probably begun with the state of an earlier one.
+var ErrLeftState = errors.New("a Terraform state has outlasted a run, and was used again")
+
 // A Guard protects the states in the directories that a program may use.
 type Guard struct {
 	dirs          []string
 	workspaceDirs []string // each has a subdirectory for a workspace
 	states        []string // those that a backend names, which may be anywhere and have any name
-	accounts      []string
-	users         map[string]*saved // the states from before, and their backups, by path
-	own           map[string]bool   // the paths of the states that the runs have created
+	runsTerraform bool     // the commands or their scripts name it
+
+	users   map[string]*saved  // the states from before, and their backups, by path
+	own     map[string]bool    // the paths of the states that the runs have created
+	unknown map[string]summary // the other new states, as the previous Reset has left them, by path
+
+	mu     sync.Mutex
+	keyIDs map[string]bool // of the keys that the runs have created
+}
+
+// A summary is the part of a state that a Guard reads.
+type summary struct {
+	Lineage   string // identifies a state from its creation on
+	Serial    int    // counts its changes
+	Resources []struct{}
+	Outputs   map[string]struct{}
 }
 
 // saved is a file of the user's.
@@ -53,26 +74,36 @@ type saved struct {
 	file *os.File
 }
 
-// Protect locks the states that commands may use, which are shell commands or single arguments. accounts lists the
-// accounts of the test's server. The caller must call Close.
-func Protect(commands, accounts []string) (*Guard, error) {
+// Protect locks the states that commands may use, which are shell commands or single arguments. The caller must call
+// Close.
+func Protect(commands []string) (*Guard, error) {
 	named, runsTerraform := namedDirs(commands)
 	if runsTerraform {
 		if err := checkBackends(named); err != nil {
 			return nil, err
 		}
 	}
-	g := &Guard{dirs: append(named, moduleDirs()...), accounts: accounts}
+	g := &Guard{dirs: append(named, moduleDirs()...), runsTerraform: runsTerraform}
 	g.states, g.workspaceDirs = configuredPaths(g.dirs)
 	for _, dir := range g.dirs {
 		g.workspaceDirs = append(g.workspaceDirs, filepath.Join(dir, "terraform.tfstate.d"))
 	}
 	g.users = map[string]*saved{}
 	g.own = map[string]bool{}
+	g.unknown = map[string]summary{}
+	g.keyIDs = map[string]bool{}
 	for _, path := range g.files() {
 		g.users[path] = lock(path)
 	}
 	return g, nil
+}
+
+// KeyCreated notes that a run's server has generated a key ID. The ID of a seeded key is no evidence, because other
+// servers may have it too. KeyCreated is safe for concurrent use.
+func (g *Guard) KeyCreated(id string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.keyIDs[id] = true
 }
 
 // files returns the states and their backups, in all workspaces.
@@ -134,7 +165,7 @@ func (s *saved) isIntact(path string) bool {
 }
 
 // Reset removes the states that the runs have created. If a run has changed one of the user's, Reset restores it, and
-// returns ErrUsersState.
+// returns ErrUsersState. It returns ErrLeftState if a state that it had to leave has been used again.
 func (g *Guard) Reset() (err error) {
 	for path, s := range g.users {
 		if s.file == nil || s.isIntact(path) {
@@ -150,36 +181,64 @@ func (g *Guard) Reset() (err error) {
 			err = errors.Join(err, usersStateError(path))
 		}
 	}
+	return errors.Join(err, g.removeOwn())
+}
 
+// removeOwn removes the states that the runs have created, with their backups.
+func (g *Guard) removeOwn() (err error) {
+	created := map[string][]byte{}
 	for _, path := range g.files() {
-		if g.users[path] == nil && (g.own[strings.TrimSuffix(path, backupSuffix)] || g.isOfTest(path)) {
-			g.own[path] = true
-			err = errors.Join(err, os.Remove(path))
+		if g.users[path] != nil {
+			continue
+		}
+		s := lock(path)
+		if s.file == nil { // no run is in progress, so someone else is using it
+			continue
+		}
+		s.file.Close()
+		created[path] = s.text
+		if g.namesCreatedKey(s.text) { // after `terraform destroy`, only the backup does
+			g.own[strings.TrimSuffix(path, backupSuffix)] = true
 		}
 	}
-	for path := range g.own { // a run that was killed leaves this
-		_ = os.Remove(filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".lock.info"))
+
+	for path, text := range created {
+		if !g.own[strings.TrimSuffix(path, backupSuffix)] {
+			err = errors.Join(err, g.checkUnknown(path, text))
+			continue
+		}
+		err = errors.Join(err, os.Remove(path))
+		_ = os.Remove(filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".lock.info")) // a killed run leaves it
 	}
 	return err
 }
 
-var accountInARN = regexp.MustCompile(`arn:[^:"]*:[^:"]*:[^:"]*:(\d{12}):`)
+var keyID = regexp.MustCompile(`mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
-// isOfTest reports whether a new state is empty, or describes the test's server. The user may have created another one
-// meanwhile, in a second terminal.
-func (g *Guard) isOfTest(path string) bool {
-	s := lock(path)
-	if s.file == nil {
-		return false
+func (g *Guard) namesCreatedKey(text []byte) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(keyID.FindAll(text, -1), func(id []byte) bool { return g.keyIDs[string(id)] })
+}
+
+// checkUnknown handles a new file that may or may not be a run's. It stays, unless it is a state with nothing to lose,
+// as Terraform leaves one if its first resource fails.
+func (g *Guard) checkUnknown(path string, text []byte) error {
+	var now summary
+	if !g.runsTerraform || strings.HasSuffix(path, backupSuffix) || json.Unmarshal(text, &now) != nil {
+		return nil
 	}
-	defer s.file.Close()
-	var state struct{ Resources []json.RawMessage }
-	if len(s.text) == 0 || (json.Unmarshal(s.text, &state) == nil && len(state.Resources) == 0) {
-		return true
+	if now.Lineage != "" && len(now.Resources) == 0 && len(now.Outputs) == 0 {
+		return os.Remove(path)
 	}
-	return slices.ContainsFunc(accountInARN.FindAllSubmatch(s.text, -1), func(match [][]byte) bool {
-		return slices.Contains(g.accounts, string(match[1]))
-	})
+
+	before, seen := g.unknown[path]
+	g.unknown[path] = now
+	if !seen || before.Lineage != now.Lineage || before.Serial == now.Serial {
+		return nil
+	}
+	return fmt.Errorf("%w. It names no key that a run has created, so it may be yours. If the command writes it, "+
+		"run `%s` now, and add that command to --setup", ErrLeftState, shellquote.Join("rm", "-f", path))
 }
 
 // Explain returns ErrUsersState if the output of a failed run shows that Terraform has met one of the locks.

@@ -2,6 +2,7 @@ package tfstate
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,9 +12,9 @@ import (
 )
 
 const (
-	testAccount = "000000000000"
-	ofTest      = `{"resources": [{"arn": "arn:aws:kms:us-east-1:000000000000:key/k"}]}`
-	ofUser      = `{"resources": [{"arn": "arn:aws:kms:us-east-1:111122223333:key/k"}]}`
+	createdKey = "11111111-1111-4111-8111-111111111111"
+	ofTest     = `{"resources": [{"arn": "arn:aws:kms:us-east-1:111122223333:key/` + createdKey + `"}]}`
+	ofUser     = `{"resources": [{"arn": "arn:aws:kms:us-east-1:000000000000:key/22222222-2222-4222-8222-222222222222"}]}`
 )
 
 func must(t *testing.T, err error) {
@@ -55,7 +56,7 @@ func TestUsersStatesAreLocked(t *testing.T) {
 		return exec.CommandContext(t.Context(), "python3", "-S", "-c", script, path).Run() == nil
 	}
 
-	g, err := Protect([]string{"sh", "deploy.sh"}, nil)
+	g, err := Protect([]string{"sh", "deploy.sh"})
 	must(t, err)
 	must(t, g.Reset()) // a program that touches no state goes on
 	for _, path := range states {
@@ -77,7 +78,7 @@ func TestChangedStateIsRestored(t *testing.T) {
 	} {
 		inProject(t)
 		write(t, path, ofUser)
-		g, err := Protect(nil, []string{testAccount})
+		g, err := Protect(nil)
 		must(t, err)
 		change()
 		if err := g.Close(); !errors.Is(err, ErrUsersState) {
@@ -91,9 +92,12 @@ func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
 	inProject(t)
 	write(t, "tested/main.tf", "")
 	write(t, "real/main.tf", "")
-	g, err := Protect(nil, []string{testAccount})
+	g, err := Protect(nil)
 	must(t, err)
+	g.KeyCreated(createdKey)
 	write(t, "tested/terraform.tfstate", ofTest)
+	write(t, "real/terraform.tfstate", "") // the user's Terraform is starting
+	must(t, g.Reset())
 	write(t, "real/terraform.tfstate", ofUser)
 	must(t, g.Reset())
 	wantText(t, "tested/terraform.tfstate", "")
@@ -104,6 +108,52 @@ func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
 	wantText(t, "tested/terraform.tfstate", "")
 	wantText(t, "tested/terraform.tfstate.backup", "")
 	wantText(t, "real/terraform.tfstate", ofUser)
+}
+
+func TestEmptyStateIsRemovedWithoutClaimingItsPath(t *testing.T) {
+	const path = "terraform.tfstate"
+	inProject(t)
+	g, err := Protect([]string{"terraform", "apply"})
+	must(t, err)
+	write(t, path, `{"lineage": "a", "resources": [], "outputs": {}}`)
+	write(t, path+backupSuffix, ofUser)
+	must(t, g.Reset())
+	wantText(t, path, "")
+	wantText(t, path+backupSuffix, ofUser)
+
+	write(t, path, ofUser)
+	must(t, g.Close())
+	wantText(t, path, ofUser)
+}
+
+func TestUnknownStateThatIsUsedAgainStopsOnlyTerraform(t *testing.T) {
+	const (
+		path   = "terraform.tfstate"
+		format = `{"lineage": %q, "serial": %d, "resources": [{"type": "aws_kms_alias"}]}`
+	)
+	for name, tc := range map[string]struct {
+		command, lineage string
+		serial           int
+		want             error
+	}{
+		"used again":         {"terraform", "a", 2, ErrLeftState},
+		"untouched":          {"terraform", "a", 1, nil},
+		"removed by --setup": {"terraform", "b", 2, nil},
+		"another program":    {"pytest", "a", 2, nil},
+	} {
+		inProject(t)
+		g, err := Protect([]string{tc.command})
+		must(t, err)
+		write(t, path, fmt.Sprintf(format, "a", 1))
+		must(t, g.Reset())
+
+		second := fmt.Sprintf(format, tc.lineage, tc.serial)
+		write(t, path, second)
+		if err := g.Close(); !errors.Is(err, tc.want) {
+			t.Errorf("%s: got %v, want %v", name, err, tc.want)
+		}
+		wantText(t, path, second)
+	}
 }
 
 func TestStateThatBackendNamesIsRestored(t *testing.T) {
@@ -119,7 +169,7 @@ func TestStateThatBackendNamesIsRestored(t *testing.T) {
 			for _, path := range files {
 				write(t, path, ofUser)
 			}
-			g, err := Protect(nil, []string{testAccount})
+			g, err := Protect(nil)
 			must(t, err)
 			for _, path := range files {
 				write(t, path, ofTest)
@@ -138,9 +188,9 @@ func TestStateThatBackendNamesIsRestored(t *testing.T) {
 func TestRemoteBackendStopsOnlyTerraform(t *testing.T) {
 	inProject(t)
 	write(t, ".terraform/terraform.tfstate", `{"backend": {"type": "http"}}`)
-	if _, err := Protect([]string{"/usr/bin/tofu", "apply"}, nil); !errors.Is(err, ErrUsersState) {
+	if _, err := Protect([]string{"/usr/bin/tofu", "apply"}); !errors.Is(err, ErrUsersState) {
 		t.Errorf("got %v, want %v", err, ErrUsersState)
 	}
-	_, err := Protect([]string{"pytest"}, nil)
+	_, err := Protect([]string{"pytest"})
 	must(t, err)
 }

@@ -104,6 +104,23 @@ func (t *trace) during(s span) (requests []*request) {
 	return requests
 }
 
+// workedElsewhere reports whether another Region has done the work that an outage has met. That no request failed is
+// not enough, because paused or restarting nodes may only delay them.
+func (t *trace) workedElsewhere(i *Impact) (worked bool) {
+	if i.firstFailure != nil {
+		return i.Failover.succeeded()
+	}
+	// The program has either waited, or left the Region before its work could fail, as after a health probe.
+	for _, r := range t.during(span{i.fault.begin, i.fault.undoing}) {
+		inLostRegion := r.region == impaired(i.fault.Fault)
+		isWork := r.operation == i.Operation || (i.Operation == "" && !inLostRegion)
+		if isWork && (inLostRegion || r.err == "") {
+			worked = !inLostRegion
+		}
+	}
+	return worked
+}
+
 // impacts attributes the requests of a program that ran until end to the faults, and summarizes each fault.
 func (t *trace) impacts(faults []injection, end time.Duration) []Impact {
 	impacts := make([]Impact, len(faults))
@@ -266,7 +283,6 @@ func (i *Impact) add(operation string, r *reaction) {
 	i.lastGivenUp = latest(i.lastGivenUp, r.lastGivenUp)
 	i.GivenUp += r.givenUp
 	i.retried += r.retried
-	i.paused = i.paused || r.paused
 }
 
 // focus makes an operation the one that the impact describes.

@@ -70,7 +70,7 @@ func (r *Report) coverage(o *Options) []Coverage {
 func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 	c := Coverage{Name: kindName(f)}
 	left := isOutage(f) && r.left[impaired(f)]
-	var failed, hitWork bool
+	var failed, workedElsewhere bool
 	var givenUp int
 	var moved *Impact // the slowest failover
 	for n := range r.Faults {
@@ -84,7 +84,7 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 		}
 		c.Met++
 		failed = failed || i.Deciding || r.tooLong(i, o)
-		hitWork = hitWork || i.Operation != ""
+		workedElsewhere = workedElsewhere || (isOutage(f) && r.trace.workedElsewhere(i))
 		givenUp += i.GivenUp
 		if i.Failover.succeeded() && (moved == nil || i.Failover.Seconds > moved.Failover.Seconds) {
 			moved = i
@@ -104,10 +104,10 @@ func (r *Report) coverageOf(f chaos.Fault, o *Options) Coverage {
 		c.Result = Failed
 	case givenUp > 0:
 		c.Result, c.Detail = GaveUp, view.Count(givenUp, "call")
-	case !isOutage(f) || !hitWork:
-		c.Result = Survived
-	case moved != nil:
+	case isOutage(f) && moved != nil:
 		c.Result, c.Detail = Survived, moved.Operation+" "+moved.failoverText()
+	case !isOutage(f) || workedElsewhere:
+		c.Result = Survived
 	default:
 		c.Result = WaitedOut
 	}

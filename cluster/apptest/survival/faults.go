@@ -24,7 +24,6 @@ type injection struct {
 
 	// These describe a generated outage.
 	stayed    bool // its requests went to no other Region
-	paused    bool // the program paused between its failed calls
 	outlasted bool // it stayed, and the command or its load exited before the outage was ended
 }
 

@@ -59,7 +59,7 @@ func holdOutage(
 	impact := h.impact(t.since(earlier))
 	release()
 	result := <-undone
-	result.stayed, result.paused = impact.stayed(), impact.paused
+	result.stayed = impact.stayed()
 	result.outlasted = outlasted && result.stayed
 	result.undoing = undoing
 	result.For = max(result.undoing-result.begin, 0).Truncate(scheduleStep) + scheduleStep
@@ -67,17 +67,18 @@ func holdOutage(
 }
 
 // mayDoWithout reports whether a program that has stayed in a Region during an outage may have worked all the same,
-// as with a cache that it refreshes now and then. A job that calls without a pause is taken to wait.
+// as with a cache that it refreshes now and then. A service without a load has no end that could show it.
 func (o *Options) mayDoWithout(f *injection) bool {
 	named := slices.Contains(o.SurviveOutage, impaired(f.Fault))
-	return named && f.stayed && (o.Load != "" || (f.paused && !o.Service))
+	return named && f.stayed && (o.Load != "" || !o.Service)
 }
 
 // finishFaults tells the program that the faults have ended, and returns them all. working is done when the command or
 // its load has exited.
 //
 // The requests do not show whether a program does without a Region or waits for it. If either may be true, one more
-// outage therefore lasts until the program exits, or for the hang limit: a program that waits cannot finish.
+// outage therefore lasts until the program exits, or for the hang limit: a program that cannot finish has waited.
+// One that finishes may have abandoned its work, which only a load or a check can tell.
 func (r *run) finishFaults(
 	working context.Context, t *tracker, faults []injection, inject injectFunc, tellProgram func(),
 ) []injection {

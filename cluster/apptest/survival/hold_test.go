@@ -347,9 +347,22 @@ func TestProgramWithoutAFailoverPassesOnlyIfItDoesNotWait(t *testing.T) {
 			return true
 		}
 		r = simulate(t, seed, 1, refreshes, noLimit)
+		if r.Verdict != Inconclusive || !strings.Contains(r.Summary, "--check or --load") {
+			t.Errorf("a cache, or a backoff that ends with the faults, seed %d:%s", seed, r)
+		}
+		dropsInSilence := func(s *simulation) bool {
+			if result := s.call("Encrypt", east, time.Second, 1); result != success && result != timedOut {
+				s.call("Encrypt", west, time.Second, 1)
+			}
+			return true
+		}
+		if r = simulate(t, seed, 1, dropsInSilence, noLimit); r.Verdict != Inconclusive {
+			t.Errorf("a job that fails over in the other forms of outage, seed %d:%s", seed, r)
+		}
+		r = simulate(t, seed, 1, refreshes, func(o *Options) { o.MaxOutage, o.Check = 0, "./verify.sh" })
 		count := fmt.Sprintf("It gave up %d calls; to make that fail, use a short --max-outage", r.GivenUp)
 		if r.Verdict != Passed || outagesWith(r, GaveUp) != allForms || !strings.Contains(r.Summary, count) {
-			t.Errorf("a cache, seed %d:%s", seed, r)
+			t.Errorf("a cache with a check, seed %d:%s", seed, r)
 		}
 	}
 }

@@ -27,7 +27,6 @@ type reaction struct {
 	retried                   int      // the failures that were retried in the same Region
 	givenUp                   int      // the failures that neither a retry nor a failover has followed
 	lastGivenUp               *request // of those
-	paused                    bool     // a new call began long after a failure, unlike in a loop that waits
 }
 
 // reactions analyzes the operation, and returns the reaction to each fault that has affected it.
@@ -53,9 +52,6 @@ func (op operation) reactions() map[*injection]*reaction {
 
 // addFailure counts a failed request. It is called in order of arrival.
 func (r *reaction) addFailure(failure *request) {
-	if r.lastFailure != nil && !failure.continues && failure.start-r.lastFailure.end > busyPause {
-		r.paused = true
-	}
 	r.firstFailure = cmp.Or(r.firstFailure, failure)
 	r.lastFailure = latest(r.lastFailure, failure)
 	if failure.held && (r.longestHeld == nil || failure.end-failure.start > r.longestHeld.end-r.longestHeld.start) {

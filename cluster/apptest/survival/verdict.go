@@ -253,16 +253,23 @@ func (r *Report) failoverFailure(o *Options) failure {
 	return failure{}
 }
 
-// didWithout reports whether the program has finished its work while a Region was down, without a failover.
+// outlasted reports whether the program has stayed in a Region that was down, and has ended before the outage did.
+func (r *Report) outlasted(region string) bool {
+	return slices.ContainsFunc(r.Faults, func(i Impact) bool {
+		return i.fault.outlasted && impaired(i.fault.Fault) == region
+	})
+}
+
+// didWithout reports whether the program has done its work while a Region was down, without a failover. Its requests
+// and its exit code cannot show that: those of a cache are the same as those of a worker that backs off.
 func (r *Report) didWithout(o *Options, region string) bool {
-	var possible, outlasted bool
-	for n := range r.Faults {
-		if f := r.Faults[n].fault; isOutage(f.Fault) && impaired(f.Fault) == region {
-			possible = possible || o.mayDoWithout(f)
-			outlasted = outlasted || f.outlasted
-		}
-	}
-	return possible && outlasted
+	return r.outlasted(region) && (o.Load != "" || o.Check != "")
+}
+
+// unverifiedWork complains of a program that has outlasted an outage, but has neither a load nor a check.
+func unverifiedWork(region string) string {
+	return fmt.Sprintf("the command stayed in %s during its outage, and nothing shows that it worked meanwhile; "+
+		"fail over or, if it needs no KMS then, as with a cache, verify its work with --check or --load", region)
 }
 
 // mustSurvive reports whether a fault is the outage of a Region in --survive-outage.
@@ -356,6 +363,8 @@ func (r *Report) problem(o *Options) string {
 		return r.failure.text + ", although none of its requests met a fault"
 	case failed && r.failure.deciding == nil && strings.Contains(r.Excerpt, "UnsupportedService"):
 		return r.failure.text + ", and it calls an AWS service that is not provided; use --forward-to"
+	case r.failure.reason == waitedOut && r.outlasted(impaired(r.failure.deciding.fault.Fault)):
+		return unverifiedWork(impaired(r.failure.deciding.fault.Fault))
 	case failed:
 		return ""
 	case !overlapped:
@@ -390,7 +399,7 @@ func (r *Report) unprovedFailover(o *Options) string {
 	for n := range r.Faults {
 		if i := &r.Faults[n]; o.mustSurvive(i) && i.Met {
 			region := impaired(i.fault.Fault)
-			survived[region] = survived[region] || !i.stayed() || r.didWithout(o, region)
+			survived[region] = survived[region] || r.trace.workedElsewhere(i) || r.didWithout(o, region)
 		}
 	}
 	if len(o.SurviveOutage) > 0 && len(survived) == 0 {
@@ -398,8 +407,12 @@ func (r *Report) unprovedFailover(o *Options) string {
 			"or name one that it keeps calling in --survive-outage", strings.Join(o.SurviveOutage, " or "))
 	}
 	for _, region := range o.SurviveOutage {
-		if ok, met := survived[region]; met && !ok {
-			return fmt.Sprintf("no other Region served the requests that failed in %s; make its outage longer, "+
+		switch ok, met := survived[region]; {
+		case ok || !met:
+		case r.outlasted(region):
+			return unverifiedWork(region)
+		default:
+			return fmt.Sprintf("no other Region served the requests that met the outage of %s; make its outage longer, "+
 				"or use `meridian explore`, whose outages never end", region)
 		}
 	}

@@ -236,6 +236,7 @@ func TestVerdict(t *testing.T) {
 		failsOver = "2 east down; 2.5 west ok"
 		waits     = "2-17 east held; 17.1 west ok"
 		delay     = "1s latency us-east-1 by 1s for 5s"
+		pause     = "1s pause us-east-1 for 3s"
 	)
 	failed := command.Exit{Code: 1}
 	maxOutage := func(d time.Duration) Options { return Options{Plan: Plan{MaxOutage: d}} }
@@ -289,6 +290,13 @@ func TestVerdict(t *testing.T) {
 		}},
 		{Passed, "passed", testRun{requests: "0 east ok; 2 east down STS; 3 east down STS; 4 west ok", options: survive(east)}},
 		{Inconclusive, "make its outage longer", testRun{requests: "10 east down #a; 11.5 east ok #a", options: survive(east)}},
+		{Inconclusive, "make its outage longer", testRun{faults: pause, requests: "2-4 east ok", options: survive(east)}},
+		{Inconclusive, "make its outage longer", testRun{ // it needs both Regions
+			faults: pause, requests: "1.5 west ok; 2-4 east ok; 4.1 west ok", options: survive(east),
+		}},
+		{Passed, "passed", testRun{ // a probe has moved it
+			faults: pause, requests: "0.9-1.1 east ok; 1.2-1.5 east canceled DescribeKey; 2 west ok", options: survive(east),
+		}},
 		{Inconclusive, "no request met an outage of eu-west-1", testRun{
 			faults: eastFails + ";20s outage eu-west-1 for 2s", requests: failsOver + ";21 east ok", options: survive(west),
 		}},

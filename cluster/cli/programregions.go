@@ -68,12 +68,14 @@ func placeSeeds(seeds *seed.File, served []string) (placed *seed.File, chosen []
 // noteStartOver announces a second attempt at a search. A test library ignores the user's Region, so its tests can
 // need the seeded keys in another one.
 func (a *app) noteStartOver(region string) {
-	a.note("a test expects the seeded keys in %s, so starting again with that Region first", region)
+	a.note("a test expects the seeded keys in %s, so starting again in that Region", region)
 }
 
-// reportOwnServer tells explore or chaos, if this process runs under one, of a server that gets none of its faults.
+// reportOwnServer tells explore or chaos, if this process runs under one, of a new server, which gets no faults.
 func reportOwnServer(ctx context.Context) {
 	if attach.Brokered() {
+		// A short test may already be stopping the server.
+		ctx = context.WithoutCancel(ctx)
 		_, _ = attach.Ask(ctx, attach.Request{Own: true}) // a search that has ended must not stop the server
 	}
 }

@@ -163,6 +163,9 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*operate.Clus
 		// Prepare has already stored the other flags. This error type lets the caller revert them.
 		return nil, rejection{err, c}
 	}
+	if process.CountAlive(c.Dir) == 0 {
+		reportOwnServer(ctx)
+	}
 	return c, nil
 }
 

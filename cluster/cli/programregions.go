@@ -41,12 +41,14 @@ func programRegion(preferred string, served []string) string {
 	return preferred
 }
 
-// placeSeeds returns a copy of seeds, which may be nil, in which each key has a Region. A key that names none gets
-// the first of served in which it has no replica. placeSeeds also returns the Regions that it has chosen.
-func placeSeeds(seeds *seed.File, served []string) (placed *seed.File, chosen []string, err error) {
+// placeSeeds returns a copy of seeds, which may be nil, in which each key has a Region. A key that names none gets the
+// program's Region, which is home unless that is empty. If it has a replica there, it gets the first of served in
+// which it has none. placeSeeds also returns the Regions that it has chosen.
+func placeSeeds(seeds *seed.File, home string, served []string) (placed *seed.File, chosen []string, err error) {
 	if seeds == nil {
 		return nil, nil, nil
 	}
+	candidates := append([]string{cmp.Or(home, served[0])}, served...)
 	placed = new(*seeds)
 	placed.Keys = slices.Clone(seeds.Keys)
 	for i := range placed.Keys {
@@ -57,7 +59,7 @@ func placeSeeds(seeds *seed.File, served []string) (placed *seed.File, chosen []
 		lacksReplica := func(region string) bool {
 			return !slices.ContainsFunc(key.Replicas, func(r seed.Replica) bool { return r.Region == region })
 		}
-		key.Region = served[max(slices.IndexFunc(served, lacksReplica), 0)]
+		key.Region = candidates[max(slices.IndexFunc(candidates, lacksReplica), 0)]
 		if !slices.Contains(chosen, key.Region) {
 			chosen = append(chosen, key.Region)
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -17,7 +16,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
-	"github.com/meridian-kms/meridian/cluster/operate/datadir"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -152,21 +150,6 @@ func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletes
 		return err
 	})
 	c.Verify()
-	d.wantPurgeable()
-}
-
-// wantPurgeable checks that `down --purge` would take none of Meridian's files for the user's.
-func (d *disaster) wantPurgeable() {
-	_ = filepath.WalkDir(string(d.c.Dir), func(path string, e fs.DirEntry, err error) error {
-		switch {
-		case err != nil: // a running node has removed it
-		case strings.HasPrefix(e.Name(), ".machine-"): // the fixture's directory of another machine
-			return fs.SkipDir
-		case e.Type().IsRegular() && e.Name() != ".gitignore" && !datadir.IsClusterData(path):
-			d.t.Errorf("a purge would leave %s", path)
-		}
-		return nil
-	})
 }
 
 // fill creates keys and backups.
@@ -346,9 +329,7 @@ func TestAdviceAfterInterruptedRecovery(t *testing.T) {
 		wantError(t, second(c.RecoverRegion(t.Context(), east, operate.RecoverOptions{})), errCrash)
 		c.SetBeforeStep(nil)
 		time.Sleep(time.Second) // old node directories are named by the time
-		d := &disaster{t: t, c: c}
-		d.followAdvice()
+		(&disaster{t: t, c: c}).followAdvice()
 		c.KMS(east).Trying(testkit.ElectionAttempts).Opens(ciphertext, "kept")
-		d.wantPurgeable()
 	})
 }

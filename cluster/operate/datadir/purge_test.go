@@ -46,6 +46,7 @@ func TestPurgeLeavesUsersFiles(t *testing.T) {
 		own = "cluster.json .cluster.json-123 backups.us-east-1.json eu-west-1/1/raft/raft.db us-east-1/1/root.key " +
 			"us-east-1/2.lost-20270105T090000.000Z/keystore us-east-1.lost-20270105T090000.000Z/1/state/000001.sst " +
 			"us-east-1/2.lost-20270105T090000.000Z/materials.29b4.imports .trial-7/state/000001.sst " +
+			"us-east-1/2.lost-20270105T090000.000Z/cluster.json " +
 			"archive/us-east-1/00000000000000000001-00000000000000000002-ab-cd.gz"
 		users = ".gitignore archive/notes.txt backups/us.backup cluster.json.bak us-east-1/1/notes.txt " +
 			"us-east-1/1.bak/root.key us-east-1/notes.txt"

@@ -16,7 +16,7 @@ const maxFindings = 100
 // [New].
 type Auditor struct {
 	regions  map[string]*region
-	families map[keyengine.Ref]*keyAudit
+	families map[familyID]*keyAudit
 	waiting  map[*keyAudit]bool // keys with decisions that await another Region's log
 	serial   uint64             // number of commands read, across all Regions
 	findings []Finding
@@ -29,7 +29,7 @@ type Auditor struct {
 func New() *Auditor {
 	return &Auditor{
 		regions:  map[string]*region{},
-		families: map[keyengine.Ref]*keyAudit{},
+		families: map[familyID]*keyAudit{},
 		waiting:  map[*keyAudit]bool{},
 	}
 }
@@ -54,12 +54,14 @@ type region struct {
 	truncated bool   // the Region has lost part of its log, as in a restore
 	began     uint64 // Auditor.serial at the latest Begin
 	known     uint64 // Auditor.serial at the start of the last complete read
+
+	namesakes map[keyengine.Ref]string // familyID.namesake of the Region's keys that have one
 }
 
 func (a *Auditor) region(name string) *region {
 	r := a.regions[name]
 	if r == nil {
-		r = &region{name: name}
+		r = &region{name: name, namesakes: map[keyengine.Ref]string{}}
 		a.regions[name] = r
 	}
 	return r
@@ -139,7 +141,7 @@ func (a *Auditor) command(r *region, operation string, events []keyengine.Event)
 	for _, e := range events {
 		switch e := e.(type) {
 		case keyengine.FamilyEvent: // an event of the replication protocol, for one key
-			k := a.auditFor(e.Ref)
+			k := a.auditFor(a.familyOf(r, e))
 			if !slices.Contains(touched, k) {
 				touched = append(touched, k)
 			}

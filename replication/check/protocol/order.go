@@ -15,6 +15,7 @@ import (
 // one command each).
 type keyAudit struct {
 	ref     keyengine.Ref
+	creator string // the Region that created the key; empty until a record shows it
 	checker Checker
 	queues  []*queue
 }
@@ -37,11 +38,11 @@ type decision struct {
 	alone     bool
 }
 
-func (a *Auditor) auditFor(ref keyengine.Ref) *keyAudit {
-	k := a.families[ref]
+func (a *Auditor) auditFor(id familyID) *keyAudit {
+	k := a.families[id]
 	if k == nil {
-		k = &keyAudit{ref: ref}
-		a.families[ref] = k
+		k = &keyAudit{ref: id.ref}
+		a.families[id] = k
 		for _, r := range a.regions {
 			if r.truncated {
 				k.checker.member(r.name).logGap = true

@@ -136,6 +136,29 @@ func TestValidLifecycle(t *testing.T) {
 	}
 }
 
+// Clients can choose a key's ID, and so create independent keys with the same one.
+func TestIndependentKeysWithOneID(t *testing.T) {
+	s := newFixture(t)
+	s.createReplicated()
+	s.do("C", family.Create{
+		Record:   family.Record{Partition: "aws", Account: account, KeyID: ref.KeyID, Multi: true, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"},
+		Material: material(2),
+	})
+	s.do("C", family.Rotate{Material: material(3), Type: family.OnDemand})
+	r := s.audit(t)
+	if !r.OK {
+		t.Errorf("the audit found violations: %+v", r.Findings)
+	}
+	if r.Keys != 2 {
+		t.Errorf("audited keys = %v, want 2", r.Keys)
+	}
+
+	s.inject("C", "ReceiveRecord", family.RecordAccepted{Record: s.locals["A"].Shared})
+	if s.audit(t).OK {
+		t.Error("the audit passed, although one key has replaced the other")
+	}
+}
+
 // In TestReturnAfterDeletion, Region B is fenced, the key is rotated, and clients delete it in A
 // and C. B then returns without the newest key material. No Region holds that material any more, so
 // none may wait for it.

@@ -79,7 +79,9 @@ func (a *app) runJoin(ctx context.Context, args []string, req membership.JoinReq
 	if invited {
 		dir, name, err = membership.Join(ctx, a.data, token, req)
 	} else {
-		dir, name, err = membership.JoinWithRetry(ctx, a.data, token, req, a.note)
+		// Unlike a.note, this adds no --data to quoted commands, which are for the coordinator host.
+		note := func(format string, args ...any) { fmt.Fprintln(a.err, indent(fmt.Sprintf(format, args...))) }
+		dir, name, err = membership.JoinWithRetry(ctx, a.data, token, req, note)
 	}
 	if err != nil {
 		return err

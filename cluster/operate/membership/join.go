@@ -72,11 +72,30 @@ func JoinWithRetry(
 	}
 	if name != "" { // keep that node, or exchange it for a new one if the cluster has dropped it
 		name, err = rejoin(ctx, d, name, token, req, note)
-		if err != nil || name != "" {
+		if err != nil {
 			return d, name, err
 		}
+		return d, name, checkNodeHost(d, name, req.Host)
 	}
 	return joinUntilAccepted(ctx, dir, token, req, note)
+}
+
+// checkNodeHost rejects a node in d that belongs to another machine than host, as on a disk that was cloned. Two
+// processes with one Raft ID can vote twice in a term, and so lose acknowledged writes. The check needs no
+// coordinator. Without a host, it is left to the node, which cannot bind another machine's IP address.
+func checkNodeHost(d layout.Dir, name, host string) error {
+	c, err := layout.ReadCluster(d)
+	if err != nil {
+		return nil // the node reports the error itself at startup
+	}
+	n, listed := c.Node(name)
+	if !listed || host == "" || strings.EqualFold(n.Host(), host) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s holds node %s of the machine %s, but --address is %s. "+
+		"If this is that machine, pass --address %[4]s. "+
+		"If the directory is a copy of that machine's, delete it and run `join` again, which gets a new node",
+		client.ErrUsage, d, name, n.Host(), host)
 }
 
 // joinUntilAccepted repeats Join every second while it fails with a retryable error, until ctx is done. It

@@ -450,6 +450,32 @@ func TestNodeBelongsToOneCluster(t *testing.T) {
 	}
 }
 
+func TestNodeOfAnotherMachineDoesNotStart(t *testing.T) {
+	inCluster(t, "1", func(t *testing.T, c *fakeCluster) {
+		const clone = "clone.example.com"
+		dir := c.joinFrom(machineA)
+		token, end := c.serveJoins(c.handleJoin)
+		join := func(host string) error {
+			_, _, err := JoinWithRetry(t.Context(), string(dir), token, c.request(host), t.Logf)
+			return err
+		}
+		rejection := "* holds node us-east-1/2 of the machine " + machineA + ", but --address is " + clone + "*"
+		wantError(t, join(clone), client.ErrUsage, rejection)
+		must(t, join(machineA))
+		must(t, join(""))
+
+		end() // the coordinator is down
+		wantError(t, join(clone), client.ErrUsage, rejection)
+
+		// A machine whose node was removed may return under any address.
+		_, err := c.manager().Remove(t.Context(), nodeName(2), true)
+		must(t, err)
+		token, end = c.serveJoins(c.handleJoin)
+		defer end()
+		must(t, join(clone))
+	})
+}
+
 func TestWrongRegionKeepsNode(t *testing.T) {
 	inCluster(t, "1 2@"+machineA, func(t *testing.T, c *fakeCluster) {
 		m := c.manager()

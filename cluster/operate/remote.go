@@ -2,8 +2,8 @@ package operate
 
 import (
 	"context"
+	"errors"
 	"os"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -32,7 +32,6 @@ func (c *Cluster) runRemoteSync(ctx context.Context) {
 	if stop := c.acceptJoins(ctx); stop != nil {
 		defer stop(ctx)
 	}
-	var sent sync.Map // node ID to digest of the files last sent
 	for wake.Sleep(ctx, remotePollInterval) == nil {
 		current := c.reloaded()
 		files, err := c.Dir.Shared()
@@ -43,13 +42,10 @@ func (c *Cluster) runRemoteSync(ctx context.Context) {
 		var g errgroup.Group
 		for _, name := range current.File.Nodes() {
 			if n, _ := current.File.Node(name); n.Remote {
-				g.Go(func() error {
-					current.syncRemote(ctx, n, files, digest, &sent)
-					return nil
-				})
+				g.Go(func() error { return current.syncRemote(ctx, name, digest) })
 			}
 		}
-		_ = g.Wait()
+		_ = g.Wait() // the next poll retries
 	}
 }
 
@@ -86,19 +82,30 @@ func (c *Cluster) reloaded() *Cluster {
 	return own
 }
 
-// syncRemote sends the shared configuration files to a remote node, unless it already has this
-// digest.
-func (c *Cluster) syncRemote(ctx context.Context, n *layout.Node, files layout.Files, digest string, sent *sync.Map) {
-	if _, err := c.Client().NodeStatus(ctx, n.Name); err != nil {
-		sent.Delete(n.ID) // the node may restart with older files
-	} else if has, _ := sent.Load(n.ID); has != digest && c.sendShared(ctx, n.Name, files) == nil {
-		sent.Store(n.ID, digest)
+// syncRemote sends the shared configuration files to a remote node, unless those on its disk have this digest.
+// What this supervisor has sent proves nothing: a copy of the coordinator may have overwritten it.
+func (c *Cluster) syncRemote(ctx context.Context, name, digest string) error {
+	node, err := adminapi.Connect(c.Program.Network, c.Dir, name)
+	if err != nil {
+		return err
 	}
+	queryCtx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	stored, err := node.SharedDigest(queryCtx)
+	// A node that responds with an error cannot read its files, or is of 1.10.0, and gets them anyway.
+	if err != nil && !errors.As(err, new(*adminapi.ResponseError)) {
+		return err
+	}
+	if stored == digest {
+		return nil
+	}
+	return c.sendShared(ctx, node)
 }
 
-// sendShared sends the shared configuration files to a remote node.
-func (c *Cluster) sendShared(ctx context.Context, name string, files layout.Files) error {
-	node, err := adminapi.Connect(c.Program.Network, c.Dir, name)
+// sendShared sends the shared configuration files to a remote node. It reads them last, so that it does not undo
+// what a command has just sent.
+func (c *Cluster) sendShared(ctx context.Context, node *adminapi.Client) error {
+	files, err := c.Dir.Shared()
 	if err != nil {
 		return err
 	}
@@ -110,14 +117,12 @@ func (c *Cluster) sendShared(ctx context.Context, name string, files layout.File
 // connectSynced connects to a node that is about to reload its configuration. A remote node is
 // first sent the current shared files.
 func (c *Cluster) connectSynced(ctx context.Context, name string) (*adminapi.Client, error) {
-	if n, ok := c.snapshot().Node(name); ok && n.Remote {
-		files, err := c.Dir.Shared()
-		if err == nil {
-			err = c.sendShared(ctx, name, files)
-		}
-		if err != nil {
-			return nil, err
-		}
+	node, err := adminapi.Connect(c.Program.Network, c.Dir, name)
+	if err != nil {
+		return nil, err
 	}
-	return adminapi.Connect(c.Program.Network, c.Dir, name)
+	if c.isRemote(name) {
+		err = c.sendShared(ctx, node)
+	}
+	return node, err
 }

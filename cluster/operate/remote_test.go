@@ -157,6 +157,27 @@ func withFakeRemote(t *testing.T, api http.Handler) (*Cluster, net.Listener) {
 	return c, listener
 }
 
+func TestSharedFilesAreSentUnlessDigestMatches(t *testing.T) {
+	t.Parallel()
+	for stored, wantSent := range map[string]bool{"current": false, "older": true, "": true} {
+		mux := http.NewServeMux()
+		c, _ := withFakeRemote(t, mux)
+		if stored != "" { // a node of 1.10.0 reports no digest
+			mux.HandleFunc("GET /v1/shared/digest", func(w http.ResponseWriter, _ *http.Request) {
+				_ = json.NewEncoder(w).Encode(stored)
+			})
+		}
+		var sent atomic.Bool
+		mux.HandleFunc("PUT /v1/shared", func(http.ResponseWriter, *http.Request) { sent.Store(true) })
+		if err := c.syncRemote(t.Context(), fakeRemote, "current"); err != nil {
+			t.Fatal(err)
+		}
+		if sent.Load() != wantSent {
+			t.Errorf("digest %q: sent the files: %t, want %t", stored, sent.Load(), wantSent)
+		}
+	}
+}
+
 // A remote node can be suspended before it has responded to the request to pause.
 func TestRemotePauseWithoutResponse(t *testing.T) {
 	t.Parallel()

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
+	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/network"
 	"github.com/meridian-kms/meridian/region/peer/trust"
@@ -70,6 +71,45 @@ func TestAddUnderRemoteLeader(t *testing.T) {
 			t.Fatal("the local node is still the leader")
 		}
 		must(t, second(c.Add(t.Context(), east, false)))
+	})
+}
+
+// A copy of the coordinator's directory has the operator's credentials, so the nodes accept its older files.
+func TestSupervisorRestoresOverwrittenSharedFiles(t *testing.T) {
+	withMachines(t, []string{east}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
+		reload(t, c)
+		const remote = east + "/2"
+		setAccessKey := func(id string) {
+			text := fmt.Appendf(nil, `accounts: [{id: "111122223333", root: {accessKeys: [{id: %s, secret: %s}]}}]`,
+				id, strings.Repeat("s", 40))
+			must(t, second(c.ReloadIdentity(t.Context(), &operate.Identity{Path: "identity.yaml", Text: text})))
+		}
+		loadedIdentity := func() string {
+			time.Sleep(10 * time.Second)
+			status, err := c.Client().NodeStatus(t.Context(), remote)
+			must(t, err)
+			return status.Identity.Digest
+		}
+		setAccessKey("AKIAEXAMPLE000000001")
+		older, err := c.Dir.Shared()
+		must(t, err)
+		setAccessKey("AKIAEXAMPLE000000002")
+		want := loadedIdentity()
+
+		node, err := adminapi.Connect(c.Program.Network, c.Dir, remote)
+		must(t, err)
+		must(t, node.SetShared(t.Context(), older))
+		if got := loadedIdentity(); got != want {
+			t.Errorf("the node has the identity file %s, want the coordinator's, %s", got, want)
+		}
+
+		current, err := c.Dir.Shared()
+		must(t, err)
+		digest, err := node.SharedDigest(t.Context())
+		must(t, err)
+		if digest != current.Digest() {
+			t.Errorf("the node's shared files have the digest %s, want %s", digest, current.Digest())
+		}
 	})
 }
 

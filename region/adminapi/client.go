@@ -234,6 +234,12 @@ func (c *Client) ReloadLayout(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/layout", nil, nil)
 }
 
+// SharedDigest returns the [layout.Files.Digest] of the shared configuration files on the node's disk.
+func (c *Client) SharedDigest(ctx context.Context) (digest string, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/shared/digest", nil, &digest)
+	return digest, err
+}
+
 // SetShared sends the shared configuration files to a node on another machine.
 func (c *Client) SetShared(ctx context.Context, f layout.Files) error {
 	return c.call(ctx, http.MethodPut, "/v1/shared", f, nil)

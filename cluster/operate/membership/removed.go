@@ -55,6 +55,8 @@ func (m *Manager) checkRemoved(req JoinRequest) error {
 		return nil
 	}
 	return foreignError{
-		error: errors.New("the coordinator has no record of the node, so its data directory may be outdated"),
+		error: errors.New("the coordinator has no record of the node, so its data directory may be outdated. " +
+			"If that is a copy from before the node joined, stop the coordinator, " +
+			"replace its cluster.json with that of the machine that joined last, and start it again"),
 	}
 }

@@ -144,10 +144,20 @@ func (r *ActiveRule) fetch(
 	ctx context.Context, send func(context.Context, string) (rules.Rule, error),
 ) (rules.Rule, error) {
 	state, err := send(ctx, r.state.ID)
-	if failure, ok := errors.AsType[*controlapi.Error](err); ok && failure.Status == http.StatusNotFound {
-		return r.kms.api.RemovedRule(ctx, r.state.ID)
+	if !isNotFound(err) {
+		return state, err
+	}
+	state, err = r.kms.api.RemovedRule(ctx, r.state.ID)
+	if isNotFound(err) {
+		return state, fmt.Errorf("the hits of the removed rule %s are unknown: "+
+			"only a server of version 1.11.0 or later keeps them, for its last 2,000 rules", r.state.ID)
 	}
 	return state, err
+}
+
+func isNotFound(err error) bool {
+	failure, ok := errors.AsType[*controlapi.Error](err)
+	return ok && failure.Status == http.StatusNotFound
 }
 
 func (r *ActiveRule) remove(ctx context.Context) error {

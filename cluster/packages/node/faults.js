@@ -8,6 +8,7 @@ class Rule {
   #fields;
   #optional;
   #removed = false;
+  #hitsKnown = true;
 
   /**
    * @param {string} url
@@ -23,6 +24,12 @@ class Rule {
 
   async hits() {
     await this.#sync("GET");
+    if (!this.#hitsKnown) {
+      throw new Error(
+        `the hits of the removed rule ${this.id} are unknown: ` +
+          "only a server of version 1.11.0 or later keeps them, for its last 2,000 rules",
+      );
+    }
     return this.#fields.hits ?? 0;
   }
 
@@ -43,7 +50,7 @@ class Rule {
   async #sync(method) {
     if (this.#removed) return;
     if (await this.#fetch(method, "rules")) return;
-    await this.#fetch("GET", "removed-rules"); // a heal, a reset or a command has removed it
+    this.#hitsKnown = await this.#fetch("GET", "removed-rules"); // a heal, a reset or a command has removed it
     this.#removed = true;
   }
 

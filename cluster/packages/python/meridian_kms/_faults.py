@@ -23,11 +23,17 @@ class Rule:
         self._url = url
         self._fields = fields
         self._removed = False
+        self._hits_known = True
 
     @property
     def hits(self) -> int:
         """The number of requests that the rule has affected."""
         self._sync("GET")
+        if not self._hits_known:
+            raise RuntimeError(
+                f"the hits of the removed rule {self.id} are unknown: "
+                "only a server of version 1.11.0 or later keeps them, for its last 2,000 rules"
+            )
         return int(self._fields.get("hits", 0))
 
     def remove(self) -> None:
@@ -42,7 +48,7 @@ class Rule:
         if self._removed:
             return
         if not self._fetch(method, "rules"):  # a heal, a reset or a command has removed it
-            self._fetch("GET", "removed-rules")
+            self._hits_known = self._fetch("GET", "removed-rules")
             self._removed = True
 
     def _fetch(self, method: str, collection: str) -> bool:

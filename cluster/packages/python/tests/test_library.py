@@ -10,7 +10,7 @@ import boto3
 import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
-from meridian_kms import ControlError, Meridian
+from meridian_kms import ControlError, Meridian, Rule
 
 pytest_plugins = ["pytester"]
 
@@ -251,6 +251,13 @@ def test_rule_that_a_command_removed_must_have_matched(attached):
     result = attached(source)
     result.assert_outcomes(passed=1, failed=1)
     result.stdout.fnmatch_lines(["*no request matched*Decrypt*"])
+
+
+def test_hits_that_the_server_does_not_know_are_not_zero(meridian):
+    rule = Rule(meridian.url, {"id": "r999999"}, optional=False)
+    rule.remove()
+    with pytest.raises(RuntimeError, match="r999999 are unknown"):
+        _ = rule.hits
 
 
 def test_default_region_on_a_shared_server(attached):

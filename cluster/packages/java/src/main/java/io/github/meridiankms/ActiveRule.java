@@ -6,6 +6,7 @@ public final class ActiveRule {
     private final Rule rule;
     private Json state;
     private boolean removed;
+    private boolean hitsKnown = true;
 
     ActiveRule(ControlApi api, Rule rule, Json state) {
         this.api = api;
@@ -16,6 +17,10 @@ public final class ActiveRule {
     /** Returns the number of requests that the rule has affected. */
     public synchronized int hits() {
         refresh("GET");
+        if (!hitsKnown) {
+            throw new IllegalStateException("the hits of the removed rule " + this + " are unknown:"
+                    + " only a server of version 1.11.0 or later keeps them, for its last 2,000 rules");
+        }
         return state.get("hits").number().intValue();
     }
 
@@ -36,7 +41,8 @@ public final class ActiveRule {
     }
 
     synchronized boolean unmatched() {
-        return hits() == 0 && !rule.optional;
+        refresh("GET"); // the server may stop before the test reads the hits
+        return !rule.optional && hits() == 0;
     }
 
     private void refresh(String method) {
@@ -44,7 +50,7 @@ public final class ActiveRule {
             return;
         }
         if (!fetch(method, "/rules/")) { // a heal, a reset or a command has removed it
-            fetch("GET", "/removed-rules/");
+            hitsKnown = fetch("GET", "/removed-rules/");
             removed = true;
         }
     }

@@ -2,7 +2,8 @@ package kmstest
 
 import (
 	"cmp"
-	"context"
+	"errors"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -12,16 +13,20 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 
 	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
-	"github.com/meridian-kms/meridian/cluster/internal/view"
 )
 
 // keepCredentialsVar is the environment variable that turns hideCredentials off.
 const keepCredentialsVar = "MERIDIAN_KEEP_CREDENTIALS"
 
+// initialEnvironment has the user's credentials even if a test has replaced them when the first handle opens.
+var initialEnvironment = os.Environ()
+
 // hidden is the state of hideCredentials. It belongs to the process, because [testing.T.Setenv] would rule out
 // parallel tests.
 var hidden struct {
 	sync.Mutex
+	logins []change // what the first open handle found
+	copies []string // temporary files of profiles
 	layers []*layer // oldest first
 }
 
@@ -34,11 +39,11 @@ type layer struct {
 // A change replaces the user's value of an environment variable. An empty value stands for a variable that is not set.
 type change struct{ name, user, test string }
 
-// hideCredentials makes the test key the SDK's default credentials until t ends, so that every new handle finds the
-// user's hidden.
+// hideCredentials disables the user's AWS logins until t ends. Those are the ones that the first open handle finds:
+// credentials that appear later are a test's own.
 //
-// Other code can put them back while a handle is open, so each call adds a layer of changes. Layers are undone newest
-// first, so a handle that closes never exposes a later one.
+// Other code can put the user's back while a handle is open, so each call adds a layer of changes. Layers are undone
+// newest first, so a handle that closes never exposes a later one.
 func hideCredentials(t testing.TB) {
 	if keep := os.Getenv(keepCredentialsVar); keep == "1" || keep == "true" {
 		return
@@ -46,29 +51,63 @@ func hideCredentials(t testing.TB) {
 	hidden.Lock()
 	defer hidden.Unlock()
 
-	values := map[string]string{}
-	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); awsenv.SelectsCredentials(name) {
-			values[name] = ""
-		}
-	}
-	for _, v := range awsenv.NoProfiles() {
-		values[v[0]] = v[1]
-	}
-	values["AWS_ACCESS_KEY_ID"] = view.DevAccessKey
-	if key := redirectKey.Load(); key != nil {
-		values["AWS_ACCESS_KEY_ID"] = *key
-	}
-	values["AWS_SECRET_ACCESS_KEY"] = view.DevSecretKey
-	values["AWS_REGION"] = defaultRegion(t.Context())
-
 	l := &layer{}
-	for name, value := range values {
-		l.changes = append(l.changes, change{name, os.Getenv(name), value})
-		setenv(name, value)
-	}
 	hidden.layers = append(hidden.layers, l)
 	t.Cleanup(l.release)
+	if len(hidden.layers) == 1 {
+		hidden.logins = findLogins(t)
+	}
+
+	for _, c := range hidden.logins {
+		if os.Getenv(c.name) == c.user {
+			setenv(c.name, c.test)
+			l.changes = append(l.changes, c)
+		}
+	}
+}
+
+// findLogins returns the changes that disable the logins of the initial and the current environment.
+func findLogins(t testing.TB) []change {
+	defaultFiles := map[string]string{
+		"AWS_CONFIG_FILE":              config.DefaultSharedConfigFilename(),
+		"AWS_SHARED_CREDENTIALS_FILE":  config.DefaultSharedCredentialsFilename(),
+		"AWS_CREDENTIAL_PROFILES_FILE": config.DefaultSharedCredentialsFilename(), // the SDK for Java 1
+	}
+	var unset []string // these select a login also when they are not set
+	for _, name := range append(slices.Collect(maps.Keys(defaultFiles)), "BOTO_CONFIG", "AWS_EC2_METADATA_DISABLED") {
+		unset = append(unset, name+"=")
+	}
+	variables := slices.Concat(unset, initialEnvironment, os.Environ())
+	slices.Sort(variables)
+
+	var logins []change
+	for _, variable := range slices.Compact(variables) {
+		name, user, _ := strings.Cut(variable, "=")
+		test := awsenv.DisableLogin(name, user)
+		if file, ok := defaultFiles[name]; ok {
+			test = cmp.Or(copyWithoutLogins(t, cmp.Or(user, file)), user)
+		}
+		if test != user {
+			logins = append(logins, change{name, user, test})
+		}
+	}
+	return logins
+}
+
+// copyWithoutLogins returns the name of a temporary copy of a file of profiles, or "" if the file has no login.
+func copyWithoutLogins(t testing.TB, path string) string {
+	text, _ := os.ReadFile(awsenv.ExpandPath(path, os.Getenv)) // if this fails, so does the SDK
+	disabled := awsenv.DisableProfileLogins(string(text))
+	if disabled == string(text) {
+		return ""
+	}
+
+	file, err := os.CreateTemp("", "meridian-profiles-")
+	OK(t, err)
+	hidden.copies = append(hidden.copies, file.Name())
+	_, err = file.WriteString(disabled)
+	OK(t, errors.Join(err, file.Close()))
+	return file.Name()
 }
 
 func (l *layer) release() {
@@ -82,6 +121,11 @@ func (l *layer) release() {
 		newest.undo(os.Getenv, setenv)
 		hidden.layers = hidden.layers[:i]
 	}
+
+	for _, file := range hidden.copies {
+		_ = os.Remove(file) // it holds no login
+	}
+	hidden.copies = nil
 }
 
 // undo restores the variables, except those that other code has set or restored since.
@@ -99,7 +143,7 @@ func userEnvironment() []string {
 	hidden.Lock()
 	defer hidden.Unlock()
 	env := os.Environ()
-	if redirectKey.Load() != nil {
+	if redirects.Load() > 0 {
 		return env
 	}
 
@@ -121,22 +165,6 @@ func userEnvironment() []string {
 		}
 	}
 	return env
-}
-
-// defaultRegion returns the Region of the environment or the profile, which clients still need once that is hidden.
-func defaultRegion(ctx context.Context) string {
-	env, _ := config.NewEnvConfig() // the application's own clients report an invalid setting
-	if env.Region != "" {
-		return env.Region
-	}
-	file := cmp.Or(env.SharedConfigFile, config.DefaultSharedConfigFilename())
-	credentials := cmp.Or(env.SharedCredentialsFile, config.DefaultSharedCredentialsFilename())
-	profile, _ := config.LoadSharedConfigProfile(ctx, cmp.Or(env.SharedConfigProfile, "default"),
-		func(o *config.LoadSharedConfigOptions) {
-			o.ConfigFiles = []string{file}
-			o.CredentialsFiles = []string{credentials}
-		})
-	return profile.Region
 }
 
 // setenv sets a variable, or unsets it if value is empty. Both fail only for an invalid name.

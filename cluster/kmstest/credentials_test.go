@@ -1,6 +1,7 @@
 package kmstest_test
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -15,6 +16,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
+const (
+	usersKey    = "AKIAUSERSOWNKEY00001"
+	rejectedKey = "hidden-by-meridian"
+)
+
 // asDeveloper selects a profile with an access key and a Region, and a stand-in for AWS. The function that it returns
 // sends a request as unchanged code does, and returns the access key and the Region of its signature.
 func asDeveloper(t *testing.T) (signer func(*testing.T) string) {
@@ -25,7 +31,9 @@ func asDeveloper(t *testing.T) (signer func(*testing.T) string) {
 	}))
 	t.Cleanup(standIn.Close)
 	profiles := filepath.Join(t.TempDir(), "config")
-	const text = "[profile dev]\nregion = eu-north-1\naws_access_key_id = MINE\naws_secret_access_key = x\n"
+	text := "[profile dev]\nregion = eu-north-1\naws_access_key_id = " + usersKey + "\naws_secret_access_key = x\n" +
+		"[profile local]\nregion = us-west-2\naws_access_key_id = 222233334444\naws_secret_access_key = test\n" +
+		"endpoint_url = " + standIn.URL + "\n"
 	kmstest.OK(t, os.WriteFile(profiles, []byte(text), 0o600))
 	for _, name := range []string{"AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
 		t.Setenv(name, "")
@@ -51,16 +59,14 @@ func asDeveloper(t *testing.T) (signer func(*testing.T) string) {
 func TestHandlesHideUsersCredentials(t *testing.T) {
 	signer := asDeveloper(t)
 	before := slices.Sorted(slices.Values(os.Environ()))
-	wantTestKey := func(t *testing.T) {
-		if got, want := signer(t), "test in eu-north-1"; got != want {
-			t.Errorf("a request was signed by %s, want %s", got, want)
-		}
+	wantRejectedKey := func(t *testing.T) {
+		wantSigner(t, signer, rejectedKey+" in eu-north-1")
 	}
 
 	t.Run("first handle", func(t *testing.T) {
 		server := kmstest.Start(t, kmstest.Regions("eu-west-1"))
 		t.Run("a second one closes", func(t *testing.T) { server.For(t) })
-		wantTestKey(t)
+		wantRejectedKey(t)
 		if !slices.Equal(slices.Sorted(slices.Values(kmstest.UserEnvironment())), before) {
 			t.Error("meridian commands do not get the user's environment")
 		}
@@ -73,33 +79,33 @@ func TestHandlesHideUsersCredentials(t *testing.T) {
 		t.Run("parallel", func(t *testing.T) {
 			t.Parallel()
 			kmstest.Start(t, kmstest.Regions("eu-west-1"))
-			wantTestKey(t)
+			wantRejectedKey(t)
 		})
+	}
+}
+
+func wantSigner(t *testing.T, signer func(*testing.T) string, want string) {
+	t.Helper()
+	if got := signer(t); got != want {
+		t.Errorf("a request was signed by %s, want %s", got, want)
 	}
 }
 
 func TestEveryHandleHidesCredentials(t *testing.T) {
 	signer := asDeveloper(t)
-	wantKey := func(t *testing.T, key string) {
-		t.Helper()
-		if got, want := signer(t), key+" in eu-north-1"; got != want {
-			t.Errorf("a request was signed by %s, want %s", got, want)
-		}
-	}
+	t.Setenv("AWS_ACCESS_KEY_ID", usersKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "x")
 	server := kmstest.Start(t, kmstest.Regions("eu-west-1"), kmstest.Account("111122223333"))
-	t.Setenv("AWS_ACCESS_KEY_ID", "LATER")
+	t.Setenv("AWS_ACCESS_KEY_ID", usersKey)
 
 	t.Run("new handle", func(t *testing.T) {
 		server.For(t)
-		wantKey(t, "test")
-		env := kmstest.UserEnvironment()
-		for _, variable := range []string{"AWS_ACCESS_KEY_ID=LATER", "AWS_PROFILE=dev"} {
-			if !slices.Contains(env, variable) {
-				t.Errorf("meridian commands do not get %s", variable)
-			}
+		wantSigner(t, signer, rejectedKey+" in eu-north-1")
+		if !slices.Contains(kmstest.UserEnvironment(), "AWS_ACCESS_KEY_ID="+usersKey) {
+			t.Error("meridian commands do not get the user's key")
 		}
 	})
-	wantKey(t, "LATER")
+	wantSigner(t, signer, usersKey+" in eu-north-1")
 
 	server.Setenv("eu-west-1")
 	server.For(t)
@@ -108,11 +114,43 @@ func TestEveryHandleHidesCredentials(t *testing.T) {
 	}
 }
 
+func TestHandlesKeepOtherCredentials(t *testing.T) {
+	signer := asDeveloper(t)
+	t.Run("profile beside a login", func(t *testing.T) {
+		t.Setenv("AWS_PROFILE", "local")
+		t.Setenv("AWS_ENDPOINT_URL_KMS", "")
+		t.Setenv("AWS_ENDPOINT_URL", "")
+		kmstest.OK(t, errors.Join(os.Unsetenv("AWS_ENDPOINT_URL_KMS"), os.Unsetenv("AWS_ENDPOINT_URL")))
+		kmstest.Start(t, kmstest.Regions("eu-west-1"))
+		wantSigner(t, signer, "222233334444 in us-west-2")
+	})
+
+	t.Setenv("AWS_ACCESS_KEY_ID", "444455556666")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
+	server := kmstest.Start(t, kmstest.Regions("eu-west-1"))
+	wantSigner(t, signer, "444455556666 in eu-north-1")
+
+	t.Setenv("AWS_ACCESS_KEY_ID", "AKIAALICEEXAMPLE0001")
+	server.For(t)
+	wantSigner(t, signer, "AKIAALICEEXAMPLE0001 in eu-north-1")
+}
+
+// The key may be that of a user in an identity file, whose test must not pass as the root user.
+func TestMeridianRejectsHiddenKey(t *testing.T) {
+	asDeveloper(t)
+	server := kmstest.Start(t, kmstest.Regions("eu-north-1"))
+	t.Setenv("AWS_ENDPOINT_URL_KMS", server.URL)
+	cfg, err := config.LoadDefaultConfig(t.Context())
+	kmstest.OK(t, err)
+	_, err = kms.NewFromConfig(cfg).ListKeys(t.Context(), &kms.ListKeysInput{})
+	if err == nil || !strings.Contains(err.Error(), "UnrecognizedClientException") {
+		t.Errorf("ListKeys returned %v, want UnrecognizedClientException", err)
+	}
+}
+
 func TestKeepCredentials(t *testing.T) {
 	signer := asDeveloper(t)
 	t.Setenv("MERIDIAN_KEEP_CREDENTIALS", "1")
 	kmstest.Start(t, kmstest.Regions("eu-west-1"))
-	if got, want := signer(t), "MINE in eu-north-1"; got != want {
-		t.Errorf("a request was signed by %s, want %s", got, want)
-	}
+	wantSigner(t, signer, usersKey+" in eu-north-1")
 }

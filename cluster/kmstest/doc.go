@@ -11,8 +11,9 @@
 // For code that loads the SDK's default configuration itself, call [KMS.Setenv] first. The methods of
 // [User] are shortcuts for the test itself. The directory cluster/examples/gotest has complete recipes.
 //
-// While any test has a handle, the process's default credentials are the test key, which AWS rejects, and
-// profiles are hidden. That does not affect configurations that were loaded earlier, or credentials in code.
+// While any test has a handle, the AWS credentials that the process had before are disabled, in the
+// environment and in profiles. Development keys, endpoints and other settings stay, as do credentials that a test
+// sets after it has a handle. That does not affect configurations that were loaded earlier, or credentials in code.
 // MERIDIAN_KEEP_CREDENTIALS=1 turns it off.
 //
 // # Faults

@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 )
 
-// redirectKey is the access key of the latest call of Setenv that is in effect, or nil.
-var redirectKey atomic.Pointer[string]
+// redirects counts the calls of Setenv that are in effect.
+var redirects atomic.Int32
 
 // Setenv points the AWS SDKs' standard environment variables at the server, the test's account and a
 // default Region, until the test ends. Code that then calls config.LoadDefaultConfig, and child
@@ -22,9 +22,8 @@ var redirectKey atomic.Pointer[string]
 func (k *KMS) Setenv(region string) {
 	k.t.Helper()
 	hideCredentials(k.t) // or the redirect could save the user's key, and put it back
-	key := k.accessKey()
-	previous := redirectKey.Swap(&key)
-	k.t.Cleanup(func() { redirectKey.Store(previous) })
+	redirects.Add(1)
+	k.t.Cleanup(func() { redirects.Add(-1) })
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
 		if awsenv.Hidden(name) {
@@ -40,5 +39,5 @@ func (k *KMS) Setenv(region string) {
 		k.t.Setenv(v[0], v[1])
 	}
 	k.t.Setenv("AWS_ACCOUNT_ID", k.account)
-	k.t.Setenv("AWS_ACCESS_KEY_ID", key)
+	k.t.Setenv("AWS_ACCESS_KEY_ID", k.accessKey())
 }

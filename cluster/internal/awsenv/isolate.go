@@ -12,26 +12,15 @@ func Hidden(variable string) bool {
 	})
 }
 
-// SelectsCredentials reports whether the variable is [Hidden], and selects credentials rather than an endpoint.
-func SelectsCredentials(variable string) bool {
-	return Hidden(variable) && !slices.ContainsFunc(settings, func(s setting) bool {
-		return s.ofEndpoint && strings.HasPrefix(variable, s.variable)
-	})
-}
-
-// NoProfiles returns the variables, as name and value, that hide the user's configuration files and instance
-// credentials.
-func NoProfiles() (vars [][2]string) {
+// ForTest returns the variables, as name and value, that a test needs besides those of `meridian env`. They hide the
+// user's configuration files and instance credentials, and make requests to other services fail at endpoint instead of
+// reaching AWS.
+func ForTest(endpoint string) [][2]string {
+	vars := [][2]string{{generalEndpointVar, endpoint}}
 	for _, s := range settings {
 		if s.inTest != "" {
 			vars = append(vars, [2]string{s.variable, s.inTest})
 		}
 	}
 	return vars
-}
-
-// ForTest returns the variables that a test needs besides those of `meridian env`: [NoProfiles], and one that makes
-// requests to other services fail at endpoint instead of reaching AWS.
-func ForTest(endpoint string) [][2]string {
-	return append([][2]string{{generalEndpointVar, endpoint}}, NoProfiles()...)
 }

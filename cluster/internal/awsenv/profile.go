@@ -26,17 +26,23 @@ func readProfile(name string, env func(string) string) map[string]string {
 		cmp.Or(env("AWS_CONFIG_FILE"), "~/.aws/config"),
 		cmp.Or(env("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"),
 	} {
-		if _, err := os.Stat(path); err != nil {
-			path = os.Expand(path, env) // as botocore does
-		}
-		if rest, ok := strings.CutPrefix(path, "~/"); ok {
-			path = filepath.Join(env("HOME"), rest)
-		}
+		path = ExpandPath(path, env)
 		for _, key := range enabledKeys(readConfig(path), name) {
 			files[key] = path
 		}
 	}
 	return files
+}
+
+// ExpandPath expands the home directory and the variables in the name of a file of profiles, as botocore does.
+func ExpandPath(path string, env func(string) string) string {
+	if _, err := os.Stat(path); err != nil {
+		path = os.Expand(path, env)
+	}
+	if rest, ok := strings.CutPrefix(path, "~/"); ok {
+		return filepath.Join(env("HOME"), rest)
+	}
+	return path
 }
 
 // readConfig returns up to maxConfigSize bytes of a file, or "" if it is unreadable. Like botocore, it ignores

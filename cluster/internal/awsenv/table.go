@@ -25,7 +25,6 @@ type setting struct {
 	variable   string
 	profileKey string // of a Boolean that a profile can also turn on; the variable takes precedence
 	property   string // the system property that the Java library overrides instead
-	ofEndpoint bool   // it selects an endpoint, not credentials
 	inShell    shellAction
 	inTest     string // the value in a test; if empty, all variables whose names start with variable are unset
 	effect     string // the warning of `meridian doctor`, if the setting is a problem
@@ -47,7 +46,6 @@ var settings = []setting{
 		variable:   "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
 		profileKey: "ignore_configured_endpoint_urls",
 		property:   "aws.ignoreConfiguredEndpointUrls",
-		ofEndpoint: true,
 		inShell:    alwaysOff,
 		effect:     "clients ignore all configured endpoints and call the real AWS",
 	},
@@ -55,7 +53,6 @@ var settings = []setting{
 		variable:   "AWS_USE_FIPS_ENDPOINT",
 		profileKey: "use_fips_endpoint",
 		property:   "aws.useFipsEndpoint",
-		ofEndpoint: true,
 		inShell:    turnOff,
 		effect:     rejectsEndpoint,
 	},
@@ -63,7 +60,6 @@ var settings = []setting{
 		variable:   "AWS_USE_DUALSTACK_ENDPOINT",
 		profileKey: "use_dualstack_endpoint",
 		property:   "aws.useDualstackEndpoint",
-		ofEndpoint: true,
 		inShell:    turnOff,
 		effect:     rejectsEndpoint,
 	},
@@ -77,7 +73,7 @@ var settings = []setting{
 		inShell:  unsetIfSet,
 		effect:   "the SDK for Java 1.x prefers it to the secret of `meridian env`",
 	},
-	{variable: "AWS_ENDPOINT_URL_", property: "aws.endpointUrl", ofEndpoint: true},
+	{variable: "AWS_ENDPOINT_URL_", property: "aws.endpointUrl"},
 	{variable: "AWS_ACCESS_KEY", property: "aws.accessKeyId"},
 	{variable: "AWS_BEARER_TOKEN_"},
 	{variable: "AWS_CREDENTIAL_"},

@@ -1,22 +1,36 @@
-// Keeps the user's AWS account out of reach: every new handle finds the credentials hidden.
+// Keeps the user's AWS account out of reach: every new handle finds the user's logins disabled.
 //
-// Other code can put them back while a handle is open, as a hook that restores process.env does. Each handle therefore
-// adds a layer of changes. Layers are undone newest first, so a handle that closes never exposes a later one.
+// Those are the ones that the first open handle finds. Credentials that appear later are a test's own.
+//
+// Other code can put the user's back while a handle is open, as a hook that restores process.env does. Each handle
+// therefore adds a layer of changes. Layers are undone newest first, so a handle that closes never exposes a later one.
 "use strict";
 
-const { readFileSync } = require("node:fs");
-const { homedir } = require("node:os");
+const { randomUUID } = require("node:crypto");
+const { readFileSync, rmSync, writeFileSync } = require("node:fs");
+const { homedir, tmpdir } = require("node:os");
 const { join } = require("node:path");
-const { apply, credentialChanges, environments, isRedirected } = require("./environment.js");
+const { apply, environments, isRedirected } = require("./environment.js");
+const { disableLogin, disableProfileLogins } = require("./logins.js");
 
 /** @typedef {import("./environment.js").Variables} Variables */
 
+/** @typedef {{name: string, user: string | undefined, test: string | undefined}} Change */
+
 /**
  * @typedef {object} Layer
- * @property {Variables} changes
- * @property {Map<Variables, Variables>} saved the earlier values by object, because tests may replace process.env
+ * @property {Map<Variables, Change[]>} changes by object, because tests may replace process.env
  * @property {boolean} released
  */
+
+const defaultFiles = new Map([
+  ["AWS_CONFIG_FILE", "~/.aws/config"],
+  ["AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials"],
+  ["AWS_CREDENTIAL_PROFILES_FILE", "~/.aws/credentials"], // the SDK for Java 1
+]);
+
+/** Has the user's credentials even if a test has replaced them when the first handle opens. */
+const initialEnvironment = { ...process.env };
 
 /**
  * Oldest first.
@@ -24,22 +38,71 @@ const { apply, credentialChanges, environments, isRedirected } = require("./envi
  */
 const layers = [];
 
-/** Makes the test key the SDKs' default credentials, and returns a function that releases them. */
+/**
+ * What the first open handle found.
+ * @type {Change[]}
+ */
+let logins = [];
+
+/**
+ * Temporary files of profiles.
+ * @type {string[]}
+ */
+const copies = [];
+
+/** Disables the user's logins, and returns a function that releases them. */
 function hideCredentials() {
   if (["1", "true"].includes(process.env.MERIDIAN_KEEP_CREDENTIALS ?? "")) return () => {};
-
-  const changes = credentialChanges();
-  const region = process.env.AWS_REGION || profileRegion();
-  if (region) changes.AWS_REGION = region;
+  if (layers.length === 0) logins = findLogins();
 
   /** @type {Layer} */
-  const layer = { changes, saved: new Map(), released: false };
+  const layer = { changes: new Map(), released: false };
   for (const env of new Set(environments())) {
-    layer.saved.set(env, Object.fromEntries(Object.keys(changes).map((name) => [name, env[name]])));
-    apply(env, changes);
+    const changes = logins.filter(({ name, user }) => env[name] === user);
+    layer.changes.set(env, changes);
+    for (const { name, test } of changes) apply(env, { [name]: test });
   }
   layers.push(layer);
   return () => release(layer);
+}
+
+/** Returns the changes that disable the logins of the initial and the current environment. */
+function findLogins() {
+  /** @type {Variables[]} */
+  const sources = [{}, initialEnvironment, ...environments()]; // some variables select a login when not set
+  const names = [...defaultFiles.keys(), "BOTO_CONFIG", "AWS_EC2_METADATA_DISABLED", ...sources.flatMap(Object.keys)];
+
+  /** @type {Change[]} */
+  const found = [];
+  for (const name of new Set(names)) {
+    const file = defaultFiles.get(name);
+    for (const user of new Set(sources.map((env) => env[name]))) {
+      const test = file ? (copyWithoutLogins(user || file) ?? user) : disableLogin(name, user);
+      if (test !== user) found.push({ name, user, test });
+    }
+  }
+  return found;
+}
+
+/**
+ * Returns the name of a temporary copy of a file of profiles, or undefined if the file has no login.
+ * @param {string} path
+ */
+function copyWithoutLogins(path) {
+  let text;
+  try {
+    text = readFileSync(path.startsWith("~/") ? join(process.env.HOME || homedir(), path.slice(2)) : path, "utf8");
+  } catch {
+    return undefined; // the SDK cannot read it either
+  }
+  const disabled = disableProfileLogins(text);
+  if (disabled === text) return undefined;
+
+  const copy = join(tmpdir(), `meridian-profiles-${randomUUID()}`);
+  writeFileSync(copy, disabled, { flag: "wx", mode: 0o600 });
+  if (copies.length === 0) process.once("exit", removeCopies);
+  copies.push(copy);
+  return copy;
 }
 
 /** @param {Layer} layer */
@@ -47,9 +110,15 @@ function release(layer) {
   layer.released = true;
   while (layers.at(-1)?.released) {
     const newest = layers[layers.length - 1];
-    for (const env of new Set([...newest.saved.keys(), process.env])) undo(newest, env, env);
+    for (const env of new Set([...newest.changes.keys(), process.env])) undo(newest, env, env);
     layers.pop();
   }
+  if (layers.length === 0) removeCopies();
+}
+
+function removeCopies() {
+  process.off("exit", removeCopies);
+  for (const copy of copies.splice(0)) rmSync(copy, { force: true });
 }
 
 /** Restores the user's credentials, even if handles are open. */
@@ -74,22 +143,10 @@ function userEnvironment() {
  */
 function undo(layer, env, target) {
   // A copy of process.env that was made meanwhile gets the values from before the first handle.
-  const [original = {}] = layer === layers[0] ? layer.saved.values() : [];
-  const saved = Object.entries(layer.saved.get(env) ?? original);
-  apply(target, Object.fromEntries(saved.filter(([name]) => target[name] === layer.changes[name])));
-}
-
-/** Returns the Region of the selected profile, which clients still need once the profile is hidden. */
-function profileRegion() {
-  const profile = process.env.AWS_PROFILE || "default";
-  let text;
-  try {
-    text = readFileSync(process.env.AWS_CONFIG_FILE || join(homedir(), ".aws", "config"), "utf8");
-  } catch {
-    return undefined;
+  const [original = []] = layer === layers[0] ? layer.changes.values() : [];
+  for (const { name, user, test } of layer.changes.get(env) ?? original) {
+    if (target[name] === test) apply(target, { [name]: user });
   }
-  const section = text.split(/^\[/m).find((part) => /^(?:profile\s+)?(.*?)\s*\]/.exec(part)?.[1] === profile);
-  return section && /^region\s*=\s*([\w-]+)/m.exec(section)?.[1];
 }
 
 module.exports = { hideCredentials, restoreCredentials, userEnvironment };

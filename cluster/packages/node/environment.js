@@ -7,13 +7,11 @@ const { runInThisContext } = require("node:vm");
 // Prefixes of the variables that select other endpoints or credentials. The remaining AWS_ variables
 // are kept, because applications have their own, such as AWS_KMS_KEY_ID. A test compares this file
 // with the table in cluster/internal/awsenv.
-const endpoints = [
+const hidden = [
   "AWS_ENDPOINT_URL_",
   "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
   "AWS_USE_FIPS_ENDPOINT",
   "AWS_USE_DUALSTACK_ENDPOINT",
-];
-const credentials = [
   "AWS_PROFILE",
   "AWS_DEFAULT_PROFILE",
   "AWS_ACCESS_KEY",
@@ -56,7 +54,7 @@ function environments() {
  * @param {string} region
  */
 function redirect(url, account, region) {
-  const changes = { ...credentialChanges(), ...unsetAll(endpoints), ...variables(url, account, region) };
+  const changes = { ...unsetAll(hidden), ...variables(url, account, region) };
 
   /** @type {Redirect} */
   const entry = { changes, saved: new Map() };
@@ -70,23 +68,6 @@ function redirect(url, account, region) {
 
 function isRedirected() {
   return active.length > 0;
-}
-
-/**
- * Returns the changes that replace the user's credentials and profiles with the test key, or a redirect's.
- * @returns {Variables}
- */
-function credentialChanges() {
-  return {
-    ...unsetAll(credentials),
-    AWS_ACCESS_KEY_ID: active.at(-1)?.changes.AWS_ACCESS_KEY_ID ?? "test",
-    AWS_SECRET_ACCESS_KEY: "test",
-    AWS_CONFIG_FILE: devNull,
-    AWS_SHARED_CREDENTIALS_FILE: devNull,
-    AWS_CREDENTIAL_PROFILES_FILE: devNull,
-    BOTO_CONFIG: devNull,
-    AWS_EC2_METADATA_DISABLED: "true",
-  };
 }
 
 /** @type {(prefixes: string[]) => Variables} */
@@ -107,6 +88,12 @@ function variables(url, account, region) {
     AWS_DEFAULT_REGION: region,
     AWS_ACCOUNT_ID: account,
     AWS_ACCESS_KEY_ID: account,
+    AWS_SECRET_ACCESS_KEY: "test",
+    AWS_CONFIG_FILE: devNull,
+    AWS_SHARED_CREDENTIALS_FILE: devNull,
+    AWS_CREDENTIAL_PROFILES_FILE: devNull,
+    BOTO_CONFIG: devNull,
+    AWS_EC2_METADATA_DISABLED: "true",
     NO_PROXY: noProxy,
     no_proxy: noProxy,
   };
@@ -151,4 +138,4 @@ function apply(env, values) {
   }
 }
 
-module.exports = { apply, credentialChanges, environments, isRedirected, redirect, restoreEnvironment };
+module.exports = { apply, environments, isRedirected, redirect, restoreEnvironment };

@@ -1,7 +1,7 @@
 // Tests that a handle hides the user's credentials.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,7 +19,18 @@ const endpoint = `http://127.0.0.1:${standIn.address().port}`;
 
 const dir = mkdtempSync(join(tmpdir(), "profiles-"));
 after(() => rmSync(dir, { recursive: true }));
-writeFileSync(join(dir, "config"), "[profile dev]\nregion = eu-north-1\naws_access_key_id = MINE\naws_secret_access_key = x\n");
+const usersKey = "AKIAUSERSOWNKEY00001";
+const profiles = `
+[profile dev]
+region = eu-north-1
+aws_access_key_id = ${usersKey}
+aws_secret_access_key = x
+[profile local]
+region = us-west-2
+aws_access_key_id = 222233334444
+aws_secret_access_key = test
+`;
+writeFileSync(join(dir, "config"), profiles);
 for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
 Object.assign(process.env, { AWS_CONFIG_FILE: join(dir, "config"), AWS_PROFILE: "dev", AWS_ENDPOINT_URL_S3: endpoint });
 const before = { ...process.env };
@@ -28,15 +39,15 @@ const changed = () => Object.keys({ ...before, ...process.env }).filter((name) =
 const signer = async () => (await new KMS({ endpoint }).listKeys({})).NextMarker;
 
 test("credentials are hidden until the last handle stops", async (t) => {
-  assert.equal(await signer(), "MINE in eu-north-1");
+  assert.equal(await signer(), `${usersKey} in eu-north-1`);
   const first = await start();
   const second = await forTest(t);
   first.setEnv();
   await first.stop();
-  assert.equal(await signer(), "test in eu-north-1");
+  assert.equal(await signer(), "hidden-by-meridian in eu-north-1");
   assert.equal(process.env.AWS_ENDPOINT_URL_S3, endpoint);
   await second.stop();
-  assert.equal(await signer(), "MINE in eu-north-1");
+  assert.equal(await signer(), `${usersKey} in eu-north-1`);
   assert.deepEqual(changed(), []);
 });
 
@@ -49,7 +60,7 @@ test("every handle hides them, also after a hook has restored process.env", asyn
   const third = await forTest(t);
   await first.stop();
   await second.stop();
-  assert.equal(await signer(), "test in eu-north-1");
+  assert.equal(await signer(), "hidden-by-meridian in eu-north-1");
   await third.stop();
   assert.deepEqual(changed(), []);
   process.env = original;
@@ -63,12 +74,30 @@ test("a redirect and a later handle keep their keys", async (t) => {
   await forTest(t);
   assert.equal(process.env.AWS_ACCESS_KEY_ID, first.account);
   await first.stop();
-  assert.equal(await signer(), "test in eu-north-1");
+  assert.equal(await signer(), "hidden-by-meridian in eu-north-1");
+});
+
+test("other credentials stay", async (t) => {
+  const original = process.env;
+  t.after(() => (process.env = original));
+  process.env = { ...before, AWS_PROFILE: "local", AWS_ACCESS_KEY_ID: "444455556666" };
+  const first = await forTest(t);
+  assert.equal(process.env.AWS_ACCESS_KEY_ID, "444455556666");
+  process.env.AWS_ACCESS_KEY_ID = "AKIAALICEEXAMPLE0001";
+  const second = await forTest(t);
+  assert.equal(process.env.AWS_ACCESS_KEY_ID, "AKIAALICEEXAMPLE0001");
+  delete process.env.AWS_ACCESS_KEY_ID;
+  assert.equal(await signer(), "222233334444 in us-west-2");
+
+  const copy = process.env.AWS_CONFIG_FILE;
+  await first.stop();
+  await second.stop();
+  assert.ok(!existsSync(copy));
 });
 
 test("MERIDIAN_KEEP_CREDENTIALS keeps them", async (t) => {
   process.env.MERIDIAN_KEEP_CREDENTIALS = "1";
   t.after(() => delete process.env.MERIDIAN_KEEP_CREDENTIALS);
   await forTest(t);
-  assert.equal(await signer(), "MINE in eu-north-1");
+  assert.equal(await signer(), `${usersKey} in eu-north-1`);
 });

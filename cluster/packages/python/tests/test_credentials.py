@@ -10,8 +10,11 @@ import threading
 
 import pytest
 
+USERS_KEY = {"AWS_ACCESS_KEY_ID": "AKIAUSERSOWNKEY00001", "AWS_SECRET_ACCESS_KEY": "x"}
+
 PRELUDE = """
 import os, boto3, meridian_kms
+MINE, HIDDEN = "AKIAUSERSOWNKEY00001", "hidden-by-meridian"
 def signer():
     kms = boto3.client("kms")
     assert kms.meta.endpoint_url == os.environ["STAND_IN"]
@@ -37,7 +40,12 @@ def as_developer(tmp_path):
     threading.Thread(target=server.serve_forever, daemon=True).start()
     url = f"http://127.0.0.1:{server.server_port}"
     config = tmp_path / "config"
-    config.write_text("[profile dev]\nregion = eu-north-1\naws_access_key_id = MINE\naws_secret_access_key = x\n")
+    config.write_text(
+        "[profile dev]\nregion = eu-north-1\naws_access_key_id = AKIAUSERSOWNKEY00001\naws_secret_access_key = x\n"
+        "[profile local]\nregion = us-west-2\naws_access_key_id = 222233334444\naws_secret_access_key = test\n"
+        f"endpoint_url = {url}\n"
+        "[profile settings]\nregion = us-west-2\nretry_mode = adaptive\n"
+    )
     env = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
     env.update(AWS_CONFIG_FILE=str(config), AWS_PROFILE="dev", AWS_ENDPOINT_URL=url, STAND_IN=url)
 
@@ -53,14 +61,14 @@ def as_developer(tmp_path):
 def test_hidden_until_the_last_handle_stops(as_developer):
     as_developer("""
 before = dict(os.environ)
-assert signer() == "MINE in eu-north-1"  # the default session has now cached that key
+assert signer() == f"{MINE} in eu-north-1"  # the default session has now cached that key
 first, second = meridian_kms.start(), meridian_kms.start()
 assert meridian_kms._credentials.user_environment() == before
 first.set_env()
 first.stop()
-assert signer() == "test in eu-north-1"
+assert signer() == f"{HIDDEN} in eu-north-1"
 second.stop()
-assert signer() == "MINE in eu-north-1"
+assert signer() == f"{MINE} in eu-north-1"
 assert dict(os.environ) == before
 """)
 
@@ -68,7 +76,7 @@ assert dict(os.environ) == before
 def test_fixture_hides_them(as_developer):
     script = """
 def test_it(meridian):
-    assert signer() == "test in eu-north-1"
+    assert signer() == f"{HIDDEN} in eu-north-1"
 """
     as_developer(script, "-m", "pytest", "-q")
 
@@ -76,14 +84,14 @@ def test_it(meridian):
 def test_setting_keeps_them(as_developer):
     script = """
 with meridian_kms.start():
-    assert signer() == "MINE in eu-north-1"
+    assert signer() == f"{MINE} in eu-north-1"
 """
     as_developer(script, MERIDIAN_KEEP_CREDENTIALS="1")
 
 
 def test_mock_that_ends_first_leaves_no_key_behind(as_developer):
     as_developer("""
-os.environ["AWS_ACCESS_KEY_ID"] = "of a mock"
+os.environ["AWS_ACCESS_KEY_ID"] = MINE
 with meridian_kms.start():
     del os.environ["AWS_ACCESS_KEY_ID"]
 assert "AWS_ACCESS_KEY_ID" not in os.environ
@@ -95,46 +103,46 @@ def test_every_handle_hides_them(as_developer):
 before = dict(os.environ)
 first = meridian_kms.start()
 os.environ.update(before)
-assert signer() == "MINE in eu-north-1"
+assert signer() == f"{MINE} in eu-north-1"
 second, third = meridian_kms.start(), meridian_kms.start()
 assert meridian_kms._credentials.user_environment() == before
 first.stop()
 second.stop()
-assert signer() == "test in eu-north-1"
+assert signer() == f"{HIDDEN} in eu-north-1"
 third.stop()
 assert dict(os.environ) == before
-""", AWS_ACCESS_KEY_ID="MINE", AWS_SECRET_ACCESS_KEY="x")
+""", **USERS_KEY)
 
 
 def test_every_test_with_a_handle_finds_them_hidden(as_developer):
     script = """
 import pytest
 def test_puts_the_key_back(meridian):
-    os.environ["AWS_ACCESS_KEY_ID"] = "MINE"
-    assert signer() == "MINE in eu-north-1"
+    os.environ["AWS_ACCESS_KEY_ID"] = MINE
+    assert signer() == f"{MINE} in eu-north-1"
 def test_own_handle(meridian):
-    assert signer() == "test in eu-north-1"
+    assert signer() == f"{HIDDEN} in eu-north-1"
 def test_handle_of_the_session(meridian_process):
-    assert signer() == "test in eu-north-1"
+    assert signer() == f"{HIDDEN} in eu-north-1"
 @pytest.fixture
 def own_key(meridian_process, monkeypatch):
-    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "OWN")
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "AKIAALICEEXAMPLE0001")
 def test_own_key(own_key):
-    assert signer() == "OWN in eu-north-1"
+    assert signer() == "AKIAALICEEXAMPLE0001 in eu-north-1"
 """
-    as_developer(script, "-m", "pytest", "-q")
+    as_developer(script, "-m", "pytest", "-q", **USERS_KEY)
 
 
 def test_redirect_and_later_handle_keep_their_keys(as_developer):
     as_developer("""
 first = meridian_kms.start(account="111111111111")
-os.environ["AWS_ACCESS_KEY_ID"] = "MINE"
+os.environ["AWS_ACCESS_KEY_ID"] = MINE
 first.set_env()
 with meridian_kms.start():
     assert os.environ["AWS_ACCESS_KEY_ID"] == "111111111111"
     first.stop()
-    assert signer() == "test in eu-north-1"
-""")
+    assert signer() == f"{HIDDEN} in eu-north-1"
+""", **USERS_KEY)
 
 
 def test_handle_that_outlives_moto_leaves_no_key_behind(as_developer):
@@ -146,4 +154,35 @@ with meridian_kms.start():
         second = meridian_kms.start()
     second.stop()
 assert dict(os.environ) == before
+""")
+
+
+def test_key_that_a_mock_puts_back_is_hidden(as_developer):
+    as_developer("""
+from unittest import mock
+with mock.patch.dict(os.environ, AWS_ACCESS_KEY_ID="FOOBARKEY"):
+    first = meridian_kms.start()
+with first, meridian_kms.start():
+    assert signer() == f"{HIDDEN} in eu-north-1"
+""", **USERS_KEY)
+
+
+def test_other_credentials_and_settings_stay(as_developer):
+    as_developer("""
+del os.environ["AWS_ENDPOINT_URL"]
+boto3.setup_default_session(profile_name="local")
+os.environ["AWS_ACCESS_KEY_ID"] = "444455556666"
+os.environ["AWS_SECRET_ACCESS_KEY"] = "test"
+with meridian_kms.start():
+    assert signer() == "222233334444 in us-west-2"
+    assert boto3.Session().get_credentials().access_key == "444455556666"
+    settings = boto3.Session(profile_name="settings")
+    assert settings.get_credentials() is None
+    assert settings.client("kms").meta.config.retries["mode"] == "adaptive"
+    copy = os.environ["AWS_CONFIG_FILE"]
+
+    os.environ["AWS_ACCESS_KEY_ID"] = "AKIAALICEEXAMPLE0001"
+    with meridian_kms.start():
+        assert boto3.Session().get_credentials().access_key == "AKIAALICEEXAMPLE0001"
+assert not os.path.exists(copy)
 """)

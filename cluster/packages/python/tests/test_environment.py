@@ -82,7 +82,7 @@ def test_fixture_ends_with_a_failed_test(developer, pytester):
             raise Exception("Region " + os.environ["AWS_DEFAULT_REGION"])
 
         def test_restored(meridian):
-            assert os.environ["AWS_ENDPOINT_URL_KMS"] == "http://127.0.0.1:1"
+            assert os.environ["AWS_PROFILE"] == "production"
     """)
     result = pytester.runpytest_subprocess()
     result.assert_outcomes(passed=1, failed=1)

@@ -6,7 +6,6 @@ import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayDeque;
 import java.util.Deque;
-import java.util.Optional;
 
 /** Points new clients of the SDK for Java 2 at a server. One handle at a time may do so. */
 final class SystemProperties {
@@ -48,11 +47,6 @@ final class SystemProperties {
         while (owner == meridian) { // a handle's oldest action restores the previous owner
             UNDO.pop().run();
         }
-    }
-
-    /** Returns the account that new clients are pointed at, if any. */
-    static synchronized Optional<String> account() {
-        return Optional.ofNullable(owner).map(Meridian::account);
     }
 
     private static void put(String name, String value) {

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 
+import com.amazonaws.auth.DefaultAWSCredentialsProviderChain;
 import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;
 import java.net.InetSocketAddress;
@@ -18,9 +19,13 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.io.TempDir;
 import software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider;
+import software.amazon.awssdk.auth.credentials.ProfileCredentialsProvider;
 import software.amazon.awssdk.services.kms.KmsClient;
 
 class CredentialsTest {
+    private static final String USERS_KEY = "AKIAUSERSOWNKEY00001";
+    private static final String REJECTED_KEY = "hidden-by-meridian";
+
     private Properties original;
     private HttpServer standIn;
 
@@ -28,10 +33,19 @@ class CredentialsTest {
     @BeforeEach
     void actAsDeveloper(@TempDir Path dir) throws IOException {
         original = (Properties) System.getProperties().clone();
-        Path config = Files.writeString(dir.resolve("config"), "[profile dev]\nregion = eu-north-1\n");
+        String profiles = """
+            [profile dev]
+            region = eu-north-1
+            aws_access_key_id = %s
+            aws_secret_access_key = x
+            [profile local]
+            aws_access_key_id = 222233334444
+            aws_secret_access_key = test
+            """;
+        Path config = Files.writeString(dir.resolve("config"), profiles.formatted(USERS_KEY));
         System.setProperty("aws.configFile", config.toString());
         System.setProperty("aws.profile", "dev");
-        System.setProperty("aws.accessKeyId", "MINE");
+        System.setProperty("aws.accessKeyId", USERS_KEY);
         System.setProperty("aws.secretAccessKey", "x");
 
         standIn = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
@@ -70,30 +84,89 @@ class CredentialsTest {
         Meridian second = Meridian.start();
         try {
             first.close();
-            assertEquals("test in " + System.getenv().getOrDefault("AWS_REGION", "eu-north-1"), signer());
+            assertEquals(REJECTED_KEY + " in " + System.getenv().getOrDefault("AWS_REGION", "eu-north-1"), signer());
             assertNull(System.getProperty("aws.endpointUrl"));
         } finally {
             second.close();
         }
-        assertEquals("MINE", System.getProperty("aws.accessKeyId"));
+        assertEquals(USERS_KEY, System.getProperty("aws.accessKeyId"));
         assertNull(System.getProperty("aws.region"));
     }
 
     @Test
     void everyHandleHidesThem() {
         try (Meridian first = Meridian.start()) {
-            System.setProperty("aws.accessKeyId", "LATER");
+            System.setProperty("aws.accessKeyId", USERS_KEY);
             Meridian second = first.child();
             Meridian third = first.child();
             try {
                 second.close();
-                assertEquals("test in " + System.getenv().getOrDefault("AWS_REGION", "eu-north-1"), signer());
+                assertEquals(
+                        REJECTED_KEY + " in " + System.getenv().getOrDefault("AWS_REGION", "eu-north-1"), signer());
             } finally {
                 third.close();
             }
-            assertEquals("LATER", System.getProperty("aws.accessKeyId"));
+            assertEquals(USERS_KEY, System.getProperty("aws.accessKeyId"));
         }
         assertEquals("x", System.getProperty("aws.secretAccessKey"));
+    }
+
+    @Test
+    void otherCredentialsStay() {
+        System.setProperty("aws.accessKeyId", "444455556666");
+        try (Meridian first = Meridian.start()) {
+            assertEquals("444455556666", System.getProperty("aws.accessKeyId"));
+            assertEquals("222233334444", keyOfProfile("local"));
+            assertEquals(REJECTED_KEY, keyOfProfile("dev"));
+
+            System.setProperty("aws.accessKeyId", "AKIAALICEEXAMPLE0001");
+            Meridian second = first.child();
+            String key = System.getProperty("aws.accessKeyId");
+            second.close();
+            assertEquals("AKIAALICEEXAMPLE0001", key);
+        }
+    }
+
+    private static String keyOfProfile(String name) {
+        try (var provider = ProfileCredentialsProvider.create(name)) {
+            return provider.resolveCredentials().accessKeyId();
+        }
+    }
+
+    /** Prints the key of the SDK for Java 1 before, while and after a handle is open. */
+    static class Sdk1Program {
+        public static void main(String[] args) {
+            printKey();
+            Meridian meridian = Meridian.start();
+            printKey();
+            meridian.close();
+            printKey();
+        }
+
+        private static void printKey() {
+            var chain = DefaultAWSCredentialsProviderChain.getInstance();
+            System.out.println(chain.getCredentials().getAWSAccessKeyId());
+        }
+    }
+
+    @Test
+    void hiddenFromTheSharedChainOfSdk1(@TempDir Path dir) throws IOException, InterruptedException {
+        String profiles = "[default]\naws_access_key_id = " + USERS_KEY + "\naws_secret_access_key = x\n";
+        Path file = Files.writeString(dir.resolve("credentials"), profiles);
+        var builder = new ProcessBuilder(
+                Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+                "-Dmeridian.cache=" + System.getProperty("meridian.cache", dir.toString()),
+                "-cp",
+                System.getProperty("java.class.path"),
+                Sdk1Program.class.getName());
+        builder.environment().keySet().removeIf(name -> name.startsWith("AWS_"));
+        builder.environment().put("AWS_CREDENTIAL_PROFILES_FILE", file.toString());
+        builder.environment().put("AWS_EC2_METADATA_DISABLED", "true");
+
+        Process process = builder.redirectError(ProcessBuilder.Redirect.INHERIT).start();
+        String output = new String(process.getInputStream().readAllBytes(), UTF_8);
+        assertEquals(0, process.waitFor());
+        assertEquals(List.of(USERS_KEY, REJECTED_KEY, USERS_KEY), output.lines().toList());
     }
 
     static class WithExtension {
@@ -103,14 +176,14 @@ class CredentialsTest {
         private final String keyInConstructor = System.getProperty("aws.accessKeyId");
 
         @Test
-        void hasTestKey() {
-            assertEquals("test", keyInConstructor);
+        void hasRejectedKey() {
+            assertEquals(REJECTED_KEY, keyInConstructor);
         }
     }
 
     @Test
     void extensionHidesThemWhileItsClassRuns() {
         assertEquals(List.of(), ExtensionTest.run(1, WithExtension.class));
-        assertEquals("MINE", System.getProperty("aws.accessKeyId"));
+        assertEquals(USERS_KEY, System.getProperty("aws.accessKeyId"));
     }
 }

@@ -1,0 +1,61 @@
+package awsenv
+
+import (
+	"os"
+	"regexp"
+	"strings"
+)
+
+// A login is a source of credentials that may reach an AWS account. The test libraries disable logins and change
+// nothing else, so a request either keeps its caller and endpoint, or fails.
+
+// RejectedKey replaces the access key ID of a login. Both AWS and Meridian reject it: a development key would run a
+// test of an identity file's user, whose key can look like one of AWS, as the root user.
+const RejectedKey = "hidden-by-meridian"
+
+const keyOfAWSPattern = `A[KS]IA[A-Z0-9]{16}`
+
+var (
+	keyOfAWS  = regexp.MustCompile(keyOfAWSPattern)
+	loginLine = regexp.MustCompile(`(?im)^\s*(aws_access_key_id\W+` + keyOfAWSPattern +
+		`|sso_|login_session|credential_process|credential_source\W+Ec[2s]|web_identity_)`)
+	credentialLine = regexp.MustCompile(
+		`(?im)^[ \t]*(aws_|sso_|login_session|credential_|web_identity_|role_arn|source_profile).*`)
+	sectionStart = regexp.MustCompile(`(?m)^[ \t]*\[`)
+)
+
+// DisableLogin returns the value of a variable with which it selects no login. An empty value stands for a variable
+// that is not set. For the variables that name a file of profiles, see [DisableProfileLogins].
+func DisableLogin(name, value string) string {
+	switch {
+	case strings.HasPrefix(name, "AWS_ACCESS_KEY") && keyOfAWS.MatchString(value):
+		return RejectedKey
+	case strings.HasPrefix(name, "AWS_CONTAINER_"), strings.HasPrefix(name, "AWS_BEARER_TOKEN_"):
+		return ""
+	case name == "AWS_WEB_IDENTITY_TOKEN_FILE" && value != "":
+		return os.DevNull // without the variable, clients would go on to a profile
+	case name == "AWS_CREDENTIAL_FILE":
+		return ""
+	case name == "BOTO_CONFIG":
+		return os.DevNull
+	case name == "AWS_EC2_METADATA_DISABLED":
+		return "true"
+	}
+	return value
+}
+
+// DisableProfileLogins returns a file of profiles in which each profile with a login has [RejectedKey] instead.
+func DisableProfileLogins(text string) string {
+	var b strings.Builder
+	start := 0
+	for _, next := range append(sectionStart.FindAllStringIndex(text, -1), []int{len(text)}) {
+		section := text[start:next[0]]
+		start = next[0]
+		if loginLine.MatchString(section) {
+			section = credentialLine.ReplaceAllString(section, "")
+			section += "\naws_access_key_id = " + RejectedKey + "\naws_secret_access_key = test\n"
+		}
+		b.WriteString(section)
+	}
+	return b.String()
+}

@@ -9,9 +9,11 @@ import (
 	"os"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 	"github.com/meridian-kms/meridian/internal/textfile"
 	"github.com/meridian-kms/meridian/region/api/awsjson"
 	"github.com/meridian-kms/meridian/region/api/httpserver"
@@ -129,6 +131,9 @@ func (d *Door) serveKMS(x *exchange) (resp response) {
 	if x.outcome.Injected == rules.LostResponse {
 		resp = response{}
 	}
+	if resp.Status == http.StatusBadRequest {
+		resp = d.guardTerraform(x, resp)
+	}
 	if x.r.Context().Err() == nil { // otherwise the client has left, and gets no response
 		x.setOutcome(resp)
 	}
@@ -137,6 +142,17 @@ func (d *Door) serveKMS(x *exchange) (resp response) {
 	}
 	d.logCall(x)
 	return resp
+}
+
+// guardTerraform returns resp, unless that would make Terraform forget a key of another server; see package tfguard.
+func (d *Door) guardTerraform(x *exchange, resp response) response {
+	nodes := client.Client{Dir: d.dir, Network: d.network}
+	apiErr := tfguard.Replacement(x.r.Context(), nodes, &x.Request, x.r.UserAgent(), resp.Body)
+	if apiErr == nil {
+		return resp
+	}
+	clear(x.w.Header()) // it describes the node's response
+	return x.fail(apiErr)
 }
 
 // forward sends the request to a node, and notes the account that the node authenticated.

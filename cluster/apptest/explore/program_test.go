@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -70,6 +71,11 @@ func runProgram(ctx context.Context, name string, args []string) error {
 	case "describe-persistently": // ignores AWS_MAX_ATTEMPTS and makes 25 attempts, like Terraform
 		_, err := east.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &args[0]}, func(o *kms.Options) { o.RetryMaxAttempts = 25 })
 		return err
+	case "refresh-ignoring-errors":
+		_, _ = east.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &args[0]}, func(o *kms.Options) {
+			o.APIOptions = append(o.APIOptions, middleware.AddUserAgentKeyValue("terraform-provider-aws", "6.46.0"))
+		})
+		return nil
 	case "delete-ignoring-errors":
 		_, _ = east.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &args[0]})
 		return nil

@@ -34,6 +34,7 @@ type fixture struct {
 	*server
 	t            *testing.T
 	invocationID string // of the following requests
+	userAgent    string // likewise
 }
 
 func newFixture(t *testing.T, o Options) *fixture {
@@ -81,6 +82,7 @@ func (f *fixture) try(region, operation, body string) response {
 	req.Header.Set("Content-Type", "application/x-amz-json-1.1")
 	req.Header.Set("X-Amz-Target", "TrentService."+operation)
 	req.Header.Set("Amz-Sdk-Invocation-Id", f.invocationID)
+	req.Header.Set("User-Agent", f.userAgent)
 	key := aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(body)))
 	must(f.t, v4.NewSigner().SignHTTP(f.t.Context(), key, req, digest, "kms", region, time.Now()))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/apptest/attach"
 	"github.com/meridian-kms/meridian/cluster/apptest/internal/command"
+	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 )
 
 // minTurnTimeout is the least time for which one of two instances waits for the other's request.
@@ -44,6 +45,11 @@ func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, t.server.cluster.Close()) }()
+	terraform, err := tfguard.Start(t.server.cluster.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = cmp.Or(terraform.Stop(), err) }()
 	s.broker, err = attach.Listen(s.Offer, t.server.provideRegions)
 	if err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/operate/seed"
@@ -90,6 +91,8 @@ type run struct {
 	janitor *janitor
 	broker  *attach.Broker
 	report  *Report
+
+	terraform *tfguard.Guard // nil until the cluster has started
 }
 
 // Run tests the command. The report has the verdict, even if ctx is canceled. An error means that the
@@ -147,6 +150,7 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 	}
 	defer r.broker.Close()
 	defer r.reportCreatedKeys(ctx)
+	defer func() { err = cmp.Or(r.terraform.Stop(), err) }()
 
 	if err := r.prepare(ctx); err != nil {
 		return nil, err
@@ -205,6 +209,10 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
+	}
+	r.terraform, err = tfguard.Start(r.cluster.Dir)
+	if err != nil {
+		return err
 	}
 	r.report.shape = chaos.ShapeOf(r.cluster)
 	r.api, err = controlapi.ForCluster(r.cluster.Client())

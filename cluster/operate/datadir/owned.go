@@ -57,7 +57,7 @@ func clusterContents() *contents {
 			`(attestation-roots|authority|joined)\.pem`, `(authority|session)\.key`, `console\.code`,
 			`identity\.yaml(\.last)?`, `(source-shares|start-rules|throttle)\.yaml`,
 			`(front|supervisor)\.log(\.old)?`, `front\.pid`, `nodes\.sock`, `seeding(-scope)?\.lock`,
-			`hsm`, `owner\.mark`, `removed-nodes`, `rules\.json(\.new)?`, `tool-keys`,
+			`hsm`, `owner\.mark`, `removed-nodes`, `rules\.json(\.new)?`, `terraform\.lock`, `tool-keys`,
 			`watermarks`, `xks-proxy`, `xks-routes`,
 		),
 		shared: []subdirectory{{names(`archive`), &archive}, {names(anyRegion + asideSuffix), &region}},

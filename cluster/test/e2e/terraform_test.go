@@ -4,7 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"maps"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -65,6 +68,44 @@ func TestTerraformGuide(t *testing.T) {
 	ok(t, err)
 	if len(keys.Keys) != 1 {
 		t.Errorf("%s has %d keys, want 1", east, len(keys.Keys))
+	}
+}
+
+// TestTerraformKeepsRemoteState runs explore and chaos on a module whose state has a key of another server, and is out
+// of the reach of their file locks.
+func TestTerraformKeepsRemoteState(t *testing.T) {
+	skipIfShort(t)
+	plugins := terraformPlugins(t)
+	t.Parallel()
+	const key = "1234abcd-12ab-34cd-56ef-1234567890ab"
+	const state = `{"version": 4, "serial": 1, "lineage": "l", "resources": [{
+		"mode": "managed", "type": "aws_kms_key", "name": "orders",
+		"provider": "provider[\"registry.terraform.io/hashicorp/aws\"]",
+		"instances": [{"attributes": {"id": "` + key + `"}}]}]}`
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			t.Errorf("Terraform has changed the state with a %s request", r.Method)
+		}
+		io.WriteString(w, state)
+	}))
+	defer backend.Close()
+	c := start(t, []string{east}, 1)
+	module := "terraform {\n" + `backend "http" { address = "` + backend.URL + `" }` + "\n}\n" +
+		`resource "aws_kms_key" "orders" {}`
+	tf := newTerraformModule(t, c, plugins, []byte(module))
+	tf.do(t, "init")
+
+	for _, args := range [][]string{
+		{"explore", "--only", "short-page"},
+		{"chaos", "--for", "5s", "--regions", east, "--nodes", "1"},
+		{"chaos", "--for", "5s", "--running", "--data", c.data},
+	} {
+		cmd := exec.CommandContext(t.Context(), program, append(args, "--", "terraform", "apply", "-auto-approve")...)
+		cmd.Dir, cmd.Env = tf.dir, tf.env
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), key) {
+			t.Errorf("%v: got %v, want exit code 2 and the key's ID:\n%s", args, err, out)
+		}
 	}
 }
 

@@ -1,0 +1,161 @@
+// Package tfguard keeps Terraform from forgetting the user's keys under `meridian explore` and `meridian chaos`.
+//
+// Those commands point the user's program at a server that lacks the keys of a real state. Terraform takes
+// NotFoundException to mean that a key was deleted, and removes it from the state. Any other error ends its refresh
+// before it writes the state, wherever that is stored. So while a cluster has a [Guard], Terraform gets
+// NotFoundException only for a key that the Region has or had, or whose replica is on its way there.
+//
+// The gateway may be another process, and may restart. A Guard is therefore a lock on a file in the cluster's
+// directory, which also ends if its process is killed. The gateway lists the rejected keys in that file.
+package tfguard
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/client"
+	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/adminapi"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+const (
+	// ErrorCode replaces NotFoundException. It is Meridian's own, so the provider neither retries nor ignores it.
+	ErrorCode = "ForeignTerraformState"
+	// providerAgent is part of the AWS provider's User-Agent, whichever program runs the provider.
+	providerAgent = "terraform-provider-aws/"
+	lookupTimeout = 5 * time.Second
+)
+
+// ErrUsersState means that the program uses a state that it has not created.
+var ErrUsersState = errors.New("the command uses a Terraform state that was there before")
+
+// A Guard makes a cluster's gateway reject Terraform's requests for keys that the cluster has never had.
+type Guard struct{ file *os.File }
+
+func lockPath(dir layout.Dir) string { return filepath.Join(string(dir), "terraform.lock") }
+
+// Start guards the cluster in dir. The caller must call Stop.
+func Start(dir layout.Dir) (*Guard, error) {
+	f, err := os.OpenFile(lockPath(dir), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		err := syscall.Flock(int(f.Fd()), syscall.LOCK_SH) // blocks only during a call of isGuarded
+		if err == nil {
+			return &Guard{f}, nil
+		}
+		if !errors.Is(err, syscall.EINTR) {
+			f.Close()
+			return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
+		}
+	}
+}
+
+// Stop ends the guard, which may be nil. It returns ErrUsersState if the gateway has rejected a request, which voids
+// the result of the run.
+func (g *Guard) Stop() error {
+	if g == nil {
+		return nil
+	}
+	defer g.file.Close()
+	defer syscall.Flock(int(g.file.Fd()), syscall.LOCK_UN) // a child that is being forked shares the descriptor
+	rejected := bufio.NewScanner(g.file)
+	if !rejected.Scan() {
+		return nil
+	}
+	return fmt.Errorf("%w: Terraform asked for %s, which this server has never had. It got an error, or it would "+
+		"have forgotten the key. Use a copy of the module without the state or its backend; remove a state that only "+
+		"earlier runs have written with --setup; add the key of a data source to --seed-file",
+		ErrUsersState, rejected.Text())
+}
+
+// probing serializes isGuarded, because each call would take another for a Guard.
+var probing sync.Mutex
+
+func isGuarded(f *os.File) bool {
+	probing.Lock()
+	defer probing.Unlock()
+	defer syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil
+}
+
+// Replacement returns the error that the gateway must send instead of an error response with the given body, or nil.
+// It needs only the Dir and the Network of c.
+func Replacement(ctx context.Context, c client.Client, req *rules.Request, agent string, body []byte) *kmsapi.Error {
+	if !strings.Contains(agent, providerAgent) {
+		return nil
+	}
+	apiErr := kmsapi.ParseError(http.StatusBadRequest, body)
+	if apiErr == nil || apiErr.Code != kmsapi.NotFoundException {
+		return nil
+	}
+	key, err := client.ParseKey(string(req.Fields.KeyID))
+	if err != nil { // an alias, which is no evidence of another server
+		return nil
+	}
+	key.Account = cmp.Or(key.Account, req.Account)
+
+	f, err := os.OpenFile(lockPath(c.Dir), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil { // no Guard has created it
+		return nil
+	}
+	defer f.Close()
+	if !isGuarded(f) {
+		return nil
+	}
+
+	had, err := hasHad(ctx, c, req.Region, key)
+	if err != nil { // the provider retries this
+		return kmsapi.Errorf(kmsapi.KMSInternalException, "Cannot tell whether key %s has existed: %v.", key.ID, err)
+	}
+	if had {
+		return nil
+	}
+	fmt.Fprintf(f, "key %s in %s\n", key.ID, req.Region) // the state is safe even if this fails
+	return kmsapi.Errorf(ErrorCode, "This server has never had key %s in %s. Under `meridian explore` and "+
+		"`meridian chaos`, Terraform gets this error so that it keeps the key in its state.", key.ID, req.Region)
+}
+
+// hasHad reports whether region has a key or its tombstone, or another Region lists a replica there.
+func hasHad(ctx context.Context, c client.Client, region string, key client.KeyName) (_ bool, err error) {
+	c.File, err = layout.ReadCluster(c.Dir) // Regions may have started on demand
+	if err != nil {
+		return false, err
+	}
+	regions := []string{region}
+	if arn.IsMultiRegion(key.ID) {
+		regions = c.File.Names()
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	states, silent, err := c.KeyStates(ctx, regions, key, adminapi.Point{})
+	if err != nil {
+		return false, err
+	}
+
+	inRegion := func(m adminapi.ListedMember) bool { return m.Region == region }
+	for _, s := range states {
+		if s.Known && (s.Region == region || slices.ContainsFunc(s.Shared.Members, inRegion)) {
+			return true, nil
+		}
+	}
+	if len(silent) > 0 {
+		return false, fmt.Errorf("no response from %s", strings.Join(silent, ", "))
+	}
+	return false, nil
+}

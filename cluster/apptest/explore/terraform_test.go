@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	terraformAgent = "APN/1.0 HashiCorp/1.0 Terraform/1.15.5 terraform-provider-aws/6.46.0 aws-sdk-go-v2/1.41.7"
+	terraformAgent = "APN/1.0 HashiCorp/1.0 Terraform/1.15.5 terraform-provider-aws/dev aws-sdk-go-v2/1.41.7"
 	foreignKey     = "0987dcba-09fe-87dc-65ba-ab0987654321"
 	foreignReplica = "mrk-0987dcba09fe87dc65baab0987654321"
 )

@@ -1,8 +1,6 @@
 package tfstate
 
 import (
-	"encoding/json"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -105,18 +103,4 @@ func configuredPaths(modules []string) (states, workspaceDirs []string) {
 
 func isConfig(name string) bool {
 	return slices.Contains([]string{".tf", ".tofu"}, filepath.Ext(strings.TrimSuffix(name, ".json")))
-}
-
-// checkBackends rejects a module that was initialized with a remote state, which no Guard can lock. One in S3 is out of
-// the program's reach, like all of AWS.
-func checkBackends(dirs []string) error {
-	for _, dir := range dirs {
-		text, _ := os.ReadFile(filepath.Join(dir, initFile))
-		var initialized struct{ Backend struct{ Type string } }
-		_ = json.Unmarshal(text, &initialized)
-		if kind := initialized.Backend.Type; !slices.Contains([]string{"", "local", "s3"}, kind) {
-			return usersStateError(fmt.Sprintf("the %.40q backend of %s", kind, dir))
-		}
-	}
-	return nil
 }

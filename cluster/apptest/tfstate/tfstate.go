@@ -1,9 +1,9 @@
-// Package tfstate keeps the program that `meridian explore` or `meridian chaos` runs away from the user's Terraform
-// states. Each run has an empty server, so Terraform would find the keys of such a state missing, and forget them.
+// Package tfstate looks after the local Terraform states around the runs of `meridian explore` and `meridian chaos`.
+// Each run has an empty server, so it must begin without a state.
 //
-// A program may start Terraform in any way, or not at all. So a [Guard] does not intercept it, but holds Terraform's
-// own lock on each state that was there before. It also restores a state that was changed despite the lock, and
-// removes those that the runs have created.
+// A [Guard] removes the states that the runs have created, and holds Terraform's own lock on those that were there
+// before. Package tfguard protects the keys of any state. The lock covers what a server cannot recognize, such as
+// aliases and other services' resources, but only in the states that the Guard finds.
 //
 // The user, or another search, may create a state meanwhile. A path therefore belongs to the runs only once the state
 // there has named a key whose random ID a run's server has generated.
@@ -25,8 +25,8 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 	"github.com/meridian-kms/meridian/internal/shellquote"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 const (
@@ -36,8 +36,8 @@ const (
 	lockFailure = "Error acquiring the state lock"
 )
 
-// ErrUsersState means that the program uses a state that it has not created.
-var ErrUsersState = errors.New("the command uses a Terraform state that was there before")
+// ErrChangedState means that the program, or the user, has changed a state despite the lock.
+var ErrChangedState = errors.New("a Terraform state has changed during the test")
 
 // ErrLeftState means that a run has probably begun with the state of an earlier one.
 var ErrLeftState = errors.New("a Terraform state has outlasted a run, and was used again")
@@ -76,13 +76,8 @@ type saved struct {
 
 // Protect locks the states that commands may use, which are shell commands or single arguments. The caller must call
 // Close.
-func Protect(commands []string) (*Guard, error) {
+func Protect(commands []string) *Guard {
 	named, runsTerraform := namedDirs(commands)
-	if runsTerraform {
-		if err := checkBackends(named); err != nil {
-			return nil, err
-		}
-	}
 	g := &Guard{dirs: append(named, moduleDirs()...), runsTerraform: runsTerraform}
 	g.states, g.workspaceDirs = configuredPaths(g.dirs)
 	for _, dir := range g.dirs {
@@ -95,7 +90,7 @@ func Protect(commands []string) (*Guard, error) {
 	for _, path := range g.files() {
 		g.users[path] = lock(path)
 	}
-	return g, nil
+	return g
 }
 
 // KeyCreated notes that a run's server has generated a key ID. The ID of a seeded key is no evidence, because other
@@ -164,24 +159,46 @@ func (s *saved) isIntact(path string) bool {
 	return err == nil && bytes.Equal(text, s.text)
 }
 
-// Reset removes the states that the runs have created. If a run has changed one of the user's, Reset restores it, and
-// returns ErrUsersState. It returns ErrLeftState if a state that it had to leave has been used again.
+// Reset removes the states that the runs have created. It returns an error if one of the user's was removed or changed,
+// and ErrLeftState if a state that it had to leave has been used again.
 func (g *Guard) Reset() (err error) {
 	for path, s := range g.users {
-		if s.file == nil || s.isIntact(path) {
-			continue
-		}
-		if restoreErr := layout.WriteText(path, s.text, s.mode); restoreErr != nil {
-			err = errors.Join(err, fmt.Errorf("restore the Terraform state: %w", restoreErr))
-			continue
-		}
-		s.file.Close()
-		g.users[path] = lock(path)
-		if !strings.HasSuffix(path, backupSuffix) {
-			err = errors.Join(err, usersStateError(path))
+		if s.file != nil && !s.isIntact(path) {
+			err = errors.Join(err, g.rescue(path, s))
 		}
 	}
 	return errors.Join(err, g.removeOwn())
+}
+
+// rescue keeps the saved contents of a file of the user's that is no longer intact. It overwrites nothing, because the
+// change may be the user's own.
+func (g *Guard) rescue(path string, s *saved) error {
+	s.file.Close()
+	g.users[path] = &saved{}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, s.mode)
+	changed := errors.Is(err, fs.ErrExist)
+	if changed {
+		f, err = os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*"+backupSuffix)
+	}
+	if err == nil {
+		_, err = f.Write(s.text)
+		err = errors.Join(err, f.Sync(), f.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("keep the earlier contents of %s: %w", path, err)
+	}
+	if !changed {
+		g.users[path] = lock(path)
+	}
+
+	switch {
+	case strings.HasSuffix(path, backupSuffix):
+		return nil
+	case changed:
+		return fmt.Errorf("%w: %s. Its earlier contents are in %s. If the command has changed it, move them back, "+
+			"and use a copy of the module without the state", ErrChangedState, path, f.Name())
+	}
+	return usersStateError(path)
 }
 
 // removeOwn removes the states that the runs have created, with their backups.
@@ -241,7 +258,7 @@ func (g *Guard) checkUnknown(path string, text []byte) error {
 		"run `%s` now, and add that command to --setup", ErrLeftState, shellquote.Join("rm", "-f", path))
 }
 
-// Explain returns ErrUsersState if the output of a failed run shows that Terraform has met one of the locks.
+// Explain returns [tfguard.ErrUsersState] if the output of a failed run shows that Terraform has met one of the locks.
 func (g *Guard) Explain(output string) error {
 	states := slices.DeleteFunc(slices.Sorted(maps.Keys(g.users)), func(path string) bool {
 		return strings.HasSuffix(path, backupSuffix)
@@ -266,5 +283,5 @@ func (g *Guard) Close() error {
 func usersStateError(where string) error {
 	return fmt.Errorf("%w, in %s. It is unchanged, but each run starts with an empty server, so Terraform would "+
 		"forget its keys: use a copy of the module without the state, or delete a state that you no longer need",
-		ErrUsersState, where)
+		tfguard.ErrUsersState, where)
 }

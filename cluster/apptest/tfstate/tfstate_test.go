@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
@@ -56,8 +57,7 @@ func TestUsersStatesAreLocked(t *testing.T) {
 		return exec.CommandContext(t.Context(), "python3", "-S", "-c", script, path).Run() == nil
 	}
 
-	g, err := Protect([]string{"sh", "deploy.sh"})
-	must(t, err)
+	g := Protect([]string{"sh", "deploy.sh"})
 	must(t, g.Reset()) // a program that touches no state goes on
 	for _, path := range states {
 		if canLock(path) {
@@ -70,30 +70,43 @@ func TestUsersStatesAreLocked(t *testing.T) {
 	}
 }
 
-func TestChangedStateIsRestored(t *testing.T) {
+func TestRemovedStateIsPutBack(t *testing.T) {
 	const path = "terraform.tfstate"
-	for name, change := range map[string]func(){
-		"overwritten": func() { write(t, path, ofTest) },
-		"removed":     func() { must(t, os.Remove(path)) },
-	} {
-		inProject(t)
-		write(t, path, ofUser)
-		g, err := Protect(nil)
-		must(t, err)
-		change()
-		if err := g.Close(); !errors.Is(err, ErrUsersState) {
-			t.Errorf("%s: got %v, want %v", name, err, ErrUsersState)
-		}
-		wantText(t, path, ofUser)
+	inProject(t)
+	write(t, path, ofUser)
+	g := Protect(nil)
+	must(t, os.Remove(path))
+	if err := g.Close(); !errors.Is(err, tfguard.ErrUsersState) {
+		t.Errorf("got %v, want %v", err, tfguard.ErrUsersState)
 	}
+	wantText(t, path, ofUser)
+}
+
+func TestChangedStateIsNotOverwritten(t *testing.T) {
+	const path, edited = "terraform.tfstate", `{"serial": 8}`
+	inProject(t)
+	write(t, path, ofUser)
+	g := Protect(nil)
+	write(t, path, edited)
+	if err := g.Reset(); !errors.Is(err, ErrChangedState) {
+		t.Errorf("got %v, want %v", err, ErrChangedState)
+	}
+	must(t, g.Close())
+
+	wantText(t, path, edited)
+	copies, err := filepath.Glob(path + ".*")
+	must(t, err)
+	if len(copies) != 1 {
+		t.Fatalf("got the copies %q, want one", copies)
+	}
+	wantText(t, copies[0], ofUser)
 }
 
 func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
 	inProject(t)
 	write(t, "tested/main.tf", "")
 	write(t, "real/main.tf", "")
-	g, err := Protect(nil)
-	must(t, err)
+	g := Protect(nil)
 	g.KeyCreated(createdKey)
 	write(t, "tested/terraform.tfstate", ofTest)
 	write(t, "real/terraform.tfstate", "") // the user's Terraform is starting
@@ -113,8 +126,7 @@ func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
 func TestEmptyStateIsRemovedWithoutClaimingItsPath(t *testing.T) {
 	const path = "terraform.tfstate"
 	inProject(t)
-	g, err := Protect([]string{"terraform", "apply"})
-	must(t, err)
+	g := Protect([]string{"terraform", "apply"})
 	write(t, path, `{"lineage": "a", "resources": [], "outputs": {}}`)
 	write(t, path+backupSuffix, ofUser)
 	must(t, g.Reset())
@@ -142,8 +154,7 @@ func TestUnknownStateThatIsUsedAgainStopsOnlyTerraform(t *testing.T) {
 		"another program":    {"pytest", "a", 2, nil},
 	} {
 		inProject(t)
-		g, err := Protect([]string{tc.command})
-		must(t, err)
+		g := Protect([]string{tc.command})
 		write(t, path, fmt.Sprintf(format, "a", 1))
 		must(t, g.Reset())
 
@@ -169,28 +180,17 @@ func TestStateThatBackendNamesIsRestored(t *testing.T) {
 			for _, path := range files {
 				write(t, path, ofUser)
 			}
-			g, err := Protect(nil)
-			must(t, err)
+			g := Protect(nil)
 			for _, path := range files {
-				write(t, path, ofTest)
+				must(t, os.Remove(path))
 			}
 
-			if err := g.Close(); !errors.Is(err, ErrUsersState) {
-				t.Errorf("got %v, want %v", err, ErrUsersState)
+			if err := g.Close(); !errors.Is(err, tfguard.ErrUsersState) {
+				t.Errorf("got %v, want %v", err, tfguard.ErrUsersState)
 			}
 			for _, path := range files {
 				wantText(t, path, ofUser)
 			}
 		})
 	}
-}
-
-func TestRemoteBackendStopsOnlyTerraform(t *testing.T) {
-	inProject(t)
-	write(t, ".terraform/terraform.tfstate", `{"backend": {"type": "http"}}`)
-	if _, err := Protect([]string{"/usr/bin/tofu", "apply"}); !errors.Is(err, ErrUsersState) {
-		t.Errorf("got %v, want %v", err, ErrUsersState)
-	}
-	_, err := Protect([]string{"pytest"})
-	must(t, err)
 }

@@ -64,6 +64,13 @@ func hideCredentials(t testing.TB) {
 			l.changes = append(l.changes, c)
 		}
 	}
+
+	// Clients ignore an empty variable, but a loader of .env files does not fill it with a login.
+	const accessKeyVar = "AWS_ACCESS_KEY_ID"
+	if _, exists := os.LookupEnv(accessKeyVar); !exists {
+		OK(t, os.Setenv(accessKeyVar, ""))
+		l.changes = append(l.changes, change{name: accessKeyVar})
+	}
 }
 
 // findLogins returns the changes that disable the logins of the initial and the current environment.

@@ -148,6 +148,15 @@ func TestMeridianRejectsHiddenKey(t *testing.T) {
 	}
 }
 
+// A loader of .env files sets only the variables that do not exist.
+func TestHandleReservesTheAccessKeyVariable(t *testing.T) {
+	asDeveloper(t)
+	kmstest.Start(t, kmstest.Regions("eu-west-1"))
+	if value, exists := os.LookupEnv("AWS_ACCESS_KEY_ID"); !exists || value != "" {
+		t.Errorf("AWS_ACCESS_KEY_ID is %q and exists: %t, want an empty variable", value, exists)
+	}
+}
+
 func TestKeepCredentials(t *testing.T) {
 	signer := asDeveloper(t)
 	t.Setenv("MERIDIAN_KEEP_CREDENTIALS", "1")

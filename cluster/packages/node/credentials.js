@@ -70,7 +70,8 @@ function hideCredentials() {
 function findLogins() {
   /** @type {Variables[]} */
   const sources = [{}, initialEnvironment, ...environments()]; // some variables select a login when not set
-  const names = [...defaultFiles.keys(), "BOTO_CONFIG", "AWS_EC2_METADATA_DISABLED", ...sources.flatMap(Object.keys)];
+  const always = [...defaultFiles.keys(), "AWS_ACCESS_KEY_ID", "BOTO_CONFIG", "AWS_EC2_METADATA_DISABLED"];
+  const names = [...always, ...sources.flatMap(Object.keys)];
 
   /** @type {Change[]} */
   const found = [];

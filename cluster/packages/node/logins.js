@@ -25,6 +25,7 @@ const sectionStart = /^(?=[ \t]*\[)/m;
  */
 function disableLogin(name, value) {
   if (name.startsWith("AWS_ACCESS_KEY") && keyOfAWS.test(value ?? "")) return rejectedKey;
+  if (name === "AWS_ACCESS_KEY_ID") return value ?? ""; // clients ignore that, but dotenv does not fill it with a login
   if (/^AWS_(CONTAINER_|BEARER_TOKEN_|CREDENTIAL_FILE$)/.test(name)) return undefined;
   if (name === "AWS_WEB_IDENTITY_TOKEN_FILE" && value) return devNull; // without it, clients would go on to a profile
   if (name === "BOTO_CONFIG") return devNull;

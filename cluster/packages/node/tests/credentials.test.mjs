@@ -95,6 +95,16 @@ test("other credentials stay", async (t) => {
   assert.ok(!existsSync(copy));
 });
 
+test("a .env file that is loaded later adds no login", async (t) => {
+  t.after(() => delete process.env.AWS_SECRET_ACCESS_KEY);
+  const handle = await forTest(t);
+  process.env.AWS_ACCESS_KEY_ID ??= usersKey; // as dotenv does
+  process.env.AWS_SECRET_ACCESS_KEY ??= "x";
+  assert.equal(process.env.AWS_ACCESS_KEY_ID, "");
+  await handle.stop();
+  assert.deepEqual(changed(), ["AWS_SECRET_ACCESS_KEY"]);
+});
+
 test("MERIDIAN_KEEP_CREDENTIALS keeps them", async (t) => {
   process.env.MERIDIAN_KEEP_CREDENTIALS = "1";
   t.after(() => delete process.env.MERIDIAN_KEEP_CREDENTIALS);

@@ -28,6 +28,8 @@ def disable_login(name: str, value: str | None) -> str | None:
     """Return the value of a variable with which it selects no login. None stands for a variable that is not set."""
     if name.startswith("AWS_ACCESS_KEY") and KEY_OF_AWS.search(value or ""):
         return _REJECTED_KEY
+    if name == "AWS_ACCESS_KEY_ID":
+        return value or ""  # clients ignore an empty variable, but dotenv does not fill it with a login
     if name.startswith(("AWS_CONTAINER_", "AWS_BEARER_TOKEN_")) or name == "AWS_CREDENTIAL_FILE":
         return None
     if name == "AWS_WEB_IDENTITY_TOKEN_FILE" and value:

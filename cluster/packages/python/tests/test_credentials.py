@@ -81,6 +81,16 @@ def test_it(meridian):
     as_developer(script, "-m", "pytest", "-q")
 
 
+def test_env_file_that_is_loaded_later_adds_no_login(as_developer):
+    as_developer("""
+with meridian_kms.start():
+    os.environ.setdefault("AWS_ACCESS_KEY_ID", MINE)  # as dotenv does
+    os.environ.setdefault("AWS_SECRET_ACCESS_KEY", "x")
+    assert signer() == f"{HIDDEN} in eu-north-1"
+assert "AWS_ACCESS_KEY_ID" not in os.environ
+""")
+
+
 def test_setting_keeps_them(as_developer):
     script = """
 with meridian_kms.start():

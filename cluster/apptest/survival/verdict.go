@@ -412,8 +412,8 @@ func (r *Report) unprovedFailover(o *Options) string {
 		case r.outlasted(region):
 			return unverifiedWork(region)
 		default:
-			return fmt.Sprintf("no other Region served the requests that met the outage of %s; make its outage longer, "+
-				"or use `meridian explore`, whose outages never end", region)
+			return fmt.Sprintf("no other Region served the requests that met the outage of %s; "+
+				"make its outage longer, or use `meridian explore`, whose outages never end", region)
 		}
 	}
 	return ""

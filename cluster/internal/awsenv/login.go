@@ -20,7 +20,8 @@ var (
 	loginLine = regexp.MustCompile(`(?im)^\s*(aws_access_key_id\W+` + keyOfAWSPattern +
 		`|sso_|login_session|credential_process|credential_source\W+Ec[2s]|web_identity_)`)
 	credentialLine = regexp.MustCompile(
-		`(?im)^[ \t]*(aws_|sso_|login_session|credential_|web_identity_|role_arn|source_profile).*`)
+		`(?im)^[ \t]*(aws_|sso_|login_session|credential_|web_identity_|role_arn|source_profile).*`,
+	)
 	sectionStart = regexp.MustCompile(`(?m)^[ \t]*\[`)
 )
 

@@ -139,12 +139,15 @@ func TestValidLifecycle(t *testing.T) {
 // Clients can choose a key's ID, and so create independent keys with the same one.
 func TestIndependentKeysWithOneID(t *testing.T) {
 	s := newFixture(t)
-	s.createReplicated()
-	s.do("C", family.Create{
-		Record:   family.Record{Partition: "aws", Account: account, KeyID: ref.KeyID, Multi: true, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"},
-		Material: material(2),
-	})
-	s.do("C", family.Rotate{Material: material(3), Type: family.OnDemand})
+	record := family.Record{
+		Partition: "aws", Account: account, KeyID: ref.KeyID, Multi: true,
+		Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS",
+	}
+	s.do("A", family.Create{Record: record, Material: material(1)})
+	s.do("C", family.Create{Record: record, Material: material(2)})
+	s.do("C", family.Replicate{To: "B"})
+	s.send("C", "B")
+	s.send("B", "C")
 	r := s.audit(t)
 	if !r.OK {
 		t.Errorf("the audit found violations: %+v", r.Findings)

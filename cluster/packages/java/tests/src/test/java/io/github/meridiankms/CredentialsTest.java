@@ -3,6 +3,7 @@ package io.github.meridiankms;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import com.amazonaws.auth.DefaultAWSCredentialsProviderChain;
 import com.sun.net.httpserver.HttpServer;
@@ -151,6 +152,8 @@ class CredentialsTest {
 
     @Test
     void hiddenFromTheSharedChainOfSdk1(@TempDir Path dir) throws IOException, InterruptedException {
+        String chain = "/com/amazonaws/auth/DefaultAWSCredentialsProviderChain.class";
+        assumeTrue(getClass().getResource(chain) != null, "this Maven profile hides the SDK for Java 1");
         String profiles = "[default]\naws_access_key_id = " + USERS_KEY + "\naws_secret_access_key = x\n";
         Path file = Files.writeString(dir.resolve("credentials"), profiles);
         var builder = new ProcessBuilder(

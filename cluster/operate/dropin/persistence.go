@@ -132,7 +132,7 @@ func (v volumes) contain(dir string) bool {
 // storesIn reports whether the data is in the other emulator's directory dir.
 func (s *Settings) storesIn(dir string) bool { return s.Data == filepath.Join(dir, subdirectory) }
 
-// followsStorage reports whether name is one of the variables of floci's storage, and s does what it asks for.
+// followsStorage reports whether name is a floci storage variable whose value s honors.
 func (s *Settings) followsStorage(env func(string) string, name string) bool {
 	switch name {
 	case "FLOCI_STORAGE_MODE", "FLOCI_STORAGE_SERVICES_KMS_MODE":

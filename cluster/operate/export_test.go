@@ -9,6 +9,9 @@ import (
 func (c *Cluster) AdmissionLoop() func(context.Context)  { return c.reloaded().runAdmission }
 func (c *Cluster) RemoteSyncLoop() func(context.Context) { return c.reloaded().runRemoteSync }
 
+// ClaimMachines is the check with which a supervisor starts.
+func (c *Cluster) ClaimMachines(ctx context.Context) error { return c.claimMachines(ctx) }
+
 // SetBeforeStep sets the hook that runs before each file change of a backup or recovery.
 func (c *Cluster) SetBeforeStep(hook func(step string) error) { c.beforeStep = hook }
 

@@ -2,12 +2,16 @@ package operate
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/process"
 	"github.com/meridian-kms/meridian/cluster/operate/membership"
 	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/adminapi"
@@ -32,6 +36,7 @@ func (c *Cluster) runRemoteSync(ctx context.Context) {
 	if stop := c.acceptJoins(ctx); stop != nil {
 		defer stop(ctx)
 	}
+	displaced := false
 	for wake.Sleep(ctx, remotePollInterval) == nil {
 		current := c.reloaded()
 		files, err := c.Dir.Shared()
@@ -39,14 +44,57 @@ func (c *Cluster) runRemoteSync(ctx context.Context) {
 			continue // a concurrent writer; retry at the next poll
 		}
 		digest := files.Digest()
-		var g errgroup.Group
-		for _, name := range current.File.Nodes() {
-			if n, _ := current.File.Node(name); n.Remote {
-				g.Go(func() error { return current.syncRemote(ctx, name, digest) })
-			}
+		err = current.pollMachines(func(name string) error { return current.syncRemote(ctx, name, digest) })
+		if err != nil && !displaced {
+			c.Note("warning: %v", err)
 		}
-		_ = g.Wait() // the next poll retries
+		displaced = err != nil
 	}
+}
+
+// claimMachines returns an error if a remote node follows another coordinator. It waits out the lease of one that has
+// just stopped.
+func (c *Cluster) claimMachines(ctx context.Context) error {
+	deadline := time.Now().Add(adminapi.CoordinatorLease)
+	for {
+		isLast := time.Now().After(deadline)
+		err := c.pollMachines(func(name string) error {
+			_, _, err := c.queryShared(ctx, name)
+			return err
+		})
+		if err == nil || isLast {
+			return err
+		}
+		if err := wake.Sleep(ctx, remotePollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// pollMachines calls poll for all remote nodes in parallel. It returns an error only if one follows another
+// coordinator. Other failures are ordinary, because a machine may be off.
+func (c *Cluster) pollMachines(poll func(name string) error) error {
+	var g errgroup.Group
+	for _, name := range c.snapshot().Nodes() {
+		if !c.isRemote(name) {
+			continue
+		}
+		g.Go(func() error {
+			err := poll(name)
+			if !adminapi.FollowsOther(err) {
+				return nil
+			}
+			return fmt.Errorf("%w: node %s: %w. One of the two has a copy of the other's data directory. "+
+				"Stop that coordinator, or run the copy where it cannot reach the machines", ErrUsage, name, err)
+		})
+	}
+	return g.Wait()
+}
+
+// coordinatorID identifies this coordinator to remote nodes. The supervisor and all commands have the same. A copy of
+// the directory has another mark, and a clone of the whole machine has another boot ID.
+func (c *Cluster) coordinatorID() string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(backup.Mark(c.Dir)+process.BootID())))
 }
 
 // acceptJoins starts serving join requests that present the token in TokenVariable. It returns nil if
@@ -83,23 +131,27 @@ func (c *Cluster) reloaded() *Cluster {
 }
 
 // syncRemote sends the shared configuration files to a remote node, unless those on its disk have this digest.
-// What this supervisor has sent proves nothing: a copy of the coordinator may have overwritten it.
+// What this supervisor has sent proves nothing: another coordinator may have had the node's lease since.
 func (c *Cluster) syncRemote(ctx context.Context, name, digest string) error {
-	node, err := adminapi.Connect(c.Program.Network, c.Dir, name)
-	if err != nil {
-		return err
-	}
-	queryCtx, cancel := context.WithTimeout(ctx, adminTimeout)
-	defer cancel()
-	stored, err := node.SharedDigest(queryCtx)
+	node, stored, err := c.queryShared(ctx, name)
 	// A node that responds with an error cannot read its files, or is of 1.10.0, and gets them anyway.
-	if err != nil && !errors.As(err, new(*adminapi.ResponseError)) {
+	responded := err == nil || errors.As(err, new(*adminapi.ResponseError))
+	if !responded || adminapi.FollowsOther(err) || stored == digest {
 		return err
-	}
-	if stored == digest {
-		return nil
 	}
 	return c.sendShared(ctx, node)
+}
+
+// queryShared connects to a remote node, and returns the digest of its shared configuration files.
+func (c *Cluster) queryShared(ctx context.Context, name string) (node *adminapi.Client, digest string, err error) {
+	node, err = adminapi.Connect(c.Program.Network, c.Dir, name)
+	if err != nil {
+		return nil, "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	digest, err = node.SharedDigest(ctx, c.coordinatorID())
+	return node, digest, err
 }
 
 // sendShared sends the shared configuration files to a remote node. It reads them last, so that it does not undo
@@ -111,7 +163,7 @@ func (c *Cluster) sendShared(ctx context.Context, node *adminapi.Client) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	return node.SetShared(ctx, files)
+	return node.SetShared(ctx, c.coordinatorID(), files)
 }
 
 // connectSynced connects to a node that is about to reload its configuration. A remote node is

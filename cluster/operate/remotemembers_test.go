@@ -2,12 +2,14 @@ package operate_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
@@ -74,7 +76,8 @@ func TestAddUnderRemoteLeader(t *testing.T) {
 	})
 }
 
-// A copy of the coordinator's directory has the operator's credentials, so the nodes accept its older files.
+// A copy of the coordinator's directory has the operator's credentials. One of 1.10.0 sends no ID, so the nodes accept
+// its older files.
 func TestSupervisorRestoresOverwrittenSharedFiles(t *testing.T) {
 	withMachines(t, []string{east}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
 		reload(t, c)
@@ -98,18 +101,73 @@ func TestSupervisorRestoresOverwrittenSharedFiles(t *testing.T) {
 
 		node, err := adminapi.Connect(c.Program.Network, c.Dir, remote)
 		must(t, err)
-		must(t, node.SetShared(t.Context(), older))
+		must(t, node.SetShared(t.Context(), "", older))
 		if got := loadedIdentity(); got != want {
 			t.Errorf("the node has the identity file %s, want the coordinator's, %s", got, want)
 		}
 
 		current, err := c.Dir.Shared()
 		must(t, err)
-		digest, err := node.SharedDigest(t.Context())
+		digest, err := node.SharedDigest(t.Context(), "")
 		must(t, err)
 		if digest != current.Digest() {
 			t.Errorf("the node's shared files have the digest %s, want %s", digest, current.Digest())
 		}
+	})
+}
+
+func TestMachinesFollowOneCoordinator(t *testing.T) {
+	token := trust.NewToken("10.0.0.1:5566")
+	t.Setenv(operate.TokenVariable, token.String())
+	synctest.Test(t, func(t *testing.T) {
+		const remote = east + "/2"
+		o := operate.Options{Regions: []string{east}, Nodes: 1, Access: operate.Access{ListenPeers: "10.0.0.1"}}
+		c := bubbletest.New(t, bubbletest.Options{Options: o})
+		var copied *operate.Cluster
+		var guest *bubbletest.Guest
+		wantFilesOf := func(want *operate.Cluster) {
+			t.Helper()
+			files, err := want.Dir.Shared()
+			must(t, err)
+			node, err := adminapi.Connect(c.Program.Network, c.Dir, remote)
+			must(t, err)
+			digest, err := node.SharedDigest(t.Context(), "")
+			must(t, err)
+			if digest != files.Digest() {
+				t.Errorf("the node lacks the shared files of %s", want.Dir)
+			}
+		}
+
+		withLoop(t, c.RemoteSyncLoop(), func() {
+			guest = c.Guest("10.0.0.2", token)
+			time.Sleep(10 * time.Second)
+			reload(t, c)
+			copied = &operate.Cluster{Dir: layout.Dir(t.TempDir()), File: c.File, Program: c.Program, Note: t.Logf}
+			must(t, os.CopyFS(string(copied.Dir), os.DirFS(string(c.Dir))))
+			text := []byte(`accounts: [{id: "111122223333"}]`)
+			must(t, second(c.ReloadIdentity(t.Context(), &operate.Identity{Path: "identity.yaml", Text: text})))
+
+			err := copied.ClaimMachines(t.Context())
+			if !errors.Is(err, operate.ErrUsage) || !strings.Contains(err.Error(), "running at 127.0.0.1") {
+				t.Errorf("the copy starts with %v, want an error that names the original's host", err)
+			}
+			must(t, c.ClaimMachines(t.Context())) // as when the original's supervisor is replaced
+			if second(copied.ReloadIdentity(t.Context(), nil)) == nil {
+				t.Error("a command in the copy has sent its identity file")
+			}
+			t.Setenv(operate.TokenVariable, "")
+			withLoop(t, copied.RemoteSyncLoop(), func() { // it has started before it could reach the machine
+				for range 50 {
+					time.Sleep(210 * time.Millisecond)
+					wantFilesOf(c.Cluster.Cluster)
+				}
+			})
+		})
+		defer guest.Off()
+
+		must(t, copied.ClaimMachines(t.Context())) // the original is lost
+		withLoop(t, copied.RemoteSyncLoop(), func() { time.Sleep(time.Second) })
+		wantFilesOf(copied)
 	})
 }
 

@@ -33,7 +33,11 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	if err := c.ClaimSupervision(); err != nil {
 		return err
 	}
-	if err := c.lockAndCheckPorts(c.startPorts()); err != nil { // leave running nodes untouched
+	err := c.lockAndCheckPorts(c.startPorts())
+	if err == nil {
+		err = c.claimMachines(ctx) // a copy's local nodes would have the Raft IDs of running ones
+	}
+	if err != nil { // leave running nodes untouched
 		return errors.Join(err, process.Supervisor(c.Dir).Release())
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)

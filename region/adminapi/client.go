@@ -35,6 +35,10 @@ const maxResponse = 64 << 20 // large because a key ring grows with every delete
 // MaxShared limits the total size in bytes of the shared configuration files sent to a node.
 const MaxShared = 16 << 20
 
+// CoordinatorLease is how long a node rejects other coordinators after a coordinator's request for its shared files.
+// It exceeds the time between a supervisor's polls, also while another machine makes each poll time out.
+const CoordinatorLease = 6 * time.Second
+
 // Client calls the admin API of one node.
 type Client struct {
 	http *http.Client
@@ -235,14 +239,22 @@ func (c *Client) ReloadLayout(ctx context.Context) error {
 }
 
 // SharedDigest returns the [layout.Files.Digest] of the shared configuration files on the node's disk.
-func (c *Client) SharedDigest(ctx context.Context) (digest string, err error) {
-	err = c.call(ctx, http.MethodGet, "/v1/shared/digest", nil, &digest)
+// coordinator is the caller's ID; see [FollowsOther].
+func (c *Client) SharedDigest(ctx context.Context, coordinator string) (digest string, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/shared/digest?coordinator="+url.QueryEscape(coordinator), nil, &digest)
 	return digest, err
 }
 
 // SetShared sends the shared configuration files to a node on another machine.
-func (c *Client) SetShared(ctx context.Context, f layout.Files) error {
-	return c.call(ctx, http.MethodPut, "/v1/shared", f, nil)
+func (c *Client) SetShared(ctx context.Context, coordinator string, f layout.Files) error {
+	return c.call(ctx, http.MethodPut, "/v1/shared?coordinator="+url.QueryEscape(coordinator), f, nil)
+}
+
+// FollowsOther reports whether SharedDigest or SetShared has failed because another coordinator has the node's
+// [CoordinatorLease].
+func FollowsOther(err error) bool {
+	response, ok := errors.AsType[*ResponseError](err)
+	return ok && response.Status == http.StatusLocked
 }
 
 // Ring returns a copy of the node's key ring under a fresh root key, for a new node of the Region.

@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -32,6 +34,15 @@ func readMark(dir layout.Dir) (mark, error) {
 		return mark{}, &os.PathError{Op: "lstat", Path: path, Err: err}
 	}
 	return mark{Inode: stat.Ino, Born: birthTime(path), Changed: stat.Ctim.Nano()}, nil
+}
+
+// Mark returns a text that tells a data directory from its copies. It is empty before the first [Claim].
+func Mark(dir layout.Dir) string {
+	m, err := readMark(dir)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(m.Inode, cmp.Or(m.Born, m.Changed))
 }
 
 // isAt reports whether dir has the mark.

@@ -33,11 +33,16 @@ type lockScope struct {
 	Namespace string `json:"namespace"` // in another container, the same PID is an unrelated process
 }
 
+// BootID identifies the running kernel. It is empty on macOS.
+var BootID = sync.OnceValue(func() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return string(id)
+})
+
 // pidNamespace identifies the running kernel and this process's PID namespace. It is empty on macOS.
 var pidNamespace = sync.OnceValue(func() string {
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	namespace, _ := os.Readlink("/proc/self/ns/pid")
-	return strings.TrimSpace(namespace + " " + string(boot))
+	return strings.TrimSpace(namespace + " " + BootID())
 })
 
 // claimed maps the path of each pid file that this process has claimed to the *os.File that holds its lock.

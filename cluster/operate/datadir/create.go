@@ -40,7 +40,7 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	err = os.Mkdir(string(d), 0o700)
 	created := err == nil
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: choose a writable directory with --data", err)
+		return fmt.Errorf("%w: let user %d write there, or choose a writable directory with --data", err, os.Getuid())
 	}
 	if target, err := os.Readlink(string(d)); err == nil && !Exists(string(d)) {
 		return fmt.Errorf("%s is a symbolic link to %s, which does not exist: "+

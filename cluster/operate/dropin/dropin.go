@@ -46,7 +46,9 @@ const seedFile = "/init/seed.yaml"
 // FromEnvironment reads the other emulators' environment variables through env. It translates them to
 // Meridian's settings, and lists in s.Ignored those that are set but unsupported or unusable. To find
 // the unsupported variables of floci and MiniStack, it also tries the names in the process's environment.
-func FromEnvironment(env func(string) string) Settings { return settings(env, dataDirectory(env, "/")) }
+func FromEnvironment(env func(string) string) Settings {
+	return settings(env, dataDirectory(env, "/", false))
+}
 
 // settings implements FromEnvironment for a server with the data directory data.
 func settings(env func(string) string, data string) (s Settings) {

@@ -22,15 +22,10 @@ func FullFromEnvironment(env func(string) string) Settings { return fullSettings
 
 // fullSettings implements FullFromEnvironment for the file system at root.
 func fullSettings(env func(string) string, root string) Settings {
-	localKMS := isLocalKMS(env, root)
-	var implied []string
-	if localKMS && exists(filepath.Join(root, localKMSData)) {
-		implied = []string{localKMSData}
-	}
-	s := settings(env, dataDirectory(env, root, implied...))
+	s := settings(env, dataDirectory(env, root, true))
 
 	port, extra := localStackPort, localKMSPort
-	if localKMS {
+	if isLocalKMS(env, root) {
 		port, extra = extra, port
 		s.SeedRegion = cmp.Or(s.SeedRegion, localKMSRegion)
 		s.Region = s.SeedRegion

@@ -23,12 +23,12 @@ const (
 const subdirectory = "meridian"
 
 // dataDirectory returns Meridian's data directory in the file system at root, or "" if nothing asks for
-// persistence. implied has the directories that the set-up asks for without a variable.
+// persistence. full stands for --full-drop-in.
 //
 // The emulators accept each other's variables, but each has its own directory. A variable therefore does not
 // show where the user has mounted a volume. Of the directories that the set-up can mean, the first that holds a
 // cluster is chosen, else the first on a volume, else the first.
-func dataDirectory(env func(string) string, root string, implied ...string) string {
+func dataDirectory(env func(string) string, root string, full bool) string {
 	if dir := firstSet(env, "KMS_DATA_PATH", "DATA_PATH"); dir != "" {
 		return filepath.Join(dir, subdirectory)
 	}
@@ -36,7 +36,12 @@ func dataDirectory(env func(string) string, root string, implied ...string) stri
 	if inImage(env) {
 		mounted = readVolumes(root)
 	}
-	dirs := append(requestedDirectories(env, mounted), implied...)
+	dirs := requestedDirectories(env, mounted)
+	// local-kms needs no variable. The minimal image always has its directory, so there only a volume counts.
+	hasLocalKMSData := slices.Contains(mounted, localKMSData) || (full && exists(filepath.Join(root, localKMSData)))
+	if hasLocalKMSData && isLocalKMS(env, root) {
+		dirs = append(dirs, localKMSData)
+	}
 	if len(dirs) == 0 {
 		return ""
 	}

@@ -26,6 +26,9 @@ func TestDataDirectoryOfContainer(t *testing.T) {
 		"LocalStack's volume":    {env: "FLOCI_STORAGE_MODE=hybrid", mounts: localStack, want: localStack},
 		"read-only volume":       {env: "PERSISTENCE=1", mounts: floci + ":ro", want: localStack},
 		"local-kms's volume":     {env: "PERSIST_STATE=1 KMS_REGION=eu-west-2", mounts: "/data", want: "/data"},
+		"local-kms, no variable": {mounts: "/data", want: "/data"},
+		"local-kms, no volume":   {env: "KMS_REGION=eu-west-2"},
+		"LocalStack's files":     {env: "SERVICES=kms", mounts: "/data"},
 		"local-kms's path":       {env: "KMS_DATA_PATH=/kms", mounts: localStack, clusters: localStack, want: "/kms"},
 		"another one's variable": {env: "PERSISTENCE=1 STATE_DIR=/v", mounts: "/v", want: localStack},
 		"path beside the volume": {
@@ -65,12 +68,18 @@ func TestDataDirectoryOfContainer(t *testing.T) {
 				files[dir+"/meridian/cluster.json"] = ""
 			}
 
-			got := fullSettings(func(name string) string { return env[name] }, writeTree(t, files))
+			getenv := func(name string) string { return env[name] }
+			got := fullSettings(getenv, writeTree(t, files))
 			if dir := strings.TrimSuffix(got.Data, "/meridian"); dir != tc.want {
 				t.Errorf("the data is in %q, want %q", dir, tc.want)
 			}
 			if !slices.Equal(got.Ignored, strings.Fields(tc.ignored)) {
 				t.Errorf("ignored %q, want %q", got.Ignored, tc.ignored)
+			}
+
+			files["/data/file"] = ""
+			if minimal := dataDirectory(getenv, writeTree(t, files), false); minimal != got.Data {
+				t.Errorf("the minimal image has its data in %q, and the full one in %q", minimal, got.Data)
 			}
 		})
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/filestat"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/datadir"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // isOutputFlag reports whether a flag of a top-level command names a file that the command replaces.
@@ -25,9 +25,6 @@ func isOutputFlag(command string, f *pflag.Flag) bool {
 	outputs := []string{"junit", "logs", "report", "trace", "verdicts"}
 	return f.Value.Type() == "string" && slices.Contains(outputs, f.Name)
 }
-
-// shellWord matches the words of a value that is a shell command.
-var shellWord = regexp.MustCompile(`[^\s"'=;&|()<>]+`)
 
 // checkOutputs rejects a command line before it runs, if one of its outputs would destroy something. Every other word
 // on it counts as a possible input, so that a new flag is safe by default.
@@ -48,7 +45,7 @@ func (a *app) checkOutputs(cmd *cobra.Command, args []string) error {
 		}
 	})
 	line := strings.Join(values, " ")
-	a.inputs = slices.Concat(values, strings.Fields(line), shellWord.FindAllString(line, -1))
+	a.inputs = slices.Concat(values, strings.Fields(line), shellquote.Words(line))
 	for _, v := range values {
 		_, value, _ := strings.Cut(v, "=") // as in --config=FILE, where FILE may have spaces
 		a.inputs = append(a.inputs, value)

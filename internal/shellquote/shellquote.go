@@ -50,3 +50,8 @@ func OneLine(script string) string {
 	}
 	return line.String()
 }
+
+var word = regexp.MustCompile(`[^\s"'=;&|()<>]+`)
+
+// Words returns the parts of a shell command that may name files. It splits at spaces, quotes, operators and "=".
+func Words(command string) []string { return word.FindAllString(command, -1) }

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // Limits of the search for modules, which may begin in a home directory.
@@ -42,16 +44,14 @@ func moduleDirs() (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-var word = regexp.MustCompile(`[^\s"'=;&|()<>]+`)
-
 // namedDirs returns the working directory, and those that the commands or their scripts name, as in -chdir=../module.
 // It also reports whether they name Terraform.
 func namedDirs(commands []string) (dirs []string, runsTerraform bool) {
-	words := slices.Concat([]string{"."}, commands, word.FindAllString(strings.Join(commands, " "), -1))
+	words := slices.Concat([]string{"."}, commands, shellquote.Words(strings.Join(commands, " ")))
 	for _, w := range slices.Clone(words) {
 		if info, err := os.Stat(w); err == nil && info.Mode().IsRegular() && info.Size() <= maxScriptBytes {
 			script, _ := os.ReadFile(w)
-			words = append(words, word.FindAllString(string(script), -1)...)
+			words = append(words, shellquote.Words(string(script))...)
 		}
 	}
 
@@ -80,9 +80,7 @@ var (
 // configuredPaths returns the states and the directories of workspaces that the local backends of modules name.
 func configuredPaths(modules []string) (states, workspaceDirs []string) {
 	for _, dir := range modules {
-		configs, _ := fs.Glob(os.DirFS(dir), "*.t*") // fails only on a malformed pattern
-		configs = slices.DeleteFunc(configs, func(name string) bool { return !isConfig(name) })
-		for _, name := range append(configs, initFile) {
+		for _, name := range append(configFiles(dir), initFile) {
 			text, _ := os.ReadFile(filepath.Join(dir, name))
 			settings := strings.Join(localBackend.FindAllString(string(text), -1), "\n")
 			for _, match := range pathSetting.FindAllStringSubmatch(settings, -1) {
@@ -99,6 +97,12 @@ func configuredPaths(modules []string) (states, workspaceDirs []string) {
 		}
 	}
 	return states, workspaceDirs
+}
+
+// configFiles returns the names of a module's configuration files.
+func configFiles(dir string) []string {
+	names, _ := fs.Glob(os.DirFS(dir), "*.t*") // fails only on a malformed pattern
+	return slices.DeleteFunc(names, func(name string) bool { return !isConfig(name) })
 }
 
 func isConfig(name string) bool {

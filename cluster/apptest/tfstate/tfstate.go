@@ -6,7 +6,7 @@
 // aliases and other services' resources, but only in the states that the Guard finds.
 //
 // The user, or another search, may create a state meanwhile. A path therefore belongs to the runs only once the state
-// there has named a key whose random ID a run's server has generated.
+// there has named a key whose random ID a run's server has generated. Even there, a state with only other keys stays.
 package tfstate
 
 import (
@@ -61,9 +61,11 @@ type Guard struct {
 type summary struct {
 	Lineage   string // identifies a state from its creation on
 	Serial    int    // counts its changes
-	Resources []struct{}
+	Resources []resource
 	Outputs   map[string]struct{}
 }
+
+type resource struct{ Mode, Type string }
 
 // saved is a file of the user's.
 type saved struct {
@@ -74,10 +76,16 @@ type saved struct {
 	file *os.File
 }
 
-// Protect locks the states that commands may use, which are shell commands or single arguments. The caller must call
-// Close.
-func Protect(commands []string) *Guard {
+// Protect locks the states that commands may use, which are shell commands or single arguments. It returns
+// [tfguard.ErrUsersState] if one is remote. Otherwise the caller must call Close.
+func Protect(commands []string) (*Guard, error) {
 	named, runsTerraform := namedDirs(commands)
+	if runsTerraform {
+		if err := checkBackends(named); err != nil {
+			return nil, err
+		}
+	}
+
 	g := &Guard{dirs: append(named, moduleDirs()...), runsTerraform: runsTerraform}
 	g.states, g.workspaceDirs = configuredPaths(g.dirs)
 	for _, dir := range g.dirs {
@@ -90,7 +98,7 @@ func Protect(commands []string) *Guard {
 	for _, path := range g.files() {
 		g.users[path] = lock(path)
 	}
-	return g
+	return g, nil
 }
 
 // KeyCreated notes that a run's server has generated a key ID. The ID of a seeded key is no evidence, because other
@@ -220,7 +228,8 @@ func (g *Guard) removeOwn() (err error) {
 	}
 
 	for path, text := range created {
-		if !g.own[strings.TrimSuffix(path, backupSuffix)] {
+		isOwn := g.own[strings.TrimSuffix(path, backupSuffix)] && (g.namesCreatedKey(text) || !managesKey(text))
+		if !isOwn {
 			err = errors.Join(err, g.checkUnknown(path, text))
 			continue
 		}
@@ -236,6 +245,15 @@ func (g *Guard) namesCreatedKey(text []byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.ContainsFunc(keyID.FindAll(text, -1), func(id []byte) bool { return g.keyIDs[string(id)] })
+}
+
+// managesKey reports whether a state has a key as a resource, rather than as a data source.
+func managesKey(text []byte) bool {
+	var state summary
+	_ = json.Unmarshal(text, &state) // a killed run can leave half a file
+	return slices.ContainsFunc(state.Resources, func(r resource) bool {
+		return r.Mode == "managed" && strings.HasPrefix(r.Type, "aws_kms_") && strings.HasSuffix(r.Type, "_key")
+	})
 }
 
 // checkUnknown handles a new file that may or may not be a run's. It stays, unless it is a state with nothing to lose,

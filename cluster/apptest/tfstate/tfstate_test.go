@@ -39,6 +39,13 @@ func wantText(t *testing.T, path, want string) {
 	}
 }
 
+func protect(t *testing.T, commands ...string) *Guard {
+	t.Helper()
+	g, err := Protect(commands)
+	must(t, err)
+	return g
+}
+
 func inProject(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "project")
 	write(t, filepath.Join(dir, "deploy.sh"), "cd ../outside && terraform apply")
@@ -57,7 +64,7 @@ func TestUsersStatesAreLocked(t *testing.T) {
 		return exec.CommandContext(t.Context(), "python3", "-S", "-c", script, path).Run() == nil
 	}
 
-	g := Protect([]string{"sh", "deploy.sh"})
+	g := protect(t, "sh", "deploy.sh")
 	must(t, g.Reset()) // a program that touches no state goes on
 	for _, path := range states {
 		if canLock(path) {
@@ -74,7 +81,7 @@ func TestRemovedStateIsPutBack(t *testing.T) {
 	const path = "terraform.tfstate"
 	inProject(t)
 	write(t, path, ofUser)
-	g := Protect(nil)
+	g := protect(t)
 	must(t, os.Remove(path))
 	if err := g.Close(); !errors.Is(err, tfguard.ErrUsersState) {
 		t.Errorf("got %v, want %v", err, tfguard.ErrUsersState)
@@ -86,7 +93,7 @@ func TestChangedStateIsNotOverwritten(t *testing.T) {
 	const path, edited = "terraform.tfstate", `{"serial": 8}`
 	inProject(t)
 	write(t, path, ofUser)
-	g := Protect(nil)
+	g := protect(t)
 	write(t, path, edited)
 	if err := g.Reset(); !errors.Is(err, ErrChangedState) {
 		t.Errorf("got %v, want %v", err, ErrChangedState)
@@ -106,7 +113,7 @@ func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
 	inProject(t)
 	write(t, "tested/main.tf", "")
 	write(t, "real/main.tf", "")
-	g := Protect(nil)
+	g := protect(t)
 	g.KeyCreated(createdKey)
 	write(t, "tested/terraform.tfstate", ofTest)
 	write(t, "real/terraform.tfstate", "") // the user's Terraform is starting
@@ -123,10 +130,74 @@ func TestOnlyStatesOfTheTestAreRemoved(t *testing.T) {
 	wantText(t, "real/terraform.tfstate", ofUser)
 }
 
+// The user applies the tested module itself between two runs.
+func TestUsersKeysStayAtPathOfTheTest(t *testing.T) {
+	const path = "terraform.tfstate"
+	for resource, stays := range map[string]bool{
+		`"mode": "managed", "type": "aws_kms_key"`:                             true,
+		`"mode": "managed", "type": "aws_kms_replica_external_key"`:            true,
+		`"mode": "managed", "type": "aws_kms_key", "id": "` + createdKey + `"`: false,
+		`"mode": "managed", "type": "aws_kms_alias"`:                           false,
+		`"mode": "managed", "type": "tls_private_key"`:                         false,
+		`"mode": "data", "type": "aws_kms_key"`:                                false,
+	} {
+		inProject(t)
+		g := protect(t, "terraform", "apply")
+		g.KeyCreated(createdKey)
+		write(t, path, ofTest)
+		must(t, g.Reset())
+
+		write(t, path, `{"resources": [{`+resource+`}]}`)
+		must(t, g.Close())
+		if _, err := os.Stat(path); (err == nil) != stays {
+			t.Errorf("%s: the state stays: %t, want %t", resource, err == nil, stays)
+		}
+	}
+}
+
+func TestReachableRemoteStateIsRejected(t *testing.T) {
+	type files = map[string]string
+	const (
+		overHTTP = "terraform {\n  backend \"http\" {\n    address = \"http://states.example.com\"\n  }\n}"
+		inS3     = "terraform {\n  backend \"s3\" {\n    bucket = \"states\"\n%s  }\n}"
+		local    = `terraform { backend "local" {} }`
+	)
+	initialized := func(kind, config string) string {
+		return fmt.Sprintf(`{"backend": {"type": %q, "config": {%s}}}`, kind, config)
+	}
+	for name, tc := range map[string]struct {
+		files    files
+		rejected bool
+	}{
+		"declared":            {files{"main.tf": overHTTP}, true},
+		"named by the script": {files{"../outside/main.tf": overHTTP}, true},
+		"another module":      {files{"prod/main.tf": overHTTP}, false},
+		"cloud":               {files{"main.tf": "terraform {\n  cloud {\n  }\n}"}, true},
+		"commented out":       {files{"main.tf": "terraform {\n  # backend \"http\" {}\n}"}, false},
+		"overridden":          {files{"override.tf": local, "versions.tf": overHTTP}, false},
+		"Amazon S3":           {files{"main.tf": fmt.Sprintf(inS3, "")}, false},
+		"S3 endpoint":         {files{"main.tf": fmt.Sprintf(inS3, "endpoints = { s3 = \"http://minio\" }\n")}, true},
+
+		"initialized":              {files{initFile: initialized("pg", "")}, true},
+		"initialized as local":     {files{initFile: initialized("local", ""), "main.tf": overHTTP}, false},
+		"initialized, Amazon S3":   {files{initFile: initialized("s3", `"endpoint": null, "endpoints": null`)}, false},
+		"initialized, S3 endpoint": {files{initFile: initialized("s3", `"endpoints": {"s3": "http://minio"}`)}, true},
+	} {
+		inProject(t)
+		for path, text := range tc.files {
+			write(t, path, text)
+		}
+		must(t, protect(t, "pytest").Close()) // another program may run in a module's directory
+		if _, err := Protect([]string{"sh", "deploy.sh"}); errors.Is(err, tfguard.ErrUsersState) != tc.rejected {
+			t.Errorf("%s: got %v, want rejected: %t", name, err, tc.rejected)
+		}
+	}
+}
+
 func TestEmptyStateIsRemovedWithoutClaimingItsPath(t *testing.T) {
 	const path = "terraform.tfstate"
 	inProject(t)
-	g := Protect([]string{"terraform", "apply"})
+	g := protect(t, "terraform", "apply")
 	write(t, path, `{"lineage": "a", "resources": [], "outputs": {}}`)
 	write(t, path+backupSuffix, ofUser)
 	must(t, g.Reset())
@@ -154,7 +225,7 @@ func TestUnknownStateThatIsUsedAgainStopsOnlyTerraform(t *testing.T) {
 		"another program":    {"pytest", "a", 2, nil},
 	} {
 		inProject(t)
-		g := Protect([]string{tc.command})
+		g := protect(t, tc.command)
 		write(t, path, fmt.Sprintf(format, "a", 1))
 		must(t, g.Reset())
 
@@ -180,7 +251,7 @@ func TestStateThatBackendNamesIsRestored(t *testing.T) {
 			for _, path := range files {
 				write(t, path, ofUser)
 			}
-			g := Protect(nil)
+			g := protect(t)
 			for _, path := range files {
 				must(t, os.Remove(path))
 			}

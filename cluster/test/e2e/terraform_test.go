@@ -72,7 +72,7 @@ func TestTerraformGuide(t *testing.T) {
 }
 
 // TestTerraformKeepsRemoteState runs explore and chaos on a module whose state has a key of another server, and is out
-// of the reach of their file locks.
+// of the reach of their file locks. Under make, they do not see that the command runs Terraform.
 func TestTerraformKeepsRemoteState(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
@@ -94,18 +94,23 @@ func TestTerraformKeepsRemoteState(t *testing.T) {
 		`resource "aws_kms_key" "orders" {}`
 	tf := newTerraformModule(t, c, plugins, []byte(module))
 	tf.do(t, "init")
+	ok(t, os.WriteFile(filepath.Join(tf.dir, "Makefile"), []byte("apply:\n\tterraform apply -auto-approve\n"), 0o600))
+	wantRefusal := func(cause string, args ...string) {
+		cmd := exec.CommandContext(t.Context(), program, args...)
+		cmd.Dir, cmd.Env = tf.dir, tf.env
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), cause) {
+			t.Errorf("%v: got %v, want exit code 2 and %s:\n%s", args, err, cause, out)
+		}
+	}
 
+	wantRefusal(`the "http" backend`, "explore", "--", "terraform", "apply", "-auto-approve")
 	for _, args := range [][]string{
 		{"explore", "--only", "short-page"},
 		{"chaos", "--for", "5s", "--regions", east, "--nodes", "1"},
 		{"chaos", "--for", "5s", "--running", "--data", c.data},
 	} {
-		cmd := exec.CommandContext(t.Context(), program, append(args, "--", "terraform", "apply", "-auto-approve")...)
-		cmd.Dir, cmd.Env = tf.dir, tf.env
-		out, err := cmd.CombinedOutput()
-		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), key) {
-			t.Errorf("%v: got %v, want exit code 2 and the key's ID:\n%s", args, err, out)
-		}
+		wantRefusal(key, append(args, "--", "make", "apply")...)
 	}
 }
 

@@ -81,7 +81,8 @@ func findLogins(t testing.TB) []change {
 		"AWS_CREDENTIAL_PROFILES_FILE": config.DefaultSharedCredentialsFilename(), // the SDK for Java 1
 	}
 	var unset []string // these select a login also when they are not set
-	for _, name := range append(slices.Collect(maps.Keys(defaultFiles)), "BOTO_CONFIG", "AWS_EC2_METADATA_DISABLED") {
+	others := []string{"AWS_EC2_METADATA_DISABLED", "AWS_ROLE_SESSION_NAME", "BOTO_CONFIG"}
+	for _, name := range slices.AppendSeq(others, maps.Keys(defaultFiles)) {
 		unset = append(unset, name+"=")
 	}
 	variables := slices.Concat(unset, initialEnvironment, os.Environ())

@@ -13,6 +13,10 @@ import (
 // test of an identity file's user, whose key can look like one of AWS, as the root user.
 const RejectedKey = "hidden-by-meridian"
 
+// The AWS CLI caches the session of a role under a hash of its parameters, and then needs no login. Each role
+// therefore gets a duration or a session name that the user's sessions do not have.
+const uncachedDuration = "\nduration_seconds = 3599\n"
+
 const keyOfAWSPattern = `A[KS]IA[A-Z0-9]{16}`
 
 var (
@@ -22,6 +26,8 @@ var (
 	credentialLine = regexp.MustCompile(
 		`(?im)^[ \t]*(aws_|sso_|login_session|credential_|web_identity_|role_arn|source_profile).*`,
 	)
+	roleLine     = regexp.MustCompile(`(?im)^[ \t]*role_arn\b`)
+	durationLine = regexp.MustCompile(`(?im)^[ \t]*duration_seconds\b.*`)
 	sectionStart = regexp.MustCompile(`(?m)^[ \t]*\[`)
 )
 
@@ -35,6 +41,8 @@ func DisableLogin(name, value string) string {
 		return ""
 	case name == "AWS_WEB_IDENTITY_TOKEN_FILE" && value != "":
 		return os.DevNull // without the variable, clients would go on to a profile
+	case name == "AWS_ROLE_SESSION_NAME": // only web identities use it; see uncachedDuration
+		return RejectedKey
 	case name == "AWS_CREDENTIAL_FILE":
 		return ""
 	case name == "BOTO_CONFIG":
@@ -55,6 +63,8 @@ func DisableProfileLogins(text string) string {
 		if loginLine.MatchString(section) {
 			section = credentialLine.ReplaceAllString(section, "")
 			section += "\naws_access_key_id = " + RejectedKey + "\naws_secret_access_key = test\n"
+		} else if roleLine.MatchString(section) { // its source may be a login
+			section = durationLine.ReplaceAllString(section, "") + uncachedDuration
 		}
 		b.WriteString(section)
 	}

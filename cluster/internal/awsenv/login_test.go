@@ -26,6 +26,7 @@ var loginVariables = [][3]string{
 	{"AWS_CREDENTIAL_FILE", "a", ""},
 	{"AWS_WEB_IDENTITY_TOKEN_FILE", "a", os.DevNull},
 	{"AWS_WEB_IDENTITY_TOKEN_FILE", "", ""},
+	{"AWS_ROLE_SESSION_NAME", "", RejectedKey},
 	{"BOTO_CONFIG", "", os.DevNull},
 	{"AWS_EC2_METADATA_DISABLED", "false", "true"},
 }
@@ -40,8 +41,10 @@ services = local
 [services local]
 kms =
   endpoint_url = http://127.0.0.1:4566
-[profile chained]
+`
+	roleProfile = `[profile chained]
 role_arn = arn:aws:iam::111122223333:role/a
+duration_seconds = 900
 source_profile = local
 `
 	// Each line that must go has the word "login".
@@ -90,10 +93,17 @@ func TestDisableProfileLogins(t *testing.T) {
 	}
 }
 
+func TestRoleKeepsItsSourceButNotItsDuration(t *testing.T) {
+	want := strings.Replace(roleProfile, "duration_seconds = 900", "", 1) + uncachedDuration
+	if diff := cmp.Diff(want, DisableProfileLogins(roleProfile)); diff != "" {
+		t.Errorf("profile (-want +got):\n%s", diff)
+	}
+}
+
 func TestLibrariesDisableSameLogins(t *testing.T) {
 	sizetest.Slow(t)
 	sizetest.TrackSources(t)
-	const profiles = profilesWithoutLogin + profilesWithLogin
+	const profiles = profilesWithoutLogin + roleProfile + profilesWithLogin
 	want := []string{DisableProfileLogins(profiles)}
 	for _, v := range loginVariables {
 		want = append(want, v[2])

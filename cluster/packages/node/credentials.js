@@ -70,7 +70,8 @@ function hideCredentials() {
 function findLogins() {
   /** @type {Variables[]} */
   const sources = [{}, initialEnvironment, ...environments()]; // some variables select a login when not set
-  const always = [...defaultFiles.keys(), "AWS_ACCESS_KEY_ID", "BOTO_CONFIG", "AWS_EC2_METADATA_DISABLED"];
+  const others = ["AWS_ACCESS_KEY_ID", "AWS_EC2_METADATA_DISABLED", "AWS_ROLE_SESSION_NAME", "BOTO_CONFIG"];
+  const always = [...defaultFiles.keys(), ...others];
   const names = [...always, ...sources.flatMap(Object.keys)];
 
   /** @type {Change[]} */

@@ -10,6 +10,10 @@ const { devNull } = require("node:os");
 // look like one of AWS, as the root user.
 const rejectedKey = "hidden-by-meridian";
 
+// The AWS CLI caches the session of a role under a hash of its parameters, and then needs no login. Each role
+// therefore gets a duration or a session name that the user's sessions do not have.
+const uncachedDuration = "\nduration_seconds = 3599\n";
+
 const keyOfAWS = /A[KS]IA[A-Z0-9]{16}/;
 const loginLine = new RegExp(
   String.raw`^\s*(aws_access_key_id\W+${keyOfAWS.source}` +
@@ -17,6 +21,8 @@ const loginLine = new RegExp(
   "im",
 );
 const credentialLine = /^[ \t]*(aws_|sso_|login_session|credential_|web_identity_|role_arn|source_profile).*/gim;
+const roleLine = /^[ \t]*role_arn\b/im;
+const durationLine = /^[ \t]*duration_seconds\b.*/gim;
 const sectionStart = /^(?=[ \t]*\[)/m;
 
 /**
@@ -28,6 +34,7 @@ function disableLogin(name, value) {
   if (name === "AWS_ACCESS_KEY_ID") return value ?? ""; // clients ignore that, but dotenv does not fill it with a login
   if (/^AWS_(CONTAINER_|BEARER_TOKEN_|CREDENTIAL_FILE$)/.test(name)) return undefined;
   if (name === "AWS_WEB_IDENTITY_TOKEN_FILE" && value) return devNull; // without it, clients would go on to a profile
+  if (name === "AWS_ROLE_SESSION_NAME") return rejectedKey; // only web identities use it; see uncachedDuration
   if (name === "BOTO_CONFIG") return devNull;
   if (name === "AWS_EC2_METADATA_DISABLED") return "true";
   return value;
@@ -38,11 +45,15 @@ function disableLogin(name, value) {
  * @param {string} text
  */
 function disableProfileLogins(text) {
+  return text.split(sectionStart).map(disableSection).join("");
+}
+
+/** @param {string} section */
+function disableSection(section) {
   const key = `\naws_access_key_id = ${rejectedKey}\naws_secret_access_key = test\n`;
-  return text
-    .split(sectionStart)
-    .map((section) => (loginLine.test(section) ? section.replace(credentialLine, "") + key : section))
-    .join("");
+  if (loginLine.test(section)) return section.replace(credentialLine, "") + key;
+  if (roleLine.test(section)) return section.replace(durationLine, "") + uncachedDuration; // its source may be a login
+  return section;
 }
 
 module.exports = { disableLogin, disableProfileLogins };

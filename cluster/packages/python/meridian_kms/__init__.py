@@ -34,5 +34,6 @@ else:  # this module is also the pytest plugin
     from ._plugin import meridian_env as meridian_env
     from ._plugin import meridian_process as meridian_process
     from ._plugin import pytest_addoption as pytest_addoption
+    from ._plugin import pytest_collection_finish as pytest_collection_finish
     from ._plugin import pytest_configure as pytest_configure
     from ._plugin import pytest_runtest_call as pytest_runtest_call

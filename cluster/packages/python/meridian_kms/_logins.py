@@ -13,6 +13,10 @@ import re
 # look like one of AWS, as the root user.
 _REJECTED_KEY = "hidden-by-meridian"
 
+# The AWS CLI caches the session of a role under a hash of its parameters, and then needs no login. Each role
+# therefore gets a duration or a session name that the user's sessions do not have.
+_UNCACHED_DURATION = "\nduration_seconds = 3599\n"
+
 KEY_OF_AWS = re.compile("A[KS]IA[A-Z0-9]{16}")
 _LOGIN_LINE = re.compile(
     rf"(?im)^\s*(aws_access_key_id\W+{KEY_OF_AWS.pattern}"
@@ -21,6 +25,8 @@ _LOGIN_LINE = re.compile(
 _CREDENTIAL_LINE = re.compile(
     r"(?im)^[ \t]*(aws_|sso_|login_session|credential_|web_identity_|role_arn|source_profile).*"
 )
+_ROLE_LINE = re.compile(r"(?im)^[ \t]*role_arn\b")
+_DURATION_LINE = re.compile(r"(?im)^[ \t]*duration_seconds\b.*")
 _SECTION_START = re.compile(r"(?m)^(?=[ \t]*\[)")
 
 
@@ -34,13 +40,20 @@ def disable_login(name: str, value: str | None) -> str | None:
         return None
     if name == "AWS_WEB_IDENTITY_TOKEN_FILE" and value:
         return os.devnull  # without the variable, clients would go on to a profile
+    if name == "AWS_ROLE_SESSION_NAME":
+        return _REJECTED_KEY  # only web identities use it; see _UNCACHED_DURATION
     return {"BOTO_CONFIG": os.devnull, "AWS_EC2_METADATA_DISABLED": "true"}.get(name, value)
 
 
 def disable_profile_logins(text: str) -> str:
     """Return a file of profiles in which each profile with a login has a rejected key instead."""
-    key = f"\naws_access_key_id = {_REJECTED_KEY}\naws_secret_access_key = test\n"
-    return "".join(
-        _CREDENTIAL_LINE.sub("", section) + key if _LOGIN_LINE.search(section) else section
-        for section in _SECTION_START.split(text)
-    )
+    return "".join(map(_disable_section, _SECTION_START.split(text)))
+
+
+def _disable_section(section: str) -> str:
+    if _LOGIN_LINE.search(section):
+        key = f"\naws_access_key_id = {_REJECTED_KEY}\naws_secret_access_key = test\n"
+        return _CREDENTIAL_LINE.sub("", section) + key
+    if _ROLE_LINE.search(section):  # its source may be a login
+        return _DURATION_LINE.sub("", section) + _UNCACHED_DURATION
+    return section

@@ -143,6 +143,47 @@ def test_own_key(own_key):
     as_developer(script, "-m", "pytest", "-q", **USERS_KEY)
 
 
+def test_key_from_collection_is_hidden_after_a_mock(as_developer):
+    script = """
+import pytest
+from unittest import mock
+os.environ.update(AWS_ACCESS_KEY_ID=MINE, AWS_SECRET_ACCESS_KEY="x")  # as dotenv does
+
+class TestMocked:
+    @pytest.fixture(scope="class", autouse=True)
+    def fake_key(self):
+        with mock.patch.dict(os.environ, AWS_ACCESS_KEY_ID="testing"):
+            yield
+
+    def test_without_handle(self):
+        assert os.environ["AWS_ACCESS_KEY_ID"] == "testing"
+
+    def test_first_handle(self, meridian):
+        assert os.environ["AWS_ACCESS_KEY_ID"] == "testing"
+
+def test_later(meridian):
+    assert signer() == f"{HIDDEN} in eu-north-1"
+"""
+    as_developer(script, "-m", "pytest", "-q")
+
+
+@pytest.mark.parametrize("profile", ["role", "settings"])
+def test_cached_role_session_is_not_used(as_developer, tmp_path, profile):
+    role = "arn:aws:iam::111122223333:role/admin"
+    with open(tmp_path / "config", "a") as config:
+        config.write(f"[profile role]\nrole_arn = {role}\nsource_profile = dev\n")
+    web_identity = {"AWS_ROLE_ARN": role, "AWS_WEB_IDENTITY_TOKEN_FILE": str(tmp_path / "config")}
+    script = """
+def cache_key():  # the name of the session's file in ~/.aws/cli/cache
+    return boto3.Session().get_credentials()._refresh_using.__self__._cache_key
+users = cache_key()
+assert cache_key() == users
+with meridian_kms.start():
+    assert cache_key() != users
+"""
+    as_developer(script, AWS_PROFILE=profile, **(web_identity if profile == "settings" else {}))
+
+
 def test_redirect_and_later_handle_keep_their_keys(as_developer):
     as_developer("""
 first = meridian_kms.start(account="111111111111")

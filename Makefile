@@ -242,12 +242,12 @@ AXE := bin/axe/node_modules/axe-core/axe.min.js
 browser: build site ## test the console, the site and the HTML reports in Chromium, with axe-core
 	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 \
 		|| scripts/skip.sh "accessibility checks" "npm cannot install axe-core"
-	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GOTEST) -count=1 -v -parallel 4 -timeout 40m -tags browser ./cluster/study/console/browser | grep -v '^=== '
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GOTEST) -count=1 -v -parallel 4 -timeout $(TEST_TIMEOUT) -tags browser ./cluster/study/console/browser | grep -v '^=== '
 
 .PHONY: lessons
 lessons: ## run every lesson in the browser at three widths, and with the AWS CLI
 	MERIDIAN_TEST_SIZE=long $(MAKE) --no-print-directory browser
-	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLessonsTyped$$' -timeout 30m $(E2E)
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLessonsTyped$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: softhsm
 softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2

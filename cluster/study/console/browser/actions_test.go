@@ -291,7 +291,6 @@ func TestEditorStopsALongScenario(t *testing.T) {
 		p.click("#run")
 	}
 	run("title t\nrepeat 1000\nwait 1h\nend")
-	p.do("wait for half of the limit", chromedp.Sleep(waitTimeout/2))
 	p.waitText("#result", "Stopped")
 	run("title t\nin us-east-1 ListKeys")
 	p.waitText("#result", "Passed")

@@ -24,8 +24,9 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// waitTimeout limits each wait for the page. It is generous to tolerate loaded machines.
-const waitTimeout = 60 * time.Second
+// waitTimeout only detects a page that hangs. On a loaded machine, a lesson that generates RSA keys in WebAssembly
+// takes minutes.
+const waitTimeout = 10 * time.Minute
 
 // page is a browser tab under test. The test fails if the tab contacts another host or logs an
 // error.

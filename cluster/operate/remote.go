@@ -84,8 +84,8 @@ func (c *Cluster) pollMachines(poll func(name string) error) error {
 			if !adminapi.FollowsOther(err) {
 				return nil
 			}
-			return fmt.Errorf("%w: node %s: %w. One of the two has a copy of the other's data directory. "+
-				"Stop that coordinator, or run the copy where it cannot reach the machines", ErrUsage, name, err)
+			return fmt.Errorf("node %s: %w. One of the two has a copy of the other's data directory. "+
+				"Stop that coordinator, or run the copy where it cannot reach the machines", name, err)
 		})
 	}
 	return g.Wait()

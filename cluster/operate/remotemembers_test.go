@@ -2,7 +2,6 @@ package operate_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -148,7 +147,7 @@ func TestMachinesFollowOneCoordinator(t *testing.T) {
 			must(t, second(c.ReloadIdentity(t.Context(), &operate.Identity{Path: "identity.yaml", Text: text})))
 
 			err := copied.ClaimMachines(t.Context())
-			if !errors.Is(err, operate.ErrUsage) || !strings.Contains(err.Error(), "running at 127.0.0.1") {
+			if !strings.Contains(fmt.Sprint(err), "running at 127.0.0.1") {
 				t.Errorf("the copy starts with %v, want an error that names the original's host", err)
 			}
 			must(t, c.ClaimMachines(t.Context())) // as when the original's supervisor is replaced
@@ -156,12 +155,17 @@ func TestMachinesFollowOneCoordinator(t *testing.T) {
 				t.Error("a command in the copy has sent its identity file")
 			}
 			t.Setenv(operate.TokenVariable, "")
+			warnings := 0
+			copied.Note = func(string, ...any) { warnings++ }
 			withLoop(t, copied.RemoteSyncLoop(), func() { // it has started before it could reach the machine
 				for range 50 {
 					time.Sleep(210 * time.Millisecond)
 					wantFilesOf(c.Cluster.Cluster)
 				}
 			})
+			if warnings != 1 {
+				t.Errorf("the copy's supervisor has logged %d warnings, want 1", warnings)
+			}
 		})
 		defer guest.Off()
 

@@ -84,11 +84,7 @@ func TestTwoMachines(t *testing.T) {
 	sizetest.Slow(t)
 	t.Parallel()
 	first, second := newMachine(t, "a"), newMachine(t, "b")
-	command(t, "ip", "link", "add", "veth0", "netns", first.name, "type", "veth", "peer", "name", "veth0", "netns", second.name)
-	for m, addr := range map[machine]string{first: "10.77.0.1/24", second: "10.77.0.2/24"} {
-		command(t, "ip", "-n", m.name, "addr", "add", addr, "dev", "veth0")
-		command(t, "ip", "-n", m.name, "link", "set", "veth0", "up")
-	}
+	link(t, "veth0", first, "10.77.0.1/24", second, "10.77.0.2/24")
 	coordinator := startSingleNodeWith(t, first.program, "--listen-peers", "10.77.0.1")
 	name := layout.NodeName(east, 2)
 	remote := coordinator.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there"), binary: second.program}, name)
@@ -98,6 +94,16 @@ func TestTwoMachines(t *testing.T) {
 	coordinator.do(t, "up", "--detach", "--seed-file", keys) // seeding a key needs both nodes for quorum
 	if got := coordinator.do(t, "status"); !strings.Contains(got, "on 10.77.0.2") {
 		t.Errorf("the status does not say where the node is:\n%s", got)
+	}
+
+	spare := newMachine(t, "c")
+	link(t, "veth1", second, "10.77.1.1/24", spare, "10.77.1.2/24")
+	command(t, "ip", "-n", spare.name, "route", "add", "10.77.0.2", "via", "10.77.1.1")
+	copied := &cluster{data: filepath.Join(t.TempDir(), "copy"), binary: spare.program}
+	command(t, "cp", "-a", coordinator.data, copied.data)
+	t.Cleanup(func() { copied.do(t, "down") })
+	if _, err := copied.run("up", "--detach"); !strings.Contains(fmt.Sprint(err), "running at 10.77.0.1") {
+		t.Errorf("up in a copy of the coordinator: got %v, want an error that names the original", err)
 	}
 	coordinator.do(t, "remove", name)
 	remote.awaitExit(t)
@@ -116,6 +122,16 @@ func newMachine(t *testing.T, name string) machine {
 	command(t, "ip", "-n", m.name, "link", "set", "lo", "up")
 	writeScript(t, m.program, fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s %s \"$@\"\n", m.name, program))
 	return m
+}
+
+// link connects two machines through interfaces with the given name and addresses.
+func link(t *testing.T, name string, a machine, addrA string, b machine, addrB string) {
+	t.Helper()
+	command(t, "ip", "link", "add", name, "netns", a.name, "type", "veth", "peer", "name", name, "netns", b.name)
+	for m, addr := range map[machine]string{a: addrA, b: addrB} {
+		command(t, "ip", "-n", m.name, "addr", "add", addr, "dev", name)
+		command(t, "ip", "-n", m.name, "link", "set", name, "up")
+	}
 }
 
 func command(t *testing.T, name string, args ...string) {

@@ -59,6 +59,7 @@ func (x trial) play(t *testing.T) (report *chaos.Report) {
 			audit := func(ctx context.Context, _ *operate.Cluster) clients.Verdict { return x.extraChecker(ctx, c) }
 			x.run.Auditors = append(x.run.Auditors, audit)
 		}
+		x.run.BeforeHeal = c.EndCrashes
 		var err error
 		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, x.run)
 		kmstest.OK(t, err)

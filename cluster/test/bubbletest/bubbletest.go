@@ -158,6 +158,13 @@ func (c *Cluster) kill(name string) error {
 	return c.Machines.Kill(name)
 }
 
+// EndCrashes calls [Rough.Stop] if the cluster has Options.Rough.
+func (c *Cluster) EndCrashes() {
+	if c.options.Rough != nil {
+		c.options.Rough.Stop()
+	}
+}
+
 // restartDelay is how long a crashed node stays down before it is restarted.
 const restartDelay = 100 * time.Millisecond
 

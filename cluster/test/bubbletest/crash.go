@@ -11,10 +11,12 @@ import (
 // Rough injects randomized crashes. Killed nodes die in the middle of a write, by SIGKILL or power
 // loss, and often crash again while restarting. It requires Options.Crashable.
 type Rough struct {
-	mu    sync.Mutex
-	rand  *rand.Rand
-	Kills int // number of crashes injected so far
+	mu      sync.Mutex
+	rand    *rand.Rand
+	Kills   int // number of crashes injected so far
+	stopped bool
 
+	armed   sync.WaitGroup // the crashes that restarted nodes may still have
 	onCrash func(op string, powerLost bool)
 }
 
@@ -66,6 +68,24 @@ func (r *Rough) crash(m *nodetest.Machines, name, op string) error {
 		return m.Kill(name)
 	}
 	return m.CutPower(name, r.intN(101), rand.New(rand.NewPCG(uint64(r.intN(1<<30)), 0)))
+}
+
+// Stop returns once no node is going to crash, unless it is killed. Each restart can arm another crash, so a series
+// of them would otherwise outlast the last fault.
+func (r *Rough) Stop() {
+	r.mu.Lock()
+	r.stopped = true
+	r.mu.Unlock()
+	r.armed.Wait()
+}
+
+// nodeStarted calls crashOnRestart in the background, unless r has been stopped.
+func (r *Rough) nodeStarted(m *nodetest.Machines, on *nodetest.Machine, name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.stopped {
+		r.armed.Go(func() { r.crashOnRestart(m, on, name) })
+	}
 }
 
 // crashOnRestart crashes a node soon after it starts, with probability 1/3.

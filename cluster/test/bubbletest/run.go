@@ -70,7 +70,7 @@ func (c *Cluster) runOnce(
 		c.options.Change(&config)
 	}
 	if c.options.Rough != nil { // sometimes crash the node soon after it starts
-		go c.options.Rough.crashOnRestart(machines, machine, name)
+		c.options.Rough.nodeStarted(machines, machine, name)
 	}
 	go func() {
 		defer close(r.started)

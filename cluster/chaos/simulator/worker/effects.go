@@ -9,7 +9,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/effects"
-	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -24,9 +23,6 @@ func (w *world) checkEffects(report *chaos.Report) clients.Verdict {
 	}
 	converged := func(v clients.Verdict) bool { return v.Judge == "settled" && v.OK() }
 	if slices.ContainsFunc(report.Verdicts, converged) {
-		if err := w.endCrashes(); err != nil {
-			return clients.Verdict{Judge: effects.Name, Undecided: err.Error()}
-		}
 		run.Converged = time.Now()
 		time.Sleep(effects.SchedulerDelay)
 	}
@@ -37,41 +33,6 @@ func (w *world) checkEffects(report *chaos.Report) clients.Verdict {
 		return clients.Verdict{Judge: effects.Name, Undecided: err.Error()}
 	}
 	return effects.Check(run)
-}
-
-// endCrashes returns once all nodes are ready and none is going to crash. With Tuning.Rough, each start can arm another
-// crash, so a series of them can outlast the last fault and the convergence.
-func (w *world) endCrashes() error {
-	file, err := layout.ReadCluster(w.c.Dir)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
-	defer cancel()
-
-	for _, region := range file.Regions {
-		backoff := client.NewBackoff()
-		for {
-			for _, name := range region.Names() {
-				w.c.Machines.Disarm(name)
-			}
-			if w.isReady(ctx, &region) {
-				break
-			}
-			if err := backoff.Wait(ctx); err != nil {
-				return fmt.Errorf("wait for the nodes of %s: %w", region.Name, err)
-			}
-		}
-	}
-	return nil
-}
-
-// isReady reports whether a Region has a leader, and all of its nodes are ready.
-func (w *world) isReady(ctx context.Context, region *layout.Region) bool {
-	statuses := w.c.Client().Statuses(ctx, region)
-	leader, _ := client.LeaderOf(statuses)
-	notReady := func(name string) bool { return !statuses[name].Ready }
-	return leader != "" && !slices.ContainsFunc(region.Names(), notReady)
 }
 
 // mayDelayDeletion reports whether a lag profile of the run may have had a delay of the class "deletion".

@@ -119,6 +119,7 @@ func (w *world) play() *simulator.Result {
 		History:      filepath.Join(w.dir, simulator.RecordingFile),
 		Version:      w.job.Version,
 		Hardware:     w.breakAimed, // injects power, disk and clock faults
+		BeforeHeal:   w.c.EndCrashes,
 	})
 	if errors.Is(err, operate.ErrUsage) {
 		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), operate.ErrUsage.Error()+": ")}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/chaos/simulator"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -53,6 +55,38 @@ func TestHardwareFaults(t *testing.T) {
 		} {
 			if strings.Contains(account.String(), text) != want {
 				t.Errorf("the account contains %q: %v", text, !want)
+			}
+		}
+	})
+}
+
+// TestNoCrashAfterHeal restarts the nodes after a run in which a restart could crash them.
+func TestNoCrashAfterHeal(t *testing.T) {
+	sizetest.Slow(t)
+	schedule, err := chaos.ParseSchedule("1s kill us-east-1/leader for 100ms")
+	kmstest.OK(t, err)
+	settings := simulator.Settings{Regions: []string{"us-east-1"}, Clients: 1, Pace: time.Second, Schedule: schedule}
+	trial := settings.Trial(1)
+	trial.Tuning.Rough = true
+	var w *world
+	defer ignoreLeaks(&w)
+	synctest.Test(t, func(t *testing.T) {
+		w = newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: trial})
+		defer w.log.close()
+		if result := w.play(); result.Report == nil {
+			t.Fatal(result.Rejected)
+		}
+
+		nodes := w.c.File.Nodes()
+		for range 15 {
+			for _, name := range nodes {
+				kmstest.OK(t, w.c.EndNode(t.Context(), name, false))
+			}
+			before := maps.Clone(w.crashes)
+			kmstest.OK(t, w.c.Start(t.Context(), nodes...))
+			time.Sleep(3 * time.Second)
+			if !maps.Equal(w.crashes, before) {
+				t.Fatalf("crashes by node = %v after a restart, want %v", w.crashes, before)
 			}
 		}
 	})

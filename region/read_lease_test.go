@@ -89,3 +89,33 @@ func TestNewTermEndsLeaseDial(t *testing.T) {
 		}
 	})
 }
+
+func TestFormerLeaderAwaitsOnlyLiveSuccessor(t *testing.T) {
+	for _, test := range []struct {
+		running string // the only other node that has not exited
+		want    time.Duration
+	}{{"n2", awaitLeaseTimeout}, {"read replica", 0}, {"", 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			place, stored := keyengine.Place{Partition: "aws", Region: "us-east-1"}, new(rows.Memory)
+			keyengine.Evolve(stored, place, keyengine.LevelRaised{Level: levelReadLeases})
+			s := &state{newest: keyengine.NewView(stored, place), started: time.Now()}
+			r := &Region{state: s, follower: &follower{state: s}}
+			r.Log = new(followerLog)
+			r.holder.Store(new(lease.Holder))
+			members := []lease.Member{
+				{ID: "n1", Voter: true}, {ID: "n2", Voter: true}, {ID: "n3", Voter: true}, {ID: "read replica"},
+			}
+			r.Leases = &Leases{
+				ID:      "n1",
+				Members: func() ([]lease.Member, bool) { return members, true },
+				Gone:    func(_ context.Context, id string) bool { return id != "n1" && id != test.running },
+			}
+
+			began := time.Now()
+			r.AwaitLease(t.Context(), 1)
+			if waited := time.Since(began); waited != test.want {
+				t.Errorf("waited %v while %q runs, want %v", waited, test.running, test.want)
+			}
+		})
+	}
+}

@@ -125,3 +125,27 @@ func TestUnservedReadKeepsEarlierReason(t *testing.T) {
 		}
 	})
 }
+
+// The Region that finishes its reads first must still decrypt the data keys that the others generate in theirs.
+func TestFinalReadsDecryptEverywhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		regions := []string{"us-east-1", "eu-west-1"}
+		r := newRecordedRun(t, regions...)
+		at := &slot{class: Mobile, account: history.DefaultAccount}
+		at.setKey(r.factory.newClient("maker", "", 0, r.keys).createKey(t.Context(), at, regions[0], ""))
+		r.keys = &keyPool{planned: []*slot{at}}
+		r.factory.wrap = func(next http.RoundTripper) http.RoundTripper {
+			return transportFunc(func(request *http.Request) (*http.Response, error) {
+				if strings.Contains(request.Header.Get("Authorization"), regions[1]) {
+					time.Sleep(time.Second)
+				}
+				return next.RoundTrip(request)
+			})
+		}
+		r.finalReads(t.Context())
+
+		if got, want := countOperation(r.history(t), "Decrypt"), len(regions)*len(regions); got != want {
+			t.Errorf("sent Decrypt %d times, want %d", got, want)
+		}
+	})
+}

@@ -93,3 +93,18 @@ def test_old_botocore_is_rejected(meridian, monkeypatch):
     monkeypatch.setattr(botocore, "__version__", "1.30.1")
     with pytest.raises(RuntimeError, match="ignores AWS_ENDPOINT_URL"):
         meridian.set_env()
+
+
+def test_sessions_share_only_their_models(developer):
+    sessions = []
+    for region in ("us-east-1", "eu-west-1"):
+        with meridian_kms.start() as meridian:
+            meridian.set_env(region)
+            kms = boto3.client("kms")
+            assert kms.meta.region_name == region
+            assert boto3.DEFAULT_SESSION.get_credentials().access_key == meridian.account
+            loader = boto3.DEFAULT_SESSION._session.get_component("data_loader")
+            sessions.append((boto3.DEFAULT_SESSION, loader.load_service_model("kms", "service-2")))
+            assert len(loader.search_paths) == len(set(loader.search_paths))
+    assert sessions[0][0] is not sessions[1][0]
+    assert sessions[0][1] is sessions[1][1]

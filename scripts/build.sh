@@ -10,6 +10,7 @@ version=${1:-$(scripts/version.sh --commit)}
 export CGO_ENABLED=${CGO_ENABLED:-0}
 GOFLAGS=$(scripts/goflags.sh)
 export GOFLAGS
+export GOGC=${GOGC:-400} # trades memory for about a tenth of the compiler's time
 
 ldflags="-X main.version=$version -X github.com/meridian-kms/meridian/cluster/cli.commit=$(scripts/commit.sh)"
 if [ -z "${MERIDIAN_DEBUG_BUILD:-}" ]; then

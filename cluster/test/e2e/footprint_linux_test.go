@@ -293,7 +293,7 @@ func (f *footprint) measureUnnamedRegions(t *testing.T, s subject) {
 func (f *footprint) measureUp(t *testing.T, s subject) {
 	c := newCluster(t, len(regions()), nodes)
 	c.binary = s.path
-	c.up(regions(), nodes)
+	f.add("`up --detach`, nine nodes, ms", s.name, timed(func() { c.up(regions(), nodes) }))
 	c.retryingClient(east).Replicate(c.retryingClient(east).Make(true), c.retryingClient(west))
 	status := c.status(t) // before the idle period, because a status request could wake the nodes
 	pids := []int{status.SupervisorPID, status.FrontPID}
@@ -318,6 +318,7 @@ func (f *footprint) measureUp(t *testing.T, s subject) {
 		ok(t, err)
 		f.add("`up`, after idling: a write, then a read at a follower, ms", s.name, millisecondsSince(began))
 	}
+	f.add("`down`, nine nodes, ms", s.name, timed(func() { c.do(t, "down") }))
 }
 
 func (f *footprint) measureSeeding(t *testing.T, s subject) {

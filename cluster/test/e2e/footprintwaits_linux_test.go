@@ -49,6 +49,9 @@ func (f *footprint) measureWaits(t *testing.T, s subject) {
 	} else {
 		c.measureBoto3("single") // moto cannot decrypt with a replica
 	}
+	if s.name == current { // an earlier binary comes without its library
+		c.measurePytest()
+	}
 	if s.name != localKMS {
 		c.measureResets()
 	}
@@ -230,6 +233,22 @@ func (c *oneClient) measureBoto3(modes ...string) {
 		ok(c.t, err)
 		c.add(rows[modes[i]]+", ms", c.subject, ms)
 	}
+}
+
+// measurePytest runs testdata/typical_pytest.py with the checkout's Python library.
+func (c *oneClient) measurePytest() {
+	if exec.Command("python3", "-c", "import boto3, pytest").Run() != nil {
+		c.t.Log("the pytest row needs python3 with boto3 and pytest")
+		return
+	}
+	cmd := exec.Command("python3", "-B", "testdata/typical_pytest.py")
+	cmd.Env = append(cleanEnv(), "PYTHONPATH=../../packages/python", "MERIDIAN_ENDPOINT=http://"+c.server.addr)
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	ok(c.t, err)
+	ms, err := strconv.ParseFloat(strings.TrimSpace(string(out)), 64)
+	ok(c.t, err)
+	c.add("A pytest test with the fixture `meridian_env`, ms", c.subject, ms)
 }
 
 // measureResetMemory records whether resets leak. Each figure is the median over the last 50 resets,

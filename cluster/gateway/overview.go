@@ -16,12 +16,6 @@ type Overview struct {
 	Recording recorder.Status  `json:"recording,omitzero"`
 	// Holding means that client requests wait for a reset or a seed file, and that none of those is at a node.
 	Holding bool `json:"holding,omitempty"`
-	// ScopedHolds means that the gateway can hold only the requests that could see a seed file's keys.
-	// It is always true. The CLI of 1.10.0 reads it.
-	ScopedHolds bool `json:"scopedHolds,omitempty"`
-	// NodeRoutes means that the gateway sends a request for /_meridian/nodes/NAME to that node alone.
-	// It is always true. The test libraries of 1.10.0 require it.
-	NodeRoutes bool `json:"nodeRoutes,omitempty"`
 }
 
 // RegionOverview lists a Region's endpoint and nodes.
@@ -38,9 +32,6 @@ func (d *Door) overview() Overview {
 		Folder:    string(d.dir),
 		Endpoint:  "http://" + d.file.Addr(d.file.Port),
 		Recording: d.recorder.Status(),
-
-		ScopedHolds: true,
-		NodeRoutes:  true,
 	}
 	d.followLock() // the holder of the lock polls the overview
 	o.Holding = d.gate.Holding()

@@ -150,7 +150,7 @@ func (r *ActiveRule) fetch(
 	state, err = r.kms.api.RemovedRule(ctx, r.state.ID)
 	if isNotFound(err) {
 		return state, fmt.Errorf("the hits of the removed rule %s are unknown: "+
-			"only a server of version 1.11.0 or later keeps them, for its last 2,000 rules", r.state.ID)
+			"the server keeps them only for its last 2,000 rules", r.state.ID)
 	}
 	return state, err
 }

@@ -9,6 +9,9 @@ import (
 func (c *Cluster) AdmissionLoop() func(context.Context)  { return c.reloaded().runAdmission }
 func (c *Cluster) RemoteSyncLoop() func(context.Context) { return c.reloaded().runRemoteSync }
 
+// CoordinatorID identifies c to remote nodes.
+func (c *Cluster) CoordinatorID() string { return c.coordinatorID() }
+
 // ClaimMachines is the check with which a supervisor starts.
 func (c *Cluster) ClaimMachines(ctx context.Context) error { return c.claimMachines(ctx) }
 

@@ -20,9 +20,9 @@ import (
 	"github.com/meridian-kms/meridian/region/peer/network"
 )
 
-// The oldest release beside which this binary runs. Feature levels cannot enforce it, because several
-// releases share a level.
-const oldestMajor, oldestMinor = 1, 10
+// The oldest release beside which this binary runs is the previous one. Feature levels cannot enforce that, because
+// several releases share a level.
+const oldestMajor, oldestMinor = 1, 11
 
 // releaseVersion matches versions such as 1.9.0, v1.9.0 and 1.9.0+91b3d54d, but no commit or Go pseudo-version.
 var releaseVersion = regexp.MustCompile(`^v?(\d{1,9})\.(\d{1,9})\.\d+(?:\+[\w.-]*)?$`)

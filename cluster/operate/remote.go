@@ -134,7 +134,7 @@ func (c *Cluster) reloaded() *Cluster {
 // What this supervisor has sent proves nothing: another coordinator may have had the node's lease since.
 func (c *Cluster) syncRemote(ctx context.Context, name, digest string) error {
 	node, stored, err := c.queryShared(ctx, name)
-	// A node that responds with an error cannot read its files, or is of 1.10.0, and gets them anyway.
+	// A node that responds with an error cannot read its files, and gets them anyway.
 	responded := err == nil || errors.As(err, new(*adminapi.ResponseError))
 	if !responded || adminapi.FollowsOther(err) || stored == digest {
 		return err

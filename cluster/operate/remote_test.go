@@ -162,7 +162,7 @@ func TestSharedFilesAreSentUnlessDigestMatches(t *testing.T) {
 	for stored, wantSent := range map[string]bool{"current": false, "older": true, "": true} {
 		mux := http.NewServeMux()
 		c, _ := withFakeRemote(t, mux)
-		if stored != "" { // a node of 1.10.0 reports no digest
+		if stored != "" { // otherwise the node responds with an error
 			mux.HandleFunc("GET /v1/shared/digest", func(w http.ResponseWriter, _ *http.Request) {
 				_ = json.NewEncoder(w).Encode(stored)
 			})

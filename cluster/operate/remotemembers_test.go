@@ -75,8 +75,7 @@ func TestAddUnderRemoteLeader(t *testing.T) {
 	})
 }
 
-// A copy of the coordinator's directory has the operator's credentials. One of 1.10.0 sends no ID, so the nodes accept
-// its older files.
+// The supervisor compares the files that the node has, whatever it has sent before.
 func TestSupervisorRestoresOverwrittenSharedFiles(t *testing.T) {
 	withMachines(t, []string{east}, 1, func(t *testing.T, c *bubbletest.Cluster, _ ...*bubbletest.Guest) {
 		reload(t, c)
@@ -100,14 +99,14 @@ func TestSupervisorRestoresOverwrittenSharedFiles(t *testing.T) {
 
 		node, err := adminapi.Connect(c.Program.Network, c.Dir, remote)
 		must(t, err)
-		must(t, node.SetShared(t.Context(), "", older))
+		must(t, node.SetShared(t.Context(), c.CoordinatorID(), older))
 		if got := loadedIdentity(); got != want {
 			t.Errorf("the node has the identity file %s, want the coordinator's, %s", got, want)
 		}
 
 		current, err := c.Dir.Shared()
 		must(t, err)
-		digest, err := node.SharedDigest(t.Context(), "")
+		digest, err := node.SharedDigest(t.Context(), c.CoordinatorID())
 		must(t, err)
 		if digest != current.Digest() {
 			t.Errorf("the node's shared files have the digest %s, want %s", digest, current.Digest())
@@ -130,7 +129,7 @@ func TestMachinesFollowOneCoordinator(t *testing.T) {
 			must(t, err)
 			node, err := adminapi.Connect(c.Program.Network, c.Dir, remote)
 			must(t, err)
-			digest, err := node.SharedDigest(t.Context(), "")
+			digest, err := node.SharedDigest(t.Context(), want.CoordinatorID())
 			must(t, err)
 			if digest != files.Digest() {
 				t.Errorf("the node lacks the shared files of %s", want.Dir)

@@ -30,8 +30,7 @@ func ParseKeyFilter(q url.Values) KeyFilter {
 	return KeyFilter{Account: q.Get("owner"), Prefixes: q["prefix"], First: first}
 }
 
-// FilteredKeys is like [Client.EveryKey] for the present, and for the keys that f selects. The caller must apply f
-// too, because a node of release 1.10.0 ignores it.
+// FilteredKeys is like [Client.EveryKey] for the present, and for the keys that f selects.
 func (c *Client) FilteredKeys(ctx context.Context, f KeyFilter) iter.Seq2[Holding, error] {
 	return lines[Holding](ctx, c, "/v1/keys?all=1&"+f.Values().Encode())
 }

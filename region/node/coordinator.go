@@ -25,13 +25,10 @@ type coordinatorLease struct {
 // guard passes a request to next, unless another coordinator has the lease.
 func (l *coordinatorLease) guard(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		// During an upgrade, a supervisor of 1.10.0 sends no ID.
-		if id := r.URL.Query().Get("coordinator"); id != "" {
-			host, _, _ := net.SplitHostPort(r.RemoteAddr)
-			if err := l.acquire(id, host); err != nil {
-				writeError(w, http.StatusLocked, err)
-				return
-			}
+		host, _, _ := net.SplitHostPort(r.RemoteAddr)
+		if err := l.acquire(r.URL.Query().Get("coordinator"), host); err != nil {
+			writeError(w, http.StatusLocked, err)
+			return
 		}
 		next(w, r)
 	}

@@ -38,7 +38,7 @@ func (c *Client) EveryKey(ctx context.Context, atMillis int64) (all Holdings, si
 }
 
 // FilteredKeys is like [Client.EveryKey] for the present. It reads only the keys that f selects in each of the
-// given Regions (all, if empty), but may return more; see [adminapi.Client.FilteredKeys].
+// given Regions (all, if empty).
 func (c *Client) FilteredKeys(
 	ctx context.Context, names []string, f adminapi.KeyFilter,
 ) (all Holdings, silent []string, err error) {

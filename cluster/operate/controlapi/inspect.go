@@ -22,8 +22,7 @@ type Inspector interface {
 	// FindKey resolves a full or short key ID, an ARN or an alias. It looks for an alias name in account, if
 	// that is set, and then in the default account.
 	FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error)
-	// Keys returns the keys that q selects, without policies, tags and grants. It may return more, as a
-	// server of release 1.10.0 does.
+	// Keys returns the keys that q selects, without policies, tags and grants.
 	Keys(ctx context.Context, q KeyQuery) (KeyStates, error)
 	KeyStates(ctx context.Context, regions []string, key client.KeyName, at adminapi.Point) (KeyStates, error)
 	Explain(ctx context.Context, region string, q adminapi.Question) (adminapi.ExplainResponse, error)

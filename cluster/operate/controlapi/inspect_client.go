@@ -49,11 +49,7 @@ func (r remoteInspector) Keys(ctx context.Context, q KeyQuery) (KeyStates, error
 		"account": {q.Account},
 		"limit":   {strconv.Itoa(q.Limit)},
 	}
-	keys, err := call[KeyStates](ctx, r.api, http.MethodGet, "/keys?"+query.Encode(), nil)
-	if e, ok := errors.AsType[*Error](err); ok && e.Status == http.StatusBadRequest { // release 1.10.0 takes no query
-		return call[KeyStates](ctx, r.api, http.MethodGet, "/keys", nil)
-	}
-	return keys, err
+	return call[KeyStates](ctx, r.api, http.MethodGet, "/keys?"+query.Encode(), nil)
 }
 
 func (r remoteInspector) KeyStates(

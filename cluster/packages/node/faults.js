@@ -27,7 +27,7 @@ class Rule {
     if (!this.#hitsKnown) {
       throw new Error(
         `the hits of the removed rule ${this.id} are unknown: ` +
-          "only a server of version 1.11.0 or later keeps them, for its last 2,000 rules",
+          "the server keeps them only for its last 2,000 rules",
       );
     }
     return this.#fields.hits ?? 0;

@@ -32,7 +32,7 @@ class Rule:
         if not self._hits_known:
             raise RuntimeError(
                 f"the hits of the removed rule {self.id} are unknown: "
-                "only a server of version 1.11.0 or later keeps them, for its last 2,000 rules"
+                "the server keeps them only for its last 2,000 rules"
             )
         return int(self._fields.get("hits", 0))
 

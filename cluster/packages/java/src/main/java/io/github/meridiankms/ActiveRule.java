@@ -19,7 +19,7 @@ public final class ActiveRule {
         refresh("GET");
         if (!hitsKnown) {
             throw new IllegalStateException("the hits of the removed rule " + this + " are unknown:"
-                    + " only a server of version 1.11.0 or later keeps them, for its last 2,000 rules");
+                    + " the server keeps them only for its last 2,000 rules");
         }
         return state.get("hits").number().intValue();
     }

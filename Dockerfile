@@ -1,5 +1,5 @@
 # The full image: Meridian with the tools that LocalStack and local-kms set-ups expect, and moto for the
-# other AWS services. See docs/migrating.md. `make image` builds the minimal image.
+# other AWS services. See docs/drop-in.md. `make image` builds the minimal image.
 #
 #   docker build -t meridian-full .
 #   podman build -t meridian-full --format docker .     # the OCI format has no health check

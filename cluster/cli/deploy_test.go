@@ -67,7 +67,7 @@ func TestDeployedCommands(t *testing.T) {
 		}
 		return nil
 	}
-	err := errors.Join(filepath.WalkDir("../../cluster/deploy", read), filepath.WalkDir("../../docs/machines.md", read))
+	err := filepath.WalkDir("../../cluster/deploy", read)
 	if err != nil || found[".yaml"] < 9 || found[".md"] < 2 { // seven Compose services and two Kubernetes pod templates
 		t.Errorf("too few commands found (%v), or error: %v", found, err)
 	}

@@ -16,7 +16,7 @@ const cliReferenceIntro = `# CLI reference
 <!-- Generated from the commands' help. Run: go test ./cluster/cli -run TestCLIReference -update -->
 
 This page contains the help text of every meridian command. The commands operate a Meridian cluster and are not part of
-AWS KMS; to call the KMS API, use the AWS CLI or an SDK. See also [exit codes](exit-codes.md) and
+AWS KMS; to call the KMS API, use the AWS CLI or an SDK. See also [exit codes](troubleshooting.md#exit-codes) and
 [JSON output](formats.md#json-output).
 
 Every command accepts these flags:

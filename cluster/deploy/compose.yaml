@@ -1,5 +1,5 @@
 # Two Regions of three nodes each, plus the coordinator host (`home`), where you run CLI commands.
-# See docs/machines.md for the two files that this setup needs.
+# See cluster/deploy/README.md for the two files that this setup needs.
 name: meridian
 
 x-machine: &machine

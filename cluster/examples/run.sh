@@ -123,7 +123,7 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest pip hatchling);
   bare/bin/python -m unittest discover --start-directory tests --pattern test_standalone.py
 
   pytest=(venv/bin/python -m pytest -q --tb=line)
-  for page in README.md docs/cluster-tests.md; do
+  for page in README.md docs/check.md; do
     sed -n '/^```python$/,/^```$/{/^```/!p}' "$root/$page" >test_page.py
     "${pytest[@]}" test_page.py # alone, so that pytest fails if the page has no test
   done

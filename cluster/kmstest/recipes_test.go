@@ -52,7 +52,7 @@ func TestRecipesAreShort(t *testing.T) {
 }
 
 func TestManualShowsCurrentRecipes(t *testing.T) {
-	page, err := os.ReadFile("../../docs/recipes.md")
+	page, err := os.ReadFile("../../docs/testing.md")
 	kmstest.OK(t, err)
 	recipes, err := filepath.Glob("../examples/python/recipes/*.py")
 	kmstest.OK(t, err)
@@ -64,7 +64,7 @@ func TestManualShowsCurrentRecipes(t *testing.T) {
 		kmstest.OK(t, err)
 		linked := strings.Contains(string(page), "/"+filepath.Base(name)+")")
 		if !linked && !strings.Contains(string(page), string(recipe)) {
-			t.Errorf("docs/recipes.md neither links to %s nor shows its current text", name)
+			t.Errorf("docs/testing.md neither links to %s nor shows its current text", name)
 		}
 	}
 }

@@ -218,11 +218,11 @@ type composeService struct {
 	Healthcheck struct{ Test []string }
 }
 
-// startService runs the service "floci" of docs/migrating.md, with the scripts in its volume. It leaves out the
+// startService runs the service "floci" of docs/drop-in.md, with the scripts in its volume. It leaves out the
 // service's ports, because start publishes free ones.
 func startService(t *testing.T, scripts map[string]string) (container, composeService) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/migrating.md")
+	page, err := os.ReadFile("../../docs/drop-in.md")
 	if err != nil {
 		t.Fatal(err)
 	}

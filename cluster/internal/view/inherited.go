@@ -10,7 +10,7 @@ func (s *Status) inherited() (notices []string) {
 		return nil
 	}
 	notices = append(notices, Count(s.InheritedBackups, "backup")+" from before a restore, copy or upgrade "+
-		"will not expire; see docs/backup-files.md")
+		"will not expire; see docs/backup.md#who-may-change-a-file")
 	adopt := "`" + s.program() + " backup adopt` lets the backups expire"
 	switch s.Adoptable {
 	case "copy":

@@ -11,16 +11,16 @@ import (
 	"github.com/meridian-kms/meridian/internal/mutanttest"
 )
 
-// findInRacesPage returns the submatches of pattern in docs/races.md.
+// findInRacesPage returns the submatches of pattern in docs/scenarios.md.
 func findInRacesPage(t *testing.T, pattern string) []string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/races.md")
+	page, err := os.ReadFile("../../../docs/scenarios.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	match := regexp.MustCompile("(?s)" + pattern).FindStringSubmatch(string(page))
 	if match == nil {
-		t.Fatalf("nothing in docs/races.md matches %q", pattern)
+		t.Fatalf("nothing in docs/scenarios.md matches %q", pattern)
 	}
 	return match[1:]
 }
@@ -32,7 +32,7 @@ func TestRaceInManual(t *testing.T) {
 	}
 }
 
-// TestMutants applies the diff in docs/races.md, and requires the page's race to print the page's counterexample.
+// TestMutants applies the diff in docs/scenarios.md, and requires the page's race to print the page's counterexample.
 func TestMutants(t *testing.T) {
 	diff := findInRacesPage(t, "```diff\n--- a/(\\S+)\n.*?\n-([^\n]*)\n\\+([^\n]*)\n")
 	edit := [3]string{"../../../" + diff[0], diff[1], diff[2]}

@@ -34,7 +34,7 @@ func TestRacesPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if tables != want {
-		t.Errorf("%s is out of date: rerun this test with -update, and check that docs/races.md still holds", racesPage)
+		t.Errorf("%s is out of date: rerun this test with -update, and check that docs/scenarios.md still holds", racesPage)
 	}
 }
 

@@ -90,7 +90,7 @@ func TestLibraryTerms(t *testing.T) {
 			}
 		}
 		if found := paraphrase.FindAllString(strings.Join(texts, "\n"), -1); found != nil {
-			t.Errorf("%s uses %q: see docs/words.md for the standard terms", s.Name, found)
+			t.Errorf("%s uses %q: see docs/README.md#glossary for the standard terms", s.Name, found)
 		}
 	}
 }

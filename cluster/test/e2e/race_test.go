@@ -9,15 +9,15 @@ import (
 	"github.com/meridian-kms/meridian/internal/sizetest"
 )
 
-// TestRaceOutcomes runs the example in docs/races.md on a real cluster, exports its five outcomes
+// TestRaceOutcomes runs the example in docs/scenarios.md on a real cluster, exports its five outcomes
 // and reproduces each on that cluster.
 func TestRaceOutcomes(t *testing.T) {
 	skipIfShort(t)
 	sizetest.Slow(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/races.md")
+	page, err := os.ReadFile("../../../docs/scenarios.md")
 	ok(t, err)
-	_, example, _ := strings.Cut(string(page), "```\ntitle")
+	_, example, _ := strings.Cut(string(page), "<!-- file: race.txt -->\n```\ntitle")
 	example, _, _ = strings.Cut(example, "```")
 	file, dir := filepath.Join(t.TempDir(), "race.txt"), t.TempDir()
 	ok(t, os.WriteFile(file, []byte("title"+example), 0o600))

@@ -8,7 +8,7 @@ spec:
   serviceName: node
   podManagementPolicy: Parallel # start all pods together: a Region needs a quorum to become ready
   # RollingUpdate could stop a pod while a lower-numbered one is down, losing quorum.
-  # docs/machines.md has an upgrade loop that checks every pod first.
+  # cluster/deploy/README.md has an upgrade loop that checks every pod first.
   updateStrategy: { type: OnDelete }
   minReadySeconds: 5
   template:

@@ -11,7 +11,7 @@ import (
 const firstScreen = 40
 
 // background names the pages that the index lists among the guides, but that explain instead of showing a run.
-var background = []string{"choose", "troubleshooting", "words", "upgrade", "reliability", "lag", "raft-page"}
+var background = []string{"reliability", "lag"}
 
 // TestIndex checks that the index lists every page, and that each guide starts with an example.
 func TestIndex(t *testing.T) {

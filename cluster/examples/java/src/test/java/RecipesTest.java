@@ -20,7 +20,7 @@ import software.amazon.awssdk.services.kms.model.KeyState;
 import software.amazon.awssdk.services.kms.model.KmsInternalException;
 import software.amazon.awssdk.services.kms.model.NotFoundException;
 
-/** The recipes of docs/recipes.md. */
+/** The recipes of docs/testing.md. */
 @MeridianTest
 class RecipesTest {
     private static final SdkBytes ORDER = SdkBytes.fromUtf8String("order");

@@ -31,8 +31,9 @@ Nodes on other machines are re-created when those machines join again. If the Re
 local voter, a temporary one substitutes until then.
 
 The command ends with a receipt: the age of the state, the keys that are pending deletion, and
-those that return from other Regions without their own policy. A pending deletion gets at least
-seven more days. --empty needs --force while the cluster knows a usable backup.
+those that return from other Regions, disabled and without their own policy. Every other key has
+the state that the recovered data has. A pending deletion gets at least seven more days. --empty
+needs --force while the cluster knows a usable backup.
 
 The command changes nothing if the Region still has a leader; ` + "`meridian status`" + ` shows which
 repair a Region needs. If the command is interrupted, run it again.`,

@@ -41,9 +41,9 @@ func TestRestoredPrimaryRecoversLostState(t *testing.T) {
 		if l := fx.regions[east].family(ref); !l.Suspended {
 			t.Fatalf("resumed before %s responded", south)
 		}
-		_, err := fx.regions[east].decide(keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &ref.KeyID}}, nil)
-		if err == nil {
-			t.Error("a suspended key was disabled")
+		deletion := &kmsapi.ScheduleKeyDeletionRequest{KeyId: &ref.KeyID}
+		if _, err := fx.regions[east].decide(keyengine.ScheduleKeyDeletion{Request: deletion}, nil); err == nil {
+			t.Error("a suspended key was scheduled for deletion")
 		}
 		fx.network.Cut(east, south, false)
 		fx.within(time.Minute, "the key resumes", func() bool {
@@ -82,7 +82,12 @@ func TestRestoredRegionRecoversUnknownKey(t *testing.T) {
 		fx.replicate(east, ref, west)
 		fx.within(10*time.Second, "the replica is complete", func() bool { return fx.converged(ref, east, west) })
 		fx.restore(east, rows.Memory{}, 2)
-		fx.within(3*time.Minute, "the key is back", func() bool {
+		fx.within(3*time.Minute, "the key is back, disabled", func() bool {
+			l := fx.regions[east].family(ref)
+			return l.State == family.Disabled && l.Complete
+		})
+		fx.enable(east, ref)
+		fx.within(time.Minute, "the key resumes", func() bool {
 			l := fx.regions[east].family(ref)
 			return l.State == family.Enabled && !l.Suspended && fx.converged(ref, east, west)
 		})
@@ -131,6 +136,7 @@ func TestHandoffWorksSoonAfterRestore(t *testing.T) {
 					fx.within(10*time.Second, "the rotation is done", func() bool { return fx.converged(ref, east, west, south) })
 					backup["all"] = fx.regions[restored].backup()
 					fx.restore(restored, backup[remembers], 2)
+					fx.enable(restored, ref)
 					for _, to := range []string{west, east} {
 						from := map[string]string{west: east, east: west}[to]
 						fx.within(15*time.Second, from+" accepts a handoff to "+to, func() bool {
@@ -187,5 +193,13 @@ func TestTwoRegionsRestored(t *testing.T) {
 			return fx.converged(ref, east, west, south)
 		})
 		fx.sameSecrets(ref, east, west, south)
+	})
+}
+
+// enable enables a key as soon as it has returned to the Region.
+func (fx *fixture) enable(region string, ref keyengine.Ref) {
+	fx.within(15*time.Second, region+" enables the key", func() bool {
+		_, err := fx.regions[region].decide(keyengine.EnableKey{Request: &kmsapi.EnableKeyRequest{KeyId: &ref.KeyID}}, nil)
+		return err == nil
 	})
 }

@@ -40,6 +40,9 @@ const (
 	inImageVar = "MERIDIAN_IN_IMAGE"
 )
 
+// initDir holds the init scripts. Tests replace it.
+var initDir = dropin.InitDir
+
 // applyEmulatorEnv fills the unset flags of `meridian serve` from the environment variables of other
 // emulators, so that Meridian can replace them in an existing setup.
 func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
@@ -144,14 +147,19 @@ func (a *app) noteUnprefixedVariables(s dropin.Settings, flags *pflag.FlagSet) {
 
 // startDropIn configures the server for --drop-in, and runs the init scripts that precede its start.
 func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, error) {
-	stages := dropin.NewStages(dropin.InitDir, slog.New(slog.NewTextHandler(a.err, nil)))
+	stages := dropin.NewStages(initDir, slog.New(slog.NewTextHandler(a.err, nil)))
 	stages.Output = a.err
+	var stored *layout.Cluster
+	if o.Dir != "" {
+		stored, _ = layout.ReadCluster(layout.Dir(o.Dir)) // the start reports a damaged file
+	}
 	if o.fullDropIn {
 		ignore, err := a.boolVar(ignoreScriptErrorsVar)
 		if err != nil {
 			return nil, err
 		}
-		stages.StopOnError = !ignore
+		o.strictScripts = !ignore
+		stages.StopOnError = o.strictScripts && stored == nil // see serveDropIn
 		stages.DelayHealth = true
 	}
 	if o.Door.OtherServices != nil {
@@ -160,9 +168,40 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 	o.DropIn = new(true)
 	o.Door.Also = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
 	o.Door.UnsignedRegion = cmp.Or(o.emulator.Region, operate.DefaultRegions()[0])
-	stages.Run(ctx, dropin.Boot, nil)
-	stages.Run(ctx, dropin.Start, nil)
+
+	// Nothing listens yet, but without an endpoint a script's requests would go to AWS.
+	endpoint, err := plannedEndpoint(o.Flags, stored)
+	if err != nil {
+		return nil, err
+	}
+	env := a.initScriptEnv(o, endpoint, o.Door.UnsignedRegion)
+	stages.Run(ctx, dropin.Boot, env)
+	stages.Run(ctx, dropin.Start, env)
 	return stages, scriptError(stages)
+}
+
+// plannedEndpoint returns the URL of a server with these flags. stored is its existing cluster, or nil. The port is 0
+// if the server has yet to pick one.
+func plannedEndpoint(o clusterflags.Flags, stored *layout.Cluster) (string, error) {
+	if err := o.LoadAddress(); err != nil {
+		return "", err
+	}
+	host, port := operate.DefaultHost, o.Port
+	if o.Listen != nil && *o.Listen != "" && !net.ParseIP(*o.Listen).IsUnspecified() {
+		host = *o.Listen
+	}
+	if stored != nil {
+		port = cmp.Or(port, stored.Port)
+	} else if !o.AnyPort {
+		port = cmp.Or(port, operate.DefaultPort)
+	}
+	return "http://" + net.JoinHostPort(host, strconv.Itoa(port)), nil
+}
+
+// hasKeys reports whether any Region has a key.
+func hasKeys(ctx context.Context, c *inprocess.Cluster) (bool, error) {
+	keys, err := controlapi.Inspect(c.Client()).Keys(ctx, controlapi.KeyQuery{Limit: 1})
+	return len(keys.States) > 0, err
 }
 
 func scriptError(stages *dropin.Stages) error {
@@ -190,6 +229,15 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 	}
 	if err := a.printDropInEndpoint(c, endpoint, region); err != nil {
 		return err
+	}
+	// Scripts run at every start, and so may fail at what they have created before, such as an alias. A start that
+	// has stored no key, as after a failed script, counts as the first again.
+	if o.strictScripts && !stages.StopOnError {
+		found, err := hasKeys(ctx, c)
+		if err != nil {
+			return err
+		}
+		stages.StopOnError = !found
 	}
 	env := a.initScriptEnv(o, endpoint, region)
 	stages.Run(ctx, dropin.Ready, env)
@@ -266,14 +314,11 @@ func (a *app) initScriptEnv(o *serveFlags, endpoint, region string) [][2]string 
 // checkDropInHealth returns an error unless the LocalStack-compatible server at the listen address
 // has run its init scripts. It is the container image's health check.
 func checkDropInHealth(ctx context.Context, o *clusterflags.Flags) error {
-	if err := o.LoadAddress(); err != nil {
+	endpoint, err := plannedEndpoint(*o, nil)
+	if err != nil {
 		return err
 	}
-	host, port := operate.DefaultHost, cmp.Or(o.Port, operate.DefaultPort)
-	if o.Listen != nil && *o.Listen != "" && !net.ParseIP(*o.Listen).IsUnspecified() {
-		host = *o.Listen
-	}
-	readyURL := "http://" + net.JoinHostPort(host, strconv.Itoa(port)) + "/_localstack/init/ready"
+	readyURL := endpoint + "/_localstack/init/ready"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, readyURL, nil)
 	if err != nil {
 		return err

@@ -25,6 +25,8 @@ type serveFlags struct {
 	fullDropIn  bool
 	emulator    dropin.Settings // from the environment, with --drop-in
 	healthCheck bool
+
+	strictScripts bool // a failed init script ends a first start
 }
 
 // serve builds `meridian serve`, which runs a whole cluster in one process.

@@ -57,7 +57,7 @@ func TestOnlyAnEmptyMotoIsReset(t *testing.T) {
 		a := &app{err: &stderr, env: func(string) string { return "" }}
 		flags := &programServerFlags{forwardTo: emulator.URL + "/"}
 
-		around, err := flags.claimSurroundings(t.Context(), a, nil)
+		around, err := flags.claimSurroundings(t.Context(), a)
 		if err == nil {
 			for range 2 {
 				var server inprocess.ServeConfig
@@ -65,7 +65,7 @@ func TestOnlyAnEmptyMotoIsReset(t *testing.T) {
 					t.Errorf("%s: the server does not forward: %v", tc.name, err)
 				}
 			}
-			err = around.release(t.Context(), "")
+			around.release(t.Context(), a)
 		}
 		if got := fmt.Sprint(stderr.String(), err); !strings.Contains(got, tc.message) {
 			t.Errorf("%s: got %q, want %q", tc.name, got, tc.message)

@@ -62,8 +62,6 @@ type Options struct {
 
 	// Configure, if not nil, may change the configuration of each run's server before it starts.
 	Configure func(context.Context, *inprocess.ServeConfig) error
-	// KeyCreated, if not nil, is called with the key ID of each successful CreateKey request.
-	KeyCreated func(id string)
 
 	Flags    []string // the flags that a reproduction command needs, other than --fault and --survive-outage
 	Version  string

@@ -3,7 +3,6 @@ package explore
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -178,23 +177,11 @@ func (s *server) intercept(ctx context.Context, req *rules.Request, next func() 
 	if !call.mutating() || resp.Error != nil {
 		return
 	}
-	if req.Operation == "CreateKey" && resp.Status == http.StatusOK {
-		s.reportCreatedKey(resp.Body)
-		if isSetup {
-			s.setup.labelCreatedKey(req.Region, resp.Body)
-		}
+	if isSetup && req.Operation == "CreateKey" && resp.Status == http.StatusOK {
+		s.setup.labelCreatedKey(req.Region, resp.Body)
 	}
 	if bytes.Contains(req.Body, []byte("mrk-")) {
 		s.awaitReplication(ctx)
-	}
-}
-
-// reportCreatedKey passes the ID in a response to CreateKey to [Options.KeyCreated].
-func (s *server) reportCreatedKey(body []byte) {
-	var response struct{ KeyMetadata struct{ KeyID string } }
-	err := json.Unmarshal(body, &response)
-	if err == nil && s.options.KeyCreated != nil {
-		s.options.KeyCreated(response.KeyMetadata.KeyID)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/apptest/attach"
 	"github.com/meridian-kms/meridian/cluster/apptest/internal/command"
+	"github.com/meridian-kms/meridian/cluster/apptest/tfstate"
 	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 )
 
@@ -28,13 +29,19 @@ type trial struct {
 	search    *search
 	server    *server
 	dir       string
+	workspace tfstate.Workspace
 	brokerEnv string // the environment entry of the run's broker
 }
 
 // run executes the setup and the command against a new server, with the fault f unless that is zero.
 // It then calls after, while the server is still running.
 func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ *observation, err error) {
-	t := &trial{search: s}
+	t := &trial{search: s, workspace: tfstate.NewWorkspace(s.Command)}
+	defer func() {
+		if err := t.workspace.Remove(); err != nil {
+			s.Progress("warning: cannot remove the run's Terraform workspace: %v", err)
+		}
+	}()
 	t.dir, err = os.MkdirTemp("", "meridian-explore-")
 	if err != nil {
 		return nil, err
@@ -179,6 +186,7 @@ func (t *trial) environment(endpoint string) []string {
 		Region:     cmp.Or(t.search.Region, t.server.regions()[0]),
 		AccessCode: t.server.accessCode,
 	})
+	env = append(env, t.workspace.Env()...)
 	return append(env, t.dirVariable(), t.brokerEnv, "MERIDIAN_EXPLORE_URL="+endpoint+explorePath)
 }
 

@@ -33,11 +33,11 @@ type injectFunc func(context.Context, chaos.Fault) chaos.Applied
 // check script, if the command succeeded or is a service that ran until it was stopped. A failure of either is
 // part of the report, not an error.
 func (r *run) drive(ctx context.Context, inject injectFunc) error {
-	log, err := r.calls(ctx, rules.Filter{})
+	log, err := r.api.Calls(ctx, rules.Filter{})
 	if err != nil {
 		return fmt.Errorf("read the request log: %w", err)
 	}
-	if err := r.runCommand(ctx, newTracker(r.calls, log.Last), inject); err != nil {
+	if err := r.runCommand(ctx, newTracker(r.api.Calls, log.Last), inject); err != nil {
 		return err
 	}
 	if r.Check == "" || ctx.Err() != nil || (!r.report.Exit.OK() && !r.report.stopped) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/apptest/internal/command"
+	"github.com/meridian-kms/meridian/cluster/apptest/tfstate"
 	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
@@ -34,6 +35,7 @@ const cleanupTimeout = 2 * time.Minute
 type leftovers struct {
 	Dir       string                // the run's temporary directory, if any, which contains its temporary cluster
 	Recording string                // the temporary directory of a recording that is not evidence
+	Workspace tfstate.Workspace     // of the command
 	Groups    []int                 // the process groups of the running commands
 	Running   string                // data directory of the user's cluster, if the run uses it
 	ClusterID string                // of that cluster
@@ -190,9 +192,9 @@ func (l *leftovers) remove(ctx context.Context) error {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
 		}
 	}
-	var restoreErr error
+	restoreErr := l.Workspace.Remove()
 	if l.Running != "" {
-		restoreErr = l.restore(ctx)
+		restoreErr = errors.Join(restoreErr, l.restore(ctx))
 	}
 	if strings.HasPrefix(filepath.Base(l.Recording), "meridian-check-") {
 		restoreErr = errors.Join(restoreErr, os.RemoveAll(l.Recording))

@@ -13,13 +13,13 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/apptest/attach"
 	"github.com/meridian-kms/meridian/cluster/apptest/internal/command"
+	"github.com/meridian-kms/meridian/cluster/apptest/tfstate"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/check/checkreport"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
 	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/check/recording"
 	"github.com/meridian-kms/meridian/cluster/gateway/recorder"
-	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/tfguard"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
@@ -60,8 +60,6 @@ type Options struct {
 	Clients       int                 // of the built-in load
 	Pace          time.Duration       // of the built-in load
 	Record        string              // file for the recording that the checkers examine; may be empty
-	// KeyCreated, if not nil, is called at least once with the key ID of each successful CreateKey request.
-	KeyCreated func(id string)
 	// OnViolation, if not nil, is called if Meridian has failed or the run ends with a [SetupError], before the cluster
 	// and the recording are deleted.
 	OnViolation func(c *operate.Cluster, recording string, verdicts []clients.Verdict)
@@ -92,6 +90,7 @@ type run struct {
 	broker  *attach.Broker
 	report  *Report
 
+	workspace tfstate.Workspace
 	terraform *tfguard.Guard // nil until the cluster has started
 }
 
@@ -139,7 +138,10 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.janitor, err = startJanitor(o.Janitor, leftovers{Dir: r.dir})
+	if o.Running == nil { // the user's cluster keeps its keys, so Terraform keeps its state
+		r.workspace = tfstate.NewWorkspace(o.Command)
+	}
+	r.janitor, err = startJanitor(o.Janitor, leftovers{Dir: r.dir, Workspace: r.workspace})
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(r.dir))
 	}
@@ -149,7 +151,6 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 		return nil, err
 	}
 	defer r.broker.Close()
-	defer r.reportCreatedKeys(ctx)
 	defer func() { err = cmp.Or(r.terraform.Stop(), err) }()
 
 	if err := r.prepare(ctx); err != nil {
@@ -169,27 +170,6 @@ func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
 		o.OnViolation(r.cluster, r.history, r.report.Checkers)
 	}
 	return r.report, nil
-}
-
-// calls reads the gateway's request log, and passes the new keys in it to [Options.KeyCreated].
-func (r *run) calls(ctx context.Context, f rules.Filter) (controlapi.Calls, error) {
-	log, err := r.api.Calls(ctx, f)
-	for _, c := range log.Calls {
-		if c.Operation == "CreateKey" && c.ImpliedKey != "" && r.KeyCreated != nil {
-			r.KeyCreated(c.ImpliedKey)
-		}
-	}
-	return log, err
-}
-
-// reportCreatedKeys reports the keys that no tracker has seen, such as those of a setup command that has failed.
-func (r *run) reportCreatedKeys(ctx context.Context) {
-	if r.api == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
-	defer cancel()
-	_, _ = r.calls(ctx, rules.Filter{Operation: "CreateKey"}) // at worst, a Terraform state stays
 }
 
 // prepare starts the cluster, creates the seeded keys and runs the setup command.
@@ -371,6 +351,7 @@ func (r *run) start(argv []string, output io.Writer) (*command.Process, error) {
 		Region:     cmp.Or(r.Region, r.cluster.File.Names()[0]),
 		AccessCode: r.api.AccessCode,
 	})
+	env = append(env, r.workspace.Env()...)
 	p, err := command.Start(argv, append(env, dirVariable(r.dir), r.broker.Env()), output)
 	if err == nil {
 		r.janitor.update(func(l *leftovers) { l.Groups = append(l.Groups, p.Group()) })

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -71,8 +72,8 @@ func TestTerraformGuide(t *testing.T) {
 	}
 }
 
-// TestTerraformKeepsRemoteState runs explore and chaos on a module whose state has a key of another server, and is out
-// of the reach of their file locks. Under make, they do not see that the command runs Terraform.
+// TestTerraformKeepsRemoteState runs explore and chaos on a module whose state has a key of another server, in a
+// backend without workspaces.
 func TestTerraformKeepsRemoteState(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
@@ -95,22 +96,85 @@ func TestTerraformKeepsRemoteState(t *testing.T) {
 	tf := newTerraformModule(t, c, plugins, []byte(module))
 	tf.do(t, "init")
 	ok(t, os.WriteFile(filepath.Join(tf.dir, "Makefile"), []byte("apply:\n\tterraform apply -auto-approve\n"), 0o600))
-	wantRefusal := func(cause string, args ...string) {
+	wantRefusal := func(code int, cause string, args ...string) {
 		cmd := exec.CommandContext(t.Context(), program, args...)
 		cmd.Dir, cmd.Env = tf.dir, tf.env
 		out, err := cmd.CombinedOutput()
-		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), cause) {
-			t.Errorf("%v: got %v, want exit code 2 and %s:\n%s", args, err, cause, out)
+		if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), cause) {
+			t.Errorf("%v: got %v, want exit code %d and %s:\n%s", args, err, code, cause, out)
 		}
 	}
 
-	wantRefusal(`the "http" backend`, "explore", "--", "terraform", "apply", "-auto-approve")
-	for _, args := range [][]string{
-		{"explore", "--only", "short-page"},
-		{"chaos", "--for", "5s", "--regions", east, "--nodes", "1"},
-		{"chaos", "--for", "5s", "--running", "--data", c.data},
-	} {
-		wantRefusal(key, append(args, "--", "make", "apply")...)
+	wantRefusal(3, "workspaces not supported", "explore", "--", "make", "apply")
+	wantRefusal(2, key, "explore", "--only", "short-page", "--", "make", "apply", "TF_WORKSPACE=default")
+	wantRefusal(2, key, "chaos", "--for", "5s", "--running", "--data", c.data, "--", "make", "apply")
+}
+
+// TestTerraformWorkspaces runs whole searches beside the user's states. The module needs no provider, whose start
+// would take most of the time. Its one resource logs the workspace, so a run that finds an earlier state logs nothing.
+func TestTerraformWorkspaces(t *testing.T) {
+	skipIfShort(t)
+	plugins := terraformPlugins(t)
+	sizetest.Needs(t, "curl")
+	t.Parallel()
+	const module = `resource "terraform_data" "keys" {
+  provisioner "local-exec" {
+    command = <<-END
+      echo ${terraform.workspace} >>applied
+      curl -sS --max-time 1 --aws-sigv4 aws:amz:us-east-1:kms --user test:test -d {} "$AWS_ENDPOINT_URL" \
+        -H 'X-Amz-Target: TrentService.ListKeys' -H 'Content-Type: application/x-amz-json-1.1' || true
+    END
+  }
+}`
+	c := start(t, []string{east}, 1)
+	tf := newTerraformModule(t, c, plugins, []byte(module))
+	tf.env = append(tf.env, "AWS_ENDPOINT_URL=http://127.0.0.1:1", "TF_WORKSPACE=prod")
+	tf.do(t, "apply", "-auto-approve")
+	usersState := filepath.Join(tf.dir, "terraform.tfstate.d/prod/terraform.tfstate")
+	before, err := os.ReadFile(usersState)
+	ok(t, err)
+
+	// applied returns the workspace of each run that began with an empty state.
+	applied := func(args ...string) []string {
+		t.Helper()
+		log := filepath.Join(tf.dir, "applied")
+		ok(t, os.WriteFile(log, nil, 0o600))
+		cmd := exec.CommandContext(t.Context(), program, append(args, "terraform", "apply", "-auto-approve")...)
+		cmd.Dir, cmd.Env = tf.dir, tf.env
+		out, err := cmd.CombinedOutput()
+		t.Logf("%v: %v\n%s", args, err, out)
+		text, err := os.ReadFile(log)
+		ok(t, err)
+		return strings.Fields(string(text))
+	}
+
+	own := applied("explore", "--")
+	if distinct := slices.Compact(slices.Sorted(slices.Values(own))); len(own) < 3 || len(distinct) != len(own) {
+		t.Errorf("explore used the workspaces %v, want a new one for each of several runs", own)
+	}
+	chaos := []string{"chaos", "--for", "1s", "--fault", "0s throttle us-east-1 for 1s"}
+	if got := applied(slices.Concat(chaos, []string{"--regions", east, "--nodes", "1", "--"})...); len(got) == 0 {
+		t.Error("chaos used the user's state")
+	}
+	if left, _ := filepath.Glob(filepath.Join(tf.dir, "terraform.tfstate.d/*")); len(left) != 1 {
+		t.Errorf("the module has the workspaces %v, want only the user's", left)
+	}
+
+	// A module that needs a certain name selects it, and clears its state.
+	named := applied("explore", "--setup", "rm -rf terraform.tfstate.d/test", "--", "env", "TF_WORKSPACE=test")
+	if want := slices.Repeat([]string{"test"}, len(own)); !slices.Equal(named, want) {
+		t.Errorf("explore used the workspaces %v, want %v", named, want)
+	}
+	after, err := os.ReadFile(usersState)
+	ok(t, err)
+	if string(after) != string(before) {
+		t.Errorf("the user's state has changed:\n%s", after)
+	}
+
+	tf.env = append(tf.env, "TF_WORKSPACE=local")
+	got := applied(slices.Concat(chaos, []string{"--running", "--data", c.data, "--"})...)
+	if !slices.Equal(got, []string{"local"}) {
+		t.Errorf("chaos --running used the workspaces %v, want the user's", got)
 	}
 }
 

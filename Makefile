@@ -133,12 +133,13 @@ help: ## list the main targets
 .PHONY: help-all
 help-all: ## list all targets, including the parts of `make check`, long searches and benchmarks
 	@$(call list_targets,.)
+	@printf '\nA word in capitals is a variable, as in `make fuzz FUZZ_TIME=1m`. The Makefile begins with the defaults.\n'
 
 .PHONY: clean
 clean: ## remove build output (cluster data in .meridian is kept)
 	rm -rf bin coverage
 
-##@ Parts of make check
+##@ Parts of make check, and generated files
 
 .PHONY: tidy
 tidy: ## check that go.mod and go.sum are tidy
@@ -146,15 +147,15 @@ tidy: ## check that go.mod and go.sum are tidy
 	$(GO) mod verify
 
 .PHONY: generate
-generate: ## regenerate the generated files
+generate: ## regenerate the generated source files, such as the KMS API types
 	$(GO) generate ./...
 
 .PHONY: models
-models: ## compare the KMS and STS service models with the installed botocore's
+models: ## compare Meridian's copy of the KMS and STS APIs with the installed botocore's
 	python3 scripts/models.py
 
 .PHONY: generated
-generated: ## check that the generated files are up to date
+generated: ## check that `make generate` would change nothing
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 
 .PHONY: e2e
@@ -162,7 +163,7 @@ e2e: ## run only the end-to-end tests: real processes on loopback
 	$(GOTEST) -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: levels
-levels: ## run the feature level tests with a build that supports one more level
+levels: ## test upgrades of the stored formats, with a build that has one more feature level
 	$(GOTEST) -tags nextlevel -run 'Level' ./eventlog/codec ./replication ./region
 
 .PHONY: drills
@@ -187,7 +188,7 @@ race-core: ## run the tests of the concurrent packages under the race detector (
 	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -run Concurrent ./cluster/operate
 
 .PHONY: replay
-replay: ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
+replay: ## check that a seed of `chaos --simulate` always gives the same run (the first build takes minutes)
 	@reason=$$($(GO) run ./scripts/simgo check); \
 	if [ -n "$$reason" ]; then scripts/skip.sh "make replay" "$$reason"; else $(MAKE) --no-print-directory replay-tests; fi
 
@@ -210,7 +211,7 @@ bin/released/%/meridian:
 	$(GO) -C "$$source" build -ldflags "-s -w -X main.version=$$version" -o $(abspath $@) ./cmd/meridian
 
 .PHONY: upgrade
-upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE, and run today's commands against it
+upgrade: $(UPGRADE_FROM) ## upgrade a loaded cluster from the last release (or BEFORE=binary), and run today's commands against the old one
 	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^Test(Upgrade.*|CommandsAgainstLastRelease)$$' $(E2E)
 
 ##@ Tests that need other tools
@@ -245,7 +246,7 @@ browser: build site ## test the console, the site and the HTML reports in Chromi
 	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GOTEST) -count=1 -v -parallel 4 -timeout $(TEST_TIMEOUT) -tags browser ./cluster/study/console/browser | grep -v '^=== '
 
 .PHONY: lessons
-lessons: ## run every lesson in the browser at three widths, and with the AWS CLI
+lessons: ## run each of the console's lessons in a browser, and its commands with the AWS CLI
 	MERIDIAN_TEST_SIZE=long $(MAKE) --no-print-directory browser
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLessonsTyped$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
@@ -259,13 +260,13 @@ softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
 conda_prefix = $(INSTALL) conda $(1) || scripts/skip.sh "the pinned version of $(1)" "micromamba cannot install it" >&2
 
 .PHONY: stack
-stack: ## test serve --forward-to against moto (needs micromamba)
+stack: ## test sharing one endpoint with moto (needs micromamba)
 	prefix=$$($(call conda_prefix,moto)); \
 	PATH=$$PATH$${prefix:+:$$prefix/bin} MERIDIAN_MOTO=$${prefix:+$$prefix/bin/moto_server} \
 		$(GOTEST) -count=1 -v -run '^TestStack|^TestExamples$$//moto' $(E2E) $(E2E)/manual
 
 .PHONY: terraform
-terraform: ## run the key lifecycle under Terraform (needs micromamba, or terraform and PLUGINS)
+terraform: ## apply Terraform's KMS resources to Meridian (needs micromamba, or terraform and PLUGINS=mirror)
 	prefix=$$($(call conda_prefix,terraform)); \
 	PATH=$${prefix:+$$prefix/bin:}$$PATH MERIDIAN_TERRAFORM_PLUGINS=$(or $(abspath $(PLUGINS)),$${prefix:+$$prefix/plugins}) \
 		MERIDIAN_TEST_SIZE=$(if $(TERRAFORM_LAG),long) $(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform|^TestExamples$$//terraform' -timeout 40m \
@@ -285,7 +286,7 @@ container: image ## build both container images and test them under Podman (need
 	scripts/image/container.sh
 
 .PHONY: hosts
-hosts: ## test three Regions in nine network namespaces (needs root, iproute2, iptables)
+hosts: ## test a cluster on nine machines, simulated as network namespaces (needs root, iproute2, iptables)
 	MERIDIAN_TEST_SIZE=long MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestNineMachines$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: powerloss-real
@@ -299,17 +300,17 @@ vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability da
 ##@ Long-running tests
 
 .PHONY: mutants
-mutants: ## check that the tests detect every injected defect of the protocol and the server
+mutants: ## put deliberate bugs into the protocol and the server, and check that a test finds each
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/peer/lease \
 		./eventlog/raftlog ./cluster/check/clients ./cluster/chaos ./cluster/study/scenario
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
 
 .PHONY: modelcheck
-modelcheck: ## model check the replication protocol in three Regions and with restores
+modelcheck: ## try every order of a few requests and replication messages, in three Regions and with restores
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./replication/check/modelcheck
 
 .PHONY: fuzz
-fuzz: ## run every fuzz target for FUZZ_TIME
+fuzz: ## run each fuzz test for FUZZ_TIME
 	scripts/fuzz.sh $(FUZZ_TIME)
 
 .PHONY: race
@@ -317,23 +318,23 @@ race: ## run all tests under the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -timeout 30m ./...
 
 .PHONY: sim
-sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
+sim: build ## test the replication protocol alone under random faults, for SIM_SECONDS
 	first=$$(date +%s)000000; \
 	bin/meridian sim --seed $$first --for $$(($(SIM_SECONDS) * 500))ms; \
 	bin/meridian sim --seed $$first --for $$(($(SIM_SECONDS) * 500))ms --hostile
 
 .PHONY: scenarios
-scenarios: ## run every scenario of the library on all three backends
+scenarios: ## run each built-in scenario in simulation, on in-process nodes and on a cluster
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess|TestSlowReaderOnRealNodes)$$' -timeout 20m ./cluster/study/scenario
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
 
 .PHONY: answers
-answers: ## compare the answers of sim and of real nodes in ANSWER_SEEDS generated scenarios, from SEARCH_SEED
+answers: ## check that simulated scenarios give the same answers as real nodes, on ANSWER_SEEDS random ones
 	MERIDIAN_TEST_SIZE=$(ANSWER_SEEDS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
 		$(GOTEST) -count=1 -timeout 0 -run '^TestSimAnswersLikeRealNodes$$' ./cluster/study/scenario
 
 .PHONY: slowlink
-slowlink: ## hand off a primary over a link with 12 s of latency, on real processes
+slowlink: ## move a primary over a link with 12 s of latency, on real processes
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$/^a-hand-off-over-a-slow-link$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 # $(call in_virtual_time,TEST) runs a whole-cluster test on the patched runtime, so that its seeds replay.
@@ -342,23 +343,23 @@ in_virtual_time = MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo te
 	-run '^$(1)$$' ./cluster/chaos | { mkdir -p bin; tee bin/nodes-$@.log; } | grep -v '^=== \| nodetest.go:'
 
 .PHONY: search
-search: build simulator ## search simulated chaos runs and the product, each for SEARCH_TIME, from SEARCH_SEED, on GOMAXPROCS cores
+search: build simulator ## look for bugs with simulated chaos runs, then with random API requests, each for SEARCH_TIME
 	cd bin && ./meridian chaos --simulate --seed $(SEARCH_SEED) --seeds 1000000 --stop-after $(SEARCH_TIME) --shrink
 	MERIDIAN_TEST_SIZE=$(SEARCH_TIME) $(call in_virtual_time,Test(Product|Stability)Search)
 
 .PHONY: search-replay
-search-replay: ## replay the FILE that a failure of the product search, `make linear` or `make fresh` saved
+search-replay: ## rerun the FILE that `make linear`, `make fresh` or the second half of `make search` saved at a failure
 	MERIDIAN_SEARCH_REPLAY=$(abspath $(or $(FILE),$(error name the saved file: make search-replay FILE=PATH))) \
 		$(call in_virtual_time,Test(ProductSearch|StabilitySearch|Linearizable|ChangesCountAtOnce))
 
 .PHONY: linear
-linear: ## check LINEAR_CALLS requests under faults for linearizability, and that no correct recording is rejected
+linear: ## check that LINEAR_CALLS requests under faults are linearizable, and that the checkers raise no false alarm
 	MERIDIAN_TEST_SIZE=$(LINEAR_CALLS) $(call in_virtual_time,TestLinearizable)
 	MERIDIAN_TEST_SIZE=$(RECORDINGS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
 		$(GOTEST) -count=1 -timeout 0 -run 'Accepted$$' ./cluster/check/clients ./cluster/chaos
 
 .PHONY: fresh
-fresh: ## check read-your-writes at every node for FRESH_CHANGES changes of each kind, in virtual time
+fresh: ## check that every node sees a write as soon as it is acknowledged, FRESH_CHANGES times for each kind of write
 	MERIDIAN_TEST_SIZE=$(FRESH_CHANGES) $(call in_virtual_time,TestChangesCountAtOnce)
 
 .PHONY: hostile
@@ -370,7 +371,7 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
 
 .PHONY: lasting
-lasting: build ## check that writes and replication continue under faults that last, with LASTING_SEEDS from SEARCH_SEED
+lasting: build ## check that writes and replication continue while a fault lasts, for LASTING_SEEDS random cases
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLastingFaults' -timeout 0 ./cluster/operate
 	MERIDIAN_TEST_SIZE=$(LASTING_SEEDS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
 		$(GOTEST) -count=1 -run '^TestLastingReplication' -timeout 0 ./cluster/test/integration
@@ -378,15 +379,15 @@ lasting: build ## check that writes and replication continue under faults that l
 	bin/meridian chaos --schedule cluster/chaos/testdata/lasting.txt --for 145s --regions us-east-1,eu-west-1
 
 .PHONY: reach
-reach: ## list the protocol's branches that 200 CPU-seconds of the default simulated search, from SEARCH_SEED, rarely execute
+reach: ## list the protocol's branches that simulated chaos runs rarely execute (200 CPU-seconds)
 	MERIDIAN_REACH=1 MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GOTEST) -count=1 -v -run '^TestReach$$' -timeout 0 ./cluster/chaos/simulator
 
 .PHONY: detection
-detection: ## measure how many injected bugs the default simulated search finds (up to 200 CPU-seconds for each)
+detection: ## count how many deliberate bugs simulated chaos runs find (up to 200 CPU-seconds for each)
 	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestDetectionScore$$' -timeout 0 ./cluster/chaos/simulator | grep --line-buffered -v '^ *=== '
 
 .PHONY: powerloss
-powerloss: ## simulate 1,000 power-loss histories and 900 damaged files
+powerloss: ## check that nodes survive 1,000 simulated power losses and 900 damaged files
 	MERIDIAN_TEST_SIZE=500 $(GOTEST) -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
 	MERIDIAN_TEST_SIZE=900 $(GOTEST) -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
 
@@ -410,15 +411,15 @@ microbench: ## run the package benchmarks six times, for benchstat
 	$(GOTEST) -run '^$$' -bench . -benchmem -count 6 ./...
 
 .PHONY: failover
-failover: ## measure the leaderless and write-unavailable time over FAILOVERS killed and frozen leaders (and for BEFORE, if set)
+failover: ## measure how long writes stop when a leader is killed or frozen, FAILOVERS times
 	MERIDIAN_TEST_SIZE=$(FAILOVERS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
 
 .PHONY: replicas
-replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for BEFORE, if set)
+replicas: ## measure the time, messages and CPU that replicating REPLICAS keys takes
 	MERIDIAN_TEST_SIZE=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
 
 .PHONY: footprint
-footprint: ## measure what one client waits for, start-up and idle costs, beside BEFORE, LOCAL_KMS and MOTO_SERVER if set (Linux)
+footprint: ## measure latency, start-up time, idle CPU and memory (Linux; CONTRIBUTING.md has the options)
 	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_TEST_SIZE=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
 		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) MERIDIAN_MOTO=$(abspath $(MOTO_SERVER)) \
 		$(GOTEST) -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'
@@ -432,7 +433,7 @@ snapshots: ## measure snapshots of 10^4 to 10^6 keys (slow, and needs gigabytes 
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
 
 .PHONY: stores
-stores: ## measure Encrypt with external keys, and with ordinary keys while the proxy hangs
+stores: ## measure Encrypt with an external key store, and with other keys while that store hangs
 	MERIDIAN_TEST_SIZE=3s $(GOTEST) -count=1 -v -run '^TestKeyStoreSpeed$$' $(E2E)
 
 ##@ Distribution
@@ -477,7 +478,7 @@ SITE := bin/site
 SMALL := -trimpath -gcflags=all=-l -ldflags '-s -w'
 
 .PHONY: site
-site: ## build the static site bin/site, which runs the engine as WebAssembly (needs xz)
+site: ## build bin/site, a console that runs in the browser without a server (needs xz)
 	rm -rf $(SITE) && mkdir -p $(SITE)
 	cp cluster/study/console/page/*.{js,css,svg,woff2,LICENSE} cluster/study/playground/page/* "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(SITE)
 	sed -e 's|/_meridian/console/||' -e 's|^\(<script type="module" src="\)console.js|\1world.js"></script>\n&|' cluster/study/console/page/index.html >$(SITE)/index.html
@@ -501,6 +502,6 @@ diagrams: build ## regenerate the sequence diagrams and the Raft picture in docs
 	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GOTEST) -count=1 -tags browser -run '^Test(Diagrams|RaftPicture)$$' ./cluster/study/console/browser
 
 .PHONY: released
-released: ## record the data, responses and CLI of the binary BEFORE as release NAME
+released: ## save the data, responses and help of the binary BEFORE, as test data for release NAME
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GOTEST) -count=1 -v -run '^TestKeep$$' ./cluster/test/released
 	$(GOTEST) -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cluster/cli -release $(NAME)

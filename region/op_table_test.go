@@ -20,7 +20,7 @@ func TestAllOperationsImplemented(t *testing.T) {
 		}
 	}
 	if n != 56 {
-		t.Errorf("%d operations: docs/api.md says 56", n)
+		t.Errorf("%d operations: docs/differences.md says 56", n)
 	}
 }
 

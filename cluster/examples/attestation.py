@@ -1,4 +1,4 @@
-"""Writes a Nitro Enclaves attestation document for tests to standard output. See docs/attestation.md.
+"""Writes a Nitro Enclaves attestation document for tests to standard output. See docs/access.md.
 
 usage: attestation.py ROOT_CERTIFICATE ROOT_KEY ENCLAVE_KEY [PCR0_IN_HEX]
 

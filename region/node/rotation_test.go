@@ -36,7 +36,7 @@ func TestRotationEndsBeforeResponse(t *testing.T) {
 	})
 }
 
-// TestAWSLikeDurations checks the table of recorded durations in docs/lag.md, in virtual
+// TestAWSLikeDurations checks the table of recorded durations in docs/replication.md, in virtual
 // time.
 func TestAWSLikeDurations(t *testing.T) {
 	sizetest.Slow(t)

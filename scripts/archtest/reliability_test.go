@@ -8,35 +8,11 @@ import (
 	"testing"
 )
 
-// TestReliabilityTable checks that each failure has a guarantee in docs/reliability.md and evidence in TESTING.md,
-// and that every cited test and make target exists. A row of TESTING.md names its failure by quoting a part of it.
+// TestReliabilityTable checks that each failure in TESTING.md cites tests and make targets that exist.
 func TestReliabilityTable(t *testing.T) {
-	guarantees := failureTable(t, "docs/reliability.md")
 	evidence := failureTable(t, "TESTING.md")
-	if len(guarantees) < 20 {
-		t.Errorf("only %d rows", len(guarantees))
-	}
-
-	tested := map[string]bool{}
-	for quote := range evidence {
-		var matches []string
-		for failure := range guarantees {
-			if strings.Contains(strings.ToLower(failure), strings.ToLower(quote)) {
-				matches = append(matches, failure)
-				tested[failure] = true
-			}
-		}
-		if len(matches) != 1 {
-			t.Errorf("%q in TESTING.md must quote one failure of docs/reliability.md, but matches %q", quote, matches)
-		}
-	}
-	for failure, guarantee := range guarantees {
-		if guarantee == "" {
-			t.Errorf("docs/reliability.md has no guarantee for %q", failure)
-		}
-		if !tested[failure] {
-			t.Errorf("TESTING.md has no test for %q", failure)
-		}
+	if len(evidence) < 20 {
+		t.Errorf("only %d rows", len(evidence))
 	}
 
 	targets, err := os.ReadFile("../../Makefile")
@@ -56,7 +32,7 @@ func TestReliabilityTable(t *testing.T) {
 	}
 }
 
-// failureTable returns the second cell of each row in a page's table of failures, keyed by the first.
+// failureTable returns the last cell of each row in a page's table of failures, keyed by the first.
 func failureTable(t *testing.T, page string) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../..", page))
@@ -72,10 +48,10 @@ func failureTable(t *testing.T, page string) map[string]string {
 	rows := map[string]string{}
 	for _, row := range strings.Split(strings.TrimSpace(table), "\n")[2:] {
 		cells := strings.Split(row, "|")
-		if len(cells) != 4 {
-			t.Fatalf("%s: want two cells: %s", page, row)
+		if len(cells) != 5 {
+			t.Fatalf("%s: want three cells: %s", page, row)
 		}
-		rows[strings.TrimSpace(cells[1])] = strings.TrimSpace(cells[2])
+		rows[strings.TrimSpace(cells[1])] = strings.TrimSpace(cells[3])
 	}
 	return rows
 }

@@ -3,7 +3,7 @@
 // cluster received.
 //
 // The gateway serves the API; see [NewDoor]. The table in routes.go defines the routes, and a
-// test generates openapi.json from it. The manual is docs/control-api.md.
+// test generates openapi.json from it. The manual is docs/formats.md.
 //
 // The package also manages the access code, which guards this API and the console; see
 // [AccessCodeRequired].

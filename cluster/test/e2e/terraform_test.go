@@ -45,13 +45,13 @@ func TestTerraform(t *testing.T) {
 	}
 }
 
-// TestTerraformGuide applies the configuration in docs/terraform.md that has the endpoints in its provider block.
+// TestTerraformGuide applies the configuration in docs/stack.md that has the endpoints in its provider block.
 // The page's other configuration is an example, which package manual runs.
 func TestTerraformGuide(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/terraform.md")
+	page, err := os.ReadFile("../../../docs/stack.md")
 	ok(t, err)
 	_, module, _ := strings.Cut(string(page), "## Configure the provider")
 	_, module, _ = strings.Cut(module, "```hcl\n")

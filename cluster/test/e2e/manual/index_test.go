@@ -11,7 +11,7 @@ import (
 const firstScreen = 40
 
 // background names the pages that the index lists among the guides, but that explain instead of showing a run.
-var background = []string{"reliability", "lag"}
+var background = []string{"reliability"}
 
 // TestIndex checks that the index lists every page, and that each guide starts with an example.
 func TestIndex(t *testing.T) {

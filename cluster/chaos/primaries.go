@@ -24,6 +24,22 @@ import (
 
 // This file has the faults that send a KMS request for each multi-Region key.
 
+var errNoOwnKey = errors.New("with --running, it changes only the multi-Region keys that the run has created, " +
+	"and there are none: omit --running, so that the run gets a cluster of its own")
+
+// ownsKey reports whether the run has created a key in a cluster that the user keeps. A rotation cannot be undone, so
+// the faults leave all other keys alone.
+func (r *run) ownsKey(key view.KeyRow) bool {
+	if r.Drive != nil { // the program's keys are the new ones
+		return !r.userKeys.Protects(key.Key, key.Primary)
+	}
+	holdsKey := func(s *slot) bool {
+		current := s.currentKey()
+		return current != nil && current.ID == key.Key
+	}
+	return slices.ContainsFunc(classes, func(c Class) bool { return slices.ContainsFunc(r.keys.shared[c], holdsKey) })
+}
+
 func (inj *injector) rotate(Fault, []string) error { return inj.atPrimaries(1, rotateKey) }
 
 func rotateKey(ctx context.Context, primary *kms.Client, key string) error {
@@ -54,6 +70,12 @@ func (inj *injector) atPrimaries(concurrency int, send keyRequest) error {
 		held, silent := inj.c.Client().EveryKey(ctx, 0)
 		keys := view.KeysOf(inj.c.File.Names(), silent, held.States).Rows
 		keys = slices.DeleteFunc(keys, func(key view.KeyRow) bool { return !arn.IsMultiRegion(key.Key) })
+		if inj.mayChange != nil {
+			keys = slices.DeleteFunc(keys, func(key view.KeyRow) bool { return !inj.mayChange(key) })
+			if len(keys) == 0 && len(silent) == 0 {
+				return errNoOwnKey
+			}
+		}
 		if inj.simulation != nil { // lose-region must not wait for an election
 			return b.sendTo(ctx, "", keys)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
 	"github.com/meridian-kms/meridian/internal/textfile"
@@ -29,6 +30,14 @@ func (s Schedule) String() string {
 	return b.String()
 }
 
+// End returns the time at which the last fault is scheduled to end.
+func (s Schedule) End() (end time.Duration) {
+	for _, f := range s {
+		end = max(end, f.At+f.For)
+	}
+	return end
+}
+
 // Kinds returns the number of distinct fault kinds in the schedule.
 func (s Schedule) Kinds() int {
 	kinds := map[Kind]bool{}
@@ -41,39 +50,70 @@ func (s Schedule) Kinds() int {
 // ParseSchedule parses a fault schedule with one fault per line, such as `2s partition us-east-1
 // eu-west-1 --for 5s`. A # starts a comment.
 func ParseSchedule(text string) (Schedule, error) {
-	if err := textfile.CheckSize(int64(len(text)), maxText); err != nil {
-		return nil, err
-	}
-	text, err := textfile.Decode([]byte(text))
+	s, _, err := parseSchedule(text)
+	return s, err
+}
+
+// LoadSchedule is like [ParseSchedule], but also rejects faults that overlap against the rule.
+func LoadSchedule(text string, rule OverlapRule) (Schedule, error) {
+	s, lines, err := parseSchedule(text)
+	s.eachOverlap(func(i, j int) bool {
+		if reason := rule(s[i], s[j]); reason != "" {
+			err = fmt.Errorf("line %d (%s %s) and line %d (%s %s) cannot overlap, because %s: "+
+				"start one after the other has ended", lines[i], s[i].At, s[i], lines[j], s[j].At, s[j], reason)
+		}
+		return err == nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	var s Schedule
+	return s, nil
+}
+
+// parseSchedule returns the sorted faults, and the number of the line of each.
+func parseSchedule(text string) (s Schedule, lines []int, err error) {
+	if err := textfile.CheckSize(int64(len(text)), maxText); err != nil {
+		return nil, nil, err
+	}
+	text, err = textfile.Decode([]byte(text))
+	if err != nil {
+		return nil, nil, err
+	}
+	type numbered struct {
+		Fault
+		line int
+	}
+	var faults []numbered
 	n := 0
 	for line := range strings.Lines(text) {
 		n++
 		if beforeComment, _, _ := strings.Cut(line, "#"); len(beforeComment) > maxLine {
 			const tooLong = "line %d: the line is larger than the limit of %d KiB: write one fault per line"
-			return nil, fmt.Errorf(tooLong, n, maxLine>>10)
+			return nil, nil, fmt.Errorf(tooLong, n, maxLine>>10)
 		}
 		words, err := faultspec.Split(line)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", n, err)
+			return nil, nil, fmt.Errorf("line %d: %w", n, err)
 		}
 		if len(words) == 0 {
 			continue
 		}
 		f, err := parseFault(words)
-		if err == nil && len(s) == maxFaults {
+		if err == nil && len(faults) == maxFaults {
 			err = fmt.Errorf("the schedule exceeds the limit of %d faults", maxFaults)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", n, err)
+			return nil, nil, fmt.Errorf("line %d: %w", n, err)
 		}
-		s = append(s, f)
+		faults = append(faults, numbered{f, n})
 	}
-	slices.SortStableFunc(s, byStart)
-	return s, nil
+
+	slices.SortStableFunc(faults, func(a, b numbered) int { return byStart(a.Fault, b.Fault) })
+	for _, f := range faults {
+		s = append(s, f.Fault)
+		lines = append(lines, f.line)
+	}
+	return s, lines, nil
 }
 
 // parseFault parses and validates the words of one line: a start time and a fault.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -59,6 +60,7 @@ func checkSearchFlags(cmd *cobra.Command, s *simulateFlags) error {
 // A seedSearch plays consecutive seeds on real processes, one at a time. Its JSON fields mean the same as those of a
 // simulated search.
 type seedSearch struct {
+	chaos.Tally
 	Seeds    int               `json:"seeds"`
 	Next     uint64            `json:"nextSeed"` // the lowest seed that was not played
 	Calls    int               `json:"calls"`
@@ -67,18 +69,20 @@ type seedSearch struct {
 	Failure  *chaos.Report     `json:"failure,omitempty"`  // the lowest seed that a checker did not pass
 	Evidence map[uint64]string `json:"evidence,omitempty"` // by seed, the recording; the rest is beside it
 
-	violated bool
+	violation *chaos.Report // the first
 }
 
-// searchRealSeeds implements --seeds without --simulate. play runs the seed o.Seed. The summary is printed even if the
-// search is interrupted.
-func (a *app) searchRealSeeds(
-	ctx context.Context, o *chaosFlags, play func(context.Context, *chaosFlags) (*chaos.Report, *evidence.Files, error),
-) error {
+// A seedPlayer runs the seed o.Seed on a new cluster; see playSeed.
+type seedPlayer func(ctx context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error)
+
+// searchRealSeeds implements --seeds without --simulate. The summary is printed even if the search is interrupted.
+func (a *app) searchRealSeeds(ctx context.Context, o *chaosFlags, play seedPlayer) error {
 	s := &seedSearch{Next: o.Seed, Problems: map[uint64]string{}, Evidence: map[uint64]string{}}
+	s.Tally = chaos.NewTally(buildVersion())
 	flags, began := &o.simulation, time.Now()
 	for n := range flags.seeds {
 		o.Seed = s.Next
+		seedBegan := time.Now()
 		report, kept, err := play(ctx, o)
 		if errors.Is(err, operate.ErrUsage) {
 			return err
@@ -92,6 +96,7 @@ func (a *app) searchRealSeeds(
 			break
 		}
 		outcome := s.add(report, err)
+		s.AddSeed(o.Seed, report, s.Problems[o.Seed], time.Since(seedBegan))
 		a.note("%d/%d seed %d %s", n+1, flags.seeds, o.Seed, outcome)
 
 		late := flags.stopAfter > 0 && time.Since(began) >= flags.stopAfter
@@ -101,13 +106,20 @@ func (a *app) searchRealSeeds(
 		}
 	}
 
+	if ctx.Err() != nil {
+		s.MarkIncomplete()
+	}
 	outcome := evidence.SearchOutcome{Seeds: s.Seeds, Faults: s.Faults, Problems: s.Problems, Failure: s.Failure}
 	if s.Failure != nil {
 		outcome.Recording = s.Evidence[s.Failure.Seed]
 	}
 	err := a.showChaos(s, s.String(), evidence.SummarizeSearch(outcome, o.rerun))
+	err = errors.Join(err, o.writeJUnit(&s.Tally))
 	switch {
-	case s.violated:
+	case s.violation != nil:
+		if o.shrink {
+			a.shrinkRun(ctx, *o, s.violation, a.playQuietly)
+		}
 		return errors.Join(err, errReported)
 	case len(s.Problems) > 0:
 		return errors.Join(err, errInconclusive)
@@ -115,6 +127,14 @@ func (a *app) searchRealSeeds(
 		return fmt.Errorf("%w: stopped after %d of %s", operate.ErrUnknown, s.Seeds, view.Count(flags.seeds, "seed"))
 	}
 	return err
+}
+
+// writeJUnit writes the report of a search, if --junit asks for one.
+func (o *chaosFlags) writeJUnit(t *chaos.Tally) error {
+	if o.junit == "" {
+		return nil
+	}
+	return writeReport(o.junit, func(w io.Writer) error { return t.WriteJUnit(w, o.rerun.Line) })
 }
 
 // add counts the next seed, which has a report or else an error, and returns its outcome for the progress line.
@@ -133,7 +153,9 @@ func (s *seedSearch) add(report *chaos.Report, err error) (outcome string) {
 		s.Problems[seed] = problem
 		s.Failure = cmp.Or(s.Failure, report)
 	}
-	s.violated = s.violated || report.Violated()
+	if report.Violated() {
+		s.violation = cmp.Or(s.violation, report)
+	}
 	return report.Word()
 }
 

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -40,7 +42,7 @@ func TestSearchOfRealSeeds(t *testing.T) {
 			runs := strings.Fields(tt.runs)
 			play := func(_ context.Context, o *chaosFlags) (*chaos.Report, *evidence.Files, error) {
 				time.Sleep(time.Minute)
-				report := &chaos.Report{Seed: o.Seed}
+				report := &chaos.Report{Seed: o.Seed, Faults: []chaos.Applied{{Fault: chaos.Fault{Kind: chaos.Kill}}}}
 				for event := range strings.SplitSeq(runs[o.Seed], ",") {
 					switch event {
 					case "broken":
@@ -60,7 +62,8 @@ func TestSearchOfRealSeeds(t *testing.T) {
 			var out bytes.Buffer
 			a := &app{out: &out, err: io.Discard, json: true}
 			tt.flags.seeds = len(runs)
-			err := a.searchRealSeeds(ctx, &chaosFlags{simulation: tt.flags}, play)
+			junitPath := filepath.Join(t.TempDir(), "chaos.xml")
+			err := a.searchRealSeeds(ctx, &chaosFlags{simulation: tt.flags, junit: junitPath}, play)
 			sameExitCode := errors.Is(err, operate.ErrUnknown) == errors.Is(tt.want, operate.ErrUnknown)
 			if !errors.Is(err, tt.want) || !sameExitCode {
 				t.Errorf("%s: got error %v, want %v", tt.runs, err, tt.want)
@@ -74,6 +77,22 @@ func TestSearchOfRealSeeds(t *testing.T) {
 			}
 			if len(got.Problems) != tt.problems {
 				t.Errorf("%s: got problems %v, want %d", tt.runs, got.Problems, tt.problems)
+			}
+			verdict := map[error]string{nil: "ok", errReported: "VIOLATED", operate.ErrUnknown: "undecided"}[tt.want]
+			if got.Verdict != verdict {
+				t.Errorf("%s: the verdict is %q, want %q", tt.runs, got.Verdict, verdict)
+			}
+			if got.Version != buildVersion() || got.FaultsByKind[chaos.Kill] != got.Seeds {
+				t.Errorf("%s: got the version %q and the faults %v", tt.runs, got.Version, got.FaultsByKind)
+			}
+
+			xml, err := os.ReadFile(junitPath)
+			if err != nil {
+				t.Fatal(err)
+			}
+			count := func(element string) int { return bytes.Count(xml, []byte("<"+element+" ")) }
+			if count("testcase") != int(tt.next) || count("failure")+count("error") != tt.problems {
+				t.Errorf("%s: want a case for each seed:\n%s", tt.runs, xml)
 			}
 		})
 	}

@@ -58,10 +58,10 @@ func chaosFlagGroups() []flagGroup {
 	return []flagGroup{
 		{"Faults", []string{"for", "seed", "faults", "schedule", "print", "lag"}},
 		{"Cluster", []string{"regions", "nodes", "port", "running"}},
-		{"Results", []string{"report", "record", "shrink"}},
+		{"Results", []string{"report", "record", "junit", "shrink"}},
 		{"Testing your program (-- COMMAND)", []string{
 			"survive-outage", "max-outage", "hang-limit", "fault", "service", "load", "seed-file", "identity",
-			"forward-to", "enforce-keys", "setup", "check", "timeout", "junit", "verbose",
+			"forward-to", "enforce-keys", "setup", "check", "timeout", "verbose",
 		}},
 		{"Built-in load", []string{"clients", "pace", "plant"}},
 		{"Simulation", []string{"simulate", "replay", "trace", "trace-from", "trace-to", "trace-key", "logs"}},

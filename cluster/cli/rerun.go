@@ -16,17 +16,17 @@ import (
 // notRepeated lists the flags that a rerun of one seed leaves out besides searchFlags. The output files would replace
 // those of the failure.
 var notRepeated = []string{
-	"seed", "seeds", "shrink", "record", "report", "logs", "trace", "trace-from", "trace-to", "trace-key",
+	"seed", "seeds", "shrink", "record", "report", "junit", "logs", "trace", "trace-from", "trace-to", "trace-key",
 }
 
 // newRerun keeps the flags that describe the run, in the user's order and with the user's values. schedule is what
-// --schedule has read.
-func (a *app) newRerun(cmd *cobra.Command, schedule chaos.Schedule) report.Rerun {
+// --schedule has read. It also leaves out the flags in omit.
+func (a *app) newRerun(cmd *cobra.Command, schedule chaos.Schedule, omit ...string) report.Rerun {
 	r := report.Rerun{Program: a.executable(), Replays: cmd.Flags().Changed("replay")}
 	keep := func(f *pflag.Flag, value string) error {
 		name := "--" + f.Name
 		switch {
-		case slices.Contains(notRepeated, f.Name) || slices.Contains(searchFlags, f.Name):
+		case slices.Contains(slices.Concat(notRepeated, searchFlags, omit), f.Name):
 		case f.Name == "schedule" && schedule != nil && !canReadAgain(value):
 			r.Input = printCommand(schedule) + " | "
 			r.Flags = append(r.Flags, name, "/dev/stdin")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/apptest/internal/junit"
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
 )
 
 func wantText(t *testing.T, got, want string) {

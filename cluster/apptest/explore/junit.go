@@ -3,7 +3,7 @@ package explore
 import (
 	"io"
 
-	"github.com/meridian-kms/meridian/cluster/apptest/internal/junit"
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
 	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )

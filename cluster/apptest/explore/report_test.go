@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/meridian-kms/meridian/cluster/apptest/internal/junit"
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
 )
 
 const hostile = "Z9\x1b[2J\u202e</code><img src=x>"

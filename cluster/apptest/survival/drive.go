@@ -146,6 +146,8 @@ func (r *run) injectFaults(ctx context.Context, t *tracker, disarm func(n int), 
 		begin := end - time.Duration(a.End-a.Begin)
 		if generated { // held outages have moved it
 			a.Fault.At = (begin - shift).Truncate(scheduleStep)
+		} else if a.Error == "" {
+			a.Error = a.Displaced
 		}
 		return injection{Fault: a.Fault, begin: begin, undoing: min(begin+f.For, end), end: end, err: a.Error}
 	}

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/apptest/internal/junit"
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
 	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/internal/shellquote"
 )

@@ -38,7 +38,7 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 		result.Problem = cmp.Or(result.Problem, "the failure did not recur, even with all faults")
 	}
 	var flags []string
-	for _, f := range fewest {
+	for _, f := range fewest.Separated(chaos.ProgramOverlaps) { // as they ran, and as --fault accepts them
 		line := f.At.String() + " " + f.String()
 		result.Faults = append(result.Faults, line)
 		flags = append(flags, "--fault", line)

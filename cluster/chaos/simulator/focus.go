@@ -154,7 +154,7 @@ func (t *Trial) focusFaults(r *rand.Rand, group string) chaos.Schedule {
 	if group == handoffs {
 		opening := t.openingPartition(r)
 		schedule = append(schedule, opening...)
-		start = endOf(opening)
+		start = opening.End()
 	}
 
 	end := time.Duration(t.For) - faultMargin
@@ -170,7 +170,7 @@ func (t *Trial) focusFaults(r *rand.Rand, group string) chaos.Schedule {
 					schedule = append(schedule, fault)
 				}
 			}
-			at += endOf(faults)
+			at += faults.End()
 			turn++
 		}
 	}

@@ -129,7 +129,7 @@ func TestFocusRespectsTheSettings(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if end := endOf(schedule); end > s.For {
+			if end := schedule.End(); end > s.For {
 				t.Errorf("seed %d has faults until %s, want at most %s", seed, end, s.For)
 			}
 			if trial.Nodes != s.Nodes {

@@ -106,7 +106,7 @@ func checkControl(t *testing.T, worker string, failure *Result) {
 
 // checkShrinks checks that a failure shrinks to a few faults, and still needs the defect.
 func checkShrinks(t *testing.T, mutated Runner, failure *Result) {
-	small := mutated.Shrink(t.Context(), failure, func(ShrinkStep) {})
+	small := mutated.Shrink(t.Context(), failure, func(int, Trial) {})
 	t.Logf("shrunk to %s:\n%s\n%s", small.Trial, strings.Join(small.Trial.Faults, "\n"), small.problem())
 	if n := len(small.Trial.Faults); n < 1 || n > 5 {
 		t.Errorf("it needs %d faults, want 1 to 5", n)

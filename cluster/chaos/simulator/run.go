@@ -194,6 +194,7 @@ func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	result.Version = job.Version // even after a crash
 	result.CPU = worker.ProcessState.UserTime() + worker.ProcessState.SystemTime()
 	return result, nil
 }

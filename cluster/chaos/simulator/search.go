@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
@@ -26,11 +27,13 @@ type Search struct {
 	KeepGoing bool          // otherwise, no seed begins after one has failed
 	Recheck   int           // every Recheck-th seed runs twice, to check the simulator; 0 means none
 	Workers   int
+	Version   string            // of Meridian, for the results
 	Progress  func(line string) // called for each seed, never concurrently
 }
 
 // A Summary is the outcome of a search.
 type Summary struct {
+	chaos.Tally
 	Seeds      int            `json:"seeds"`
 	Next       uint64         `json:"nextSeed"` // the lowest seed that was not played
 	Rechecked  int            `json:"rechecked"`
@@ -68,6 +71,7 @@ type searchState struct {
 // Run performs the search. The summary is valid even if there is an error.
 func (s Search) Run(ctx context.Context) (*Summary, error) {
 	state := &searchState{Search: s, began: time.Now(), played: map[uint64]bool{}, summary: newSummary()}
+	state.summary.Tally = chaos.NewTally(s.Version)
 	var workers sync.WaitGroup
 	for range s.Workers {
 		workers.Go(func() { state.work(ctx) })
@@ -83,7 +87,11 @@ func (s Search) Run(ctx context.Context) (*Summary, error) {
 			summary.Unreached = append(summary.Unreached, name)
 		}
 	}
-	return summary, cmp.Or(state.err, ctx.Err())
+	err := cmp.Or(state.err, ctx.Err())
+	if err != nil || len(summary.Unreached) > 0 {
+		summary.MarkIncomplete()
+	}
+	return summary, err
 }
 
 func (s *searchState) work(ctx context.Context) {
@@ -123,10 +131,12 @@ func (s *searchState) record(t Trial, r *Result, rechecked bool, err error) {
 	line := fmt.Sprintf("%d/%d seed %d", len(s.played), s.Seeds, t.Seed)
 	if err == nil {
 		s.summary.add(r, rechecked)
+		s.summary.AddSeed(t.Seed, r.Report, r.problem(), r.CPU)
 		line += fmt.Sprintf(" %s, fingerprint %s: %s", r.Word(), r.Fingerprint, t)
 	} else {
 		s.err = cmp.Or(s.err, err)
 		s.summary.Problems[t.Seed] = err.Error()
+		s.summary.AddSeed(t.Seed, nil, err.Error(), 0)
 		line += " has no result"
 	}
 	if problem, ok := s.summary.Problems[t.Seed]; ok {
@@ -171,7 +181,7 @@ func (s *Summary) add(r *Result, rechecked bool) {
 
 // play runs a trial once or twice. The second run collects garbage at other moments.
 func (s Search) play(ctx context.Context, t Trial, twice bool) (*Result, error) {
-	job := Job{Trial: t, Decisions: twice}
+	job := Job{Trial: t, Decisions: twice, Version: s.Version}
 	first, err := s.Runner.Run(ctx, job)
 	if err != nil || !twice {
 		return first, err

@@ -7,7 +7,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/internal/shrink"
-	"github.com/meridian-kms/meridian/internal/tuning"
 )
 
 // Numbers of goroutine orders that a smaller trial gets to show the failure in. Removing a fault shifts everything
@@ -18,16 +17,9 @@ const (
 	thoroughOrders = 8
 )
 
-// A ShrinkStep is one run of a smaller trial.
-type ShrinkStep struct {
-	Number int // counts the runs from 1
-	Trial  Trial
-	Fails  bool // the same checker still finds a violation, so shrinking continues from this trial
-}
-
-// Shrink returns the result of a smaller trial in which the same checker finds a violation. It calls
-// progress after each run. If ctx ends, it returns the smallest so far.
-func (r Runner) Shrink(ctx context.Context, failure *Result, progress func(ShrinkStep)) *Result {
+// Shrink returns the result of a smaller trial in which the same checker finds a violation. It calls progress after
+// each of its few stages that has made the trial smaller. If ctx ends, it returns the smallest so far.
+func (r Runner) Shrink(ctx context.Context, failure *Result, progress func(runs int, smallest Trial)) *Result {
 	s := shrinker{best: failure, progress: progress}
 	s.play = func(t Trial) (*Result, error) { return r.Run(ctx, Job{Trial: t}) }
 	s.run()
@@ -38,7 +30,7 @@ type shrinker struct {
 	best     *Result
 	runs     int
 	play     func(Trial) (*Result, error)
-	progress func(ShrinkStep)
+	progress func(runs int, smallest Trial)
 }
 
 // try changes a copy of the best trial, and keeps it if it still fails in one of the given number of
@@ -52,9 +44,7 @@ func (s *shrinker) try(orders int, change func(*Trial)) bool {
 			return false
 		}
 		s.runs++
-		fails := result.Violation().Judge == s.best.Violation().Judge
-		s.progress(ShrinkStep{Number: s.runs, Trial: t, Fails: fails})
-		if fails {
+		if result.Violation().Judge == s.best.Violation().Judge {
 			s.best = result
 			return true
 		}
@@ -65,18 +55,24 @@ func (s *shrinker) try(orders int, change func(*Trial)) bool {
 
 // run first applies the reductions that make the later runs cheapest.
 func (s *shrinker) run() {
+	for _, stage := range []func(){s.shrinkFaults, s.shrinkCluster, s.removeEachFault, s.shrinkWorkload} {
+		before := s.best.Trial.String()
+		stage()
+		if s.best.Trial.String() != before {
+			s.progress(s.runs, s.best.Trial)
+		}
+	}
+	s.best.Trial.Aim = "" // its faults may be gone
+}
+
+// shrinkFaults removes the faults and the load that one interleaving does not need.
+func (s *shrinker) shrinkFaults() {
 	s.cutAtViolation()
 	shrink.List(s.best.Trial.Faults, func(faults []string) bool {
 		return s.try(1, func(t *Trial) { t.Faults = faults })
 	})
 	s.cutAtViolation()
 	s.shrinkTime()
-	s.shrinkCluster()
-	if s.removeEachFault() {
-		s.shrinkTime()
-	}
-	s.shrinkWorkload()
-	s.best.Trial.Aim = "" // its faults may be gone
 }
 
 // shrinkMargin is the load that stays before the first fault, and after the last fault or the violation.
@@ -101,21 +97,21 @@ func (s *shrinker) cutAtViolation() {
 	})
 }
 
-// removeEachFault keeps only the faults without which no interleaving fails. It reports whether it removed any.
-func (s *shrinker) removeEachFault() (removed bool) {
+// removeEachFault keeps only the faults without which no interleaving fails.
+func (s *shrinker) removeEachFault() {
+	removed := false
 	for i := len(s.best.Trial.Faults) - 1; i >= 0; i-- {
 		if s.try(thoroughOrders, func(t *Trial) { t.Faults = slices.Delete(slices.Clone(t.Faults), i, i+1) }) {
 			removed = true
 		}
 	}
-	return removed
+	if removed {
+		s.shrinkTime()
+	}
 }
 
 // shrinkWorkload removes clients and operations.
 func (s *shrinker) shrinkWorkload() {
-	if s.best.Trial.Requests != (chaos.RequestOptions{}) {
-		s.try(1, func(t *Trial) { t.Requests = chaos.RequestOptions{} })
-	}
 	if s.best.Trial.NodeClients {
 		s.try(1, func(t *Trial) { t.NodeClients, t.FamiliesOnly = false, false })
 	}
@@ -130,7 +126,7 @@ func (s *shrinker) shrinkWorkload() {
 // shrinkTime removes the load after the last fault, and then the load before the first.
 func (s *shrinker) shrinkTime() {
 	schedule, _ := s.best.Trial.Schedule() // it has been played
-	if end := Duration(endOf(schedule) + 2*shrinkMargin); end < s.best.Trial.For {
+	if end := Duration(schedule.End() + 2*shrinkMargin); end < s.best.Trial.For {
 		s.try(coarseOrders, func(t *Trial) { t.For = end })
 	}
 	if len(schedule) == 0 || schedule[0].At <= shrinkMargin {
@@ -154,13 +150,7 @@ func (s *shrinker) shrinkCluster() {
 	for shrunk := true; shrunk && s.best.Trial.Nodes > 2; {
 		shrunk = s.try(1, func(t *Trial) { t.Nodes -= 2 })
 	}
-	if s.best.Trial.Lag != nil {
-		s.try(1, func(t *Trial) { t.Lag = nil })
-	}
-	if s.best.Trial.Tuning != (Tuning{}) {
-		s.try(1, func(t *Trial) { t.Tuning = Tuning{} })
-	}
-	if s.best.Trial.Tuning.Limits != (tuning.Limits{}) {
-		s.try(1, func(t *Trial) { t.Tuning.Limits = tuning.Limits{} })
-	}
+	shrink.List(s.best.Trial.changedSettings(), func(kept []setting) bool {
+		return s.try(1, func(t *Trial) { t.keepSettings(kept) })
+	})
 }

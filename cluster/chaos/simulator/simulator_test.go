@@ -126,7 +126,7 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 		verdicts := []clients.Verdict{{Judge: judge, Violation: "x"}}
 		return &Result{Trial: t, Report: &chaos.Report{Verdicts: verdicts}}, nil
 	}
-	s := shrinker{play: play, progress: func(ShrinkStep) {}}
+	s := shrinker{play: play, progress: func(int, Trial) {}}
 	s.best, _ = play(trial)
 	s.run()
 	want := Trial{

@@ -41,6 +41,7 @@ type Trial struct {
 	NodeClients bool                `json:"nodeClients,omitempty"` // see chaos.Options.NodeClients
 	Operations  []string            `json:"operations"`            // those that the clients send
 	Faults      []string            `json:"faults"`                // lines of a schedule
+	Written     bool                `json:"written,omitempty"`     // by the user, so they must run as written
 	Lag         *lagprofile.Profile `json:"lag,omitempty"`
 	Plant       bool                `json:"plant,omitempty"`
 
@@ -118,7 +119,8 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.Operations = chaos.Operations()
 		t.Requests = chaos.RequestOptions{}
 		t.NodeClients = true
-		t.For = Duration(endOf(s.Schedule) + 5*time.Second)
+		t.Written = true
+		t.For = Duration(s.Schedule.End() + 5*time.Second)
 	}
 	t.Seed = seed
 	t.Plant = s.Plant // injects a fake lost write, to test the checkers
@@ -146,12 +148,18 @@ func (s Settings) Trial(seed uint64) Trial {
 	schedule := s.Schedule
 	switch {
 	case focused:
-		schedule = t.focusFaults(r, group)
+		schedule = t.separate(t.focusFaults(r, group))
 	case schedule == nil:
-		schedule = t.generateFaults(r, s.Kinds)
+		schedule = t.separate(t.generateFaults(r, s.Kinds))
 	}
 	t.Faults = lines(schedule) // as text, one fault per line
 	return t
+}
+
+// separate delays the random faults that cannot overlap an earlier one, and omits those that then miss the load.
+func (t *Trial) separate(s chaos.Schedule) chaos.Schedule {
+	isTooLate := func(f chaos.Fault) bool { return f.At >= time.Duration(t.For) }
+	return slices.DeleteFunc(s.Separated(chaos.ClusterOverlaps), isTooLate)
 }
 
 // makeQuiet leaves the trial a single writer; see chaos.Options.NodeClients.
@@ -268,14 +276,6 @@ func subset[T any](r *rand.Rand, items []T) []T {
 		items = slices.Delete(items, i, i+1)
 	}
 	return items
-}
-
-// endOf returns the time at which the last fault is scheduled to end.
-func endOf(s chaos.Schedule) (end time.Duration) {
-	for _, f := range s {
-		end = max(end, f.At+f.For)
-	}
-	return end
 }
 
 // Schedule returns the trial's faults. The result is not nil unless there is an error.

@@ -86,7 +86,7 @@ func troubleLines(faults []chaos.Applied) (lines []accountLine) {
 	return lines
 }
 
-var electionText = regexp.MustCompile(`raft: [^"]*([Ee]lection|entering|vote|stepping down)|leading`)
+var electionText = regexp.MustCompile(`raft: [^"]*([Ee]lection|entering|vote|stepping down)|leading|new leader begins`)
 
 // nodeReference matches the IDs and addresses by which Raft refers to nodes.
 var nodeReference = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[\d.]{7,}:\d+`)

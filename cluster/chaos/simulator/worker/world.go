@@ -114,6 +114,7 @@ func (w *world) play() *simulator.Result {
 		Requests:     trial.Requests,
 		Transport:    w.writes.Wrap,
 		Schedule:     schedule,
+		Generated:    !trial.Written,
 		Lag:          trial.Lag,
 		Plant:        trial.Plant, // injects a fake lost write, to test the checkers
 		History:      filepath.Join(w.dir, simulator.RecordingFile),

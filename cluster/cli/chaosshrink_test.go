@@ -41,7 +41,7 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 			`rerun: printf '%s\n' '2s isolate a/follower for 1s' '2s kill a/leader for 1s' | ` +
 				"m chaos --seed 7 --nodes 5 --for 8s --schedule /dev/stdin\n",
 		},
-		"never again": {7, nil, time.Second, 15, "no smaller case failed"},
+		"never again": {7, nil, time.Second, 16, "no smaller case failed"},
 		"time limit":  {5, nil, time.Hour, 1, "cut short; the smallest case so far: 5 nodes per Region, 4 faults"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -59,13 +59,13 @@ func chaosFlagGroups() []flagGroup {
 		{"Faults", []string{"for", "seed", "faults", "schedule", "print", "lag"}},
 		{"Cluster", []string{"regions", "nodes", "port", "running"}},
 		{"Results", []string{"report", "record", "junit", "shrink"}},
+		{"Built-in load", []string{"clients", "pace", "plant"}},
+		{"Simulation", []string{"simulate", "replay", "trace", "trace-from", "trace-to", "trace-key", "logs"}},
+		{"Many seeds", []string{"seeds", "jobs", "keep-going", "stop-after", "recheck"}},
 		{"Testing your program (-- COMMAND)", []string{
 			"survive-outage", "max-outage", "hang-limit", "fault", "service", "load", "seed-file", "identity",
 			"forward-to", "enforce-keys", "setup", "check", "timeout", "verbose",
 		}},
-		{"Built-in load", []string{"clients", "pace", "plant"}},
-		{"Simulation", []string{"simulate", "replay", "trace", "trace-from", "trace-to", "trace-key", "logs"}},
-		{"Many seeds", []string{"seeds", "jobs", "keep-going", "stop-after", "recheck"}},
 	}
 }
 

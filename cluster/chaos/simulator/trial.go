@@ -156,10 +156,16 @@ func (s Settings) Trial(seed uint64) Trial {
 	return t
 }
 
-// separate delays the random faults that cannot overlap an earlier one, and omits those that then miss the load.
+// separate delays the random faults that cannot overlap an earlier one, and cuts them off at the load's last margin.
 func (t *Trial) separate(s chaos.Schedule) chaos.Schedule {
-	isTooLate := func(f chaos.Fault) bool { return f.At >= time.Duration(t.For) }
-	return slices.DeleteFunc(s.Separated(chaos.ClusterOverlaps), isTooLate)
+	end := time.Duration(t.For) - faultMargin
+	s = slices.DeleteFunc(s.Separated(chaos.ClusterOverlaps), func(f chaos.Fault) bool { return f.At >= end })
+	for i, f := range s {
+		if f.At > 0 { // the others are the conditions of the whole load
+			s[i].For = min(f.For, end-f.At)
+		}
+	}
+	return s
 }
 
 // makeQuiet leaves the trial a single writer; see chaos.Options.NodeClients.

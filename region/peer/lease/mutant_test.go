@@ -39,7 +39,7 @@ var mutants = []struct {
 		{"lessor.go", "contacts[len(contacts)/2]", "contacts[0]"},
 	}},
 	{"EndedEarly", "TestLastMissingMemberIsSkipped", [][3]string{ // a dead member is skipped before all others have joined
-		{"lessor.go", "case id != \"\":\n			return \"\"\n", "case id != \"\":\n"},
+		{"lessor.go", "len(absent) == 1", "len(absent) >= 1"},
 	}},
 	{"Untold", search, [][3]string{ // a record is appended before all holders acknowledge it
 		{"lessor.go", "wait = max(wait, n.unackedExpiry-now)", "wait = max(wait, 0*n.unackedExpiry)"},

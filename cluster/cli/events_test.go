@@ -93,6 +93,13 @@ func TestTimelineExplainsItself(t *testing.T) {
 			t.Errorf("a Region without events has a column:\n%s", out)
 		}
 	}
+	for _, flags := range [][]string{{"--brief"}, {}} {
+		out := runWithEnv(nil, append([]string{"events", "--export", "mermaid", "--data", f.data}, flags...)...).stdout
+		wantInOrder(t, out, "Note over R1,R3: ", "is partitioned", "not measured on AWS", "! Meridian's own choice", "is healed")
+		if n := strings.Count(out, "not measured on AWS"); n != 1 {
+			t.Errorf("the diagram is marked %d times, want once:\n%s", n, out)
+		}
+	}
 	if out := runWithEnv(nil, "events", "--brief", "-o", "json", "--data", f.data).stdout; strings.Contains(out, "own choice") {
 		t.Errorf("JSON has the note:\n%s", out)
 	}

@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -234,6 +235,67 @@ func TestLossAnswerNamesReimport(t *testing.T) {
 		}
 		if got := strings.Contains(answer.Text, "imported again"); got != want {
 			t.Errorf("the answer advises an import: %t, want %t\n%s", got, want, out)
+		}
+	}
+}
+
+func TestAnswersAfterFaultAreMarkedOnce(t *testing.T) {
+	const (
+		ask  = "\nask $c decrypts in eu-west-1\n"
+		mark = "not measured on AWS"
+	)
+	for step, isFault := range map[string]bool{
+		"partition us-east-1 eu-west-1\nheal": true,
+		"isolate eu-west-1":                   true,
+		"stop us-east-1":                      true,
+		"restart us-east-1":                   true,
+		"sync pause":                          true,
+		"lag all 1h":                          true,
+		"wipe broker":                         true,
+		"lag aws-like":                        false,
+		"clock advance 1d":                    false,
+		"heal\nstart us-east-1":               false,
+	} {
+		report, out := runSimulated(t, replicated+ask+step+ask+ask)
+		checkPassed(t, report, out)
+		var provenances []string
+		for _, s := range report.Steps {
+			if s.Answer != nil {
+				provenances = append(provenances, s.Answer.Provenance)
+			}
+		}
+		want, wantMarks := []string{"", "", ""}, 0
+		if isFault {
+			want, wantMarks = []string{"", mark, mark}, 1
+		}
+		if !slices.Equal(provenances, want) {
+			t.Errorf("%q: provenances = %q, want %q", step, provenances, want)
+		}
+		if n := strings.Count(out.String(), mark); n != wantMarks {
+			t.Errorf("%q: the transcript has %d marks, want %d:\n%s", step, n, wantMarks, out)
+		}
+	}
+}
+
+func TestPendingReplicationIsNotRepeatedDuringOwnFault(t *testing.T) {
+	const ask = "\nask in eu-west-1 DescribeKey KeyId=$k\n"
+	for steps, want := range map[string]int{
+		rotate + ask + ask:                                                                  2,
+		partitionBoth + "\n" + rotate + ask + ask:                                           1,
+		rotate + "\nstop us-east-1" + ask + ask:                                             1,
+		partitionBoth + "\n" + rotate + ask + "heal" + ask + ask:                            3,
+		"sync pause\n" + rotate + ask + "heal" + ask:                                        1,
+		"sync pause\n" + rotate + ask + "sync resume" + ask:                                 2,
+		"isolate eu-west-1 --for 1s\nwait 9s\n" + rotate + ask + ask:                        2,
+		"kill us-east-1/3\n" + rotate + ask + "wait until converged\n" + rotate + ask + ask: 2,
+	} {
+		report, out := runSimulated(t, "nodes 3\n"+replicated+steps)
+		checkPassed(t, report, out)
+		if n := strings.Count(out.String(), "pending replication"); n != want {
+			t.Errorf("pending replication is named %d times, want %d:\n%s", n, want, out)
+		}
+		if !finalStep(report).Answer.Pending {
+			t.Errorf("the last answer is not pending:\n%s", out)
 		}
 	}
 }

@@ -18,6 +18,7 @@ type proxyAction struct {
 	host          string
 	change        func(*xksproxy.Settings) error
 	credentialVar string // variable that receives the proxy's credential; may be empty
+	isFault       bool   // the proxy fails or slows down
 }
 
 func (*proxyAction) needs() []world.Feature { return []world.Feature{world.Proxies} }
@@ -69,6 +70,7 @@ func (p *parser) parseProxy(words []string) (action, error) {
 		a.credentialVar = rest[0]
 		a.change = func(*xksproxy.Settings) error { return nil }
 	case "fails":
+		a.isFault = true
 		fault := xksproxy.Fault(rest[0])
 		a.change = func(s *xksproxy.Settings) error {
 			s.Fault = fault
@@ -76,6 +78,7 @@ func (p *parser) parseProxy(words []string) (action, error) {
 		}
 		return a, fault.Check()
 	case "takes":
+		a.isFault = true
 		d, err := parseDuration(rest[0])
 		a.change = func(s *xksproxy.Settings) error {
 			s.DelayMillis = int(d.Milliseconds())

@@ -28,7 +28,7 @@ func TestRacesPage(t *testing.T) {
 	if !ok {
 		t.Fatalf("%s lacks the line %s", racesPage, racesMarker)
 	}
-	want := raceTables(racesOfPairs(t))
+	want := faultTables(t) + raceTables(racesOfPairs(t))
 	if *update {
 		if err := os.WriteFile(racesPage, []byte(prose+racesMarker+want), 0o644); err != nil {
 			t.Fatal(err)
@@ -36,6 +36,37 @@ func TestRacesPage(t *testing.T) {
 	} else if tables != want {
 		t.Errorf("%s is out of date: rerun this test with -update, and check that docs/scenarios.md still holds", racesPage)
 	}
+}
+
+// faultTables formats the outcomes of [interruptions] as Markdown, with one table for each request.
+func faultTables(t *testing.T) string {
+	letters := strings.NewReplacer(east, "A", west, "B")
+	var b strings.Builder
+	var request modelcheck.Call
+	for _, q := range interruptions() {
+		race := q.outcomes(t)
+		if race.Calls[0] != request {
+			request = race.Calls[0]
+			fmt.Fprintf(&b, "\n## A fault during %s\n\n", callName(request))
+			b.WriteString("| Fault | Response | A reports | A accepts | B reports | B accepts | A, B afterwards |\n")
+			b.WriteString("|---|---|---|---|---|---|---|\n")
+		}
+		fault := "`" + q.fault + "`"
+		for _, o := range race.Outcomes {
+			cells := []string{fault, responseCell(o.Responses[0])}
+			for i, v := range o.Views {
+				cells = append(cells, strings.Join(append([]string{keyCell(o.Keys[i])}, v.Details...), " "), v.Summary)
+			}
+			var healed []string
+			for _, keys := range o.Healed {
+				healed = append(healed, keyCell(keys[0])+", "+keyCell(keys[1]))
+			}
+			cells = append(cells, strings.Join(healed, " or "))
+			fmt.Fprintf(&b, "| %s |\n", letters.Replace(strings.Join(cells, " | ")))
+			fault = ""
+		}
+	}
+	return b.String()
 }
 
 // raceTables formats the races as Markdown, with one table for each first call.

@@ -1,0 +1,151 @@
+package scenario
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/meridian-kms/meridian/replication/check/modelcheck"
+)
+
+// Race is the result of a "together" block.
+type Race struct {
+	modelcheck.Race
+	// Provenance says that the outcomes were not measured on AWS.
+	Provenance string `json:"provenance"`
+}
+
+// printRace writes a table of the outcomes, followed by a trace of each.
+func printRace(out io.Writer, race *Race) {
+	const indent = "                 "
+	rows, margin, notes := outcomeRows(race), indent, ""
+	if race.Fault != nil {
+		margin = "  " // the table needs the room
+		rows = restRows(race)
+		notes = modelcheck.SummaryLegend + "\n"
+		healed := healedLines(race)
+		if len(healed) > 1 && len(race.Regions) <= 2 {
+			rows = withHealedColumn(rows, race)
+		} else { // the column would only repeat itself, or be too wide
+			notes = strings.Join(healed, "\n") + "\n\n" + notes
+		}
+	}
+
+	fmt.Fprintln(out)
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, cells := range rows {
+		fmt.Fprintln(table, margin+strings.Join(cells, "\t"))
+	}
+	_ = table.Flush() // like the rest of the transcript, best effort
+	fmt.Fprintln(out)
+	for line := range strings.Lines(notes + "! These outcomes were " + race.Provenance + ".\n") {
+		fmt.Fprintln(out, strings.TrimRight(margin+line, " \n"))
+	}
+
+	for i, o := range race.Outcomes {
+		fmt.Fprintf(out, "\n%s%-2d %s\n", indent, i+1, strings.Join(o.Trace, "\n"+indent+"   "))
+	}
+	fmt.Fprintf(out, "\n%s%d outcome(s) in %d states\n", indent, len(race.Outcomes), race.States)
+}
+
+// outcomeRows returns the table of a race without a fault, which starts with two rows of headings.
+func outcomeRows(race *Race) [][]string {
+	upper, lower := callHeadings(race.Calls)
+	rows := [][]string{append(upper, ""), append(lower, race.Regions...)}
+	for i, o := range race.Outcomes {
+		row := responseCells(i, o)
+		for _, key := range o.Keys {
+			row = append(row, key.String())
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// restRows is like outcomeRows for a race with a fault.
+func restRows(race *Race) [][]string {
+	upper, lower := callHeadings(race.Calls)
+	if len(race.Calls) == 1 {
+		upper, lower = []string{"", ""}, []string{"", "response"}
+	}
+	for _, region := range race.Regions {
+		upper = append(upper, region)
+		lower = append(lower, "reports")
+		if !race.Fault.Stops(region) {
+			upper = append(upper, "")
+			lower = append(lower, "accepts")
+		}
+	}
+	rows := [][]string{upper, lower}
+
+	for i, o := range race.Outcomes {
+		row := responseCells(i, o)
+		for j, v := range o.Views {
+			row = append(row, o.Report(j))
+			if !race.Fault.Stops(v.Region) {
+				row = append(row, v.Summary)
+			}
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// withHealedColumn adds the results of the fault's end to the table of restRows, with a row for each further one.
+func withHealedColumn(rows [][]string, race *Race) [][]string {
+	table := [][]string{append(rows[0], "after the fault"), append(rows[1], strings.Join(race.Regions, ", "))}
+	for i, row := range rows[2:] {
+		healed := race.Outcomes[i].Healed
+		table = append(table, append(row, modelcheck.KeysText(healed[0])))
+		for _, keys := range healed[1:] {
+			table = append(table, append(make([]string, len(row)), "or "+modelcheck.KeysText(keys)))
+		}
+	}
+	return table
+}
+
+// healedLines returns a line for each result of the fault's end, with the outcomes that can lead to it.
+func healedLines(race *Race) (lines []string) {
+	numbers := map[string][]string{}
+	for i, o := range race.Outcomes {
+		for _, keys := range o.Healed {
+			result := modelcheck.KeysText(keys)
+			numbers[result] = append(numbers[result], strconv.Itoa(i+1))
+		}
+	}
+	for _, result := range slices.Sorted(maps.Keys(numbers)) {
+		from := strings.Join(numbers[result], ", ")
+		if len(numbers[result]) == len(race.Outcomes) {
+			from = "any outcome"
+		}
+		lines = append(lines, fmt.Sprintf("after the fault: %s (from %s)", result, from))
+	}
+	return lines
+}
+
+// callHeadings returns the two rows of headings above the outcomes' numbers and responses.
+func callHeadings(calls []modelcheck.Call) (upper, lower []string) {
+	upper, lower = []string{""}, []string{""}
+	for _, c := range calls {
+		operation := c.Operation
+		if c.Target != "" {
+			operation += " to " + c.Target
+		}
+		upper = append(upper, operation)
+		lower = append(lower, "in "+c.Region)
+	}
+	return upper, lower
+}
+
+// responseCells returns the number of the outcome with the given index, and its responses.
+func responseCells(index int, o *modelcheck.Outcome) []string {
+	cells := []string{strconv.Itoa(index + 1)}
+	for _, response := range o.Responses {
+		cells = append(cells, response.String())
+	}
+	return cells
+}

@@ -1,0 +1,58 @@
+package modelcheck
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func interruptedMove() Config {
+	regions := SuiteRegions()[:2]
+	return Config{
+		Regions: regions,
+		Setup:   calls(twoMembers),
+		Calls:   calls("A update B"),
+		Fault:   &Fault{Step: "kill " + regions[0], Stopped: regions[:1]},
+	}
+}
+
+// An outcome without a scenario is reported as the exhaustive search found it.
+func TestInterruptedOutcomeAgreesWithItsTrace(t *testing.T) {
+	x := newSearch(interruptedMove())
+	if err := x.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	traces := map[string]string{}
+	for _, o := range x.outcomes {
+		traces[o.Text] = letters(strings.Join(o.Trace, "\n"))
+		if !strings.HasPrefix(o.Text, fmt.Sprintf("%v =>", o.Responses[0])) {
+			t.Errorf("%s has the responses %q", o.Text, o.Responses)
+		}
+		if !slices.ContainsFunc(o.Steps, func(s Step) bool { return s.Fault == x.Fault.Step }) {
+			t.Errorf("%s has no step for the fault", o.Text)
+		}
+	}
+	for text, want := range map[string]string{
+		"unavailable => silent, Enabled REPLICA": "the fault begins: kill A\nA: UpdatePrimaryRegion B → unavailable",
+		"unavailable => silent, Enabled PRIMARY": "A: UpdatePrimaryRegion B is committed, but its response is lost",
+		"ok => silent, Enabled PRIMARY":          "A: UpdatePrimaryRegion B → ok",
+	} {
+		if !strings.Contains(traces[text], want) {
+			t.Errorf("the trace of %s lacks %q:\n%s", text, want, traces[text])
+		}
+	}
+}
+
+// The searches from the states of rest share one limit.
+func TestHealingHasStateLimit(t *testing.T) {
+	x := newSearch(interruptedMove())
+	if err := x.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.MaxStates = len(x.edges) // enough for any one of them
+	if err := x.findHealed(t.Context()); !errors.Is(err, ErrStateLimit) {
+		t.Errorf("got %v, want %v", err, ErrStateLimit)
+	}
+}

@@ -13,7 +13,7 @@ func TestEditorOnACluster(t *testing.T) { testEditor(t, startConsole(t), 1440) }
 
 func TestEditorOnTheSite(t *testing.T) { testEditor(t, site(t)+"/", 390) }
 
-// testEditor runs both examples and an invalid scenario, and reproduces one outcome of a race.
+// testEditor runs the examples and an invalid scenario, and reproduces one outcome of a race.
 func testEditor(t *testing.T, address string, width int) {
 	p := open(t, address+"#editor", width, 900)
 	p.tab(`#run`)
@@ -22,22 +22,31 @@ func testEditor(t *testing.T, address string, width int) {
 	p.waitText(`#steps .fail`, "DisabledException: arn:aws:kms:us-east-1:")
 	p.waitText(`#steps`, "the plaintext equals the original")
 	p.waitText(`#steps`, "Plaintext is base64 for “hello”")
+	p.waitText(`#steps`, "follow an injected fault, and were not measured on AWS")
 	p.audit("responses")
+
+	p.click(`[data-example="Interrupted move"]`)
+	p.click(`#run`)
+	p.waitText(`#races caption`, "7 outcomes")
+	p.waitText(`#races tbody`, "accepts use (move)")
+	p.click(`details:has(.reproduce) summary`)
+	p.waitText(`details[open] .diagram .fault`, "The fault begins")
+	p.audit("outcomes during a fault")
 
 	p.click(`[data-example=Race]`)
 	p.click(`#run`)
-	p.waitText(`#steps caption`, "5 outcomes")
-	p.waitText(`#steps tbody`, "KMSInvalidStateException")
+	p.waitText(`#races caption`, "5 outcomes")
+	p.waitText(`#races tbody`, "KMSInvalidStateException")
 	p.click(`details:has(.reproduce) summary`)
 	p.waitText(`details[open] .diagram`, "DeletionScheduled")
 	// Each line of a wrapped label is an element of its own.
 	const labels = `[...document.querySelectorAll('details[open] .diagram text')].map((e) => e.textContent).join(' ')`
 	p.until("the diagram labels the replica as unusable", labels+`.includes('PendingDeletion replica: not usable')`)
-	p.waitText(`#steps details:last-of-type .diagram`, "Updating primary")
+	p.waitText(`#races details:last-of-type .diagram`, "Updating primary")
 	p.audit("outcomes")
 	p.click(`details[open] .reproduce`)
 	p.click(`#run`)
-	p.until("the outcome is reproduced", `document.getElementById('result').textContent.startsWith('Passed') && !document.querySelector('#steps table')`)
+	p.until("the outcome is reproduced", `document.getElementById('result').textContent.startsWith('Passed') && !document.querySelector('#races')`)
 
 	p.until("the text is selected", `(document.getElementById('source').focus(), document.getElementById('source').select(), true)`)
 	const typo = "heel"

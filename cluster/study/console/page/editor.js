@@ -6,21 +6,24 @@ import { outcomeSequence } from './outcome.js';
 import { commandOutput, elements, meridianOnly, roleNotes, withCode } from './output.js';
 import { count, draw, state } from './state.js';
 
-const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = elements;
+const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, span, summary, table, tbody, td, textarea, th, thead, tr, ul } = elements;
 
 /**
  * The types below mirror the JSON of editor.go and scenario.Report.
  * @typedef {import('./output.js').VNode} VNode
  * @typedef {{line?: number, message: string}} Problem
+ * @typedef {import('./outcome.js').Key & {rotations?: number}} Key
  * @typedef {object} Outcome One possible result of a `together` block.
  * @property {Array<{code?: string, keyState?: string}>} responses Parallel to Race.calls.
- * @property {Array<{state: string, role?: string, rotations?: number}>} keys Parallel to Race.regions.
+ * @property {Key[]} keys Parallel to Race.regions.
+ * @property {Array<{details?: string[], summary: string}>} [views] During a fault; parallel to Race.regions.
+ * @property {Key[][]} [healed] Each result that the fault's end can have.
  * @property {boolean} timeout Whether a handoff of the primary times out.
  * @property {string[]} trace
  * @property {import('./outcome.js').Step[]} steps
  * @property {string} [scenario] A scenario that reproduces the outcome.
  * @typedef {{calls: Array<{region: string, operation: string, target?: string}>, regions: string[], states: number,
- *   initial: import('./outcome.js').Key[], outcomes: Outcome[]}} Race
+ *   initial: Key[], outcomes: Outcome[], provenance: string, fault?: {step: string, stopped?: string[]}}} Race
  * @typedef {object} Step
  * @property {number} line
  * @property {string} text
@@ -33,7 +36,7 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {Race} [race]
  * @property {Record<string, string[]>} [roles]
  * @property {string} [warning] One warning per line.
- * @property {{text: string, code?: string}} [answer]
+ * @property {{text: string, code?: string, provenance?: string}} [answer]
  * @property {string} [hint] One hint per line.
  * @typedef {{verdict: string, reason?: string, steps: Step[]}} Report
  * @typedef {{errors?: Problem[], report?: Report, ownChoices?: Record<string, string>}} Result
@@ -63,6 +66,15 @@ ${replicatedKey}
 together
   in us-east-1 UpdatePrimaryRegion KeyId=$key PrimaryRegion=eu-west-1
   in eu-west-1 ScheduleKeyDeletion KeyId=$key
+end
+`,
+  'Interrupted move': `title What if the link fails at any point of a move?
+
+${replicatedKey}
+
+together
+  in us-east-1 UpdatePrimaryRegion KeyId=$key PrimaryRegion=eu-west-1
+  partition us-east-1 eu-west-1
 end
 `,
 };
@@ -96,6 +108,8 @@ async function run() {
   draft.result = await ask('scenario', { text: draft.text }).catch((e) => ({ errors: [{ message: e.message }] }));
   draft.running = false;
   draw();
+  // The outcomes are below the source. After a failure, its reason matters more.
+  if (draft.result.report?.verdict === 'passed') requestAnimationFrame(() => document.getElementById('races')?.scrollIntoView());
 }
 
 /** @param {number} line The 1-based line to select. */
@@ -109,11 +123,20 @@ function selectLine(line) {
 /** @type {(line: number) => VNode} */
 const lineLink = (line) => button({ type: 'button', class: 'plain', onClick: () => selectLine(line) }, `Line ${line}`);
 
+/** @type {(key: Key) => string} */
+const keyText = (key) => [key.state, key.role, key.rotations && count(key.rotations, 'rotation')].filter(Boolean).join(' ');
+
+/** @type {(key: Key, view?: {details?: string[], summary: string}) => VNode} */
+const keyCell = (key, view) => td(
+  span({ class: view ? `report ${key.state}` : '' }, [keyText(key), ...view?.details ?? []].join(', ')),
+  view && key.role ? small(`accepts ${view.summary}`) : null);
+
 /** @type {(outcome: Outcome, index: number) => VNode} */
 const outcomeRow = (outcome, index) => tr(
   th({ scope: 'row' }, index + 1),
   outcome.responses.map((r) => td({ class: r.code ? 'fail' : '' }, r.code ?? ['OK', r.keyState].filter(Boolean).join(', '))),
-  outcome.keys.map((k) => td([k.state, k.role, k.rotations && count(k.rotations, 'rotation')].filter(Boolean).join(' '))));
+  outcome.keys.map((key, i) => keyCell(key, outcome.views?.[i])),
+  outcome.healed ? td(outcome.healed.map((keys) => keys.map(keyText).join(', ')).join('\nor ')) : null);
 
 /** @type {(race: Race, outcome: Outcome, index: number) => VNode} */
 const outcomeTrace = (race, outcome, index) => details(
@@ -125,12 +148,25 @@ const outcomeTrace = (race, outcome, index) => details(
 /** @type {(call: Race['calls'][number]) => string} */
 const callHeading = ({ operation, region, target }) => `${operation}\nin ${region}${target ? `\nto ${target}` : ''}`;
 
-/** @type {(race: Race, line: number) => VNode[]} */
+/** @type {(race: Race) => string[]} */
+const headings = (race) => [
+  'No.',
+  ...race.calls.map(callHeading),
+  ...race.regions.map((region) => `Key in\n${region}`),
+  ...race.fault ? [`After the fault\n${race.regions.join(', ')}`] : [],
+];
+
+const acceptsLegend = '“All” is use (Encrypt, Decrypt), disable, delete, rotate, replicate and move (UpdatePrimaryRegion). '
+  + 'A request in parentheses succeeds without an effect. One that needs an unreachable Region does not finish.';
+
+/** @type {(race: Race, line: number) => Array<VNode | null>} */
 const outcomes = (race, line) => [
+  h2(`Outcomes of line ${line}`, race.fault ? [', while ', code(race.fault.step), ' lasts'] : null),
   div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': `Outcomes of line ${line}` }, table(
-    caption(`${count(race.outcomes.length, 'outcome')} in ${count(race.states, 'state')}`),
-    thead(tr(['No.', ...race.calls.map(callHeading), ...race.regions.map((r) => `Key in\n${r}`)].map((name) => th({ scope: 'col' }, name)))),
+    caption(`${count(race.outcomes.length, 'outcome')} in ${count(race.states, 'state')}, ${race.provenance}`),
+    thead(tr(headings(race).map((name) => th({ scope: 'col' }, name)))),
     tbody(race.outcomes.map(outcomeRow)))),
+  race.fault ? p(small(acceptsLegend)) : null,
   ...race.outcomes.map((outcome, index) => outcomeTrace(race, outcome, index)),
 ];
 
@@ -143,16 +179,20 @@ function markOf(step) {
   return step.text.startsWith('ask ') ? '?' : '✓';
 }
 
-/** @type {(step: Step) => VNode} */
-const stepResult = (step) => li(
+/** @type {(step: Step) => boolean} */
+const followsFault = (step) => Boolean(step.answer?.provenance);
+
+/** @type {(step: Step, index: number, steps: Step[]) => VNode} */
+const stepResult = (step, index, steps) => li(
   code({ class: step.ok ? '' : 'fail' }, `${markOf(step)} ${step.line}  ${step.text}`),
   /^(force-promote|fence) /.test(step.text) ? meridianOnly(`meridian ${step.text}`) : null,
   roleNotes(step.roles),
   commandOutput((step.answer ?? step.says)?.text, step.says?.refused, step.response?.output),
+  index === steps.findIndex(followsFault) ? p(small(`This answer and all later ones follow an injected fault, and were ${step.answer?.provenance}.`)) : null,
   step.want ? p({ class: 'fail' }, lineLink(step.wantLine ?? step.line), withCode(`: expected ${step.want}, got ${step.got}`)) : null,
   warningsOf(step).map((text) => p({ class: 'fail' }, withCode(`Warning: ${text}`))),
   (step.hint?.split('\n') ?? []).map((text) => p(withCode(`Hint: ${text}`))),
-  step.race ? outcomes(step.race, step.line) : null);
+  step.race ? p(`${count(step.race.outcomes.length, 'outcome')}: see the table below.`) : null);
 
 /** @returns {string} The heading of the results. */
 function verdict() {
@@ -173,6 +213,7 @@ export function editor() {
   const { errors = [], report } = draft.result;
   const failed = new Set([...errors.map((e) => e.line), ...(report?.steps ?? []).filter((s) => !s.ok).map((s) => s.wantLine ?? s.line)]);
   const lines = draft.text.split('\n');
+  const races = (report?.steps ?? []).flatMap((step) => (step.race ? outcomes(step.race, step.line) : []));
   return main({ id: 'stage', key: 'editor', class: 'editor' },
     div(
       div({ class: 'words' }, h1('Scenario editor'),
@@ -189,5 +230,6 @@ export function editor() {
     section({ 'aria-label': 'Results' },
       div({ role: 'status' }, h2({ id: 'result', class: failed.size ? 'fail' : '' }, withCode(verdict()))),
       errors.length ? ul({ id: 'problems' }, errors.map((e) => li(e.line ? [lineLink(e.line), ': '] : null, withCode(e.message)))) : null,
-      report?.steps.length ? ol({ id: 'steps', class: 'typed' }, report.steps.map(stepResult)) : null));
+      report?.steps.length ? ol({ id: 'steps', class: 'typed' }, report.steps.map(stepResult)) : null),
+    races.length ? section({ id: 'races', 'aria-label': 'Outcomes' }, races) : null);
 }

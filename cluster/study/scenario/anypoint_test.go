@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -313,4 +314,48 @@ func describeRest(code string, keys []modelcheck.Key, views []modelcheck.View, h
 		text += fmt.Sprintf("; %v, primary %q, replicas %v, rotating %t", keys[i], v.Primary, v.Replicas, v.Rotating)
 	}
 	return text + "; then " + modelcheck.KeysText(healed)
+}
+
+// The manual's advice works for every key that stays Updating.
+func TestAdviceForKeyThatStaysUpdating(t *testing.T) {
+	const advice = `in REGION PutKeyPolicy KeyId=$key Policy={"Version":"2012-10-17","Statement":[
+		{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:root"},"Action":"kms:*","Resource":"*"},
+		{"Effect":"Deny","Principal":"*","Action":["kms:Encrypt","kms:Decrypt"],"Resource":"*"}]}
+in REGION Encrypt KeyId=$key Plaintext=text:hello
+expect error AccessDeniedException
+force-promote $key in REGION by force
+check REGION $key is Enabled PRIMARY
+in REGION DisableKey KeyId=$key`
+	updating := 0
+	for _, o := range (interruption{withReplica, movePrimary, partitionBoth}).outcomes(t).Outcomes {
+		atRest, _, _ := strings.Cut(o.Scenario, "# The fault ends.")
+		for _, key := range o.Keys {
+			if key.State != "Updating" {
+				continue
+			}
+			updating++
+			report, out := runText(t, atRest+strings.ReplaceAll(advice, "REGION", key.Region))
+			if report.Verdict != scenario.Passed {
+				t.Errorf("in %s of %s:\n%s", key.Region, o.Text, out)
+			}
+		}
+	}
+	if updating == 0 {
+		t.Error("no key stays Updating")
+	}
+}
+
+// Real nodes usually abort the move too. But a new leader first finds out whether a backlog has delayed the handoff,
+// and the target's consent can arrive meanwhile.
+func TestReturningRegionDoesOverdueWorkFirst(t *testing.T) {
+	s := mustParse(t, withReplica+partitionBoth+"\n"+movePrimary+`
+stop us-east-1
+heal
+clock advance 1d
+start us-east-1
+check us-east-1 $k is Enabled PRIMARY
+wait until converged
+check us-east-1 $k is Enabled PRIMARY`)
+	var out bytes.Buffer
+	checkPassed(t, scenario.Run(t.Context(), s, simulated(t, s, 1), &out, scenario.Options{}), &out)
 }

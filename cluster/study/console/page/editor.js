@@ -136,7 +136,7 @@ const outcomeRow = (outcome, index) => tr(
   th({ scope: 'row' }, index + 1),
   outcome.responses.map((r) => td({ class: r.code ? 'fail' : '' }, r.code ?? ['OK', r.keyState].filter(Boolean).join(', '))),
   outcome.keys.map((key, i) => keyCell(key, outcome.views?.[i])),
-  outcome.healed ? td(outcome.healed.map((keys) => keys.map(keyText).join(', ')).join('\nor ')) : null);
+  outcome.healed ? td({ class: 'healed' }, outcome.healed.map((keys) => keys.map(keyText).join(', ')).join('\nor ')) : null);
 
 /** @type {(race: Race, outcome: Outcome, index: number) => VNode} */
 const outcomeTrace = (race, outcome, index) => details(
@@ -151,7 +151,7 @@ const callHeading = ({ operation, region, target }) => `${operation}\nin ${regio
 /** @type {(race: Race) => string[]} */
 const headings = (race) => [
   'No.',
-  ...race.calls.map(callHeading),
+  ...race.fault && race.calls.length === 1 ? ['Response'] : race.calls.map(callHeading), // a phone needs the room
   ...race.regions.map((region) => `Key in\n${region}`),
   ...race.fault ? [`After the fault\n${race.regions.join(', ')}`] : [],
 ];

@@ -10,8 +10,8 @@ import (
 
 // injectedFaults is the runner's memory of the scenario's own faults, on which the notes of its answers depend.
 type injectedFaults struct {
-	any    bool // a step has injected a fault
-	marked bool // the transcript says that answers follow a fault
+	occurred bool // a step has injected a fault
+	marked   bool // the transcript says that answers follow a fault
 
 	// until has the time at which each class of fault ends. A step that ends one fault counts for its whole class, so
 	// an answer may repeat what is pending, but never hides it after the faults.
@@ -41,15 +41,15 @@ func (f *injectedFaults) note(a action, now time.Duration) {
 		f.until[networkFaults] = 0
 	case *processAction:
 		f.set(processFaults, now, a.act == world.Kill || a.act == world.Stop || a.act == world.Pause)
-		f.any = f.any || a.act == world.Restart
+		f.occurred = f.occurred || a.act == world.Restart
 	case *syncAction:
 		f.set(syncFaults, now, a.pause)
 	case *lagAction: // a whole profile stands for normal operation
 		f.set(lagFaults, now, a.Preset == nil && a.Latency > 0)
 	case *flapAction, *wipeAction, *loseResponseAction, *fenceAction, *promoteAction:
-		f.any = true
+		f.occurred = true
 	case *proxyAction:
-		f.any = f.any || a.isFault
+		f.occurred = f.occurred || a.isFault
 	case *pollAction:
 		if _, converged := a.condition.(convergedCondition); converged {
 			f.namedPending = false // whatever is pending next is news
@@ -72,7 +72,7 @@ func (f *injectedFaults) begin(class int, now, d time.Duration) {
 	if d == 0 {
 		end = math.MaxInt64
 	}
-	f.any = true
+	f.occurred = true
 	f.namedPending = false
 	f.until[class] = max(f.until[class], end)
 }

@@ -70,7 +70,8 @@ func (x *search) awaitDeliveries(p *replay) {
 
 // restLines returns the scenario lines that check outcome o, and then end the fault. at has the Regions' state in o.
 func (x *search) restLines(o *Outcome, at regions) []string {
-	lines := append([]string{"# The Regions stay like this while the fault lasts."}, waitLines(o.Keys, antiEntropyWait)...)
+	lines := []string{"# The Regions stay like this while the fault lasts."}
+	lines = append(lines, waitLines(o.Keys, antiEntropyWait)...)
 	for _, v := range o.Views {
 		if v.Primary == "" {
 			continue
@@ -116,7 +117,8 @@ func waitLines(keys []Key, within string) (lines []string) {
 			lines = append(lines, "wait until "+k.Region+" silent")
 			continue
 		}
-		lines = append(lines, strings.TrimSpace(fmt.Sprintf("wait until %s $key is %s %s", k.Region, k.State, k.Role))+within)
+		state := strings.TrimSpace(k.State + " " + k.Role)
+		lines = append(lines, fmt.Sprintf("wait until %s $key is %s%s", k.Region, state, within))
 		if k.State != Missing {
 			lines = append(lines, fmt.Sprintf("wait until %s $key rotations %d%s", k.Region, k.Rotations, within))
 		}

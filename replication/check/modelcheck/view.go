@@ -28,7 +28,8 @@ type View struct {
 }
 
 // SummaryLegend explains [View.Summary].
-const SummaryLegend = "all: use (Encrypt, Decrypt), disable, delete, rotate, replicate and move (UpdatePrimaryRegion)\n" +
+const SummaryLegend = "all: use (Encrypt, Decrypt), disable, delete, rotate, replicate and move " +
+	"(UpdatePrimaryRegion)\n" +
 	"A request in parentheses succeeds without an effect. One that needs an unreachable Region does not finish."
 
 const (

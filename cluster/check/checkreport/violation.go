@@ -13,6 +13,9 @@ import (
 // violation presents what a checker found, with its counterexample if it has one.
 func violation(v clients.Verdict, faults []Fault) []report.Block {
 	facts := report.Facts{{Name: "Expected", Value: properties[v.Judge]}, {Name: "Found", Value: v.Violation}}
+	if tally := v.Violations.String(); tally != "" {
+		facts = append(facts, report.Fact{Name: "In all", Value: tally})
+	}
 	if notesAreLog(v) {
 		return []report.Block{facts, report.Code(strings.Join(v.Notes, "\n"))}
 	}

@@ -28,6 +28,8 @@ type Verdict struct {
 	Undecided string          `json:"undecided,omitempty"` // why the check was inconclusive, if it was
 	Notes     []string        `json:"notes,omitempty"`     // statistics and other details
 	Example   []history.Entry `json:"example,omitempty"`   // requests that form a counterexample
+	// Violations counts all violations by operation, if the checker judges single requests.
+	Violations Tally `json:"violationsByOperation,omitempty"`
 	// Wrong is the position in Example, from 1, of the response that contradicts the others, or 0 if unknown.
 	Wrong int `json:"wrong,omitempty"`
 	// Subject is what the violation concerns, for Meridian's own commands. Most checkers leave it nil.
@@ -160,6 +162,9 @@ func (v Verdict) String() string {
 		} else {
 			escape.Fprintf(&b, "\n      %s", e)
 		}
+	}
+	if tally := v.Violations.String(); tally != "" {
+		escape.Fprintf(&b, "\n    %s", tally)
 	}
 	for _, note := range v.Notes {
 		escape.Fprintf(&b, "\n    %s", note)

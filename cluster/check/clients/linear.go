@@ -193,7 +193,7 @@ func (a *analysis) checkLinearizable(o *object, options Options) {
 	switch {
 	case result == porcupine.Unknown:
 		a.timedOut = append(a.timedOut, o)
-	case result == porcupine.Illegal && a.violated(o.checker()):
+	case result == porcupine.Illegal && a.violated(o.checker()): // without shrinking, no request is to blame
 		a.failed = append(a.failed, o)
 	case result == porcupine.Illegal:
 		a.failed = append(a.failed, o)

@@ -188,7 +188,10 @@ func TestLoggedViolationShowsAttempts(t *testing.T) {
 	v := checkLogged(loggedHistory(entries, logMark(90)))
 
 	const want = "DisableKey of key k in us-east-1 was acknowledged as request b, but is missing from the event log " +
-		"(lines 2, 3) (2 writes failed in total)"
+		"(lines 2, 3)"
+	if diff := cmp.Diff(Tally{"DisableKey": 2}, v.Violations); diff != "" {
+		t.Errorf("the counts differ (-want +got):\n%s", diff)
+	}
 	if v.Violation != want {
 		t.Errorf("the violation is %q, want %q", v.Violation, want)
 	}

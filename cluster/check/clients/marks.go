@@ -72,6 +72,8 @@ type conditions struct {
 	anyClient bool
 	// fixedPrincipals is set if no user or role can have been deleted.
 	fixedPrincipals bool
+	// promptGrants is set if a new grant works at once: there was no delay of grants, lag profile or stale reads.
+	promptGrants bool
 
 	quiets    []history.Mark // sorted
 	clocks    []history.Mark // sorted
@@ -97,6 +99,7 @@ type conditions struct {
 // the convergence of the Regions ("quiet").
 func newConditions(h *history.History) *conditions {
 	c := &conditions{detailed: h.Header.Detail > 0, began: h.Header.Began, firstLag: never, firstSkew: never}
+	c.promptGrants = h.Header.NoGrantDelay // until a mark says otherwise
 	c.extended = h.Header.Detail > history.Detail
 	c.identifiesWrites = h.Header.Detail > history.Detail+1
 	// A recording of an earlier release has a description (About) but no detail level, and lacks most marks.
@@ -203,11 +206,14 @@ func (c *conditions) add(m history.Mark) {
 		c.identity = append(c.identity, span)
 	case history.KindLag: // configured delays of replication, and perhaps of alias changes
 		c.firstLag = min(c.firstLag, m.At)
+		c.promptGrants = false
 		if m.Aliases {
 			c.aliasLag = append(c.aliasLag, span)
 		}
 		return // it delays no request and no precheck
-	case "throttle", "consistency": // request quotas and stale reads affect only clients
+	case "consistency": // stale reads affect only clients
+		c.promptGrants = false
+	case "throttle": // and so do request quotas
 	default:
 		c.disruptions = append(c.disruptions, span)
 	}

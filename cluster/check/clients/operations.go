@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
@@ -246,6 +247,19 @@ func (o *operation) accepted() states {
 		return live
 	}
 	return o.accepts
+}
+
+// CheckAccepts returns an error unless an operation can succeed on an existing key, given the state that the API shows
+// for it and whether it is a primary. A single-Region key is its own primary.
+func CheckAccepts(operation, state string, isPrimary bool) error {
+	o := operationNamed(operation)
+	switch {
+	case o.accepted()&statesNamed(state) == 0:
+		return errors.New("the key was " + state)
+	case o.primaryOnly && !isPrimary:
+		return errors.New("the key was a replica")
+	}
+	return nil
 }
 
 func (o *operation) shows(p property) bool   { return o.reads&p != 0 }

@@ -472,7 +472,30 @@ func (s server) putPolicy(key string, statements ...string) {
 	s.ok(east, "PutKeyPolicy", input{"KeyId": key, "Policy": policy})
 }
 
+// mayBeLate is the reason why a grantee's denial is unjudged.
+const mayBeLate = "1 unjudged: a condition, a new grant's delay"
+
+func grantEncrypt(s server) (key string) {
+	key, _ = s.create(input{})
+	in := input{"KeyId": key, "GranteePrincipal": rootOf(otherAccount), "Operations": []string{"Encrypt"}}
+	s.ok(east, "CreateGrant", in)
+	return key
+}
+
+func TestDelayedGrantIsExcused(t *testing.T) {
+	runPlanted(t, setup{flags: []string{"--grant-delay", "1m"}}, map[string]plantedCase{
+		"a denied grantee": {func(s server) {
+			key := grantEncrypt(s)
+			s.as(otherAccount).encrypt(kmsapi.AccessDeniedException, arnOf(key))
+		}, nil, mayBeLate},
+	})
+}
+
 func TestAccess(t *testing.T) {
+	useGrant := func(s server) { s.as(otherAccount).encrypt("", arnOf(grantEncrypt(s))) }
+	mark := func(kind string) func(*history.History) {
+		return func(h *history.History) { h.Marks = append(h.Marks, history.Mark{Text: kind, Kind: kind}) }
+	}
 	const denied = kmsapi.AccessDeniedException
 	root := rootOf(history.DefaultAccount)
 	runPlanted(t, setup{}, map[string]plantedCase{
@@ -504,6 +527,23 @@ func TestAccess(t *testing.T) {
 			s.ok(east, "RevokeGrant", input{"KeyId": key, "GrantId": grant})
 			s.as(otherAccount).encrypt(denied, arnOf(key))
 		}, repeatAnswer, `its grant had been removed \(lines 2, 3, 5, 6\)`},
+		"a denied grantee": {useGrant, failLast(denied), `and a grant allowed it \(lines 2, 3, 4\)`},
+		"a denied grantee that read an older state": {
+			useGrant, both(failLast(denied), editLast(func(e *history.Entry) { e.Level = "eventual" })), "converged +unjudged",
+		},
+		"a denied grantee with constraints": {
+			useGrant, both(failLast(denied), editAt(2, func(e *history.Entry) { e.Ask.Constrained = true })), mayBeLate,
+		},
+		"a denied grantee under a lag profile": {useGrant, both(failLast(denied), mark(history.KindLag)), mayBeLate},
+		"a denied grantee under stale reads":   {useGrant, both(failLast(denied), mark("consistency")), mayBeLate},
+		"a denied grantee while its grant is revoked": {useGrant, both(failLast(denied), func(h *history.History) {
+			creation := h.Entries[len(h.Entries)-2]
+			revocation := history.Entry{
+				Client: "other", Region: east, Operation: "RevokeGrant", Start: creation.End + 1, End: creation.End + 1,
+				Outcome: history.Unknown, Ask: history.Request{Key: creation.Ask.Key, Grant: creation.Answer.Grant},
+			}
+			h.Entries = append(h.Entries, revocation)
+		}), mayBeLate},
 		"a denial by a replaced policy": {func(s server) {
 			key, _ := s.create(input{})
 			s.putPolicy(key, statement("Deny", root, "kms:Encrypt"))

@@ -15,6 +15,10 @@ import (
 // A request is an entry of the history with what the checkers have derived from it.
 type request struct {
 	*history.Entry
+	// Code hides that of the entry, and is empty unless the request was certainly rejected. An entry with an unknown
+	// outcome can have a code too, but an earlier attempt of it may still take effect.
+	Code string
+
 	op       *operation
 	mutating bool
 	level    string // the consistency level in force
@@ -33,6 +37,7 @@ type request struct {
 	excused  string
 	violates bool   // it is part of a counterexample, and so judged in any case
 	counted  uint16 // a bit for each checker that has counted the request
+	tallied  uint16 // a bit for each checker that has counted its violation
 
 	stored *history.Entry // the stored state that the request stands for, if no client sent it
 
@@ -109,6 +114,9 @@ func requestsOf(h *history.History, c *conditions) []*request {
 
 func newRequest(e *history.Entry, assumedLevel string) *request {
 	r := &request{Entry: e, level: cmp.Or(e.Level, e.DefaultLevel, assumedLevel, "default"), floor: e.Start}
+	if e.Outcome == history.Fault {
+		r.Code = e.Code
+	}
 	r.op = operationNamed(e.Operation)
 	op, known := kmsapi.Lookup(e.Operation)
 	r.mutating = known && op.Mutating()

@@ -75,7 +75,7 @@ func newExchanges() exchanges {
 func (c *checker) checkOutcomes() {
 	for _, o := range c.outcomes {
 		if err := o.check(); err != nil {
-			o.replay.report(o.record.Applied, "log record %d %s, but %v", o.record.Seq, o.what, err)
+			o.replay.report("replication", o.record.Applied, "log record %d %s, but %v", o.record.Seq, o.what, err)
 		}
 	}
 }

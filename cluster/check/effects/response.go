@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region"
 )
 
@@ -32,7 +33,8 @@ func (r *replay) checkResponses(w *trackedWrite) {
 			return
 		}
 		seq := w.executions[0].seq
-		r.report(a.end, "the response to %s differs from that in log record %d", w.named(a.response), seq)
+		r.report(w.operation, a.end, "the response to %s differs from that in log record %d",
+			w.named(a.response), seq)
 	}
 	r.verdict.Checked++
 }
@@ -46,7 +48,7 @@ func (r *replay) checkToken(w *trackedWrite) {
 	a, first := w.attempts[len(w.attempts)-1], w.executions[0]
 	sameLog := a.position.Life >= first.life
 	if a.status == http.StatusOK && sameLog && a.position.Seq < first.seq {
-		r.report(a.end, "the response to %s has the session token %s, which precedes its log record %d",
+		r.report(w.operation, a.end, "the response to %s has the session token %s, which precedes its log record %d",
 			w.named(a.response), a.position, first.seq)
 	}
 }
@@ -56,14 +58,18 @@ func (r *replay) checkToken(w *trackedWrite) {
 func (r *replay) checkUnidentified(record *Record, c command) {
 	// Unlike record.Applied, a record's date survives a restore. No clock advances before the load.
 	precedesLoad := record.at <= date(r.LoadBegan.UnixMilli())
+	isUnrecorded := slices.ContainsFunc(c.events, func(event keyengine.Event) bool {
+		e, ok := event.(keyengine.FamilyEvent)
+		return ok && e.Ref.Account == r.Unrecorded
+	})
 	switch {
-	case c.dedupKey == "" || precedesLoad:
+	case c.dedupKey == "" || precedesLoad || isUnrecorded:
 	case r.IgnoresInvocations:
 		r.unjudged[unidentified]++
 	case r.RealProcesses:
 		r.unjudged[otherClient]++
 	default:
-		r.report(record.Applied,
+		r.report(c.operation, record.Applied,
 			"log record %d has %s as request %s, whose idempotency key matches no client's request",
 			record.Seq, c.operation, c.requestID)
 	}

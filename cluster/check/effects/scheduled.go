@@ -168,7 +168,7 @@ func (r *replay) checkOverdueWork(dueAtConvergence map[keyengine.Ref]bool) {
 	now := date(r.Converged.UnixMilli() + view.ClockOffset())
 	for ref, key := range view.Families() {
 		if err := overdueWork(key, r.place.Region, now); err != nil && dueAtConvergence[ref] {
-			r.report(r.Converged, "the Regions have converged at Region time %s, but for key %s, %v",
+			r.report("scheduled work", r.Converged, "the Regions have converged at Region time %s, but for key %s, %v",
 				now, ref.KeyID, err)
 		}
 	}

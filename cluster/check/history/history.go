@@ -58,6 +58,8 @@ type Header struct {
 	NoIdentities bool `json:"noIdentities,omitempty"`
 	// NoShares is set if the cluster had an identity file, but that shared no key with another account.
 	NoShares bool `json:"noShares,omitempty"`
+	// NoGrantDelay is set if the cluster had no delay of grants, other than that of a lag profile.
+	NoGrantDelay bool `json:"noGrantDelay,omitempty"`
 	// Continues is the previous part of the recording, if a restarted gateway wrote this one.
 	Continues *Part `json:"continues,omitempty"`
 }

@@ -153,6 +153,7 @@ func (j *joiner) mergeHeader(h history.Header) {
 	sharesNothing := func(h history.Header) bool { return h.NoIdentities || h.NoShares }
 	j.Header.NoShares = sharesNothing(j.Header) && sharesNothing(h)
 	j.Header.NoIdentities = j.Header.NoIdentities && h.NoIdentities
+	j.Header.NoGrantDelay = j.Header.NoGrantDelay && h.NoGrantDelay
 	j.Header.Detail = min(j.Header.Detail, h.Detail)
 }
 

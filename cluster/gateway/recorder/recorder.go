@@ -18,7 +18,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/region/api/awsjson"
 	"github.com/meridian-kms/meridian/region/api/sigv4"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -367,10 +366,7 @@ func (r *Recorder) open() (err error) {
 		header.Continues = &history.Part{File: filepath.Base(previous.Path), Began: previous.Header.Began}
 	}
 	if r.nodes != nil {
-		// Without a file of IAM users and roles, the history's checkers can assume that none is ever deleted.
-		identities, err := layout.Load(r.nodes.Dir.IdentityFile(), identity.MaxBytes, nil, identity.Parse)
-		header.NoIdentities = err == nil && identities == nil
-		header.NoShares = err == nil && identities != nil && len(identities.Shares()) == 0
+		recording.DescribeAccess(&header, r.nodes.Dir)
 	}
 	r.rec, err = history.NewRecorder(r.file, header)
 	if err == nil {

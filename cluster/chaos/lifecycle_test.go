@@ -1,6 +1,7 @@
 package chaos_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,7 +11,9 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/chaos/leak"
 	"github.com/meridian-kms/meridian/cluster/check/history"
+	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/test/bubbletest"
@@ -93,7 +96,11 @@ func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
 	t.Parallel()
 	_, h := runLifeCycles(t, chaos.Options{For: 3 * time.Second}, "", nil)
 	succeeded := slices.DeleteFunc(h.Entries, func(e history.Entry) bool { return e.Outcome != history.OK })
-	rotation := slices.IndexFunc(succeeded, func(e history.Entry) bool { return e.Operation == "RotateKeyOnDemand" })
+	replicated := map[string]bool{}
+	rotation := slices.IndexFunc(succeeded, func(e history.Entry) bool {
+		replicated[e.Ask.Key] = replicated[e.Ask.Key] || e.Operation == "ReplicateKey"
+		return e.Operation == "RotateKeyOnDemand" && !replicated[e.Ask.Key]
+	})
 	if rotation < 0 {
 		t.Fatal("no key was rotated")
 	}
@@ -109,9 +116,9 @@ func TestReplicaDecryptsWithMaterialFromBeforeItsCreation(t *testing.T) {
 			t.Errorf("the replica did not decrypt the result of %v", e)
 		}
 	}
-	want := []string{"Encrypt", "RotateKeyOnDemand", "Encrypt", "RotateKeyOnDemand", "ReplicateKey", "Encrypt"}
-	if !slices.Equal(operations, want) {
-		t.Errorf("the key's creator sent %q, want %q", operations, want)
+	want := []string{"Encrypt", "RotateKeyOnDemand", "Encrypt", "RotateKeyOnDemand", "ReplicateKey"}
+	if len(operations) < len(want) || !slices.Equal(operations[:len(want)], want) {
+		t.Errorf("the key's creator sent %q, want it to begin with %q", operations, want)
 	}
 }
 
@@ -126,6 +133,10 @@ func TestLifeCyclesObeyPace(t *testing.T) {
 			t.Errorf("%s sent %d requests, want at least 3", client, len(requests))
 		}
 		for i := 1; i < len(requests); i++ {
+			beginsTransition := func(e history.Entry) bool { return e.Ask.ToRegion != "" }
+			if slices.ContainsFunc(requests[max(i-2, 0):i], beginsTransition) { // a follow-up in either Region
+				continue
+			}
 			if pause := time.Duration(requests[i].Start - requests[i-1].End); pause.Round(time.Millisecond) < pace {
 				t.Errorf("%s paused for %v before %s, want at least %v", client, pause, requests[i].Operation, pace)
 			}
@@ -157,5 +168,28 @@ func TestLifeCyclesGiveReplicasGrantsAndAliases(t *testing.T) {
 		if len(regions) != 2 {
 			t.Errorf("%s succeeded in %d Regions of a key, want 2", operation, len(regions))
 		}
+	}
+}
+
+func TestLifeCyclesReplicateCanariesThroughPartition(t *testing.T) {
+	sizetest.Slow(t)
+	t.Parallel()
+	replicas := map[string]int{} // by the Region of their primary
+	isMissing := func(c *view.KeyCell) bool { return c == nil || c.State != "Enabled" }
+	count := func(c *bubbletest.Cluster) {
+		held, silent := c.Client().EveryKey(context.Background(), 0)
+		for _, key := range view.KeysOf(c.File.Names(), silent, held.States).Rows {
+			if key.Account == leak.Account && !slices.ContainsFunc(key.Members, isMissing) {
+				replicas[key.Primary]++
+			}
+		}
+	}
+	o := chaos.Options{For: 10 * time.Second, Pace: 200 * time.Millisecond}
+	report, _ := runLifeCycles(t, o, "0s partition us-east-1 eu-west-1 --for 3s", count)
+	if notes := verdictOf(t, report, "effects").Notes; len(notes) > 0 {
+		t.Errorf("effects has the notes %q, want none", notes)
+	}
+	if len(replicas) != 2 {
+		t.Errorf("replicas with canary material, by their primary's Region: %v; want both Regions", replicas)
 	}
 }

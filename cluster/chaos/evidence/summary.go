@@ -89,6 +89,9 @@ var grantID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
 func newFinding(v clients.Verdict) finding {
 	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
 	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return view.Truncate(id, shortKeyWidth) })
+	if tally := v.Violations.String(); tally != "" {
+		f.text = tally + "; the first: " + f.text
+	}
 	if keys := keysOf(v); len(keys) > 0 {
 		f.key = keys[0]
 		f.text = strings.ReplaceAll(f.text, f.key, view.Truncate(f.key, shortKeyWidth))

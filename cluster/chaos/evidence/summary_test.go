@@ -161,3 +161,19 @@ func TestSummaryOfASearch(t *testing.T) {
 		t.Errorf("with a report (-want +got):\n%s", diff)
 	}
 }
+
+func TestSummaryBeginsWithRepeatedWrites(t *testing.T) {
+	got := Summarize([]clients.Verdict{
+		{Judge: "linearizable", Violation: "a stale read"},
+		{Judge: "logged", Violation: "executed twice", Violations: clients.Tally{"DisableKey": 2, "TagResource": 7}},
+	})
+	want := []string{
+		"violated: logged",
+		"    9 violations (7 TagResource, 2 DisableKey); the first: executed twice",
+		"violated: linearizable",
+		"    a stale read",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the summary differs (-want +got):\n%s", diff)
+	}
+}

@@ -42,6 +42,9 @@ type Canary struct{ prefix []byte }
 // New returns a random Canary.
 func New() Canary { return Canary{[]byte(rand.Text()[:16])} }
 
+// Prefix returns the bytes that make a secret a canary.
+func (c Canary) Prefix() []byte { return bytes.Clone(c.prefix) }
+
 // Secret returns a new 32-byte secret that starts with the canary prefix.
 func (c Canary) Secret() []byte {
 	s := append(make([]byte, 0, 32), c.prefix...)

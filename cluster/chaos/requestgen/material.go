@@ -46,6 +46,7 @@ func (b *builder) importMaterial(ctx context.Context, n int) Response {
 		b.key.setImportParameters(b.Region, parameters)
 	}
 	material := sha256.Sum256(fmt.Append(nil, b.key.ID, n)) // the same in every Region
+	copy(material[:], b.g.Canary)
 	wrapped, err := wrap(material[:], parameters.Text("PublicKey"))
 	if err != nil {
 		return Response{}

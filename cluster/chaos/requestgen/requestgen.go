@@ -52,6 +52,9 @@ type Generator struct {
 	Unpaged bool
 	// ChangeLists asks for short pages, and creates or deletes an item between two of them.
 	ChangeLists bool
+	// Canary begins every plaintext and all imported key material, so that a search finds their leaks. It has at most
+	// 16 bytes, and all generators of a key need the same one.
+	Canary []byte
 }
 
 // A Step specifies an operation and its main parameters. The generator chooses the rest.
@@ -145,10 +148,6 @@ func (g *Generator) Create(ctx context.Context, spec Spec, s Step, replicas ...s
 			b.Input = object{"KeyId": k.ID, "ReplicaRegion": region}
 			if b.prefersARN() {
 				b.Input["KeyId"] = b.keyARN(s.Region)
-			}
-			if s.Variant == WithSettings {
-				b.step.Text = "replica of " + s.Text // so that a copy of the primary's settings is wrong
-				b.addSettings()
 			}
 			g.Send(ctx, Request{spec.Account, s.Region, "ReplicateKey", b.Input})
 		}

@@ -28,7 +28,7 @@ With REGION and FILE, backs up one Region. Without those and without --to, runs 
 
 Without --keyring, the key ring goes to the directory that it was last saved in. If that is offline
 or lacks the current key ring, the backup is sealed: any key ring that was saved earlier restores
-it. If none was ever saved, the command warns.
+it. If none was ever saved, or exported with ` + "`meridian keyring`" + `, the command writes nothing.
 
 A key that is deleted later stays in the backup until that expires or is pruned.
 
@@ -45,8 +45,9 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
 			case len(args) > 0 && o.To != "":
 				return fmt.Errorf("%w: --to backs up all Regions, so it takes no REGION or FILE", operate.ErrUsage)
 			case len(args) == 1:
-				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`, "+
-					"or `meridian backup --to PLACE` for all Regions", operate.ErrUsage, shellquote.Join(args[0]))
+				return fmt.Errorf("%w: missing destination file: "+
+					"run `meridian backup %s FILE --keyring DIRECTORY`, "+
+					"or `meridian backup --to PLACE --keyring DIRECTORY` for all Regions", operate.ErrUsage, shellquote.Join(args[0]))
 			case len(args) == 2:
 				if _, err := c.Client().Region(args[0]); err != nil {
 					return err

@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
@@ -65,6 +66,9 @@ type BackupOptions struct {
 	// Keyring is a directory to save the key ring in. For all Regions, each gets a subdirectory. Without it, the
 	// key ring goes to the schedule's directory, or to those that it was saved in before.
 	Keyring string
+
+	// unattended marks a run of the stored schedule. It goes ahead without a key ring, which can still be saved later.
+	unattended bool
 }
 
 // BackupWith writes the state and event log of running Regions to new files, saves their key rings, and verifies
@@ -72,15 +76,25 @@ type BackupOptions struct {
 // an error.
 //
 // If the directory that a backup depends on cannot take the key ring, and o does not name it, the backup is
-// sealed. If there is no such directory, it succeeds with a warning.
+// sealed. If there is no such directory, and the key ring was not exported either, BackupWith writes nothing.
 func (c *Cluster) BackupWith(ctx context.Context, o BackupOptions) (made []BackupInfo, err error) {
-	regions := []string{o.Region}
-	if o.Region == "" {
-		regions = c.snapshot().Names()
+	regions := c.snapshot().Names()
+	if o.Region != "" {
+		if _, err := c.Client().Region(o.Region); err != nil {
+			return nil, err
+		}
+		regions = []string{o.Region}
 	}
 	if o.Region == "" && o.To == "" && c.snapshot().Backups == nil {
 		return nil, fmt.Errorf("%w: no backup schedule is set: run `meridian backup --to PLACE --keyring DIRECTORY`, "+
-			"or `meridian up --backup-to PLACE` for daily backups", ErrUsage)
+			"or `meridian up --backup-to PLACE --backup-keyring DIRECTORY` for daily backups", ErrUsage)
+	}
+	if o.Keyring == "" && !o.unattended {
+		if unsaved := c.regionsWithoutRing(c.reloaded().File, regions); len(unsaved) > 0 {
+			return nil, fmt.Errorf("%w: nothing was written, because a restore needs the key ring of %s, which was "+
+				"never saved: add --keyring DIRECTORY, or first export it with `meridian keyring %s`",
+				ErrUsage, strings.Join(unsaved, ", "), unsaved[0])
+		}
 	}
 	var errs []error
 	for _, region := range regions {
@@ -96,11 +110,18 @@ func (c *Cluster) BackupWith(ctx context.Context, o BackupOptions) (made []Backu
 	return made, errors.Join(errs...)
 }
 
+// regionsWithoutRing returns those of the Regions in file whose backups nothing would restore.
+func (c *Cluster) regionsWithoutRing(file *layout.Cluster, regions []string) []string {
+	hasRing := func(region string) bool { return backup.Catalog{Dir: c.Dir}.HasRing(file, region) }
+	return slices.DeleteFunc(slices.Clone(regions), hasRing)
+}
+
 func (c *Cluster) backUpRegion(ctx context.Context, region string, o BackupOptions) (backup.Info, error) {
 	m, err := c.backups(region)
 	if err != nil {
 		return backup.Info{}, err
 	}
+	m.RequireRing = !o.unattended
 	if o.Region != "" {
 		return m.Backup(ctx, o.To, o.Keyring)
 	}
@@ -114,7 +135,7 @@ func (c *Cluster) backUpRegion(ctx context.Context, region string, o BackupOptio
 	return m.BackupTo(ctx, o.To, ringDir)
 }
 
-// Backup is [Cluster.BackupWith] for one Region, without a key ring directory.
+// Backup is [Cluster.BackupWith] for one Region, whose key ring the caller saves by other means, perhaps later.
 func (c *Cluster) Backup(ctx context.Context, region, file string) (BackupInfo, error) {
 	m, err := c.backups(region)
 	if err != nil {

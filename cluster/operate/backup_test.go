@@ -130,8 +130,10 @@ func TestBackUpAllRegionsWithoutSchedule(t *testing.T) {
 		wantWarning("")
 		wantError(t, second(c.BackupWith(ctx, operate.BackupOptions{})), operate.ErrUsage, "--to PLACE")
 		wantError(t, second(c.BackupWith(ctx, operate.BackupOptions{To: backups, Keyring: "s3://b"})), operate.ErrUsage)
-		must(t, second(c.BackupWith(ctx, operate.BackupOptions{To: backups})))
-		wantWarning("no saved key ring is known for " + east + ", " + west)
+		wantError(t, second(c.BackupWith(ctx, operate.BackupOptions{To: backups})), operate.ErrUsage, east+", "+west, "--keyring")
+		wantWarning("")
+		must(t, second(c.Backup(ctx, east, filepath.Join(t.TempDir(), "backup")))) // as earlier releases allowed
+		wantWarning("no saved key ring is known for " + east)
 		must(t, second(c.BackupWith(ctx, operate.BackupOptions{To: backups, Keyring: rings})))
 		wantWarning("")
 

@@ -98,14 +98,16 @@ func (c *Cluster) checkOptions(o Options) error {
 			"then try again",
 			ErrUsage, strings.Join(added, ", "))
 	}
-	// checkPlan runs the caller's own checks on the resulting layout.
-	if running {
-		return o.checkPlan(c, next)
+	if !running {
+		if err := planRegions(&next, added, o.Hosts, regularRegions); err != nil { // adds the new Regions to next
+			return err
+		}
 	}
-	if err := planRegions(&next, added, o.Hosts, regularRegions); err != nil { // adds the new Regions to next
+	if err := c.checkSchedule(file.Backups, &next); err != nil {
 		return err
 	}
-	if err := o.checkPlan(c, next); err != nil {
+	// checkPlan runs the caller's own checks on the resulting layout.
+	if err := o.checkPlan(c, next); err != nil || running {
 		return err
 	}
 	if err := c.checkPlannedPorts(file, &next); err != nil {

@@ -155,6 +155,9 @@ func (c *Cluster) create(o Options) error {
 	if err := c.planOnFreePorts(o); err != nil {
 		return err
 	}
+	if err := c.checkSchedule(nil, c.File); err != nil {
+		return err
+	}
 	if err := o.checkPlan(c, *c.File); err != nil { // the caller's own checks
 		return err
 	}

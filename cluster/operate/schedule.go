@@ -81,6 +81,21 @@ func (s Schedule) apply(f *layout.Cluster) error {
 	return nil
 }
 
+// checkSchedule rejects the schedule in planned if nothing would restore its backups. It accepts the stored one, which
+// may be nil, so that a cluster always starts again with the command that it was started with.
+func (c *Cluster) checkSchedule(stored *layout.Backups, planned *layout.Cluster) error {
+	if planned.Backups == nil || (stored != nil && *stored == *planned.Backups) {
+		return nil
+	}
+	unsaved := c.regionsWithoutRing(planned, planned.Names())
+	if len(unsaved) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: a restore needs the key ring of %s, which this backup schedule would not save: add "+
+		"--backup-keyring DIRECTORY. Or start without the schedule, and first export each with `meridian keyring %s`",
+		ErrUsage, strings.Join(unsaved, ", "), unsaved[0])
+}
+
 // setPlace validates a directory or S3 URL and stores it in *to, unless it is empty.
 func setPlace(to *string, flag, place string) (err error) {
 	if place == "" {
@@ -105,7 +120,7 @@ func setPlace(to *string, flag, place string) (err error) {
 // with a trial restore, and removes expired backups. A Region whose backup fails keeps its old ones, and does not
 // stop the other Regions.
 func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
-	return c.BackupWith(ctx, BackupOptions{})
+	return c.BackupWith(ctx, BackupOptions{unattended: true})
 }
 
 const (

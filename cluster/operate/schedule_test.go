@@ -89,3 +89,35 @@ func TestBackupIsDueByWallTime(t *testing.T) {
 		}
 	}
 }
+
+// Earlier releases stored such a schedule, and an empty recovery replaces the key ring that was exported.
+func TestStoredScheduleWithoutKeyRing(t *testing.T) {
+	withFamily(t, []string{east}, func(f *shreddedFamily) {
+		ctx, to := f.t.Context(), f.t.TempDir()
+		reload(f.t, f.c)
+		f.c.File.Backups = &layout.Backups{To: to, Every: time.Hour.Milliseconds(), Keep: 2 * time.Hour.Milliseconds()}
+		must(f.t, layout.WriteCluster(f.c.Dir, f.c.File))
+		prepare := func(s operate.Schedule) error {
+			return second(operate.Prepare(string(f.c.Dir), operate.Options{Schedule: s}, f.c.Program, f.t.Logf))
+		}
+		hasProblem := func() bool {
+			s, err := f.c.Client().Status(ctx)
+			must(f.t, err)
+			return strings.Contains(s.Text(), "problem: backups: the scheduled backups of "+east+" cannot be restored")
+		}
+
+		must(f.t, prepare(operate.Schedule{BackupTo: to}))
+		wantError(f.t, prepare(operate.Schedule{BackupEvery: "2h"}), operate.ErrUsage, "--backup-keyring")
+		wantError(f.t, second(f.c.BackupWith(ctx, operate.BackupOptions{})), operate.ErrUsage, "--keyring")
+		must(f.t, second(f.c.BackUpAll(ctx)))
+		if !hasProblem() {
+			f.t.Error("status reports no problem")
+		}
+
+		must(f.t, second(f.c.PackRing(east)))
+		must(f.t, prepare(operate.Schedule{BackupEvery: "2h"}))
+		if hasProblem() {
+			f.t.Error("status still reports the problem after an export")
+		}
+	})
+}

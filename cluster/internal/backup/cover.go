@@ -134,6 +134,36 @@ func (c *cover) continuesIn(ctx context.Context, dir string) bool {
 	return slices.ContainsFunc(opened, func(s source) bool { return isCurrent(s.manifest) })
 }
 
+// HasRing reports whether the Region's backups can be restored although they name no ring directory: the schedule has
+// one, or the key ring was saved or exported earlier. It changes no file.
+func (c Catalog) HasRing(cluster *layout.Cluster, region string) bool {
+	if cluster.Backups != nil && cluster.Backups.Keyring != "" {
+		return true
+	}
+	o := ownerOf(cluster, succession{}, region)
+	o.record, _ = readRecord(c.Dir, o) // a file that cannot be read shows nothing
+	catalog, _ := c.Read()
+	return o.exported() || o.lastRingDir(catalog) != ""
+}
+
+// reliesOnEarlierRing reports whether the live key ring cannot be read, but a saved one derives the same keys.
+func (c *cover) reliesOnEarlierRing() bool {
+	return c.live == nil && c.lastDir != "" && c.owner.savedSinceRecovery()
+}
+
+// checkRestorable enforces RequireRing for a backup that is not sealed.
+func (m *Manager) checkRestorable(c *cover) error {
+	if !m.RequireRing || c.saved != nil || c.owner.exported() || c.reliesOnEarlierRing() {
+		return nil
+	}
+	if c.liveErr != nil {
+		return fmt.Errorf("%s was not backed up, because its key ring cannot be read, and no saved one would restore "+
+			"the backup: %w", m.Name, c.liveErr)
+	}
+	return fmt.Errorf("%s was not backed up, because its key ring could not be saved, and a restore needs it: "+
+		"name another directory with --keyring", m.Name)
+}
+
 // canSeal reports whether a key ring was saved that would open a sealed backup.
 func (c *cover) canSeal() bool { return c.live != nil && c.lastDir != "" }
 
@@ -162,7 +192,7 @@ func (m *Manager) writeCovered(ctx context.Context, file string, c *cover) (Info
 // saveTargets saves the key ring from a backup's state in each of c's directories.
 func (m *Manager) saveTargets(ctx context.Context, c *cover, state *inventory) error {
 	if len(c.targets) == 0 {
-		return nil
+		return m.checkRestorable(c)
 	}
 	live, liveErr := m.snapshotAt(ctx, state)
 	for _, t := range c.targets {
@@ -184,7 +214,7 @@ func (m *Manager) saveTargets(ctx context.Context, c *cover, state *inventory) e
 	if c.saved == nil && c.canSeal() {
 		return errNotCovered
 	}
-	return nil
+	return m.checkRestorable(c)
 }
 
 func (m *Manager) saveError(dir string, cause error) error {
@@ -217,7 +247,7 @@ func (m *Manager) verify(ctx context.Context, b *Info, c *cover) error {
 		}
 	case c.owner.exported():
 		m.Logf("%s restores only with the key ring that `meridian keyring %s` has exported", b.File, m.Name)
-	case c.live == nil && c.lastDir != "" && c.owner.savedSinceRecovery():
+	case c.reliesOnEarlierRing():
 		m.Logf("warning: the key ring of %s cannot be read, so %s depends on the one that was saved earlier in %s",
 			m.Name, b.File, c.lastDir)
 		if err := c.owner.markReliedOn(c.lastDir); err != nil {

@@ -277,3 +277,16 @@ func TestReportOfEmptyMountPointLasts(t *testing.T) {
 	c.manual(dir)
 	wantMissing()
 }
+
+func TestIgnoreInGitKeepsTheUsersPatterns(t *testing.T) {
+	dir := t.TempDir()
+	path := writeFile(t, filepath.Join(dir, ".gitignore"), []byte("/bin"))
+	for range 2 {
+		if err := ignoreInGit(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, _ := os.ReadFile(path); string(got) != "/bin\n"+ignoredInGit {
+		t.Errorf(".gitignore has %q, want /bin and then the key ring's files, once", got)
+	}
+}

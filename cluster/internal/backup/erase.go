@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -108,4 +109,31 @@ func createFiles(dir string, files layout.Files) error {
 		}
 	}
 	return nil
+}
+
+// ignoredInGit names each secret of a ring directory, because the directory may also hold the user's own files.
+const ignoredInGit = "# Meridian's key rings\n/" + rootFile + "\n/" + keystoreFile + "\n/" + clusterFile +
+	"\n/" + generationsDir + "/\n"
+
+// ignoreInGit keeps the key rings in dir out of any Git repository. It adds to a .gitignore that exists.
+func ignoreInGit(dir string) error {
+	const name = ".gitignore"
+	if isDataDir(dir) { // it is ignored as a whole
+		return nil
+	}
+	path := filepath.Join(dir, name)
+	existing, err := os.ReadFile(path)
+	if isMissing(err) {
+		return createFiles(dir, layout.Files{name: []byte(ignoredInGit + "/" + name + "\n")})
+	}
+	if err != nil || bytes.Contains(existing, []byte(ignoredInGit)) {
+		return err
+	}
+
+	f, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString("\n" + ignoredInGit)
+	return errors.Join(err, f.Close())
 }

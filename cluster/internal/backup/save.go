@@ -125,6 +125,9 @@ func (m *Manager) save(
 		return nil, err
 	}
 	defer unlock()
+	if err := ignoreInGit(dir); err != nil {
+		m.Logf("warning: Git may not ignore the key ring in %s: %v", dir, err)
+	}
 	o, err := m.owner()
 	if err != nil {
 		return nil, err

@@ -22,6 +22,9 @@ func (c *Client) addInheritedFiles(s *view.Status) {
 	s.InheritedKeyRingPaths = r.InheritedRings
 	s.UnlockedKeyRings = r.UnlockedRings
 	s.UnsavedKeyRings = r.UnsavedRings
+	if schedule := c.File.Backups; schedule != nil && schedule.Keyring == "" {
+		s.ScheduleLacksKeyRing = len(r.UnsavedRings) > 0
+	}
 	s.MissingKeyRings = r.MissingRings
 }
 

@@ -158,7 +158,12 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		problem := "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"
 		list = append(list, Advice{About: "identity file", Says: problem})
 	}
-	if s.BackupsLate {
+	if s.ScheduleLacksKeyRing {
+		problem := "the scheduled backups of " + strings.Join(s.UnsavedKeyRings, ", ") + " cannot be restored, because " +
+			"no key ring is saved. Give the schedule a directory with `" + s.program() + " up --backup-keyring " +
+			"DIRECTORY`, or export each one with `" + s.program() + " keyring " + s.UnsavedKeyRings[0] + "`"
+		list = append(list, Advice{About: "backups", Says: problem})
+	} else if s.BackupsLate {
 		const logHint = "supervisor.log in the cluster directory"
 		problem := "the scheduled backup is overdue. See " + logHint + " for the cause"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.Backup != nil }) {

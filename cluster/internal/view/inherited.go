@@ -28,7 +28,7 @@ func (s *Status) BackupWarnings() (warnings []string) {
 		warnings = append(warnings, "the list of backups cannot be read: "+s.BackupCatalogError+
 			". Repair the file, or move it aside and run "+remedy+" for each key ring directory")
 	}
-	if len(s.UnsavedKeyRings) > 0 {
+	if len(s.UnsavedKeyRings) > 0 && !s.ScheduleLacksKeyRing { // otherwise it is advice
 		warnings = append(warnings, "no saved key ring is known for "+strings.Join(s.UnsavedKeyRings, ", ")+
 			", and a backup cannot be restored without one: run "+remedy+", or give the schedule --backup-keyring")
 	}

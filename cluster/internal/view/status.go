@@ -79,6 +79,8 @@ type Status struct {
 	UnlockedKeyRings int `json:"unlockedKeyRings,omitempty"`
 	// UnsavedKeyRings lists the Regions that are backed up, but whose key ring is not known to be saved.
 	UnsavedKeyRings []string `json:"unsavedKeyRings,omitempty"`
+	// ScheduleLacksKeyRing means that the backup schedule saves no key ring, and that UnsavedKeyRings is not empty.
+	ScheduleLacksKeyRing bool `json:"scheduleLacksKeyRing,omitempty"`
 	// MissingKeyRings lists the directories that lack key rings which were saved there, as an empty mount point does.
 	MissingKeyRings []string `json:"missingKeyRings,omitempty"`
 	// BackupCatalogError says why backups.json cannot be read. Nothing is then known about backups.

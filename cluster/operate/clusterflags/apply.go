@@ -81,15 +81,6 @@ func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
 	if o.Archive != "" && keepsAllEvents {
 		warnings = append(warnings, "--event-archive has no effect until --keep-events limits the event log")
 	}
-	savesNoRings := file.Backups != nil && file.Backups.Keyring == ""
-	if savesNoRings && !file.Ephemeral && o.BackupTo != "" {
-		warnings = append(warnings, "a backup cannot be restored without its key ring, and the schedule has no "+
-			"directory for those: add --backup-keyring, or save them with `meridian backup --keyring DIRECTORY`")
-	}
-	if savesNoRings && file.Ephemeral {
-		warnings = append(warnings, "the backups cannot be restored after this server exits, because their key "+
-			"rings are in memory: add --backup-keyring or --data")
-	}
 	return warnings
 }
 

@@ -83,7 +83,6 @@ var flagCases = []struct {
 		want := layout.History{Millis: 24 * 3600 * 1000, Archive: filepath.Join(s.work, "archive")}
 		s.want(*s.node.Cluster.History == want && s.output() == "", "the retention in the node, and no warning")
 	}},
-	{args: "--backup-to backups", check: func(s *testServer) { s.wantOutput("warning: the backups", "--backup-keyring") }},
 	{args: "--backup-to backups --backup-keyring rings --backup-every 1m --backup-keep 2m", persistent: true, check: func(s *testServer) {
 		time.Sleep(45 * time.Second)
 		first := s.glob("backups/" + east + ".*")

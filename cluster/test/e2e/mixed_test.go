@@ -55,7 +55,7 @@ func TestMixedVersions(t *testing.T) {
 	u.awaitLevels(east, oldLevel, oldLevel, nextLevel, oldLevel)
 	u.checkDescriptionMark(east, "")
 
-	u.do(t, "up", "--detach", "--backup-to", t.TempDir())
+	u.do(t, "up", "--detach", "--backup-to", t.TempDir(), "--backup-keyring", t.TempDir())
 	supervisor := u.status(t).SupervisorPID
 	u.next.do(t, "restart", east, "--rolling")
 	if now := u.status(t).SupervisorPID; now == supervisor || now == 0 {

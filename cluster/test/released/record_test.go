@@ -57,7 +57,7 @@ func TestKeep(t *testing.T) {
 		return nil
 	})
 	k.recordReads()
-	k.run("backup", east, filepath.Join(to, "us.backup"))
+	k.run("backup", east, filepath.Join(to, "us.backup"), "--keyring", t.TempDir())
 	var events []any
 	kmstest.OK(t, json.Unmarshal(k.run("events", "-o", "json"), &events))
 	writeLines(t, filepath.Join(to, "events.jsonl"), events)

@@ -70,7 +70,7 @@ func storedFiles(t *testing.T) map[string]string {
 func wantRejected(t *testing.T, args, want string) {
 	t.Helper()
 	before := storedFiles(t)
-	_, _, err := up(t, "--backup-to backups --xks-endpoint-map xks.example=127.0.0.1:9 "+args)
+	_, _, err := up(t, "--backup-to backups --backup-keyring rings --xks-endpoint-map xks.example=127.0.0.1:9 "+args)
 	wantUsageError(t, args, err, want)
 	if !maps.Equal(before, storedFiles(t)) {
 		t.Fatalf("%s changed the data directory", args)

@@ -237,10 +237,6 @@ func TestWarnings(t *testing.T) {
 		{"--event-archive a", layout.Cluster{History: &layout.History{Archive: "a"}}, "until --keep-events"},
 		{"--event-archive a", layout.Cluster{History: &layout.History{Millis: 1}}, ""},
 		{"--event-archive a", layout.Cluster{History: &layout.History{Bytes: 1}}, ""},
-		{"", layout.Cluster{Ephemeral: true, Backups: &layout.Backups{}}, "add --backup-keyring or --data"},
-		{"", layout.Cluster{Ephemeral: true, Backups: &layout.Backups{Keyring: "r"}}, ""},
-		{"", layout.Cluster{Backups: &layout.Backups{}}, ""},
-		{"--backup-to b", layout.Cluster{Backups: &layout.Backups{}}, "cannot be restored without its key ring"},
 	} {
 		var o clusterflags.Flags
 		must(t, load(&o, c.args))

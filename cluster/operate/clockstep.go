@@ -46,6 +46,8 @@ var ErrNotAdvanced = errors.New("the clock was not advanced")
 // a key deletion or rotation) to the next, and at each step waits until the work is done and
 // replicated over all working links. It calls show for each event, in order.
 //
+// No Region moves by more than d. If one is ahead of the others, d must be large enough to align them.
+//
 // Unreachable Regions are skipped and named in the error. They catch up when they return. A Region with a voter on
 // another machine could first act at its old time, so the clock does not move without it, unless it is fenced.
 func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(view.DueEvent) error) (err error) {
@@ -59,12 +61,13 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 			"that: bring it back as `meridian status` advises, or, if it is gone for good, run "+
 			"`meridian fence %[2]s --lost`", ErrNotAdvanced, name)
 	}
-	// Region time is the system clock plus an offset. Start from the largest offset that is known.
-	baseMillis := c.snapshot().ClockOffsetSeconds * 1000
-	for _, clock := range s.clocks() {
-		baseMillis = max(baseMillis, clock.OffsetMillis)
-	}
+	// Region time is the system clock plus an offset. A Region has the cluster's, unless it was recovered from a backup
+	// with a later clock. cluster.json is read after the clocks, because a concurrent advance writes it before them.
+	baseMillis := c.reloaded().File.ClockOffsetSeconds * 1000
 	targetMillis := baseMillis + d.Milliseconds()
+	if err := c.checkAligns(ctx, s.clocks(), baseMillis, targetMillis); err != nil {
+		return err
+	}
 	if targetMillis > maxOffset*1000 {
 		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s",
 			ErrUsage, view.FormatSeconds(baseMillis/1000), view.FormatSeconds(maxOffset))

@@ -94,6 +94,7 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 				if n.Name == regions[i].Leader && !n.Unresponsive { // another request would only time out too
 					wg.Go(func() { regions[i].Halted = c.haltedKeys(ctx, n.Name) })
 					wg.Go(func() { regions[i].RecoveryWait = c.recoveryWait(ctx, n.Name) })
+					wg.Go(func() { regions[i].ClockAheadSeconds = c.clockLead(ctx, n.Name) })
 					wg.Go(func() { lags[i] = c.lagsOf(ctx, n.Name) })
 				}
 			}
@@ -142,6 +143,25 @@ func (c *Client) recoveryWait(ctx context.Context, leader string) *keyengine.Rec
 	defer cancel()
 	wait, _ := node.RecoveryWait(ctx)
 	return wait
+}
+
+// clockLead returns how many seconds a leader's clock offset exceeds the cluster's, or 0 if it does not respond.
+func (c *Client) clockLead(ctx context.Context, leader string) int64 {
+	node, err := adminapi.Connect(c.Network, c.Dir, leader)
+	if err != nil {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	clock, err := node.Clock(ctx)
+	if err != nil {
+		return 0
+	}
+	own := (clock.OffsetMillis + 999) / 1000
+	if own <= c.File.ClockOffsetSeconds {
+		return 0
+	}
+	return max(0, own-c.reloaded().File.ClockOffsetSeconds) // an advance may be under way
 }
 
 // lagsOf fetches the outgoing replication lag from a leader. It returns nil if that does not respond.

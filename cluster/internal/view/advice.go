@@ -154,6 +154,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	}
 
 	list = append(list, s.electionStormAdvice()...)
+	list = append(list, s.alignmentAdvice()...)
 	if identityErr := s.identityError(); identityErr != "" {
 		problem := "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"
 		list = append(list, Advice{About: "identity file", Says: problem})

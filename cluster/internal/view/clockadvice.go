@@ -1,5 +1,7 @@
 package view
 
+import "strings"
+
 // clockAdvice returns the advice for the Region's wrong clocks. No command can set them.
 func (r *RegionStatus) clockAdvice() (list []Advice) {
 	disputed := ""
@@ -23,4 +25,28 @@ func (r *RegionStatus) clockAdvice() (list []Advice) {
 	problem := "its system clocks are over five minutes apart, so a node may reject valid signatures: " +
 		disputed + ". Set the wrong clock"
 	return []Advice{{About: r.Region, Says: problem}}
+}
+
+// alignmentAdvice returns the advice for the Regions whose time is ahead of the cluster's. Its command is only a
+// fallback, because the operator may first have to cancel deletions.
+func (s *Status) alignmentAdvice() []Advice {
+	var names, leads []string
+	var most int64
+	for _, r := range s.Regions {
+		if r.ClockAheadSeconds > 0 {
+			names = append(names, r.Region)
+			leads = append(leads, FormatSeconds(r.ClockAheadSeconds))
+			most = max(most, r.ClockAheadSeconds)
+		}
+	}
+	if most == 0 {
+		return nil
+	}
+	return []Advice{{
+		About: strings.Join(names, " "),
+		Says: "Region time is " + strings.Join(leads, ", ") + " ahead of the cluster's, so the Regions' clocks differ. " +
+			"A smaller advance is refused, with a list of the keys that aligning the clocks would delete",
+		Else:     "clock advance " + FormatSeconds(most),
+		ElseCost: "the keys whose waiting period ends in that time",
+	}}
 }

@@ -108,6 +108,9 @@ type RegionStatus struct {
 	WritesBlocked bool `json:"writesBlocked,omitempty"`
 	// Changing means that a node is Unjoined, and that a command is changing the Region's membership.
 	Changing bool `json:"changing,omitempty"`
+	// ClockAheadSeconds is how far Region time is ahead of the cluster's, as after a recovery from a backup with a
+	// later clock.
+	ClockAheadSeconds int64 `json:"clockAheadSeconds,omitempty"`
 	// DownLinks lists the Regions that have a leader, but to which the link stays down without an injected fault.
 	DownLinks []string `json:"downLinks,omitempty"`
 	// FeatureLevel gates the event types that the Region's log may contain. It increases once every

@@ -117,7 +117,10 @@ type recoverer struct {
 	region layout.Region
 	result Recovery
 	stamp  time.Time
-	temp   string // staging directory
+	temp   string        // staging directory
+	voters client.Voters // as of before the local nodes were stopped
+
+	ignoredLife uint64 // the latest survivor.Verdict.IgnoredLife
 }
 
 // run performs the recovery. It stops the Region's local nodes, chooses the state to recover from,
@@ -167,7 +170,8 @@ func (r *recoverer) run(ctx context.Context) error {
 // Without Force, it fails if enough voters run to elect a leader.
 func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 	var local []string
-	voting, voters := 0, len(r.region.Voters())
+	r.voters = r.Client().Voters(ctx, &r.region)
+	voting, voters := 0, r.voters.Count
 	life := uint64(0) // the latest that a node has begun
 	for _, n := range r.region.Nodes {
 		status, statusErr := r.Client().NodeStatus(ctx, n.Name)
@@ -176,7 +180,7 @@ func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 		if running && !n.Remote {
 			local = append(local, n.Name)
 		}
-		if running && !n.ReadReplica {
+		if running && r.voters.Has(n.Name) {
 			voting++
 		}
 	}
@@ -302,7 +306,7 @@ func (r *recoverer) rebuild(ctx context.Context, source candidate, until statedb
 // (recovery epoch), the public keys of the restored key ring, and only local nodes, with new IDs.
 func (r *recoverer) recoveredLayout(restored backup.Restored) layout.Region {
 	next := r.region
-	next.NewLife(restored.Life)
+	next.NewLife(max(restored.Life, r.ignoredLife))
 	if public := restored.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
 		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...) // to verify earlier signatures
 		next.SigningKey, next.NKey = public.Signing, public.NKey

@@ -50,7 +50,7 @@ func (r *recoverer) chooseSource(ctx context.Context) (best candidate, err error
 	if err != nil {
 		return best, err
 	}
-	voters := len(r.region.Voters())
+	voters := r.voters.Count
 	hasSurvivor := best.name != ""
 	wantsSurvivor := !r.from.Empty && r.from.Backup == ""
 	switch {
@@ -231,7 +231,7 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best candidate, readable 
 			r.Note("node %s cannot be read: %v", n.Name, err)
 			continue
 		}
-		if s.intact && !n.ReadReplica {
+		if s.intact && r.voters.Has(n.Name) {
 			readable++
 		}
 		// A life is a recovery epoch of the Region: each recovery or restore starts a new one.
@@ -309,6 +309,7 @@ func (r *recoverer) download(ctx context.Context, s *candidate, n layout.Node) e
 // extract writes the state of a stopped local node to s.file.
 func (r *recoverer) extract(ctx context.Context, s *candidate, n layout.Node) error {
 	v, err := survivor.Inspect(ctx, r.Dir, r.snapshot(), n, r.from.Keys...)
+	r.ignoredLife = max(r.ignoredLife, v.IgnoredLife)
 	switch {
 	case err != nil:
 		return err

@@ -23,7 +23,7 @@ import (
 func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.RegionStatus) error {
 	isRunning := func(n view.NodeStatus) bool { return n.State == view.Running }
 	isSuspect := func(n view.NodeStatus) bool { return isOutOfReach(n) || c.storageExitCode(n) != 0 }
-	inspectAll := !isMajority(s.Nodes, isRunning) && slices.ContainsFunc(s.Nodes, isSuspect)
+	inspectAll := !s.HasQuorum(isRunning) && slices.ContainsFunc(s.Nodes, isSuspect)
 	positions := map[string]statedb.Meta{} // of the stopped survivors, by name
 	for i, n := range r.Nodes {
 		node := &s.Nodes[i]
@@ -40,7 +40,7 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 			positions[n.Name] = verdict.Position
 		}
 	}
-	if isMajority(s.Nodes, func(n view.NodeStatus) bool { return !isOutOfReach(n) }) {
+	if s.HasQuorum(func(n view.NodeStatus) bool { return !isOutOfReach(n) }) {
 		return nil
 	}
 	catalog := backup.Catalog{Dir: c.Dir}
@@ -61,14 +61,6 @@ func (c *Client) addEvidence(ctx context.Context, r *layout.Region, s *view.Regi
 }
 
 func isOutOfReach(n view.NodeStatus) bool { return n.Lost || n.State == view.Silent }
-
-// isMajority reports whether most of the voters among nodes satisfy match.
-func isMajority(nodes []view.NodeStatus, match func(view.NodeStatus) bool) bool {
-	voters := slices.DeleteFunc(slices.Clone(nodes), func(n view.NodeStatus) bool { return n.ReadReplica })
-	all := len(voters)
-	others := len(slices.DeleteFunc(voters, match))
-	return all-others > all/2
-}
 
 // storageExitCode returns the exit code of a stopped node whose last run ended because of its files, or 0. Unlike
 // n.ExitCode, it outlasts the cluster's shutdown, which under `meridian serve` follows at once.

@@ -116,7 +116,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 			problem = notRunning
 			// Another start would fail like the last one, and a recovery needs no running cluster.
 			for _, r := range s.Regions {
-				if r.any(func(n NodeStatus) bool { return n.Damage != "" }) && !r.hasQuorum(NodeStatus.mayBeUsable) {
+				if r.any(func(n NodeStatus) bool { return n.Damage != "" }) && !r.HasQuorum(NodeStatus.mayBeUsable) {
 					list = append(list, r.quorumLossAdvice(""))
 					needsFiles = needsFiles || r.MissingBackupDir != "" || r.BackupsUnknown || r.needsKeyRing()
 				}
@@ -283,6 +283,15 @@ func (n NodeStatus) usable() bool {
 	return !n.Lost && n.ExitReason != "diverged" && !n.contradicted() && n.State != Silent
 }
 
+// IsVoter reports whether the node counts toward its Region's quorum.
+func (n NodeStatus) IsVoter() bool { return !n.ReadReplica && !n.Unjoined }
+
+// HidesLog reports whether the node can take part in its Raft group, but does not respond now.
+func (n NodeStatus) HidesLog() bool {
+	responds := n.State == Running && !n.Unresponsive && n.Sealed == ""
+	return n.usable() && !responds
+}
+
 // mayBeUsable is like usable, but gives a node whose host does not respond the benefit of the doubt.
 func (n NodeStatus) mayBeUsable() bool { return n.usable() || n.silent() }
 
@@ -340,7 +349,7 @@ func (r *RegionStatus) names(match func(NodeStatus) bool) (names []string) {
 // voters counts the Raft voters that satisfy match.
 func (r *RegionStatus) voters(match func(NodeStatus) bool) (n int) {
 	for _, node := range r.Nodes {
-		if !node.ReadReplica && !node.Unjoined && match(node) {
+		if node.IsVoter() && match(node) {
 			n++
 		}
 	}
@@ -354,8 +363,8 @@ func (r *RegionStatus) advice(faults linkfault.Faults) (list []Advice) {
 	// may still be running.
 	mayBeRunning := func(n NodeStatus) bool { return n.State == Running || n.silent() }
 	// A leader that has lost its quorum does not count, even if it has not stepped down yet.
-	hasLeader := r.Leader != "" && r.hasQuorum(mayBeRunning)
-	if !hasLeader && !r.hasQuorum(NodeStatus.mayBeUsable) {
+	hasLeader := r.Leader != "" && r.HasQuorum(mayBeRunning)
+	if !hasLeader && !r.HasQuorum(NodeStatus.mayBeUsable) {
 		return []Advice{r.quorumLossAdvice("; other Regions are unaffected")}
 	}
 	impact := r.Region + " keeps serving from its other nodes"
@@ -419,7 +428,7 @@ func (r *RegionStatus) foreignDirAdvice(hasLeader bool, impact string) (list []A
 func (r *RegionStatus) electionAdvice(faults linkfault.Faults) Advice {
 	var running []string
 	for _, n := range r.Nodes {
-		if !n.ReadReplica && n.State == Running {
+		if n.IsVoter() && n.State == Running {
 			running = append(running, n.Name)
 		}
 	}
@@ -485,9 +494,9 @@ func (r *RegionStatus) replaceAdvice(n NodeStatus, impact string) (a Advice, ok 
 	return a, true
 }
 
-// hasQuorum reports whether a majority of the Raft voters satisfy match.
-func (r *RegionStatus) hasQuorum(match func(NodeStatus) bool) bool {
-	all := r.voters(func(NodeStatus) bool { return true })
+// HasQuorum reports whether a majority of the Raft voters satisfy match.
+func (r *RegionStatus) HasQuorum(match func(NodeStatus) bool) bool {
+	all := r.voters(func(NodeStatus) bool { return true }) + r.UnlistedVoters
 	return r.voters(match) > all/2
 }
 
@@ -504,7 +513,7 @@ func (r *RegionStatus) silentHostAdvice(hasLeader bool, impact string) Advice {
 		return a
 	}
 	a.Else = "" // the usual fallback, removing a node, needs a leader
-	if !r.hasQuorum(NodeStatus.usable) {
+	if !r.HasQuorum(NodeStatus.usable) {
 		// However long a host is silent, that shows no damage, so no recovery is advised.
 		a.Says += ". Their data may be intact. If you know that their disks are lost, see docs/region-loss.md"
 	}
@@ -573,7 +582,10 @@ func (r *RegionStatus) needsKeyRing() bool {
 }
 
 // survives reports whether a recovery can continue from the node.
-func (n NodeStatus) survives() bool { return n.Salvageable || (!n.Lost && !n.silent()) }
+func (n NodeStatus) survives() bool {
+	isEmpty := n.Unjoined && n.Seq == 0 // it has yet to receive the log
+	return n.Salvageable || (!n.Lost && !n.silent() && !isEmpty)
+}
 
 // recoveryCommand returns the recover-region command that loses the least data, and describes the
 // loss. It takes a surviving node or a backup, whichever has more, and otherwise an empty Region.

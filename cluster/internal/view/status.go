@@ -106,6 +106,8 @@ type RegionStatus struct {
 	RecentElections int `json:"recentElections,omitempty"`
 	// WritesBlocked means that the leader cannot write, because no majority of the voters has connected to it.
 	WritesBlocked bool `json:"writesBlocked,omitempty"`
+	// UnlistedVoters counts the Raft voters that cluster.json does not list, and that therefore cannot run.
+	UnlistedVoters int `json:"unlistedVoters,omitempty"`
 	// Changing means that a node is Unjoined, and that a command is changing the Region's membership.
 	Changing bool `json:"changing,omitempty"`
 	// ClockAheadSeconds is how far Region time is ahead of the cluster's, as after a recovery from a backup with a
@@ -161,8 +163,8 @@ type NodeStatus struct {
 	// Unregistered means that an interrupted recover-region left the node's files. The node cannot
 	// start with them, but the next recover-region continues from them.
 	Unregistered bool `json:"unregistered,omitempty"`
-	// Unjoined means that the node is local, and lacks its role in the leader's Raft group. A command that adds,
-	// replaces or removes it is running or was interrupted.
+	// Unjoined means that the node lacks its role in the Raft group. A command that adds, replaces or removes it is
+	// running or was interrupted. A remote node is Unjoined only while the Region has no leader.
 	Unjoined bool `json:"unjoined,omitempty"`
 	// Behind and Disputed say why the node cannot be elected; see [adminapi.Status].
 	Behind   string `json:"behind,omitempty"`

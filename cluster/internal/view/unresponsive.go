@@ -6,7 +6,7 @@ func (n NodeStatus) unresponsive() bool { return n.Unresponsive }
 func (r *RegionStatus) leaderUnknown() bool {
 	responds := func(n NodeStatus) bool { return n.State == Running && !n.Unresponsive }
 	runs := func(n NodeStatus) bool { return n.State == Running }
-	return r.Leader == "" && r.hasQuorum(runs) && !r.hasQuorum(responds)
+	return r.Leader == "" && r.HasQuorum(runs) && !r.HasQuorum(responds)
 }
 
 // unresponsiveAdvice names each unresponsive node. Its command is not a restart: behind a firewall, that fails, and

@@ -31,6 +31,8 @@ type Verdict struct {
 	// Raft log. Position is where it would continue, except that Seq can be too low.
 	Survives bool
 	Position statedb.Meta
+	// IgnoredLife is the life of a state that the recovery ignores, or 0. Other Regions may have seen that life.
+	IgnoredLife uint64
 	// NeedsRing means that the node would survive with a copy of its key ring, but none was found.
 	NeedsRing bool
 
@@ -76,6 +78,11 @@ func Inspect(ctx context.Context, d layout.Dir, c *layout.Cluster, n layout.Node
 
 	store := storeConfig(d, c, n)
 	store.Salvage = true // as in rebirth.Extract
+	if state := rebirth.StateDir(dir, c.ID, region.Name); state != store.Dir {
+		ignored, _ := statedb.DryRun(store)
+		v.IgnoredLife = ignored.Life
+		store.Dir = state
+	}
 	store.Precheck = func(state eventlog.StateMachine) error { return raftlog.Replay(dir.Raft(), state) }
 	position, replayErr := statedb.DryRun(store)
 

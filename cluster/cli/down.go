@@ -21,8 +21,9 @@ func (a *app) down() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "down",
 		Short: "Stop the cluster",
-		Long: `Stops every process of the cluster. The data is kept unless you add --purge, which deletes only
-Meridian's own files and lists the others. A symbolic link or a mount point stays.
+		Long: `Stops every process of the cluster on this machine. The data is kept unless you add --purge, which
+deletes only Meridian's own files and lists the others. A symbolic link or a mount point stays.
+--purge is refused while a node on another machine responds.
 
 If the default data directory holds no cluster and --data is not given, stops the ` + "`meridian serve`" + ` that
 ` + "`meridian status`" + ` would show, provided that it was started from this directory or that a variable such
@@ -60,6 +61,9 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	purges := purge && datadir.Exists(layout.Dir(a.data).ClusterFile())
 	if purges {
 		if err := datadir.CheckIsCluster(layout.Dir(a.data)); err != nil { // before anything is stopped
+			return err
+		}
+		if err := operate.CheckPurge(cmd.Context(), a.data); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,8 @@ services:
       - --host=eu-west-1/1=eu-1,eu-west-1/2=eu-2,eu-west-1/3=eu-3
     # Unlike `status`, this fails unless every Region has a leader. A node must therefore not depend on a healthy `home`.
     healthcheck: { test: [CMD, /bin/meridian, clock, status, --data=/data/home], interval: 10s, timeout: 10s, start_period: 1m }
-    volumes: ["home:/data", "./identity.yaml:/etc/meridian/identity.yaml:ro"]
+    # A directory, because the mount of a single file keeps the old one when an editor replaces it.
+    volumes: ["home:/data", "./identity:/etc/meridian:ro"]
 
   us-1: { <<: *machine, entrypoint: [/bin/meridian, join, --data=/data/node, --region=us-east-1, --address=us-1], volumes: ["us-1:/data"] }
   us-2: { <<: *machine, entrypoint: [/bin/meridian, join, --data=/data/node, --region=us-east-1, --address=us-2], volumes: ["us-2:/data"] }

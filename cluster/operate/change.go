@@ -87,6 +87,9 @@ func (c *Cluster) checkOptions(o Options) error {
 	if err := applyChanges(&next, append(c.optionChanges(o, running), rootKey), running); err != nil {
 		return err
 	}
+	if err := c.checkRootKeyReaches(&next); err != nil {
+		return err
+	}
 	if err := c.checkSettingsFiles(o, running); err != nil {
 		return err
 	}

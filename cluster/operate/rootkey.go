@@ -66,7 +66,8 @@ func (c *Cluster) changeRootKey(provider string, running func() bool) error {
 	}
 	c.Note("the root key provider is now %s", provider)
 	if len(c.snapshot().LocalNodes()) < len(c.snapshot().Nodes()) {
-		c.Note("warning: nodes on other machines keep their former root key provider until they are replaced")
+		c.Note("warning: nodes on other machines keep their former root key provider until they are replaced. " +
+			"`meridian status` names them")
 	}
 	return nil
 }

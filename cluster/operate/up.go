@@ -155,6 +155,7 @@ func (c *Cluster) finishStart(ctx context.Context, lost map[string]bool, noQuoru
 	if err := c.markBootstrapped(lost); err != nil {
 		return err
 	}
+	c.awaitRemoteSettings(ctx)
 	c.awaitLevels(ctx, c.snapshot().Names()...)
 	if err := c.markLevel(ctx); err != nil {
 		return err

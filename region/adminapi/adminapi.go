@@ -100,6 +100,10 @@ type Status struct {
 	RecentElections int `json:"recentElections,omitempty"`
 	// WritesBlocked means that the node leads but cannot write, because no majority of the voters has connected to it.
 	WritesBlocked bool `json:"writesBlocked,omitempty"`
+	// OldSettings means that a remote node has yet to restart with the settings in its copy of the cluster's files.
+	// OldRootKey means that its root key has another provider than those name.
+	OldSettings bool `json:"oldSettings,omitempty"`
+	OldRootKey  bool `json:"oldRootKey,omitempty"`
 	// Behind and Disputed say why a node that knows no leader cannot be elected. Behind names a node that has applied
 	// an entry which this one lacks, and Disputed means that another node's event log contradicts this one's.
 	Behind   string `json:"behind,omitempty"`

@@ -44,6 +44,8 @@ func (n *Node) Status() adminapi.Status {
 	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
 	s.LastIndex, s.LastTerm = n.log.Last()
 	s.RecentElections = raft.RecentTerms
+	s.OldSettings = c.hasOldSettings()
+	s.OldRootKey = n.hasOldRootKey()
 	s.DirectRequests = n.directRequests.Load()
 	if own, member := n.membership(context.Background()); member && !own.Voter {
 		s.Role = adminapi.Nonvoter

@@ -206,6 +206,8 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			node.Role = reported.Role
 			node.Ready = reported.Ready
 			node.Clocks = reported.Clocks
+			node.OldSettings = reported.OldSettings
+			node.OldRootKey = reported.OldRootKey
 			node.Behind = reported.Behind
 			node.Disputed = reported.Disputed
 			node.Seq = reported.Seq

@@ -146,6 +146,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		list = append(list, r.clockAdvice()...)
 		list = append(list, r.blockedLeaderAdvice()...)
 		list = append(list, r.downLinkAdvice()...)
+		list = append(list, r.oldSettingsAdvice()...)
 		sealed = append(sealed, r.names(func(n NodeStatus) bool { return n.Sealed != "" })...)
 	}
 	list = mergeByVerb(list, "start ", "resume ") // "start a" and "start b" become "start a b"

@@ -166,6 +166,9 @@ type NodeStatus struct {
 	// Unjoined means that the node lacks its role in the Raft group. A command that adds, replaces or removes it is
 	// running or was interrupted. A remote node is Unjoined only while the Region has no leader.
 	Unjoined bool `json:"unjoined,omitempty"`
+	// OldSettings and OldRootKey say what has not reached a remote node; see [adminapi.Status].
+	OldSettings bool `json:"oldSettings,omitempty"`
+	OldRootKey  bool `json:"oldRootKey,omitempty"`
 	// Behind and Disputed say why the node cannot be elected; see [adminapi.Status].
 	Behind   string `json:"behind,omitempty"`
 	Disputed bool   `json:"disputed,omitempty"`

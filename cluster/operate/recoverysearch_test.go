@@ -52,6 +52,12 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 		return second(c.Replace(ctx, args[0], false))
 	case "verify":
 		return second(c.Client().Verify(ctx))
+	case "clock":
+		span, err := operate.ParseSpan(args[1])
+		if err != nil {
+			return err
+		}
+		return c.AdvanceClock(ctx, span, ignoreDueEvent)
 	case "heal":
 		return c.Heal(ctx, "", "")
 	case "recover-region":
@@ -70,7 +76,8 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 }
 
 // TestRecoverySearch checks that following the repair advice always recovers the cluster. It runs
-// seeded random histories of four kinds: "nodes" loses processes, disks and machines (see disaster),
+// seeded random histories of five kinds: "nodes" loses processes, disks and machines (see disaster),
+// "commands" interrupts repairs, unpacks copies over newer files and advances the clock (see commandSearch),
 // "lagging" leaves only a node that is behind, and mistypes passphrases (see laggingSearch),
 // "rollbacks" puts back older copies of Regions, and restores only some Regions (see rollbackSearch),
 // and "backups" mixes several clusters' backups with deletions, damage, crashes, restores, and copies
@@ -88,6 +95,7 @@ func TestRecoverySearch(t *testing.T) {
 		})
 	}
 	run("nodes", searchNodeLosses)
+	run("commands", searchCommands)
 	run("lagging", searchLaggingSurvivor)
 	run("rollbacks", searchRollbacks)
 	run("backups", searchBackups)

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// This file records where an audit log ended when a recovery set it aside.
+// This file records where an audit log ended when a recovery or a replacement set it aside.
 //
 // Such a log may come from an older copy of its node. It then lacks records whose hashes other Regions hold, or has
 // others under the same numbers. The operator has accepted that loss, so the recorded end takes the place of those

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/cluster/internal/backup/survivor"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/operate/datadir"
 	"github.com/meridian-kms/meridian/internal/fsync"
@@ -77,7 +78,7 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 		return n, "", err
 	}
 	region, _ := m.File.Region(layout.RegionOf(n.Name))
-	source, _, err := m.findRing(region, n.Name)
+	source, ring, err := m.findRing(region, n.Name)
 	if err != nil {
 		return n, "", err
 	}
@@ -93,6 +94,7 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 	if err := m.evict(ctx, old); err != nil {
 		return n, "", err
 	}
+	m.excuseAuditLog(old, ring)
 	if aside, err = m.retireNodeDir(n.Name, datadir.LostSuffix); err != nil {
 		return n, "", err
 	}
@@ -182,6 +184,18 @@ func (m *Manager) copyRing(ctx context.Context, source, n layout.Node, lock *key
 	store := m.Dir.Node(n.Name).Ring()
 	store.Lock = lock
 	return store.Create(ring, rand.Reader)
+}
+
+// excuseAuditLog records the end of a stopped node's audit log if its files are an older copy. `meridian verify` would
+// otherwise take the missing records for tampering, for as long as the old directory exists.
+func (m *Manager) excuseAuditLog(n layout.Node, ring *keyring.Ring) {
+	dir := m.Dir.Node(n.Name)
+	if !datadir.Exists(dir.Audit()) || survivor.CheckWatermark(m.Dir, m.File, n) == nil {
+		return
+	}
+	if err := client.RecordAuditEnd(dir, ring); err != nil { // a failed disk must not stop the replacement
+		m.Logf("warning: `meridian verify` may take lost audit records of %s for tampering: %v", n.Name, err)
+	}
 }
 
 // retireNodeDir erases a node's key ring and moves its directory aside. A stale ring would keep

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/linkfault"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication/relay"
@@ -165,6 +166,30 @@ type clockStepper struct {
 
 	faults    linkfault.Faults // injected before the advance
 	linksUpBy time.Time        // the end of linkReturnGrace
+
+	stalled map[update]bool // a step has timed out on these, so no later one waits for them
+}
+
+// update is a key that one Region has yet to replicate to another.
+type update struct {
+	from, to string
+	ref      keyengine.Ref
+}
+
+// updatesOf returns the pending updates in a round.
+func updatesOf(round converge.Round) map[update]bool {
+	updates := map[update]bool{}
+	for region, report := range round {
+		if report == nil {
+			continue
+		}
+		for _, key := range report.Pending {
+			if key.To != "" {
+				updates[update{region, key.To, key.Ref}] = true
+			}
+		}
+	}
+	return updates
 }
 
 // regionClock is one Region's state in a clockStepper.
@@ -183,7 +208,7 @@ type regionClock struct {
 type leaderOp func(ctx context.Context, rc *regionClock) error
 
 func (c *Cluster) newClockStepper() *clockStepper {
-	s := &clockStepper{}
+	s := &clockStepper{stalled: map[update]bool{}}
 	regions := c.snapshot().Regions
 	for i := range regions {
 		s.regions = append(s.regions, &regionClock{c: c, region: &regions[i]})
@@ -318,10 +343,23 @@ func approach(offset, target int64) leaderOp {
 
 // awaitIdle waits until scheduled work and replication are done. If neither makes progress for stepTimeout, it
 // describes whatever is still pending. It also reads the clocks, for the next scheduled work.
+//
+// A recovery that waits for a Region which is cut off queries the others without end. So while one is, messages alone
+// are no progress: the pending updates must change.
 func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
+	var updates map[update]bool
+	var changed time.Time
 	poll := func(ctx context.Context, _ converge.Round) (converge.Round, bool, error) {
 		s.each(ctx, readReport)
-		return s.round(), true, nil
+		round := s.round()
+		if now := updatesOf(round); len(now) == 0 || !maps.Equal(now, updates) || !s.anyCutOff() {
+			updates, changed = now, time.Now()
+		}
+		if time.Since(changed) >= stepTimeout {
+			changed = time.Now()
+			return nil, false, converge.ErrStalled
+		}
+		return round, true, nil
 	}
 	for {
 		overdue := s.firstOverdue()
@@ -332,9 +370,19 @@ func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
 		}
 		scheduledWorkStalled := slices.Equal(overdue, s.firstOverdue())
 		if scheduledWorkStalled || ctx.Err() != nil {
-			return cmp.Or(describePending(s.round()), "updates are still moving between Regions")
+			round := s.round()
+			maps.Copy(s.stalled, updatesOf(round))
+			return cmp.Or(describePending(round), "updates are still moving between Regions")
 		}
 	}
+}
+
+// anyCutOff reports whether a Region is unreachable, or has reported a link as down.
+func (s *clockStepper) anyCutOff() bool {
+	isDown := func(l relay.Lag) bool { return !l.LinkUp }
+	return slices.ContainsFunc(s.regions, func(rc *regionClock) bool {
+		return rc.err != nil || (rc.report != nil && slices.ContainsFunc(rc.report.Links, isDown))
+	})
 }
 
 // firstOverdue returns the key with the oldest overdue work in each reachable Region, as of its latest clock
@@ -352,14 +400,14 @@ func (s *clockStepper) round() converge.Round {
 	round := converge.Round{}
 	for _, rc := range s.regions {
 		if rc.err == nil {
-			round[rc.region.Name] = s.withoutBlocked(rc.report)
+			round[rc.region.Name] = s.withoutBlocked(rc.region.Name, rc.report)
 		}
 	}
 	round.DropHalted()
 	return round
 }
 
-func (s *clockStepper) withoutBlocked(all *relay.Backlog) *relay.Backlog {
+func (s *clockStepper) withoutBlocked(region string, all *relay.Backlog) *relay.Backlog {
 	if all == nil {
 		return nil
 	}
@@ -375,7 +423,7 @@ func (s *clockStepper) withoutBlocked(all *relay.Backlog) *relay.Backlog {
 	}
 	report := *all
 	report.Pending = slices.DeleteFunc(slices.Clone(all.Pending), func(key relay.PendingKey) bool {
-		return key.Idle || slices.Contains(blocked, key.To)
+		return key.Idle || slices.Contains(blocked, key.To) || s.stalled[update{region, key.To, key.Ref}]
 	})
 	report.PendingAll = all.PendingAll || sendable == 0 // the keys beyond the list's limit are blocked too
 	return &report

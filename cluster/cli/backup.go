@@ -47,7 +47,8 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
 			case len(args) == 1:
 				return fmt.Errorf("%w: missing destination file: "+
 					"run `meridian backup %s FILE --keyring DIRECTORY`, "+
-					"or `meridian backup --to PLACE --keyring DIRECTORY` for all Regions", operate.ErrUsage, shellquote.Join(args[0]))
+					"or `meridian backup --to PLACE --keyring DIRECTORY` for all Regions",
+					operate.ErrUsage, shellquote.Join(args[0]))
 			case len(args) == 2:
 				if _, err := c.Client().Region(args[0]); err != nil {
 					return err

@@ -19,7 +19,8 @@ import (
 // checkAligns rejects an advance from the offset base to target, in milliseconds, that would end before some Region's
 // own offset. The error describes the smallest advance that aligns the clocks.
 func (c *Cluster) checkAligns(ctx context.Context, clocks []adminapi.Clock, base, target int64) error {
-	latest := slices.MaxFunc(clocks, func(a, b adminapi.Clock) int { return cmp.Compare(a.OffsetMillis, b.OffsetMillis) })
+	byOffset := func(a, b adminapi.Clock) int { return cmp.Compare(a.OffsetMillis, b.OffsetMillis) }
+	latest := slices.MaxFunc(clocks, byOffset)
 	if latest.OffsetMillis <= target {
 		return nil
 	}

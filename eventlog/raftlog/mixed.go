@@ -18,8 +18,9 @@ var ErrMixed = errors.New("its files are a mix from before and after a recovery,
 // isForeign reports whether a snapshot is of another Raft group than the log. One of the same group lists this server,
 // unless it is from before the server was added or after it was removed. The log then has a change of its members.
 func (s *stores) isForeign(snapshot *raft.SnapshotMeta) (bool, error) {
+	members := snapshot.Configuration.Servers
 	lists := func(server raft.Server) bool {
-		return slices.ContainsFunc(snapshot.Configuration.Servers, func(o raft.Server) bool { return o.ID == server.ID })
+		return slices.ContainsFunc(members, func(o raft.Server) bool { return o.ID == server.ID })
 	}
 	id, err := s.guard.Get(serverKey)
 	if err != nil || lists(raft.Server{ID: raft.ServerID(id)}) {

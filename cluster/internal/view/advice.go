@@ -161,9 +161,9 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		list = append(list, Advice{About: "identity file", Says: problem})
 	}
 	if s.ScheduleLacksKeyRing {
-		problem := "the scheduled backups of " + strings.Join(s.UnsavedKeyRings, ", ") + " cannot be restored, because " +
-			"no key ring is saved. Give the schedule a directory with `" + s.program() + " up --backup-keyring " +
-			"DIRECTORY`, or export each one with `" + s.program() + " keyring " + s.UnsavedKeyRings[0] + "`"
+		problem := fmt.Sprintf("the scheduled backups of %s cannot be restored, because no key ring is saved. Give "+
+			"the schedule a directory with `%s up --backup-keyring DIRECTORY`, or export each one with "+
+			"`%[2]s keyring %s`", strings.Join(s.UnsavedKeyRings, ", "), s.program(), s.UnsavedKeyRings[0])
 		list = append(list, Advice{About: "backups", Says: problem})
 	} else if s.BackupsLate {
 		const logHint = "supervisor.log in the cluster directory"

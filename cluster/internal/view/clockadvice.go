@@ -44,8 +44,8 @@ func (s *Status) alignmentAdvice() []Advice {
 	}
 	return []Advice{{
 		About: strings.Join(names, " "),
-		Says: "Region time is " + strings.Join(leads, ", ") + " ahead of the cluster's, so the Regions' clocks differ. " +
-			"A smaller advance is refused, with a list of the keys that aligning the clocks would delete",
+		Says: "Region time is " + strings.Join(leads, ", ") + " ahead of the cluster's, so the Regions' clocks " +
+			"differ. A smaller advance is refused, with a list of the keys that aligning the clocks would delete",
 		Else:     "clock advance " + FormatSeconds(most),
 		ElseCost: "the keys whose waiting period ends in that time",
 	}}

@@ -188,6 +188,35 @@ func (c *cluster) invite(t *testing.T, remote *cluster, name string) remoteNode 
 	return a
 }
 
+func TestRemoteNodeGetsChangedSettings(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	coordinator := startSingleNode(t)
+	name := layout.NodeName(east, 2)
+	remote := coordinator.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there")}, name)
+	coordinator.wantFailure(t, name, "down", "--purge")
+
+	coordinator.do(t, "down")
+	if _, err := coordinator.run("up", "--detach", "--root-key", "passphrase"); err == nil || !strings.Contains(err.Error(), name) {
+		t.Errorf("a new --root-key: got %v, want a refusal that names %s", err, name)
+	}
+	coordinator.do(t, "up", "--detach", "--log-format", "json")
+	kmstest.Eventually(t, "the remote node has started with the new log format", func() error {
+		log, err := coordinator.run("logs", name)
+		if err == nil && !strings.Contains(log, `"msg":"node started"`) {
+			return fmt.Errorf("its log is:\n%s", log)
+		}
+		return err
+	})
+	coordinator.awaitReady(t, name)
+	if coordinator.region(t, east).Nodes[1].OldSettings {
+		t.Error("status still reports old settings")
+	}
+
+	remote.stop(t)
+}
+
 // startRemote starts a long-running meridian command in the remote data directory.
 func (c *cluster) startRemote(t *testing.T, remote *cluster, args ...string) remoteNode {
 	t.Helper()

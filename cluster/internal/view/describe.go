@@ -104,6 +104,7 @@ func (c *Comparison) analyze() {
 	if newest == nil {
 		return
 	}
+	lags := KeyLagsOf(c.States)
 	for i := range c.States {
 		s := &c.States[i]
 		if !s.Known {
@@ -113,9 +114,9 @@ func (c *Comparison) analyze() {
 		if s.Own.State == "Deleted" && anyLive { // a key that is deleted everywhere is no difference
 			c.Lacking = append(c.Lacking, s.Region+" does not have the key: it was deleted in that Region")
 		}
-		if timeline.Older(s.Shared.Version, newest.Shared.Version) {
+		if l := lags.missingRecord(s.Region); l != nil {
 			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: it has version %s, and the newest is %s",
-				s.Region, newest.Region, s.Shared.Version, newest.Shared.Version))
+				l.To, l.From, l.Has, l.Newest))
 		}
 		for j := range i {
 			c.checkAgreement(&c.States[j], s)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/internal/view/timeline"
 	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
@@ -16,6 +15,17 @@ type Keys struct {
 	Rows    []KeyRow `json:"rows"`   // keys with pending replication first, then sorted by alias
 	// Omitted counts the keys that were left out of Rows to limit its size.
 	Omitted int `json:"omitted,omitempty"`
+	// Behind counts all keys, also those that were omitted.
+	Behind []KeysBehind `json:"behind,omitempty"`
+}
+
+// KeysBehind counts the keys with an update from one Region that another has not received.
+type KeysBehind struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+	Keys int    `json:"keys"`
+	// NewReplica is the ID of one such key that To does not have yet, if there is one.
+	NewReplica string `json:"newReplica,omitempty"`
 }
 
 // KeyRow describes one key across all Regions.
@@ -44,8 +54,12 @@ type KeyCell struct {
 func KeysOf(regions, silent []string, states []adminapi.KeyState) Keys {
 	k := Keys{Regions: regions, Silent: append([]string{}, silent...), Rows: []KeyRow{}}
 	for _, f := range families(states) {
-		if row, ok := f.row(regions, silent); ok {
+		lags := f.lags()
+		if row, ok := f.row(regions, silent, lags); ok {
 			k.Rows = append(k.Rows, row)
+		}
+		for _, l := range lags {
+			k.count(l)
 		}
 	}
 	slices.SortStableFunc(k.Rows, func(a, b KeyRow) int {
@@ -53,6 +67,22 @@ func KeysOf(regions, silent []string, states []adminapi.KeyState) Keys {
 		return cmp.Or(trueFirst(a.Differs, b.Differs), trueFirst(x != "", y != ""), strings.Compare(x, y))
 	})
 	return k
+}
+
+// count adds a key to k.Behind, if its receiver is known to lack an update.
+func (k *Keys) count(l *KeyLag) {
+	if l.Records+l.Statuses+l.Materials == 0 || slices.Contains(k.Silent, l.To) {
+		return
+	}
+	i := slices.IndexFunc(k.Behind, func(b KeysBehind) bool { return b.From == l.From && b.To == l.To })
+	if i < 0 {
+		i = len(k.Behind)
+		k.Behind = append(k.Behind, KeysBehind{From: l.From, To: l.To})
+	}
+	k.Behind[i].Keys++
+	if l.Has == "" {
+		k.Behind[i].NewReplica = l.Key
+	}
 }
 
 // trueFirst is a comparison function that sorts true before false.
@@ -78,7 +108,7 @@ func (r *KeyRow) alias() string {
 
 // row builds the key's row of the key table. It returns false if the key is deleted in every
 // Region.
-func (f *keyFamily) row(regions, silent []string) (row KeyRow, exists bool) {
+func (f *keyFamily) row(regions, silent []string, lags KeyLags) (row KeyRow, exists bool) {
 	newest := f.newest(anyRegion).Shared
 	row = KeyRow{Key: f.key, Account: newest.Account, Spec: newest.Spec, Primary: newest.Primary}
 	for _, region := range regions {
@@ -89,7 +119,7 @@ func (f *keyFamily) row(regions, silent []string) (row KeyRow, exists bool) {
 			exists = true
 			cell = &KeyCell{
 				Role: s.Own.Role, State: s.Own.State, Version: s.Shared.Version, Aliases: s.Own.Aliases,
-				Behind: timeline.Older(s.Shared.Version, newest.Version),
+				Behind: lags.missingRecord(region) != nil,
 			}
 		case s == nil && listed(newest, region) && !slices.Contains(silent, region):
 			cell = &KeyCell{Promised: true}

@@ -191,16 +191,30 @@ func (l *KeyLag) Behind() bool { return l.Records+l.Statuses+l.Materials > 0 || 
 func KeyLagsOf(states []adminapi.KeyState) KeyLags {
 	lags := KeyLags{}
 	for _, f := range families(states) {
-		newest := f.newest(anyRegion)
-		if w := f.at(newest.Shared.Writer); w != nil && w.Shared.Version == newest.Shared.Version {
-			newest = w
-		}
-		lags = append(lags, f.recordLags(newest)...)
-		if p := f.at(newest.Shared.Primary); live(p) {
-			lags = append(lags, f.statusLags(p)...)
-		}
+		lags = append(lags, f.lags()...)
 	}
 	return lags
+}
+
+func (f *keyFamily) lags() KeyLags {
+	newest := f.newest(anyRegion)
+	if w := f.at(newest.Shared.Writer); w != nil && w.Shared.Version == newest.Shared.Version {
+		newest = w
+	}
+	lags := f.recordLags(newest)
+	if p := f.at(newest.Shared.Primary); live(p) {
+		lags = append(lags, f.statusLags(p)...)
+	}
+	return lags
+}
+
+// missingRecord returns the lag of a Region that has yet to receive a key record, or nil. A deleted replica's record
+// stays old, but nothing is pending for it.
+func (l KeyLags) missingRecord(region string) *KeyLag {
+	if i := slices.IndexFunc(l, func(l *KeyLag) bool { return l.To == region && l.Records > 0 }); i >= 0 {
+		return l[i]
+	}
+	return nil
 }
 
 // recordLags returns how far each other Region of a multi-Region key lags behind the Region of newest,

@@ -97,6 +97,10 @@ type Lesson struct {
 	Waits   bool              `json:"waits"`   // paused until a viewer advances or completes a task
 	Verdict scenario.Verdict  `json:"verdict"` // empty until the run ends
 	Reason  string            `json:"reason"`
+	// Run counts the Player's runs, so that a viewer can tell a restart.
+	Run int `json:"run,omitempty"`
+	// Keys lists the IDs of the keys that this run has created.
+	Keys []string `json:"keys,omitempty"`
 	// Logs lists the Regions whose Raft logs the console draws in place of the map.
 	Logs []string `json:"logs,omitempty"`
 	// Running is the source line of the step in progress, such as a request that has no response yet.
@@ -137,7 +141,8 @@ type Player struct {
 	lastPoll  time.Time // time of the last poll by a viewer
 	stop      context.CancelFunc
 	done      chan struct{} // closed when the scenario's goroutine exits
-	requested int           // index of the furthest page that a viewer has requested
+	runs      int
+	requested int // index of the furthest page that a viewer has requested
 }
 
 // NewPlayer returns an idle Player. Every user of a scenario's backend must hold backendMu. The
@@ -201,6 +206,8 @@ func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (wo
 		*l = newLesson(s, w)
 		p.lastPoll = time.Now()
 		p.requested = 0
+		p.runs++
+		l.Run = p.runs
 		l.Names = names
 	})
 	go p.run(ctx, s, w)
@@ -304,6 +311,7 @@ func (a *audience) Made(id, name string) {
 			}
 		}
 		l.Names = names
+		l.Keys = append(slices.Clip(l.Keys), id)
 	})
 }
 

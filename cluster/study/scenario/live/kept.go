@@ -63,9 +63,12 @@ func (w *World) heal(ctx context.Context, match func(fault.Rule) bool) error {
 		if !match(active) {
 			return false
 		}
+		if w.kept == nil {
+			return true
+		}
 		isSame := func(r fault.Rule) bool { return r.ID() == active.ID() }
-		wasFound := w.kept != nil && slices.ContainsFunc(w.kept.found.Links, isSame)
-		if wasFound && active.Owner != linkfault.ScenarioOwner {
+		wasFound := slices.ContainsFunc(w.kept.found.Links, isSame) && active.Owner != linkfault.ScenarioOwner
+		if wasFound || active.Owner == "" { // the user may have injected it during the scenario
 			w.kept.undone.Links = append(w.kept.undone.Links, active)
 		}
 		return true

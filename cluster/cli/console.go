@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/study/console"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 )
 
 // consolePath is where the gateway serves the console.
@@ -50,7 +51,8 @@ func (a *app) consoleURL(ctx context.Context) (string, error) {
 		anonymous.AccessCode = ""
 		err := anonymous.Do(ctx, http.MethodGet, "/summary", nil, nil)
 		if e, ok := errors.AsType[*controlapi.Error](err); ok && e.Status == http.StatusUnauthorized {
-			a.note("the console asks for an access code: run `meridian console` on the server's machine to print it")
+			a.note("the console asks for an access code: run `meridian console --data %s` on the server's machine "+
+				"to print it", shellquote.Join(t.overview.Folder))
 		}
 		return t.remote.URL + consolePath, nil
 	}

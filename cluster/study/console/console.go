@@ -50,11 +50,15 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 	for _, route := range []string{
 		"GET key", "GET moment", "GET calls", "GET lessons",
 		"POST act", "POST try", "POST why", "POST play", "POST next", "POST help", "POST leave", "POST scenario",
-		"POST observe", "POST script",
+		"POST observe", "POST copy",
 	} {
 		method, name, _ := strings.Cut(route, " ")
+		limit := int64(page.MaxBody)
+		if name == "copy" {
+			limit = page.MaxSession
+		}
 		mux.HandleFunc(method+" "+Path+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {
-			result, err := c.page.Handle(r.Context(), name, r.URL.Query(), http.MaxBytesReader(w, r.Body, page.MaxBody))
+			result, err := c.page.Handle(r.Context(), name, r.URL.Query(), http.MaxBytesReader(w, r.Body, limit))
 			if err != nil {
 				writeHandlerError(w, err)
 				return
@@ -96,5 +100,7 @@ func writeHandlerError(w http.ResponseWriter, err error) {
 	if errors.Is(err, operate.ErrUsage) || errors.As(err, new(page.BadRequestError)) {
 		status = http.StatusBadRequest
 	}
-	writeError(w, status, strings.TrimPrefix(err.Error(), operate.ErrUsage.Error()+": "))
+	body := page.ErrorBody(err)
+	body["error"] = strings.TrimPrefix(body["error"], operate.ErrUsage.Error()+": ")
+	writeJSON(w, status, body)
 }

@@ -61,7 +61,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 	for route, serve := range map[string]func(inspectRequest) (any, error){
 		"GET regions":        listRegions,
 		"GET nodes":          listNodes,
-		"GET logs":           c.logs.getLogs,
+		"GET logs":           c.getLessonLogs,
 		"GET events":         events.serve((*eventCache).listEvents),
 		"GET sequence":       events.all.getSequence,
 		"GET record":         events.all.getRecord,
@@ -128,11 +128,15 @@ func (r inspectRequest) seq() (uint64, error) {
 	return seq, nil
 }
 
-// keyFilter returns the "key" parameter, with a key ARN reduced to its key ID.
+// keyFilter returns the "key" parameter, with a key ARN or a name such as "key 77e2" reduced to its part of a key ID.
 func (r inspectRequest) keyFilter() string {
 	key := strings.TrimSpace(r.query.Get("key"))
 	if _, id, ok := strings.Cut(key, ":key/"); ok {
 		return id
+	}
+	if word, id, ok := strings.Cut(key, " "); ok && strings.EqualFold(word, "key") {
+		start, _, _ := strings.Cut(id, "…")
+		return strings.TrimSpace(start)
 	}
 	return key
 }

@@ -105,8 +105,24 @@ func (w *logWatcher) rereadLogs(ctx context.Context, c *client.Client) {
 	w.expires = time.Time{}
 }
 
+// getLessonLogs is getLogs with the lesson's page that the logs belong to, if the lesson waited there all the while.
+func (c *console) getLessonLogs(r inspectRequest) (any, error) {
+	before := c.page.Lessons.State()
+	logs, err := c.logs.getLogs(r)
+	after := c.page.Lessons.State()
+
+	result := struct {
+		raftLogs
+		LessonPage *int `json:"lessonPage,omitempty"`
+	}{raftLogs: logs}
+	if before.Waits && after.Waits && before.Run == after.Run && before.At == after.At {
+		result.LessonPage = &after.At
+	}
+	return result, err
+}
+
 // getLogs returns the end of each node's Raft log, and the replication messages between the entries.
-func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
+func (w *logWatcher) getLogs(r inspectRequest) (raftLogs, error) {
 	// Other viewers share the picture, so a closed tab must not make the nodes look silent.
 	ctx, cancel := context.WithTimeout(r.console.ctx, inspectTimeout)
 	defer cancel()
@@ -114,7 +130,7 @@ func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
 
 	faults, err := r.cluster.Faults()
 	if err != nil {
-		return nil, err
+		return raftLogs{}, err
 	}
 	next := raftLogs{Groups: raftGroups(r, faults), Faults: append([]fault.Rule{}, faults...)}
 
@@ -139,7 +155,7 @@ func (w *logWatcher) getLogs(r inspectRequest) (any, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return raftLogs{}, err
 	}
 	next.addSenders(w.picture.Messages, func(node string) []adminapi.Attempt {
 		return readAttempts(ctx, r.cluster, node)

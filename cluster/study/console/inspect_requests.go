@@ -63,10 +63,9 @@ func (row *requestRow) matches(r inspectRequest) bool {
 	switch result := param("result"); {
 	case result == "failed" && row.Status == http.StatusOK, result == "injected" && row.Injected == "":
 		return false
-	case param("operation") != "" && !strings.EqualFold(row.Operation, param("operation")):
-		return false
 	}
 	return containsFold(row.KeyID+" "+row.ImpliedKey+" "+row.TargetKey, r.keyFilter()) &&
+		containsFold(row.Operation, param("operation")) &&
 		containsFold(row.Error, param("error")) &&
 		containsFold(row.Account+" "+row.AccessKey+" "+row.Caller, param("caller")) &&
 		containsFold(row.RequestID, param("request"))

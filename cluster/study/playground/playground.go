@@ -179,7 +179,7 @@ func (p *Playground) Serve(ctx context.Context, path string, body []byte) (statu
 	}
 	status = http.StatusOK
 	if err != nil {
-		status, result = http.StatusConflict, map[string]string{"error": err.Error()}
+		status, result = http.StatusConflict, page.ErrorBody(err)
 	}
 	response, err = json.Marshal(result)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/meridian-kms/meridian/internal/sizetest"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // The tests in this file check that an action does what its label says.
@@ -130,83 +128,6 @@ func TestTypedTextIsKept(t *testing.T) {
 	if got := value[string](p.page, `document.querySelector('#rule [name=message]').value`); got != "typed" {
 		t.Errorf("the rule's message is %q", got)
 	}
-}
-
-// copied presses one of the buttons after "Your actions", and returns what it has copied.
-func (p *page) copied(button string) string {
-	p.Helper()
-	value[bool](p, `(globalThis.copied = '', navigator.clipboard.writeText = (text) => { globalThis.copied = text; }, true)`)
-	p.click(`.deeds button:` + button)
-	p.until("it is copied", `Boolean(globalThis.copied)`)
-	return value[string](p, `globalThis.copied`)
-}
-
-// runInShell runs a script beside the server at address, whose data directory is dir. The script has no credentials.
-func runInShell(t *testing.T, address string, dir layout.Dir, script string) {
-	t.Helper()
-	work := t.TempDir()
-	if err := os.Symlink(string(dir), filepath.Join(work, ".meridian")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(os.Getenv("MERIDIAN_BINARY"), filepath.Join(work, "meridian")); err != nil {
-		t.Fatal(err)
-	}
-	shell := exec.CommandContext(t.Context(), "timeout", "180", "bash", "-exc", script)
-	shell.Dir = work
-	shell.Env = []string{
-		"HOME=" + work,
-		"PATH=" + work + string(os.PathListSeparator) + os.Getenv("PATH"),
-		// A script that fails to set up the AWS CLI must still reach no other host.
-		"AWS_ENDPOINT_URL=" + address,
-		"AWS_EC2_METADATA_DISABLED=true",
-	}
-	if out, err := shell.CombinedOutput(); err != nil {
-		t.Errorf("%v:\n%s\nprinted:\n%s", err, script, out)
-	}
-}
-
-func TestCopiesRepeatTheSession(t *testing.T) {
-	address, dir := startBinary(t, "serve", []string{east, west}, 1)
-	p := inspector{open(t, address+"/_meridian/#/overview", 1280, 800)}
-	doomed := p.replicatedKey(address)
-	p.kmsIn(west, "ScheduleKeyDeletion", map[string]any{"KeyId": doomed}, nil)
-	cellOf := func(region, key string) string { return fmt.Sprintf(`[data-cell^="%s "][data-key=%q]`, region, key) }
-	p.choose(cellOf(east, doomed)+" .bead", "Disable it")
-	p.waitText(cellOf(east, doomed), "Disabled")
-
-	p.choose(".keys .below button", "In "+east)
-	p.until("the key is created", `state.deeds.at(-1).output?.KeyMetadata`)
-	key := value[string](p.page, `state.deeds.at(-1).output.KeyMetadata.KeyId`)
-	p.click(cellOf(west, key) + " .here")
-	p.waitText(cellOf(west, key)+" .bead", "replica")
-	control(t, address, "POST /converge")
-	p.click(link("Partition"))
-	p.waitText("#sentence", "are partitioned")
-	p.choose(cellOf(west, key)+" .bead", "Make it the primary")
-	p.waitText(cellOf(east, key), "Updating")
-	p.click("#injected-faults button")
-	p.waitText(cellOf(west, key), "primary")
-	control(t, address, "POST /converge")
-
-	story := p.copied("last-child")
-	t.Logf("the scenario:\n%s", story)
-	for _, want := range []string{"partition us-east-1 eu-west-1", "wait until eu-west-1 $k2 is Enabled PRIMARY"} {
-		if !strings.Contains(story, want) {
-			t.Errorf("the scenario lacks %q", want)
-		}
-	}
-	runInShell(t, address, dir, "cat >s.txt <<'END'\n"+story+"END\nmeridian scenario run s.txt\nmeridian scenario run s.txt --world cluster")
-
-	commands := p.copied("first-child")
-	t.Logf("the commands:\n%s", commands)
-	if strings.Contains(commands, key) || strings.Contains(commands, doomed) {
-		t.Fatal("the commands act on the session's keys")
-	}
-	if _, err := exec.LookPath("aws"); err != nil {
-		t.Skip("the commands need the AWS CLI")
-	}
-	runInShell(t, address, dir, commands)
-	p.until("three keys have moved to eu-west-1", `state.keys.rows.filter((r) => r.primary === 'eu-west-1').length === 3`)
 }
 
 func TestBackOutOfALessonOffersLeave(t *testing.T) {

@@ -48,8 +48,8 @@ type drawnKey struct {
 }
 
 // drawnKeys evaluates to a [drawnKey] for each key of the lesson.
-const drawnKeys = `Object.entries(state.lesson.names).map(([id, name]) => ({
-	id, name, account: state.keys.rows.find((r) => r.key === id)?.account,
+const drawnKeys = `(state.lesson.keys ?? []).map((id) => ({
+	id, name: state.lesson.names[id], account: state.keys.rows.find((r) => r.key === id)?.account,
 	cells: Object.fromEntries([...document.querySelectorAll('.cell')].filter((e) => e.dataset.key === id).map((e) => [
 		e.dataset.cell.split(' ')[0], e.querySelector(':scope > span, .bead > span')?.textContent ?? '',
 	])),

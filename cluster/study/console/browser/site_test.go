@@ -42,7 +42,10 @@ func TestFirstVisit(t *testing.T) {
 	p.waitText(third, "not replicated yet")
 	p.click(`[aria-label="Heal the link between us-east-1 and ap-southeast-2"]`)
 	p.waitText(third+` .bead`, "replica")
-	text := p.copied("last-child")
+	text, refusal := p.tryCopy(asScenario)
+	if refusal != "" {
+		t.Fatal(refusal)
+	}
 	s, err := scenario.Parse("copied", text)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)

@@ -32,18 +32,6 @@ func (p inspector) kmsIn(region, operation string, in map[string]any, out any) s
 	return exchange.RequestID
 }
 
-func TestArrowKeyLeavesFaultsAlone(t *testing.T) {
-	address := startServer(t, "serve", farRegion)
-	p := open(t, address+"/_meridian/?story=one-region-of-an-envelope-is-down", 1280, 900)
-	p.until("the lesson waits", `state.lesson.waits && !state.coming`)
-	control(t, address, farPartition)
-	p.waitText("#tell", "The lesson did not cause this.")
-	p.press(kb.ArrowRight)
-	if deeds := value[[]string](p, `state.deeds.map((d) => d.line)`); len(deeds) > 0 {
-		t.Errorf("the key ran %q", deeds)
-	}
-}
-
 func TestNavigationKeysLeaveFaultsAlone(t *testing.T) {
 	address := startServer(t, "serve", farRegion)
 	p := open(t, address+"/_meridian/#/overview", 1280, 900)

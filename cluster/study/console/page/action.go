@@ -3,7 +3,6 @@ package page
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/study/scenario"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
 	"github.com/meridian-kms/meridian/internal/duration"
+	"github.com/meridian-kms/meridian/region/adminapi"
 )
 
 // actionTimeout limits one console action, such as killing a node.
@@ -94,7 +94,7 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 		done.Output = resp.Output
 		done.Says = scenario.Summarize(a.At[0], a.Call, resp) // an excerpt of the response, for display
 		if err == nil && resp.Code != "" {
-			err = errors.New(resp.Code + ": " + resp.Text)
+			err = &adminapi.Fault{Code: resp.Code, Message: resp.Text}
 		}
 	case "heal":
 		var from, to string // the ends of one link, or empty to heal all links

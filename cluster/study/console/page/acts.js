@@ -5,8 +5,9 @@ import { at, draw, state, tags } from './state.js';
 const { b, button, code, p } = tags;
 
 // The code opens the console where not everybody may use it. It comes in the address, which `meridian console` prints.
-// Every tab of this browser then has it.
-export const useCode = (text) => localStorage.setItem('code', text.trim().replace(/^.*#code=/, ''));
+// Every tab of this browser then has it, once the console has accepted it.
+let offered = '';
+export const useCode = (text) => { offered = text.trim().replace(/^.*#code=/, ''); };
 function takeCode(viewBefore) {
   if (!location.hash.startsWith('#code=')) return;
   useCode(location.hash);
@@ -14,10 +15,23 @@ function takeCode(viewBefore) {
 }
 takeCode('');
 addEventListener('hashchange', (e) => takeCode(e.oldURL ? new URL(e.oldURL).hash : ''));
-// The encoding keeps a wrong code from being an invalid header.
-export const headers = () => ({ 'Meridian-Console': encodeURIComponent(localStorage.getItem('code') ?? '') || '1' });
 
-const refusal = (value, status) => Object.assign(new Error(value.error), { closed: status === 403 || status === 401, signIn: status === 401 });
+// send sends a request with the code. The header also keeps pages of other origins out.
+async function send(path, init) {
+  const kept = localStorage.getItem('code');
+  const sent = offered || kept || '1';
+  // The encoding keeps a wrong code from being an invalid header.
+  const answer = await fetch(`/_meridian/console/${path}`, { ...init, headers: { ...init.headers, 'Meridian-Console': encodeURIComponent(sent) } });
+  if (answer.ok && sent === offered) {
+    localStorage.setItem('code', sent);
+    offered = '';
+  }
+  if (answer.status !== 401 || !kept || sent === kept) return answer;
+  if (sent === offered) offered = '';
+  return send(path, init);
+}
+
+const refusal = (value, status) => Object.assign(new Error(value.error), { code: value.code, closed: status === 403 || status === 401, signIn: status === 401 });
 
 // listen yields the console's news, one after another, until the console ends.
 export async function* listen(path, signal) {
@@ -25,7 +39,7 @@ export async function* listen(path, signal) {
     yield await ask(path);
     return;
   }
-  const answer = await fetch(`/_meridian/console/${path}`, { headers: { ...headers(), Accept: 'text/event-stream' }, signal });
+  const answer = await send(path, { headers: { Accept: 'text/event-stream' }, signal });
   if (!answer.ok) throw refusal(await answer.json(), answer.status);
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
   try {
@@ -41,15 +55,16 @@ export async function* listen(path, signal) {
   }
 }
 
-// ask asks the console. The header keeps pages of other origins out. A page without a server has a world of its own.
+// ask asks the console. A page without a server has a world of its own.
 export async function ask(path, body, method = body ? 'POST' : 'GET') {
   if (globalThis.world) {
     const { status, text } = await globalThis.world(path, Object.keys(body ?? {}).length ? JSON.stringify(body) : '');
     const value = JSON.parse(text);
-    if (status !== 200) throw new Error(value.error);
+    if (status !== 200) throw refusal(value, status);
     return value;
   }
-  const answer = await fetch(`/_meridian/console/${path}`, { method, body: body && JSON.stringify(body), headers: headers() });
+  const answer = await send(path, { method, body: body && JSON.stringify(body) });
+  if (answer.status === 401) dispatchEvent(new Event('denied')); // the code has expired, which an open stream does not notice
   const value = await answer.json();
   if (!answer.ok) throw refusal(value, answer.status);
   return value;
@@ -78,42 +93,42 @@ export function advised({ diagnosis = [] }, does, region) {
   return where.length ? { do: does, at: where } : undefined;
 }
 
-// known are the keys that the deeds have touched: their accounts, by id.
-export const known = () => new Map(state.deeds.flatMap(({ act, output }) => [act.input?.KeyId, output?.KeyMetadata?.KeyId].filter(Boolean).map((id) => [id, act.account])));
-
-// observe returns the status, and what the Regions have of those keys. What the page shows can be a second old, so it asks.
-export const observe = () => ask('observe', { keys: [...known()].map(([id, account]) => ({ id, account })) }).catch(() => ({ status: state.status, keys: state.keys }));
-
 const underWay = new Set(); // command lines; pressing a button again meanwhile does nothing
 
 // perform does something. What came of it stands below the sentence, and as a bubble at the Region that said it.
-export async function perform(act) {
-  if (at()) return; // the past can be looked at, not changed
-  const deed = { act, line: commandLine(act), answer: 'Waiting for the response…', pending: true };
-  if (underWay.has(deed.line)) return;
-  underWay.add(deed.line);
-  draw({ deed });
-  if (!state.lesson.playing) { // a lesson has its own script
-    state.deeds.push(deed);
-    deed.saw = await observe();
-  }
-  try {
-    const { said, output, says } = await ask('act', act);
-    Object.assign(deed, { output, says, answer: says ? says.text : said.join('\n') });
-  } catch (e) {
-    Object.assign(deed, { error: e.message, answer: e.message });
-  }
-  deed.pending = false;
-  underWay.delete(deed.line);
-  draw();
-}
+export const perform = (act) => performAll([act]);
 
-// performAll performs acts in turn. It stops at the first that fails, so that its error stays on the page.
+// performAll performs the acts of one click in turn. It stops at the first that fails, so that its error stays on the page.
 export async function performAll(acts) {
-  for (const act of acts) {
-    await perform(act);
-    if (state.deed?.error) return;
+  if (at() || !acts.length) return; // the past can be looked at, not changed
+  const name = commandSummary(acts);
+  if (underWay.has(name)) return;
+  underWay.add(name);
+  const waiting = (act) => ({ act, line: commandLine(act), answer: 'Waiting for the response…', pending: true });
+  draw({ deed: waiting(acts[0]) });
+  const request = acts.find((act) => act.do === 'call');
+  const click = { request, key: request?.input.KeyId, pending: true }; // see session.go
+  if (!state.lesson.playing) { // a lesson has its own script
+    state.clicks.push(click);
+    click.before = await ask('observe', { keys: [...new Set(state.clicks.map((c) => c.key).filter(Boolean))] }).catch(() => null);
   }
+  for (const act of acts) {
+    const deed = waiting(act);
+    draw({ deed });
+    try {
+      const { said, output, says } = await ask('act', act);
+      Object.assign(deed, { output, says, answer: says ? says.text : said.join('\n') });
+      click.key ??= output?.KeyMetadata?.KeyId;
+    } catch (e) {
+      Object.assign(deed, { error: e.message, answer: e.message });
+      Object.assign(click, { failed: true, code: e.code });
+    }
+    deed.pending = false;
+    if (deed.error) break;
+  }
+  click.pending = false;
+  underWay.delete(name);
+  draw();
 }
 
 // copies is a button that copies a text.

@@ -1,6 +1,6 @@
 // The page: asks the console for news, and draws them.
-import { ask, copies, listen, menu, performAll } from './acts.js';
-import { commands, scenario } from './copy.js';
+import { ask, listen, menu, performAll } from './acts.js';
+import { yourActions } from './copy.js';
 import { editing, editor } from './editor.js';
 import { banner, faultList, followFaults, neededParts, showsStatus } from './injected.js';
 import { keyPage, learn as learnKey } from './key.js';
@@ -36,7 +36,7 @@ function withLastKnown(keys) {
 
 // take has what to do with each part of the news.
 const take = {
-  status: (status) => draw({ status, statusAt: state.beats.length ? regionTime() : 0, lost: null }),
+  status: (status) => { draw({ status, statusAt: state.beats.length ? regionTime() : 0, lost: null }); if (!at()) learnKey(); },
   keys: (keys) => { draw({ keys: withLastKnown(keys) }); if (!at()) learnKey(); },
   events: learnHistory,
   pulse({ whole, list }) { beat(); draw({ beats: [...(whole ? [] : state.beats), ...list].slice(-5) }); },
@@ -66,6 +66,8 @@ async function follow() {
     const parts = neededParts();
     const stream = new AbortController();
     const watch = setInterval(() => { if (`${neededParts()}` !== `${parts}`) stream.abort(); }, 100);
+    const abort = () => stream.abort();
+    addEventListener('denied', abort);
     try {
       for await (const news of listen(`live?${new URLSearchParams([...Object.entries(marks), ...parts.map((name) => ['part', name])])}`, stream.signal)) {
         silent = 0;
@@ -86,6 +88,7 @@ async function follow() {
       await new Promise((done) => { setTimeout(done, 1000); });
     } finally {
       clearInterval(watch);
+      removeEventListener('denied', abort);
     }
   }
 }
@@ -129,9 +132,9 @@ const page = () => {
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),
     editing() && !state.lost?.[2] ? [lessonBanner(), editor()] : inspecting() && !state.lost?.[2] ? [lessonBanner(), inspection(banner(showsStatus() ? headline() : null))] : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
       tell(present()),
-      state.lost?.[2] ? null : showsLogs() && !chosen() && (!at() || state.back !== null) ? logStage(yours() && part()) : stage(chosen() ? keyPage() : null, happened()),
+      state.lost?.[2] ? null : showsLogs() && !chosen() && (!at() || state.back !== null) ? logStage(yours() && part(), () => onward(1)) : stage(chosen() ? keyPage() : null, happened()),
       aside(part() && !at() ? faultList() : null, learning() ? shelf() : null,
-        state.deeds.length && !part() ? p({ class: 'deeds' }, 'Your actions: ', copies(commands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
+        part() ? null : yourActions(),
         ul({ class: 'legend', 'aria-label': 'Legend' }, li(mark({ class: 'hatch' }), 'injected fault'), li(mark({ class: 'wait' }), 'replication pending'), li(mark({ class: 'fail' }), 'request failed')),
         p({ class: 'soft' }, 'The manual is in the repository: start with docs/console.md.'),
         p({ class: 'soft' }, 'Meridian is not affiliated with Amazon Web Services.'))),

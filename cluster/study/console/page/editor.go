@@ -70,19 +70,6 @@ func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, e
 	return &draftResult{Report: &report, OwnChoices: plain.OwnChoices()}, backend.Close()
 }
 
-// scriptOf returns the shell commands for the scenario in the request.
-func scriptOf(body io.Reader) ([]string, error) {
-	draft, err := decodeBody[struct{ Text string }](body)
-	if err != nil {
-		return nil, err
-	}
-	s, err := scenario.Parse("draft", draft.Text)
-	if err != nil {
-		return nil, BadRequestError(err.Error())
-	}
-	return s.Script(), nil
-}
-
 // syntaxErrors splits an error from scenario.Parse, which has one problem per line of text.
 func syntaxErrors(err error) (all []syntaxError) {
 	problem := regexp.MustCompile(`(?m)^scenario draft: (?:line (\d+): )?(.*)$`)

@@ -3,8 +3,10 @@ package page
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strconv"
 	"sync"
@@ -16,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/study/scenario"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/api/audit"
 )
@@ -78,6 +81,16 @@ type BadRequestError string
 
 // Error implements error.
 func (u BadRequestError) Error() string { return string(u) }
+
+// ErrorBody returns the response for an error of [Handler.Handle]. It has the code of a KMS request that was rejected.
+func ErrorBody(err error) map[string]string {
+	body := map[string]string{"error": err.Error()}
+	apiErr, ok := errors.AsType[*adminapi.Fault](err)
+	if ok && apiErr.Code != kmsapi.KMSInternalException { // after which the request may have taken effect
+		body["code"] = apiErr.Code
+	}
+	return body
+}
 
 // Handler implements the console's API independently of the transport, and runs scenarios on the
 // cluster.
@@ -164,8 +177,8 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 		return nil, h.Play(s)
 	case "scenario": // run the editor's text
 		return h.runDraft(ctx, body)
-	case "script": // translate a scenario to shell commands
-		return scriptOf(body)
+	case "copy": // write the user's actions as a scenario or as commands
+		return h.copySession(ctx, body)
 	case "next": // advance the lesson to the page "part", by default the next one
 		defer h.Expire() // drops the cached state, so that the next poll shows the change
 		part, err := strconv.Atoi(q.Get("part"))
@@ -190,7 +203,11 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 		case "moment": // the cluster's state at a given time
 			return h.stateAt(ctx, c, at)
 		case "observe": // the current state, for a copy of the session
-			return observe(ctx, c, body)
+			request, err := decodeBody[struct{ Keys []string }](body)
+			if err != nil {
+				return nil, err
+			}
+			return observe(ctx, c, request.Keys)
 		case "act": // change the cluster, for example by injecting a fault
 			return h.act(ctx, c, body)
 		case "try": // send a KMS request
@@ -216,7 +233,12 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 
 // decodeBody decodes a JSON request body.
 func decodeBody[T any](body io.Reader) (v T, err error) {
-	if err := json.NewDecoder(body).Decode(&v); err != nil {
+	err = json.NewDecoder(body).Decode(&v)
+	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		const text = "The console accepts at most %d KiB. Run a longer scenario with `meridian scenario run FILE`."
+		return v, BadRequestError(fmt.Sprintf(text, tooLarge.Limit>>10))
+	}
+	if err != nil {
 		return v, BadRequestError(fmt.Sprintf("Invalid request body: %v.", err))
 	}
 	return v, nil

@@ -77,6 +77,9 @@ function inLesson({ kind, b, owner }) {
   return b ? onSite() || owner === 'scenario' : ['stopped', 'paused', 'sync-paused', 'lag'].includes(kind);
 }
 
+/** @returns {string[]} Describes the active faults that no lesson has injected. */
+export const usersFaults = () => (onSite() ? [] : activeFaults().filter((f) => !f.owner && !inLesson(f)).map((f) => f.text));
+
 /** The lag profile that the list of lessons was last loaded for. */
 let lessonsLag = '';
 

@@ -1,6 +1,6 @@
 // The page of one key: use it here and there, see who may do what, and all that its Regions know of it.
 import { ask } from './acts.js';
-import { address, at, chosen, draw, nameOf, place, state, tags, view } from './state.js';
+import { address, at, chosen, draw, nameOf, place, state, tags } from './state.js';
 
 const { a, b, button, code, datalist, details, div, form, h2, input, label, li, ol, option, p, pre, section, select, small, summary, table, tbody, td, th, thead, tr } = tags;
 
@@ -20,10 +20,12 @@ const labels = {
 };
 
 let asking = false;
+let outdated = false; // there was news during the question
 
 // learn asks the Regions about the chosen key, one question at a time.
 export async function learn() {
   const id = chosen();
+  outdated = asking;
   if (!id || asking) return;
   asking = true;
   if (state.key?.id !== id) draw({ key: { id }, tries: [], verdict: null });
@@ -31,8 +33,9 @@ export async function learn() {
   const time = at();
   const key = await ask(`key?${new URLSearchParams({ id, account, at: time })}`).catch((e) => ({ error: e.message }));
   asking = false;
-  if (id === chosen() && time === at()) draw({ key: { id, ...key } });
-  else learn();
+  const wanted = id === chosen() && time === at();
+  if (wanted) draw({ key: { id, ...key } });
+  if (!wanted || outdated) learn();
 }
 
 // reasons says why a principal may do something, or may not. What a caller saw comes first: of a recorded call the record has it, for AWS
@@ -116,9 +119,9 @@ export function keyPage() {
   const held = (key.states ?? []).filter((s) => s.known && s.own.state !== 'Deleted');
   const regions = held.map((s) => s.region);
   const use = at() ? null : uses[held[0]?.shared.usage];
-  const { regions: all, rows } = view().keys;
-  const late = (rows.find((r) => r.key === id)?.members ?? []).map((m, i) => (m?.promised ? `${place(all[i])} has not received its replica yet` : m?.behind ? `${place(all[i])} has stale state` : null));
-  const says = [...(key.violations ?? []).map((v) => `Invariant violated: ${v}`), ...late.filter(Boolean), ...(key.silent ?? []).map((r) => `${place(r)} is unavailable`)];
+  const late = (key.lags ?? []).filter((l) => !key.silent.includes(l.to)).map((l) => (!l.has ? `${place(l.to)} has not received its replica yet`
+    : l.records || l.materials ? `${place(l.to)} has stale state` : `${place(l.from)} is waiting for a reply from ${place(l.to)}`));
+  const says = [...(key.violations ?? []).map((v) => `Invariant violated: ${v}`), ...late, ...(key.silent ?? []).map((r) => `${place(r)} is unavailable`)];
   return section({ id: 'key', 'aria-labelledby': 'key-name' },
     p(a({ href: address(), id: 'all-keys' }, 'All keys')), h2({ id: 'key-name' }, nameOf(id)), code(id),
     p({ id: 'key-says' }, key.error ?? (!key.silent ? 'Loading the key.' : !held.length ? absence(key) : says.length ? `${says.join('. ')}.` : 'Its shared properties are in sync in all its Regions.')),

@@ -1,5 +1,5 @@
 // Parts of the lessons' pages: the Raft picture in place of the map, and commands on a phone.
-import { ask, perform } from './acts.js';
+import { ask } from './acts.js';
 import { elements } from './output.js';
 import { draw, state } from './state.js';
 
@@ -22,7 +22,7 @@ narrow.addEventListener('change', () => draw());
 
 /** @type {typeof import('./inspect/logs.js') | undefined} Loaded on demand, because the static site lacks it. */
 let drawing;
-/** @type {WeakMap<object, Logs[]>} The last logs of each page, for Back. The key is reader.run. */
+/** @type {WeakMap<object, { latest: Logs, byPage: Logs[] }>} The key is reader.run. Back shows byPage. */
 const pages = new WeakMap();
 let loading = false;
 let failure = '';
@@ -35,9 +35,9 @@ async function load() {
     drawing ??= await import('./inspect/logs.js');
     const run = reader.run;
     const logs = await ask('inspect/api/logs');
-    const seen = pages.get(run) ?? [];
-    seen[reader.step] = logs;
-    pages.set(run, seen);
+    const byPage = pages.get(run)?.byPage ?? [];
+    if ('lessonPage' in logs) byPage[logs.lessonPage] = logs;
+    pages.set(run, { latest: logs, byPage });
     failure = '';
   } catch (error) {
     failure = `The logs cannot be read: ${error instanceof Error ? error.message : error}`;
@@ -59,12 +59,12 @@ function targetOf(verb, at, groups) {
 
 /**
  * Renders the button for a task whose solution is one command, such as `meridian heal A B`.
- * @type {(task: Task, groups: Logs['groups']) => VNode}
+ * @type {(task: Task, groups: Logs['groups'], onClick: () => void) => VNode}
  */
-function taskButton({ commands }, groups) {
+function taskButton({ commands }, groups, onClick) {
   const [, verb, ...at] = commands[0].typed.split(' ');
   const label = `${verb[0].toUpperCase()}${verb.slice(1)} ${targetOf(verb, at, groups)}`;
-  return button({ type: 'button', class: 'main', onClick: () => perform({ do: verb, at }) }, label);
+  return button({ type: 'button', class: 'main', onClick }, label);
 }
 
 /** @returns {boolean} Whether the open lesson shows the Raft logs in place of the map. */
@@ -73,17 +73,18 @@ export const showsLogs = () => Boolean(state.lesson.name && reader.lesson.logs);
 /**
  * Renders the Raft logs of the lesson's Regions.
  * @param {Task | false} task what the reader is to do now
+ * @param {() => void} doTask has the lesson perform the task
  * @returns {VNode}
  */
-export function logStage(task) {
+export function logStage(task, doTask) {
   load();
-  const seen = pages.get(reader.run) ?? [];
-  const logs = reader.back === null ? seen.at(-1) : seen[reader.back];
+  const seen = pages.get(reader.run);
+  const logs = reader.back === null ? seen?.latest : seen?.byPage[reader.back];
   const groups = logs?.groups.filter((g) => reader.lesson.logs?.includes(g.region)) ?? [];
   const absence = reader.back === null ? 'Loading the Raft logs…' : 'This page did not see the logs at that step.';
   return main({ id: 'stage', key: 'logs', class: 'logs', tabindex: -1, 'aria-label': 'Raft logs' },
     failure ? p({ class: 'fail', role: 'alert' }, failure) : null,
-    task ? taskButton(task, groups) : null,
+    task ? taskButton(task, groups, doTask) : null,
     logs ? drawing?.lessonPicture(logs, groups) : p({ class: 'soft' }, absence));
 }
 

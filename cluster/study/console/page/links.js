@@ -6,7 +6,8 @@ import { count, place, span } from './state.js';
  * @typedef {{from: string, to: string, pendingKeys: number, oldestMillis: number, nextDueMillis?: number}} Backlog
  * @typedef {{region: string, nodes: {name: string}[]}} Region
  * @typedef {{regions: Region[], faults: Fault[], waiting: Backlog[]}} Status
- * @typedef {{ends: string[], i: number, j: number, faults: Fault[], waits: Backlog[], partitioned: boolean}} Link
+ * @typedef {{ends: string[], i: number, j: number, faults: Fault[], waits: Backlog[], partitioned: boolean,
+ *   cutTowards?: string}} Link
  */
 
 /** @type {(end: string) => string} The Region of a fault's end, which is REGION or REGION/NODE. */
@@ -27,6 +28,10 @@ const cutsOff = (faults, from, to) => from.nodes.every((sender) => (
   to.nodes.every((receiver) => faults.some((f) => blocks(f, sender.name, receiver.name)))
 ));
 
+/** @type {(faults: Fault[], from: Region, to: Region) => boolean} Whether partitions block one whole direction, and only it. */
+const cutsOneWay = (faults, from, to) => cutsOff(faults, from, to)
+  && faults.every((f) => f.kind !== 'partition' || (f.oneWay && regionOf(f.b) === to.region));
+
 /**
  * Lists every pair of Regions, with the faults and the pending replication between them.
  * @param {Status} status
@@ -40,7 +45,8 @@ export function linksOf(status) {
     const faults = status.faults.filter((f) => regionOf(f.a) !== regionOf(f.b) && between(regionOf(f.a), regionOf(f.b)));
     const waits = status.waiting.filter((backlog) => between(backlog.from, backlog.to));
     const partitioned = faults.length > 0 && cutsOff(faults, x, y) && cutsOff(faults, y, x);
-    return { ends, i, j: i + 1 + offset, faults, waits, partitioned };
+    const [cutTowards] = [[x, y], [y, x]].filter(([from, to]) => cutsOneWay(faults, from, to)).map(([, to]) => to.region);
+    return { ends, i, j: i + 1 + offset, faults, waits, partitioned, cutTowards };
   }));
 }
 
@@ -70,10 +76,11 @@ const kindNames = { partition: 'partial partition', delay: 'delays', drop: 'loss
  * @param {Link} link
  * @returns {string}
  */
-export function linkText({ faults, partitioned }) {
+export function linkText({ faults, partitioned, cutTowards }) {
   const kinds = [...new Set(faults.map((f) => f.kind))];
   return kinds.map((kind) => {
     if (kind === 'partition' && partitioned) return 'partition';
+    if (kind === 'partition' && cutTowards) return `partition towards ${place(cutTowards)}`;
     const texts = new Set(faults.filter((f) => f.kind === kind).map(faultText));
     return texts.size === 1 ? [...texts][0] : kindNames[kind];
   }).join(', ');

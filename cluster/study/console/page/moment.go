@@ -3,13 +3,10 @@ package page
 import (
 	"context"
 	"encoding/json"
-	"io"
 	"slices"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
-	"github.com/meridian-kms/meridian/region/adminapi"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 	"github.com/meridian-kms/meridian/replication/relay"
@@ -172,33 +169,4 @@ func (m *moment) setStatus(polls []poll, at int64, valid func(*poll) bool) {
 		}
 	}
 	m.PendingUnknown = len(status.Waiting) < max(len(before.status.Waiting), len(after.status.Waiting))
-}
-
-// observeTimeout limits how long a Region that does not respond can delay an action of the page.
-const observeTimeout = 2 * time.Second
-
-// observe returns the current status and the state of the keys in the request, without any cache. The page notes
-// them before each action, so that a copy of the session can wait for the same state.
-func observe(ctx context.Context, c Cluster, body io.Reader) (*moment, error) {
-	request, err := decodeBody[struct {
-		Keys []struct{ Account, ID string }
-	}](body)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
-	defer cancel()
-	status, err := c.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	var all []adminapi.KeyState
-	var silent []string
-	for _, key := range request.Keys {
-		states, unreachable, _ := c.Key(ctx, key.Account, key.ID, 0) // a key that cannot be read is not waited for
-		all = append(all, states...)
-		silent = append(silent, unreachable...)
-	}
-	return &moment{Status: &mapStatus{Status: status}, Keys: view.KeysOf(c.Regions(), silent, all)}, nil
 }

@@ -1,14 +1,17 @@
 // The stage: links between the Regions, the Regions, and what each has of the keys. A Region is a line from its links down to its keys.
-import { advised, choose, commandLine, commandSummary, perform, performAll } from './acts.js';
+import { advised, choose, commandLine, commandSummary, performAll } from './acts.js';
 import { electing, leaderUnknown } from './election.js';
 import { faultMarks } from './injected.js';
 import { faultsAt, healActions, linksOf, linkText, pendingText } from './links.js';
 import { breakable } from './output.js';
-import { first, part, yours } from './tell.js';
+import { first, onward, part, yours } from './tell.js';
 import { address, at, chosen, count, draw, nameOf, now as regionTime, place, places, span, state, tags, view } from './state.js';
 
 const { a, article, b, button, code, div, h2, input, label, li, p, path, rect, section, small, span: text, svg, ul, defs, pattern } = tags;
 const few = 12; // rows of keys, unless one asks for more
+
+// press is what a button of the map does. In a lesson it is the task's, which the lesson performs, so that it can undo its faults.
+const press = (acts) => () => (part() ? onward(1) : performAll(acts));
 
 // healChoice is a menu's choice that removes the faults, unless there are none.
 const healChoice = (name, faults) => (faults.length ? [[name, healActions(faults)]] : []);
@@ -67,7 +70,7 @@ function map(status, c) {
       return li({ key: l.key, style: { left: `${l.x}px`, top: `${l.top}px` } },
         p({ class: late ? 'wait' : '' }, late ? pendingText(l, at() || regionTime()) : linkText(l)),
         !mine || at() ? null : div(button({
-          type: 'button', ref: now && seen, class: now ? 'main' : broken ? 'strong' : '', title: commandSummary(acts), 'aria-label': `${broken ? 'Heal' : 'Partition'} the link between ${places(l.ends)}`, onClick: () => performAll(acts),
+          type: 'button', ref: now && seen, class: now ? 'main' : broken ? 'strong' : '', title: commandSummary(acts), 'aria-label': `${broken ? 'Heal' : 'Partition'} the link between ${places(l.ends)}`, onClick: press(acts),
         }, broken ? 'Heal' : 'Partition'),
         now ? null : button({ type: 'button', class: 'more', 'aria-label': `More faults for the link between ${places(l.ends)}`, onClick: choose(l.ends.map(place).join(' – '), linkChoices(l)) }, '⋯')));
     })));
@@ -103,7 +106,7 @@ function region(r, i, status) {
     r.leader ? null : electing(status, r) ? p({ class: 'wait' }, 'electing a leader') : p({ class: 'fail' }, leaderUnknown(r) ? 'not responding' : 'unavailable'),
     down.length && r.leader ? p(`${count(down.length, 'node')} down`) : null,
     faultMarks(r.region, at() ? view().faults ?? [] : undefined),
-    mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: () => perform(start) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,
+    mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: press([start]) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,
     bubble ? p({ key: bubble.text, class: `bubble ${bubble.refused ? 'no' : ''}` }, bubble.refused ? breakable(bubble.text.split(':')[0]) : '200 OK') : null);
 }
 
@@ -145,18 +148,18 @@ function cell(row, r, i, keys) {
   const does = now ? mine : !m && acts[0];
   return div({ key: r, class: `cell ${how}`, 'data-cell': `${r} ${name}`, 'data-key': row.key },
     words && !now && acts.length ? button({ type: 'button', class: 'bead', 'aria-label': `${name} in ${place(r)}: ${words}`, onClick: choose(`${name} in ${place(r)}`, acts) }, shown) : shown,
-    does ? button({ type: 'button', ref: now && seen, class: now ? 'main' : 'here', 'aria-label': `${does[0]}: ${name}, ${place(r)}`, onClick: () => perform(does[1]) }, does[0]) : null);
+    does ? button({ type: 'button', ref: now && seen, class: now ? 'main' : 'here', 'aria-label': `${does[0]}: ${name}, ${place(r)}`, onClick: press([does[1]]) }, does[0]) : null);
 }
 
 // matching are the rows that Find selects, as the Keys view does: by a part of an id or an alias, or by an ARN.
 function matching(rows) {
-  const wish = (state.find ?? '').trim().toLowerCase().replace(/^arn:.*?:(?:key\/|(?=alias\/))/, '');
+  const wish = (state.find ?? '').trim().toLowerCase().replace(/^arn:.*?:(?:key\/|(?=alias\/))|^key +|…\w*$/g, '');
   return rows.filter((r) => [r.key, nameOf(r.key), ...r.members.flatMap((m) => m?.aliases ?? [])].some((name) => name.toLowerCase().includes(wish)));
 }
 
 function keyRows(keys) {
   const now = part();
-  const rows = now ? keys.rows.filter((r) => state.lesson.names[r.key]) : matching(keys.rows);
+  const rows = now ? keys.rows.filter((r) => state.lesson.keys?.includes(r.key)) : matching(keys.rows);
   const most = state.allKeys ? 200 : few;
   const recent = [...new Set(state.lines.slice(-50).filter((l) => l.seq).map((l) => l.key).reverse())].slice(0, 3); // have a row among any number
   const shown = rows.filter((r, i) => i < most || recent.includes(r.key));

@@ -10,7 +10,7 @@ export const state = {
   startedOver: false, // the source has changed while the page was open
   lesson: { name: '', parts: [], steps: [], names: {} },
   then: null, // status and keys at the time then.at of the past
-  deeds: [], // what was done here
+  clicks: /** @type {Array<{ pending: boolean }>} */ ([]), // what was done here
   lost: null, // why the page is old: [sentence, because]
 };
 
@@ -73,6 +73,7 @@ export const count = (n, what) => `${n.toLocaleString('en')} ${what}${n === 1 ? 
 // span says how long something takes, in the unit that people would use.
 export function span(ms) {
   const s = Math.round(ms / 1000);
-  if (ms < 1000) return `${Math.round(ms)} ms`;
-  return s < 120 ? `${s} s` : s < 7200 ? `${Math.round(s / 60)} min` : s < 172800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86400)} days`;
+  const [min, h] = [Math.round(s / 60), Math.round(s / 3600)];
+  if (Math.round(ms) < 1000) return `${Math.round(ms)} ms`;
+  return s < 120 ? `${s} s` : min < 120 ? `${min} min` : h < 48 ? `${h} h` : `${Math.round(s / 86400)} days`;
 }

@@ -1,7 +1,7 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, copies, performAll, useCode } from './acts.js';
 import { electing, leaderUnknown } from './election.js';
-import { faultHeadline, faultList, neededParts, outageHeadline } from './injected.js';
+import { faultHeadline, faultList, neededParts, outageHeadline, usersFaults } from './injected.js';
 import { lessonList } from './lessonlist.js';
 import { foldOnPhone, showsLogs } from './lessonview.js';
 import { healActions, linksOf, linkText } from './links.js';
@@ -29,17 +29,17 @@ export const part = () => (playing() ? state.lesson.parts[state.back ?? state.st
 export const yours = () => Boolean(part()?.yours) && state.back === null && state.lesson.at === state.step && state.lesson.waits;
 
 // first tells whether somebody comes to the page without a server for the first time.
-export const first = () => Boolean(globalThis.world) && !done.size && !state.lesson.name && !state.deeds.length && !state.status?.faults.length;
+export const first = () => Boolean(globalThis.world) && !done.size && !state.lesson.name && !state.clicks.length && !state.status?.faults.length;
 
 // learn takes what the story says of itself.
 export function learn(now) {
   if (now.name === state.leaving && !state.coming) return undefined; // its interrupted step is no failure
   if (!now.name && state.lesson.playing && !state.coming) return draw({ ...begun(), bubble: null, lesson: now }); // it was left
-  const other = now.name !== state.lesson.name || !now.parts.length;
+  const other = now.name !== state.lesson.name || now.run !== state.lesson.run || !now.parts.length;
   if (other && !now.playing && !state.coming) return draw({ lesson: { ...state.lesson, names: now.names } }); // somebody else has played it
   if (other) Object.assign(state, begun());
   if (now.parts[state.step]?.yours && now.verdict === 'passed' && state.step === now.parts.length - 1) finish(); // somebody has done it
-  else if (now.parts[state.step]?.yours || other) state.step = Math.max(state.step, now.at);
+  else state.step = Math.max(state.step, now.at); // a task was done, or another tab has turned the page
   const spoken = now.steps.findLast((s) => s.says);
   if (now.name && spoken && spoken.line > (now.parts[state.step]?.line ?? 0)) state.bubble = spoken.says;
   else if (now.name) state.bubble = null;
@@ -118,13 +118,11 @@ function unresponsiveProblem(regions) {
 const regionOf = (name) => name.split('/')[0];
 
 // lacking says what is missing on a link with pending replication. The sender only knows that it has no reply: whether its updates have
-// arrived shows in the keys, which only the map follows.
+// arrived shows in the keys, which the server compares only for the map.
 function lacking({ from, to, pendingKeys, delayedKeys }) {
-  const { regions, rows } = state.keys;
-  const sent = neededParts().length ? [] : rows.filter((r) => r.primary === from);
-  const fresh = sent.filter((r) => r.members[regions.indexOf(to)]?.promised);
-  const missed = Math.max(delayedKeys ?? 0, fresh.length + sent.filter((r) => r.members[regions.indexOf(to)]?.behind).length);
-  if (fresh.length === 1 && missed === 1) return `${place(to)} has not received its replica of ${nameOf(fresh[0].key)}.`;
+  const behind = neededParts().length ? undefined : state.keys.behind?.find((l) => l.from === from && l.to === to);
+  const missed = Math.max(delayedKeys ?? 0, behind?.keys ?? 0);
+  if (behind?.newReplica && missed === 1) return `${place(to)} has not received its replica of ${nameOf(behind.newReplica)}.`;
   if (missed) return `${place(to)} has not received updates for ${count(missed, 'key')}.`;
   return `${place(from)} is waiting for a reply from ${place(to)} about ${count(pendingKeys, 'key')}.`;
 }
@@ -185,19 +183,6 @@ function advice(x) {
   return div({ key: x.about, class: 'advice' }, p(b(x.about), withCode(`: ${x.says}.`)), x.next ? command(x.next, x.cost) : null, x.then ? command(x.then) : null, x.else ? [p('If the problem persists:'), command(x.else, x.elseCost)] : null);
 }
 
-// strange is a problem that the lesson did not make: it takes the sentence back.
-function strange(problem) {
-  const made = state.lesson.parts.slice(0, state.step + 1).flatMap((x) => x.commands ?? []).map((c) => c.typed);
-  return problem?.fix && !problem.ends.some((e) => made.some((line) => line.includes(e) && line.startsWith('meridian ')) || made.some((line) => /update-primary|replicate/.test(line)) && !problem.fix.ends.length) ? problem : null;
-}
-
-// lasting is a problem that was there for some seconds while the lesson waited: what a lesson does, and mends, takes a moment to show.
-let seen = {};
-function lasting(problem) {
-  if (problem?.says !== seen.says) seen = { says: problem?.says, since: performance.now() };
-  return problem && performance.now() - seen.since > 3000 ? problem : null;
-}
-
 const big = (words, kind = '') => h1({ id: 'sentence', class: kind }, withCode(words));
 const main = (name, onClick, lead) => button({ id: 'next', type: 'button', class: 'main', onClick }, text(lead ? b(`${lead}: `) : null, name));
 // turn is the button that turns a lesson's page. The right arrow key presses no other button.
@@ -216,7 +201,9 @@ function step(now) {
   if (verdict === 'stopped') return { words: [big('The lesson has ended.'), p('A lesson that nobody has open for 15 minutes ends, and removes its faults.')], acts: restart };
   if (failed || (verdict && verdict !== 'passed')) {
     const why = failed ? `“${failed.text}”: expected ${failed.want || 'success'}, got ${failed.got || reason}.` : `The lesson ended as ${verdict}: ${reason}.`;
-    const hints = failed?.hint?.split('\n').map((hint) => p(withCode(`Hint: ${hint}.`)));
+    const own = usersFaults(); // the hints assume a cluster without them
+    const hints = own.length ? p({ id: 'own-faults' }, `Your own faults can cause this: ${own.join('; ')}. Remove them under Injected faults, and restart the lesson.`)
+      : failed?.hint?.split('\n').map((hint) => p(withCode(`Hint: ${hint}.`)));
     return { words: [big('This step failed.', 'fail'), p(withCode(why)), hints], acts: restart };
   }
   const here = parts.indexOf(now);
@@ -234,7 +221,7 @@ function step(now) {
   return {
     words: [big(now.says), heard && p({ id: 'explanation' }, heard), now.yours && !past ? p(showsLogs() ? 'Use the button next to the logs.' : 'Use the button on the map.') : null],
     more: now.answers ? div({ id: 'guesses', role: 'group', 'aria-label': 'What do you think?' }, now.answers.map((x, i) => button({ key: x, type: 'button', disabled: past, onClick: () => guess(i) }, x)))
-      : now.yours ? [state.deed?.error && !past ? typed([[state.deed.line, state.deed.answer, true]]) : null, details(summary('Equivalent command'), typed(commands))] : foldOnPhone(typed(commands)),
+      : now.yours ? details(summary('Equivalent command'), typed(commands)) : foldOnPhone(typed(commands)),
     hands: (now.answers || now.yours) && !past,
     acts: [here ? backwards() : null, turn(label, () => onward(1), 'Next')],
   };
@@ -286,14 +273,12 @@ const signIn = () => form({ id: 'sign-in', onSubmit: (e) => {
 } }, label('Access code ', input({ name: 'code', type: 'password', autocomplete: 'off', required: true })), button({ class: 'main' }, 'Open'));
 
 function says(now, line) {
-  const odd = lasting(now && state.status && state.back === null && state.lesson.waits ? strange(judge(state.status)) : null);
   if (state.lost) return { words: [big(state.lost[0], 'fail'), p(withCode(state.lost[1] ?? ''))], more: state.lost[2] ? signIn() : null };
   if (state.trouble) return { words: [big('This scenario cannot run here.', 'fail'), p(withCode(state.trouble))], acts: [main('Continue', () => draw({ trouble: null }))] };
   if (state.coming) return { words: [big(state.coming.first), state.loading < 1 ? p(`Loading the simulation: ${Math.round(100 * state.loading)} %.`) : null] };
   if (!state.status) return { words: [big('Loading the Regions.')] };
   if (at() && state.back === null) return moment(line);
   if (state.over) return end();
-  if (odd) return { words: [big(odd.says, odd.kind), p(`The lesson did not cause this. ${odd.why}`)], acts: [main(odd.fix.name, () => performAll(odd.fix.acts))] };
   return now ? step(now) : free();
 }
 

@@ -1,5 +1,5 @@
 // The inspector's HTTP client, and the types of the responses in cluster/study/console/inspect*.go.
-import { headers } from '../acts.js';
+import { ask } from '../acts.js';
 
 /**
  * @template T
@@ -36,21 +36,13 @@ import { headers } from '../acts.js';
  */
 
 /**
- * Sends a request to the console. The custom header carries the access code, and keeps other
- * origins out because it needs a CORS preflight.
+ * Sends a request to the console.
  * @param {string} method
  * @param {string} path relative to /_meridian/console/
  * @param {unknown} [body]
  * @returns {Promise<any>}
  */
-export async function send(method, path, body) {
-  const response = await fetch(`/_meridian/console/${path}`, {
-    method, body: JSON.stringify(body), headers: headers(),
-  });
-  const value = await response.json();
-  if (!response.ok) throw new Error(value.error);
-  return value;
-}
+export const send = (method, path, body) => ask(path, body, method);
 
 /**
  * Reads one of the inspector's routes.

@@ -41,6 +41,8 @@ let notice = { text: '', failed: false };
 let generation = 0; // identifies the latest load, so that a slower, older response is discarded
 let timer = 0;
 let held = false; // the list is not updated, because the pointer is on it
+/** @type {unknown} It is held with the list, which it would otherwise push away. */
+let shownBanner;
 /** @type {Set<string>} The labels of the actions in progress. Pressing a button again meanwhile does nothing. */
 const underWay = new Set();
 
@@ -82,10 +84,11 @@ export function page(banner) {
   const { url, name, view, params, data, error } = current;
   const context = { params, regions, run };
   const title = view.title(params, data);
+  if (!view.newestFirst || !pointsAtList()) shownBanner = banner;
   document.title = `${title} · Meridian`;
   return el('div', { id: 'inspect', key: 'inspect' },
     el('main', { id: 'stage', tabIndex: -1 },
-      banner,
+      shownBanner,
       el('div', { class: 'title' },
         el('h1', { tabIndex: -1 }, title),
         el('label', null, el('input', { type: 'checkbox', checked: live, onChange: () => { live = !live; load(); } }),

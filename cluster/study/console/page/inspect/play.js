@@ -20,8 +20,10 @@ import { button, el } from './ui.js';
 
 const defaultAccount = '000000000000';
 
-/** The ID of the key on which the buttons act. */
-let chosen = '';
+/** The ID of the key on which the buttons act. It survives a reload of the tab. */
+let chosen = sessionStorage.getItem('raftKey') ?? '';
+/** Whether it is from before the reload, and so may be gone after a reset. */
+let restored = Boolean(chosen);
 /** @type {{ id: string, stored?: StoredKey, error?: string }} The latest state that was read of a key. */
 let known = { id: '' };
 /** What the cluster looked like when the key was last read. The key can have changed only if that has. */
@@ -39,7 +41,12 @@ async function readKey() {
   if (read !== reads) return;
   reading = false;
   known = { id, ...result };
-  if (known.error) readAt = '';
+  sessionStorage.setItem('raftKey', id);
+  const { states = [], silent = [] } = known.stored ?? {};
+  const gone = restored && !known.error && !silent.length && !states.some((s) => s.known);
+  restored = false;
+  if (gone) chosen = '';
+  if (gone || known.error) readAt = '';
   draw();
 }
 
@@ -146,6 +153,7 @@ function keyChoice(logs, status) {
   if (!chosen) return el('p', { class: 'key' }, 'Create a multi-Region key, and watch the logs.');
   const onChange = (/** @type {Event} */ event) => {
     chosen = valueOf(event);
+    sessionStorage.setItem('raftKey', chosen);
     readKey();
     draw();
   };

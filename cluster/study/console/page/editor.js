@@ -79,7 +79,7 @@ end
 `,
 };
 
-/** @type {{text: string, running: boolean, result: Result}} */
+/** @type {{text: string, running: boolean, result: Result, ran?: string}} ran is the text that result is about. */
 const draft = { text: sessionStorage.getItem('draft') ?? examples.Partition, running: false, result: {} };
 
 /** @returns {boolean} Whether the URL selects the editor. */
@@ -103,7 +103,7 @@ function load(text) {
 
 async function run() {
   if (draft.running) return;
-  Object.assign(draft, { running: true, result: {} });
+  Object.assign(draft, { running: true, result: {}, ran: draft.text });
   draw();
   draft.result = await ask('scenario', { text: draft.text }).catch((e) => ({ errors: [{ message: e.message }] }));
   draft.running = false;
@@ -198,6 +198,7 @@ const stepResult = (step, index, steps) => li(
 function verdict() {
   const { errors, report } = draft.result;
   if (draft.running) return 'loading' in state && Number(state.loading) < 1 ? 'Loading the simulation…' : 'Running…';
+  if ((errors || report) && draft.ran !== draft.text) return 'Edited since the last run, whose results are below';
   if (errors) return count(errors.length, 'error');
   if (!report) return 'Run the scenario to see its responses';
   const warnings = report.steps.flatMap(warningsOf).length;

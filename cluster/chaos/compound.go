@@ -52,18 +52,15 @@ func (l *lane) killDuringPartition() Schedule {
 	return Schedule{partition, killLeader(partition.Places[0], l.between(500, 1000), l.between(10, 1000))}
 }
 
-// loseQuorum pauses as many followers as the Region can spare, and then kills its leader.
-func (l *lane) loseQuorum() (faults Schedule) {
-	const interval = 100 * time.Millisecond // the role passes to the next follower that runs
+// loseQuorum pauses a follower, and kills the leader and as many other nodes as it takes.
+func (l *lane) loseQuorum() Schedule {
 	region := l.region()
-	spare := (l.shape.Nodes - 1) / 2
-	last := time.Duration(spare-1) * interval
-	end := last + l.between(1200, 2000)
-	for at := time.Duration(0); at <= last; at += interval {
-		follower := []string{region + "/follower"}
-		faults = append(faults, Fault{At: at, Kind: l.shape.pause(), Places: follower, For: end - at})
+	away := Fault{Kind: l.shape.pause(), Places: []string{region + "/follower"}, For: l.between(1200, 2000)}
+	kill := killLeader(region, 0, l.between(500, 1200))
+	if l.shape.Nodes > 4 {
+		kill.Places = []string{region + "/majority"}
 	}
-	return append(faults, killLeader(region, last, l.between(500, 1200)))
+	return Schedule{away, kill}
 }
 
 func killLeader(region string, at, down time.Duration) Fault {

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/chaos/evidence"
 	"github.com/meridian-kms/meridian/cluster/check/clients"
+	"github.com/meridian-kms/meridian/cluster/check/history"
 	"github.com/meridian-kms/meridian/cluster/internal/view/report"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
@@ -20,29 +21,31 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 	schedule, err := chaos.ParseSchedule("1s rotate\n2s isolate a/follower for 1s\n2s kill a/leader for 1s\n9s roll a")
 	kmstest.OK(t, err)
 	failure := &chaos.Report{Seed: 7, Shape: chaos.Shape{Nodes: 5}}
-	failure.Verdicts = []clients.Verdict{{Judge: "fresh", Violation: "stale"}, {Judge: "logs"}}
+	failure.Verdicts = []clients.Verdict{{Judge: "fresh", Violation: "stale", Example: []history.Entry{{End: 3e9}}}, {Judge: "logs"}}
 	for _, f := range schedule {
-		failure.Faults = append(failure.Faults, chaos.Applied{Fault: f})
+		failure.Faults = append(failure.Faults, chaos.Applied{Fault: f, Begin: int64(f.At)})
 	}
 
 	for name, tc := range map[string]struct {
 		nodes   int // that the defect needs
+		rounds  int
 		kinds   []chaos.Kind
 		runTime time.Duration
 		runs    int
 		want    string
 	}{
-		"no fault": {1, nil, time.Second, 1, "rerun: m chaos --seed 7 --nodes 1 --for 20s --faults none\n"},
-		"one node": {1, []chaos.Kind{chaos.Rotate}, time.Second, 5, "that failed: 1 node per Region, 1 fault, 6s\n"},
+		"no fault": {1, 1, nil, time.Second, 1, "rerun: m chaos --seed 7 --nodes 1 --for 20s --faults none\n"},
+		"one node": {1, 1, []chaos.Kind{chaos.Rotate}, time.Second, 7, "that failed: 1 node per Region, 1 fault, 6s\n"},
 		"two faults": {
-			5,
+			5, 1,
 			[]chaos.Kind{chaos.Isolate, chaos.Kill},
 			time.Second, 12,
 			`rerun: printf '%s\n' '2s isolate a/follower for 1s' '2s kill a/leader for 1s' | ` +
 				"m chaos --seed 7 --nodes 5 --for 8s --schedule /dev/stdin\n",
 		},
-		"never again": {7, nil, time.Second, 16, "no smaller case failed"},
-		"time limit":  {5, nil, time.Hour, 1, "cut short; the smallest case so far: 5 nodes per Region, 4 faults"},
+		"rare race":   {5, 3, []chaos.Kind{chaos.Kill}, time.Second, 9, "that failed: 5 nodes per Region, 1 fault in 7 rounds"},
+		"never again": {7, 1, nil, time.Second, 10, "no smaller case failed"},
+		"time limit":  {5, 1, nil, time.Hour, 1, "cut short; the smallest case so far: 5 nodes per Region, 4 faults"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var played []string
@@ -50,7 +53,7 @@ func TestShrinkOnRealProcesses(t *testing.T) {
 				time.Sleep(tc.runTime)
 				played = append(played, fmt.Sprint(o.tempCluster.Nodes, o.Schedule))
 				isAbsent := func(k chaos.Kind) bool {
-					return !slices.ContainsFunc(o.Schedule, func(f chaos.Fault) bool { return f.Kind == k })
+					return strings.Count(o.Schedule.String(), string(k)) < tc.rounds
 				}
 				if o.tempCluster.Nodes < tc.nodes || slices.ContainsFunc(tc.kinds, isAbsent) {
 					return &chaos.Report{Verdicts: []clients.Verdict{{Judge: "logs", Violation: "another"}}}, nil, nil

@@ -13,7 +13,8 @@
 // Errors match the text and precedence of those from AWS. Signatures are compared in constant time.
 //
 // The signature is in the Authorization header or, for a presigned request, in the query string. A
-// presigned request is valid for X-Amz-Expires, at most one week.
+// presigned request is valid for X-Amz-Expires, at most one week. As at AWS, every signature for STS is
+// valid for 15 minutes instead.
 //
 // The package does not prevent replay within the validity period, so a service must deduplicate
 // writes by [Signed]. Unsigned payloads, chunked signatures and SigV4a are rejected. Unsigned

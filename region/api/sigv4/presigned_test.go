@@ -129,6 +129,24 @@ func TestPresignedTampering(t *testing.T) {
 	}
 }
 
+func TestSignatureForSTSLasts15Minutes(t *testing.T) {
+	const limit = 15 * time.Minute
+	key := aws.Credentials{AccessKeyID: exampleID, SecretAccessKey: exampleSecret}
+	for _, expires := range []string{"0", "60", "3600"} {
+		r := httptest.NewRequest("GET", "https://localhost/?X-Amz-Expires="+expires, nil)
+		signedURL, _, err := v4.NewSigner().PresignHTTP(t.Context(), key, r, hexOf(sha256.Sum256(nil)), "sts", "us-east-1", exampleTime)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for age, want := range map[time.Duration]bool{limit: true, -limit: true, limit + time.Second: false, -limit - time.Second: false} {
+			_, apiErr := verifier("sts", exampleTime.Add(age)).Verify(httptest.NewRequest("GET", signedURL, nil), nil)
+			if accepted := apiErr == nil; accepted != want {
+				t.Errorf("X-Amz-Expires=%s at the age of %v: got %v, want accepted = %t", expires, age, apiErr, want)
+			}
+		}
+	}
+}
+
 // Presigned test vectors from the published AWS SigV4 test suite.
 func TestPublishedPresignedExamples(t *testing.T) {
 	const unreserved = "-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"

@@ -3,6 +3,9 @@ package identity
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -15,8 +18,12 @@ const invalidIdentityToken = "InvalidIdentityToken"
 // maxWebToken is STS's limit on the length of a web identity token.
 const maxWebToken = 20000
 
-// sessionNameClaim is the claim with which an identity provider names the role session.
-const sessionNameClaim = "https://aws.amazon.com/role_session_name"
+// The claims with which an identity provider names a role session, and limits its role and its duration.
+const (
+	sessionNameClaim     = "https://aws.amazon.com/role_session_name"
+	rolesClaim           = "https://aws.amazon.com/roles"
+	sessionDurationClaim = "https://aws.amazon.com/session_duration"
+)
 
 // A WebToken holds the claims of an OpenID Connect ID token whose signature was not verified.
 type WebToken struct {
@@ -25,7 +32,9 @@ type WebToken struct {
 	Audience string // azp if present, and otherwise the first aud
 	// SessionName is the name that the provider requires for the role session, or "" if it leaves that open.
 	SessionName string
-	claims      map[string]any
+	// MaxSeconds limits the session's duration, unless it is 0.
+	MaxSeconds int32
+	claims     map[string]any
 }
 
 // ParseWebToken decodes a JSON Web Token and checks its validity period at now, in Unix
@@ -74,6 +83,15 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 			return nil, kmsapi.Errorf(invalidIdentityToken,
 				"The claim %s must be a string of 2 to 64 letters, digits and characters of _+=,.@-", sessionNameClaim)
 		}
+	}
+
+	if duration := t.claims[sessionDurationClaim]; duration != nil {
+		seconds, err := strconv.ParseInt(fmt.Sprint(duration), 10, 32) // a number, or a string of digits
+		if err != nil || seconds < 900 || seconds > 12*hour {
+			return nil, kmsapi.Errorf(invalidIdentityToken,
+				"The claim %s must be a whole number of seconds from 900 to 43200.", sessionDurationClaim)
+		}
+		t.MaxSeconds = int32(seconds)
 	}
 
 	t.Issuer = strings.TrimSuffix(strings.TrimPrefix(t.claim("iss")[0], "https://"), "/")
@@ -146,6 +164,11 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	if t.SessionName != "" && t.SessionName != in.SessionName {
 		return nil, invalid(in.SessionName, "roleSessionName", "Member must equal the token's claim "+sessionNameClaim)
 	}
+	limitsRoles := t.claims[rolesClaim] != nil
+	if limitsRoles && !slices.Contains(t.claim(rolesClaim), in.RoleARN) {
+		return nil, kmsapi.Errorf(invalidIdentityToken,
+			"The claim %s does not list the role %s", rolesClaim, shorten(in.RoleARN))
+	}
 	account, role, ok := d.roleByARN(m.Partition, in.RoleARN)
 	if !ok {
 		return nil, kmsapi.Errorf(AccessDenied,
@@ -156,6 +179,9 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	t.addConditionKeys(conditions)
 	conditions.Set("sts:RoleSessionName", in.SessionName)
 	conditions.Set("aws:FederatedProvider", caller.Who.Provider)
+	if limitsRoles {
+		conditions.Set("sts:RoleAuthorizedByIdp", "true")
+	}
 	request := policy.Request{
 		Principal: &caller.Who, Action: action, Region: m.Region, Now: m.Now, Context: conditions,
 		Resource: policy.Resource{ARN: in.RoleARN, Account: account.id, Tags: role.tags},

@@ -31,6 +31,13 @@ accounts:
               Principal: {Federated: "arn:aws:iam::111122223333:oidc-provider/oidc.eks.test/id/AB12/"}
               Action: sts:AssumeRoleWithWebIdentity
               Condition: {StringEquals: {"oidc.eks.test/id/AB12/:aud": sts.amazonaws.com}}
+      - name: listed
+        trustPolicy:
+          Statement:
+            - Effect: Allow
+              Principal: {Federated: "arn:aws:iam::111122223333:oidc-provider/oidc.eks.test/id/AB12"}
+              Action: sts:AssumeRoleWithWebIdentity
+              Condition: {Bool: {"sts:RoleAuthorizedByIdp": "true"}}
       - name: staff
         trustPolicy: {Statement: [{Effect: Allow, Principal: {AWS: "111122223333"}, Action: "sts:*"}]}
 `
@@ -45,9 +52,11 @@ func TestAssumeRoleWithWebIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	const (
-		now    = 1000_000
-		pod    = `"iss":"https://oidc.eks.test/id/AB12","sub":"system:serviceaccount:shop:orders","aud":["sts.amazonaws.com"],"exp":1001`
-		github = `"iss":"https://token.actions.githubusercontent.com","sub":"repo:shop/api:ref:refs/heads/main","aud":"sts.amazonaws.com","exp":1001`
+		roles    = `,"` + rolesClaim + `":["arn:aws:iam::111122223333:role/listed"]`
+		duration = `,"` + sessionDurationClaim + `":`
+		now      = 1000_000
+		pod      = `"iss":"https://oidc.eks.test/id/AB12","sub":"system:serviceaccount:shop:orders","aud":["sts.amazonaws.com"],"exp":1001`
+		github   = `"iss":"https://token.actions.githubusercontent.com","sub":"repo:shop/api:ref:refs/heads/main","aud":"sts.amazonaws.com","exp":1001`
 	)
 	for _, tt := range []struct {
 		name, role, token string
@@ -69,6 +78,15 @@ func TestAssumeRoleWithWebIdentity(t *testing.T) {
 		{"session too long", "pod", jwt(pod), 7200, ValidationError},
 		{"expired", "pod", jwt(strings.Replace(pod, "1001", "1000", 1)), 0, "ExpiredTokenException"},
 		{"not valid yet", "pod", jwt(pod + `,"nbf":1000.5`), 0, invalidIdentityToken},
+		{"listed role", "listed", jwt(pod + roles), 0, ""},
+		{"unlisted role", "pod", jwt(pod + roles), 0, invalidIdentityToken},
+		{"empty list of roles", "pod", jwt(pod + `,"` + rolesClaim + `":[]`), 0, invalidIdentityToken},
+		{"role that must be listed", "listed", jwt(pod), 0, AccessDenied},
+		{"shortest duration", "pod", jwt(pod + duration + `900`), 0, ""},
+		{"longest duration, as a string", "pod", jwt(pod + duration + `"43200"`), 0, ""},
+		{"duration too short", "pod", jwt(pod + duration + `899`), 0, invalidIdentityToken},
+		{"duration too long", "pod", jwt(pod + duration + `43201`), 0, invalidIdentityToken},
+		{"duration with a fraction", "pod", jwt(pod + duration + `900.5`), 0, invalidIdentityToken},
 		{"no claims", "pod", jwt(""), 0, invalidIdentityToken},
 		{"not a JWT", "pod", "a.b.c", 0, invalidIdentityToken},
 	} {

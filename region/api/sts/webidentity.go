@@ -64,6 +64,9 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	if apiErr != nil {
 		return nil, apiErr
 	}
+	if token.MaxSeconds != 0 {
+		options.seconds = min(cmp.Or(options.seconds, defaultRoleSeconds), token.MaxSeconds)
+	}
 	issued, apiErr := h.issue(session, now, options)
 	if apiErr != nil {
 		return nil, apiErr

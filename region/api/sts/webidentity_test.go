@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/api/sessions"
@@ -91,6 +92,22 @@ func TestSessionNameClaim(t *testing.T) {
 			"&WebIdentityToken=e30."+base64.RawURLEncoding.EncodeToString([]byte(claims))+".c2ln")
 		if !strings.Contains(w.Body.String(), tt.want) {
 			t.Errorf("claim %s, parameter %q: response %s lacks %q", tt.claim, tt.parameter, w.Body, tt.want)
+		}
+	}
+}
+
+func TestSessionDurationClaimOnlyShortens(t *testing.T) {
+	h := mirroredHandler(t, true)
+	for _, tt := range []struct {
+		claim, parameter string
+		want             time.Duration
+	}{{"900", "", 900}, {"1000", "2000", 1000}, {"2000", "1000", 1000}, {"7200", "", 3600}} {
+		claims := `{"iss":"https://a.test","sub":"b","aud":"c","exp":2000,"https://aws.amazon.com/session_duration":` + tt.claim + "}"
+		w := post(h, "", "Action=AssumeRoleWithWebIdentity"+v+"&RoleArn=arn:aws:iam::000000000000:role/pod&RoleSessionName=s1"+
+			"&DurationSeconds="+tt.parameter+"&WebIdentityToken=e30."+base64.RawURLEncoding.EncodeToString([]byte(claims))+".c2ln")
+		want := "<Expiration>" + h.config.Now().Add(tt.want*time.Second).UTC().Format("2006-01-02T15:04:05")
+		if !strings.Contains(w.Body.String(), want) {
+			t.Errorf("claim %s, parameter %q: response %s lacks %q", tt.claim, tt.parameter, w.Body, want)
 		}
 	}
 }

@@ -408,5 +408,9 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
+	if text, ok := v.(encoded); ok {
+		_, _ = w.Write(text) // fails only if the client has disconnected
+		return
+	}
 	_ = json.NewEncoder(w).Encode(v) // fails only if the client has disconnected
 }

@@ -105,10 +105,14 @@ func (e Endpoint) IsLocal() bool {
 	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }
 
-// noRedirectClient does not follow redirects, because a SigV4 signature covers the host.
-var noRedirectClient = http.Client{CheckRedirect: func(*http.Request, []*http.Request) error {
-	return http.ErrUseLastResponse
-}}
+// NewHTTPClient returns a client for [Endpoint.HTTP]. It does not follow redirects, because a SigV4 signature covers
+// the host.
+func NewHTTPClient(transport http.RoundTripper) *http.Client {
+	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &http.Client{Transport: transport, CheckRedirect: noRedirect}
+}
+
+var noRedirectClient = NewHTTPClient(nil)
 
 // ErrNotKMS means that the server responded, but not with the KMS protocol.
 var ErrNotKMS = errors.New("the server does not implement the KMS API")
@@ -133,7 +137,7 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	if err != nil {
 		return a, err
 	}
-	resp, err := cmp.Or(e.HTTP, &noRedirectClient).Do(r)
+	resp, err := cmp.Or(e.HTTP, noRedirectClient).Do(r)
 	if err != nil {
 		var wrapped *url.Error
 		if errors.As(err, &wrapped) { // shorten the message by dropping the HTTP method and URL
@@ -207,7 +211,7 @@ func (e Endpoint) ClusterRegions(ctx context.Context) (names []string, err error
 	if err != nil {
 		return nil, err
 	}
-	resp, err := cmp.Or(e.HTTP, &noRedirectClient).Do(r)
+	resp, err := cmp.Or(e.HTTP, noRedirectClient).Do(r)
 	if err != nil {
 		return nil, err
 	}

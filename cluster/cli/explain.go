@@ -192,6 +192,9 @@ func (a *app) explainQuery(ctx context.Context, o *explainFlags) (adminapi.Quest
 		if err != nil {
 			return q, fmt.Errorf("%s: %w", o.policyFile, err)
 		}
+		if q.Policy == "" { // which would select the key's stored policy
+			return q, fmt.Errorf("%s is empty: --policy needs a key policy in JSON", o.policyFile)
+		}
 	}
 	if o.asOf != "" {
 		at, err := a.parsePoint(ctx, o.asOf)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"os"
 	"strings"
 	"testing"
 
@@ -16,6 +17,11 @@ func TestExplainRejectsMalformedContext(t *testing.T) {
 			t.Errorf("--context %s: got %v, want a usage error", pair, err)
 		}
 	}
+}
+
+func TestExplainRejectsEmptyPolicy(t *testing.T) {
+	r := runWithEnv(nil, "explain", "--policy", os.DevNull, "--principal", "p", "--action", "kms:Encrypt", "--data", t.TempDir())
+	r.want(t, 1, os.DevNull+" is empty")
 }
 
 // TestExplainServedRequests runs each command with --data and with --endpoint.

@@ -72,7 +72,7 @@ func (a *app) checkDataDirIsMeant(ctx context.Context) error {
 	case a.namesDataDir():
 		return nil
 	case a.changes && running:
-		return a.checkNoOtherServer(ctx, dir, file)
+		return a.checkNoOtherServer(ctx, a.data, file)
 	}
 	a.noteOtherServer(ctx, dir, file, running)
 	return nil
@@ -90,7 +90,7 @@ func (a *app) checkNotCopy(ctx context.Context, dir layout.Dir, file *layout.Clu
 }
 
 // checkNoOtherServer returns an error if the environment selects another server than the running cluster in dir.
-func (a *app) checkNoOtherServer(ctx context.Context, dir layout.Dir, file *layout.Cluster) error {
+func (a *app) checkNoOtherServer(ctx context.Context, dir string, file *layout.Cluster) error {
 	for _, source := range a.endpointSources() {
 		if source.variable == "" || hostOf(source.url) == file.Addr(file.Port) { // the gateway may be paused
 			break
@@ -101,13 +101,13 @@ func (a *app) checkNoOtherServer(ctx context.Context, dir layout.Dir, file *layo
 		case errors.Is(err, errNoResponse): // probably a paused server
 		case err != nil:
 			continue
-		case other.serves(dir, file):
+		case other.serves(layout.Dir(dir), file):
 			return nil
 		default:
 			flag = a.flagFor(other)
 		}
-		return fmt.Errorf("%w: a cluster runs in %s, but %s names the server at %s\nAdd --data %[2]s or %[5]s",
-			errAmbiguousTarget, a.data, source.variable, source.url, flag)
+		return fmt.Errorf("%w: a cluster runs in %s, but %s names the server at %s\nAdd --data %s or %s",
+			errAmbiguousTarget, dir, source.variable, source.url, shellquote.Join(dir), flag)
 	}
 	return nil
 }

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -57,7 +59,8 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 			return err
 		}
 	}
-	foundNothing := foundDir == a.data && !a.dataSelectsTarget()
+	searched := !a.dataSelectsTarget() && stopDir == a.data // and found nothing to stop
+	foundNothing := searched && foundDir == a.data
 	purges := purge && datadir.Exists(layout.Dir(a.data).ClusterFile())
 	if purges {
 		if err := datadir.CheckIsCluster(layout.Dir(a.data)); err != nil { // before anything is stopped
@@ -72,6 +75,9 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 		return err
 	}
 	wasRunning, err := operate.Down(cmd.Context(), stopDir, a.note)
+	if err == nil && !wasRunning && !purge { // a purge checks that itself
+		err = checkNotInContainer(stopDir)
+	}
 	var left []string
 	if err == nil && purge {
 		left, err = operate.Purge(a.data) // never the directory of a server that was only found
@@ -101,10 +107,27 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	case foundNothing:
 		others = inprocess.Detached() // on ports that no variable names
 	}
+	if project := projectDataDir(); searched && project != "" && !slices.Contains(others, project) {
+		others = append(others, project)
+	}
 	for _, dir := range others {
 		a.note("another cluster is running in %s: stop it with `meridian down --data %s`", dir, shellquote.Join(dir))
 	}
 	return a.show(map[string]bool{"ran": wasRunning, "purged": purges}, "")
+}
+
+// checkNotInContainer returns an error if the cluster in dir only seems to be stopped, because its pid files are of
+// another PID namespace.
+func checkNotInContainer(dir string) error {
+	d, err := client.CanonicalDir(dir)
+	if err != nil {
+		return err
+	}
+	if process.CountAlive(d) > 0 || datadir.CheckUnlocked(d) == nil {
+		return nil
+	}
+	return fmt.Errorf("%s is in use by a process that is not visible from here, probably in a container: "+
+		"run the command in that container, or stop the container", d)
 }
 
 // isOwnServer reports whether dir belongs to a `meridian serve` that the user selected, or started from

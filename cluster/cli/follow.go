@@ -75,7 +75,7 @@ func (a *app) openLogs(ctx context.Context, keyName string, regions []string) (*
 	}
 	s.Inspector = in
 
-	if t := a.target.Load(); t.remote == nil && t.dir != a.data {
+	if t := a.target.Load(); t.remote == nil && t.dir != a.data && !t.inParent {
 		file, err := layout.ReadCluster(layout.Dir(t.dir))
 		if err != nil {
 			return nil, err

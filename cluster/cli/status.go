@@ -33,6 +33,11 @@ next steps. With --watch and -o json, prints one object per line.`,
 			if err != nil {
 				return err
 			}
+			if t := a.target.Load(); t.remote == nil {
+				if err := checkNotInContainer(t.dir); err != nil {
+					return err
+				}
+			}
 			if watch {
 				a.checkBuilds(ctx, in)
 			}

@@ -16,6 +16,9 @@ func (a *app) commandPrefix() string {
 	if a.endpoint != "" {
 		return a.executable() + " --endpoint " + shellquote.Join(a.endpoint)
 	}
+	if t := a.target.Load(); t != nil && t.inParent { // `up` and `down` would not find it
+		return a.executable() + " --data " + shellquote.Join(t.dir)
+	}
 	if !a.namesDataDir() {
 		return a.executable()
 	}

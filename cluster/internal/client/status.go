@@ -51,6 +51,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		LagProfile:         settings.Lag.Name,
 		SyncPaused:         settings.Paused,
 		ClusterID:          c.File.ID,
+		DataDir:            string(c.Dir),
 		ClockOffsetSeconds: c.File.ClockOffsetSeconds,
 		Endpoint:           "http://" + c.File.Addr(c.File.Port),
 		Faults:             append([]fault.Rule{}, faults...),

@@ -36,6 +36,7 @@ const Sealed = "sealed"
 // Status is the result of `meridian status`.
 type Status struct {
 	ClusterID          string               `json:"clusterId"`
+	DataDir            string               `json:"dataDir"` // on the server's machine
 	ClockOffsetSeconds int64                `json:"clockOffsetSeconds"`
 	Endpoint           string               `json:"endpoint"` // URL of the gateway
 	FrontPID           int                  `json:"frontPid,omitempty"`
@@ -218,7 +219,11 @@ func (s *Status) Text() string {
 	if s.FrontPID != 0 {
 		gateway = fmt.Sprintf("process %d", s.FrontPID)
 	}
-	fmt.Fprintf(&b, "cluster  %s\ngateway  %s (%s)\n", s.ClusterID, s.Endpoint, gateway)
+	fmt.Fprintf(&b, "cluster  %s\n", s.ClusterID)
+	if s.DataDir != "" {
+		fmt.Fprintf(&b, "data     %s\n", s.DataDir)
+	}
+	fmt.Fprintf(&b, "gateway  %s (%s)\n", s.Endpoint, gateway)
 	b.WriteString(s.nodeTable())
 	s.writeConditions(&b)
 	s.writeAdvice(&b)

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// projectDataDir returns the default data directory of the nearest parent directory that has a cluster, provided that
+// the cluster runs and belongs to this user. Otherwise it returns "". A cluster further up is another project's.
+func projectDataDir() string {
+	dir, err := os.Getwd()
+	if err != nil {
+		return ""
+	}
+	dir, err = filepath.EvalSymlinks(dir)
+	if err != nil {
+		return ""
+	}
+	for dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+		data := filepath.Join(dir, process.DefaultDataDir)
+		file := layout.Dir(data).ClusterFile()
+		if _, err := os.Stat(file); err != nil {
+			continue
+		}
+		// Anyone can create a directory or a link in a parent such as /tmp.
+		if !isOwnFile(data) || !isOwnFile(file) || process.CountAlive(layout.Dir(data)) == 0 {
+			return ""
+		}
+		return data
+	}
+	return ""
+}
+
+func isOwnFile(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid()
+}
+
+// selectedProject returns the result of projectDataDir if the running command should use that cluster, and otherwise
+// "". The caller has found no cluster in a.data.
+func (a *app) selectedProject(ctx context.Context, sources []endpointSource) string {
+	// These create, run or delete the cluster in a.data.
+	if slices.Contains([]string{"up", "serve", "restore", "down", "join", "node", "front", "supervise"}, a.command) {
+		return ""
+	}
+	dir := projectDataDir()
+	if dir == "" || a.changes {
+		return dir
+	}
+	for _, source := range sources {
+		if source.variable == "" {
+			continue
+		}
+		if _, err := a.connect(ctx, source.url); err == nil {
+			return ""
+		}
+	}
+	return dir
+}
+
+// projectTarget returns the cluster in dir, the result of selectedProject.
+func (a *app) projectTarget(ctx context.Context, dir string) (target, error) {
+	t := target{dir: dir, inParent: true}
+	file, err := layout.ReadCluster(layout.Dir(dir))
+	if err != nil {
+		return t, err
+	}
+	if a.changes {
+		return t, a.checkNoOtherServer(ctx, dir, file)
+	}
+	if source := a.endpointSources()[0]; source.variable != "" && hostOf(source.url) != file.Addr(file.Port) {
+		a.note("using the cluster in %s, because no Meridian server responds at %s", dir, source.variable)
+	}
+	return t, nil
+}

@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+func TestCommandFindsItsProject(t *testing.T) {
+	project, err := filepath.EvalSymlinks(t.TempDir())
+	kmstest.OK(t, err)
+	data, otherData := filepath.Join(project, process.DefaultDataDir), filepath.Join(t.TempDir(), "other")
+	own := serveInProcess(t, "--data", data, "--regions", "us-east-1")
+	other := serveInProcess(t, "--data", otherData, "--regions", "us-east-1")
+	src := filepath.Join(project, "app", "src")
+	kmstest.OK(t, os.MkdirAll(src, 0o700))
+	t.Chdir(src)
+	naming := func(url string) map[string]string { return map[string]string{"AWS_ENDPOINT_URL_KMS": url} }
+
+	runWithEnv(nil, "status").want(t, 0, "\ndata     "+data+"\n")
+	runWithEnv(naming(other), "status").want(t, 0, clusterID(t, otherData))
+	runWithEnv(naming(noServer), "status").want(t, 0, "using the cluster in "+data)
+
+	runWithEnv(naming(other), "clock", "advance", "1d").want(t, 2, "Add --data "+data+" or --endpoint "+other)
+	runWithEnv(naming(own), "rule", "add", "throttle").want(t, 0, "r1")
+	runWithEnv(nil, "rule", "add", "outage").want(t, 0, "r2")
+	runWithEnv(nil, "status").want(t, 0, "--data "+data+" rule remove r2")
+
+	runWithEnv(naming(noServer), "down", "--purge").want(t, 0, "another cluster is running in "+data)
+
+	if os.Geteuid() == 0 {
+		kmstest.OK(t, os.Chown(data, 1, 1))
+		runWithEnv(naming(noServer), "status").want(t, 1, "no cluster in "+src)
+		kmstest.OK(t, os.Chown(data, 0, 0))
+	}
+
+	// The nearest cluster is the project's, even if it is stopped.
+	stopped := layout.Dir(filepath.Join(project, "app", process.DefaultDataDir))
+	kmstest.OK(t, os.Mkdir(string(stopped), 0o700))
+	kmstest.OK(t, os.WriteFile(stopped.ClusterFile(), []byte("{}"), 0o600))
+	runWithEnv(naming(noServer), "status").want(t, 1, "no cluster in "+src)
+}

@@ -13,7 +13,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 func (a *app) calls() *cobra.Command {
@@ -23,8 +22,8 @@ func (a *app) calls() *cobra.Command {
 		Short: "List the KMS requests that the gateway received",
 		Long: `Lists the latest 10,000 KMS requests, oldest first, and with --account also that account's older
 ones that the log still has. Each retry of an SDK is a separate line. The log is kept in memory, and
-a reset or a restart of the gateway clears it. If a listed request was denied, the last line is the
-command that explains the latest denial.`,
+a reset or a restart of the gateway clears it. If a listed request failed, the last line is the
+command that explains the latest failure.`,
 		Example: `  meridian calls
   meridian calls --operation Decrypt -o json | jq '.calls | length'`,
 		Args: exactly(0),
@@ -43,7 +42,7 @@ command that explains the latest denial.`,
 			}
 			var hint string
 			for _, c := range slices.Backward(log.Calls) {
-				if c.Error == kmsapi.AccessDeniedException {
+				if c.Failed() {
 					hint = fmt.Sprintf("next: %s explain %d\n", a.commandPrefix(), c.Seq)
 					break
 				}

@@ -28,13 +28,13 @@ func (a *app) explain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain [REQUEST] | explain --principal ARN --action kms:ACTION | explain --policy FILE",
 		Short: "Explain why a request was denied or failed, or would be denied",
-		Long: `Shows the policy statement or grant that decides a request, the conditions that it tests, and the
-statements and grants that almost match.
+		Long: `Shows why a request failed, as far as the server knows, and the next step. For a denial, it shows
+the policy statement or grant that decides, the conditions that it tests, and the statements and
+grants that almost match.
 
 REQUEST is a request's number in "meridian calls", or its request ID. The default is the latest
-denial or rejected policy, in --region if that is set. A request is evaluated with the key's policy
-and grants of that time, and a rejected key policy as with --policy. For another failure, explain
-shows the error's message, any fault rule behind it, and which Region has a missing key or alias.
+failure, in --region if that is set. A request is evaluated with the key's state, policy and grants
+of that time, and a rejected key policy as with --policy.
 
 --principal and --action evaluate a request that was never sent.
 --principal is the ARN of an account root, user, role or role session, a unique ID, or a service
@@ -102,7 +102,7 @@ func (a *app) explainServed(cmd *cobra.Command, args []string, region string) er
 	if err != nil {
 		return err
 	}
-	if err := a.show(x, explainedText(x)); err != nil {
+	if err := a.show(x, a.explainedText(x)); err != nil {
 		return err
 	}
 	if callResult(x.Request) != strconv.Itoa(http.StatusOK) {
@@ -111,7 +111,7 @@ func (a *app) explainServed(cmd *cobra.Command, args []string, region string) er
 	return nil
 }
 
-func explainedText(x controlapi.ExplainedRequest) string {
+func (a *app) explainedText(x controlapi.ExplainedRequest) string {
 	c := x.Request
 	text := escape.Sprintf("%s in %s at %s, request ID %s: %s\n",
 		c.Operation, c.Region, c.Time.Format(time.TimeOnly), c.RequestID, callResult(c))
@@ -130,6 +130,12 @@ func explainedText(x controlapi.ExplainedRequest) string {
 	}
 	if x.Caveat != "" {
 		text += escape.Sprintf("note:  %s\n", x.Caveat)
+	}
+	if x.Cause != "" {
+		text += escape.Sprintf("cause: %s\n", x.Cause)
+	}
+	if x.Next != "" {
+		text += escape.Sprintf("next:  %s\n", a.expandCommands(x.Next))
 	}
 	return text
 }

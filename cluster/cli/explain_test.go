@@ -40,7 +40,7 @@ func TestExplainServedRequests(t *testing.T) {
 			t.Fatalf("%s = %v, %v; want an API error", operation, resp, err)
 		}
 	}
-	run("explain", 2, "found no request that was denied")
+	run("explain", 2, "found no request that failed")
 
 	encrypted := f.call(t, "Encrypt", map[string]any{"KeyId": f.key, "Plaintext": "eA=="})
 	f.call(t, "PutKeyPolicy", map[string]any{"KeyId": f.key, "Policy": `{"Statement": [
@@ -52,12 +52,13 @@ func TestExplainServedRequests(t *testing.T) {
 	fail("ListKeys", map[string]any{})
 
 	run("calls --operation Decrypt", 0, f.key+"\nnext: ")
-	run("calls", 0, " explain 6\n")
-	run("explain", 1, "line 3\n       condition Null kms:EncryptionContext:app \"true\": it is absent\n")
+	run("calls", 0, " explain 7\n")
+	run("explain", 1, " rule remove r1`.\n")
+	run("explain 6", 1, "line 3\n       condition Null kms:EncryptionContext:app \"true\": it is absent\n")
 	run("explain 6 -o json", 1, `"reason": "explicit-deny"`)
 	run("explain 4", 0, "allowed")
 	run("explain 7", 1, "fault: outage, injected by rule r1")
 	run("explain 8", 2, "found no request 8")
-	run("explain --region eu-west-1", 2, "found no request that was denied")
+	run("explain --region eu-west-1", 2, "found no request that failed")
 	run("explain 6 --action kms:Encrypt", 2, "give a REQUEST")
 }

@@ -38,8 +38,10 @@ const (
 	MaxBytes = 6144
 )
 
+// Magic starts every blob. Its last byte is the format version.
+const Magic = "MK\x01"
+
 const (
-	magic          = "MK\x01" // the last byte is the format version
 	accountBytes   = 6
 	headerCapacity = 96 // upper bound on the header size in bytes, for preallocation
 )
@@ -91,7 +93,7 @@ func (h Header) Append(dst []byte) []byte {
 	if err != nil || !arn.ValidAccount(h.Key.Account) || !arn.ValidKeyID(h.Key.KeyID) {
 		panic(fmt.Sprintf("ciphertext: invalid key ID %q or account %q in header", h.Key.KeyID, h.Key.Account))
 	}
-	dst = append(slices.Grow(dst, headerCapacity), magic...)
+	dst = append(slices.Grow(dst, headerCapacity), Magic...)
 	dst = append(dst, byte(h.Algorithm))
 	dst = append(dst, binary.BigEndian.AppendUint64(nil, account)[8-accountBytes:]...)
 	dst = append(dst, byte(len(h.Key.KeyID)))
@@ -117,7 +119,7 @@ func Parse(b []byte) (*Blob, error) {
 	}
 	r := reader{rest: b}
 	blob := &Blob{}
-	if string(r.take(len(magic))) != magic {
+	if string(r.take(len(Magic))) != Magic {
 		return nil, ErrMalformed
 	}
 	blob.Algorithm = Algorithm(r.readByte())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,38 +13,49 @@ import (
 	"github.com/meridian-kms/meridian/region/adminapi/storedkey"
 )
 
-// elsewhereTimeout limits the search of [Client.FoundElsewhere], which is only a hint.
+// elsewhereTimeout limits the search of [Client.RegionsWith], which is only a hint.
 const elsewhereTimeout = 3 * time.Second
 
-// FoundElsewhere says which Regions have the key or alias that region lacks. It returns "" if region has it, or if no
-// Region that responds does. name is any key identifier, which is in account unless it is an ARN.
-func (c *Client) FoundElsewhere(ctx context.Context, region, account, name string) string {
-	parsed, _ := arn.Parse(name) // a chosen ID does not parse
-	wanted := storedkey.Name{Account: cmp.Or(parsed.Account, account), ID: cmp.Or(parsed.ID, name)}
+// RegionsWith returns the Regions in which an account has a key ID or an alias name, and those that do not respond.
+func (c *Client) RegionsWith(ctx context.Context, account, id string) (regions, silent []string) {
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
-	has := make([]bool, len(c.File.Regions))
+	query := storedkey.Query{Names: []storedkey.Name{{Account: account, ID: id}}}
+	results := make([]*storedkey.Result, len(c.File.Regions))
 	var queries sync.WaitGroup
 	for i := range c.File.Regions {
 		queries.Go(func() {
-			if leader, err := c.Leader(ctx, &c.File.Regions[i]); err == nil {
-				found, _ := leader.StoredKeys(ctx, storedkey.Query{Names: []storedkey.Name{wanted}})
-				has[i] = found.Omitted > 0 // a query that allows no bytes only counts the keys
+			leader, err := c.Leader(ctx, &c.File.Regions[i])
+			if err != nil {
+				return
+			}
+			if found, err := leader.StoredKeys(ctx, query); err == nil {
+				results[i] = &found
 			}
 		})
 	}
 	queries.Wait()
 
-	var others []string
 	for i, r := range c.File.Regions {
 		switch {
-		case !has[i]:
-		case r.Name != region:
-			others = append(others, r.Name)
-		case cmp.Or(parsed.Region, region) == region:
-			return ""
+		case results[i] == nil:
+			silent = append(silent, r.Name)
+		case results[i].Omitted > 0: // a query that allows no bytes only counts the keys
+			regions = append(regions, r.Name)
 		}
 	}
+	return regions, silent
+}
+
+// foundElsewhere says which Regions have the key or alias that region lacks. It returns "" if region has it, or if no
+// other Region that responds does.
+func (c *Client) foundElsewhere(ctx context.Context, region, account, name string) string {
+	parsed, _ := arn.Parse(name) // a chosen ID does not parse
+	regions, _ := c.RegionsWith(ctx, cmp.Or(parsed.Account, account), cmp.Or(parsed.ID, name))
+	if slices.Contains(regions, region) && cmp.Or(parsed.Region, region) == region {
+		return ""
+	}
+	others := slices.DeleteFunc(regions, func(r string) bool { return r == region })
 	if len(others) == 0 {
 		return ""
 	}

@@ -31,7 +31,7 @@ func (c *Client) Explain(ctx context.Context, region string, q adminapi.Question
 	}
 	if ok && q.Key != "" {
 		who, _ := arn.ParsePrincipal(q.Principal)
-		if hint := c.FoundElsewhere(ctx, region, cmp.Or(who.Account, defaultAccount), q.Key); hint != "" {
+		if hint := c.foundElsewhere(ctx, region, cmp.Or(who.Account, defaultAccount), q.Key); hint != "" {
 			return reasons, fmt.Errorf("%w\n%s", asUsageError(err), hint)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/cause"
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/cloudtrail"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/rules"
@@ -22,11 +23,11 @@ import (
 type ExplainedRequest struct {
 	Request                   rules.Call `json:"request"` // Seq and Status are 0 if only the audit log has it
 	*adminapi.ExplainResponse            // nil if no policy was evaluated
-	Caveat                    string     `json:"caveat,omitempty"` // what was not evaluated, or where a missing key is
+	Caveat                    string     `json:"caveat,omitempty"` // what was not evaluated
+	cause.Explanation
 }
 
-// explainRequest explains the request with a given number or request ID, or else the latest one that was denied
-// or whose policy was rejected.
+// explainRequest explains the request with a given number or request ID, or else the latest one that failed.
 func (s *Server) explainRequest(r request, _ none) (json.RawMessage, error) {
 	in, err := s.newInspection(r, "region")
 	if err != nil {
@@ -41,17 +42,19 @@ func (s *Server) explainRequest(r request, _ none) (json.RawMessage, error) {
 		record, err = findRecord(r.Context(), in, name)
 	}
 
+	x := ExplainedRequest{Request: call}
 	switch {
 	case err != nil:
 		return nil, err
 	case record != nil:
-		return asJSON(explainRecord(r.Context(), in.Client, call, record), nil)
+		x = explainRecord(r.Context(), in.Client, call, record)
 	case !seen:
-		return nil, invalid("found no request %.80s: `meridian calls` lists them", cmp.Or(name, "that was denied"))
-	case call.Message != "": // the gateway or authentication rejected it, so no policy was evaluated
-		return asJSON(ExplainedRequest{Request: call}, nil)
+		return nil, invalid("found no request %.80s: `meridian calls` lists them", cmp.Or(name, "that failed"))
+	case call.Message == "": // otherwise the gateway or authentication rejected it, so no policy was evaluated
+		x.Caveat = "the request has no audit record"
 	}
-	return asJSON(ExplainedRequest{Request: call, Caveat: "the request has no audit record"}, nil)
+	x.Explanation = cause.Of(r.Context(), in.Client, x.Request, record)
+	return asJSON(x, nil)
 }
 
 func isAccessDenied(code string) bool {
@@ -59,18 +62,18 @@ func isAccessDenied(code string) bool {
 }
 
 // findCall returns the request that name selects among those that the gateway has seen. An empty name selects the
-// latest one that was denied, or whose policy was rejected.
+// latest one that failed.
 func (s *Server) findCall(name, region string) (call rules.Call, found bool) {
 	if s.door == nil { // no gateway is running
 		return rules.Call{}, false
 	}
 	calls, _ := s.door.Calls().Calls(rules.Filter{})
-	for _, c := range slices.Backward(s.door.STSDenials().Merge(calls)) {
+	for _, c := range slices.Backward(s.door.UnlistedFailures().Merge(calls)) {
 		hasNumber := c.Seq != 0 && name == strconv.FormatUint(c.Seq, 10)
-		isDefault := name == "" && (isAccessDenied(c.Error) || c.PolicyRejected)
+		isDefault := name == "" && c.Failed()
 		switch {
 		case region != "" && c.Region != region:
-		case hasNumber, isDefault, name == c.RequestID:
+		case hasNumber, isDefault, name != "" && name == c.RequestID:
 			return c, true
 		}
 	}
@@ -92,34 +95,33 @@ func awaitRecord(ctx context.Context, in *inspection, call rules.Call) (*cloudtr
 }
 
 // findRecord is like findCall for the audit log, which has only request IDs. It returns nil if it finds no record.
-func findRecord(ctx context.Context, in *inspection, id string) (found *cloudtrail.Record, err error) {
-	err = in.Audit(ctx, client.AuditQuery{Regions: in.regions}, func(r *audit.Record) error {
+func findRecord(ctx context.Context, in *inspection, id string) (*cloudtrail.Record, error) {
+	var line string
+	err := in.Audit(ctx, client.AuditQuery{Regions: in.regions}, func(r *audit.Record) error {
 		e := &r.Event
 		// The key's owner and another Region can have records with the same ID.
 		isCopy := e.Identity.Type == "AWSAccount" || e.Identity.InvokedBy == "kms.amazonaws.com"
 		isNamed := id != "" && e.RequestID == id && !isCopy
-		mayBeLatest := id == "" && e.ErrorCode != "" && e.UserAgent != adminapi.OperatorAgent
-		if !isNamed && !mayBeLatest {
-			return nil
-		}
-		record, err := cloudtrail.Parse(r.Line)
-		if err != nil {
-			return err
-		}
-		if isNamed || isAccessDenied(e.ErrorCode) || rules.RejectsPolicy(e.ErrorCode, record.ErrorMessage) {
-			found = record
+		failed := rules.Call{Error: e.ErrorCode}.Failed()
+		mayBeLatest := id == "" && failed && e.UserAgent != adminapi.OperatorAgent && e.Identity.Type != "AWSAccount"
+		if isNamed || mayBeLatest {
+			line = r.Line
 		}
 		return nil
 	})
-	return found, cmp.Or(err, ctx.Err())
+	if err := cmp.Or(err, ctx.Err()); err != nil || line == "" {
+		return nil, err
+	}
+	return cloudtrail.Parse(line)
 }
 
 // explainRecord repeats the check that a request failed or, if its record names none, that of its first permission.
-// A rejected key policy is validated again. The message of any other error gives its cause.
+// A rejected key policy is validated again.
 func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cloudtrail.Record) ExplainedRequest {
-	if call.Seq == 0 {
+	if call.Seq == 0 { // of an unlisted failure, the record also has the action
 		call = rules.Call{
-			Time: time.UnixMilli(r.Meridian.TimeMillis).UTC(), Region: r.AWSRegion, Operation: r.EventName,
+			AccessKey: call.AccessKey,
+			Time:      time.UnixMilli(r.Meridian.TimeMillis).UTC(), Region: r.AWSRegion, Operation: r.EventName,
 			Error: r.ErrorCode, Injected: rules.Effect(r.Meridian.Injected), RequestID: r.RequestID,
 		}
 	}
@@ -130,10 +132,6 @@ func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cl
 	denial, where := r.Meridian.Denial, r.AWSRegion
 	switch {
 	case denial != nil && denial.Check == kmsapi.CheckMissingKey:
-		x.Caveat = "the request needs a key that did not exist in this Region, which KMS reports as a denial"
-		if hint := c.FoundElsewhere(ctx, where, r.UserIdentity.AccountID, denial.Resource); hint != "" {
-			x.Caveat += ". " + hint
-		}
 		return x
 	case denial != nil:
 		where = cmp.Or(denial.Region, where)
@@ -141,9 +139,6 @@ func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cl
 		return x
 	case rules.RejectsPolicy(r.ErrorCode, r.ErrorMessage):
 		x.ExplainResponse, x.Caveat = validateRecordedPolicy(ctx, c, r)
-		return x
-	case r.ErrorCode == kmsapi.NotFoundException:
-		x.Caveat = foundElsewhere(ctx, c, r)
 		return x
 	case r.ErrorCode != "" && !isAccessDenied(r.ErrorCode):
 		return x
@@ -166,21 +161,6 @@ func explainRecord(ctx context.Context, c *client.Client, call rules.Call, r *cl
 		}
 	}
 	return x
-}
-
-// foundElsewhere says which other Regions have a key or alias that a request names and its own Region lacks.
-func foundElsewhere(ctx context.Context, c *client.Client, r *cloudtrail.Record) string {
-	parameters := r.Parameters()
-	for _, field := range []string{"keyId", "targetKeyId", "sourceKeyId", "destinationKeyId", "aliasName"} {
-		name, _ := parameters[field].(string)
-		if name == "" {
-			continue
-		}
-		if hint := c.FoundElsewhere(ctx, r.AWSRegion, r.UserIdentity.AccountID, name); hint != "" {
-			return hint
-		}
-	}
-	return ""
 }
 
 // validateRecordedPolicy returns the problems of a request's key policy, or else the reason why it cannot.

@@ -340,6 +340,6 @@ func (s *Server) Forget(ctx context.Context, c *operate.Cluster) error {
 	s.outages.clear()
 	s.door.Rules().Reset()
 	s.door.Calls().Clear()
-	s.door.STSDenials().Clear()
+	s.door.UnlistedFailures().Clear()
 	return s.restoreSettings(ctx, c)
 }

@@ -48,7 +48,17 @@ type Call struct {
 	// the type of policy that denied the request, if its message names one, such as "identity-based policy"
 	DeniedBy string `json:"deniedBy,omitempty"`
 
-	PolicyRejected bool `json:"-"` // see [RejectsPolicy]
+	Ciphertext *Blob `json:"-"` // of a failed request, or nil
+}
+
+// Failed reports whether the client got an error or no response. The result of a dry run that would succeed is no
+// failure.
+func (c Call) Failed() bool {
+	if c.Error != "" {
+		return c.Error != kmsapi.DryRunOperationException
+	}
+	fromAuditLog := c.Seq == 0 && c.Status == 0 // which has no statuses
+	return c.Status != http.StatusOK && !fromAuditLog
 }
 
 // A Filter selects log entries. The zero value selects all.
@@ -250,7 +260,9 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 		RequestID:  req.RequestID,
 		LatencyMs:  float64(time.Since(start).Microseconds()) / 1000,
 	}
-	call.PolicyRejected = resp.Error != nil && RejectsPolicy(code, resp.Error.Message)
+	if resp.Status == http.StatusBadRequest {
+		call.Ciphertext = describeBlob(req.Fields.ciphertext)
+	}
 	if code == kmsapi.AccessDeniedException {
 		call.DeniedBy = policy.DeniedBy(resp.Error.Message)
 	}

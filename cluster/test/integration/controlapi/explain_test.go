@@ -177,6 +177,7 @@ func denyAll(action, condition string) string {
 }
 
 // wantExplained matches a request's explanation with a regular expression. It must have a note only if that has.
+// The cause and the next step are included if it mentions "cause: ".
 func (x explainer) wantExplained(request, want string) {
 	x.t.Helper()
 	var e controlapi.ExplainedRequest
@@ -186,7 +187,10 @@ func (x explainer) wantExplained(request, want string) {
 		got += view.Reasons(*e.ExplainResponse)
 	}
 	if e.Caveat != "" {
-		got += "note: " + e.Caveat
+		got += "note: " + e.Caveat + "\n"
+	}
+	if strings.Contains(want, "cause: ") {
+		got += "cause: " + e.Cause + "\nnext: " + e.Next
 	}
 	if !regexp.MustCompile("(?s)"+want).MatchString(got) || strings.Contains(got, "note:") != strings.Contains(want, "note:") {
 		x.t.Errorf("got\n%s\nwant %s", got, want)
@@ -265,12 +269,12 @@ func TestExplainNamesTheCause(t *testing.T) {
 		}, `^ReplicateKey .*kms:CreateKey, on \* in eu-west-1.*aws:RequestedRegion "us-east-1": it is "eu-west-1"`},
 		"a ciphertext from another Region": {func(x explainer) {
 			x.kms(kmsapi.AccessDeniedException, root, west, "Decrypt", x.decryption())
-		}, `note: the request needs a key that did not exist`},
+		}, `cause: The request needs a key that did not exist`},
 		"a ciphertext from another Region, with the KeyId of a local key": {func(x explainer) {
 			in := x.decryption()
 			in["KeyId"] = x.kms("", root, west, "CreateKey", object{})("KeyMetadata.Arn")
 			x.kms(kmsapi.AccessDeniedException, root, west, "Decrypt", in)
-		}, `note: the request needs a key that did not exist`},
+		}, `cause: The request needs a key that did not exist`},
 		"the ciphertext's key, although KeyId names another": {func(x explainer) {
 			x.putPolicy(allowRoot, denyAll("kms:Decrypt", `{"Null": {"kms:EncryptionContext:app": "false"}}`))
 			in := x.decryption()
@@ -349,14 +353,14 @@ func TestExplainNamesTheCause(t *testing.T) {
 
 func TestExplainSelectsTheRequest(t *testing.T) {
 	withExplainer(t, func(x explainer) {
-		x.want("GET /explain", "", http.StatusBadRequest, "found no request that was denied")
+		x.want("GET /explain", "", http.StatusBadRequest, "found no request that failed")
 		first := x.deny(ann, "Encrypt", x.encryption())
 		x.deny(ann, "DisableKey", object{"KeyId": x.key})
 		x.wantExplained("", "^DisableKey")
 		x.wantExplained("3", "^Encrypt AccessDeniedException")
 		x.wantExplained(first, "^Encrypt AccessDeniedException")
 		x.want("GET /explain?request=5", "", http.StatusBadRequest, "found no request 5")
-		x.want("GET /explain?region="+west, "", http.StatusBadRequest, "found no request that was denied")
+		x.want("GET /explain?region="+west, "", http.StatusBadRequest, "found no request that failed")
 
 		for request, want := range map[string]string{first: "kms:Encrypt", "": "kms:DisableKey"} {
 			var e controlapi.ExplainedRequest
@@ -369,13 +373,13 @@ func TestExplainSelectsTheRequest(t *testing.T) {
 
 		x.denyRole()
 		x.wantExplained("", "^AssumeRole")
-		x.want("GET /explain?region="+west, "", http.StatusBadRequest, "found no request that was denied")
+		x.want("GET /explain?region="+west, "", http.StatusBadRequest, "found no request that failed")
 		x.lockOut("CreateKey", object{})
 		x.kms(kmsapi.MalformedPolicyDocumentException, root, east, "PutKeyPolicy", object{"KeyId": x.key, "Policy": "{"})
 		x.wantExplained("", "^PutKeyPolicy.*problem: The policy is not valid JSON")
 
 		x.want("POST /reset", "{}", http.StatusNoContent, "")
-		x.want("GET /explain", "", http.StatusBadRequest, "found no request that was denied")
+		x.want("GET /explain", "", http.StatusBadRequest, "found no request that failed")
 	})
 }
 
@@ -462,18 +466,5 @@ func TestExplainReproducesRandomRequests(t *testing.T) {
 		if denials == 0 {
 			x.t.Error("no denial was evaluated")
 		}
-	})
-}
-
-func TestExplainNamesTheRegionOfAMissingKey(t *testing.T) {
-	withExplainer(t, func(x explainer) {
-		const hint = "note: .* is in " + east + ", but the request was for " + west
-		x.kms("", root, east, "CreateAlias", object{"AliasName": "alias/orders", "TargetKeyId": x.key})
-		_, keyID, _ := strings.Cut(x.key, "/")
-		for _, name := range []string{"alias/orders", keyID, x.key} {
-			x.wantExplained(x.kms(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": name})("id"), hint)
-		}
-		x.wantExplained(x.kms(kmsapi.AccessDeniedException, root, west, "Decrypt", object{"CiphertextBlob": x.blob})("id"), hint)
-		x.wantExplained(x.kms(kmsapi.NotFoundException, root, west, "DescribeKey", object{"KeyId": "alias/none"})("id"), "not found")
 	})
 }

@@ -8,39 +8,39 @@ import (
 // STS is the operation of every request for STS.
 const STS = "STS"
 
-// STSDenials holds the latest STS requests that were denied or whose policy was rejected, which a [Log] omits.
-// The audit log has them too, but only after a delay, and without an order across Regions.
+// UnlistedFailures holds the latest failed requests that a [Log] omits: those for STS, and those without a known
+// operation or Region. The audit log has only some of them, after a delay, and without an order across Regions.
 // It is safe for concurrent use, and its zero value is empty.
-type STSDenials struct {
+type UnlistedFailures struct {
 	mu     sync.Mutex
-	latest []stsDenial
+	latest []unlistedFailure
 }
 
-type stsDenial struct {
+type unlistedFailure struct {
 	call  Call
 	after uint64 // Seq of the Log's latest entry at that time
 }
 
 // Append adds a request that ended after the entry of the [Log] whose Seq is after.
-func (s *STSDenials) Append(call Call, after uint64) {
+func (s *UnlistedFailures) Append(call Call, after uint64) {
 	const limit = 100
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.latest) == limit {
 		s.latest = slices.Delete(s.latest, 0, 1)
 	}
-	s.latest = append(s.latest, stsDenial{call, after})
+	s.latest = append(s.latest, unlistedFailure{call, after})
 }
 
 // Clear removes all requests.
-func (s *STSDenials) Clear() {
+func (s *UnlistedFailures) Clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.latest = nil
 }
 
-// Merge returns the entries of a [Log] and the denied STS requests, whose Seq is 0, in order of completion.
-func (s *STSDenials) Merge(calls []Call) (merged []Call) {
+// Merge returns the entries of a [Log] and the unlisted failures, whose Seq is 0, in order of completion.
+func (s *UnlistedFailures) Merge(calls []Call) (merged []Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.latest {

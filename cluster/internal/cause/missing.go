@@ -209,6 +209,6 @@ func except(silent []string) string {
 }
 
 func unreadable(regions []string) Explanation {
-	return because("The cause is unknown, because the keys of %s cannot be read for that time.", strings.Join(regions, ", ")).
-		then("Run `meridian status`.")
+	return because("The cause is unknown, because the keys of %s cannot be read for that time.",
+		strings.Join(regions, ", ")).then("Run `meridian status`.")
 }

@@ -290,7 +290,7 @@ func TestCauseIsAboutTheKeyThatFailed(t *testing.T) {
 
 	p.visit("requests?key="+disabled, "Requests")
 	p.follow("#view", "ReEncrypt", "Request ")
-	p.waitText("#cause", disabled[:12]+" was Disabled in us-east-1")
+	p.waitText("#cause", disabled+" was Disabled in us-east-1")
 	p.audit("reencrypt")
 
 	foreign := "arn:aws:kms:eu-west-1:000000000000:key/" + source

@@ -136,7 +136,7 @@ func TestDecryptWithoutTheReplicaIsExplained(t *testing.T) {
 	}
 	p.visit("request?id="+id, "Request ")
 	p.waitText("#view", "Audit record")
-	p.waitText("#cause", "The ciphertext names the key "+key[:12]+", which did not exist in eu-west-1")
+	p.waitText("#cause", "The ciphertext names the key "+key+". Key "+key+" was in us-east-1, but the request was for eu-west-1")
 	p.audit("decrypt")
 }
 

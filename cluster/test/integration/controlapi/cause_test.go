@@ -95,10 +95,10 @@ func TestExplainMissingKeys(t *testing.T) {
 		x.fails(kmsapi.NotFoundException, root, east, "UpdateAlias", object{"AliasName": "alias/none", "TargetKeyId": id},
 			"has no alias/none")
 
-		x.want("POST /replication/pause", `{"regions": ["`+east+`", "`+west+`"]}`, http.StatusOK, "")
+		x.want("POST /replication/pause", `{"region": "`+west+`"}`, http.StatusNoContent, "")
 		x.kms("", root, east, "ReplicateKey", object{"KeyId": x.key, "ReplicaRegion": west})
 		missing(root, west, id, "the replica had not arrived")
-		x.want("POST /replication/resume", `{"regions": ["`+east+`", "`+west+`"]}`, http.StatusOK, "")
+		x.want("POST /replication/resume", `{"region": "`+west+`"}`, http.StatusNoContent, "")
 		time.Sleep(10 * time.Second)
 		x.wantExplained("", "cause: .*the replica had not arrived")
 		missing(root, west, x.key, "Pass "+strings.Replace(x.key, east, west, 1))

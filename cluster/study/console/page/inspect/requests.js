@@ -18,7 +18,8 @@ import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, 
  *   userIdentity: { arn?: string }, resources?: { ARN: string }[], requestParameters?: AuditParameters,
  *   meridian?: { node: string, timeMillis: number, requestParameters?: AuditParameters } }} AuditRecord
  * @typedef {{ keyId?: string, encryptionContext?: Record<string, string> }} AuditParameters
- * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if no policy was evaluated
+ * @typedef {{ record?: AuditRecord, explained?: { cause?: string, next?: string }, explanation?: Explanation | string }} Audit
+ *   explanation is that of a denial, and a string if no policy was evaluated
  * @typedef {{ call?: Call, audit: Audit, effects: import('./api.js').Page<import('./api.js').LogEvent>,
  *   rules: import('./rules.js').Rule[], sequence: import('./sequence.js').CachedSequence }} RequestData
  */
@@ -79,17 +80,20 @@ export const requests = {
 };
 
 /**
- * Loads a request's audit record and, for a denial, reevaluates its authorization at that time.
+ * Loads a request's audit record and, unless it succeeded without a fault, its explanation.
  * @param {string} id
  * @param {string} region empty if unknown
+ * @param {Call | undefined} call
  * @returns {Promise<Audit>}
  */
-async function loadAudit(id, region) {
+async function loadAudit(id, region, call) {
   /** @type {AuditRecord | undefined} */
   const record = await get('audit', { id, region }) ?? undefined;
-  if (!record?.errorCode?.startsWith('AccessDenied')) return { record };
-  const explanation = await get('explain', { request: id }).catch((error) => ({ caveat: error.message }));
-  return { record, explanation: explanation.reason ? explanation : explanation.caveat };
+  const hasCause = call ? call.status !== 200 || call.injected : record?.errorCode;
+  if (!hasCause) return { record };
+  const explained = await get('explain', { request: id }).catch((error) => ({ cause: `It cannot be explained: ${error.message}` }));
+  if (!record?.errorCode?.startsWith('AccessDenied')) return { record, explained };
+  return { record, explained, explanation: explained.reason ? explained : explained.caveat };
 }
 
 /** @param {Explanation | string} x The evaluation of a request that was denied. */
@@ -123,7 +127,7 @@ export const request = {
     const [{ rows: [call] }, effects] = await Promise.all([get('requests', { id }), get('events', { cause: id, page })]);
     // Nodes write audit records asynchronously, so keep looking until the record appears.
     const region = call?.region ?? effects.rows[0]?.region ?? '';
-    const audit = previous?.audit.record ? previous.audit : await loadAudit(id, region);
+    const audit = previous?.audit.record ? previous.audit : await loadAudit(id, region, call);
     if (!call && !audit.record && !effects.total) throw new Error('No request has this ID. Select a request under Requests.');
     const rules = call?.rule ? (await get('rules')).rules ?? [] : [];
     const sequence = await loadSequence(id, call, audit.record, show !== 'all', previous?.sequence);
@@ -155,7 +159,6 @@ function requestDetails({ call, audit: { record }, effects }, { params, run }) {
       ['Key', call?.targetKey ? keysOf(call) : keyLink(record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey))],
       ['Latency', call && latency(call)],
       ['Result', call ? result(call) : record && (errorOf(record) ?? 'OK')],
-      ['Message', !call && record?.errorMessage], // otherwise the cause has it
       ['Injected fault', call && injectedFault(call)],
     ]),
     call ? el('div', { class: 'toolbar' }, failAgainButton(run, call)) : null,

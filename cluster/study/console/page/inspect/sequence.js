@@ -32,7 +32,7 @@ const messageName = (name) => name.replace(/^record/, 'key record');
 const isMaterial = (m) => m.kind === 'material';
 
 /** @type {(message: string | undefined) => string | undefined} The ARN of the key that an error's message names. */
-export const keyInError = (message) => message?.match(/arn:[\w-]+:kms:[\w-]+:\d{12}:key\/[\w-]+/)?.[0];
+const keyInError = (message) => message?.match(/arn:[\w-]+:kms:[\w-]+:\d{12}:key\/[\w-]+/)?.[0];
 
 /** @type {(mark: Mark) => Row} */
 const faultRow = ({ text }) => ({ kind: 'fault', region: '', label: text });

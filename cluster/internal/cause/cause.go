@@ -112,8 +112,8 @@ var explainers = map[string]explainer{
 	),
 	kmsapi.InvalidGrantIdException: always("", "Pass the GrantId that CreateGrant returned, not its GrantToken."),
 	kmsapi.InvalidGrantTokenException: always(
-		"A grant token was altered, is a grant's ID, or was not issued by this Region of this server.",
-		"Pass the GrantToken that CreateGrant returned in this Region. Grants are not replicated.",
+		"A grant token was altered, is a grant's ID, or was not issued by this server.",
+		"Pass the GrantToken that CreateGrant returned, unchanged.",
 	),
 	kmsapi.InvalidImportTokenException: always(
 		"The import token was altered or is still encoded, or it was issued for another key or in another Region.",

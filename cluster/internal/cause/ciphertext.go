@@ -87,7 +87,7 @@ func (f *failure) wrongContext(ctx context.Context, s *adminapi.KeyState) Explan
 	isNamed := func(m adminapi.Material) bool { return m.ID == material }
 	if s != nil && len(s.Shared.Materials) > 0 && !slices.ContainsFunc(s.Shared.Materials, isNamed) {
 		e = e.and("It also names key material that the key did not list in " + f.Region +
-			", as when a key was created again with the same ID.")
+			", as when it was converted to text, or the key was created again with the same ID.")
 	}
 	return e.and(f.earlierContexts(ctx, key.KeyID)).
 		then("Send the same EncryptionContext as at encryption, with all pairs and in the same case. " +

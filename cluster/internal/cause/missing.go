@@ -83,6 +83,8 @@ func (f *failure) foreignARN(ctx context.Context, name arn.Name) Explanation {
 	local.Region = f.Region
 	regions, _ := f.cluster.RegionsWith(ctx, name.Account, name.ID)
 	switch {
+	case slices.Contains(primaryOperations, f.Operation):
+		return e.then("Send %s to the primary's Region, with the primary's ID or ARN.", f.Operation)
 	case slices.Contains(regions, f.Region):
 		return e.then("Pass %s, or send the request to %s.", local, name.Region)
 	case strings.HasPrefix(name.ID, "mrk-"):
@@ -165,6 +167,9 @@ func (f *failure) missingKey(ctx context.Context, account, id string) Explanatio
 			then("Set the client's Region to %s, or use a key that was created with MultiRegion.", regions[0])
 	case hasMember(shared, f.Region):
 		return e.and("ReplicateKey had been accepted, but the replica had not arrived.").then(awaitReplica, f.Region)
+	case slices.ContainsFunc(shared.Members, func(m adminapi.ListedMember) bool { return m.Region == f.Region }):
+		return e.and("ReplicateKey had been accepted, but the replica was gone, as when its Region rejects it later.").
+			then("Find the reason with `meridian events --key %s`, and call ReplicateKey again.", id)
 	}
 	return e.and("A multi-Region key works only in the Regions to which it was replicated.").
 		then("Call ReplicateKey in %s with the ReplicaRegion %s, or set the client's Region to %[1]s.",

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/api/sessions"

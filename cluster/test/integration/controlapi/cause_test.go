@@ -121,6 +121,7 @@ func TestExplainStatesAndRoles(t *testing.T) {
 		x.fails(kmsapi.AlreadyExistsException, root, east, "ReplicateKey", with(key, "ReplicaRegion", west), "Use the key in eu-west-1")
 		x.fails(unsupported, root, west, "EnableKeyRotation", key, "was a replica in eu-west-1.*Send the request to us-east-1")
 		x.fails(invalidState, root, west, "UpdatePrimaryRegion", with(key, "PrimaryRegion", west), "Send the request to us-east-1")
+		x.fails(kmsapi.NotFoundException, root, west, "EnableKeyRotation", object{"KeyId": x.key}, "to the primary's Region")
 		x.fails(unsupported, root, east, "GetPublicKey", key, "SYMMETRIC_DEFAULT.*Use an asymmetric key")
 		x.fails(kmsapi.InvalidKeyUsageException, root, east, "GenerateMac",
 			with(with(key, "Message", "eA=="), "MacAlgorithm", "HMAC_SHA_256"), "with the KeyUsage GENERATE_VERIFY_MAC")

@@ -25,7 +25,6 @@ func TestExplainRejectedKeyPolicy(t *testing.T) {
 			} {
 				in["Policy"] = strings.Replace(valid, c.old, c.replacement, 1)
 				x.kms(c.code, root, east, operation, in)
-				x.kms(kmsapi.ValidationException, root, east, "PutKeyPolicy", object{"Policy": valid}) // lacks KeyId
 				x.wantExplained("", "^"+operation+" "+c.code+".*problem: "+c.problem)
 			}
 		}

@@ -10,7 +10,7 @@ import { errorOf } from './ui.js';
  * @typedef {import('./api.js').LogEvent} LogEvent
  * @typedef {import('./api.js').Message} Message
  * @typedef {import('./requests.js').Call} Call
- * @typedef {import('../diagram.js').Sequence & { key?: string, states?: Map<string, KeyState> }} CachedSequence
+ * @typedef {import('../diagram.js').Sequence & { states?: Map<string, KeyState> }} CachedSequence
  * @typedef {{ time: string, text: string }} Mark The beginning or the end of a fault.
  * @typedef {LogEvent & { other?: boolean, marks?: Mark[] }} Step See sequenceStep in inspect_sequence.go.
  */
@@ -228,5 +228,5 @@ export async function loadSequence(id, call, record, brief, previous) {
     summary.unshift(`The request succeeded, but the move was rolled back after ${after}: ${rollback.region} stayed the primary.`);
   }
   const lag = call?.lag ? `, with the ${call.lag}` : '';
-  return { title: `${operation} in ${region}${lag}`, summary, regions, initial, rows, key, states };
+  return { title: `${operation} in ${region}${lag}`, summary, regions, initial, rows, states };
 }

@@ -23,8 +23,8 @@ const passBlob = "Pass the exact bytes of the CiphertextBlob that Encrypt or Gen
 
 func (f *failure) invalidCiphertext(ctx context.Context) Explanation {
 	if f.Operation == "ImportKeyMaterial" {
-		return because("The key material was wrapped with another public key than the import token's, or with another " +
-			"algorithm than its WrappingAlgorithm, or it has the wrong size or format.").then(importAgain)
+		return because("The key material was wrapped with another public key than the import token's, or with " +
+			"another algorithm than its WrappingAlgorithm, or it has the wrong size or format.").then(importAgain)
 	}
 	_, s := f.usedKey(ctx)
 	algorithm := cmp.Or(f.parameter("encryptionAlgorithm", "sourceEncryptionAlgorithm"), keyspec.SymmetricDefault)
@@ -54,7 +54,7 @@ func (f *failure) invalidCiphertext(ctx context.Context) Explanation {
 func malformedBlob(blob *rules.Blob) Explanation {
 	switch blob.Form {
 	case rules.BlobBase64:
-		return because("The ciphertext is encoded twice: it is the base64 text of a Meridian ciphertext, not its bytes.").
+		return because("The ciphertext is encoded twice: it is the base64 text of a Meridian ciphertext.").
 			then("Decode it from base64 first, because the SDK encodes it itself. With the AWS CLI, use fileb:// for " +
 				"a binary file.")
 	case rules.BlobHex:
@@ -65,10 +65,12 @@ func malformedBlob(blob *rules.Blob) Explanation {
 			then("Store it with base64.b64encode instead of str, and decode it before the request.")
 	case rules.BlobDamaged:
 		return because("The ciphertext starts like Meridian's, but its %d bytes are too few or its header is damaged. "+
-			"It was truncated, or converted to text.", blob.Size).then(passBlob + " Store them as binary data or base64.")
+			"It was truncated, or converted to text.", blob.Size).
+			then(passBlob + " Store them as binary data or base64.")
 	case rules.BlobEmbedded:
 		return because("Other bytes precede the Meridian ciphertext, as in an envelope or a message of the " +
-			"AWS Encryption SDK.").then("Decrypt it with the library that made it, or pass only the encrypted data key.")
+			"AWS Encryption SDK.").
+			then("Decrypt it with the library that made it, or pass only the encrypted data key.")
 	}
 	return because("The ciphertext (%d bytes) is not one of Meridian's symmetric keys. It comes from AWS, another "+
 		"emulator or an asymmetric key, or is other data, such as a data key's Plaintext.", blob.Size).
@@ -169,7 +171,8 @@ func (f *failure) invalidSignature(ctx context.Context) Explanation {
 	e := because("The signature was made for another message, or with another key, SigningAlgorithm or MessageType, "+
 		"or it was altered or is still encoded. The request had %s.", signing(f.record))
 	if _, s := f.usedKey(ctx); s != nil {
-		if signs := f.earlier(ctx, s.KeyID, func(r *audit.Record) bool { return r.Event.Name == "Sign" }); len(signs) > 0 {
+		signs := f.earlier(ctx, s.KeyID, func(r *audit.Record) bool { return r.Event.Name == "Sign" })
+		if len(signs) > 0 {
 			e = e.and("The key's latest Sign had " + signing(signs[0]) + ".")
 		}
 	}

@@ -110,8 +110,10 @@ var stateEvents = map[string][]string{
 	"Disabled":               {"KeyDisabled", "DeletionCancelled", "Returned"},
 	"PendingDeletion":        {"DeletionScheduled"},
 	"PendingReplicaDeletion": {"ReplicaDeletionAwaited"},
-	"PendingImport":          {"FamilyCreated", "ReplicaCreated", "ImportAwaited", "MaterialErased", "DeletionCancelled"},
 	"Deleted":                {"KeyDeleted"},
+	"PendingImport": {
+		"FamilyCreated", "ReplicaCreated", "ImportAwaited", "MaterialErased", "DeletionCancelled",
+	},
 }
 
 // origin returns a sentence about the event that put a key into its state, or "" if that is unknown.

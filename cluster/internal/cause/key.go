@@ -78,8 +78,8 @@ func (f *failure) wrongRole(s *adminapi.KeyState) Explanation {
 		return because("Key %s was created without MultiRegion, which cannot be changed later.", s.KeyID).
 			then("Call CreateKey with MultiRegion set to true, and use that key.")
 	case s.Shared.Primary != f.Region && slices.Contains(primaryOperations, f.Operation):
-		return because("Key %s was a replica in %s, and only its primary accepts %s. That Region knew the primary to be in %s.",
-			s.KeyID, f.Region, f.Operation, s.Shared.Primary).
+		return because("Key %s was a replica in %s, and only its primary accepts %s. "+
+			"As far as %[2]s knew, the primary was in %[4]s.", s.KeyID, f.Region, f.Operation, s.Shared.Primary).
 			then("Send the request to %s, with the key's ID or its ARN there.", s.Shared.Primary)
 	}
 	return Explanation{}
@@ -155,8 +155,9 @@ func (f *failure) alreadyExists(context.Context) Explanation {
 	case "CreateAlias":
 		return Explanation{}.then("To point the alias to another key, call UpdateAlias.")
 	case "ReplicateKey":
-		return because("A key has at most one replica in a Region. One that is pending deletion or still on its way counts.").
-			then("Use the key in %s, where CancelKeyDeletion and EnableKey restore it if needed.", f.parameter("replicaRegion"))
+		return because("A key has at most one replica in a Region, even if it is pending deletion or in flight.").
+			then("Use the key in %s, where CancelKeyDeletion and EnableKey restore it if needed.",
+				f.parameter("replicaRegion"))
 	}
 	return Explanation{}
 }
@@ -168,7 +169,8 @@ func (f *failure) invalidARN(context.Context) Explanation {
 			then("Call DescribeKey with the alias, and pass the KeyId that it returns.")
 	}
 	if f.Operation == "CreateGrant" || f.Operation == "ListRetirableGrants" {
-		return Explanation{}.then("Name each principal by the ARN of an account's root, or of a user or role that exists.")
+		return Explanation{}.
+			then("Name each principal by the ARN of an account's root, or of a user or role that exists.")
 	}
 	return Explanation{}
 }
@@ -211,7 +213,8 @@ func (f *failure) denied(ctx context.Context) Explanation {
 	if key, err := arn.ParseKey(d.Resource); err == nil && d.Check == kmsapi.CheckKey {
 		s := f.pastKey(ctx, key.Account, key.ID).in(key.Region)
 		if s != nil && len(s.Shared.Members) > 1 {
-			e = because("The key's policy, grants, tags and aliases in %s are its own: they are not replicated.", key.Region)
+			e = because("The key's policy, grants, tags and aliases in %s are its own: they are not replicated.",
+				key.Region)
 		}
 	}
 	return e.then("%s", permit(d))

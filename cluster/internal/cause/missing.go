@@ -128,7 +128,8 @@ func (f *failure) missingAlias(ctx context.Context, alias arn.Name) Explanation 
 	}
 	if len(others) > 0 {
 		if regions, _ := f.cluster.RegionsWith(ctx, others[0], alias.ID); slices.Contains(regions, f.Region) {
-			full := arn.Alias{Partition: arn.PartitionOf(f.Region), Region: f.Region, Account: others[0], Name: alias.ID}
+			partition := arn.PartitionOf(f.Region)
+			full := arn.Alias{Partition: partition, Region: f.Region, Account: others[0], Name: alias.ID}
 			return because("%s is in account %s, but the request looked for it in account %s.",
 				alias.ID, others[0], alias.Account).
 				then("Use the credentials of account %s, or pass %s if its key policy allows you.", others[0], full)
@@ -179,7 +180,9 @@ func (f *failure) missingKey(ctx context.Context, account, id string) Explanatio
 const awaitReplica = "Retry until DescribeKey in %s reports Enabled. `meridian lag` shows what delays replication."
 
 func hasMember(shared *adminapi.SharedState, region string) bool {
-	return slices.ContainsFunc(shared.Members, func(m adminapi.ListedMember) bool { return m.Region == region && !m.Gone })
+	return slices.ContainsFunc(shared.Members, func(m adminapi.ListedMember) bool {
+		return m.Region == region && !m.Gone
+	})
 }
 
 // awaitsReplica reports whether the key record lists a later replica than the deleted one.
@@ -194,11 +197,13 @@ func (f *failure) unknownKey(ctx context.Context, account, id string, silent []s
 	const anyAccount = ""
 	other := f.pastKey(ctx, anyAccount, id)
 	if regions := other.regions(); len(regions) > 0 && other.latest().Account != account {
-		owner := arn.Key{Partition: arn.PartitionOf(f.Region), Region: regions[0], Account: other.latest().Account, ID: id}
+		partition := arn.PartitionOf(f.Region)
+		owner := arn.Key{Partition: partition, Region: regions[0], Account: other.latest().Account, ID: id}
 		if slices.Contains(regions, f.Region) {
 			owner.Region = f.Region
 		}
-		return because("Key %s is in account %s, but the request looked for it in account %s.", id, owner.Account, account).
+		return because("Key %s is in account %s, but the request looked for it in account %s.",
+			id, owner.Account, account).
 			then("Use the credentials of account %s, or pass %s if its key policy allows you.", owner.Account, owner)
 	}
 	return because("Account %s had no key %s in any Region%s. It is another server's, is mistyped, or is gone.",

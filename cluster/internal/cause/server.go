@@ -98,7 +98,7 @@ func (f *failure) wrongSignature(context.Context) Explanation {
 			"or a presigned URL is too old.").
 			then("Sign with the real time. To move the dates of keys, use `meridian clock advance`.")
 	case starts("Credential should be scoped to a valid region"):
-		return because("The client signed the request for the Region %q, which this endpoint does not serve.", f.Region).
+		return because("The request is signed for the Region %q, which this endpoint does not serve.", f.Region).
 			then("Set the client's Region to one that it serves, or start the server with that Region in --regions.")
 	case !starts("The request signature we calculated"):
 		return Explanation{}

@@ -32,7 +32,7 @@ func (s *Server) inspectRoutes() []route {
 			s.getKeyState, "id", "account", "regions", "seq", "at").afterSeeding(),
 		newRoute("POST", "/explain", "explain", "Evaluate authorization, as in `meridian explain`",
 			s.explain, "region").afterSeeding(),
-		newRoute("GET", "/explain", "explainRequest", "Explain a request by its number or ID, or else the latest failure",
+		newRoute("GET", "/explain", "explainRequest", "Explain a request by its number or ID, or the latest failure",
 			s.explainRequest, "request", "region").afterSeeding().large(),
 		newRoute("GET", "/events", "listEvents", "Stream the event logs in causal order, as JSON Lines", s.listEvents,
 			"regions", "key", "from", "follow").afterSeeding(),

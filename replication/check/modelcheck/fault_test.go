@@ -56,3 +56,23 @@ func TestHealingHasStateLimit(t *testing.T) {
 		t.Errorf("got %v, want %v", err, ErrStateLimit)
 	}
 }
+
+func TestHealedIsSortedAndDistinct(t *testing.T) {
+	race, err := Outcomes(t.Context(), interruptedMove())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, o := range race.Outcomes {
+		var got []string
+		for _, keys := range o.Healed {
+			got = append(got, KeysText(keys))
+		}
+		want := []string{"Enabled PRIMARY, Enabled REPLICA", "Enabled REPLICA, Enabled PRIMARY"}
+		if o.Keys[1].String() == "Enabled PRIMARY" { // the move can no longer be aborted
+			want = want[1:]
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s heals to %q, want %q", o.Text, got, want)
+		}
+	}
+}

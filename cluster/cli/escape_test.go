@@ -86,7 +86,7 @@ var noUserText = []string{
 	"clock", "clock advance", "clock status", "commands",
 	"completion", "completion bash", "completion fish", "completion powershell", "completion zsh",
 	"console", "delay", "down", "drop", "duplicate", "env", "faults", "fence", "floor",
-	"force-promote", "front", "heal", "holder", "hsm", "hsm create", "hsm down", "hsm kmsuser",
+	"force-promote", "front", "heal", "hide-logins", "holder", "hsm", "hsm create", "hsm down", "hsm kmsuser",
 	"hsm up", "identity", "invite", "join", "keyring", "kill", "metrics", "metrics alerts",
 	"metrics dashboard", "metrics scrape-config", "node", "partition", "pause", "profile", "record",
 	"record stop", "recover-region", "remove", "replace", "restart", "resume", "rule", "rule list", "scenario",

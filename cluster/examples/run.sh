@@ -128,6 +128,12 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest pip hatchling);
     "${pytest[@]}" test_page.py # alone, so that pytest fails if the page has no test
   done
   "${pytest[@]}" --tb=short recipes tests --ignore tests/test_standalone.py
+  if mocks=$("$root/scripts/tools/install.sh" conda mocks); then # aiobotocore needs another botocore
+    site=$(echo "$PWD"/bare/lib/*/site-packages)
+    PATH=$PWD/bare/bin:$PATH PYTHONPATH=$site "$mocks/bin/python" -m pytest -q --tb=short tests/test_guard.py
+  else
+    "$root/scripts/skip.sh" "the guard with aiobotocore, moto and VCR" "needs micromamba"
+  fi
   fails_without_handling recipes/test_region_outage.py KMSInternalException "${pytest[@]}"
   fails_without_handling recipes/test_throttling.py ThrottlingException "${pytest[@]}"
   fails_without_handling recipes/test_lost_response.py 'AssertionError: the retry created a second key' "${pytest[@]}"

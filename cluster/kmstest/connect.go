@@ -96,7 +96,7 @@ func (k *KMS) For(t testing.TB) *KMS {
 	t.Helper()
 	log, err := k.api.Calls(t.Context(), rules.Filter{After: math.MaxUint64})
 	OK(t, err)
-	hideCredentials(t)
+	hideCredentials(t, k.URL)
 	sub := &KMS{
 		URL:         k.URL,
 		t:           t,

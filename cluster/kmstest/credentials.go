@@ -1,7 +1,7 @@
 package kmstest
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"os"
@@ -10,176 +10,139 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/aws/aws-sdk-go-v2/config"
-
-	"github.com/meridian-kms/meridian/cluster/internal/awsenv"
+	"github.com/meridian-kms/meridian/cluster/internal/logins"
 )
 
 // keepCredentialsVar is the environment variable that turns hideCredentials off.
 const keepCredentialsVar = "MERIDIAN_KEEP_CREDENTIALS"
 
-// initialEnvironment has the user's credentials even if a test has replaced them when the first handle opens.
-var initialEnvironment = os.Environ()
-
 // hidden is the state of hideCredentials. It belongs to the process, because [testing.T.Setenv] would rule out
 // parallel tests.
-var hidden struct {
+var hidden = struct {
 	sync.Mutex
-	logins []change // what the first open handle found
-	copies []string // temporary files of profiles
-	layers []*layer // oldest first
+	hider   logins.Hider
+	servers []string            // the URL of each open handle
+	users   map[setting]setting // the user's setting for each one that replaces it
+}{users: map[setting]setting{}}
+
+// A setting is the state of an environment variable.
+type setting struct {
+	name, value string
+	exists      bool
 }
 
-// A layer holds the changes of one call of hideCredentials.
-type layer struct {
-	changes  []change
-	released bool
-}
+type environment map[string]string
 
-// A change replaces the user's value of an environment variable. An empty value stands for a variable that is not set.
-type change struct{ name, user, test string }
-
-// hideCredentials disables the user's AWS logins until t ends. Those are the ones that the first open handle finds:
-// credentials that appear later are a test's own.
-//
-// Other code can put the user's back while a handle is open, so each call adds a layer of changes. Layers are undone
-// newest first, so a handle that closes never exposes a later one.
-func hideCredentials(t testing.TB) {
-	if keep := os.Getenv(keepCredentialsVar); keep == "1" || keep == "true" {
-		return
-	}
-	hidden.Lock()
-	defer hidden.Unlock()
-
-	l := &layer{}
-	hidden.layers = append(hidden.layers, l)
-	t.Cleanup(l.release)
-	if len(hidden.layers) == 1 {
-		hidden.logins = findLogins(t)
-	}
-
-	for _, c := range hidden.logins {
-		if os.Getenv(c.name) == c.user {
-			setenv(c.name, c.test)
-			l.changes = append(l.changes, c)
-		}
-	}
-
-	// Clients ignore an empty variable, but a loader of .env files does not fill it with a login.
-	const accessKeyVar = "AWS_ACCESS_KEY_ID"
-	if _, exists := os.LookupEnv(accessKeyVar); !exists {
-		OK(t, os.Setenv(accessKeyVar, ""))
-		l.changes = append(l.changes, change{name: accessKeyVar})
-	}
-}
-
-// findLogins returns the changes that disable the logins of the initial and the current environment.
-func findLogins(t testing.TB) []change {
-	defaultFiles := map[string]string{
-		"AWS_CONFIG_FILE":              config.DefaultSharedConfigFilename(),
-		"AWS_SHARED_CREDENTIALS_FILE":  config.DefaultSharedCredentialsFilename(),
-		"AWS_CREDENTIAL_PROFILES_FILE": config.DefaultSharedCredentialsFilename(), // the SDK for Java 1
-	}
-	var unset []string // these select a login also when they are not set
-	others := []string{"AWS_EC2_METADATA_DISABLED", "AWS_ROLE_SESSION_NAME", "BOTO_CONFIG"}
-	for _, name := range slices.AppendSeq(others, maps.Keys(defaultFiles)) {
-		unset = append(unset, name+"=")
-	}
-	variables := slices.Concat(unset, initialEnvironment, os.Environ())
-	slices.Sort(variables)
-
-	var logins []change
-	for _, variable := range slices.Compact(variables) {
-		name, user, _ := strings.Cut(variable, "=")
-		test := awsenv.DisableLogin(name, user)
-		if file, ok := defaultFiles[name]; ok {
-			test = cmp.Or(copyWithoutLogins(t, cmp.Or(user, file)), user)
-		}
-		if test != user {
-			logins = append(logins, change{name, user, test})
-		}
-	}
-	return logins
-}
-
-// copyWithoutLogins returns the name of a temporary copy of a file of profiles, or "" if the file has no login.
-func copyWithoutLogins(t testing.TB, path string) string {
-	text, _ := os.ReadFile(awsenv.ExpandPath(path, os.Getenv)) // if this fails, so does the SDK
-	disabled := awsenv.DisableProfileLogins(string(text))
-	if disabled == string(text) {
-		return ""
-	}
-
-	file, err := os.CreateTemp("", "meridian-profiles-")
-	OK(t, err)
-	hidden.copies = append(hidden.copies, file.Name())
-	_, err = file.WriteString(disabled)
-	OK(t, errors.Join(err, file.Close()))
-	return file.Name()
-}
-
-func (l *layer) release() {
-	hidden.Lock()
-	defer hidden.Unlock()
-	l.released = true
-	for i, newest := range slices.Backward(hidden.layers) {
-		if !newest.released {
-			return
-		}
-		newest.undo(os.Getenv, setenv)
-		hidden.layers = hidden.layers[:i]
-	}
-
-	for _, file := range hidden.copies {
-		_ = os.Remove(file) // it holds no login
-	}
-	hidden.copies = nil
-}
-
-// undo restores the variables, except those that other code has set or restored since.
-func (l *layer) undo(get func(name string) string, set func(name, value string)) {
-	for _, c := range l.changes {
-		if get(c.name) == c.test {
-			set(c.name, c.user)
-		}
-	}
-}
-
-// userEnvironment returns the environment of a meridian process, whose backups and root keys need the user's
-// credentials. After [KMS.Setenv], the process gets the test's environment, like any other.
-func userEnvironment() []string {
-	hidden.Lock()
-	defer hidden.Unlock()
-	env := os.Environ()
-	if redirects.Load() > 0 {
-		return env
-	}
-
-	restored := map[string]string{}
-	get := func(name string) string {
-		if value, ok := restored[name]; ok {
-			return value
-		}
-		return os.Getenv(name)
-	}
-	for _, l := range slices.Backward(hidden.layers) {
-		l.undo(get, func(name, value string) { restored[name] = value })
-	}
-
-	for name, value := range restored {
-		env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
-		if value != "" {
-			env = append(env, name+"="+value)
-		}
+func currentEnvironment() environment {
+	env := environment{}
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		env[name] = value
 	}
 	return env
 }
 
-// setenv sets a variable, or unsets it if value is empty. Both fail only for an invalid name.
-func setenv(name, value string) {
-	if value == "" {
-		_ = os.Unsetenv(name)
+func (e environment) get(name string) setting {
+	value, exists := e[name]
+	return setting{name, value, exists}
+}
+
+func (e environment) set(s setting) {
+	if s.exists {
+		e[s.name] = s.value
+	} else {
+		delete(e, s.name)
+	}
+}
+
+// hideCredentials disables the user's AWS logins until t ends. url is that of the handle's server.
+func hideCredentials(t testing.TB, url string) {
+	if keep := os.Getenv(keepCredentialsVar); keep == "1" || keep == "true" {
 		return
 	}
-	_ = os.Setenv(name, value)
+	t.Cleanup(func() {
+		hidden.Lock()
+		defer hidden.Unlock()
+		i := slices.Index(hidden.servers, url)
+		hidden.servers = slices.Delete(hidden.servers, i, i+1)
+		OK(t, updateEnvironment())
+	})
+
+	hidden.Lock()
+	defer hidden.Unlock()
+	hidden.servers = append(hidden.servers, url)
+	OK(t, updateEnvironment())
+}
+
+// updateEnvironment makes the environment the user's, without its logins if a handle is open. It runs whenever a handle
+// opens or closes, because other code may have added a login meanwhile.
+func updateEnvironment() (err error) {
+	current := currentEnvironment()
+	want := withUsersSettings(current)
+	if len(hidden.servers) == 0 {
+		clear(hidden.users)
+		err = hidden.hider.Close()
+	} else if err := disableLogins(want); err != nil {
+		return err
+	}
+
+	for name := range current {
+		if _, exists := want[name]; !exists {
+			err = errors.Join(err, os.Unsetenv(name))
+		}
+	}
+	for name, value := range want {
+		if want.get(name) != current.get(name) {
+			err = errors.Join(err, os.Setenv(name, value))
+		}
+	}
+	return err
+}
+
+// disableLogins changes env, and remembers the settings that it replaces.
+func disableLogins(env environment) error {
+	changes, err := hidden.hider.Changes(context.Background(), logins.Process{Env: env, Servers: hidden.servers})
+	if err != nil {
+		return err
+	}
+	replace := func(s setting) {
+		if _, known := hidden.users[s]; !known {
+			hidden.users[s] = env.get(s.name)
+		}
+		env.set(s)
+	}
+	for name, value := range changes {
+		replace(setting{name, value, value != ""})
+	}
+
+	// Clients ignore an empty variable, but a loader of .env files does not fill it with a login.
+	if key := env.get("AWS_ACCESS_KEY_ID"); !key.exists {
+		replace(setting{name: key.name, exists: true})
+	}
+	return nil
+}
+
+// withUsersSettings returns env with the replaced variables restored, except those that other code has set since.
+func withUsersSettings(env environment) environment {
+	restored := maps.Clone(env)
+	for replacement, users := range hidden.users {
+		if env.get(replacement.name) == replacement {
+			restored.set(users)
+		}
+	}
+	return restored
+}
+
+// userEnvironment returns the environment of a meridian process, whose backups and root keys need the user's
+// credentials. After [KMS.Setenv], the process gets the test's environment, like any other.
+func userEnvironment() (env []string) {
+	hidden.Lock()
+	defer hidden.Unlock()
+	if redirects.Load() > 0 {
+		return os.Environ()
+	}
+	for name, value := range withUsersSettings(currentEnvironment()) {
+		env = append(env, name+"="+value)
+	}
+	return env
 }

@@ -18,6 +18,7 @@ import (
 
 const (
 	usersKey    = "AKIAUSERSOWNKEY00001"
+	aliceKey    = "AKIAALICEEXAMPLE0001"
 	rejectedKey = "hidden-by-meridian"
 )
 
@@ -27,6 +28,10 @@ func asDeveloper(t *testing.T) (signer func(*testing.T) string) {
 	standIn := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, scope, _ := strings.Cut(r.Header.Get("Authorization"), "Credential=")
 		parts := strings.Split(scope, "/")
+		if len(parts) < 3 { // the library asks whether this is a Meridian with an identity file
+			http.NotFound(w, r)
+			return
+		}
 		w.Write([]byte(`{"NextMarker": "` + parts[0] + " in " + parts[2] + `"}`))
 	}))
 	t.Cleanup(standIn.Close)
@@ -105,7 +110,7 @@ func TestEveryHandleHidesCredentials(t *testing.T) {
 			t.Error("meridian commands do not get the user's key")
 		}
 	})
-	wantSigner(t, signer, usersKey+" in eu-north-1")
+	wantSigner(t, signer, rejectedKey+" in eu-north-1")
 
 	server.Setenv("eu-west-1")
 	server.For(t)
@@ -130,12 +135,18 @@ func TestHandlesKeepOtherCredentials(t *testing.T) {
 	server := kmstest.Start(t, kmstest.Regions("eu-west-1"))
 	wantSigner(t, signer, "444455556666 in eu-north-1")
 
-	t.Setenv("AWS_ACCESS_KEY_ID", "AKIAALICEEXAMPLE0001")
+	t.Setenv("AWS_ACCESS_KEY_ID", aliceKey)
 	server.For(t)
-	wantSigner(t, signer, "AKIAALICEEXAMPLE0001 in eu-north-1")
+	wantSigner(t, signer, rejectedKey+" in eu-north-1")
+
+	identities := filepath.Join(t.TempDir(), "identity.yaml")
+	text := `accounts: [{id: "111122223333", root: {accessKeys: [{id: ` + aliceKey + `, secret: a-secret-for-tests}]}}]`
+	kmstest.OK(t, os.WriteFile(identities, []byte(text), 0o600))
+	kmstest.Start(t, kmstest.Regions("eu-west-1"), kmstest.IdentityFile(identities))
+	wantSigner(t, signer, aliceKey+" in eu-north-1")
 }
 
-// The key may be that of a user in an identity file, whose test must not pass as the root user.
+// The key may be that of a user of a remote server, whose test must not pass as the root user.
 func TestMeridianRejectsHiddenKey(t *testing.T) {
 	asDeveloper(t)
 	server := kmstest.Start(t, kmstest.Regions("eu-north-1"))

@@ -11,10 +11,21 @@
 // For code that loads the SDK's default configuration itself, call [KMS.Setenv] first. The methods of
 // [User] are shortcuts for the test itself. The directory cluster/examples/gotest has complete recipes.
 //
-// While any test has a handle, the AWS credentials that the process had before are disabled, in the
-// environment and in profiles. Development keys, endpoints and other settings stay, as do credentials that a test
-// sets after it has a handle. That does not affect configurations that were loaded earlier, or credentials in code.
-// MERIDIAN_KEEP_CREDENTIALS=1 turns it off.
+// # Your AWS account
+//
+// While any test has a handle, the process's AWS logins are disabled, in the environment and in profiles. Development
+// keys, the keys of the server's identity file, endpoints and other settings stay. MERIDIAN_KEEP_CREDENTIALS=1 turns
+// this off.
+//
+// A client or configuration that was made before [Start] is not protected, and neither are credentials in code: their
+// requests go to AWS. This TestMain makes them fail instead, even those of a package-level client, because Go reads its
+// proxy settings at the first request. It blocks all HTTPS except to loopback:
+//
+//	func TestMain(m *testing.M) {
+//		os.Setenv("HTTPS_PROXY", "http://127.0.0.1:1") // a closed port
+//		os.Setenv("NO_PROXY", "localhost")
+//		m.Run()
+//	}
 //
 // # Faults
 //

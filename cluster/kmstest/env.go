@@ -21,7 +21,7 @@ var redirects atomic.Int32
 // Like [testing.T.Setenv], it cannot be used in parallel tests.
 func (k *KMS) Setenv(region string) {
 	k.t.Helper()
-	hideCredentials(k.t) // or the redirect could save the user's key, and put it back
+	hideCredentials(k.t, k.URL) // or the redirect could save the user's key, and put it back
 	redirects.Add(1)
 	k.t.Cleanup(func() { redirects.Add(-1) })
 	for _, variable := range os.Environ() {

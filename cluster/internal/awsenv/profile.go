@@ -27,7 +27,7 @@ func readProfile(name string, env func(string) string) map[string]string {
 		cmp.Or(env("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"),
 	} {
 		path = ExpandPath(path, env)
-		for _, key := range enabledKeys(readConfig(path), name) {
+		for _, key := range enabledKeys(ReadConfig(path), name) {
 			files[key] = path
 		}
 	}
@@ -45,9 +45,9 @@ func ExpandPath(path string, env func(string) string) string {
 	return path
 }
 
-// readConfig returns up to maxConfigSize bytes of a file, or "" if it is unreadable. Like botocore, it ignores
+// ReadConfig returns up to maxConfigSize bytes of a file, or "" if it is unreadable. Like botocore, it ignores
 // pipes and devices, which may block or never end.
-func readConfig(path string) string {
+func ReadConfig(path string) string {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return ""

@@ -2,11 +2,8 @@
 "use strict";
 
 const { execFile } = require("node:child_process");
-const { join } = require("node:path");
 const { promisify } = require("node:util");
-const { userEnvironment } = require("./credentials.js");
-
-const program = join(__dirname, "../../../bin/npm/meridian");
+const { program, userEnvironment } = require("./credentials.js");
 
 /** Commands whose effect `meridian status` shows and another command reverses. */
 const faultCommands = ["kill", "stop", "pause", "partition", "delay", "drop", "duplicate", "sync"];
@@ -80,4 +77,4 @@ function words(command) {
   return rest;
 }
 
-module.exports = { CommandLine, faultCommands, program, words };
+module.exports = { CommandLine, faultCommands, words };

@@ -1,131 +1,160 @@
-// Keeps the user's AWS account out of reach: every new handle finds the user's logins disabled.
+// Keeps the user's AWS account out of reach while a handle is open.
 //
-// Those are the ones that the first open handle finds. Credentials that appear later are a test's own.
-//
-// Other code can put the user's back while a handle is open, as a hook that restores process.env does. Each handle
-// therefore adds a layer of changes. Layers are undone newest first, so a handle that closes never exposes a later one.
+// This process's requests are refused by guard.js. Child processes have no such guard, so the environment hides the
+// user's logins from them. `meridian hide-logins` computes that change whenever a handle opens or closes, because other
+// code may have added a login meanwhile.
 "use strict";
 
-const { randomUUID } = require("node:crypto");
-const { readFileSync, rmSync, writeFileSync } = require("node:fs");
-const { homedir, tmpdir } = require("node:os");
+const { spawn } = require("node:child_process");
 const { join } = require("node:path");
+const { createInterface } = require("node:readline");
 const { apply, environments, isRedirected } = require("./environment.js");
-const { disableLogin, disableProfileLogins } = require("./logins.js");
+const { guard } = require("./guard.js");
 
 /** @typedef {import("./environment.js").Variables} Variables */
 
-/** @typedef {{name: string, user: string | undefined, test: string | undefined}} Change */
+const program = join(__dirname, "../../../bin/npm/meridian");
+
+/** @type {Set<{url: string, endGuard: () => void}>} */
+const handles = new Set();
 
 /**
- * @typedef {object} Layer
- * @property {Map<Variables, Change[]>} changes by object, because tests may replace process.env
- * @property {boolean} released
+ * The user's value of each variable that was replaced with the value test.
+ * @type {{name: string, test: string | undefined, user: string | undefined}[]}
  */
-
-const defaultFiles = new Map([
-  ["AWS_CONFIG_FILE", "~/.aws/config"],
-  ["AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials"],
-  ["AWS_CREDENTIAL_PROFILES_FILE", "~/.aws/credentials"], // the SDK for Java 1
-]);
-
-/** Has the user's credentials even if a test has replaced them when the first handle opens. */
-const initialEnvironment = { ...process.env };
+const replaced = [];
 
 /**
- * Oldest first.
- * @type {Layer[]}
+ * The objects that have been changed. Tests may replace process.env, and put it back later.
+ * @type {Set<Variables>}
  */
-const layers = [];
+const changed = new Set();
 
-/**
- * What the first open handle found.
- * @type {Change[]}
- */
-let logins = [];
+/** @type {ReturnType<typeof startHelper> | undefined} */
+let helper;
 
-/**
- * Temporary files of profiles.
- * @type {string[]}
- */
-const copies = [];
+/** Settles when the latest task of serially has. */
+let queue = Promise.resolve();
 
-/** Disables the user's logins, and returns a function that releases them. */
-function hideCredentials() {
-  if (["1", "true"].includes(process.env.MERIDIAN_KEEP_CREDENTIALS ?? "")) return () => {};
-  if (layers.length === 0) logins = findLogins();
-
-  /** @type {Layer} */
-  const layer = { changes: new Map(), released: false };
-  for (const env of new Set(environments())) {
-    const changes = logins.filter(({ name, user }) => env[name] === user);
-    layer.changes.set(env, changes);
-    for (const { name, test } of changes) apply(env, { [name]: test });
-  }
-  layers.push(layer);
-  return () => release(layer);
+/** @param {() => Promise<void>} task */
+function serially(task) {
+  const result = queue.then(task);
+  queue = result.catch(() => {}); // the caller gets this error
+  return result;
 }
 
-/** Returns the changes that disable the logins of the initial and the current environment. */
-function findLogins() {
-  /** @type {Variables[]} */
-  const sources = [{}, initialEnvironment, ...environments()]; // some variables select a login when not set
-  const others = ["AWS_ACCESS_KEY_ID", "AWS_EC2_METADATA_DISABLED", "AWS_ROLE_SESSION_NAME", "BOTO_CONFIG"];
-  const always = [...defaultFiles.keys(), ...others];
-  const names = [...always, ...sources.flatMap(Object.keys)];
+/**
+ * Protects the user's account for a handle of the server at url, and resolves to a function that ends that.
+ * @param {string} url
+ * @returns {Promise<() => Promise<void>>}
+ */
+async function protect(url) {
+  if (["1", "true"].includes(process.env.MERIDIAN_KEEP_CREDENTIALS ?? "")) return async () => {};
+  const handle = { url, endGuard: guard(url) };
+  function release() {
+    handle.endGuard();
+    handles.delete(handle);
+    return serially(update);
+  }
 
-  /** @type {Change[]} */
-  const found = [];
-  for (const name of new Set(names)) {
-    const file = defaultFiles.get(name);
-    for (const user of new Set(sources.map((env) => env[name]))) {
-      const test = file ? (copyWithoutLogins(user || file) ?? user) : disableLogin(name, user);
-      if (test !== user) found.push({ name, user, test });
+  handles.add(handle);
+  await serially(update).catch(async (error) => {
+    await release();
+    throw error;
+  });
+  return release;
+}
+
+async function update() {
+  const isOpen = handles.size > 0; // if that changes during a wait, another update follows
+  for (const env of new Set([...environments(), ...(isOpen ? [] : changed)])) {
+    const before = { ...env };
+    const want = withUsersValues(before);
+    const changes = isOpen ? await askHelper(want) : {};
+    for (const [name, value] of Object.entries(changes)) {
+      const test = value || undefined;
+      if (!replaced.some((r) => r.name === name && r.test === test)) replaced.push({ name, test, user: want[name] });
+      want[name] = test;
+    }
+
+    changed.add(env);
+    for (const name of Object.keys({ ...before, ...want })) {
+      const isUntouched = env[name] === before[name]; // a concurrent test may have called setEnv during the wait
+      if (isUntouched && want[name] !== before[name]) apply(env, { [name]: want[name] });
     }
   }
-  return found;
+  if (!isOpen) {
+    replaced.length = 0;
+    changed.clear();
+  }
+}
+
+/** @param {Variables} env */
+function askHelper(env) {
+  helper ??= startHelper();
+  return helper.ask(env);
 }
 
 /**
- * Returns the name of a temporary copy of a file of profiles, or undefined if the file has no login.
- * @param {string} path
+ * Returns a copy with the replaced variables restored, except those that other code has set since.
+ * @param {Variables} env
  */
-function copyWithoutLogins(path) {
-  let text;
-  try {
-    text = readFileSync(path.startsWith("~/") ? join(process.env.HOME || homedir(), path.slice(2)) : path, "utf8");
-  } catch {
-    return undefined; // the SDK cannot read it either
-  }
-  const disabled = disableProfileLogins(text);
-  if (disabled === text) return undefined;
-
-  const copy = join(tmpdir(), `meridian-profiles-${randomUUID()}`);
-  writeFileSync(copy, disabled, { flag: "wx", mode: 0o600 });
-  if (copies.length === 0) process.once("exit", removeCopies);
-  copies.push(copy);
-  return copy;
+function withUsersValues(env) {
+  const restored = { ...env };
+  for (const { name, test, user } of replaced) if (env[name] === test) apply(restored, { [name]: user });
+  return restored;
 }
 
-/** @param {Layer} layer */
-function release(layer) {
-  layer.released = true;
-  while (layers.at(-1)?.released) {
-    const newest = layers[layers.length - 1];
-    for (const env of new Set([...newest.changes.keys(), process.env])) undo(newest, env, env);
-    layers.pop();
-  }
-  if (layers.length === 0) removeCopies();
+function startHelper() {
+  // In its own session, it outlives a signal to the test's process group, and then removes its files.
+  const child = spawn(program, ["hide-logins"], { detached: true, stdio: ["pipe", "pipe", "inherit"] });
+  let failure = "meridian hide-logins has exited; see its standard error";
+  child.once("error", (error) => (failure = error.message));
+  child.stdin.on("error", () => {}); // its output ends too
+  const closed = new Promise((done) => child.once("close", done));
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  const resources = [child, /** @type {import("node:net").Socket} */ (child.stdout)];
+
+  return {
+    /**
+     * Resolves to the variables to change. An empty value stands for one to unset.
+     * @param {Variables} env
+     * @returns {Promise<Record<string, string>>}
+     */
+    async ask(env) {
+      const servers = [...handles].map(({ url }) => url);
+      for (const resource of resources) resource.ref(); // an idle helper must not keep this process running
+      child.stdin.write(`${JSON.stringify({ env, dir: process.cwd(), servers })}\n`);
+      const { value } = await lines.next();
+      for (const resource of resources) resource.unref();
+      if (value) return JSON.parse(value);
+      helper = undefined;
+      throw new Error(`cannot hide your AWS logins: ${failure}`);
+    },
+
+    async stop() {
+      for (const resource of resources) resource.ref();
+      child.stdin.end();
+      await closed;
+    },
+  };
 }
 
-function removeCopies() {
-  process.off("exit", removeCopies);
-  for (const copy of copies.splice(0)) rmSync(copy, { force: true });
+/** Removes the temporary files of profiles, unless a handle needs them. Call it when a server has stopped. */
+function removeFiles() {
+  return serially(async () => {
+    if (handles.size > 0) return;
+    await helper?.stop();
+    helper = undefined;
+  });
 }
 
-/** Restores the user's credentials, even if handles are open. */
-function restoreCredentials() {
-  for (const layer of [...layers]) release(layer);
+/** Ends the protection, even if handles are open. */
+async function restoreCredentials() {
+  for (const { endGuard } of handles) endGuard();
+  handles.clear();
+  await serially(update);
+  await removeFiles();
 }
 
 /**
@@ -133,22 +162,7 @@ function restoreCredentials() {
  * @returns {Variables}
  */
 function userEnvironment() {
-  const env = { ...process.env };
-  if (isRedirected()) return env;
-  for (const layer of [...layers].reverse()) undo(layer, process.env, env);
-  return env;
+  return isRedirected() ? { ...process.env } : withUsersValues(process.env);
 }
 
-/**
- * Gives target the values that a layer saved for env, except those that other code has set or restored since.
- * @type {(layer: Layer, env: Variables, target: Variables) => void}
- */
-function undo(layer, env, target) {
-  // A copy of process.env that was made meanwhile gets the values from before the first handle.
-  const [original = []] = layer === layers[0] ? layer.changes.values() : [];
-  for (const { name, user, test } of layer.changes.get(env) ?? original) {
-    if (target[name] === test) apply(target, { [name]: user });
-  }
-}
-
-module.exports = { hideCredentials, restoreCredentials, userEnvironment };
+module.exports = { program, protect, removeFiles, restoreCredentials, userEnvironment };

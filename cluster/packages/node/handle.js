@@ -5,7 +5,7 @@ const { isDeepStrictEqual } = require("node:util");
 const { ControlError, checkOptions, duration, markSetup, request } = require("./api.js");
 const { checkMethods } = require("./check.js");
 const { CommandLine, faultCommands, words } = require("./command.js");
-const { hideCredentials } = require("./credentials.js");
+const { protect } = require("./credentials.js");
 const { redirect } = require("./environment.js");
 const { Faults, Rule } = require("./faults.js");
 const { nodeMethods } = require("./nodes.js");
@@ -122,8 +122,8 @@ async function createHandle(server, account, owner, log) {
 
   async function stop() {
     for (const restore of restoreEnv) restore();
-    restoreCredentials();
     try {
+      await release();
       await faults.check();
     } finally {
       await (owner ? server.stop() : faults.undo());
@@ -131,7 +131,10 @@ async function createHandle(server, account, owner, log) {
   }
 
   const after = owner ? 0 : (await api("GET", `/calls?after=${Number.MAX_SAFE_INTEGER}`)).last;
-  const restoreCredentials = hideCredentials();
+  const release = await protect(url).catch(async (error) => {
+    if (owner) await server.stop();
+    throw error;
+  });
   /** @type {Promise<void> | undefined} */
   let stopped;
   return {
@@ -149,8 +152,7 @@ async function createHandle(server, account, owner, log) {
     setEnv(region = server.region) {
       if (typeof region !== "string") throw new TypeError(`region is ${JSON.stringify(region)}: want a string`);
       if (stopped) throw new Error("setEnv was called after stop, so nothing would restore the environment");
-      const release = hideCredentials(); // or the redirect could save the user's key, and put it back
-      restoreEnv.push(redirect(url, account, region), release);
+      restoreEnv.push(redirect(url, account, region));
     },
 
     async addRule(effect, options = {}) {

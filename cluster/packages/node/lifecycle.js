@@ -26,7 +26,7 @@ const issued = new Map();
 /** Releases what a Jest file has left. The worker lives on, but loads this module anew for its next file. */
 async function finishFile() {
   restoreEnvironment();
-  restoreCredentials();
+  await restoreCredentials();
   await stopServers();
 }
 

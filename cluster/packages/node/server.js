@@ -6,8 +6,8 @@ const { existsSync } = require("node:fs");
 const { resolve } = require("node:path");
 const { isMainThread } = require("node:worker_threads");
 const { accessCodes, askSearch, request } = require("./api.js");
-const { CommandLine, program } = require("./command.js");
-const { userEnvironment } = require("./credentials.js");
+const { CommandLine } = require("./command.js");
+const { program, removeFiles, userEnvironment } = require("./credentials.js");
 
 /**
  * @typedef {import("./index.js").Options} Options
@@ -88,7 +88,7 @@ async function serve(options, background) {
   async function stop() {
     for (const handle of handles) handle.ref(); // or this process could exit during the wait
     child.kill();
-    await closed;
+    await Promise.all([closed, removeFiles()]);
   }
   running.add(stop);
   closed.then(() => running.delete(stop));

@@ -1,11 +1,13 @@
-// Tests that a handle hides the user's credentials.
+// Tests that a handle hides the user's logins, as child processes would find them.
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { KMS } from "@aws-sdk/client-kms";
 import { forTest, start } from "meridian-kms";
 
@@ -81,28 +83,36 @@ test("other credentials stay", async (t) => {
   const original = process.env;
   t.after(() => (process.env = original));
   process.env = { ...before, AWS_PROFILE: "local", AWS_ACCESS_KEY_ID: "444455556666" };
-  const first = await forTest(t);
+  const first = await start();
   assert.equal(process.env.AWS_ACCESS_KEY_ID, "444455556666");
-  process.env.AWS_ACCESS_KEY_ID = "AKIAALICEEXAMPLE0001";
-  const second = await forTest(t);
-  assert.equal(process.env.AWS_ACCESS_KEY_ID, "AKIAALICEEXAMPLE0001");
   delete process.env.AWS_ACCESS_KEY_ID;
   assert.equal(await signer(), "222233334444 in us-west-2");
 
   const copy = process.env.AWS_CONFIG_FILE;
   await first.stop();
-  await second.stop();
   assert.ok(!existsSync(copy));
 });
 
-test("a .env file that is loaded later adds no login", async (t) => {
-  t.after(() => delete process.env.AWS_SECRET_ACCESS_KEY);
-  const handle = await forTest(t);
-  process.env.AWS_ACCESS_KEY_ID ??= usersKey; // as dotenv does
-  process.env.AWS_SECRET_ACCESS_KEY ??= "x";
-  assert.equal(process.env.AWS_ACCESS_KEY_ID, "");
-  await handle.stop();
-  assert.deepEqual(changed(), ["AWS_SECRET_ACCESS_KEY"]);
+test("a key that appears later is hidden by the next handle", async (t) => {
+  t.after(() => delete process.env.AWS_ACCESS_KEY_ID);
+  const first = await forTest(t);
+  assert.equal(process.env.AWS_ACCESS_KEY_ID, undefined);
+  process.env.AWS_ACCESS_KEY_ID = usersKey; // as dotenv does
+  const second = await forTest(t);
+  assert.equal(process.env.AWS_ACCESS_KEY_ID, "hidden-by-meridian");
+  await Promise.all([first.stop(), second.stop()]);
+  assert.equal(process.env.AWS_ACCESS_KEY_ID, usersKey);
+});
+
+test("the copy of the profiles ends with an interrupted process", { timeout: 120_000 }, async (t) => {
+  const script = `import { writeSync } from "node:fs";
+    import { start } from "meridian-kms";
+    await start();
+    writeSync(1, process.env.AWS_CONFIG_FILE);
+    process.kill(process.pid, "SIGINT");`;
+  const { stdout: copy } = spawnSync(process.execPath, ["--input-type=module", "-e", script], { encoding: "utf8" });
+  assert.match(copy, /meridian-profiles-/);
+  while (existsSync(copy)) await setTimeout(50, undefined, { signal: t.signal });
 });
 
 test("MERIDIAN_KEEP_CREDENTIALS keeps them", async (t) => {

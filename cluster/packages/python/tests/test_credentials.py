@@ -1,4 +1,4 @@
-"""Tests that a handle hides the user's credentials. Each runs in a process without other handles."""
+"""Tests that a handle hides the user's logins from child processes. Each runs in a process without other handles."""
 
 import http.server
 import json
@@ -7,6 +7,7 @@ import re
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 
@@ -16,7 +17,7 @@ PRELUDE = """
 import os, boto3, meridian_kms
 MINE, HIDDEN = "AKIAUSERSOWNKEY00001", "hidden-by-meridian"
 def signer():
-    kms = boto3.client("kms")
+    kms = boto3.Session().client("kms")  # reads the environment as a child process would
     assert kms.meta.endpoint_url == os.environ["STAND_IN"]
     return kms.list_keys()["NextMarker"]
 """
@@ -61,7 +62,7 @@ def as_developer(tmp_path):
 def test_hidden_until_the_last_handle_stops(as_developer):
     as_developer("""
 before = dict(os.environ)
-assert signer() == f"{MINE} in eu-north-1"  # the default session has now cached that key
+assert signer() == f"{MINE} in eu-north-1"
 first, second = meridian_kms.start(), meridian_kms.start()
 assert meridian_kms._credentials.user_environment() == before
 first.set_env()
@@ -81,14 +82,57 @@ def test_it(meridian):
     as_developer(script, "-m", "pytest", "-q")
 
 
-def test_env_file_that_is_loaded_later_adds_no_login(as_developer):
+def test_default_session_does_not_keep_the_hidden_key(as_developer):
     as_developer("""
 with meridian_kms.start():
-    os.environ.setdefault("AWS_ACCESS_KEY_ID", MINE)  # as dotenv does
-    os.environ.setdefault("AWS_SECRET_ACCESS_KEY", "x")
-    assert signer() == f"{HIDDEN} in eu-north-1"
-assert "AWS_ACCESS_KEY_ID" not in os.environ
+    boto3.client("kms")
+assert boto3.client("kms").list_keys()["NextMarker"] == f"{MINE} in eu-north-1"
 """)
+
+
+def test_unset_key_stays_unset(as_developer):
+    as_developer("""
+with meridian_kms.start():
+    assert "AWS_ACCESS_KEY_ID" not in os.environ
+""")
+
+
+def test_key_that_appears_later_is_hidden_by_the_next_handle(as_developer):
+    as_developer("""
+with meridian_kms.start():
+    os.environ.update(AWS_ACCESS_KEY_ID="AKIAUSERSOWNKEY00002", AWS_SECRET_ACCESS_KEY="x")  # as dotenv does
+    with meridian_kms.start():
+        assert signer() == f"{HIDDEN} in eu-north-1"
+assert os.environ["AWS_ACCESS_KEY_ID"] == "AKIAUSERSOWNKEY00002"
+""")
+
+
+def test_key_of_an_identity_file_stays(as_developer, tmp_path):
+    keys = "[{id: AKIAALICEEXAMPLE0001, secret: a-secret-for-tests}]"
+    (tmp_path / "identity.yaml").write_text(f'accounts: [{{id: "111122223333", root: {{accessKeys: {keys}}}}}]')
+    script = """
+with meridian_kms.start():
+    assert signer() == f"{HIDDEN} in eu-north-1"
+    with meridian_kms.start(identity_file="identity.yaml"):
+        assert signer() == "AKIAALICEEXAMPLE0001 in eu-north-1"
+"""
+    as_developer(script, **{**USERS_KEY, "AWS_ACCESS_KEY_ID": "AKIAALICEEXAMPLE0001"})
+
+
+def test_copy_of_the_profiles_ends_with_a_killed_process(as_developer, tmp_path):
+    script = """
+import signal
+meridian_kms.start()
+os.symlink(os.environ["AWS_CONFIG_FILE"], "copy")
+assert os.path.exists("copy")
+os.kill(os.getpid(), signal.SIGKILL)
+"""
+    with pytest.raises(subprocess.CalledProcessError, match="SIGKILL"):
+        as_developer(script)
+    deadline = time.monotonic() + 120
+    while (tmp_path / "copy").exists():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
 
 
 def test_setting_keeps_them(as_developer):
@@ -225,15 +269,11 @@ boto3.setup_default_session(profile_name="local")
 os.environ["AWS_ACCESS_KEY_ID"] = "444455556666"
 os.environ["AWS_SECRET_ACCESS_KEY"] = "test"
 with meridian_kms.start():
-    assert signer() == "222233334444 in us-west-2"
+    assert boto3.client("kms").list_keys()["NextMarker"] == "222233334444 in us-west-2"
     assert boto3.Session().get_credentials().access_key == "444455556666"
     settings = boto3.Session(profile_name="settings")
     assert settings.get_credentials() is None
     assert settings.client("kms").meta.config.retries["mode"] == "adaptive"
     copy = os.environ["AWS_CONFIG_FILE"]
-
-    os.environ["AWS_ACCESS_KEY_ID"] = "AKIAALICEEXAMPLE0001"
-    with meridian_kms.start():
-        assert boto3.Session().get_credentials().access_key == "AKIAALICEEXAMPLE0001"
 assert not os.path.exists(copy)
 """)

@@ -55,7 +55,7 @@ final class SystemProperties {
     }
 
     /** Sets a property and returns its previous value. Null stands for a property that is not set. */
-    static String swap(String name, String value) {
+    private static String swap(String name, String value) {
         return value == null ? System.clearProperty(name) : System.setProperty(name, value);
     }
 
@@ -72,7 +72,7 @@ final class SystemProperties {
     }
 
     /** Returns the bytes of a class as text, or "" if the class path does not have it. */
-    static String classFile(String name) {
+    private static String classFile(String name) {
         try (InputStream file = Thread.currentThread().getContextClassLoader().getResourceAsStream(name + ".class")) {
             return file == null ? "" : new String(file.readAllBytes(), StandardCharsets.ISO_8859_1);
         } catch (IOException e) {

@@ -19,7 +19,7 @@ class ServerTest {
     void deadSharedServerIsReported() {
         String flag = "--fixed-ids=killed";
         Meridian meridian = Meridian.options().flags(flag).start();
-        Credentials.restore(meridian); // the handle stays open, and other tests need the last one to close
+        AwsGuard.release(meridian); // the handle stays open, and other tests need the last one to close
         Process process = Server.shared(List.of(flag)).process();
         process.toHandle().destroy();
         process.onExit().join();

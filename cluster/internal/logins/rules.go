@@ -1,17 +1,15 @@
-package awsenv
+package logins
 
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// A login is a source of credentials that may reach an AWS account. The test libraries disable logins and change
-// nothing else, so a request either keeps its caller and endpoint, or fails.
-
-// RejectedKey replaces the access key ID of a login. Both AWS and Meridian reject it: a development key would run a
-// test of an identity file's user, whose key can look like one of AWS, as the root user.
-const RejectedKey = "hidden-by-meridian"
+// rejectedKey replaces the access key ID of a login. Both AWS and Meridian reject it: a development key would run a
+// test of a user whose identity file is not readable here as the root user.
+const rejectedKey = "hidden-by-meridian"
 
 // The AWS CLI caches the session of a role under a hash of its parameters, and then needs no login. Each role
 // therefore gets a duration or a session name that the user's sessions do not have.
@@ -31,18 +29,22 @@ var (
 	sectionStart = regexp.MustCompile(`(?m)^[ \t]*\[`)
 )
 
-// DisableLogin returns the value of a variable with which it selects no login. An empty value stands for a variable
-// that is not set. For the variables that name a file of profiles, see [DisableProfileLogins].
-func DisableLogin(name, value string) string {
+// loginsWhenUnset are the variables that select a login also when they are not set.
+var loginsWhenUnset = []string{"AWS_EC2_METADATA_DISABLED", "AWS_ROLE_SESSION_NAME", "BOTO_CONFIG"}
+
+// disableLogin returns the value of a variable with which it selects no login. An empty value stands for a variable
+// that is not set. For the variables that name a file of profiles, see [disableProfileLogins]. An access key for
+// which isDefined is true is no login.
+func disableLogin(name, value string, isDefined func(key string) bool) string {
 	switch {
-	case strings.HasPrefix(name, "AWS_ACCESS_KEY") && keyOfAWS.MatchString(value):
-		return RejectedKey
+	case strings.HasPrefix(name, "AWS_ACCESS_KEY") && keyOfAWS.MatchString(value) && !isDefined(value):
+		return rejectedKey
 	case strings.HasPrefix(name, "AWS_CONTAINER_"), strings.HasPrefix(name, "AWS_BEARER_TOKEN_"):
 		return ""
 	case name == "AWS_WEB_IDENTITY_TOKEN_FILE" && value != "":
 		return os.DevNull // without the variable, clients would go on to a profile
 	case name == "AWS_ROLE_SESSION_NAME": // only web identities use it; see uncachedDuration
-		return RejectedKey
+		return rejectedKey
 	case name == "AWS_CREDENTIAL_FILE":
 		return ""
 	case name == "BOTO_CONFIG":
@@ -53,16 +55,20 @@ func DisableLogin(name, value string) string {
 	return value
 }
 
-// DisableProfileLogins returns a file of profiles in which each profile with a login has [RejectedKey] instead.
-func DisableProfileLogins(text string) string {
+// disableProfileLogins returns a file of profiles in which each profile with a login has [rejectedKey] instead.
+func disableProfileLogins(text string, isDefined func(key string) bool) string {
+	isLogin := func(line string) bool {
+		key := keyOfAWS.FindString(line)
+		return key == "" || !isDefined(key)
+	}
 	var b strings.Builder
 	start := 0
 	for _, next := range append(sectionStart.FindAllStringIndex(text, -1), []int{len(text)}) {
 		section := text[start:next[0]]
 		start = next[0]
-		if loginLine.MatchString(section) {
+		if slices.ContainsFunc(loginLine.FindAllString(section, -1), isLogin) {
 			section = credentialLine.ReplaceAllString(section, "")
-			section += "\naws_access_key_id = " + RejectedKey + "\naws_secret_access_key = test\n"
+			section += "\naws_access_key_id = " + rejectedKey + "\naws_secret_access_key = test\n"
 		} else if roleLine.MatchString(section) { // its source may be a login
 			section = durationLine.ReplaceAllString(section, "") + uncachedDuration
 		}

@@ -1,0 +1,118 @@
+// Refuses this process's signed requests to AWS while a handle is open, whenever and however their client was made.
+//
+// HTTP/1 is inspected as it is written to a socket. That covers node:http, fetch and proxies, and lies below mocks such
+// as nock, whose sockets have a write method of their own.
+"use strict";
+
+const { connect } = require("node:http2");
+const { Socket } = require("node:net");
+const { Duplex } = require("node:stream");
+
+const awsHost = /\.(amazonaws\.(com|com\.cn|eu)|amazonwebservices\.(com\.cn|eu)|aws)$/;
+// EC2 instances and load balancers run the user's own servers, such as a Meridian or another emulator.
+const usersHost = /\.(compute|compute-1|elb|elb\.[a-z]+(-[a-z]+)+-\d+)\.amazonaws\./;
+const presigned = /[?&](X-Amz-)?Signature=/;
+const maxHeadLength = 65_536;
+
+// Jest loads this module anew for each test file, but all files share the sockets' prototype and so one guard.
+const stateKey = Symbol.for("meridian-kms.guard");
+
+/** @typedef {{method: string, target: string, authority: string, authorization: string}} Request */
+
+/**
+ * Turns the guard on for a handle of the server at url, and returns a function that ends that.
+ * @param {string} url
+ */
+function guard(url) {
+  /** @type {Set<URL>} */
+  const servers = Reflect.get(Socket, stateKey) ?? install();
+  const server = new URL(url);
+  servers.add(server);
+  return () => void servers.delete(server);
+}
+
+/** Hooks the prototypes, so that existing clients are covered too. Returns the set of the open handles' servers. */
+function install() {
+  /** @type {Set<URL>} */
+  const servers = new Set();
+  Object.defineProperty(Socket, stateKey, { value: servers });
+
+  const { write } = Socket.prototype;
+  /** @type {(this: Socket, ...args: any[]) => boolean} */
+  Socket.prototype.write = function (...args) {
+    const request = servers.size > 0 ? parseHead(args[0]) : undefined;
+    const error = request && refusal(request, servers);
+    if (error) this.destroy(error); // the write then fails as any other to a closed socket
+    return Reflect.apply(write, this, args);
+  };
+
+  // Node.js does not export the class of HTTP/2 sessions. This session has no socket.
+  const createConnection = () => new Duplex({ read() {}, write() {} });
+  const session = connect("http://localhost", { createConnection }).on("error", () => {});
+  const sessions = Object.getPrototypeOf(session);
+  session.destroy();
+  const { request } = sessions;
+  /** @type {(this: import("node:http2").ClientHttp2Session, ...args: any[]) => unknown} */
+  sessions.request = function (...args) {
+    const error = servers.size > 0 && refusal(parseHeaders(this, args[0] ?? {}), servers);
+    if (error) throw error;
+    return Reflect.apply(request, this, args);
+  };
+  return servers;
+}
+
+/**
+ * Returns the HTTP/1 request with which a chunk begins, if any.
+ * @param {unknown} chunk
+ * @returns {Request | undefined}
+ */
+function parseHead(chunk) {
+  const text = Buffer.isBuffer(chunk) ? chunk.toString("latin1", 0, maxHeadLength) : chunk;
+  const line = typeof text === "string" && /^([A-Z]+) (\S+) HTTP\/1\.[01]\r\n/.exec(text);
+  if (!line) return undefined;
+  const [head] = text.split("\r\n\r\n", 1);
+  return {
+    method: line[1],
+    target: line[2],
+    authority: /^host: *(.*)/im.exec(head)?.[1] ?? "",
+    authorization: /^authorization: *(.*)/im.exec(head)?.[1] ?? "",
+  };
+}
+
+/**
+ * @param {import("node:http2").ClientHttp2Session} session
+ * @param {Record<string, unknown>} headers
+ * @returns {Request}
+ */
+function parseHeaders(session, headers) {
+  const fields = new Map(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), String(value)]));
+  // Until a session has connected, only this private property has its authority.
+  const key = Object.getOwnPropertySymbols(session).find((symbol) => symbol.description === "authority");
+  return {
+    method: fields.get(":method") ?? "GET",
+    target: fields.get(":path") ?? "/",
+    authority: fields.get(":authority") ?? fields.get("host") ?? String(key && Reflect.get(session, key)),
+    authorization: fields.get("authorization") ?? "",
+  };
+}
+
+/**
+ * Returns the error for a request that must not be sent.
+ * @param {Request} request
+ * @param {Set<URL>} servers
+ */
+function refusal({ method, target, authority, authorization }, servers) {
+  const host = authority.toLowerCase().replace(/\.?(:\d+)?$/, "");
+  const isAws = awsHost.test(host) && !usersHost.test(host) && ![...servers].some((url) => url.hostname === host);
+  const isPresignedWrite = !["GET", "HEAD"].includes(method) && presigned.test(target);
+  const isSigned = authorization.startsWith("AWS") || isPresignedWrite;
+  if (!isAws || !isSigned) return undefined;
+
+  const error = new Error(
+    `Meridian refused a signed request to ${host}, because a test must not reach your AWS account: ` +
+      "create the client with config(), or after setEnv(). To allow AWS, set MERIDIAN_KEEP_CREDENTIALS=1",
+  );
+  return Object.assign(error, { code: "RequestAbortedError" }); // version 2 of the SDK retries any other code
+}
+
+module.exports = { guard };

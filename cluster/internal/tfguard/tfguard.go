@@ -79,8 +79,8 @@ func (g *Guard) Stop() error {
 		return nil
 	}
 	return fmt.Errorf("%w: Terraform asked for %s, which this server has never had. It got an error, or it would "+
-		"have forgotten the key. Let the command use the workspace in TF_WORKSPACE, without -state; remove a state that "+
-		"only earlier runs have written with --setup; add the key of a data source to --seed-file",
+		"have forgotten the key. Let the command use the workspace in TF_WORKSPACE, without -state; remove a state "+
+		"that only earlier runs have written with --setup; add the key of a data source to --seed-file",
 		ErrUsersState, rejected.Text())
 }
 

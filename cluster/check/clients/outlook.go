@@ -10,6 +10,7 @@ type outlook struct {
 	mayLoseMaterial, mustLoseMaterial bool
 	mayBeHandedOff                    bool // it may be Updating without a request of the history
 	takenOver                         bool // a restore or takeover may have removed or replaced it
+	mayReturn                         bool // a recovered Region may take its arrival for a return
 }
 
 func (m *member) outlookIn(v interval) outlook {
@@ -19,6 +20,7 @@ func (m *member) outlookIn(v interval) outlook {
 		mayLoseMaterial: m.mayLoseMaterial(v),
 		mayBeHandedOff:  f.unseenHandoffs(v.end),
 		takenOver:       v.end >= f.guaranteedUntil,
+		mayReturn:       v.end >= m.returnsFrom,
 	}
 	_, at.mayBeDeleted = m.deletion.mayHold(v, func(d *deadline) bool { return d.mayBeDue(v.end) })
 	if !f.mayBeSuspended(v.end) { // a suspended key does no scheduled work
@@ -55,6 +57,7 @@ func (m *member) excuseFor(w window[states], s *step) string {
 	}
 	at := s.outlook
 	at.takenOver = false
+	at.mayReturn = false
 	if at != s.outlook && !explains(s.need, at) {
 		return "a restore or takeover may have removed or replaced the key"
 	}

@@ -27,7 +27,7 @@ func TestFrozenTargetDoesNotWriteKeyRecord(t *testing.T) {
 		for _, c := range commands {
 			events, err := Decide(Env{Region: "B"}, frozen, c)
 			if rejection, ok := errors.AsType[*Rejection](err); !ok || rejection.Cause != StateUpdating {
-				t.Errorf("%T: got the events %v and the error %v, want a rejection because the key is updating", c, events, err)
+				t.Errorf("%T: got the events %v and the error %v, want StateUpdating", c, events, err)
 			}
 		}
 	}

@@ -48,6 +48,10 @@ func Summarize(verdicts []clients.Verdict, footer ...string) (lines []string) {
 		}
 		detail := wrapDetail(f.text, share)
 		spare -= len(detail)
+		if share == 0 && f.tally != "" { // says more than the place of the first violation
+			lines = append(lines, view.Truncate(escape.Line(f.verdict()+": "+f.checker+", "+f.tally), summaryWidth))
+			continue
+		}
 		lines = append(lines, f.heading())
 		lines = append(lines, detail...)
 	}
@@ -59,6 +63,7 @@ type finding struct {
 	checker  string
 	violated bool // otherwise undecided
 	text     string
+	tally    string // the violations by operation, if there are several
 	key      string
 	region   string
 	nodes    []string
@@ -89,8 +94,9 @@ var grantID = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
 func newFinding(v clients.Verdict) finding {
 	f := finding{checker: v.Judge, violated: v.Violation != "", text: cmp.Or(v.Violation, v.Undecided)}
 	f.text = grantID.ReplaceAllStringFunc(f.text, func(id string) string { return view.Truncate(id, shortKeyWidth) })
-	if tally := v.Violations.String(); tally != "" {
-		f.text = tally + "; the first: " + f.text
+	f.tally = v.Violations.String()
+	if f.tally != "" {
+		f.text = f.tally + "; the first: " + f.text
 	}
 	if keys := keysOf(v); len(keys) > 0 {
 		f.key = keys[0]

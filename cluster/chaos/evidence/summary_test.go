@@ -177,3 +177,13 @@ func TestSummaryBeginsWithRepeatedWrites(t *testing.T) {
 		t.Errorf("the summary differs (-want +got):\n%s", diff)
 	}
 }
+
+func TestCrowdedSummaryKeepsCounts(t *testing.T) {
+	got := Summarize([]clients.Verdict{
+		{Judge: "logs", Violation: strings.Repeat("long ", 50)},
+		{Judge: "fresh", Violation: "a stale read", Violations: clients.Tally{"Encrypt": 2}},
+	}, make([]string, maxSummaryLines-4)...)
+	if want := "violated: fresh, 2 violations (2 Encrypt)"; got[3] != want {
+		t.Errorf("the second checker has the line %q, want %q", got[3], want)
+	}
+}

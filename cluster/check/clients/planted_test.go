@@ -529,7 +529,8 @@ func TestAccess(t *testing.T) {
 		}, repeatAnswer, `its grant had been removed \(lines 2, 3, 5, 6\)`},
 		"a denied grantee": {useGrant, failLast(denied), `and a grant allowed it \(lines 2, 3, 4\)`},
 		"a denied grantee that read an older state": {
-			useGrant, both(failLast(denied), editLast(func(e *history.Entry) { e.Level = "eventual" })), "converged +unjudged",
+			useGrant, both(failLast(denied), editLast(func(e *history.Entry) { e.Level = "eventual" })),
+			"converged +unjudged",
 		},
 		"a denied grantee with constraints": {
 			useGrant, both(failLast(denied), editAt(2, func(e *history.Entry) { e.Ask.Constrained = true })), mayBeLate,

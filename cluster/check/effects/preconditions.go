@@ -69,7 +69,9 @@ func (e *effect) checkMove() error {
 // checkImportedEverywhere requires that every replica has reported its import of the material.
 func (e *effect) checkImportedEverywhere(id family.MaterialID) error {
 	for _, m := range e.before.Shared.Members {
-		holds := func(s family.Status) bool { return s.From == m.Region && s.Inc == m.Inc && slices.Contains(s.Held, id) }
+		holds := func(s family.Status) bool {
+			return s.From == m.Region && s.Inc == m.Inc && slices.Contains(s.Held, id)
+		}
 		if m.Region != e.region && !m.Gone && !slices.ContainsFunc(e.before.View, holds) {
 			return fmt.Errorf("the replica in %s had not reported the new material", m.Region)
 		}

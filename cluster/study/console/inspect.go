@@ -70,6 +70,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 		"GET key-ids":        c.keys.listMultiRegionIDs,
 		"GET key":            getKey,
 		"GET requests":       listRequests,
+		"POST fail-again":    failAgain,
 		"GET audit":          getAudit,
 		"GET state":          getState,
 		"GET explain":        forwardTo("/explain"),

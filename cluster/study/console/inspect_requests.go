@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,6 +51,8 @@ type requestRow struct {
 	RegionTime time.Time `json:"regionTime"`
 	Lag        string    `json:"lag,omitempty"`    // the lag profile at that time
 	Caller     string    `json:"caller,omitempty"` // the principal's ARN, if known
+	// FailAgain describes the rule that fails the request again. It is empty if there is none.
+	FailAgain string `json:"failAgain,omitempty"`
 }
 
 // matches reports whether the row passes the filters of the list.
@@ -64,7 +67,8 @@ func (row *requestRow) matches(r inspectRequest) bool {
 	case result == "failed" && row.Status == http.StatusOK, result == "injected" && row.Injected == "":
 		return false
 	}
-	return containsFold(row.KeyID+" "+row.ImpliedKey+" "+row.TargetKey, r.keyFilter()) &&
+	keys := strings.Join([]string{row.KeyID, row.ImpliedKey, row.SourceKey, row.TargetKey}, " ")
+	return containsFold(keys, r.keyFilter()) &&
 		containsFold(row.Operation, param("operation")) &&
 		containsFold(row.Error, param("error")) &&
 		containsFold(row.Account+" "+row.AccessKey+" "+row.Caller, param("caller")) &&
@@ -93,8 +97,47 @@ func listRequests(r inspectRequest) (any, error) {
 	for i, row := range list.Rows {
 		list.Rows[i].RegionTime = clock.At(row.Time)
 		list.Rows[i].Lag = lagAt(faults, row.Time)
+		if rule, ok := row.Call.FailAgain(row.Caller); ok {
+			list.Rows[i].FailAgain = rule.String()
+		}
 	}
 	return list, nil
+}
+
+// failAgain adds the rule that fails a request again. The body is the request's row in the list.
+func failAgain(r inspectRequest) (any, error) {
+	var row requestRow
+	if err := json.NewDecoder(r.Body).Decode(&row); err != nil {
+		return nil, page.BadRequestError(fmt.Sprintf("invalid request body: %v", err))
+	}
+	rule, ok := row.Call.FailAgain(row.Caller)
+	if !ok {
+		return nil, page.BadRequestError("no rule can tell this request from those of other keys or callers")
+	}
+	rule.Quote(errorMessage(r, &row.Call))
+
+	defer r.console.page.Expire()
+	var added json.RawMessage
+	err := r.control(http.MethodPost, "/rules", rule, &added)
+	return added, err
+}
+
+// errorMessage returns the message of a request's error, or "" if it has none or no node has a record of it.
+func errorMessage(r inspectRequest, call *rules.Call) (message string) {
+	if call.Error == "" || call.Message != "" {
+		return call.Message
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), auditDelay)
+	defer cancel()
+	query := client.AuditQuery{Regions: []string{call.Region}, Failed: true, Follow: true}
+	_ = r.cluster.Audit(ctx, query, func(a *audit.Record) error { // ends with ctx
+		if a.Event.RequestID == call.RequestID && a.Event.ErrorText != "" {
+			message = a.Event.ErrorText
+			cancel()
+		}
+		return ctx.Err()
+	})
+	return message
 }
 
 // getAudit returns the audit record of the request "id", or null. The Region matters because a

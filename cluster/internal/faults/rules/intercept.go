@@ -13,6 +13,7 @@ type Response struct {
 	Error    *kmsapi.Error // of Body; nil if it has no error code
 	Injected Effect        // empty if no rule changed the outcome
 	Rule     string        // ID of the rule behind Injected, if any
+	Mode     string        // of that rule
 
 	Authenticated bool // a node has authenticated the request, and sent the response
 }

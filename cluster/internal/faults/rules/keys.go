@@ -104,12 +104,23 @@ func (f *Fields) keys() (keys []keyRef) {
 			keys = append(keys, parseKey(string(v)))
 		}
 	}
-	if raw, err := base64.StdEncoding.AppendDecode(nil, f.ciphertext); err == nil {
-		if blob, err := ciphertext.Parse(raw); err == nil {
-			keys = append(keys, keyRef{name: blob.Key.KeyID, account: blob.Key.Account})
-		}
+	if key, ok := f.ciphertextKey(); ok {
+		keys = append(keys, key)
 	}
 	return keys
+}
+
+// ciphertextKey returns the key in the header of the request's symmetric ciphertext, if it has one.
+func (f *Fields) ciphertextKey() (keyRef, bool) {
+	raw, err := base64.StdEncoding.AppendDecode(nil, f.ciphertext)
+	if err != nil {
+		return keyRef{}, false
+	}
+	blob, err := ciphertext.Parse(raw)
+	if err != nil {
+		return keyRef{}, false
+	}
+	return keyRef{name: blob.Key.KeyID, account: blob.Key.Account}, true
 }
 
 // takesKey reports whether a request of the operation can have a field in which keys finds one.

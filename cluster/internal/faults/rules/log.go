@@ -34,12 +34,14 @@ type Call struct {
 	Operation    string    `json:"operation"`
 	KeyID        string    `json:"keyId"`                // as sent, or else as in the response; may be empty
 	ImpliedKey   string    `json:"impliedKey,omitempty"` // without keyId: of a failed request's ciphertext, or new
+	SourceKey    string    `json:"sourceKey,omitempty"`  // of a ReEncrypt: SourceKeyId, or else its ciphertext's key
 	TargetKey    string    `json:"targetKey,omitempty"`  // DestinationKeyId or TargetKeyId, as sent
 	Status       int       `json:"status"`               // 0 if the client got no response
 	Error        string    `json:"error"`                // error code; empty on success
 	Message      string    `json:"message,omitempty"`    // of an error that no node has authenticated or audited
 	Injected     Effect    `json:"injected"`             // empty if no rule changed the outcome
 	Rule         string    `json:"rule,omitempty"`       // ID of the fault rule that changed the outcome
+	Mode         string    `json:"mode,omitempty"`       // of that rule, if it is an outage that has one
 	RequestID    string    `json:"requestId"`
 	InvocationID string    `json:"invocationId"`
 	LatencyMs    float64   `json:"latencyMs"`
@@ -254,7 +256,9 @@ func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (s
 		Status:     resp.Status,
 		Message:    message,
 		Injected:   resp.Injected,
+		Mode:       resp.Mode,
 		ImpliedKey: implied,
+		SourceKey:  sourceKey(req),
 		TargetKey:  string(target[:min(len(target), maxLogged)]),
 		Rule:       resp.Rule,
 		RequestID:  req.RequestID,
@@ -305,6 +309,18 @@ func impliedKey(req *Request, resp Response) string {
 	}
 	_, metadata, _ := bytes.Cut(resp.Body, []byte(`"KeyMetadata":`)) // an error response has none
 	return string(ParseFields(metadata).KeyID)
+}
+
+// sourceKey returns the key with which a ReEncrypt decrypts, or "" if that is unknown or the operation is another.
+func sourceKey(req *Request) string {
+	if req.Operation != "ReEncrypt" {
+		return ""
+	}
+	if named := req.Fields.sourceKeyID; len(named) > 0 {
+		return string(named[:min(len(named), maxLogged)])
+	}
+	key, _ := req.Fields.ciphertextKey()
+	return key.name
 }
 
 func appendBounded[T string | []byte](b []byte, value T) []byte {

@@ -75,7 +75,7 @@ func TestFailAgainFailsTheSameKey(t *testing.T) {
 	p.visit("request?id="+p.kmsIn(east, "DescribeKey", map[string]any{"KeyId": "alias/none"}, nil), "Request ")
 	p.waitText("#cause", "NotFoundException")
 	p.submit(".again")
-	p.waitText("#injected-faults", "key alias/none")
+	p.waitText("#injected-faults", ":alias/none")
 
 	// No rule can select only these.
 	p.kms("DescribeKey", map[string]any{"KeyId": "none"}, nil)

@@ -10,6 +10,7 @@ import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, 
 /**
  * @typedef {{ seq: number, time: string, region: string, account: string, operation: string, keyId: string, status: number,
  *   error: string, injected: string, rule?: string, requestId: string, latencyMs: number,
+ *   failAgain?: string, sourceKey?: string,
  *   impliedKey?: string, targetKey?: string, message?: string, caller?: string, regionTime: string, lag?: string }} Call
  * @typedef {{ allowed: boolean, reason: string, principal: string, action: string, resource: string, by?: string, via?: string,
  *   tested?: string[], note?: string, caveat?: string, near?: { where: string, failed: string[] }[] }} Explanation
@@ -44,8 +45,8 @@ const latency = (c) => el('span', { class: 'whole' }, `${c.latencyMs.toFixed(1)}
 const caller = (c) => [c.account, c.caller ? el('small', { class: 'caller', title: c.caller }, c.caller.split(':').slice(5).join(':')) : null];
 
 /** @type {(c: Call) => unknown} The key of a request, and the one to which it re-encrypts or points an alias. */
-function keysOf({ keyId, impliedKey, targetKey }) {
-  const first = keyId || impliedKey;
+function keysOf({ keyId, impliedKey, sourceKey, targetKey }) {
+  const first = sourceKey || keyId || impliedKey;
   const second = targetKey && !first?.endsWith(targetKey) ? targetKey : '';
   return first && second ? [keyLink(first), ' → ', keyLink(second)] : keyLink(first || second);
 }

@@ -37,37 +37,14 @@ const ruleSettings = (rule) => Object.entries(rule).filter(([name]) => !['id', '
   .map(([name, v]) => `${name}: ${typeof v === 'string' ? v : JSON.stringify(v)}`).join(', ') || 'all requests';
 
 /**
- * Returns the key that a rule for a request must name: '' if the request is about none, and undefined if no rule can
- * tell it from the requests for other keys.
- * @param {import('./requests.js').Call} call
- * @returns {string | undefined}
- */
-function ruleKey({ operation, keyId, targetKey, impliedKey, error }) {
-  if (operation === 'CreateKey') return ''; // its key comes from the response
-  const key = keyId || targetKey || impliedKey;
-  const lacksItsKey = ['Decrypt', 'ReEncrypt'].includes(operation) || /^(Validation|Serialization)/.test(error);
-  if (!key) return lacksItsKey ? undefined : '';
-  return /(^|:)alias\/[\w/:-]+$|(^|:key\/)(mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$/.test(key) ? key : undefined;
-}
-
-/**
- * Renders the button that makes the next such request fail, as this one did if it failed. There is none if the rule
- * would also fail the requests of other accounts or for other keys.
+ * Renders the button that makes the next such request fail, as this one did if it failed. The server derives the rule.
  * @param {Context['run']} run
  * @param {import('./requests.js').Call} call
  */
 export function failAgainButton(run, call) {
-  const { operation, region, account, status, error, injected } = call;
-  const key = ruleKey(call);
-  if (!operation || !account || key === undefined) return null;
-  /** @type {object} */
-  let effect = { effect: 'error', error };
-  if (error === 'ThrottlingException') effect = { effect: 'throttle' };
-  if (!status) effect = injected === 'lost-response' ? { effect: injected } : { effect: 'outage', mode: 'refuse' };
-  const rule = { ...effect, operation, region, account, key, count: 1, attempts: 'all' };
-  return button(status === 200 ? 'Fail next time' : 'Fail again', () => addRule(run, rule), {
-    class: 'again', title: `Add a rule that fails the next ${operation} like this one, with its retries`,
-  });
+  if (!call.failAgain) return null;
+  const add = () => run('Add rule', async () => (await send('POST', 'inspect/api/fail-again', call)).id);
+  return button(call.status === 200 ? 'Fail next time' : 'Fail again', add, { class: 'again', title: `Add the rule: ${call.failAgain}` });
 }
 
 /** @param {Context} context */

@@ -220,10 +220,13 @@ func TestTextHasNotesOnlyOfFailures(t *testing.T) {
 	coverage := &clients.Coverage{Answered: 2, Judged: 1, Unjudged: []clients.Unjudged{{Reason: "a reason", Requests: 1}}}
 	r := &Report{Verdicts: []clients.Verdict{
 		{Judge: "linearizable", Checked: 1, Notes: []string{"a statistic"}, Coverage: coverage},
+		{Judge: "schedule", Checked: 1, Notes: []string{"a skipped fault"}},
 		{Judge: "exits", Violation: "a crash", Notes: []string{"the node's log"}},
 	}}
 	text := r.String()
-	shown := map[string]bool{"a statistic": false, "a reason": false, "the node's log": true, "judged 1 of 2": true}
+	shown := map[string]bool{
+		"a statistic": false, "a reason": false, "a skipped fault": true, "the node's log": true, "judged 1 of 2": true,
+	}
 	for part, want := range shown {
 		if got := strings.Contains(text, part); got != want {
 			t.Errorf("the text has %q: %t, want %t\n%s", part, got, want, text)

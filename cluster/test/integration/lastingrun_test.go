@@ -200,10 +200,14 @@ func (r *lastingRun) strike() {
 		}
 		kmstest.OK(r.t, r.Kill(ctx, nodesOf(west)...))
 		r.must(r.RecoverRegion(ctx, west, from))
-		r.expectEnabled(west, r.recordKey)
-		r.expectEnabled(west, r.statusKey)
+		expect := r.expectEnabled
+		if r.disaster == emptied {
+			expect = r.expectReturned
+		}
+		expect(west, r.recordKey)
+		expect(west, r.statusKey)
 		for i := 0; i < len(r.backlogKeys); i += 2 {
-			r.expectEnabled(west, r.backlogKeys[i])
+			expect(west, r.backlogKeys[i])
 		}
 	case promoted:
 		kmstest.OK(r.t, r.Kill(ctx, nodesOf(east)...))
@@ -313,6 +317,16 @@ func (r *lastingRun) expectEnabled(region, key string) {
 	r.expect(fmt.Sprintf("%s in %s", key, region), func() error {
 		_, err := r.KMS(region).Encrypt(r.t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte("x")})
 		return err
+	})
+}
+
+// expectReturned expects a key that the Region has lost to be back with its material, and disabled.
+func (r *lastingRun) expectReturned(region, key string) {
+	r.expect(fmt.Sprintf("%s in %s", key, region), func() error {
+		if own := r.stateOf(region, key); !own.Complete || own.State != "Disabled" {
+			return fmt.Errorf("the key is %q, and complete: %t", own.State, own.Complete)
+		}
+		return nil
 	})
 }
 

@@ -200,7 +200,7 @@ var table = []*Spec{{
 	IsRule: true, Targets: ruleRegions, Lasts: true,
 	Params: ruleParams(message),
 	Effect: "Responds with `ThrottlingException`",
-	Caveat: "`throttle` alone means this in a schedule, but the command sets request quotas",
+	Caveat: "A schedule can shorten it to `throttle`, whereas `meridian throttle` sets quotas",
 }, {
 	Name: "error", Command: "rule add error", In: Command | Schedule,
 	IsRule: true, Targets: ruleRegions, Lasts: true,

@@ -221,7 +221,7 @@ tools: ## install Chromium, SoftHSM, strace and the other Debian packages that t
 	$(INSTALL) debian
 
 # `make test` skips these tests unless root runs it.
-PRIVILEGED_TESTS := AttackMemoryAfterDeletion|DiskFails|MountedNodeIsLeftAlone|RealPowerLoss|StopWithoutPermission|TwoMachines|UnitKeepsProcessesVisible
+PRIVILEGED_TESTS := AttackMemoryAfterDeletion|CommandIgnoresAnotherUsersProject|DiskFails|MountedNodeIsLeftAlone|RealPowerLoss|StopWithoutPermission|TwoMachines|UnitKeepsProcessesVisible
 
 .PHONY: privileged
 privileged: ## run the tests that trace a node, mount a disk or create namespaces (needs root)

@@ -188,7 +188,7 @@ func (w *world) forgetKeys() {
 // volatile matches the JSON fields that differ between two new servers: times, identifiers, and
 // positions in logs.
 var volatile = regexp.MustCompile(
-	`"(now|time|clusterId|id|digest|seq|term|last|head|featureLevel|linkUp|[a-zA-Z]*Date|createdAt|` +
+	`"(now|time|clusterId|id|requestId|digest|seq|term|last|head|featureLevel|linkUp|[a-zA-Z]*Date|createdAt|` +
 		`CiphertextBlob|Plaintext|GrantId|GrantToken|[a-zA-Z]*KeyMaterialId)":("[^"]*"|[^,}\]]*)`,
 )
 

@@ -32,15 +32,26 @@ func TestCommandFindsItsProject(t *testing.T) {
 
 	runWithEnv(naming(noServer), "down", "--purge").want(t, 0, "another cluster is running in "+data)
 
-	if os.Geteuid() == 0 {
-		kmstest.OK(t, os.Chown(data, 1, 1))
-		runWithEnv(naming(noServer), "status").want(t, 1, "no cluster in "+src)
-		kmstest.OK(t, os.Chown(data, 0, 0))
-	}
-
 	// The nearest cluster is the project's, even if it is stopped.
 	stopped := layout.Dir(filepath.Join(project, "app", process.DefaultDataDir))
 	kmstest.OK(t, os.Mkdir(string(stopped), 0o700))
 	kmstest.OK(t, os.WriteFile(stopped.ClusterFile(), []byte("{}"), 0o600))
 	runWithEnv(naming(noServer), "status").want(t, 1, "no cluster in "+src)
+}
+
+func TestCommandIgnoresAnotherUsersProject(t *testing.T) {
+	project, err := filepath.EvalSymlinks(t.TempDir())
+	kmstest.OK(t, err)
+	data, src := filepath.Join(project, process.DefaultDataDir), filepath.Join(project, "src")
+	serveInProcess(t, "--data", data, "--regions", "us-east-1")
+	kmstest.OK(t, os.Mkdir(src, 0o700))
+	t.Chdir(src)
+	env := map[string]string{"AWS_ENDPOINT_URL_KMS": noServer}
+	runWithEnv(env, "status").want(t, 0, "using the cluster in "+data)
+
+	if err := os.Chown(data, os.Geteuid()+1, -1); err != nil {
+		t.Skipf("needs root's privileges to give a directory to another user: %v", err)
+	}
+	runWithEnv(env, "status").want(t, 1, "no cluster in "+src)
+	kmstest.OK(t, os.Chown(data, os.Geteuid(), -1))
 }

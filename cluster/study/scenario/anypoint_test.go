@@ -238,12 +238,13 @@ func TestSweepFindsOnlyModeledStates(t *testing.T) {
 // sweepOnce runs a scenario that has asked for race's request and begun its fault, and describes where the key rests.
 func sweepOnce(t *testing.T, text string, race *scenario.Race) string {
 	t.Helper()
-	var queries string
+	var lines []string
 	for _, region := range race.Regions {
 		for _, operation := range []string{"DescribeKey", "GetKeyRotationStatus", "ListKeyRotations"} {
-			queries += "ask in " + region + " " + operation + " KeyId=$k\n"
+			lines = append(lines, "ask in "+region+" "+operation+" KeyId=$k\n")
 		}
 	}
+	queries := strings.Join(lines, "")
 	end := "heal"
 	if stopped := race.Fault.Stopped; len(stopped) > 0 {
 		end = "start " + strings.Join(stopped, " ")
@@ -309,11 +310,12 @@ func readKeys(t *testing.T, regions []string, responses []*scenario.Response) ([
 }
 
 func describeRest(code string, keys []modelcheck.Key, views []modelcheck.View, healed []modelcheck.Key) string {
-	text := fmt.Sprintf("error %q", code)
+	var text strings.Builder
+	fmt.Fprintf(&text, "error %q", code)
 	for i, v := range views {
-		text += fmt.Sprintf("; %v, primary %q, replicas %v, rotating %t", keys[i], v.Primary, v.Replicas, v.Rotating)
+		fmt.Fprintf(&text, "; %v, primary %q, replicas %v, rotating %t", keys[i], v.Primary, v.Replicas, v.Rotating)
 	}
-	return text + "; then " + modelcheck.KeysText(healed)
+	return text.String() + "; then " + modelcheck.KeysText(healed)
 }
 
 // The manual's advice works for every key that stays Updating.

@@ -41,6 +41,8 @@ type lastingRun struct {
 	period           int32  // of recordKey's rotation, in days; it only grows
 	statusKey        string // its primary is in west
 	statusDisabled   bool
+	westRecovered    bool
+	restoredKey      string   // created after a restore, in east, with replicas in west and south
 	backlogKeys      []string // their primary is in east, and every other one has a replica in west
 
 	mu        sync.Mutex
@@ -133,16 +135,17 @@ func (r *lastingRun) startRestored() {
 	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + time.Second))) // just after a rotation check
 	r.Cluster = bubbletest.New(r.t, bubbletest.Options{Folder: dir})
 
-	key := r.KMS(east).Make(true)
-	r.addReplica(east, key, west)
-	r.addReplica(east, key, south)
+	r.restoredKey = r.KMS(east).Make(true)
+	r.addReplica(east, r.restoredKey, west)
+	r.addReplica(east, r.restoredKey, south)
 	time.Sleep(20 * time.Second)
 	for _, c := range r.madeSoFar() {
 		if err := c.arrived(); err != nil {
 			r.t.Fatalf("after a restore, %s has not arrived: %v", c.what, err)
 		}
 	}
-	r.converge() // a fence during the recovery would void the guarantees
+	r.changes = nil // they have arrived, and a disaster may change what is expected of them
+	r.converge()    // a fence during the recovery would void the guarantees
 }
 
 // injectFaults sets the lag profile, and returns when the other faults have ended.
@@ -206,6 +209,10 @@ func (r *lastingRun) strike() {
 		}
 		expect(west, r.recordKey)
 		expect(west, r.statusKey)
+		if r.restore {
+			expect(west, r.restoredKey)
+		}
+		r.westRecovered = true
 		for i := 0; i < len(r.backlogKeys); i += 2 {
 			expect(west, r.backlogKeys[i])
 		}
@@ -310,6 +317,11 @@ func (r *lastingRun) stateOf(name, key string) adminapi.OwnState {
 
 func (r *lastingRun) addReplica(primary, key, replica string) {
 	r.must(r.KMS(primary).ReplicateKey(r.t.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &replica}))
+	if replica == west && r.westRecovered {
+		// The primary may not have heard of the recovery, and west then takes the replica for one that it has lost.
+		r.expectComplete(replica, key, "Enabled", "Disabled")
+		return
+	}
 	r.expectEnabled(replica, key)
 }
 
@@ -321,9 +333,12 @@ func (r *lastingRun) expectEnabled(region, key string) {
 }
 
 // expectReturned expects a key that the Region has lost to be back with its material, and disabled.
-func (r *lastingRun) expectReturned(region, key string) {
+func (r *lastingRun) expectReturned(region, key string) { r.expectComplete(region, key, "Disabled") }
+
+// expectComplete expects a key to have all its material, and one of the given states.
+func (r *lastingRun) expectComplete(region, key string, states ...string) {
 	r.expect(fmt.Sprintf("%s in %s", key, region), func() error {
-		if own := r.stateOf(region, key); !own.Complete || own.State != "Disabled" {
+		if own := r.stateOf(region, key); !own.Complete || !slices.Contains(states, own.State) {
 			return fmt.Errorf("the key is %q, and complete: %t", own.State, own.Complete)
 		}
 		return nil

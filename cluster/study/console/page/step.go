@@ -45,10 +45,10 @@ var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
 func dashed(name string) string { return strings.ToLower(wordBoundary.ReplaceAllString(name, "$1-$2")) }
 
 func requestStep(region, operation string, fields ...field) step {
-	line := "in " + region + " " + operation
+	words := []string{"in", region, operation}
 	command := "kms " + shellquote.Join(dashed(operation), "--region", region)
 	for _, f := range fields {
-		line += " " + f.name + "=" + f.value
+		words = append(words, f.name+"="+f.value)
 		command += " " + shellquote.Join("--"+dashed(f.name))
 		switch {
 		case f.value == "true":
@@ -58,7 +58,7 @@ func requestStep(region, operation string, fields ...field) step {
 			command += " " + shellquote.Join(f.value)
 		}
 	}
-	return step{lines: []string{line}, command: command}
+	return step{lines: []string{strings.Join(words, " ")}, command: command}
 }
 
 // saving makes a CreateKey save the key's ID in a variable.

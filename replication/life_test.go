@@ -38,3 +38,17 @@ func TestResponseOfEarlierLifeIsWithheld(t *testing.T) {
 		}
 	})
 }
+
+// Regions that have not been in contact must not take their first replica for one that a recovery has lost.
+func TestReplicaAfterPrecheckIsNotTakenForLost(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		time.Sleep(time.Second)
+		fx.do(west, keyengine.BeginLife{Life: 2})
+		ref := fx.create(east)
+		if agreed, denial := fx.regions[east].relay.Consent(fx.t.Context(), west, preOf(ref)); !agreed {
+			fx.t.Fatalf("the precheck has no agreement: %v", denial)
+		}
+		fx.replicate(east, ref, west)
+		fx.within(10*time.Second, "the replica is enabled", func() bool { return fx.converged(ref, east, west) })
+	})
+}

@@ -106,11 +106,7 @@ func TestRegionDetectsUnannouncedRestore(t *testing.T) {
 		fx.within(10*time.Second, "the replica is complete", func() bool { return fx.converged(ref, east, west) })
 		backup := fx.regions[east].backup()
 		fx.restore(east, fx.regions[east].backup(), 2)
-		fx.within(time.Minute, "life 2 is known", func() bool {
-			var seen uint64
-			fx.regions[west].View(func(v *keyengine.View) { seen = v.Peer(east) })
-			return seen == 2
-		})
+		fx.awaitLife(west, east, 2)
 		fx.restore(east, backup, 1) // life 1 does not start recovery
 		fx.within(time.Minute, "life 3 starts and recovery completes", func() bool {
 			return fx.regions[east].Life() == 3 && !fx.regions[east].family(ref).Suspended && fx.converged(ref, east, west)
@@ -201,5 +197,14 @@ func (fx *fixture) enable(region string, ref keyengine.Ref) {
 	fx.within(15*time.Second, region+" enables the key", func() bool {
 		_, err := fx.regions[region].decide(keyengine.EnableKey{Request: &kmsapi.EnableKeyRequest{KeyId: &ref.KeyID}}, nil)
 		return err == nil
+	})
+}
+
+// awaitLife waits until region has logged that peer is in the given life.
+func (fx *fixture) awaitLife(region, peer string, life uint64) {
+	fx.within(time.Minute, region+" knows the life of "+peer, func() bool {
+		var seen uint64
+		fx.regions[region].View(func(v *keyengine.View) { seen = v.Peer(peer) })
+		return seen == life
 	})
 }

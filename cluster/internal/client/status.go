@@ -88,6 +88,7 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 	for i := range regions {
 		wg.Go(func() {
 			regions[i] = c.regionStatus(ctx, &c.File.Regions[i])
+			c.markUnjoined(ctx, &regions[i]) // reads all nodes, so it precedes the queries that write them
 			for j, n := range regions[i].Nodes {
 				if n.KnownLevel > 0 { // the node has responded
 					wg.Go(func() { regions[i].Nodes[j].KeyRingDamage = c.ringDamage(ctx, n.Name) })
@@ -99,7 +100,6 @@ func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatu
 					wg.Go(func() { lags[i] = c.lagsOf(ctx, n.Name) })
 				}
 			}
-			c.markUnjoined(ctx, &regions[i])
 		})
 	}
 	wg.Wait()

@@ -46,19 +46,19 @@ func dashed(name string) string { return strings.ToLower(wordBoundary.ReplaceAll
 
 func requestStep(region, operation string, fields ...field) step {
 	words := []string{"in", region, operation}
-	command := "kms " + shellquote.Join(dashed(operation), "--region", region)
+	args := []string{"kms", shellquote.Join(dashed(operation), "--region", region)}
 	for _, f := range fields {
 		words = append(words, f.name+"="+f.value)
-		command += " " + shellquote.Join("--"+dashed(f.name))
+		args = append(args, shellquote.Join("--"+dashed(f.name)))
 		switch {
 		case f.value == "true":
 		case f.name == "KeyId":
-			command += ` "` + f.value + `"`
+			args = append(args, `"`+f.value+`"`)
 		default:
-			command += " " + shellquote.Join(f.value)
+			args = append(args, shellquote.Join(f.value))
 		}
 	}
-	return step{lines: []string{strings.Join(words, " ")}, command: command}
+	return step{lines: []string{strings.Join(words, " ")}, command: strings.Join(args, " ")}
 }
 
 // saving makes a CreateKey save the key's ID in a variable.

@@ -26,7 +26,7 @@ func (h *hostile) serve() (addr string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	server := httpserver.New(httpserver.Config{Handler: h.front, Log: slog.New(slog.DiscardHandler)})
+	server := httpserver.New(httpserver.Config{Handler: h.handler, Log: slog.New(slog.DiscardHandler)})
 	go func() { _ = server.Serve(listener) }()
 	h.t.Cleanup(func() { server.Close() })
 	return listener.Addr().String()

@@ -43,7 +43,7 @@ const canary = "\x9f planted here!\xf1"
 // stack. Its responses and logs are scanned for leaked secrets.
 type hostile struct {
 	*fixture
-	front     http.Handler
+	handler   http.Handler
 	leaks     *leakDetector
 	resources map[string]string
 	// document is an attestation document that the Region trusts.
@@ -78,7 +78,7 @@ func newHostile(t testing.TB, region string) *hostile {
 	h.lead(0)
 	node := h.nodes[0]
 	node.RaiseLevel(t.Context())
-	h.front = awsjson.New(awsjson.Config{
+	h.handler = awsjson.New(awsjson.Config{
 		Verifier: &sigv4.Verifier{
 			Credentials: sigv4.Development(partition), Now: time.Now, Regions: func(r string) bool { return r == region },
 		},
@@ -174,7 +174,7 @@ func (h *hostile) send(operation string, body []byte) (a response) {
 
 func (h *hostile) exchange(r *http.Request) response {
 	w := httptest.NewRecorder()
-	h.front.ServeHTTP(w, r)
+	h.handler.ServeHTTP(w, r)
 	a := response{status: w.Code, body: w.Body.Bytes()}
 	if w.Code != http.StatusOK {
 		var fault struct {

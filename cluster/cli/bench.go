@@ -24,11 +24,11 @@ import (
 // benchFlags holds the flags of `meridian bench`.
 type benchFlags struct {
 	bench.Options
-	against []string
-	calls   []string
-	beside  []string
-	report  string // path of the HTML report
-	front   bool
+	against    []string
+	calls      []string
+	beside     []string
+	report     string // path of the HTML report
+	viaGateway bool
 }
 
 func (a *app) bench() *cobra.Command {
@@ -82,7 +82,7 @@ The benchmark creates keys in each cluster, in accounts of its own: 777788880000
 		"operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
 	f.StringSliceVar(&o.beside, "beside", nil,
 		"background workloads to run during the benchmark: "+strings.Join(backgroundLoadNames(), ", "))
-	f.BoolVar(&o.front, "gateway", false, "send requests through the gateway and include its cost")
+	f.BoolVar(&o.viaGateway, "gateway", false, "send requests through the gateway and include its cost")
 	f.StringVar(&o.report, "report", "", "write an HTML report with tables and charts to this file")
 	f.IntVar(&o.Connections, "clients", 64, "number of concurrent clients")
 	f.IntVar(&o.Rounds, "rounds", 5, "number of measurement rounds per server")
@@ -135,7 +135,7 @@ func (a *app) benchTargets(
 	if err != nil {
 		return nil, nil, err
 	}
-	own, err := a.clusterTarget(ctx, dir, o.front)
+	own, err := a.clusterTarget(ctx, dir, o.viaGateway)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -165,7 +165,7 @@ func (a *app) benchTargets(
 		case other == baselineName:
 			s, err = startBaseline()
 		default:
-			s, err = a.clusterTarget(ctx, other, o.front)
+			s, err = a.clusterTarget(ctx, other, o.viaGateway)
 		}
 		if err != nil {
 			return nil, nil, errors.Join(err, cleanup())
@@ -223,8 +223,8 @@ func localProcessesAt(addr string) []int {
 }
 
 // clusterTarget returns the benchmark target for the cluster in dir: the leader of its first
-// Region, or its gateway if front is set.
-func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s bench.Server, err error) {
+// Region, or its gateway if viaGateway is set.
+func (a *app) clusterTarget(ctx context.Context, dir string, viaGateway bool) (s bench.Server, err error) {
 	c, err := client.Open(dir, a.note)
 	if err != nil {
 		return s, err
@@ -246,9 +246,9 @@ func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s benc
 			s.Addr = strings.TrimPrefix(n.Endpoint, "http://")
 		}
 	}
-	if front {
-		if !slices.Contains(s.Processes, status.FrontPID) { // under `serve`, the gateway shares the nodes' process
-			s.Processes = append(s.Processes, status.FrontPID)
+	if viaGateway {
+		if !slices.Contains(s.Processes, status.GatewayPID) { // under `serve`, the gateway shares the nodes' process
+			s.Processes = append(s.Processes, status.GatewayPID)
 		}
 		s.Addr = strings.TrimPrefix(status.Endpoint, "http://")
 	}

@@ -53,7 +53,7 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 		return fmt.Errorf("%w: %w", operate.ErrUsage, err)
 	}
 	if !flags.Changed("listen") && !flags.Changed("port") {
-		o.Door.ExtraPort = emulator.ExtraPort // a second port for the gateway
+		o.Gateway.ExtraPort = emulator.ExtraPort // a second port for the gateway
 	}
 	// Tell the user when a generic variable such as REGION takes effect: it may be meant for another program.
 	a.noteUnprefixedVariables(emulator, flags)
@@ -162,19 +162,19 @@ func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, e
 		stages.StopOnError = o.strictScripts && stored == nil // see serveDropIn
 		stages.DelayHealth = true
 	}
-	if o.Door.OtherServices != nil {
+	if o.Gateway.OtherServices != nil {
 		stages.ListForwarded(a.env("SERVICES"))
 	}
 	o.DropIn = new(true)
-	o.Door.Also = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
-	o.Door.UnsignedRegion = cmp.Or(o.emulator.Region, operate.DefaultRegions()[0])
+	o.Gateway.Also = dropin.Routes(stages, buildVersion(), controlapi.ResetPath)
+	o.Gateway.UnsignedRegion = cmp.Or(o.emulator.Region, operate.DefaultRegions()[0])
 
 	// Nothing listens yet, but without an endpoint a script's requests would go to AWS.
 	endpoint, err := plannedEndpoint(o.Flags, stored)
 	if err != nil {
 		return nil, err
 	}
-	env := a.initScriptEnv(o, endpoint, o.Door.UnsignedRegion)
+	env := a.initScriptEnv(o, endpoint, o.Gateway.UnsignedRegion)
 	stages.Run(ctx, dropin.Boot, env)
 	stages.Run(ctx, dropin.Start, env)
 	return stages, scriptError(stages)

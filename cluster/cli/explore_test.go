@@ -61,7 +61,8 @@ func TestOnlyAnEmptyMotoIsReset(t *testing.T) {
 		if err == nil {
 			for range 2 {
 				var server inprocess.ServeConfig
-				if err := flags.configureServer(around.reset)(t.Context(), &server); err != nil || server.Door.OtherServices == nil {
+				err := flags.configureServer(around.reset)(t.Context(), &server)
+				if err != nil || server.Gateway.OtherServices == nil {
 					t.Errorf("%s: the server does not forward: %v", tc.name, err)
 				}
 			}

@@ -118,7 +118,7 @@ func (f *forwarding) attachMoto(a *app, server *inprocess.ServeConfig, program s
 // install makes the server's gateway send requests for other AWS services to proxy.
 func (f *forwarding) install(proxy *stack.Proxy, server *inprocess.ServeConfig) {
 	proxy.EnforceKeys = f.enforce
-	server.Door.OtherServices = proxy
+	server.Gateway.OtherServices = proxy
 	f.proxy = proxy
 }
 

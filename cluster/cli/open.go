@@ -103,14 +103,14 @@ func (a *app) controlAPI(ctx context.Context) (*controlapi.Client, error) {
 // controlClient returns a client for the control API of c's gateway. It checks the cluster ID
 // first, because another cluster may be using the port of a stopped one.
 func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, error) {
-	if p, _ := process.Front(c.Dir).Find(); p.Paused {
+	if p, _ := process.Gateway(c.Dir).Find(); p.Paused {
 		return nil, fmt.Errorf("the gateway is not responding, because process %d is suspended: see `meridian status`",
 			p.PID)
 	}
 	o, err := gateway.FetchOverview(ctx, c)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
-		if process.Front(c.Dir).Alive() {
+		if process.Gateway(c.Dir).Alive() {
 			return nil, errGatewayUnreachable
 		}
 		if o.ClusterID != "" {

@@ -148,7 +148,7 @@ func (a *app) printEndpoints(c *operate.Cluster, env string) error {
 		Endpoint string `json:"endpoint"`
 	}
 	file := c.Client().File
-	frontURL := "http://" + file.Addr(file.Port)
+	gatewayURL := "http://" + file.Addr(file.Port)
 	var regions []endpoint
 	for _, r := range file.Regions {
 		regions = append(regions, endpoint{r.Name, "http://" + file.RegionAddr(&r)})
@@ -158,14 +158,14 @@ func (a *app) printEndpoints(c *operate.Cluster, env string) error {
 		Folder    string     `json:"folder"`
 		Endpoint  string     `json:"endpoint"`
 		Regions   []endpoint `json:"regions"`
-	}{file.ID, string(c.Dir), frontURL, regions}
+	}{file.ID, string(c.Dir), gatewayURL, regions}
 	table := view.Table(func(row func(string, ...any)) {
-		row("gateway\t%s\t(all Regions, routed by the request's signature)", frontURL)
+		row("gateway\t%s\t(all Regions, routed by the request's signature)", gatewayURL)
 		for _, r := range regions {
 			row("%s\t%s", r.Region, r.Endpoint)
 		}
 	})
-	consoleLine := "console: " + frontURL + consolePath
+	consoleLine := "console: " + gatewayURL + consolePath
 	if !console.AllowsAnonymous(c.Client()) { // the code is a secret, and this output often goes to a log
 		consoleLine += " (`" + a.commandPrefix() + " console` adds the access code)"
 	}

@@ -129,7 +129,7 @@ func (a *app) gatewayForwarding(ctx context.Context, c *operate.Cluster) (http.H
 	if err := f.attach(a, &server, false); err != nil { // starts no process, so f needs no close
 		return nil, err
 	}
-	return server.Door.OtherServices, server.Prepared(ctx, c)
+	return server.Gateway.OtherServices, server.Prepared(ctx, c)
 }
 
 // forwardBeside provides other AWS services beside a running cluster, whose gateway cannot be changed. It returns

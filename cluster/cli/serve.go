@@ -163,7 +163,7 @@ func (a *app) completeServeConfig(cmd *cobra.Command, o *serveFlags) error {
 	o.Note = a.note
 	o.Console = console.New
 	o.RunNode = a.runNode
-	o.Door.Version = buildVersion()
+	o.Gateway.Version = buildVersion()
 	return nil
 }
 

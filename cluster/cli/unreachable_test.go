@@ -20,7 +20,7 @@ func TestUnreachableGatewayIsNotCalledStopped(t *testing.T) {
 		t.Errorf("without a gateway process: got %v, want %v", err, errNoGateway)
 	}
 
-	if err := process.Front(c.Dir).Share(); err != nil {
+	if err := process.Gateway(c.Dir).Share(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := controlClient(t.Context(), c); !errors.Is(err, errGatewayUnreachable) {

@@ -16,9 +16,9 @@ import (
 // reaches a node.
 func TestAttackLastByteLate(t *testing.T) {
 	for _, operation := range []string{"DisableKey", "PutKeyPolicy", "RevokeGrant"} {
-		d := newTestDoor(t, "")
-		r := d.signed(t, "us-east-1", operation)
-		conn, err := net.Dial("tcp", strings.TrimPrefix(d.URL, "http://"))
+		g := newTestGateway(t, "")
+		r := g.signed(t, "us-east-1", operation)
+		conn, err := net.Dial("tcp", strings.TrimPrefix(g.URL, "http://"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func TestAttackLastByteLate(t *testing.T) {
 		}
 		conn.Close()
 		wantAPIError(t, resp, string(output), 400, "SerializationException", "Nothing was done")
-		if n := d.nodes["us-east-1/1"].calls.Load() + d.nodes["us-east-1/2"].calls.Load(); n != 0 {
+		if n := g.nodes["us-east-1/1"].calls.Load() + g.nodes["us-east-1/2"].calls.Load(); n != 0 {
 			t.Errorf("%s: %d nodes received an incomplete request", operation, n)
 		}
 	}
@@ -50,9 +50,9 @@ func TestAttackLastByteLate(t *testing.T) {
 // The nodes are fakes because real ones do not reveal the headers that they received.
 // TestOnlyIdempotentRequestsAreRetried checks the effect on real nodes.
 func TestRetryKeepsRequestID(t *testing.T) {
-	d := newTestDoor(t, "")
+	g := newTestGateway(t, "")
 	ids := make(chan string, 2)
-	for name, n := range d.nodes {
+	for name, n := range g.nodes {
 		n.do = func(w http.ResponseWriter, r *http.Request) {
 			ids <- r.Header.Get(forward.RequestIDHeader)
 			if got := r.Header.Values(forward.RequestIDHeader); len(got) != 2 || !strings.Contains(got[1], "ticket=") {
@@ -63,7 +63,7 @@ func TestRetryKeepsRequestID(t *testing.T) {
 			}
 		}
 	}
-	r := d.signed(t, "us-east-1", "CreateKey")
+	r := g.signed(t, "us-east-1", "CreateKey")
 	r.Header.Set("amz-sdk-invocation-id", "i-1")
 	r.Header.Set(forward.RequestIDHeader, "invented")
 	if resp, body := send(t, r); resp.StatusCode != http.StatusOK {

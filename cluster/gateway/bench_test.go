@@ -14,9 +14,9 @@ import (
 
 // BenchmarkProxy measures the gateway's overhead against fake nodes with a canned response.
 func BenchmarkProxy(b *testing.B) {
-	d := newTestDoor(b, "")
+	g := newTestGateway(b, "")
 	canned := []byte(`{"CiphertextBlob":"` + strings.Repeat("AAAA", 50) + `","KeyId":"arn:aws:kms:us-east-1:000000000000:key/1234abcd-12ab-34cd-56ef-1234567890ab"}`)
-	for _, n := range d.nodes {
+	for _, n := range g.nodes {
 		n.do = func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/x-amz-json-1.1")
 			w.Header().Set("X-Amzn-Requestid", "1234abcd-12ab-34cd-56ef-1234567890ab")
@@ -32,7 +32,7 @@ func BenchmarkProxy(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := httpserver.New(httpserver.Config{Handler: d.front.Handler("")})
+	s := httpserver.New(httpserver.Config{Handler: g.gateway.Handler("")})
 	go func() { _ = s.Serve(l) }()
 	defer s.Close()
 	body := `{"KeyId":"1234abcd-12ab-34cd-56ef-1234567890ab","Plaintext":"` + strings.Repeat("A", 44) + `"}`

@@ -13,8 +13,8 @@ import (
 
 // avoidsDegraded reports whether a request should go to a degraded node only if no other is ready. A client that
 // has asked for stale reads must still reach the nodes that lag.
-func (d *Door) avoidsDegraded(x *exchange) bool {
-	if d.pinsNode() {
+func (g *Gateway) avoidsDegraded(x *exchange) bool {
+	if g.pinsNode() {
 		return false
 	}
 	if !x.readOnly() {
@@ -23,7 +23,7 @@ func (d *Door) avoidsDegraded(x *exchange) bool {
 	if level := x.r.Header.Get(awsjson.ConsistencyHeader); level != "" {
 		return isLinearizable(level)
 	}
-	return !d.allowsStale.Load()
+	return !g.allowsStale.Load()
 }
 
 func isLinearizable(level string) bool {

@@ -19,14 +19,14 @@ import (
 // real sockets.
 func TestNextWriteOvertakesDisconnectedClient(t *testing.T) {
 	const region = "eu-west-1"
-	d := newTestDoor(t, region)
+	g := newTestGateway(t, region)
 	tickets := make(chan ticket.Ticket)
-	d.nodes[region+"/1"].do = func(_ http.ResponseWriter, r *http.Request) {
+	g.nodes[region+"/1"].do = func(_ http.ResponseWriter, r *http.Request) {
 		r = inject.Accept(r, r.Header[forward.RequestIDHeader])
 		tickets <- ticket.Parse(inject.From(r.Context()).Ticket)
 		<-t.Context().Done()
 	}
-	addr := d.serveOnSocket(t, region)
+	addr := g.serveOnSocket(t, region)
 
 	var node ticket.Ledger
 	write := func() (ticket.Ticket, io.Closer) {
@@ -35,7 +35,7 @@ func TestNextWriteOvertakesDisconnectedClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
-		if err := d.signed(t, region, "DisableKey").Write(conn); err != nil {
+		if err := g.signed(t, region, "DisableKey").Write(conn); err != nil {
 			t.Fatal(err)
 		}
 		received := <-tickets
@@ -58,9 +58,9 @@ func TestNextWriteOvertakesDisconnectedClient(t *testing.T) {
 // A client leaves while the gateway holds its write, as for a fault rule, and another write is forwarded meanwhile.
 func TestHeldWriteOfDisconnectedClientIsDropped(t *testing.T) {
 	const region = "eu-west-1"
-	d := newTestDoor(t, region)
+	g := newTestGateway(t, region)
 	held, resume, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	d.front.intercept = func(_ context.Context, r *rules.Request, next func() rules.Response) {
+	g.gateway.intercept = func(_ context.Context, r *rules.Request, next func() rules.Response) {
 		if r.Operation == "DisableKey" {
 			defer close(ended)
 			close(held)
@@ -69,18 +69,18 @@ func TestHeldWriteOfDisconnectedClientIsDropped(t *testing.T) {
 		next()
 	}
 	executed := make(chan string, 2)
-	d.nodes[region+"/1"].do = func(_ http.ResponseWriter, r *http.Request) {
+	g.nodes[region+"/1"].do = func(_ http.ResponseWriter, r *http.Request) {
 		r = inject.Accept(r, r.Header[forward.RequestIDHeader])
 		if !inject.From(r.Context()).DryRun {
 			executed <- r.Header.Get("X-Amz-Target")
 		}
 	}
-	conn, err := net.Dial("tcp", d.serveOnSocket(t, region))
+	conn, err := net.Dial("tcp", g.serveOnSocket(t, region))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := d.signed(t, region, "DisableKey").Write(conn); err != nil {
+	if err := g.signed(t, region, "DisableKey").Write(conn); err != nil {
 		t.Fatal(err)
 	}
 	<-held
@@ -90,7 +90,7 @@ func TestHeldWriteOfDisconnectedClientIsDropped(t *testing.T) {
 	time.Sleep(50 * time.Millisecond) // the client's timeout; an earlier close counts as a half-close
 	conn.Close()
 
-	send(t, d.signed(t, region, "EnableKey"))
+	send(t, g.signed(t, region, "EnableKey"))
 	<-executed
 	close(resume)
 	<-ended
@@ -100,13 +100,13 @@ func TestHeldWriteOfDisconnectedClientIsDropped(t *testing.T) {
 }
 
 // serveOnSocket starts the gateway's own HTTP server, and returns its address.
-func (d *testDoor) serveOnSocket(t *testing.T, region string) string {
+func (g *testGateway) serveOnSocket(t *testing.T, region string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := d.front.newServer(region, new(httpserver.Memory))
+	server := g.gateway.newServer(region, new(httpserver.Memory))
 	go server.Serve(l)
 	t.Cleanup(func() { server.Close() })
 	return l.Addr().String()

@@ -1,7 +1,7 @@
 // Package gateway implements the gateway, a reverse proxy that routes
 // each request to a ready node of the Region that the request is for.
 //
-//	gateway.go   the gateway itself, type Door, and its ports
+//	gateway.go   type Gateway and its ports
 //	guard.go     strips internal headers and rejects cross-site requests
 //	exchange.go  parses a request and its outcome
 //	gate.go      holds requests while the cluster is reset or seeded
@@ -17,8 +17,8 @@
 // the Region can deduplicate it. The gateway does not track leaders, because any node accepts any
 // request. Package recorder records the requests for the consistency checkers.
 //
-//	door := gateway.New(gateway.Config{File: file, Dir: dir, Log: log})
-//	err := door.Run(ctx)
+//	gw := gateway.New(gateway.Config{File: file, Dir: dir, Log: log})
+//	err := gw.Run(ctx)
 //
 // Run returns after ctx is done and all of its goroutines have stopped.
 package gateway

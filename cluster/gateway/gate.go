@@ -17,56 +17,56 @@ import (
 const gateTimeout = 20 * time.Second
 
 // Gate returns the gate at which requests wait while the cluster is reset or seeded.
-func (d *Door) Gate() *gate.Gate { return &d.gate }
+func (g *Gateway) Gate() *gate.Gate { return &g.gate }
 
 // followLock applies the lock with which `meridian up` closes the gate.
-func (d *Door) followLock() {
-	if d.dir != "" {
-		d.gate.Follow(d.dir)
+func (g *Gateway) followLock() {
+	if g.dir != "" {
+		g.gate.Follow(g.dir)
 	}
 }
 
 // awaitGate waits until the gate is open, and no scope covers x unless x is nil. Otherwise it returns an error
 // that SDKs retry.
-func (d *Door) awaitGate(ctx context.Context, x *exchange) *kmsapi.Error {
+func (g *Gateway) awaitGate(ctx context.Context, x *exchange) *kmsapi.Error {
 	var covers func(*adminapi.HoldScope) bool
 	if x != nil {
-		covers = func(scope *adminapi.HoldScope) bool { return d.covers(scope, x) }
-	} else if closed, _ := d.gate.State(); !closed {
+		covers = func(scope *adminapi.HoldScope) bool { return g.covers(scope, x) }
+	} else if closed, _ := g.gate.State(); !closed {
 		return nil
 	}
 	httpserver.ReleaseSlot(ctx)
-	if err := d.gate.AwaitOpenFor(ctx, gateTimeout, covers); err != nil {
+	if err := g.gate.AwaitOpenFor(ctx, gateTimeout, covers); err != nil {
 		return kmsapi.Errorf(kmsapi.KMSInternalException, "Nothing was done: %v. Try again.", err)
 	}
 	return nil
 }
 
-// enterGate lets a routed request in, unless it must wait. If ok, the caller must leave d.gate with scope.
-func (d *Door) enterGate(x *exchange) (scope *adminapi.HoldScope, ok bool) {
-	scope = d.gate.Scope()
-	if scope != nil && d.covers(scope, x) {
+// enterGate lets a routed request in, unless it must wait. If ok, the caller must leave g.gate with scope.
+func (g *Gateway) enterGate(x *exchange) (scope *adminapi.HoldScope, ok bool) {
+	scope = g.gate.Scope()
+	if scope != nil && g.covers(scope, x) {
 		return nil, false
 	}
-	return scope, d.gate.TryEnterOutside(scope)
+	return scope, g.gate.TryEnterOutside(scope)
 }
 
 // covers reports whether a request could see the keys that are being seeded. It asks a node for the caller's
 // account only if that decides it.
-func (d *Door) covers(scope *adminapi.HoldScope, x *exchange) bool {
+func (g *Gateway) covers(scope *adminapi.HoldScope, x *exchange) bool {
 	const anyAccount = ""
 	if !scope.Covers(x.pool.region, anyAccount, x.op, x.Body) {
 		return false
 	}
-	identified := d.ask(x, inject.Directive{DryRun: true}, d.timing.probeTimeout, x.pool)
+	identified := g.ask(x, inject.Directive{DryRun: true}, g.timing.probeTimeout, x.pool)
 	return scope.Covers(x.pool.region, identified.Header.Get(awsjson.AccountHeader), x.op, x.Body)
 }
 
 // serveReady responds with 200 if every Region has a ready node and the gate is open. The process that
 // holds the gate ignores it with the parameter "nodes".
-func (d *Door) serveReady(w http.ResponseWriter, r *http.Request) {
-	o := d.overview()
-	closed, _ := d.gate.State()
+func (g *Gateway) serveReady(w http.ResponseWriter, r *http.Request) {
+	o := g.overview()
+	closed, _ := g.gate.State()
 	ready := !closed || r.URL.Query().Has("nodes")
 	for _, region := range o.Regions {
 		ready = ready && len(region.Ready) > 0

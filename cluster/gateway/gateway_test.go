@@ -77,19 +77,19 @@ func (b *backendFake) entry(name string) layout.Node {
 // nodeID returns an ID that is valid as a TLS server name.
 func nodeID(name string) string { return strings.ReplaceAll(name, "/", "-") }
 
-// testDoor is a gateway with fake nodes: two in us-east-1 and one in eu-west-1.
-type testDoor struct {
+// testGateway is a gateway with fake nodes: two in us-east-1 and one in eu-west-1.
+type testGateway struct {
 	*httptest.Server
-	front *Door
-	nodes map[string]*backendFake
+	gateway *Gateway
+	nodes   map[string]*backendFake
 }
 
 // hangTimeout is long enough that only a hung test exceeds it, even on a loaded machine.
 const hangTimeout = time.Minute
 
-func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
+func newTestGateway(t testing.TB, region string, without ...string) *testGateway {
 	t.Helper()
-	d := &testDoor{nodes: map[string]*backendFake{}}
+	g := &testGateway{nodes: map[string]*backendFake{}}
 	dir := layout.Dir(t.TempDir())
 	authority, err := trust.Create(dir.AuthorityKey())
 	if err != nil {
@@ -106,34 +106,34 @@ func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 		region := layout.Region{Name: r.name, Port: layout.RegionPort(4566, i+1)}
 		for n := 1; n <= r.nodes; n++ {
 			name := layout.NodeName(r.name, n)
-			d.nodes[name] = newBackend(t, dir, file, name)
-			region.Nodes = append(region.Nodes, d.nodes[name].entry(name))
+			g.nodes[name] = newBackend(t, dir, file, name)
+			region.Nodes = append(region.Nodes, g.nodes[name].entry(name))
 		}
 		file.Regions = append(file.Regions, region)
 	}
-	d.front = New(Config{File: file, Dir: dir, Log: slog.New(slog.DiscardHandler)})
-	d.front.timing = timing{
+	g.gateway = New(Config{File: file, Dir: dir, Log: slog.New(slog.DiscardHandler)})
+	g.gateway.timing = timing{
 		probeInterval: 5 * time.Millisecond, idleAfter: time.Hour, reloadInterval: 5 * time.Millisecond,
 		probeTimeout: hangTimeout, attemptTimeout: hangTimeout, readyWait: hangTimeout,
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	polled := make(chan struct{})
-	go func() { d.front.Watch(ctx); close(polled) }()
-	d.Server = httptest.NewServer(d.front.Handler(region))
-	t.Cleanup(func() { cancel(); <-polled; d.Close() })
+	go func() { g.gateway.Watch(ctx); close(polled) }()
+	g.Server = httptest.NewServer(g.gateway.Handler(region))
+	t.Cleanup(func() { cancel(); <-polled; g.Close() })
 	for _, r := range file.Regions {
-		d.await(t, r.Name, []int{1, 2}[:len(r.Nodes)]...)
+		g.await(t, r.Name, []int{1, 2}[:len(r.Nodes)]...)
 	}
-	return d
+	return g
 }
 
 // await waits until exactly the given nodes of a Region are ready.
-func (d *testDoor) await(t testing.TB, region string, nodes ...int) {
+func (g *testGateway) await(t testing.TB, region string, nodes ...int) {
 	t.Helper()
 	deadline := time.Now().Add(hangTimeout)
 	for range time.Tick(time.Millisecond) {
 		var ready []int
-		for _, b := range d.front.regions[region].nodes() {
+		for _, b := range g.gateway.regions[region].nodes() {
 			if b.ready.Load() {
 				ready = append(ready, layout.NodeNumber(b.name))
 			}
@@ -148,9 +148,9 @@ func (d *testDoor) await(t testing.TB, region string, nodes ...int) {
 }
 
 // signed builds a request with a dummy SigV4 signature scoped to region.
-func (d *testDoor) signed(t *testing.T, region, operation string) *http.Request {
+func (g *testGateway) signed(t *testing.T, region, operation string) *http.Request {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, d.URL+"/", strings.NewReader(`{"a":1}`))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, g.URL+"/", strings.NewReader(`{"a":1}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,8 +190,8 @@ func wantAPIError(t *testing.T, resp *http.Response, body string, status int, co
 	}
 }
 
-func TestFrontDoorRoutes(t *testing.T) {
-	d := newTestDoor(t, "")
+func TestGatewayRoutes(t *testing.T) {
+	g := newTestGateway(t, "")
 	for _, tc := range []struct {
 		name, scope, host, want string
 	}{
@@ -202,7 +202,7 @@ func TestFrontDoorRoutes(t *testing.T) {
 		{"another Region", "us-east-1", "", "us-east-1/"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := d.signed(t, tc.scope, "ListKeys")
+			r := g.signed(t, tc.scope, "ListKeys")
 			if tc.scope == "" {
 				r.Header.Del("Authorization")
 			}
@@ -214,27 +214,27 @@ func TestFrontDoorRoutes(t *testing.T) {
 			}
 		})
 	}
-	d = newTestDoor(t, "", "us-east-1")
-	global := d.signed(t, "us-east-1", "ListKeys")
+	g = newTestGateway(t, "", "us-east-1")
+	global := g.signed(t, "us-east-1", "ListKeys")
 	global.Header.Set("Authorization", strings.Replace(global.Header.Get("Authorization"), "/kms/", "/sts/", 1))
 	if _, body := send(t, global); !strings.HasPrefix(body, "eu-west-1/1:") {
 		t.Errorf("%q: a request signed for the global STS endpoint must be served even if the cluster lacks that Region", body)
 	}
-	d = newTestDoor(t, "")
-	resp, body := send(t, d.signed(t, "mars-1", "ListKeys"))
+	g = newTestGateway(t, "")
+	resp, body := send(t, g.signed(t, "mars-1", "ListKeys"))
 	wantAPIError(t, resp, body, 400, "InvalidSignatureException", "us-east-1, eu-west-1")
 }
 
 func TestSignatureMustBeForTheRegionOfTheHost(t *testing.T) {
-	d := newTestDoor(t, "")
+	g := newTestGateway(t, "")
 	for _, host := range []string{"kms.us-east-1.localhost", "KMS-FIPS.US-EAST-1.localhost:4566", "kms.eu-north-1.localhost"} {
-		r := d.signed(t, "eu-west-1", "ListKeys")
+		r := g.signed(t, "eu-west-1", "ListKeys")
 		r.Host = host
 		resp, body := send(t, r)
 		wantAPIError(t, resp, body, 400, "InvalidSignatureException", "the host name is for")
 	}
 
-	dropIn := Door{file: &layout.Cluster{DropIn: true}}
+	dropIn := Gateway{file: &layout.Cluster{DropIn: true}}
 	x := &exchange{r: &http.Request{Host: "kms.us-east-1.localhost"}, signedRegion: "eu-west-1"}
 	if dropIn.isSignedForOtherHost(x) {
 		t.Error("drop-in mode rejects a client that has one URL for all Regions")
@@ -242,9 +242,9 @@ func TestSignatureMustBeForTheRegionOfTheHost(t *testing.T) {
 }
 
 func TestUnsignedRequestIsRejected(t *testing.T) {
-	d := newTestDoor(t, "")
+	g := newTestGateway(t, "")
 	for _, host := range []string{"", "kms.mars-1.localhost"} {
-		r := d.signed(t, "", "ListKeys")
+		r := g.signed(t, "", "ListKeys")
 		r.Header.Del("Authorization")
 		r.Host = host
 		resp, body := send(t, r)
@@ -256,15 +256,15 @@ func TestUnsignedRequestIsRejected(t *testing.T) {
 }
 
 func TestRegionPortIgnoresCredentialScope(t *testing.T) {
-	d := newTestDoor(t, "eu-west-1")
-	if _, body := send(t, d.signed(t, "us-east-1", "ListKeys")); !strings.HasPrefix(body, "eu-west-1/1:") {
+	g := newTestGateway(t, "eu-west-1")
+	if _, body := send(t, g.signed(t, "us-east-1", "ListKeys")); !strings.HasPrefix(body, "eu-west-1/1:") {
 		t.Errorf("%q: a Region's port must forward requests with any credential scope", body)
 	}
 }
 
 func TestSignedPartsAreForwardedUnchanged(t *testing.T) {
-	d := newTestDoor(t, "")
-	r := d.signed(t, "eu-west-1", "ListKeys")
+	g := newTestGateway(t, "")
+	r := g.signed(t, "eu-west-1", "ListKeys")
 	r.Host = "kms.eu-west-1.amazonaws.com"
 	r.URL.RawQuery = "b=2&a=%2F1"
 	r.Header["User-Agent"] = nil
@@ -329,9 +329,9 @@ func TestPickIsStickyPerHost(t *testing.T) {
 	}
 }
 
-func (d *testDoor) get(t *testing.T, path string) *http.Request {
+func (g *testGateway) get(t *testing.T, path string) *http.Request {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, d.URL+path, nil)
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, g.URL+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -339,23 +339,23 @@ func (d *testDoor) get(t *testing.T, path string) *http.Request {
 }
 
 func TestHostileRequestsAreBounded(t *testing.T) {
-	d := newTestDoor(t, "")
-	r := d.signed(t, "us-east-1", "Encrypt")
+	g := newTestGateway(t, "")
+	r := g.signed(t, "us-east-1", "Encrypt")
 	r.Body, r.ContentLength = io.NopCloser(strings.NewReader(strings.Repeat("x", awsjson.DefaultMaxBody+1))), awsjson.DefaultMaxBody+1
 	resp, body := send(t, r)
 	wantAPIError(t, resp, body, 413, "RequestEntityTooLargeException", "The request body must be no longer than 1048576 bytes.")
-	if n := d.nodes["us-east-1/1"].calls.Load() + d.nodes["us-east-1/2"].calls.Load(); n != 0 {
+	if n := g.nodes["us-east-1/1"].calls.Load() + g.nodes["us-east-1/2"].calls.Load(); n != 0 {
 		t.Errorf("%d nodes received the oversized request", n)
 	}
-	r = d.signed(t, strings.Repeat("a", 10_000), "Encrypt")
+	r = g.signed(t, strings.Repeat("a", 10_000), "Encrypt")
 	if _, body := send(t, r); len(body) > 500 {
 		t.Errorf("the error response echoes the input: %d bytes", len(body))
 	}
 }
 
 func TestOverview(t *testing.T) {
-	d := newTestDoor(t, "")
-	resp, body := send(t, d.get(t, "/_meridian/"))
+	g := newTestGateway(t, "")
+	resp, body := send(t, g.get(t, "/_meridian/"))
 	var o Overview
 	if err := json.Unmarshal([]byte(body), &o); err != nil || resp.StatusCode != 200 {
 		t.Fatalf("overview = %d, %v; want 200 with JSON", resp.StatusCode, err)
@@ -372,7 +372,7 @@ func TestOverview(t *testing.T) {
 	if got, want := o.Regions[1].Endpoint, "http://127.0.0.1:4586"; got != want {
 		t.Errorf("endpoint of the second Region = %q, want %q", got, want)
 	}
-	if resp, _ := send(t, d.get(t, "/_meridian/health")); resp.StatusCode != 200 {
+	if resp, _ := send(t, g.get(t, "/_meridian/health")); resp.StatusCode != 200 {
 		t.Errorf("/_meridian/health returned %d, want 200", resp.StatusCode)
 	}
 }
@@ -380,7 +380,7 @@ func TestOverview(t *testing.T) {
 // TestConsole checks that /_meridian/ serves the console to browsers and JSON to other clients, and
 // that API requests never reach the console.
 func TestConsole(t *testing.T) {
-	d := New(Config{
+	g := New(Config{
 		File: &layout.Cluster{ID: "c", Regions: []layout.Region{{Name: "us-east-1"}}}, Log: slog.New(slog.DiscardHandler),
 		Console: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "console") }),
 	})
@@ -395,7 +395,7 @@ func TestConsole(t *testing.T) {
 		r := httptest.NewRequest(http.MethodGet, tc.path, nil)
 		r.Header.Set("Accept", tc.accept)
 		w := httptest.NewRecorder()
-		d.Handler("").ServeHTTP(w, r)
+		g.Handler("").ServeHTTP(w, r)
 		if !strings.Contains(w.Body.String(), tc.want) {
 			t.Errorf("%s for %q: %s", tc.path, tc.accept, w.Body)
 		}
@@ -414,20 +414,20 @@ func FuzzHostRegion(f *testing.F) {
 
 // TestMembershipReload checks that an added node receives requests and a removed node does not.
 func TestMembershipReload(t *testing.T) {
-	d := newTestDoor(t, "us-east-1")
-	d.nodes["us-east-1/4"] = newBackend(t, d.front.dir, d.front.file, "us-east-1/4")
-	file := *d.front.file
+	g := newTestGateway(t, "us-east-1")
+	g.nodes["us-east-1/4"] = newBackend(t, g.gateway.dir, g.gateway.file, "us-east-1/4")
+	file := *g.gateway.file
 	file.Regions = slices.Clone(file.Regions)
-	file.Regions[0].Nodes = []layout.Node{file.Regions[0].Nodes[1], d.nodes["us-east-1/4"].entry("us-east-1/4")}
-	if err := layout.WriteCluster(d.front.dir, &file); err != nil {
+	file.Regions[0].Nodes = []layout.Node{file.Regions[0].Nodes[1], g.nodes["us-east-1/4"].entry("us-east-1/4")}
+	if err := layout.WriteCluster(g.gateway.dir, &file); err != nil {
 		t.Fatal(err)
 	}
-	d.await(t, "us-east-1", 2, 4)
+	g.await(t, "us-east-1", 2, 4)
 	for range 8 {
-		send(t, d.signed(t, "us-east-1", "ListKeys"))
+		send(t, g.signed(t, "us-east-1", "ListKeys"))
 	}
 	for name, want := range map[string]int32{"us-east-1/1": 0, "us-east-1/2": 4, "us-east-1/4": 4} {
-		if got := d.nodes[name].calls.Load(); got != want {
+		if got := g.nodes[name].calls.Load(); got != want {
 			t.Errorf("%s got %d calls, want %d", name, got, want)
 		}
 	}
@@ -436,8 +436,8 @@ func TestMembershipReload(t *testing.T) {
 // TestMalformedBodyIsNotOK checks that an unreadable request body never gets status 200, which
 // would imply that the request was executed.
 func TestMalformedBodyIsNotOK(t *testing.T) {
-	d := newTestDoor(t, "")
-	conn, err := net.Dial("tcp", strings.TrimPrefix(d.URL, "http://"))
+	g := newTestGateway(t, "")
+	conn, err := net.Dial("tcp", strings.TrimPrefix(g.URL, "http://"))
 	if err != nil {
 		t.Fatal(err)
 	}

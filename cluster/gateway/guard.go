@@ -41,13 +41,13 @@ func stripInternalHeaders(next http.Handler) http.Handler {
 // rejectCrossSite wraps a handler that forwards requests. httpserver.Guard has checked the Origin
 // header, but a browser sends none for an image or a link. The gateway's own pages are not wrapped,
 // so that other sites can link to them.
-func (d *Door) rejectCrossSite(next http.HandlerFunc) http.Handler {
+func (g *Gateway) rejectCrossSite(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isCrossSite(r) {
 			next(w, r)
 			return
 		}
-		errorResponse(w, d.newRequestID(), &kmsapi.Error{
+		errorResponse(w, g.newRequestID(), &kmsapi.Error{
 			Code:    kmsapi.AccessDeniedException,
 			Message: "Cross-origin requests are not allowed, and a page on another site caused this request.",
 			Status:  http.StatusForbidden,

@@ -31,9 +31,9 @@ func guardedPaths(t *testing.T, test func(t *testing.T, h http.Handler, r *http.
 					received <- r.Header.Clone()
 				}
 			})
-			fakes := newTestDoor(t, "")
+			fakes := newTestGateway(t, "")
 			config := Config{
-				File: fakes.front.file, Dir: fakes.front.dir, Log: fakes.front.log,
+				File: fakes.gateway.file, Dir: fakes.gateway.dir, Log: fakes.gateway.log,
 				OtherServices: receive, Near: new(forward.LocalNodes),
 			}
 			if path.inProcess {
@@ -41,13 +41,13 @@ func guardedPaths(t *testing.T, test func(t *testing.T, h http.Handler, r *http.
 			} else {
 				fakes.nodes["eu-west-1/1"].do = receive
 			}
-			d := New(config)
-			node := d.pool("eu-west-1").nodes()[0]
+			g := New(config)
+			node := g.pool("eu-west-1").nodes()[0]
 			node.ready.Store(true)
 			defer node.conns.Close()
 			r := httptest.NewRequest(http.MethodPost, "http://localhost:4566/", http.NoBody)
 			r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=test/20260101/eu-west-1/"+path.service+"/aws4_request")
-			test(t, d.Handler(path.port), r, func() http.Header {
+			test(t, g.Handler(path.port), r, func() http.Header {
 				select {
 				case h := <-received:
 					return h
@@ -127,7 +127,7 @@ func TestLinkToOwnPageIsAllowed(t *testing.T) {
 	r := httptest.NewRequest(http.MethodGet, "/_meridian/", nil)
 	r.Header.Set("Sec-Fetch-Site", "cross-site")
 	w := httptest.NewRecorder()
-	newTestDoor(t, "").front.Handler("").ServeHTTP(w, r)
+	newTestGateway(t, "").gateway.Handler("").ServeHTTP(w, r)
 	if w.Code != http.StatusOK {
 		t.Errorf("status %d: %s", w.Code, w.Body)
 	}

@@ -27,7 +27,7 @@ func TestAttackNodeImpostor(t *testing.T) { synctest.Test(t, testAttackNodeImpos
 func testAttackNodeImpostor(t *testing.T) {
 	c := nodetest.New(t, 2, "us-east-1")
 	c.Ready()
-	url := "http://" + startDoor(t, c)
+	url := "http://" + startGateway(t, c)
 	admin := &client.Client{File: &c.File, Network: c.Network}
 	client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, HTTPClient: c.HTTP, Credentials: c.Caller})
 	ready := func(want int) bool {
@@ -88,7 +88,7 @@ func TestHTTPAndHTTPSOnOnePort(t *testing.T) { synctest.Test(t, testHTTPAndHTTPS
 func testHTTPAndHTTPSOnOnePort(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1")
 	c.Ready()
-	addr := startDoor(t, c)
+	addr := startGateway(t, c)
 	var bundle []byte
 	c.Eventually("the gateway serves the CA certificate", func() bool {
 		resp, err := c.HTTP.Get("http://" + addr + "/_meridian/authority.pem")
@@ -136,13 +136,13 @@ func testHTTPAndHTTPSOnOnePort(t *testing.T) {
 	}
 }
 
-// startDoor runs a gateway for the cluster and returns its address.
-func startDoor(t *testing.T, c *nodetest.Cluster) string {
+// startGateway runs a gateway for the cluster and returns its address.
+func startGateway(t *testing.T, c *nodetest.Cluster) string {
 	t.Helper()
 	file := c.File
-	door := gateway.New(gateway.Config{File: &file, Dir: c.Dir, Network: c.Network, Log: slog.New(slog.DiscardHandler)})
+	gw := gateway.New(gateway.Config{File: &file, Dir: c.Dir, Network: c.Network, Log: slog.New(slog.DiscardHandler)})
 	ended := make(chan error, 1)
-	go func() { ended <- door.Run(t.Context()) }()
+	go func() { ended <- gw.Run(t.Context()) }()
 	t.Cleanup(func() {
 		if err := <-ended; err != nil {
 			t.Error(err)

@@ -15,11 +15,11 @@ import (
 )
 
 // pool returns a Region's pool, or nil if the gateway does not route to that Region.
-func (d *Door) pool(region string) *pool {
-	if p := d.regions[region]; p != nil {
+func (g *Gateway) pool(region string) *pool {
+	if p := g.regions[region]; p != nil {
 		return p
 	}
-	for _, p := range *d.onDemand.Load() {
+	for _, p := range *g.onDemand.Load() {
 		if p.region == region {
 			return p
 		}
@@ -28,38 +28,38 @@ func (d *Door) pool(region string) *pool {
 }
 
 // pools returns the pools of all Regions, in the order of cluster.json.
-func (d *Door) pools() (all []*pool) {
-	for _, r := range d.file.Regions {
+func (g *Gateway) pools() (all []*pool) {
+	for _, r := range g.file.Regions {
 		if !r.OnDemand {
-			all = append(all, d.regions[r.Name])
+			all = append(all, g.regions[r.Name])
 		}
 	}
-	return append(all, *d.onDemand.Load()...)
+	return append(all, *g.onDemand.Load()...)
 }
 
 // setOnDemand updates the routing table to include exactly those on-demand Regions in file that
 // have finished starting. It returns the connection pools of the Regions that it removed.
-func (d *Door) setOnDemand(file *layout.Cluster) (removed []*pool) {
+func (g *Gateway) setOnDemand(file *layout.Cluster) (removed []*pool) {
 	var next []*pool
 	for _, r := range file.Regions {
 		if !r.OnDemand || !r.Bootstrapped {
 			continue
 		}
-		p := d.pool(r.Name)
+		p := g.pool(r.Name)
 		if p == nil {
-			p = newPool(r, d.dial, d.near)
+			p = newPool(r, g.dial, g.near)
 		}
 		next = append(next, p)
 	}
-	previous := slices.Clone(*d.onDemand.Swap(&next))
+	previous := slices.Clone(*g.onDemand.Swap(&next))
 	return slices.DeleteFunc(previous, func(p *pool) bool { return slices.Contains(next, p) })
 }
 
 // Reload makes the running gateway read cluster.json now, and waits until it has applied it.
-func (d *Door) Reload(ctx context.Context) error {
+func (g *Gateway) Reload(ctx context.Context) error {
 	applied := make(chan struct{})
 	select {
-	case d.reloads <- applied:
+	case g.reloads <- applied:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -73,16 +73,16 @@ func (d *Door) Reload(ctx context.Context) error {
 
 // missingRegions returns the AWS Regions that a request needs and that are not running: the one it
 // is signed for, and the target of ReplicateKey. port is the Region of the request's port, if any.
-func (d *Door) missingRegions(x *exchange, port string) []string {
+func (g *Gateway) missingRegions(x *exchange, port string) []string {
 	signed := x.signedRegion
-	if signed == "" && d.unsignedRegion != "" && x.op != nil {
+	if signed == "" && g.unsignedRegion != "" && x.op != nil {
 		// An unsigned request counts as signed for the Region that will serve it.
-		signed = d.regionOfHost(x.r.Host)
-		if p, apiErr := d.route(x, port); apiErr == nil {
+		signed = g.regionOfHost(x.r.Host)
+		if p, apiErr := g.route(x, port); apiErr == nil {
 			signed = p.region
 		}
 	}
-	if (port != "" && port != signed) || d.isSignedForOtherHost(x) {
+	if (port != "" && port != signed) || g.isSignedForOtherHost(x) {
 		return nil // the request will be rejected
 	}
 	names := []string{signed}
@@ -90,10 +90,10 @@ func (d *Door) missingRegions(x *exchange, port string) []string {
 	if x.Operation == "ReplicateKey" && arn.PartitionOf(target) == arn.PartitionOf(signed) {
 		names = append(names, target)
 	}
-	if d.pool(signed) == nil && !awsregion.Exists(signed) {
+	if g.pool(signed) == nil && !awsregion.Exists(signed) {
 		return nil // route rejects the request
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return d.pool(name) != nil || !awsregion.Exists(name) })
+	return slices.DeleteFunc(names, func(name string) bool { return g.pool(name) != nil || !awsregion.Exists(name) })
 }
 
 // startMissingRegions starts the Regions that a request needs. If ok is false, resp is the error
@@ -103,17 +103,17 @@ func (d *Door) missingRegions(x *exchange, port string) []string {
 // all Regions share their credentials. If none responds, the Regions start anyway, so that no Region
 // depends on another. They then authenticate later requests, which bounds what a client without
 // credentials can start.
-func (d *Door) startMissingRegions(x *exchange, port string) (resp response, ok bool) {
-	if d.startRegions == nil {
+func (g *Gateway) startMissingRegions(x *exchange, port string) (resp response, ok bool) {
+	if g.startRegions == nil {
 		return resp, true
 	}
-	missing := d.missingRegions(x, port)
+	missing := g.missingRegions(x, port)
 	if len(missing) == 0 {
 		return resp, true
 	}
 	ctx := x.r.Context()
 	httpserver.ReleaseSlot(ctx)
-	resp = d.ask(x, inject.Directive{Authenticate: true}, d.timing.probeTimeout, d.pools()...)
+	resp = g.ask(x, inject.Directive{Authenticate: true}, g.timing.probeTimeout, g.pools()...)
 	switch {
 	case ctx.Err() != nil:
 		return response{}, false
@@ -121,8 +121,8 @@ func (d *Door) startMissingRegions(x *exchange, port string) (resp response, ok 
 		maps.Copy(x.w.Header(), resp.Header)
 		return resp, false
 	}
-	if err := d.startRegions(ctx, missing...); err != nil {
-		d.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
+	if err := g.startRegions(ctx, missing...); err != nil {
+		g.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
 		return x.fail(startFailure(missing[0])), false
 	}
 	return response{}, true

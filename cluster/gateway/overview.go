@@ -26,19 +26,19 @@ type RegionOverview struct {
 	Ready    []string `json:"ready"` // nodes that currently pass the readiness probe
 }
 
-func (d *Door) overview() Overview {
+func (g *Gateway) overview() Overview {
 	o := Overview{
-		ClusterID: d.file.ID,
-		Folder:    string(d.dir),
-		Endpoint:  "http://" + d.file.Addr(d.file.Port),
-		Recording: d.recorder.Status(),
+		ClusterID: g.file.ID,
+		Folder:    string(g.dir),
+		Endpoint:  "http://" + g.file.Addr(g.file.Port),
+		Recording: g.recorder.Status(),
 	}
-	d.followLock() // the holder of the lock polls the overview
-	o.Holding = d.gate.Holding()
-	for _, p := range d.pools() {
+	g.followLock() // the holder of the lock polls the overview
+	o.Holding = g.gate.Holding()
+	for _, p := range g.pools() {
 		ro := RegionOverview{Region: p.region, Endpoint: o.Endpoint, Ready: []string{}}
-		if r, ok := d.file.Region(p.region); ok {
-			ro.Endpoint = "http://" + d.file.RegionAddr(r)
+		if r, ok := g.file.Region(p.region); ok {
+			ro.Endpoint = "http://" + g.file.RegionAddr(r)
 		}
 		for _, n := range p.nodes() {
 			ro.Nodes = append(ro.Nodes, n.name)

@@ -18,17 +18,17 @@ const pinnedPrefix = "/_meridian/nodes/"
 
 // servePinned serves a request whose path names a node. Nodes serve the API only at "/", so the path that the
 // client has signed moves to a header.
-func (d *Door) servePinned(w http.ResponseWriter, r *http.Request) {
+func (g *Gateway) servePinned(w http.ResponseWriter, r *http.Request) {
 	r = r.Clone(r.Context())
 	r.Header.Set(sigv4.SignedPathHeader, r.URL.EscapedPath())
 	r.URL = &url.URL{Path: "/", RawQuery: r.URL.RawQuery}
-	d.serveInstrumented(w, r, "")
+	g.serveInstrumented(w, r, "")
 }
 
 // routePinned returns the pool of the node that a pinned request's path names, and sets x.pinned.
-func (d *Door) routePinned(x *exchange, path string) (*pool, *kmsapi.Error) {
+func (g *Gateway) routePinned(x *exchange, path string) (*pool, *kmsapi.Error) {
 	name := strings.TrimSuffix(strings.TrimPrefix(path, pinnedPrefix), "/")
-	p := d.pool(layout.RegionOf(name))
+	p := g.pool(layout.RegionOf(name))
 	if p == nil || p.node(name) == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException,
 			"The endpoint names the node %.64q, which this cluster does not have: see `meridian status`.", name)

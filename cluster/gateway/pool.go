@@ -137,22 +137,22 @@ func (p *pool) endAttempt(t ticket.Ticket, decided bool) {
 	}
 }
 
-// Watch probes the readiness of all nodes until ctx is done. Periodically, and when [Door.Reload] is called, it
+// Watch probes the readiness of all nodes until ctx is done. Periodically, and when [Gateway.Reload] is called, it
 // rereads and applies cluster.json, which lists the nodes, and record.json, which turns the recording of
-// requests on and off. [Door.Run] calls it; call it directly only when serving [Door.Handler] without Run.
-func (d *Door) Watch(ctx context.Context) {
+// requests on and off. [Gateway.Run] calls it; call it directly only when serving [Gateway.Handler] without Run.
+func (g *Gateway) Watch(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	defer d.recorder.ShutDown()
+	defer g.recorder.ShutDown()
 
-	hasFiles := d.dir != "" // without a data directory, the initial configuration stays
-	clusterFile := cachedClusterFile{content: d.file}
+	hasFiles := g.dir != "" // without a data directory, the initial configuration stays
+	clusterFile := cachedClusterFile{content: g.file}
 	var reloadDone chan struct{} // if a Reload call is waiting, closed when the files have been applied
 	for {
-		d.applyCluster(ctx, clusterFile.content, &probes) // starts and stops the probes
+		g.applyCluster(ctx, clusterFile.content, &probes) // starts and stops the probes
 		if hasFiles {
-			if err := d.recorder.Reload(d.dir); err != nil {
-				d.log.Warn("cannot read the recording configuration", "err", err)
+			if err := g.recorder.Reload(g.dir); err != nil {
+				g.log.Warn("cannot read the recording configuration", "err", err)
 			}
 		}
 		if reloadDone != nil {
@@ -162,12 +162,12 @@ func (d *Door) Watch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-wake.Tick(d.timing.reloadInterval):
-		case reloadDone = <-d.reloads:
+		case <-wake.Tick(g.timing.reloadInterval):
+		case reloadDone = <-g.reloads:
 		}
 		if hasFiles {
 			force := reloadDone != nil // Reload rereads the file even if it looks unchanged
-			clusterFile.refresh(d.dir, force)
+			clusterFile.refresh(g.dir, force)
 		}
 	}
 }
@@ -197,34 +197,34 @@ func (f *cachedClusterFile) refresh(dir layout.Dir, force bool) {
 // applyCluster brings the gateway up to date with file, the cluster's configuration: the Regions and nodes to
 // route to, whether requests must wait, and how nodes are picked. It stops the readiness probes of the nodes
 // that are gone, and starts a goroutine in probes for each new node.
-func (d *Door) applyCluster(ctx context.Context, file *layout.Cluster, probes *sync.WaitGroup) {
+func (g *Gateway) applyCluster(ctx context.Context, file *layout.Cluster, probes *sync.WaitGroup) {
 	// The only Regions that come and go are those that are started when a request needs them (on demand).
-	removedRegions := d.setOnDemand(file)
+	removedRegions := g.setOnDemand(file)
 	for _, p := range removedRegions {
 		for _, b := range p.nodes() {
 			b.stopProbes()
 		}
 	}
-	d.followLock() // delay requests while `meridian up` holds a file lock to create the initial keys
+	g.followLock() // delay requests while `meridian up` holds a file lock to create the initial keys
 	// If the user chose a read consistency level, use another node for each request, so that stale reads show.
-	d.rotateNodes.Store(file.Consistency != "")
-	d.allowsStale.Store(!isLinearizable(file.Consistency))
-	d.fixedIDs.Store(file.Fixed.IDs != "")
+	g.rotateNodes.Store(file.Consistency != "")
+	g.allowsStale.Store(!isLinearizable(file.Consistency))
+	g.fixedIDs.Store(file.Fixed.IDs != "")
 	for _, r := range file.Regions {
-		p := d.pool(r.Name)
+		p := g.pool(r.Name)
 		if p == nil { // the Region is still starting, or the gateway must be restarted to serve it
 			continue
 		}
 		removedNodes := p.set(r.Nodes)
 		for _, b := range removedNodes {
-			d.log.Info("node removed", "node", b.name)
+			g.log.Info("node removed", "node", b.name)
 			b.stopProbes()
 		}
 		for _, b := range p.nodes() {
 			if isNew := b.stopProbes == nil; isNew {
 				var probeCtx context.Context
 				probeCtx, b.stopProbes = context.WithCancel(ctx)
-				probes.Go(func() { d.watchNode(probeCtx, p, b) })
+				probes.Go(func() { g.watchNode(probeCtx, p, b) })
 			}
 		}
 	}
@@ -238,23 +238,23 @@ const minProbeInterval = 5 * time.Millisecond
 // readiness and doubles up to probeInterval, with two exceptions:
 //   - While the Region gets no requests, a ready node is probed less often, until the next request arrives.
 //   - The signal p.probeNow triggers a probe at once.
-func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
+func (g *Gateway) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer b.conns.Close()
-	gauge := d.metrics.ready.WithLabelValues(b.name)
-	defer d.metrics.ready.DeleteLabelValues(b.name)
+	gauge := g.metrics.ready.WithLabelValues(b.name)
+	defer g.metrics.ready.DeleteLabelValues(b.name)
 	// A signal's Wait does not block. It returns a channel that the next broadcast closes.
 	requestArrived := p.requestArrived.Wait()
 	lastRequest := time.Now()
-	for interval := minProbeInterval; ; interval = min(2*interval, d.timing.probeInterval) {
+	for interval := minProbeInterval; ; interval = min(2*interval, g.timing.probeInterval) {
 		probeNow := p.probeNow.Wait() // subscribe before the probe, to avoid a lost wakeup
 		probedAt := time.Now()
-		ready := d.isReady(ctx, b)
+		ready := g.isReady(ctx, b)
 		if ctx.Err() != nil {
 			return
 		}
 		if ready != b.ready.Load() {
 			interval = minProbeInterval // reset the backoff, because the state may soon change again
-			d.log.Info("node readiness changed", "node", b.name, "ready", ready)
+			g.log.Info("node readiness changed", "node", b.name, "ready", ready)
 		}
 		p.setReady(b, ready)
 		if ready {
@@ -274,8 +274,8 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 		// Wait until the next probe is due.
 		var probeDue <-chan time.Time
 		var idleEnded <-chan struct{} // stays nil, and so never fires, unless the Region is idle
-		if idle := time.Since(lastRequest) > d.timing.idleAfter; ready && idle {
-			probeDue = wake.Tick(d.timing.idleProbeInterval)
+		if idle := time.Since(lastRequest) > g.timing.idleAfter; ready && idle {
+			probeDue = wake.Tick(g.timing.idleProbeInterval)
 			idleEnded = requestArrived
 		} else {
 			probeDue = time.After(interval)
@@ -294,7 +294,7 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 
 // isReady probes a node. If the probe times out while the node serves requests, the node is only busy, and
 // keeps its readiness.
-func (d *Door) isReady(ctx context.Context, b *backend) bool {
+func (g *Gateway) isReady(ctx context.Context, b *backend) bool {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+b.node.KMS+"/_meridian/ready", nil)
 	if err != nil {
 		return false
@@ -303,9 +303,9 @@ func (d *Door) isReady(ctx context.Context, b *backend) bool {
 	// The node may lead next, and must then know which writes have been overtaken.
 	directive := inject.Directive{Ticket: b.tickets.Decided().String()}
 	extraHeader := http.Header{forward.RequestIDHeader: directive.Header("")}
-	_, err = b.conns.Exchange(ctx, d.timing.probeTimeout, r, nil, extraHeader, resp)
+	_, err = b.conns.Exchange(ctx, g.timing.probeTimeout, r, nil, extraHeader, resp)
 	if err != nil {
-		busy := errors.Is(err, os.ErrDeadlineExceeded) && b.respondedWithin(d.timing.probeTimeout)
+		busy := errors.Is(err, os.ErrDeadlineExceeded) && b.respondedWithin(g.timing.probeTimeout)
 		return busy && b.ready.Load()
 	}
 	b.noteResponse()

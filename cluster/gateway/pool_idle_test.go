@@ -33,12 +33,12 @@ func TestProbesFollowLoad(t *testing.T) {
 		defer node.Close()
 		near := new(forward.LocalNodes)
 		near.Register("us-east-1/1", node)
-		d := New(Config{Near: near, Log: log, File: &layout.Cluster{Regions: []layout.Region{
+		g := New(Config{Near: near, Log: log, File: &layout.Cluster{Regions: []layout.Region{
 			{Name: "us-east-1", Nodes: []layout.Node{{Name: "us-east-1/1", KMS: "127.0.0.1:1"}}},
 		}}})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go d.Watch(ctx)
+		go g.Watch(ctx)
 		expect := func(when string, during time.Duration, least, most int64) {
 			t.Helper()
 			time.Sleep(during)
@@ -51,7 +51,7 @@ func TestProbesFollowLoad(t *testing.T) {
 		time.Sleep(5500 * time.Millisecond)
 		probes.Store(0)
 		expect("idle", 10*time.Second, 10, 10)
-		d.serveAPI(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil), "us-east-1")
+		g.serveAPI(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil), "us-east-1")
 		expect("at a request", 0, 1, 1)
 		expect("after a request", time.Second, 6, 7)
 		unready.Store(true)

@@ -58,20 +58,20 @@ func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) respo
 //
 // Each iteration picks a node that has not been tried, and makes one attempt. It starts over after waiting for
 // either of two things: a ready node, for up to readyWait in total, or the end of a reset of the cluster.
-func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Directive) response {
+func (g *Gateway) proxy(w http.ResponseWriter, x *exchange, directive inject.Directive) response {
 	r, p := x.r, x.pool
 	p.requestArrived.Broadcast() // the nodes of an idle Region are probed less often; return to the normal rate
 	start := time.Now()
 	directive.Via = x.via // the AWS service that makes the request for its caller, if any
 	isWrite := x.op != nil && !x.readOnly() && !directive.Probe
-	sticky := d.stickyInterval(r) // for how long successive requests prefer the same node
+	sticky := g.stickyInterval(r) // for how long successive requests prefer the same node
 	var tried []*backend
 	var askedForProbe bool
 	var lastUnready response // the last "not ready" response from a node
 	var unanswered *backend  // a node that has received this write, and may yet execute it
 	for {
 		becameReady := p.nodeReady.Wait() // subscribe before pick, to avoid a lost wakeup
-		b := x.pick(p, tried, sticky, d.avoidsDegraded(x))
+		b := x.pick(p, tried, sticky, g.avoidsDegraded(x))
 		if b == nil {
 			// Wait for a ready node. Meanwhile, let another request have this one's slot in the concurrency limit.
 			httpserver.ReleaseSlot(r.Context())
@@ -83,7 +83,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			case <-becameReady:
 				tried = nil // a node that failed earlier may have recovered
 				continue
-			case <-time.After(d.timing.readyWait - time.Since(start)):
+			case <-time.After(g.timing.readyWait - time.Since(start)):
 				return noReadyNodeResponse(w, x.RequestID, p.region, lastUnready)
 			case <-r.Context().Done():
 				return response{}
@@ -92,29 +92,29 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 
 		// The gate holds requests while the cluster is reset or seeded. It may have closed while this request
 		// was delayed or waited for a node.
-		scope, entered := d.enterGate(x)
+		scope, entered := g.enterGate(x)
 		if !entered {
-			if apiErr := d.awaitGate(r.Context(), x); apiErr != nil {
+			if apiErr := g.awaitGate(r.Context(), x); apiErr != nil {
 				return errorResponse(w, x.RequestID, apiErr)
 			}
-			p = cmp.Or(d.pool(p.region), p) // the reset may have replaced the pool
+			p = cmp.Or(g.pool(p.region), p) // the reset may have replaced the pool
 			start, tried = time.Now(), nil
 			continue
 		}
 
 		// A reset repeats fixed request IDs, and a Region takes a repeated ID for a retry.
-		if isWrite && directive.Nonce == "" && d.fixedIDs.Load() {
+		if isWrite && directive.Nonce == "" && g.fixedIDs.Load() {
 			directive.Nonce = rand.Text()
 		}
 
 		tried = append(tried, b)
 		var abandon func() bool
 		if x.retryable() && x.pinned == "" {
-			abandon = d.abandonIfSilent(p, b, tried, start)
+			abandon = g.abandonIfSilent(p, b, tried, start)
 		}
 		resp := response{Header: w.Header()}
 		outcome, err := func() (outcome string, err error) {
-			defer d.gate.LeaveOutside(scope)
+			defer g.gate.LeaveOutside(scope)
 			if isWrite {
 				httpserver.ReleaseSlot(r.Context()) // Begin may wait
 				t := p.tickets.Begin(&ticket.Client{
@@ -128,12 +128,12 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 				}
 				defer func() { p.endAttempt(t, outcome == answered && resp.Status < http.StatusInternalServerError) }()
 			}
-			return d.attempt(x, b, abandon, directive, &resp)
+			return g.attempt(x, b, abandon, directive, &resp)
 		}()
 		if errors.Is(err, errClientLeft) {
 			return response{}
 		}
-		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
+		g.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
 			return resp.unlessUndecided(w, x.RequestID, unanswered)
 		}
@@ -148,9 +148,9 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		if r.Context().Err() != nil {
 			return response{}
 		}
-		d.log.Warn("request to node failed", "node", b.name, "err", err, "outcome", outcome)
+		g.log.Warn("request to node failed", "node", b.name, "err", err, "outcome", outcome)
 		switch {
-		case x.pinned != "" && outcome == unsent && isTimeout(err) && time.Since(start) < d.timeoutOf(x):
+		case x.pinned != "" && outcome == unsent && isTimeout(err) && time.Since(start) < g.timeoutOf(x):
 			// A paused node does not complete the handshake of a new connection. Wait as long as on an existing one.
 		case x.pinned != "":
 			return pinnedFailure(w, x, outcome, lastUnready)
@@ -189,11 +189,11 @@ func (r response) unlessUndecided(w http.ResponseWriter, requestID string, unans
 //
 // A node that is cut off from its leader counts as silent once the request has outlasted an election. As long as the
 // leader's heartbeats reach that node, it would wait for the response to a forwarded write.
-func (d *Door) abandonIfSilent(p *pool, b *backend, tried []*backend, start time.Time) func() bool {
+func (g *Gateway) abandonIfSilent(p *pool, b *backend, tried []*backend, start time.Time) func() bool {
 	return func() bool {
-		silent := !b.ready.Load() && !b.respondedWithin(d.timing.probeTimeout)
-		cutOff := !b.ready.Load() && b.degraded.Load() && time.Since(start) >= d.timing.readyWait
-		return (silent || cutOff) && time.Since(start) < retryCutoff && p.hasAlternative(tried, d.timing.probeTimeout)
+		silent := !b.ready.Load() && !b.respondedWithin(g.timing.probeTimeout)
+		cutOff := !b.ready.Load() && b.degraded.Load() && time.Since(start) >= g.timing.readyWait
+		return (silent || cutOff) && time.Since(start) < retryCutoff && p.hasAlternative(tried, g.timing.probeTimeout)
 	}
 }
 
@@ -209,21 +209,21 @@ func noReadyNodeResponse(w http.ResponseWriter, requestID, regionName string, la
 }
 
 // stickyInterval returns for how long one node of a host receives all of that host's requests.
-func (d *Door) stickyInterval(r *http.Request) time.Duration {
+func (g *Gateway) stickyInterval(r *http.Request) time.Duration {
 	switch {
-	case d.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "":
+	case g.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "":
 		return 0 // rotate on every request, so that clients can observe stale reads
-	case d.pinsNode():
+	case g.pinsNode():
 		return math.MaxInt64
 	}
-	return d.timing.sticky
+	return g.timing.sticky
 }
 
 // attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no byte
 // was written, or if the node responded that it is not ready; in that case resp holds the node's error.
-// The caller must have entered d.gate, which keeps requests and resets apart.
+// The caller must have entered g.gate, which keeps requests and resets apart.
 // If abandon is not nil, it can end the wait for the response early.
-func (d *Door) attempt(
+func (g *Gateway) attempt(
 	x *exchange, b *backend, abandon func() bool, directive inject.Directive, resp *response,
 ) (outcome string, err error) {
 	r := x.r
@@ -242,11 +242,11 @@ func (d *Door) attempt(
 		// A write waits for the Raft log. Meanwhile, let another request have its slot in the concurrency limit.
 		httpserver.ReleaseSlot(ctx)
 	}
-	timeout := d.timeoutOf(x)
+	timeout := g.timeoutOf(x)
 	// A request to a busy node keeps its place in that node's queues. A retry would start again at their end.
 	renewal := forward.Renewal{
-		Until:   time.Now().Add(d.timing.keygenTimeout), // the longest that a node takes
-		Alive:   func() bool { return b.respondedWithin(d.timing.attemptTimeout / 2) },
+		Until:   time.Now().Add(g.timing.keygenTimeout), // the longest that a node takes
+		Alive:   func() bool { return b.respondedWithin(g.timing.attemptTimeout / 2) },
 		Abandon: abandon,
 	}
 	sent, err := b.conns.ExchangeRenewing(ctx, timeout, renewal, r, x.Body, extraHeader, (*forward.Response)(resp))
@@ -263,11 +263,11 @@ func (d *Door) attempt(
 }
 
 // timeoutOf returns how long a node may take to respond to a request.
-func (d *Door) timeoutOf(x *exchange) time.Duration {
+func (g *Gateway) timeoutOf(x *exchange) time.Duration {
 	if region.MayTakeLong(x.Operation, x.Body) { // such as generating an RSA key
-		return d.timing.keygenTimeout
+		return g.timing.keygenTimeout
 	}
-	return d.timing.attemptTimeout
+	return g.timing.attemptTimeout
 }
 
 func isTimeout(err error) bool {
@@ -278,7 +278,7 @@ func isTimeout(err error) bool {
 // ask sends the request to the ready nodes of pools, until one responds. The directive must prevent
 // the request's execution. ask does not wait for a node to become ready, and returns a zero Status if
 // none responds.
-func (d *Door) ask(x *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
+func (g *Gateway) ask(x *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
 	r := x.r
 	directive.Via = x.via
 	if directive.DryRun {

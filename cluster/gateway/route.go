@@ -21,56 +21,56 @@ import (
 //
 // As at AWS, a signature must be for the Region in the host name. In drop-in mode it need not, because LocalStack's
 // clients use one such URL for all Regions.
-func (d *Door) route(x *exchange, portRegion string) (*pool, *kmsapi.Error) {
+func (g *Gateway) route(x *exchange, portRegion string) (*pool, *kmsapi.Error) {
 	r := x.r
 	if path := r.Header.Get(sigv4.SignedPathHeader); path != "" { // only servePinned sets it
-		return d.routePinned(x, path)
+		return g.routePinned(x, path)
 	}
-	host := d.regionOfHost(r.Host)
-	if d.isSignedForOtherHost(x) {
+	host := g.regionOfHost(r.Host)
+	if g.isSignedForOtherHost(x) {
 		return nil, kmsapi.Errorf(kmsapi.InvalidSignatureException,
 			"Credential should be scoped to a valid region, not %.64q: the host name is for %s.", x.signedRegion, host)
 	}
 	if region := cmp.Or(portRegion, x.signedRegion); region != "" {
-		return d.poolForRequest(x, region)
+		return g.poolForRequest(x, region)
 	}
-	acceptsUnsigned := d.unsignedRegion != ""
+	acceptsUnsigned := g.unsignedRegion != ""
 	switch {
-	case d.pool(host) != nil:
-		return d.poolForRequest(x, host)
+	case g.pool(host) != nil:
+		return g.poolForRequest(x, host)
 	case sts.Matches(r): // AssumeRoleWithWebIdentity is unsigned, and any Region can serve it
-		return d.anyReadyPool(r.Context(), d.unsignedRegion), nil
+		return g.anyReadyPool(r.Context(), g.unsignedRegion), nil
 	case acceptsUnsigned && host != "": // another Region must not stand in, because this one may run later
-		return d.poolForRequest(x, host)
-	case acceptsUnsigned && slices.Contains(d.file.Names(), d.unsignedRegion):
-		return d.poolForRequest(x, d.unsignedRegion)
+		return g.poolForRequest(x, host)
+	case acceptsUnsigned && slices.Contains(g.file.Names(), g.unsignedRegion):
+		return g.poolForRequest(x, g.unsignedRegion)
 	case !acceptsUnsigned && !hasSignature(r):
 		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
 	// Either the cluster lacks the Region configured for unsigned requests, or the signature is malformed, for
 	// which any node returns the proper error.
-	return d.poolForRequest(x, d.file.Regions[0].Name)
+	return g.poolForRequest(x, g.file.Regions[0].Name)
 }
 
 // poolForRequest returns the node pool of the Region that a request is for, or the API error for a Region that
 // is not running.
-func (d *Door) poolForRequest(x *exchange, region string) (*pool, *kmsapi.Error) {
-	if p := d.pool(region); p != nil {
+func (g *Gateway) poolForRequest(x *exchange, region string) (*pool, *kmsapi.Error) {
+	if p := g.pool(region); p != nil {
 		return p, nil
 	}
 	if x.forSTS && region == sts.GlobalRegion {
 		// Clients of the global STS endpoint sign for a fixed Region, which the cluster may lack.
 		const noPreference = ""
-		return d.anyReadyPool(x.r.Context(), noPreference), nil
+		return g.anyReadyPool(x.r.Context(), noPreference), nil
 	}
-	startsOnDemand := d.startRegions != nil // any AWS Region is started when a request first needs it
+	startsOnDemand := g.startRegions != nil // any AWS Region is started when a request first needs it
 	if startsOnDemand && awsregion.Exists(region) {
 		// The Region was started before routing, so a reset of the cluster must have removed it since. The
 		// client's retry starts it again.
 		return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "A reset removed Region %s. The request can be retried.",
 			region)
 	}
-	served := strings.Join(d.file.Names(), ", ")
+	served := strings.Join(g.file.Names(), ", ")
 	if startsOnDemand {
 		served = "every AWS Region, such as us-east-1"
 	}
@@ -80,13 +80,13 @@ func (d *Door) poolForRequest(x *exchange, region string) (*pool, *kmsapi.Error)
 
 // anyReadyPool selects a Region for a request that every Region can serve: preferred if it is ready,
 // or else the first that is. It probes the nodes, because one may have stopped since the last probe.
-func (d *Door) anyReadyPool(ctx context.Context, preferred string) *pool {
-	pools := d.pools()
-	if p := d.pool(preferred); p != nil {
+func (g *Gateway) anyReadyPool(ctx context.Context, preferred string) *pool {
+	pools := g.pools()
+	if p := g.pool(preferred); p != nil {
 		pools = slices.Insert(pools, 0, p)
 	}
 	for _, p := range pools {
-		if slices.ContainsFunc(p.nodes(), func(b *backend) bool { return b.ready.Load() && d.isReady(ctx, b) }) {
+		if slices.ContainsFunc(p.nodes(), func(b *backend) bool { return b.ready.Load() && g.isReady(ctx, b) }) {
 			return p
 		}
 	}
@@ -101,19 +101,19 @@ func hasSignature(r *http.Request) bool {
 
 // isSignedForOtherHost reports whether a request must be rejected because its signature and its host name are for
 // different Regions.
-func (d *Door) isSignedForOtherHost(x *exchange) bool {
-	if d.file.DropIn || x.signedRegion == "" || (x.forSTS && x.signedRegion == sts.GlobalRegion) {
+func (g *Gateway) isSignedForOtherHost(x *exchange) bool {
+	if g.file.DropIn || x.signedRegion == "" || (x.forSTS && x.signedRegion == sts.GlobalRegion) {
 		return false
 	}
-	host := d.regionOfHost(x.r.Host)
+	host := g.regionOfHost(x.r.Host)
 	return host != "" && host != x.signedRegion
 }
 
 // regionOfHost returns the Region of AWS or of this cluster that a host name is for. It returns "" for any other name,
 // such as kms.example.com.
-func (d *Door) regionOfHost(host string) string {
+func (g *Gateway) regionOfHost(host string) string {
 	region := hostRegion(host)
-	if region == "" || (!awsregion.Exists(region) && d.pool(region) == nil) {
+	if region == "" || (!awsregion.Exists(region) && g.pool(region) == nil) {
 		return ""
 	}
 	return region

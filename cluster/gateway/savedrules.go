@@ -42,21 +42,21 @@ func WriteSavedRules(dir layout.Dir, saved rules.Saved) error {
 }
 
 // activateRules continues with the rules of the previous gateway, if there are any, and otherwise with initial.
-func (d *Door) activateRules(initial []rules.Rule) error {
-	if !d.keepRules {
-		return d.rules.Start(initial)
+func (g *Gateway) activateRules(initial []rules.Rule) error {
+	if !g.keepRules {
+		return g.rules.Start(initial)
 	}
-	saved, err := ReadSavedRules(d.dir)
+	saved, err := ReadSavedRules(g.dir)
 	if err != nil { // as after a power loss
-		d.log.Warn("the fault rules of the previous gateway are lost", "err", err)
+		g.log.Warn("the fault rules of the previous gateway are lost", "err", err)
 	}
-	d.rules.Save = func(saved rules.Saved) {
-		if err := WriteSavedRules(d.dir, saved); err != nil {
-			d.log.Warn("cannot save the fault rules, so a crash of the gateway would lose them", "err", err)
+	g.rules.Save = func(saved rules.Saved) {
+		if err := WriteSavedRules(g.dir, saved); err != nil {
+			g.log.Warn("cannot save the fault rules, so a crash of the gateway would lose them", "err", err)
 		}
 	}
 	if saved == nil {
-		return d.rules.Start(initial)
+		return g.rules.Start(initial)
 	}
-	return d.rules.Resume(initial, *saved, d.resumeOutage)
+	return g.rules.Resume(initial, *saved, g.resumeOutage)
 }

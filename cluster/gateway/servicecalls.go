@@ -16,18 +16,18 @@ import (
 // serviceCalls serves the KMS requests that forwarded services make for their callers. They take the
 // path of a client's request through the gateway. In place of a signature they have a directive that
 // names the service, which no client can send.
-type serviceCalls struct{ d *Door }
+type serviceCalls struct{ g *Gateway }
 
 var _ stack.KMS = serviceCalls{}
 
 // Account implements [stack.KMS]. Any node can resolve credentials, because all Regions share them.
 func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) (string, *kmsapi.Error) {
-	if caller.AccessKey == "" && s.d.unsignedRegion == "" {
+	if caller.AccessKey == "" && s.g.unsignedRegion == "" {
 		return "", nil
 	}
 	query := stack.KMSRequest{Caller: caller, Region: sts.GlobalRegion, Operation: "ListKeys", Service: "sts"}
 	x := s.newExchange(client, query)
-	resp := s.d.ask(x, inject.Directive{DryRun: true}, s.d.timing.probeTimeout, s.d.pools()...)
+	resp := s.g.ask(x, inject.Directive{DryRun: true}, s.g.timing.probeTimeout, s.g.pools()...)
 	if account := resp.Header.Get(awsjson.AccountHeader); account != "" || caller.AccessKey == "" {
 		return account, nil
 	}
@@ -37,7 +37,7 @@ func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) (s
 	if rejection := kmsapi.ParseError(resp.Status, resp.Body); rejection != nil {
 		return "", rejection // even if the key is known from earlier requests: it may have been deleted since
 	}
-	if account := s.d.likelyAccount(x); account != "" {
+	if account := s.g.likelyAccount(x); account != "" {
 		return account, nil
 	}
 	return "", kmsapi.Errorf(kmsapi.KMSInternalException, "No Region of KMS responded.")
@@ -45,23 +45,23 @@ func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) (s
 
 // Call implements [stack.KMS].
 func (s serviceCalls) Call(client *http.Request, r stack.KMSRequest) ([]byte, *kmsapi.Error) {
-	d, x := s.d, s.newExchange(client, r)
-	if missing := d.missingRegions(x, ""); len(missing) > 0 && d.startRegions != nil {
-		if err := d.startRegions(client.Context(), missing...); err != nil {
-			d.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
+	g, x := s.g, s.newExchange(client, r)
+	if missing := g.missingRegions(x, ""); len(missing) > 0 && g.startRegions != nil {
+		if err := g.startRegions(client.Context(), missing...); err != nil {
+			g.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
 			return nil, startFailure(r.Region)
 		}
 	}
-	pool, apiErr := d.route(x, "")
+	pool, apiErr := g.route(x, "")
 	if apiErr != nil {
 		return nil, apiErr
 	}
 	x.pool, x.Region = pool, pool.region
 	var resp response
 	if r.Internal {
-		resp = d.proxy(x.w, x, inject.Directive{})
+		resp = g.proxy(x.w, x, inject.Directive{})
 	} else {
-		resp = d.serveRouted(x)
+		resp = g.serveRouted(x)
 	}
 	if resp.Status == http.StatusOK {
 		return resp.Body, nil
@@ -98,7 +98,7 @@ func (s serviceCalls) newExchange(client *http.Request, r stack.KMSRequest) *exc
 		RemoteAddr: client.RemoteAddr,
 	}
 	noClient := headerOnly{} // a ResponseWriter that sends nothing, because the service gets the response
-	x := newExchange(noClient, request.WithContext(client.Context()), s.d.newRequestID(), r.Body)
+	x := newExchange(noClient, request.WithContext(client.Context()), s.g.newRequestID(), r.Body)
 	x.via = inject.Via{Service: r.Service, AsService: asServicePrincipal}
 	return x
 }

@@ -13,17 +13,17 @@ import (
 
 // routeByService diverts requests for services other than KMS and STS before they reach mux, which
 // would redirect S3 keys that contain "//" and serve its own route for a bucket named "metrics".
-func (d *Door) routeByService(mux *http.ServeMux) http.Handler {
+func (g *Gateway) routeByService(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch service := stack.Service(r); {
 		case service == "kms" || service == sts.Service:
 			mux.ServeHTTP(w, r)
-		case service == "" && (d.otherServices == nil || isOwnRoute(mux, r)):
+		case service == "" && (g.otherServices == nil || isOwnRoute(mux, r)):
 			mux.ServeHTTP(w, r)
-		case d.otherServices == nil:
+		case g.otherServices == nil:
 			stack.Reject(w, r)
 		default:
-			d.otherServices.ServeHTTP(w, r)
+			g.otherServices.ServeHTTP(w, r)
 		}
 	})
 }

@@ -10,8 +10,8 @@ import (
 
 // forwardShortPage serves the first page of a list with no items, and a marker that leads to all of
 // them. The node still executes the request, so that one that must fail gets its error.
-func (d *Door) forwardShortPage(x *exchange) response {
-	resp := d.forward(x, inject.Directive{})
+func (g *Gateway) forwardShortPage(x *exchange) response {
+	resp := g.forward(x, inject.Directive{})
 	if resp.Status != http.StatusOK {
 		x.outcome.Injected, x.outcome.Rule = "", ""
 		return resp

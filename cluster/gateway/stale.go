@@ -13,39 +13,39 @@ import (
 )
 
 // EventualConsistency returns the switch for eventual consistency inside a Region.
-func (d *Door) EventualConsistency() *eventual.Switch { return d.eventual }
+func (g *Gateway) EventualConsistency() *eventual.Switch { return g.eventual }
 
 // forwardStale serves a request that matches stale-read fault rules. It serves an earlier state for
 // the first rule that would change the response and whose skip, count and probability let it fire.
-func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
-	alternatives, _ := d.probe(x) // if the probe fails, the request itself reports the cause
+func (g *Gateway) forwardStale(x *exchange, matches []rules.Hit) response {
+	alternatives, _ := g.probe(x) // if the probe fails, the request itself reports the cause
 	for _, hit := range matches {
 		i := slices.IndexFunc(alternatives, func(a stale.Alternative) bool {
 			hasCause := hit.Rule.After == "" || slices.Contains(a.Causes, hit.Rule.After)
 			hasError := hit.Rule.Error == "" || hit.Rule.Error == a.Error
 			return hasCause && hasError
 		})
-		if i >= 0 && d.rules.Fire(hit, &x.Request) {
+		if i >= 0 && g.rules.Fire(hit, &x.Request) {
 			x.staleRule = hit.Rule.ID
-			return d.forward(x, inject.Directive{Before: alternatives[i].Before})
+			return g.forward(x, inject.Directive{Before: alternatives[i].Before})
 		}
 	}
-	return d.forwardLagged(x)
+	return g.forwardLagged(x)
 }
 
 // forwardLagged serves a request from a randomly lagging state if simulated eventual consistency is
 // on, and normally otherwise.
-func (d *Door) forwardLagged(x *exchange) response {
-	return d.forward(x, inject.Directive{Lag: d.eventual.NextLag()})
+func (g *Gateway) forwardLagged(x *exchange) response {
+	return g.forward(x, inject.Directive{Lag: g.eventual.NextLag()})
 }
 
 // probe asks a node which responses the request would have received at earlier log positions. It
 // has no side effects.
-func (d *Door) probe(x *exchange) (alternatives []stale.Alternative, err error) {
-	if !d.file.AllowsStaleReads() {
+func (g *Gateway) probe(x *exchange) (alternatives []stale.Alternative, err error) {
+	if !g.file.AllowsStaleReads() {
 		return nil, eventual.ErrNotAllowed
 	}
-	resp := d.proxy(scratchWriter{header: http.Header{}}, x, inject.Directive{Probe: true})
+	resp := g.proxy(scratchWriter{header: http.Header{}}, x, inject.Directive{Probe: true})
 	if resp.Status != http.StatusOK {
 		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): status %d: "+
 			"%.200s", resp.Status, resp.Body)
@@ -56,7 +56,7 @@ func (d *Door) probe(x *exchange) (alternatives []stale.Alternative, err error) 
 	return alternatives, nil
 }
 
-// scratchWriter receives the headers of a response that the client must not see. Door.proxy calls
+// scratchWriter receives the headers of a response that the client must not see. Gateway.proxy calls
 // no other method.
 type scratchWriter struct {
 	http.ResponseWriter
@@ -68,4 +68,4 @@ func (w scratchWriter) Header() http.Header { return w.header }
 // pinsNode reports whether a Region's requests should all go to one node, as stale reads require.
 // Once DescribeKey has shown a key past Creating or Updating, a stale read must not show those
 // states again, and only the node that served the DescribeKey knows that it did.
-func (d *Door) pinsNode() bool { return d.eventual.On() || d.rules.HasStaleReads() }
+func (g *Gateway) pinsNode() bool { return g.eventual.On() || g.rules.HasStaleReads() }

@@ -50,21 +50,21 @@ func newTraced(t *testing.T) *traced {
 	if err := os.Symlink(w.Dir.AuthorityKey(), dir.AuthorityKey()); err != nil {
 		t.Fatal(err)
 	}
-	front := gateway.New(gateway.Config{
+	gw := gateway.New(gateway.Config{
 		File: &file, Dir: dir, Network: w.Network, Tracer: tracer, Log: slog.New(slog.DiscardHandler),
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	polled := make(chan struct{})
 	go func() {
 		defer close(polled)
-		front.Watch(ctx)
+		gw.Watch(ctx)
 	}()
 	t.Cleanup(func() { cancel(); <-polled })
 	l, err := w.Network.Listen(file.Addr(file.Port))
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := &http.Server{Handler: front.Handler("")}
+	server := &http.Server{Handler: gw.Handler("")}
 	go server.Serve(l)
 	t.Cleanup(func() { server.Close() })
 	w.client = kms.New(kms.Options{

@@ -15,11 +15,11 @@ import (
 	"github.com/meridian-kms/meridian/region/api/awsjson"
 )
 
-// UnlistedFailures returns the latest failed requests that [Door.Calls] omits.
-func (d *Door) UnlistedFailures() *rules.UnlistedFailures { return &d.unlisted }
+// UnlistedFailures returns the latest failed requests that [Gateway.Calls] omits.
+func (g *Gateway) UnlistedFailures() *rules.UnlistedFailures { return &g.unlisted }
 
 // logSTSFailure notes a request if resp is an error of STS, which can be in XML or JSON.
-func (d *Door) logSTSFailure(x *exchange, resp response) {
+func (g *Gateway) logSTSFailure(x *exchange, resp response) {
 	if resp.Status < http.StatusBadRequest {
 		return
 	}
@@ -37,18 +37,18 @@ func (d *Door) logSTSFailure(x *exchange, resp response) {
 	if !slices.Contains(quotesNoSecret, apiErr.Code) {
 		apiErr.Message = ""
 	}
-	d.logUnlisted(x, resp, apiErr)
+	g.logUnlisted(x, resp, apiErr)
 }
 
 // logUnknownOperation notes a request that names no operation.
-func (d *Door) logUnknownOperation(x *exchange, resp response) {
+func (g *Gateway) logUnknownOperation(x *exchange, resp response) {
 	if apiErr := kmsapi.ParseError(resp.Status, resp.Body); apiErr != nil {
-		d.logUnlisted(x, resp, &kmsapi.Error{Code: apiErr.Code})
+		g.logUnlisted(x, resp, &kmsapi.Error{Code: apiErr.Code})
 	}
 }
 
 // logUnlisted notes a failure that the request log omits, unless the request is a browser's for a page or an icon.
-func (d *Door) logUnlisted(x *exchange, resp response, apiErr *kmsapi.Error) {
+func (g *Gateway) logUnlisted(x *exchange, resp response, apiErr *kmsapi.Error) {
 	if x.r.Method != http.MethodPost && x.Operation != rules.STS {
 		return
 	}
@@ -70,5 +70,5 @@ func (d *Door) logUnlisted(x *exchange, resp response, apiErr *kmsapi.Error) {
 		RequestID: strings.Clone(resp.Header.Get(awsjson.RequestIDHeader)),
 		LatencyMs: float64(time.Since(x.start).Microseconds()) / 1000,
 	}
-	d.unlisted.Append(call, d.calls.Last())
+	g.unlisted.Append(call, g.calls.Last())
 }

@@ -28,11 +28,11 @@ func TestUnreadyResponseIsRetried(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		file := c.File
-		door := gateway.New(gateway.Config{File: &file, Dir: c.Dir, Network: c.Network, Log: nodetest.Log(t)})
-		door.ProbeSeldom()
+		gw := gateway.New(gateway.Config{File: &file, Dir: c.Dir, Network: c.Network, Log: nodetest.Log(t)})
+		gw.ProbeSeldom()
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
-		go func() { ended <- door.Run(ctx) }()
+		go func() { ended <- gw.Run(ctx) }()
 		defer func() {
 			stop()
 			if err := <-ended; err != nil {

@@ -189,7 +189,7 @@ func (k *KMS) nodeInRole(target string) string {
 
 func (k *KMS) requireProcesses(status *view.Status, action string) {
 	k.t.Helper()
-	if status.FrontPID == status.SupervisorPID {
+	if status.GatewayPID == status.SupervisorPID {
 		k.t.Fatalf("cannot %s a node, because all share one process: use the option kmstest.Nodes(3)", action)
 	}
 }

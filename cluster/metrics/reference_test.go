@@ -49,18 +49,18 @@ func TestReference(t *testing.T) {
 		served = scrape(t, "http://"+c.File.Regions[0].Nodes[0].KMS+"/metrics")
 		return served["meridian_replication_link_up"] != nil && served["meridian_node_staleness_seconds"] != nil
 	})
-	front := gateway.New(gateway.Config{File: &c.File, Dir: c.Dir, Version: "v1", Log: slog.New(slog.DiscardHandler)})
+	gw := gateway.New(gateway.Config{File: &c.File, Dir: c.Dir, Version: "v1", Log: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	var watching sync.WaitGroup
-	watching.Go(func() { front.Watch(ctx) })
+	watching.Go(func() { gw.Watch(ctx) })
 	defer watching.Wait()
 	defer cancel()
-	door := httptest.NewServer(front.Handler("us-east-1"))
-	defer door.Close()
-	if _, err := client.ListKeys(t.Context(), nil, func(o *kms.Options) { o.BaseEndpoint = &door.URL }); err != nil {
+	server := httptest.NewServer(gw.Handler("us-east-1"))
+	defer server.Close()
+	if _, err := client.ListKeys(t.Context(), nil, func(o *kms.Options) { o.BaseEndpoint = &server.URL }); err != nil {
 		t.Fatal(err)
 	}
-	for name, family := range scrape(t, door.URL+"/metrics") {
+	for name, family := range scrape(t, server.URL+"/metrics") {
 		if served[name] == nil {
 			served[name] = family
 		}

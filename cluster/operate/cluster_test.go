@@ -77,7 +77,7 @@ func up(t *testing.T, c *operate.Cluster) view.Status {
 	must(t, c.Detach(ctx))
 	must(t, c.AwaitReady(ctx))
 	// Unlike the real gateway, the fake can serve requests before the supervisor has written its PID file.
-	eventually(t, "the gateway has a PID file", process.Front(c.Dir).Alive)
+	eventually(t, "the gateway has a PID file", process.Gateway(c.Dir).Alive)
 	return status(t, c)
 }
 
@@ -174,7 +174,8 @@ func TestClusterLifecycle(t *testing.T) {
 	}
 
 	again := up(t, c)
-	if !slices.Equal(pids(first), pids(again)) || first.FrontPID != again.FrontPID || first.SupervisorPID != again.SupervisorPID {
+	if !slices.Equal(pids(first), pids(again)) || first.GatewayPID != again.GatewayPID ||
+		first.SupervisorPID != again.SupervisorPID {
 		t.Errorf("up again changed processes: %v, then %v", first, again)
 	}
 
@@ -182,7 +183,7 @@ func TestClusterLifecycle(t *testing.T) {
 	if must(t, err); !ran {
 		t.Error("nothing ran")
 	}
-	for _, pid := range append(pids(first), first.FrontPID, first.SupervisorPID) {
+	for _, pid := range append(pids(first), first.GatewayPID, first.SupervisorPID) {
 		if lives(pid) {
 			t.Errorf("process %d is left", pid)
 		}
@@ -210,13 +211,13 @@ func TestNodesOutliveTheSupervisor(t *testing.T) {
 	before := up(t, c)
 	must(t, syscall.Kill(before.SupervisorPID, syscall.SIGKILL))
 	eventually(t, "the supervisor is gone", func() bool { return status(t, c).SupervisorPID == 0 })
-	if s := status(t, c); !slices.Equal(pids(s), pids(before)) || s.FrontPID != before.FrontPID {
+	if s := status(t, c); !slices.Equal(pids(s), pids(before)) || s.GatewayPID != before.GatewayPID {
 		t.Fatalf("processes went with their supervisor: %+v", s)
 	}
 	must(t, c.Kill(t.Context(), east+"/2")) // Kill needs no supervisor
 
 	after := up(t, c)
-	if after.SupervisorPID == 0 || after.FrontPID != before.FrontPID {
+	if after.SupervisorPID == 0 || after.GatewayPID != before.GatewayPID {
 		t.Errorf("not adopted: %+v", after)
 	}
 	for _, name := range []string{east + "/1", west + "/1", west + "/2"} {
@@ -229,14 +230,14 @@ func TestNodesOutliveTheSupervisor(t *testing.T) {
 	}
 }
 
-func TestSupervisorRestartsOnlyFrontDoor(t *testing.T) {
+func TestSupervisorRestartsOnlyGateway(t *testing.T) {
 	c := prepare(t, options(t))
 	before := up(t, c)
 	must(t, syscall.Kill(nodeOf(t, before, west+"/2").PID, syscall.SIGKILL))
-	must(t, syscall.Kill(before.FrontPID, syscall.SIGKILL))
+	must(t, syscall.Kill(before.GatewayPID, syscall.SIGKILL))
 	eventually(t, "another gateway", func() bool {
-		pid := status(t, c).FrontPID
-		return pid != 0 && pid != before.FrontPID
+		pid := status(t, c).GatewayPID
+		return pid != 0 && pid != before.GatewayPID
 	})
 	eventually(t, "the exit status is recorded", func() bool {
 		n := nodeOf(t, status(t, c), west+"/2")
@@ -551,7 +552,7 @@ func TestPrepareWithChangedOptions(t *testing.T) {
 // dead process.
 func testNewerPIDFile(t *testing.T) {
 	c := prepare(t, options(t))
-	for _, path := range []string{c.Dir.SupervisorFile(), c.Dir.FrontPID()} {
+	for _, path := range []string{c.Dir.SupervisorFile(), c.Dir.GatewayPID()} {
 		for i, want := range []error{nil, format.ErrNewer} { // Down removes the stale file, but keeps the newer one
 			format := i + 1
 			must(t, os.WriteFile(path, fmt.Appendf(nil, `{"format":%d,"pid":%d,"start":"of another form"}`, format, os.Getpid()), 0o644))

@@ -74,7 +74,7 @@ func (c *Cluster) checkReleases(ctx context.Context) error {
 			}})
 		}
 	}
-	if separate && process.Front(c.Dir).Running() { // a rolling restart leaves it on its release
+	if separate && process.Gateway(c.Dir).Running() { // a rolling restart leaves it on its release
 		peers = append(peers, peer{"the gateway", func() string {
 			return buildInfo(ctx, c.Program.Network, file.Addr(file.Port))["version"]
 		}})

@@ -106,7 +106,7 @@ func TestStartBesideOldGatewayIsRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	actAs(t, process.Front(c.Dir))
+	actAs(t, process.Gateway(c.Dir))
 	wantStartsRejected(t, c, "the gateway runs release 1.3.0", "`meridian down`, then `meridian up`")
 }
 

@@ -209,7 +209,7 @@ func (c *Cluster) startPorts() []port {
 // portOwner returns the cluster process that should listen on p.
 func (c *Cluster) portOwner(p port) process.Role {
 	if p.owner == "" {
-		return process.Front(c.Dir)
+		return process.Gateway(c.Dir)
 	}
 	return c.node(p.owner)
 }

@@ -90,9 +90,9 @@ func (c *Cluster) relockNodes(names []string) error {
 	return nil
 }
 
-// unsealDoor returns the pipe and state file through which a sealed node receives the secrets that
+// unsealer returns the pipe and state file through which a sealed node receives the secrets that
 // decrypt its key ring.
-func (c *Cluster) unsealDoor(name string) rootlock.Unsealer {
+func (c *Cluster) unsealer(name string) rootlock.Unsealer {
 	d := c.Dir.Node(name)
 	return rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}
 }
@@ -100,7 +100,7 @@ func (c *Cluster) unsealDoor(name string) rootlock.Unsealer {
 // sealed reports whether a node's current process is waiting for `meridian unseal` to supply the
 // secrets that decrypt its key ring.
 func (c *Cluster) sealed(name string) bool {
-	s, waits := c.unsealDoor(name).Status()
+	s, waits := c.unsealer(name).Status()
 	p, lives := c.node(name).Find()
 	return waits && lives && p.PID == s.PID
 }
@@ -122,7 +122,7 @@ func (c *Cluster) Unseal(ctx context.Context, s rootlock.Secrets, names ...strin
 	g, ctx := errgroup.WithContext(ctx)
 	for _, name := range opened {
 		g.Go(func() error {
-			if err := c.unsealDoor(name).Give(ctx, s); err != nil {
+			if err := c.unsealer(name).Give(ctx, s); err != nil {
 				return fmt.Errorf("node %s stays sealed: %w", name, err)
 			}
 			return nil

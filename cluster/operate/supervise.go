@@ -47,7 +47,7 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	s := &supervisor{c: c, overdue: overdue}
 	s.startNodes()
 	s.children.Go(func() { c.Maintain(ctx) })
-	s.runFrontDoor(ctx)
+	s.runGateway(ctx)
 	if err := process.Removed(ctx); err != nil {
 		// Each process exits by itself. The PID files are gone, or name those of another cluster.
 		timer := time.AfterFunc(termTimeout, killChildren)
@@ -151,9 +151,9 @@ func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 	}
 }
 
-// runFrontDoor starts the gateway and restarts it whenever it exits, until ctx is canceled.
-func (s *supervisor) runFrontDoor(ctx context.Context) {
-	gateway := process.Front(s.c.Dir)
+// runGateway starts the gateway and restarts it whenever it exits, until ctx is canceled.
+func (s *supervisor) runGateway(ctx context.Context) {
+	gateway := process.Gateway(s.c.Dir)
 	var lastStart time.Time
 	for {
 		poll := wake.Tick(watchInterval) // a gateway that an earlier supervisor started must be polled
@@ -186,7 +186,7 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 			if process.Removed(ctx) != nil { // the gateway has noticed it first
 				return
 			}
-			startfail.Record(s.c.Dir, startfail.Gateway, cmp.Or(startfail.LastError(s.c.Dir.FrontLog()), state))
+			startfail.Record(s.c.Dir, startfail.Gateway, cmp.Or(startfail.LastError(s.c.Dir.GatewayLog()), state))
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 		}
 		hadTimeToStart := lastMessage != "" // the first message comes only after a second
 		// On a full disk, the gateway cannot write its PID file.
-		if hadTimeToStart && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() {
+		if hadTimeToStart && c.Dir.DiskFull() && !process.Gateway(c.Dir).Alive() {
 			return fmt.Errorf("%w: the gateway cannot start%s", ErrIncomplete, c.diskHint())
 		}
 		if backoff.Wait(ctx) != nil {

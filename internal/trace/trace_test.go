@@ -27,14 +27,15 @@ func newTestTracer(t testing.TB) (*trace.Tracer, *tracetest.InMemoryExporter) {
 // do, and checks each span's parent.
 func TestPropagationAcrossProcesses(t *testing.T) {
 	tracer, spans := newTestTracer(t)
-	ctx, door := tracer.StartRequest(t.Context(), "door", http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}})
+	incoming := http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}
+	ctx, gateway := tracer.StartRequest(t.Context(), "gateway", incoming)
 	passed := http.Header{"Traceparent": {"signed by the client, and left alone"}}
 	trace.Inject(ctx, passed)
 	arrived, node := tracer.StartRequest(context.Background(), "node", passed)
 	inner, decide := trace.Start(arrived, "decide")
 	message := trace.Parent(inner)
 	_, received := tracer.Continue(context.Background(), "heard", trace.Incoming(trace.WithIncoming(context.Background(), message)))
-	for _, s := range []trace.Span{received, decide, node, door} {
+	for _, s := range []trace.Span{received, decide, node, gateway} {
 		s.End(nil)
 	}
 	names := map[string]string{} // span names by span ID
@@ -45,7 +46,7 @@ func TestPropagationAcrossProcesses(t *testing.T) {
 		}
 	}
 	for _, s := range spans.GetSpans() {
-		want := map[string]string{"door": "", "node": "door", "decide": "node", "heard": "decide"}[s.Name]
+		want := map[string]string{"gateway": "", "node": "gateway", "decide": "node", "heard": "decide"}[s.Name]
 		if got := names[s.Parent.SpanID().String()]; got != want {
 			t.Errorf("%s has parent %q, want %q", s.Name, got, want)
 		}
@@ -62,7 +63,7 @@ func TestNilTracerDoesNotAllocate(t *testing.T) {
 	h := http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}
 	ctx := t.Context()
 	allocated := testing.AllocsPerRun(100, func() {
-		ctx, root := none.StartRequest(ctx, "door", h)
+		ctx, root := none.StartRequest(ctx, "gateway", h)
 		ctx, span := trace.Start(ctx, "decide")
 		span.SetString("meridian.operation", "Encrypt")
 		trace.Inject(ctx, h)
@@ -84,7 +85,7 @@ func TestNilTracerDoesNotAllocate(t *testing.T) {
 func TestDetach(t *testing.T) {
 	tracer, _ := newTestTracer(t)
 	ended, cancel := context.WithCancel(t.Context())
-	ctx, span := tracer.StartRequest(ended, "door", http.Header{})
+	ctx, span := tracer.StartRequest(ended, "gateway", http.Header{})
 	defer span.End(nil)
 	cancel()
 	if d := trace.Detach(ctx); d.Err() != nil || traceID(d) != traceID(ctx) || traceID(d) == "" {
@@ -111,7 +112,7 @@ func FuzzParent(f *testing.F) {
 		if id := traceID(ctx); id != "" && !strings.Contains(strings.ToLower(parent), id) {
 			t.Errorf("%q led to the trace %s", parent, id)
 		}
-		ctx, span = tracer.StartRequest(t.Context(), "door", http.Header{trace.Header: {parent}})
+		ctx, span = tracer.StartRequest(t.Context(), "gateway", http.Header{trace.Header: {parent}})
 		defer span.End(nil)
 		parsed := oteltrace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": parent}))
 		if unsampled := parsed.IsValid() && !parsed.IsSampled(); traceID(ctx) == "" && !unsampled {

@@ -48,7 +48,7 @@ func startServer(ctx context.Context, o *Options) (s *server, err error) {
 	s = &server{options: o, setup: newSetup()}
 	config := &inprocess.ServeConfig{
 		Log: o.Log,
-		Door: gateway.Config{
+		Gateway: gateway.Config{
 			Version:      o.Version,
 			Rules:        &s.rules,
 			Intercept:    s.intercept,

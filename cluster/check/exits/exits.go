@@ -41,7 +41,7 @@ func CheckServices(dir layout.Dir, since time.Time) []clients.Verdict {
 		server := subject{"the server", "process"}
 		verdicts = append(verdicts, server.panicVerdict(nodelog.FirstPanicIn(dir.SupervisorLog(), since)))
 	} else {
-		verdicts = append(verdicts, checkLog("the gateway", dir.FrontLog(), process.Front(dir).Alive(), since)...)
+		verdicts = append(verdicts, checkLog("the gateway", dir.GatewayLog(), process.Gateway(dir).Alive(), since)...)
 		verdicts = append(verdicts, checkLog("the supervisor", dir.SupervisorLog(), supervised, since)...)
 	}
 	return slices.DeleteFunc(verdicts, clients.Verdict.OK)

@@ -27,7 +27,7 @@ func TestCheckServices(t *testing.T) {
 		"meridian: the port is in use\n": nil,
 	} {
 		dir := layout.Dir(t.TempDir())
-		for _, log := range []string{dir.FrontLog(), dir.SupervisorLog()} {
+		for _, log := range []string{dir.GatewayLog(), dir.SupervisorLog()} {
 			if err := os.WriteFile(log, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -31,11 +31,11 @@ func startCluster(t *testing.T, p *stack.Proxy) stack.Nodes {
 	c.AwaitFeatureLevel()
 
 	file := c.File
-	door := gateway.New(gateway.Config{
+	gw := gateway.New(gateway.Config{
 		File: &file, Dir: c.Dir, Network: c.Network, Log: nodetest.Log(t), OtherServices: p,
 	})
 	ended := make(chan error, 1)
-	go func() { ended <- door.Run(t.Context()) }()
+	go func() { ended <- gw.Run(t.Context()) }()
 	t.Cleanup(func() {
 		if err := <-ended; err != nil {
 			t.Error(err)

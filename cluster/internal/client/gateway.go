@@ -20,14 +20,14 @@ const gatewayTimeout = 10 * time.Second
 
 // addGatewayStatus fills in the fields of s that concern the gateway and its supervisor.
 func (c *Client) addGatewayStatus(ctx context.Context, s *view.Status) {
-	role := process.Front(c.Dir)
+	role := process.Gateway(c.Dir)
 	gateway, running := role.Find()
 	if running && !gateway.Paused && gateway.PID != os.Getpid() {
 		s.GatewayHung = c.gatewayHangs(ctx, gateway.PID)
 		gateway, running = role.Find()
 	}
 	supervisor, supervised := process.Supervisor(c.Dir).Find()
-	s.FrontPID, s.SupervisorPID = gateway.PID, supervisor.PID
+	s.GatewayPID, s.SupervisorPID = gateway.PID, supervisor.PID
 	for _, p := range []process.Process{gateway, supervisor} {
 		if p.Paused && !slices.Contains(s.SuspendedPIDs, p.PID) {
 			s.SuspendedPIDs = append(s.SuspendedPIDs, p.PID)
@@ -59,7 +59,7 @@ func (c *Client) takenGatewayAddress(ctx context.Context) string {
 			continue
 		}
 		conn.Close()
-		if !process.Front(c.Dir).Alive() { // it may have started meanwhile
+		if !process.Gateway(c.Dir).Alive() { // it may have started meanwhile
 			return address
 		}
 	}
@@ -104,6 +104,6 @@ func (c *Client) gatewayHangs(ctx context.Context, pid int) bool {
 		return false
 	}
 	timedOut := limited.Err() != nil && ctx.Err() == nil
-	gateway, _ := process.Front(c.Dir).Find()
+	gateway, _ := process.Gateway(c.Dir).Find()
 	return timedOut && gateway.PID == pid
 }

@@ -15,7 +15,7 @@ func TestGatewayHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
 		c := &Client{Dir: layout.Dir(t.TempDir()), File: &layout.Cluster{Host: "127.0.0.1", Port: 4566}, Network: host}
-		if err := process.Front(c.Dir).Share(); err != nil {
+		if err := process.Gateway(c.Dir).Share(); err != nil {
 			t.Fatal(err)
 		}
 		if c.gatewayHangs(t.Context(), os.Getpid()) {

@@ -84,7 +84,7 @@ func (c *Client) logReaders(names []string) (readers []*logReader) {
 		path := c.Dir.Node(name).Log()
 		switch name {
 		case startfail.Gateway:
-			path = c.Dir.FrontLog()
+			path = c.Dir.GatewayLog()
 		case startfail.Supervisor:
 			if supervisor.Shared { // already listed
 				continue

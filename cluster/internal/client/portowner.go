@@ -32,7 +32,7 @@ type portIdentity struct {
 // CheckPortOwner returns an error if another cluster responds on the port of c's gateway, or of one of its stopped
 // nodes. A port on which nothing responds is no error.
 func CheckPortOwner(ctx context.Context, c *Client) error {
-	if gateway, _ := process.Front(c.Dir).Find(); !gateway.Paused {
+	if gateway, _ := process.Gateway(c.Dir).Find(); !gateway.Paused {
 		if err := checkAddress(ctx, c, c.File.Addr(c.File.Port)); err != nil {
 			return err
 		}
@@ -54,7 +54,7 @@ func checkAddress(ctx context.Context, c *Client, address string) error {
 		owner = identify(ctx, c, "http://"+address+"/_meridian/info")
 	}
 	// A copy of a data directory has the same ID.
-	isCopy := owner.Dir != "" && process.Front(owner.Dir).Alive() && !process.Front(c.Dir).Alive()
+	isCopy := owner.Dir != "" && process.Gateway(owner.Dir).Alive() && !process.Gateway(c.Dir).Alive()
 	isOwn := owner.ClusterID == c.File.ID && !isCopy
 	if owner.ClusterID == "" || isOwn {
 		return nil

@@ -32,7 +32,7 @@ func TestLeftTreatsDirectoryLiterally(t *testing.T) {
 	}
 	for name, node := range nodes {
 		d := layout.Dir(filepath.Join(root, name))
-		if got := ChildRoles(d); !reflect.DeepEqual(got, []Role{Front(d), Node(d, node)}) {
+		if got := ChildRoles(d); !reflect.DeepEqual(got, []Role{Gateway(d), Node(d, node)}) {
 			t.Errorf("Left(%q) = %v, want the gateway and %s", name, got, node)
 		}
 	}

@@ -45,7 +45,7 @@ func rewrite(t *testing.T, r Role, change func(*pidFile)) {
 
 // Neither the command line nor the start time of this process matches its role.
 func TestHeldLockProvesLife(t *testing.T) {
-	r := Front(layout.Dir(t.TempDir()))
+	r := Gateway(layout.Dir(t.TempDir()))
 	cmd := startScript(t, r, "exec sleep 3600")
 	rewrite(t, r, func(f *pidFile) { f.Start = "in another time zone" })
 	p, alive := r.Find()
@@ -70,7 +70,7 @@ func TestHeldLockProvesLife(t *testing.T) {
 }
 
 func TestLockCountsOnlyInItsScope(t *testing.T) {
-	r, linked := Front(layout.Dir(t.TempDir())), Front(layout.Dir(t.TempDir()))
+	r, linked := Gateway(layout.Dir(t.TempDir())), Gateway(layout.Dir(t.TempDir()))
 	startScript(t, r, "exec sleep 3600")
 	must(t, os.Link(r.pid, linked.pid))
 	if linked.Alive() {
@@ -84,7 +84,7 @@ func TestLockCountsOnlyInItsScope(t *testing.T) {
 
 // A copy of a pid file has no lock, like the original on a file system that hides locks.
 func TestFreeLockDoesNotProveDeath(t *testing.T) {
-	r, copied := Front(layout.Dir(t.TempDir())), Front(layout.Dir(t.TempDir()))
+	r, copied := Gateway(layout.Dir(t.TempDir())), Gateway(layout.Dir(t.TempDir()))
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "read line", "front", "--data", string(r.dir))
 	_, err := cmd.StdinPipe()
 	must(t, err)
@@ -110,7 +110,7 @@ func TestFreeLockDoesNotProveDeath(t *testing.T) {
 }
 
 func TestClaimHoldsLockUntilRelease(t *testing.T) {
-	r := Front(layout.Dir(t.TempDir()))
+	r := Gateway(layout.Dir(t.TempDir()))
 	must(t, r.Claim())
 	link := filepath.Join(t.TempDir(), "link")
 	must(t, os.Link(r.pid, link))
@@ -125,7 +125,7 @@ func TestClaimHoldsLockUntilRelease(t *testing.T) {
 }
 
 func TestProcessOfEarlierReleaseIsStopped(t *testing.T) {
-	r := Front(layout.Dir(t.TempDir()))
+	r := Gateway(layout.Dir(t.TempDir()))
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "read line", "front", "--data", string(r.dir))
 	_, err := cmd.StdinPipe()
 	must(t, err)

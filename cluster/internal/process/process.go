@@ -78,9 +78,9 @@ func Node(d layout.Dir, name string) Role {
 	return Role{pid: n.PID(), log: n.Log(), exit: n.Exit(), args: []string{"node", "--name", name}, dir: d}
 }
 
-// Front returns the role of the gateway, which routes requests to Regions.
-func Front(d layout.Dir) Role {
-	return Role{pid: d.FrontPID(), log: d.FrontLog(), args: []string{"front"}, dir: d}
+// Gateway returns the role of the gateway, which routes requests to Regions.
+func Gateway(d layout.Dir) Role {
+	return Role{pid: d.GatewayPID(), log: d.GatewayLog(), args: []string{"front"}, dir: d}
 }
 
 // Supervisor returns the role of the process that starts the gateway and the nodes.
@@ -101,7 +101,7 @@ func CountAlive(d layout.Dir) (n int) {
 // ChildRoles returns the gateway and every node that has a pid file, including nodes that
 // cluster.json no longer lists.
 func ChildRoles(d layout.Dir) []Role {
-	roles := []Role{Front(d)}
+	roles := []Role{Gateway(d)}
 	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/pid") // fails only on a malformed pattern
 	for _, f := range files {
 		roles = append(roles, Node(d, strings.TrimSuffix(f, "/pid")))
@@ -112,7 +112,7 @@ func ChildRoles(d layout.Dir) []Role {
 // CheckFormat returns an error if a newer release started the cluster's supervisor or gateway.
 // This binary cannot parse their pid files, so it would consider them dead and start duplicates.
 func CheckFormat(d layout.Dir) error {
-	for _, r := range []Role{Supervisor(d), Front(d)} {
+	for _, r := range []Role{Supervisor(d), Gateway(d)} {
 		if err := layout.KnownFormat(r.pid); err != nil {
 			return err
 		}

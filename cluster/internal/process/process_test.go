@@ -42,7 +42,7 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 		{"another program", node, []string{"sleep", "60"}, "/", false},
 		{"--data without a value", node, []string{"meridian", "node", "--data"}, "/", false},
 		{"exiting", node, nil, "/", true},
-		{"gateway", Front(layout.Dir(dir)), []string{"meridian", "front", "--data", dir}, "/", true},
+		{"gateway", Gateway(layout.Dir(dir)), []string{"meridian", "front", "--data", dir}, "/", true},
 		{"background supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "supervise", "--data", dir}, "/", true},
 		{"foreground supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "up", "--data", dir}, "/", true},
 		{"default data directory", Supervisor(layout.Dir(filepath.Join(other, DefaultDataDir))), []string{"meridian", "up"}, other, true},
@@ -55,7 +55,7 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 
 // A process that exits at once, perhaps before its pid file is written, must count as started and ended.
 func TestExitBeforePIDFile(t *testing.T) {
-	r := Front(layout.Dir(t.TempDir()))
+	r := Gateway(layout.Dir(t.TempDir()))
 	short := startScript(t, r, "exit")
 	if !Poll(time.Minute, func() bool { _, alive := Inspect(short.Process.Pid); return !alive }) {
 		t.Fatal("process did not exit")
@@ -111,7 +111,9 @@ func TestWatchDirDetectsRemoval(t *testing.T) {
 		}, "us-east-1/1 was removed while the node ran"},
 		{"cluster directory, watched by a node", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
 		{"cluster directory, watched by the supervisor", Supervisor, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
-		{"node directory, watched by the gateway", Front, func(d layout.Dir) error { return os.RemoveAll(string(d.Node(name))) }, ""},
+		{"node directory, watched by the gateway", Gateway, func(d layout.Dir) error {
+			return os.RemoveAll(string(d.Node(name)))
+		}, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := layout.Dir(t.TempDir())
@@ -140,7 +142,7 @@ func TestWatchDirDetectsRemoval(t *testing.T) {
 
 // An oversized log is moved to a ".old" file while a writer keeps it open.
 func TestLogRotation(t *testing.T) {
-	r := Front(layout.Dir(t.TempDir()))
+	r := Gateway(layout.Dir(t.TempDir()))
 	f, err := os.OpenFile(r.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		t.Fatal(err)

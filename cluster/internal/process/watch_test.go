@@ -26,11 +26,11 @@ func TestWatchDirDetectsReplacement(t *testing.T) {
 	} {
 		parent := t.TempDir()
 		d := layout.Dir(filepath.Join(parent, "data"))
-		err := errors.Join(os.Mkdir(string(d), 0o700), os.WriteFile(d.ClusterFile(), nil, 0o600), Front(d).Claim())
+		err := errors.Join(os.Mkdir(string(d), 0o700), os.WriteFile(d.ClusterFile(), nil, 0o600), Gateway(d).Claim())
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := Front(d).WatchDir(t.Context())
+		ctx, cancel := Gateway(d).WatchDir(t.Context())
 		change := exec.Command("sh", "-c", tt.script)
 		change.Dir = parent
 		if err := change.Run(); err != nil {

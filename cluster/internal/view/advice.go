@@ -109,7 +109,7 @@ func DiskFull() Advice {
 // subcommand to run next. If the supervisor or the gateway is down, it reports only that,
 // or the recoveries that must precede the next start.
 func (s *Status) clusterAdvice() (list []Advice) {
-	if s.SupervisorPID == 0 || s.FrontPID == 0 {
+	if s.SupervisorPID == 0 || s.GatewayPID == 0 {
 		problem := "nodes are running, but the supervisor or the gateway is not"
 		needsFiles := false // the operator must find or repair files before the recovery
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {

@@ -133,10 +133,13 @@ func TestAdvice(t *testing.T) {
 		{"a host has not joined yet", "l", func(s *Status) { s.Regions[0].Awaited = []layout.Awaited{{Name: "east/2", Host: "b"}} }, "|remove east/2"},
 		{"Regions are partitioned", "lrr", func(s *Status) { s.Faults = []fault.Rule{{Kind: fault.Partition, A: "east", B: "west"}} }, "heal"},
 		{"replication is paused", "lrr", func(s *Status) { s.SyncPaused = []string{"east"} }, "sync resume"},
-		{"nothing runs", "sss", func(s *Status) { s.SupervisorPID, s.FrontPID = 0, 0 }, "up --detach"},
-		{"nothing runs, and disks are lost", "xxx", func(s *Status) { s.SupervisorPID, s.FrontPID = 0, 0 }, "up --detach"},
+		{"nothing runs", "sss", func(s *Status) { s.SupervisorPID, s.GatewayPID = 0, 0 }, "up --detach"},
+		{"nothing runs, and disks are lost", "xxx", func(s *Status) {
+			s.SupervisorPID, s.GatewayPID = 0, 0
+		}, "up --detach"},
 	} {
-		s := Status{SupervisorPID: 1, FrontPID: 1, Regions: []RegionStatus{regionOf("east", tt.nodes), regionOf("west", "lrr")}}
+		regions := []RegionStatus{regionOf("east", tt.nodes), regionOf("west", "lrr")}
+		s := Status{SupervisorPID: 1, GatewayPID: 1, Regions: regions}
 		if tt.change != nil {
 			tt.change(&s)
 		}
@@ -183,7 +186,7 @@ func TestElectionAdviceNamesFaults(t *testing.T) {
 		"may delay the election: partition east/1 <-> east": {Kind: fault.Partition, A: "east/1", B: "east"},
 		"usually takes a few seconds":                       {Kind: fault.Partition, A: "east", B: "west"},
 	} {
-		s := Status{SupervisorPID: 1, FrontPID: 2, Regions: []RegionStatus{regionOf("east", "rrrR")}}
+		s := Status{SupervisorPID: 1, GatewayPID: 2, Regions: []RegionStatus{regionOf("east", "rrrR")}}
 		s.Faults = []fault.Rule{rule}
 		a := s.Advice()[0]
 		if !strings.HasSuffix(a.Says, want) {

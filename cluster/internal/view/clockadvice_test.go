@@ -19,7 +19,7 @@ func TestClockAdvice(t *testing.T) {
 		"outvoted":     {disputed, adminapi.ClockHealth{Disputed: clocks, Outvoted: true}, "a/2", false},
 		"a tie":        {disputed, adminapi.ClockHealth{Disputed: clocks, Undecided: clocks}, "a", false},
 	} {
-		s := Status{SupervisorPID: 1, FrontPID: 2, Regions: []RegionStatus{{
+		s := Status{SupervisorPID: 1, GatewayPID: 2, Regions: []RegionStatus{{
 			Region: "a",
 			Leader: "a/1",
 			Nodes: []NodeStatus{

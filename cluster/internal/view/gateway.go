@@ -19,7 +19,7 @@ func (s *Status) gatewayAdvice() (list []Advice) {
 
 func (s *Status) suspendedAdvice() Advice {
 	a := Advice{About: "supervisor", Says: "is suspended, so it neither restarts the gateway nor makes backups"}
-	if slices.Contains(s.SuspendedPIDs, s.FrontPID) {
+	if slices.Contains(s.SuspendedPIDs, s.GatewayPID) {
 		a = Advice{About: "gateway", Says: "does not respond, because its process is suspended", Stops: true}
 	}
 	a.Shell = "kill -CONT"
@@ -35,10 +35,10 @@ func (s *Status) hungGatewayAdvice() Advice {
 	switch {
 	case !s.singleProcess():
 		a.Says += "Once it is killed, the supervisor starts a new one, without the fault rules that were added to it"
-		a.Shell = fmt.Sprintf("kill -KILL %d", s.FrontPID)
+		a.Shell = fmt.Sprintf("kill -KILL %d", s.GatewayPID)
 	case s.InMemory:
 		a.Says += fmt.Sprintf("Stopping it would lose its keys, which are in memory. "+
-			"Check whether a debugger, a paused container or a lack of memory holds process %d", s.FrontPID)
+			"Check whether a debugger, a paused container or a lack of memory holds process %d", s.GatewayPID)
 	default:
 		a.Says += "Its keys are on disk, so stop it, and repeat your `serve --data` command"
 		a.Next = "down"
@@ -47,4 +47,4 @@ func (s *Status) hungGatewayAdvice() Advice {
 }
 
 // singleProcess reports whether the gateway's process also runs the nodes, as under `meridian serve`.
-func (s *Status) singleProcess() bool { return s.FrontPID == s.SupervisorPID }
+func (s *Status) singleProcess() bool { return s.GatewayPID == s.SupervisorPID }

@@ -12,12 +12,12 @@ func TestGatewayAdvice(t *testing.T) {
 		nodes  string
 		want   string
 	}{
-		{Status{FrontPID: ownProcess, SuspendedPIDs: []int{2, 1}}, "ppp", "kill -CONT 2 1; meridian resume east"},
+		{Status{GatewayPID: ownProcess, SuspendedPIDs: []int{2, 1}}, "ppp", "kill -CONT 2 1; meridian resume east"},
 		{Status{SuspendedPIDs: []int{1}}, "l", "kill -CONT 1; meridian up --detach"},
-		{Status{FrontPID: ownProcess, GatewayHung: true}, "l", "kill -KILL 2"},
-		{Status{FrontPID: supervisor, SuspendedPIDs: []int{1}, InMemory: true}, "p", "kill -CONT 1"},
-		{Status{FrontPID: supervisor, GatewayHung: true}, "r", "meridian down"},
-		{Status{FrontPID: supervisor, GatewayHung: true, InMemory: true}, "r", ""},
+		{Status{GatewayPID: ownProcess, GatewayHung: true}, "l", "kill -KILL 2"},
+		{Status{GatewayPID: supervisor, SuspendedPIDs: []int{1}, InMemory: true}, "p", "kill -CONT 1"},
+		{Status{GatewayPID: supervisor, GatewayHung: true}, "r", "meridian down"},
+		{Status{GatewayPID: supervisor, GatewayHung: true, InMemory: true}, "r", ""},
 	} {
 		s := tt.status
 		s.SupervisorPID = supervisor

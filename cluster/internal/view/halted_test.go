@@ -19,7 +19,7 @@ func TestAdviceQuotesEachCommand(t *testing.T) {
 func TestSurvivorNeedsNoBackupCatalog(t *testing.T) {
 	survivor := view.NodeStatus{Name: "r/1", State: view.Failed, Lost: true, Salvageable: true}
 	r := view.RegionStatus{Region: "r", BackupsUnknown: true, Nodes: []view.NodeStatus{survivor}}
-	s := view.Status{SupervisorPID: 1, FrontPID: 1, Regions: []view.RegionStatus{r}}
+	s := view.Status{SupervisorPID: 1, GatewayPID: 1, Regions: []view.RegionStatus{r}}
 	const want = "recover-region r --accept-data-loss"
 	if got := s.Advice()[0].Next; got != want {
 		t.Errorf("the next step is %q, want %q", got, want)
@@ -48,7 +48,7 @@ func TestHaltedKeyAdvice(t *testing.T) {
 		}
 		tc.change(&r)
 
-		s := view.Status{SupervisorPID: 1, FrontPID: 1, Regions: []view.RegionStatus{r}}
+		s := view.Status{SupervisorPID: 1, GatewayPID: 1, Regions: []view.RegionStatus{r}}
 		if got := strings.Join(s.RepairCommands(), "; "); got != tc.want {
 			t.Errorf("%s: the next step is %q, want %q", name, got, tc.want)
 		}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestBlockedLeaderIsNotSaidToServe(t *testing.T) {
-	s := Status{SupervisorPID: 1, FrontPID: 2, Regions: []RegionStatus{{
+	s := Status{SupervisorPID: 1, GatewayPID: 2, Regions: []RegionStatus{{
 		Region:        "us-east-1",
 		Leader:        "us-east-1/1",
 		WritesBlocked: true,

@@ -11,7 +11,7 @@ func TestAdviceNamesNodesWithOldSettings(t *testing.T) {
 		{Name: "us-east-1/2", State: Running, Host: "b.example.com", OldSettings: true},
 		{Name: "us-east-1/3", State: Running, Host: "c.example.com", OldRootKey: true},
 	}}
-	s := Status{SupervisorPID: 1, FrontPID: 1, Regions: []RegionStatus{r}}
+	s := Status{SupervisorPID: 1, GatewayPID: 1, Regions: []RegionStatus{r}}
 	for _, want := range []string{
 		"problem: us-east-1/2: still has the cluster's old settings",
 		"problem: us-east-1/3: its root key on c.example.com still has the old provider",

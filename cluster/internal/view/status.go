@@ -39,7 +39,7 @@ type Status struct {
 	DataDir            string               `json:"dataDir"` // on the server's machine
 	ClockOffsetSeconds int64                `json:"clockOffsetSeconds"`
 	Endpoint           string               `json:"endpoint"` // URL of the gateway
-	FrontPID           int                  `json:"frontPid,omitempty"`
+	GatewayPID         int                  `json:"frontPid,omitempty"`
 	SupervisorPID      int                  `json:"supervisorPid"` // 0 if the supervisor is not running
 	Regions            []RegionStatus       `json:"regions"`
 	Faults             []fault.Rule         `json:"faults"`
@@ -52,7 +52,7 @@ type Status struct {
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
 	// InMemory means that the keys are lost when the server stops.
 	InMemory bool `json:"inMemory,omitempty"`
-	// SuspendedPIDs lists those of FrontPID and SupervisorPID that a signal, such as Ctrl-Z's, has stopped.
+	// SuspendedPIDs lists those of GatewayPID and SupervisorPID that a signal, such as Ctrl-Z's, has stopped.
 	SuspendedPIDs []int `json:"suspendedPids,omitempty"`
 	// GatewayHung means that the gateway does not respond, although its process is not suspended.
 	GatewayHung bool `json:"gatewayHung,omitempty"`
@@ -216,8 +216,8 @@ func (n *NodeStatus) process() string {
 func (s *Status) Text() string {
 	var b strings.Builder
 	gateway := "down"
-	if s.FrontPID != 0 {
-		gateway = fmt.Sprintf("process %d", s.FrontPID)
+	if s.GatewayPID != 0 {
+		gateway = fmt.Sprintf("process %d", s.GatewayPID)
 	}
 	fmt.Fprintf(&b, "cluster  %s\n", s.ClusterID)
 	if s.DataDir != "" {

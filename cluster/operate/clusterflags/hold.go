@@ -21,7 +21,7 @@ const drainTimeout = 10 * time.Second
 // Call it before the cluster starts, so that no client can take a name that the file needs. It does nothing
 // without a seed file, or if the gateway is already serving clients; Finish then holds only some requests.
 func (o *Flags) HoldClients(c *operate.Cluster) (release func(), err error) {
-	o.wasRunning = process.Front(c.Dir).Alive()
+	o.wasRunning = process.Gateway(c.Dir).Alive()
 	if o.Seeds == nil || o.wasRunning {
 		return func() {}, nil
 	}

@@ -87,6 +87,6 @@ func (f *rulesFile) store(c *operate.Cluster) error {
 }
 
 func gatewayRuns(c *operate.Cluster) bool {
-	_, running := process.Front(c.Dir).Find()
+	_, running := process.Gateway(c.Dir).Find()
 	return running
 }

@@ -2,7 +2,7 @@
 // Tests in any language use the API to inject faults, move the clock and list the requests that the
 // cluster received.
 //
-// The gateway serves the API; see [NewDoor]. The table in routes.go defines the routes, and a
+// The gateway serves the API; see [NewGateway]. The table in routes.go defines the routes, and a
 // test generates openapi.json from it. The manual is docs/formats.md.
 //
 // The package also manages the access code, which guards this API and the console; see

@@ -64,11 +64,11 @@ func isAccessDenied(code string) bool {
 // findCall returns the request that name selects among those that the gateway has seen. An empty name selects the
 // latest one that failed.
 func (s *Server) findCall(name, region string) (call rules.Call, found bool) {
-	if s.door == nil { // no gateway is running
+	if s.gateway == nil { // no gateway is running
 		return rules.Call{}, false
 	}
-	calls, _ := s.door.Calls().Calls(rules.Filter{})
-	for _, c := range slices.Backward(s.door.UnlistedFailures().Merge(calls)) {
+	calls, _ := s.gateway.Calls().Calls(rules.Filter{})
+	for _, c := range slices.Backward(s.gateway.UnlistedFailures().Merge(calls)) {
 		hasNumber := c.Seq != 0 && name == strconv.FormatUint(c.Seq, 10)
 		isDefault := name == "" && c.Failed()
 		switch {

@@ -145,11 +145,11 @@ func networkFault(rule fault.Rule) Fault {
 }
 
 func (s *Server) ruleFaults(request) (list []Fault, _ error) {
-	if s.door == nil {
+	if s.gateway == nil {
 		return nil, nil
 	}
 	outages := slices.Collect(maps.Values(s.outages.all()))
-	for _, rule := range s.door.Rules().List() {
+	for _, rule := range s.gateway.Rules().List() {
 		if rule.Expired {
 			continue
 		}
@@ -157,7 +157,7 @@ func (s *Server) ruleFaults(request) (list []Fault, _ error) {
 			continue // listed with its stopped Region
 		}
 		f := listed(faultlog.Rule(rule), func(request) error {
-			s.door.Rules().Remove(rule.ID)
+			s.gateway.Rules().Remove(rule.ID)
 			return nil
 		})
 		f.AtStart = rule.AtStart
@@ -221,7 +221,7 @@ func (s *Server) replicationFaults(r request) (list []Fault, _ error) {
 		if found.Kind == KindLag {
 			f = listed(found, s.removeLag)
 			f.Profile, f.Delays = found.Profile, found.Delays
-			f.AtStart = s.door != nil && reflect.DeepEqual(settings.Lag, s.startLag)
+			f.AtStart = s.gateway != nil && reflect.DeepEqual(settings.Lag, s.startLag)
 		} else {
 			f = listed(found, func(r request) error { return r.cluster.PauseSync(r.Context(), found.A, false) })
 			f.Command = "meridian sync resume " + found.A
@@ -247,21 +247,21 @@ func (s *Server) throttleFaults(r request) (list []Fault, _ error) {
 	}
 	for _, found := range quotas.Faults() {
 		f := listed(found, func(r request) error { return r.cluster.SetThrottle(r.Context(), nil) })
-		f.AtStart = s.door != nil && slices.Equal(text, s.startThrottle)
+		f.AtStart = s.gateway != nil && slices.Equal(text, s.startThrottle)
 		list = append(list, f)
 	}
 	return list, nil
 }
 
 func (s *Server) consistencyFaults(request) ([]Fault, error) {
-	if s.door == nil {
+	if s.gateway == nil {
 		return nil, nil
 	}
-	now := s.door.EventualConsistency().Get()
+	now := s.gateway.EventualConsistency().Get()
 	if now.Window == 0 {
 		return nil, nil
 	}
-	remove := func(request) error { return s.door.EventualConsistency().Set(eventual.Settings{}) }
+	remove := func(request) error { return s.gateway.EventualConsistency().Set(eventual.Settings{}) }
 	f := listed(faultlog.StaleReads(now.Window), remove)
 	f.AtStart = now == s.startConsistency
 	return []Fault{f}, nil
@@ -284,16 +284,16 @@ func (s *Server) heal(r request, h Heal) (none, error) {
 	if h.All {
 		err = errors.Join(err, s.restoreSettings(r.Context(), r.cluster))
 	}
-	if s.door == nil {
+	if s.gateway == nil {
 		err = errors.Join(err, s.takeSavedRules(r.cluster, h.All))
 	}
 	err = errors.Join(err, s.healNodes(r, h.All)) // ends the Region outages
 	switch {
-	case s.door == nil: // no gateway is running
+	case s.gateway == nil: // no gateway is running
 	case h.All:
-		s.door.Rules().Reset() // back to the rules from startup
+		s.gateway.Rules().Reset() // back to the rules from startup
 	default:
-		s.door.Rules().Clear() // removes even those
+		s.gateway.Rules().Clear() // removes even those
 	}
 	return none{}, err
 }
@@ -322,10 +322,10 @@ func (s *Server) healNodes(r request, all bool) error {
 // restoreSettings resumes replication, and restores the lag profile, request quotas and eventual
 // consistency from startup. Only the gateway knows those values.
 func (s *Server) restoreSettings(ctx context.Context, c *operate.Cluster) error {
-	if s.door == nil {
+	if s.gateway == nil {
 		return c.PauseSync(ctx, "", false)
 	}
-	s.door.EventualConsistency().Reset()
+	s.gateway.EventualConsistency().Reset()
 	// Change both at once: after a reset, either may name a Region that no longer exists.
 	err := c.UpdateReplicationSettings(ctx, func(settings *replication.Settings) {
 		settings.Lag, settings.Paused = s.startLag, nil
@@ -338,8 +338,8 @@ func (s *Server) restoreSettings(ctx context.Context, c *operate.Cluster) error 
 func (s *Server) Forget(ctx context.Context, c *operate.Cluster) error {
 	s.streams.endAll(resetReason)
 	s.outages.clear()
-	s.door.Rules().Reset()
-	s.door.Calls().Clear()
-	s.door.UnlistedFailures().Clear()
+	s.gateway.Rules().Reset()
+	s.gateway.Calls().Clear()
+	s.gateway.UnlistedFailures().Clear()
 	return s.restoreSettings(ctx, c)
 }

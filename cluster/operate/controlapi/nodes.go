@@ -155,7 +155,7 @@ func (s *Server) stopRegion(r request, o Outage) (none, error) {
 	}
 	next := &outage{dir: s.dir, nodes: region.LocalNodes()}
 	rule := rules.Rule{Effect: rules.Outage, Region: region.Name, Mode: o.Mode}
-	rule, err = s.door.Rules().AddWhile(rule, next.lasts)
+	rule, err = s.gateway.Rules().AddWhile(rule, next.lasts)
 	if err != nil {
 		return none{}, invalid("%v", err)
 	}

@@ -67,18 +67,18 @@ func (s *Server) takeSavedRules(c *operate.Cluster, reset bool) error {
 
 // setOutage replaces a Region's outage, and removes the rule of the previous one. next may be nil.
 func (s *Server) setOutage(region string, next *outage) {
-	if previous := s.outages.swap(region, next); previous != nil && s.door != nil {
-		s.door.Rules().Remove(previous.ruleID)
+	if previous := s.outages.swap(region, next); previous != nil && s.gateway != nil {
+		s.gateway.Rules().Remove(previous.ruleID)
 	}
 }
 
 // outageRule returns the rule of a Region's outage, or nil if there is none.
 func (s *Server) outageRule(region string) *rules.Rule {
 	id := s.outages.all()[region]
-	if id == "" || s.door == nil {
+	if id == "" || s.gateway == nil {
 		return nil
 	}
-	rule, ok := s.door.Rules().Get(id)
+	rule, ok := s.gateway.Rules().Get(id)
 	if !ok {
 		return nil
 	}

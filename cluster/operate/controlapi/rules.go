@@ -30,26 +30,26 @@ func (s *Server) addRule(r request, in newRule) (rules.Rule, error) {
 }
 
 func (s *Server) storeRule(rule rules.Rule) (rules.Rule, error) {
-	rule, err := s.door.Rules().Add(rule)
+	rule, err := s.gateway.Rules().Add(rule)
 	if err != nil {
 		return rule, invalid("%v", err)
 	}
 	return rule, nil
 }
 
-func (s *Server) listRules(request, none) (Rules, error) { return Rules{s.door.Rules().List()}, nil }
+func (s *Server) listRules(request, none) (Rules, error) { return Rules{s.gateway.Rules().List()}, nil }
 
 func (s *Server) getRule(r request, _ none) (rules.Rule, error) {
-	return findRule(r.PathValue("id"), s.door.Rules().Get)
+	return findRule(r.PathValue("id"), s.gateway.Rules().Get)
 }
 
 func (s *Server) removeRule(r request, _ none) (rules.Rule, error) {
-	return findRule(r.PathValue("id"), s.door.Rules().Remove)
+	return findRule(r.PathValue("id"), s.gateway.Rules().Remove)
 }
 
 func (s *Server) getRemovedRule(r request, _ none) (rules.Rule, error) {
 	id := r.PathValue("id")
-	rule, ok := s.door.Rules().Removed(id)
+	rule, ok := s.gateway.Rules().Removed(id)
 	if !ok {
 		return rule, errorf(http.StatusNotFound, "no rule %.40q was removed recently", id)
 	}
@@ -86,8 +86,8 @@ func (s *Server) listCalls(r request, _ none) (list Calls, err error) {
 			return list, err
 		}
 	}
-	list.Last = s.door.Calls().Last() // first, so that polling with after never misses a call
-	list.Calls, list.Dropped = s.door.Calls().Calls(f)
-	list.Held = s.door.Calls().Held() // last, so that a listed call is missing here only if it was released
+	list.Last = s.gateway.Calls().Last() // first, so that polling with after never misses a call
+	list.Calls, list.Dropped = s.gateway.Calls().Calls(f)
+	list.Held = s.gateway.Calls().Held() // last, so that a listed call is missing here only if it was released
 	return list, nil
 }

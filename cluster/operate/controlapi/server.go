@@ -44,7 +44,7 @@ const (
 type Server struct {
 	dir     layout.Dir
 	program process.Program
-	door    *gateway.Door        // nil for [Direct]
+	gateway *gateway.Gateway     // nil for [Direct]
 	note    func(string, ...any) // receives progress messages; if nil, the client does
 	reset   ResetFunc            // nil if the cluster cannot be reset
 
@@ -59,15 +59,15 @@ type Server struct {
 	streams streamSet
 }
 
-// NewDoor returns a gateway that also serves the control API of the cluster in config.Dir, and the server of
+// NewGateway returns a gateway that also serves the control API of the cluster in config.Dir, and the server of
 // that API. It notes the current replication delays (lag profile), request quotas and eventual consistency
 // window, which the API's DELETE routes restore.
 //
 // owner serializes the starts and stops of nodes. Pass nil unless the caller also starts and stops them. reset
 // returns the cluster to its initial state, and may be nil.
-func NewDoor(
+func NewGateway(
 	config gateway.Config, program process.Program, owner *lifecycle.Owner, reset ResetFunc,
-) (*gateway.Door, *Server, error) {
+) (*gateway.Gateway, *Server, error) {
 	if owner == nil {
 		owner = lifecycle.New()
 	}
@@ -99,9 +99,9 @@ func NewDoor(
 		}
 	}
 	config.ResumeOutage = s.resumeOutage
-	s.door = gateway.New(config)
-	s.startConsistency = s.door.EventualConsistency().Get()
-	return s.door, s, nil
+	s.gateway = gateway.New(config)
+	s.startConsistency = s.gateway.EventualConsistency().Get()
+	return s.gateway, s, nil
 }
 
 // withRegions starts the named Regions, or those of the named nodes, if the cluster adds Regions on
@@ -245,11 +245,11 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 	if err := allow(c, r); err != nil {
 		return nil, err
 	}
-	if rt.needsGateway && s.door == nil { // door is the gateway
+	if rt.needsGateway && s.gateway == nil {
 		return nil, errorf(http.StatusServiceUnavailable,
 			"the cluster's gateway is not running: start it with `meridian up --detach`")
 	}
-	if rt.waitsForSeeding && s.door != nil {
+	if rt.waitsForSeeding && s.gateway != nil {
 		// Wait while the cluster is reset or its initial keys are created. That can change it, so c is reloaded.
 		c, err = s.awaitSeeding(r.Context(), rt, c)
 		if err != nil {
@@ -272,7 +272,7 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 // awaitSeeding waits while the cluster is reset or seeded, and returns it as it is afterwards. While a
 // running cluster is seeded, only the routes that show keys wait.
 func (s *Server) awaitSeeding(ctx context.Context, rt route, c *operate.Cluster) (*operate.Cluster, error) {
-	gate := s.door.Gate()
+	gate := s.gateway.Gate()
 	if closed, _ := gate.State(); !closed && gate.Scope() == nil {
 		return c, nil
 	}

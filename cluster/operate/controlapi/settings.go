@@ -133,7 +133,7 @@ func (s *Server) restoreThrottle(r request, _ none) (Throttle, error) {
 }
 
 func (s *Server) getConsistency(request, none) (Consistency, error) {
-	now := s.door.EventualConsistency().Get()
+	now := s.gateway.EventualConsistency().Get()
 	return Consistency{Window: now.Window.String(), Seed: now.Seed}, nil
 }
 
@@ -142,7 +142,7 @@ func (s *Server) setConsistency(r request, c Consistency) (Consistency, error) {
 	if err != nil {
 		return c, err
 	}
-	switch err := s.door.EventualConsistency().Set(eventual.Settings{Window: window, Seed: c.Seed}); {
+	switch err := s.gateway.EventualConsistency().Set(eventual.Settings{Window: window, Seed: c.Seed}); {
 	case errors.Is(err, eventual.ErrNotAllowed):
 		return c, errorf(http.StatusConflict, "%v", err)
 	case err != nil:
@@ -152,6 +152,6 @@ func (s *Server) setConsistency(r request, c Consistency) (Consistency, error) {
 }
 
 func (s *Server) restoreConsistency(r request, _ none) (Consistency, error) {
-	s.door.EventualConsistency().Reset()
+	s.gateway.EventualConsistency().Reset()
 	return s.getConsistency(r, none{})
 }

@@ -2,7 +2,7 @@
 // implements their health endpoints, init script directories and environment variables.
 //
 //	s := dropin.NewStages(dropin.InitDir, log)
-//	door.Also = dropin.Routes(s, version, reset) // serves /_localstack/...
+//	config.Also = dropin.Routes(s, version, reset) // serves /_localstack/...
 //	s.Run(ctx, dropin.Ready, env)
 //	settings := dropin.FromEnvironment(os.Getenv)
 //

@@ -48,7 +48,7 @@ var flagCases = []struct {
 		s.want(strings.Count(s.output(), "the access key test works") == 1, "one warning for all Regions")
 	}},
 	{args: "--wait-for-replicas", check: func(s *testServer) { // TestWaitForReplicas tests the wait
-		s.want(s.config.Door.Intercept != nil, "an interceptor in the gateway")
+		s.want(s.config.Gateway.Intercept != nil, "an interceptor in the gateway")
 	}},
 	{args: "--regions eu-west-1", check: func(s *testServer) {
 		s.must(s.StartRegions(s.t.Context(), "us-west-2"))

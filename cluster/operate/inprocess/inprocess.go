@@ -56,8 +56,8 @@ type Options struct {
 	Kill func(name string) error
 	// Ended is called when a node stops on its own, and must release the node's pid file. If Ended
 	// is nil, such a stop fails the whole cluster.
-	Ended func(name string, err error) error
-	Door  gateway.Config // Start sets its File, Dir, Log and Console fields
+	Ended   func(name string, err error) error
+	Gateway gateway.Config // Start sets its File, Dir, Log and Console fields
 	// Console returns the web console handler for the gateway. Nil disables the console.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
 	// Fill, if not nil, seeds the cluster with initial data after Start and after each Reset. Client
@@ -82,7 +82,7 @@ type Options struct {
 type Cluster struct {
 	*operate.Cluster
 	options         Options
-	door            *gateway.Door
+	gateway         *gateway.Gateway
 	unexpose        func() error // closes the socket for commands, if any
 	stopMaintenance func()       // stops the tasks of Options.Maintain, if any, and waits for them
 	releaseClients  func()       // opens the gateway's gate at the end of the start
@@ -110,7 +110,7 @@ type component struct {
 	removed chan struct{} // closed when the component is removed from Cluster.components
 }
 
-const frontDoor = "the gateway"
+const gatewayComponent = "the gateway"
 
 // maxStartAttempts limits how often Start tries to create a temporary cluster. Another process may
 // bind a port between the check that it is free and its use.
@@ -188,7 +188,7 @@ func claim(dir layout.Dir) error {
 	return process.Supervisor(dir).Share()
 }
 
-// start starts the nodes, the gateway (door) and the maintenance tasks, waits until every Region is ready, and
+// start starts the nodes, the gateway and the maintenance tasks, waits until every Region is ready, and
 // creates the initial data with Options.Fill. The gateway delays client requests until start returns. After
 // an error, the caller must close the cluster.
 func (c *Cluster) start(ctx context.Context) error {
@@ -208,22 +208,22 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
 	}
-	door := c.options.Door
-	door.File = c.File
-	door.Network = c.Program.Network
-	door.Dir = c.Dir
-	door.Log = c.log
-	door.RequestID = c.requestID
-	door.Also = func(mux *http.ServeMux) { // extra routes: the nodes' metrics, and the caller's own
+	config := c.options.Gateway
+	config.File = c.File
+	config.Network = c.Program.Network
+	config.Dir = c.Dir
+	config.Log = c.log
+	config.RequestID = c.requestID
+	config.Also = func(mux *http.ServeMux) { // extra routes: the nodes' metrics, and the caller's own
 		mux.HandleFunc("GET /_meridian/nodes/{region}/{number}/metrics", c.serveNodeMetrics)
-		if c.options.Door.Also != nil {
-			c.options.Door.Also(mux)
+		if c.options.Gateway.Also != nil {
+			c.options.Gateway.Also(mux)
 		}
 	}
 	if c.options.OnDemand {
-		door.StartRegions = c.StartRegions // lets the gateway start a Region when a request first needs it
+		config.StartRegions = c.StartRegions // lets the gateway start a Region when a request first needs it
 	}
-	if err := c.startDoor(door); err != nil {
+	if err := c.startGateway(config); err != nil {
 		return err
 	}
 	c.startMaintenance()
@@ -247,8 +247,8 @@ func (c *Cluster) startMaintenance() {
 	}
 }
 
-// startDoor starts the gateway with its control API and console. The console stops with it.
-func (c *Cluster) startDoor(door gateway.Config) (err error) {
+// startGateway starts the gateway with its control API and console. The console stops with it.
+func (c *Cluster) startGateway(config gateway.Config) (err error) {
 	consoleCtx, stopConsole := context.WithCancel(context.WithoutCancel(c.runCtx))
 	defer func() {
 		if err != nil {
@@ -256,16 +256,16 @@ func (c *Cluster) startDoor(door gateway.Config) (err error) {
 		}
 	}()
 	if c.options.Console != nil {
-		door.Console = c.options.Console(consoleCtx, c.Dir, c.Program)
+		config.Console = c.options.Console(consoleCtx, c.Dir, c.Program)
 	}
-	server, api, err := controlapi.NewDoor(door, c.Program, c.owner, c.resetOnRequest)
+	server, api, err := controlapi.NewGateway(config, c.Program, c.owner, c.resetOnRequest)
 	if err != nil {
 		c.recordGatewayFailure(err)
 		return err
 	}
-	c.door, c.api = server, api
+	c.gateway, c.api = server, api
 	c.releaseClients = server.Gate().Hold()
-	return c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
+	return c.startComponent(gatewayComponent, process.Gateway(c.Dir), func(ctx context.Context) error {
 		context.AfterFunc(ctx, stopConsole)
 		err := server.Run(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -326,9 +326,9 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) (err error) {
 	defer func() { end(err) }()
 	c.stopMaintenance() // a backup must not combine the old log with the new key ring
 	defer c.startMaintenance()
-	releaseClients := c.door.Gate().Hold()
+	releaseClients := c.gateway.Gate().Hold()
 	defer releaseClients()
-	resumeRecording := c.door.BeginReset(ctx)
+	resumeRecording := c.gateway.BeginReset(ctx)
 	defer resumeRecording()
 	if err := c.restartEmpty(ctx, fixed); err != nil {
 		return err
@@ -351,13 +351,13 @@ func (c *Cluster) restartEmpty(ctx context.Context, fixed layout.Fixed) error {
 	if err := c.stopNodes(); err != nil {
 		return err
 	}
-	if err := c.door.Gate().AwaitEmpty(ctx); err != nil {
+	if err := c.gateway.Gate().AwaitEmpty(ctx); err != nil {
 		return err
 	}
 	if err := c.Empty(fixed); err != nil {
 		return err
 	}
-	if err := c.unlessFailed(ctx, c.door.Reload); err != nil {
+	if err := c.unlessFailed(ctx, c.gateway.Reload); err != nil {
 		return err
 	}
 	if err := c.api.Forget(ctx, c.Cluster); err != nil {
@@ -488,7 +488,7 @@ func (c *Cluster) startComponent(name string, role process.Role, run func(contex
 		if err == nil {
 			err = errors.New("stopped by a shutdown request")
 		}
-		if isNode := name != frontDoor; isNode && c.options.Ended != nil {
+		if isNode := name != gatewayComponent; isNode && c.options.Ended != nil {
 			// Unregister the node and report its exit. The cluster then fails only if Ended returns an error.
 			reportExit := func() error { return c.options.Ended(name, err) }
 			err = c.removeComponent(name, p, reportExit)
@@ -556,7 +556,7 @@ func (c *Cluster) stopNodes() error {
 	c.mu.Lock()
 	names := slices.Collect(maps.Keys(c.components))
 	c.mu.Unlock()
-	nodes := slices.DeleteFunc(names, func(name string) bool { return name == frontDoor })
+	nodes := slices.DeleteFunc(names, func(name string) bool { return name == gatewayComponent })
 	return c.stop(nodes...)
 }
 
@@ -569,12 +569,12 @@ func (c *Cluster) shutDown() error {
 	c.owner.Close()
 	c.stopMaintenance()
 	defer adminapi.Disconnect(c.Dir)
-	if c.options.Folder == "" && c.door != nil {
+	if c.options.Folder == "" && c.gateway != nil {
 		c.finishRecording()
 	}
 	return errors.Join(
 		c.stopNodes(),
-		c.stop(frontDoor),
+		c.stop(gatewayComponent),
 		c.unexpose(),
 		process.Supervisor(c.Dir).Release(),
 		c.removeTemp(),
@@ -587,5 +587,5 @@ func (c *Cluster) finishRecording() {
 	const timeout = 5 * time.Second // Docker kills a container ten seconds after SIGTERM
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	c.door.FinishRecording(ctx)
+	c.gateway.FinishRecording(ctx)
 }

@@ -36,6 +36,6 @@ func (c *Cluster) startRegions(ctx context.Context, names []string) error {
 				return err
 			}
 		}
-		return c.door.Reload(ctx)
+		return c.gateway.Reload(ctx)
 	})
 }

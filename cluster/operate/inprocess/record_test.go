@@ -68,7 +68,7 @@ func dropInConfig(t *testing.T) *ServeConfig {
 	nodetest.PrepareBubble(t)
 	config := &ServeConfig{Network: memnet.New().Host(), DefaultPort: 5200}
 	config.DropIn = new(true)
-	config.Door.UnsignedRegion = east
+	config.Gateway.UnsignedRegion = east
 	return config
 }
 

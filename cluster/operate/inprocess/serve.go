@@ -38,15 +38,15 @@ type ServeConfig struct {
 	clusterflags.Flags
 	Dir         string // data directory; empty keeps the cluster in memory
 	DefaultPort int    // a new cluster's port if no flag sets one; 0 picks a free port
-	// WaitForReplicas delays ReplicateKey's response until the replica is usable. It replaces Door.Intercept.
+	// WaitForReplicas delays ReplicateKey's response until the replica is usable. It replaces Gateway.Intercept.
 	WaitForReplicas bool
 
 	Output io.Writer            // receives logs and warnings; nil discards them
 	Log    *slog.Logger         // if not nil, replaces the logger that the flags describe
 	Note   func(string, ...any) // receives progress messages; may be nil
 
-	// Serve sets Door.Near, and the fields that [Start] sets.
-	Door    gateway.Config
+	// Serve sets Gateway.Near, and the fields that [Start] sets.
+	Gateway gateway.Config
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler // may be nil
 	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
 	Prepared func(context.Context, *operate.Cluster) error
@@ -119,10 +119,10 @@ func (c *ServeConfig) load() (err error) {
 			c.formerListen = stored.Listen // for a warning that the address changes
 		}
 	}
-	// Door configures the gateway, which reaches the nodes in this process without a socket.
-	c.Door.Near = new(forward.LocalNodes)
+	// The gateway reaches the nodes in this process without a socket.
+	c.Gateway.Near = new(forward.LocalNodes)
 	if c.WaitForReplicas { // delay ReplicateKey's response until the replica is usable
-		c.Door.Intercept = c.waitForReplicas
+		c.Gateway.Intercept = c.waitForReplicas
 	}
 	if c.Output == nil {
 		c.Output = io.Discard
@@ -195,7 +195,7 @@ func Serve(ctx context.Context, c *ServeConfig) (*Cluster, error) {
 	var ids idSources // generators of reproducible IDs, for --fixed-ids
 	o := Options{
 		Folder:   c.Dir,
-		Door:     c.Door, // the gateway's configuration
+		Gateway:  c.Gateway,
 		Console:  c.Console,
 		OnDemand: c.OnDemand, // start a Region when a request first needs it
 		Maintain: true,       // run a supervisor's background work, such as scheduled backups
@@ -228,7 +228,7 @@ func Serve(ctx context.Context, c *ServeConfig) (*Cluster, error) {
 
 // machine returns the network of the cluster in dir, which need not exist yet.
 func (c *ServeConfig) machine(dir layout.Dir) node.Machine {
-	on := node.Machine{Network: c.Network, Near: c.Door.Near}
+	on := node.Machine{Network: c.Network, Near: c.Gateway.Near}
 	file, err := layout.ReadCluster(dir)       // Prepare reports the error
 	if err == nil && !nodenet.Supports(file) { // other machines connect to the nodes
 		c.OnDemand = false

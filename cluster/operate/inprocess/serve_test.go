@@ -87,7 +87,7 @@ func TestLateStartIsRejected(t *testing.T) {
 func TestRequestToRemovedRegionIsRetryable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := bubbletest.Options{Options: operate.Options{Regions: []string{east}, Nodes: 1}}
-		o.Door.StartRegions = func(context.Context, ...string) error { return nil }
+		o.Gateway.StartRegions = func(context.Context, ...string) error { return nil }
 		o.Change = func(c *node.Config) { c.Machine.Colocated = true }
 		c := bubbletest.New(t, o)
 		_, err := c.KMS(onDemand).Trying(1).ListKeys(t.Context(), nil)
@@ -118,7 +118,7 @@ func TestWritesWithOneFixedIDAreBothExecuted(t *testing.T) {
 	sizetest.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		o := bubbletest.Options{Options: operate.Options{Nodes: 3}}
-		o.Door.Rules = new(rules.Set)
+		o.Gateway.Rules = new(rules.Set)
 		c := bubbletest.Serve(t, o, "--regions", east, "--fixed-ids", "orders")
 		createKey := func(node string) (requestID string) {
 			pinned := c.File.Addr(c.File.Port) + "/_meridian/nodes/" + node
@@ -138,7 +138,7 @@ func TestWritesWithOneFixedIDAreBothExecuted(t *testing.T) {
 
 		for _, node := range c.File.Nodes() { // a follower forwards the writes
 			kmstest.OK(t, c.Reset(t.Context(), c.File.Fixed))
-			_, err := o.Door.Rules.Add(rules.Rule{Effect: rules.Latency, Latency: "10s", Count: 1})
+			_, err := o.Gateway.Rules.Add(rules.Rule{Effect: rules.Latency, Latency: "10s", Count: 1})
 			kmstest.OK(t, err)
 			delayed := make(chan string, 1)
 			go func() { delayed <- createKey(node) }()
@@ -248,7 +248,7 @@ func (c *slowConsole) Close() error {
 func TestCloseWaitsForConsole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		console := new(slowConsole)
-		c := bubbletest.Serve(t, bubbletest.Options{Door: gateway.Config{Console: console}})
+		c := bubbletest.Serve(t, bubbletest.Options{Gateway: gateway.Config{Console: console}})
 		kmstest.OK(t, c.Close())
 		if !console.closed {
 			t.Error("Close returned before the console was closed")

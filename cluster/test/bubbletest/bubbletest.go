@@ -46,7 +46,7 @@ type Options struct {
 	Folder    string             // existing cluster directory; empty creates a new one
 	Crashable bool               // use in-memory disks that can simulate power loss
 	Change    func(*node.Config) // optional hook to edit each node's config before it starts
-	Door      gateway.Config     // see inprocess.Options.Door
+	Gateway   gateway.Config     // see inprocess.Options.Gateway
 	// Rough, if non-nil, makes killed nodes crash in the middle of a write instead of immediately.
 	Rough *Rough
 	// Failed is called when a node hits a fatal error, before the node restarts. If nil, a fatal
@@ -113,12 +113,12 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	var err error
 	c.Cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
-		Folder: dir,
-		Door:   o.Door,
-		Run:    c.run,
-		Kill:   c.kill,
-		Ended:  c.recordStartFailure,
-		Log:    func(*layout.Cluster) *slog.Logger { return c.log },
+		Folder:  dir,
+		Gateway: o.Gateway,
+		Run:     c.run,
+		Kill:    c.kill,
+		Ended:   c.recordStartFailure,
+		Log:     func(*layout.Cluster) *slog.Logger { return c.log },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 // a process: links between Regions stay dormant until they are needed, Regions start on demand, backups
 // follow their schedule, and a killed node shuts down gracefully.
 //
-// The server is in memory unless o.Folder is set. Of the other options, only Nodes, Change and Door
+// The server is in memory unless o.Folder is set. Of the other options, only Nodes, Change and Gateway
 // apply, and of Machines only Net. To restart a server, close it and call Serve with the same Folder.
 func Serve(t testing.TB, o Options, flags ...string) *Cluster {
 	t.Helper()
@@ -31,7 +31,7 @@ func Serve(t testing.TB, o Options, flags ...string) *Cluster {
 	config := &inprocess.ServeConfig{
 		Dir:         o.Folder,
 		DefaultPort: operate.DefaultPort,
-		Door:        o.Door,
+		Gateway:     o.Gateway,
 		Log:         c.log,
 		Note:        c.logf,
 		Network:     machines.Net.Host(),

@@ -216,8 +216,8 @@ func parse(t *testing.T, text string, into any) {
 	}
 }
 
-// door returns the host:port of the gateway, which routes requests to Regions.
-func (c *cluster) door() string { return address(c.port) }
+// gatewayAddr returns the host:port of the gateway, which routes requests to Regions.
+func (c *cluster) gatewayAddr() string { return address(c.port) }
 
 func (c *cluster) endpoint(region string) string {
 	return address(layout.RegionPort(c.port, 1+slices.Index(regions(), region)))

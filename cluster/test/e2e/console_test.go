@@ -70,7 +70,8 @@ func TestConsole(t *testing.T) {
 // consoleRequest sends a request to the web console's API and decodes the JSON response into out.
 func (s *server) consoleRequest(t *testing.T, method, path, body string, out any) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+s.door()+console.Path+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(t.Context(), method,
+		"http://"+s.gatewayAddr()+console.Path+path, strings.NewReader(body))
 	ok(t, err)
 	r.Header.Set(console.Header, "1")
 	resp, err := http.DefaultClient.Do(r)

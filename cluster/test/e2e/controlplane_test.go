@@ -135,7 +135,7 @@ func withRemoteCommands(steps ...string) (all []string) {
 func (c *cluster) step(t *testing.T, step string) string {
 	t.Helper()
 	if line, remote := strings.CutPrefix(step, overHTTP); remote {
-		return (&cluster{t: t}).do(t, append(strings.Fields(line), "--endpoint", "http://"+c.door())...)
+		return (&cluster{t: t}).do(t, append(strings.Fields(line), "--endpoint", "http://"+c.gatewayAddr())...)
 	}
 	if step[0] >= 'a' {
 		return c.do(t, strings.Fields(step)...)
@@ -145,7 +145,8 @@ func (c *cluster) step(t *testing.T, step string) string {
 	if strings.HasPrefix(path, "/") {
 		path = "v1" + path
 	}
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+c.door()+"/_meridian/"+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(t.Context(), method,
+		"http://"+c.gatewayAddr()+"/_meridian/"+path, strings.NewReader(body))
 	ok(t, err)
 	r.Header.Set(console.Header, "1")
 	if method != http.MethodDelete {
@@ -207,7 +208,7 @@ func TestOneControlPlane(t *testing.T) {
 func (c *cluster) wantResetRejected(t *testing.T) {
 	t.Helper()
 	for _, path := range []string{controlapi.ResetPath, controlapi.Prefix + "/reset"} {
-		resp, err := http.Post("http://"+c.door()+path, "application/json", nil)
+		resp, err := http.Post("http://"+c.gatewayAddr()+path, "application/json", nil)
 		ok(t, err)
 		text, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
@@ -225,7 +226,7 @@ func (tt faultCase) run(t *testing.T, c *cluster) {
 	lists := withRemoteCommands("faults")
 	listKeys := func(step, want string) {
 		t.Helper()
-		_, err := c.clientAt(west, c.door(), 1).ListKeys(t.Context(), nil)
+		_, err := c.clientAt(west, c.gatewayAddr(), 1).ListKeys(t.Context(), nil)
 		if kmstest.Code(err) != want || (err == nil) != (want == "") {
 			t.Fatalf("after %s, ListKeys returned %v, want the error code %q", step, err, want)
 		}
@@ -263,7 +264,7 @@ func TestFaultCommandsWithoutGateway(t *testing.T) {
 	c := start(t, []string{east, west}, 1)
 	s := c.status(t)
 	ok(t, syscall.Kill(s.SupervisorPID, syscall.SIGKILL)) // or it would restart the gateway
-	ok(t, syscall.Kill(s.FrontPID, syscall.SIGKILL))
+	ok(t, syscall.Kill(s.GatewayPID, syscall.SIGKILL))
 	kmstest.Eventually(t, "the gateway is down", func() error {
 		_, err := c.run("rule", "list")
 		if err == nil || !strings.Contains(err.Error(), "gateway is not running") {

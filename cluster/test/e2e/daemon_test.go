@@ -110,7 +110,7 @@ func TestServerOutlivesTerminalAndReader(t *testing.T) {
 
 		kmstest.Eventually(t, "the server responds", func() error {
 			checkRunning()
-			if !process.Front(layout.Dir(c.data)).Alive() {
+			if !process.Gateway(layout.Dir(c.data)).Alive() {
 				return errors.New("it has no gateway")
 			}
 			_, err := c.run("lag", "--wait-converged")
@@ -186,7 +186,7 @@ func TestDeletedBinaryIsReported(t *testing.T) {
 	c.up([]string{east}, 1)
 	ok(t, os.Remove(c.binary))
 	c.binary = ""
-	ok(t, syscall.Kill(c.status(t).FrontPID, syscall.SIGKILL))
+	ok(t, syscall.Kill(c.status(t).GatewayPID, syscall.SIGKILL))
 
 	const cause = "binary is gone"
 	c.wantFailure(t, cause, "up", "--detach")

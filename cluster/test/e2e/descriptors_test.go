@@ -52,7 +52,7 @@ func TestHeldRequestsLeaveOtherRegionsReachable(t *testing.T) {
 	t.Parallel()
 	c := &cluster{t: t, port: clustertest.FreePort(t, 2, 1)}
 	const script = `ulimit -n 512 && exec "$0" serve --listen "$1" --data "$2" --regions us-east-1,eu-west-1 -o json`
-	startUntilReady(t, exec.Command("sh", "-c", script, program, c.door(), t.TempDir()))
+	startUntilReady(t, exec.Command("sh", "-c", script, program, c.gatewayAddr(), t.TempDir()))
 	c.step(t, overHTTP+"rule add outage --region us-east-1 --mode hang")
 
 	const request = "POST / HTTP/1.1\r\nHost: localhost\r\nX-Amz-Target: TrentService.ListKeys\r\n" +
@@ -60,7 +60,7 @@ func TestHeldRequestsLeaveOtherRegionsReachable(t *testing.T) {
 		"Content-Type: application/x-amz-json-1.1\r\nContent-Length: 2\r\n\r\n{}"
 	var ended atomic.Int64
 	for range 256 {
-		conn, err := net.Dial("tcp", c.door())
+		conn, err := net.Dial("tcp", c.gatewayAddr())
 		ok(t, err)
 		defer conn.Close()
 		_, err = io.WriteString(conn, request)
@@ -71,7 +71,7 @@ func TestHeldRequestsLeaveOtherRegionsReachable(t *testing.T) {
 		}()
 	}
 
-	kmstest.At(t, httpClient, west, c.door()).Make(false)
+	kmstest.At(t, httpClient, west, c.gatewayAddr()).Make(false)
 	if got := ended.Load(); got != 0 {
 		t.Errorf("%d held requests ended before %s responded, want none", got, west)
 	}

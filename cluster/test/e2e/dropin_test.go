@@ -71,7 +71,7 @@ func TestDropInServesUnsignedRequests(t *testing.T) {
 		{http.MethodPost, "Bearer anything"},
 		{http.MethodPost, "AWS4-HMAC-SHA256 Credential=test/20250101/eu-west-1/kms/aws4_request, SignedHeaders=host, Signature=0"},
 	} {
-		req, err := http.NewRequest(tt.method, "http://"+s.door()+"/", strings.NewReader(""))
+		req, err := http.NewRequest(tt.method, "http://"+s.gatewayAddr()+"/", strings.NewReader(""))
 		ok(t, err)
 		req.Header.Set("X-Amz-Target", "TrentService.ListKeys")
 		req.Header.Set("Authorization", tt.authorization)
@@ -83,7 +83,8 @@ func TestDropInServesUnsignedRequests(t *testing.T) {
 			t.Errorf("unsigned request %v: response = %s %s, want 200", tt, resp.Status, body)
 		}
 	}
-	if out, err := exec.Command(program, "serve", "--health-check", "--listen", s.door()).CombinedOutput(); err != nil {
+	healthCheck := exec.Command(program, "serve", "--health-check", "--listen", s.gatewayAddr())
+	if out, err := healthCheck.CombinedOutput(); err != nil {
 		t.Errorf("health check: %v: %s", err, out)
 	}
 }

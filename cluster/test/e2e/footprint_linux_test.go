@@ -296,7 +296,7 @@ func (f *footprint) measureUp(t *testing.T, s subject) {
 	f.add("`up --detach`, nine nodes, ms", s.name, timed(func() { c.up(regions(), nodes) }))
 	c.retryingClient(east).Replicate(c.retryingClient(east).Make(true), c.retryingClient(west))
 	status := c.status(t) // before the idle period, because a status request could wake the nodes
-	pids := []int{status.SupervisorPID, status.FrontPID}
+	pids := []int{status.SupervisorPID, status.GatewayPID}
 	followers := map[string]string{}
 	for _, r := range status.Regions {
 		for i, n := range r.Nodes {
@@ -312,7 +312,7 @@ func (f *footprint) measureUp(t *testing.T, s subject) {
 	<-time.After(f.idle) // a longer idle period for the reads below
 	f.add("`up`, nine nodes, with a replica: idle CPU, cores", s.name, f.idleCores(t, slices.Compact(pids)...))
 	for _, region := range regions() {
-		writer, reader := c.clientAt(region, c.door(), 1), c.clientAt(region, followers[region], 1)
+		writer, reader := c.clientAt(region, c.gatewayAddr(), 1), c.clientAt(region, followers[region], 1)
 		began := time.Now()
 		_, err := reader.Describe(writer.Make(false))
 		ok(t, err)

@@ -22,7 +22,7 @@ const (
 // All figures but the latency include the replication that follows.
 func (f *footprint) measureLifecycle(t *testing.T, s subject) {
 	c := startPair(t, s.path)
-	l := newLoadTarget(t, c.door())
+	l := newLoadTarget(t, c.gatewayAddr())
 	l.awaitConvergence()
 
 	const keysPerLoad = 300

@@ -142,14 +142,14 @@ func (f *footprint) measureCrowdAtUp(t *testing.T, s subject) {
 	c.binary = s.path
 	c.up([]string{east, west}, nodes)
 	status := c.status(t)
-	pids := []int{status.SupervisorPID, status.FrontPID}
+	pids := []int{status.SupervisorPID, status.GatewayPID}
 	for _, r := range status.Regions {
 		for _, n := range r.Nodes {
 			pids = append(pids, n.PID)
 		}
 	}
 	slices.Sort(pids)
-	f.measureCrowd("`up`", s, newLoadTarget(t, c.door(), slices.Compact(pids)...))
+	f.measureCrowd("`up`", s, newLoadTarget(t, c.gatewayAddr(), slices.Compact(pids)...))
 
 	var terms uint64
 	for i, r := range c.status(t).Regions {

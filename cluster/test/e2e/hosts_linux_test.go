@@ -60,8 +60,8 @@ func TestNineMachines(t *testing.T) {
 	t.Cleanup(func() { c.do(t, "down") })
 	c.do(t, append(up, "--detach")...)
 
-	door := forwardPort(t, coordinator.name, "127.0.0.1:4566")
-	clientOf := func(region string) kmstest.User { return c.clientAt(region, door, 15) }
+	gatewayAddr := forwardPort(t, coordinator.name, "127.0.0.1:4566")
+	clientOf := func(region string) kmstest.User { return c.clientAt(region, gatewayAddr, 15) }
 	key := clientOf(east).Make(true)
 	replicate := func(to string) {
 		_, err := clientOf(east).ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String(to)})
@@ -109,7 +109,7 @@ func TestNineMachines(t *testing.T) {
 
 	var load []*testkit.Writers
 	for _, region := range regions() {
-		load = append(load, testkit.Write(kmstest.At(t, httpClient, region, door), 2))
+		load = append(load, testkit.Write(kmstest.At(t, httpClient, region, gatewayAddr), 2))
 	}
 	ok(t, os.Rename(next, n.program))
 	c.do(t, "restart", "--rolling")

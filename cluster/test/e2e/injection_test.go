@@ -142,14 +142,14 @@ func TestReplacedDirectoryEndsOnlyItsProcesses(t *testing.T) {
 
 	// The old processes notice nothing until the new cluster runs.
 	ok(t, syscall.Kill(status.SupervisorPID, syscall.SIGSTOP))
-	ok(t, syscall.Kill(status.FrontPID, syscall.SIGSTOP))
+	ok(t, syscall.Kill(status.GatewayPID, syscall.SIGSTOP))
 	ok(t, os.RemoveAll(old.data))
 	next := newCluster(t, 1, 1)
 	next.data = old.data
 	next.up([]string{east}, 1)
 	ok(t, syscall.Kill(status.SupervisorPID, syscall.SIGCONT))
 
-	awaitExits(t, status.SupervisorPID, status.FrontPID, node)
+	awaitExits(t, status.SupervisorPID, status.GatewayPID, node)
 	if n := process.CountAlive(layout.Dir(next.data)); n != 3 {
 		t.Errorf("the new cluster has %d processes, want 3", n)
 	}

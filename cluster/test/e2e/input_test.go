@@ -18,7 +18,7 @@ func TestBadInput(t *testing.T) {
 	t.Parallel()
 	c := start(t, []string{east, west}, nodes)
 	pids := c.pids(t)
-	for _, address := range []string{c.door(), c.endpoint(east), c.node(east, 1)} {
+	for _, address := range []string{c.gatewayAddr(), c.endpoint(east), c.node(east, 1)} {
 		for i := range 100 { // incomplete requests must not block other clients
 			conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
 			ok(t, err)
@@ -57,12 +57,14 @@ func TestBadInput(t *testing.T) {
 		{"signed for another service", rawRequest{target: list, body: "{}", service: "sqs"}, 400, "InvalidSignatureException", "kms"},
 		{"signed an hour ago", rawRequest{target: list, body: "{}", at: time.Now().Add(-time.Hour)}, 400, "InvalidSignatureException", "expired"},
 		{"signed in an hour", rawRequest{target: list, body: "{}", at: time.Now().Add(time.Hour)}, 400, "InvalidSignatureException", "not yet current"},
-		{"unknown Region", rawRequest{address: c.door(), target: list, body: "{}", region: "mars-north-1"}, 400, "", east},
+		{"unknown Region", rawRequest{
+			address: c.gatewayAddr(), target: list, body: "{}", region: "mars-north-1",
+		}, 400, "", east},
 		{"another Region's endpoint", rawRequest{address: c.endpoint(west), target: list, body: "{}"}, 400, "InvalidSignatureException", ""},
 		{"a body without end", rawRequest{target: list, body: `{"Marker":"` + strings.Repeat("x", 2<<20) + `"}`}, 413, "RequestEntityTooLargeException", "1048576"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			addresses := []string{c.door(), c.endpoint(east), c.node(east, 2)}
+			addresses := []string{c.gatewayAddr(), c.endpoint(east), c.node(east, 2)}
 			if x.call.address != "" {
 				addresses = []string{x.call.address}
 			}

@@ -20,14 +20,15 @@ func TestRulesAndOutagesOutlastACrashOfTheGateway(t *testing.T) {
 	t.Parallel()
 	c := start(t, []string{east, west}, 1)
 	c.do(t, "rule", "add", "error", "--operation", "ListKeys")
-	resp, err := httpClient.Post("http://"+c.door()+"/_meridian/v1/regions/"+west+"/stop", "application/json", nil)
+	stopURL := "http://" + c.gatewayAddr() + "/_meridian/v1/regions/" + west + "/stop"
+	resp, err := httpClient.Post(stopURL, "application/json", nil)
 	ok(t, err)
 	ok(t, resp.Body.Close())
 	if resp.StatusCode != http.StatusNoContent {
 		t.Fatalf("stopping the Region gave %s", resp.Status)
 	}
 
-	crashed := c.status(t).FrontPID
+	crashed := c.status(t).GatewayPID
 	ok(t, syscall.Kill(crashed, syscall.SIGKILL))
 	awaitExits(t, crashed)
 	kmstest.Eventually(t, "the next gateway has the rule", func() error {

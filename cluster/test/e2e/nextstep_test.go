@@ -43,7 +43,7 @@ func TestNextStepResumesGateway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := launch(t)
-			pid := c.status(t).FrontPID
+			pid := c.status(t).GatewayPID
 			ok(t, syscall.Kill(pid, syscall.SIGSTOP))
 			kmstest.Eventually(t, "the gateway is suspended", func() error {
 				if p, _ := process.Inspect(pid); !p.Paused {
@@ -56,7 +56,7 @@ func TestNextStepResumesGateway(t *testing.T) {
 				t.Errorf("doctor found no serious problem:\n%s", out)
 			}
 			c.followNextStep(t)
-			if got := c.status(t).FrontPID; got != pid {
+			if got := c.status(t).GatewayPID; got != pid {
 				t.Errorf("the gateway is now process %d, want still %d", got, pid)
 			}
 		})

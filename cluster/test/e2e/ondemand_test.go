@@ -29,7 +29,7 @@ func TestServeKeepsOnDemandRegions(t *testing.T) {
 	data := filepath.Join(t.TempDir(), strings.Repeat("too-long-for-a-socket-", 5))
 	s := serveAt(t, port, "--data", data)
 	key := s.client(east).Make(true)
-	s.client(east).Replicate(key, s.clientAt(oregon, s.door(), 1))
+	s.client(east).Replicate(key, s.clientAt(oregon, s.gatewayAddr(), 1))
 	blob := s.client(east).Seal(key, "hello")
 	s.do(t, "kill", oregon)
 	s.do(t, "start", oregon)
@@ -39,8 +39,8 @@ func TestServeKeepsOnDemandRegions(t *testing.T) {
 	_ = s.process.Wait() // returns an error because the process was killed
 
 	s = serveAt(t, port, "--data", data)
-	s.clientAt(oregon, s.door(), 1).Opens(blob, "hello")
-	resp, err := http.Get("http://" + s.door() + "/_meridian/nodes/" + oregon + "/1/metrics")
+	s.clientAt(oregon, s.gatewayAddr(), 1).Opens(blob, "hello")
+	resp, err := http.Get("http://" + s.gatewayAddr() + "/_meridian/nodes/" + oregon + "/1/metrics")
 	ok(t, err)
 	defer resp.Body.Close()
 	if text, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(text), `node="us-west-2/1"`) {

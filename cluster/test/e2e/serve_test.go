@@ -50,7 +50,8 @@ func serveAt(t *testing.T, port int, args ...string) *server {
 	ok(t, err)
 	defer out.Close()
 	s.process.Stdout = out
-	s.env = []string{"AWS_ENDPOINT_URL_KMS=http://" + s.door()} // as set by `meridian env`; commands locate the cluster through it
+	// As set by `meridian env`. Commands locate the cluster through it.
+	s.env = []string{"AWS_ENDPOINT_URL_KMS=http://" + s.gatewayAddr()}
 	s.process.Env = cleanEnv()
 	output, err := s.process.StderrPipe()
 	ok(t, err)
@@ -82,7 +83,7 @@ func (s *server) stdout() string {
 // status.
 func (s *server) reset(t *testing.T, parameters string, status int) {
 	t.Helper()
-	resp, err := http.Post("http://"+s.door()+"/_meridian/reset"+parameters, "", nil)
+	resp, err := http.Post("http://"+s.gatewayAddr()+"/_meridian/reset"+parameters, "", nil)
 	ok(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != status {
@@ -99,7 +100,7 @@ func TestServe(t *testing.T) {
 	key := s.client(east).Make(true)
 	s.client(east).Replicate(key, s.client(west))
 	blob := s.client(east).Seal(key, "hello")
-	s.clientAt(west, s.door(), 1).Opens(blob, "hello")
+	s.clientAt(west, s.gatewayAddr(), 1).Opens(blob, "hello")
 
 	// CLI commands find the server through AWS_ENDPOINT_URL_KMS. Partitions work as they do between
 	// separate processes.
@@ -135,14 +136,14 @@ func TestServe(t *testing.T) {
 		t.Errorf("after a reset there are keys: %v", keys)
 	}
 
-	door, err := gateway.FetchOverviewAt(t.Context(), "http://"+s.door())
+	overview, err := gateway.FetchOverviewAt(t.Context(), "http://"+s.gatewayAddr())
 	ok(t, err)
 	ok(t, s.process.Process.Signal(syscall.SIGTERM))
 	if err := s.process.Wait(); err != nil {
 		t.Errorf("exit status after SIGTERM: %v", err)
 	}
-	if _, err := os.Stat(door.Folder); door.Folder == "" || !os.IsNotExist(err) {
-		t.Errorf("temporary directory %q was not removed: %v", door.Folder, err)
+	if _, err := os.Stat(overview.Folder); overview.Folder == "" || !os.IsNotExist(err) {
+		t.Errorf("temporary directory %q was not removed: %v", overview.Folder, err)
 	}
 }
 
@@ -180,7 +181,7 @@ func TestServeIsDeterministic(t *testing.T) {
 		t.Errorf("after a reset\n%s, want\n%s", again, first)
 	}
 	restart := strings.NewReader(`{"nodes": ["` + east + `"]}`)
-	resp, err := http.Post("http://"+s.door()+"/_meridian/v1/nodes/restart", "application/json", restart)
+	resp, err := http.Post("http://"+s.gatewayAddr()+"/_meridian/v1/nodes/restart", "application/json", restart)
 	ok(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
@@ -248,7 +249,7 @@ func TestDropIn(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := serve(t, "--drop-in")
-	if advice := "meridian env --endpoint http://" + s.door(); !strings.Contains(s.stdout(), advice) {
+	if advice := "meridian env --endpoint http://" + s.gatewayAddr(); !strings.Contains(s.stdout(), advice) {
 		t.Errorf("a container must advise %s, for its folder is not on the host:\n%s", advice, s.stdout())
 	}
 	unknownKey := func(o *kms.Options) {
@@ -293,7 +294,7 @@ func TestDropIn(t *testing.T) {
 			t.Errorf("%v shows the tag that holds key material:\n%s", command, out)
 		}
 	}
-	resp, err := http.Get("http://" + s.door() + "/_localstack/health")
+	resp, err := http.Get("http://" + s.gatewayAddr() + "/_localstack/health")
 	ok(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {

@@ -64,7 +64,7 @@ func startComposeStack(t *testing.T, flags ...string) (*server, aws.Config) {
 	}
 	s := serve(t, append(flags, "--drop-in", "--forward-to", "http://"+motoAddress)...) // waits for moto
 	return s, aws.Config{
-		BaseEndpoint: new("http://" + s.door()), Region: app["AWS_REGION"], RetryMaxAttempts: 1,
+		BaseEndpoint: new("http://" + s.gatewayAddr()), Region: app["AWS_REGION"], RetryMaxAttempts: 1,
 		Credentials: credentials.NewStaticCredentialsProvider(app["AWS_ACCESS_KEY_ID"], app["AWS_SECRET_ACCESS_KEY"], ""),
 	}
 }

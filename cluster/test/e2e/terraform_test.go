@@ -61,7 +61,8 @@ func TestTerraformGuide(t *testing.T) {
 		t.Fatalf("want %s as the endpoint of KMS and STS:\n%s", endpoint, module)
 	}
 	s := serve(t)
-	tf := newTerraformModule(t, &s.cluster, plugins, []byte(strings.ReplaceAll(module, endpoint, "http://"+s.door())))
+	tf := newTerraformModule(t, &s.cluster, plugins,
+		[]byte(strings.ReplaceAll(module, endpoint, "http://"+s.gatewayAddr())))
 	tf.do(t, "init")
 	tf.do(t, "apply", "-auto-approve")
 	tf.requireEmptyPlan(t)
@@ -284,7 +285,7 @@ func newTerraformModule(t *testing.T, c *cluster, plugins string, main []byte) *
 	ok(t, os.WriteFile(filepath.Join(tf.dir, "main.tf"), main, 0o600))
 	config := filepath.Join(tf.dir, "config.tfrc")
 	ok(t, os.WriteFile(config, []byte("provider_installation {\n  filesystem_mirror {\n    path = "+strconv.Quote(plugins)+"\n  }\n}\n"), 0o600))
-	tf.env = append(cleanEnv(), "TF_CLI_CONFIG_FILE="+config, "TF_VAR_endpoint=http://"+c.door(),
+	tf.env = append(cleanEnv(), "TF_CLI_CONFIG_FILE="+config, "TF_VAR_endpoint=http://"+c.gatewayAddr(),
 		"TF_INPUT=0", "NO_COLOR=1", "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1",
 		"AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null",
 		// Only requests to loopback bypass this closed proxy, so a module that omits an endpoint cannot reach AWS.

@@ -109,7 +109,7 @@ func TestCertificateAuthorization(t *testing.T) {
 	}{
 		{trust.Name{Role: trust.Node, Node: "us-east-1/2", ID: "n2"}, "RFL"},
 		{trust.Name{Role: trust.Node, Node: "eu-west-1/1", ID: "n3"}, ""},
-		{trust.Name{Role: trust.Front}, "D"},
+		{trust.Name{Role: trust.Gateway}, "D"},
 		{trust.Name{Role: trust.Operator}, "A"},
 	} {
 		dial := identity(c.who).Dialer(new(net.Dialer).DialContext, func(string) string { return "n1" })

@@ -215,7 +215,7 @@ func (p *Port) authorize(kind byte, peer trust.Name) error {
 	allowed := peer.Role == trust.Node && layout.RegionOf(peer.Node) == p.self.Region
 	switch kind {
 	case kindFront:
-		allowed = peer.Role == trust.Front
+		allowed = peer.Role == trust.Gateway
 	case kindAdmin:
 		allowed = peer.Role == trust.Operator
 	}

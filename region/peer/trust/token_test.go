@@ -93,7 +93,7 @@ func TestGrantIsBoundToOneNode(t *testing.T) {
 	if served, err := remote.Outside("whoever"); err != nil || served == nil || nameOf(served.Leaf) != (Name{Node: "kms.example.com"}) {
 		t.Errorf("outside of the cluster it shows %+v, %v", served, err)
 	}
-	for _, other := range []Name{first, {Role: Front}, {Role: Operator}} {
+	for _, other := range []Name{first, {Role: Gateway}, {Role: Operator}} {
 		if _, err := Load(dir, &layout.Cluster{Authority: ours.root}, other); err == nil || !strings.Contains(err.Error(), "not for "+other.String()) {
 			t.Errorf("it passes for %v: %v", other, err)
 		}

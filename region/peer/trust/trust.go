@@ -5,7 +5,7 @@
 // verifies that it reached one specific node, and the server authorizes the client by its Name.
 //
 //	root, err := trust.Create(dir.AuthorityKey())     // once; store root in cluster.json
-//	self, err := trust.Open(dir.AuthorityKey(), root, trust.Name{Role: trust.Front})
+//	self, err := trust.Open(dir.AuthorityKey(), root, trust.Name{Role: trust.Gateway})
 //	dial = self.Dialer(dial, file.IDAt)               // client side
 //	gate := self.Gate(func(n trust.Name) error { … }) // server side
 //	conn = tls.Server(conn, gate.Config())
@@ -51,7 +51,7 @@ type Role string
 // The roles that a certificate can state.
 const (
 	Node     Role = "node"
-	Front    Role = "front"    // the gateway that routes client requests
+	Gateway  Role = "front"    // the gateway that routes client requests
 	Operator Role = "operator" // a CLI command or test
 )
 

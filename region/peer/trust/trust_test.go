@@ -89,8 +89,8 @@ func connectTLS(t testing.TB, a, b net.Conn, dialer, listener *Identity, expecte
 // TestMutualAuthentication checks that a handshake succeeds only if both sides accept each other.
 func TestMutualAuthentication(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
-	noFront := func(n Name) error {
-		if n.Role == Front {
+	noGateway := func(n Name) error {
+		if n.Role == Gateway {
 			return errors.New("no gateways here")
 		}
 		return nil
@@ -103,13 +103,16 @@ func TestMutualAuthentication(t *testing.T) {
 		wantErr          string // substring of the expected error; empty for success
 	}{
 		{"a node, and the one it means", ours.identity(t, second), ours.identity(t, first), first.ID, admitAll, ""},
-		{"the gateway", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, admitAll, ""},
+		{"the gateway", ours.identity(t, Name{Role: Gateway}), ours.identity(t, first), first.ID, admitAll, ""},
 		{"another node in its place", ours.identity(t, second), ours.identity(t, first), second.ID, admitAll, "not " + second.ID},
 		{"an operator in its place", ours.identity(t, second), ours.identity(t, Name{Role: Operator}), first.ID, admitAll, "certificate"},
 		{"nobody in particular", ours.identity(t, second), ours.identity(t, first), "", admitAll, "nobody.invalid"},
 		{"a node of another cluster", ours.identity(t, second), theirs.identity(t, first), first.ID, admitAll, "unknown authority"},
 		{"a visitor from another cluster", theirs.identity(t, second), ours.identity(t, first), first.ID, admitAll, "unknown authority"},
-		{"a visitor who is not let in", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, noFront, "no gateways here"},
+		{
+			"a visitor who is not let in", ours.identity(t, Name{Role: Gateway}), ours.identity(t, first), first.ID,
+			noGateway, "no gateways here",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := connPair(t)
@@ -201,7 +204,7 @@ func TestReviewDisconnectsRemovedNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		stays, err := dial(Name{Role: Front})
+		stays, err := dial(Name{Role: Gateway})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -228,7 +228,7 @@ func Save(dir layout.Dir, nodes []string, target string) error {
 		}
 		return os.WriteFile(filepath.Join(target, name+".log"), text, 0o600)
 	}
-	errs := []error{save(dir.FrontLog(), "gateway"), save(dir.SupervisorLog(), "supervisor")}
+	errs := []error{save(dir.GatewayLog(), "gateway"), save(dir.SupervisorLog(), "supervisor")}
 	names := slices.Clone(nodes)
 	for _, former := range formerDirs(dir) {
 		names = append(names, former.name)

@@ -69,7 +69,7 @@ func Clear(d layout.Dir) { _ = os.Remove(path(d)) }
 
 // LogGatewayError appends err to the gateway's log, for a gateway that has no process of its own to write it.
 func LogGatewayError(d layout.Dir, err error) {
-	log, openErr := os.OpenFile(d.FrontLog(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
+	log, openErr := os.OpenFile(d.GatewayLog(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if openErr != nil {
 		return
 	}

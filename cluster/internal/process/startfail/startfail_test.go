@@ -28,7 +28,7 @@ func TestRecordCountsConsecutiveFailures(t *testing.T) {
 }
 
 func TestLastError(t *testing.T) {
-	path := layout.Dir(t.TempDir()).FrontLog()
+	path := layout.Dir(t.TempDir()).GatewayLog()
 	for log, want := range map[string]string{
 		"": "",
 		"--- start 1\nmeridian: old\n--- start 2\nlevel=INFO\n":          "",

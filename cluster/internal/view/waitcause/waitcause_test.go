@@ -52,7 +52,7 @@ func TestCause(t *testing.T) {
 	// nodes describes Region e. Region w is healthy.
 	check := func(name string, w Wait, nodes, want string, changes ...change) {
 		t.Helper()
-		s := view.Status{SupervisorPID: 1, FrontPID: 2}
+		s := view.Status{SupervisorPID: 1, GatewayPID: 2}
 		s.Regions = []view.RegionStatus{regionOf("e", nodes), regionOf("w", "lrr")}
 		for _, apply := range changes {
 			apply(&s)
@@ -116,7 +116,7 @@ func TestPartialCause(t *testing.T) {
 	const unknown = "the cluster does not report its status in time. Next: `meridian status`"
 	check := func(name string, goal Goal, nodes, want string) {
 		t.Helper()
-		s := view.Status{SupervisorPID: 1, FrontPID: 2, Regions: []view.RegionStatus{regionOf("e", nodes)}}
+		s := view.Status{SupervisorPID: 1, GatewayPID: 2, Regions: []view.RegionStatus{regionOf("e", nodes)}}
 		if got := (Wait{Goal: goal}).PartialCause(&s).String(); got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
@@ -135,7 +135,7 @@ func TestSince(t *testing.T) {
 	ended := during
 	ended.End = start.Add(time.Minute)
 	action := faultlog.Entry{Fault: faultlog.Action(faultlog.Clock, "", ""), Begin: during.Begin}
-	s := view.Status{SupervisorPID: 1, FrontPID: 2, Regions: []view.RegionStatus{regionOf("e", "lpprr")}}
+	s := view.Status{SupervisorPID: 1, GatewayPID: 2, Regions: []view.RegionStatus{regionOf("e", "lpprr")}}
 
 	const busy, caught = "needs no status", "e/3 is paused. Next: `meridian resume e/3`"
 	check := func(name string, w Wait, want string, entries ...faultlog.Entry) {

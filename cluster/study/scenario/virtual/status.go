@@ -17,7 +17,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 		ClusterID:          clusterID,
 		ClockOffsetSeconds: w.offset / 1000, // from milliseconds
 		SupervisorPID:      1,
-		FrontPID:           1,
+		GatewayPID:         1,
 		Faults:             []fault.Rule{},
 		Waiting:            view.Lags{}, // the links between Regions that have keys to replicate
 	}

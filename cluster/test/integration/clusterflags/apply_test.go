@@ -119,7 +119,7 @@ func TestRulesAtStart(t *testing.T) {
 			t.Errorf("%s, the gateway's rules are %q, want %q", when, got, want)
 		}
 	}
-	gateway := process.Front(c.Dir)
+	gateway := process.Gateway(c.Dir)
 	must(t, gateway.Share())
 	mustUp(t, "--rules rules.yaml")
 	mustUp(t, "")

@@ -132,7 +132,8 @@ func TestConsoleGetsAClient(t *testing.T) {
 		regions, err := controlapi.FromContext(r.Context()).Regions(r.Context())
 		fmt.Fprint(w, len(regions.Regions), err)
 	})
-	withServe(t, bubbletest.Options{Door: gateway.Config{Console: console}}, func(_ *testing.T, _ *bubbletest.Cluster, a api) {
+	options := bubbletest.Options{Gateway: gateway.Config{Console: console}}
+	withServe(t, options, func(_ *testing.T, _ *bubbletest.Cluster, a api) {
 		a.want("GET /../console/", "", 200, "2 <nil>")
 	})
 }

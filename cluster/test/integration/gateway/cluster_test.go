@@ -135,12 +135,12 @@ func (failingConsole) Close() error { return os.ErrClosed }
 func TestRunClosesConsole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
-		door := gateway.New(gateway.Config{
+		gw := gateway.New(gateway.Config{
 			File: &c.File, Dir: c.Dir, Network: c.Network, Log: nodetest.Log(t), Console: failingConsole{},
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := door.Run(ctx); !errors.Is(err, os.ErrClosed) {
+		if err := gw.Run(ctx); !errors.Is(err, os.ErrClosed) {
 			t.Errorf("Run returned %v, want the error of the console's Close", err)
 		}
 	})

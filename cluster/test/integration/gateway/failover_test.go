@@ -55,12 +55,12 @@ func withFailover(t *testing.T, nodes int, regions []string, test func(*testing.
 		f := &failover{Cluster: nodetest.New(t, nodes, regions...), t: t, requests: map[string]int{}}
 		f.Ready()
 		file := f.File
-		door := gateway.New(gateway.Config{
+		gw := gateway.New(gateway.Config{
 			File: &file, Dir: f.Dir, Network: tappedNetwork{f.Network, f}, Log: slog.New(slog.NewTextHandler(f, nil)),
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
-		go func() { ended <- door.Run(ctx) }()
+		go func() { ended <- gw.Run(ctx) }()
 		defer func() { stop(); kmstest.OK(t, <-ended) }()
 		time.Sleep(time.Second) // until the gateway has probed the nodes
 		test(t, f)

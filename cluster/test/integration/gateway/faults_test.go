@@ -50,7 +50,8 @@ type faultFixture struct {
 func newFaultFixture(t *testing.T, o operate.Options, intercept rules.Interceptor) *faultFixture {
 	f := &faultFixture{t: t}
 	o.Regions, o.Nodes = []string{"us-east-1"}, max(o.Nodes, 1)
-	f.Cluster = bubbletest.New(t, bubbletest.Options{Options: o, Door: gateway.Config{Rules: &f.rules, Calls: &f.calls, Intercept: intercept}})
+	config := gateway.Config{Rules: &f.rules, Calls: &f.calls, Intercept: intercept}
+	f.Cluster = bubbletest.New(t, bubbletest.Options{Options: o, Gateway: config})
 	f.kms = f.KMS("us-east-1").Trying(1)
 	return f
 }
@@ -352,7 +353,7 @@ func TestClientThatLeftGetsNoStatus(t *testing.T) {
 			next()
 		}
 		var calls rules.Log
-		c := bubbletest.Serve(t, bubbletest.Options{Door: gateway.Config{Calls: &calls, Intercept: leaveFirst}})
+		c := bubbletest.Serve(t, bubbletest.Options{Gateway: gateway.Config{Calls: &calls, Intercept: leaveFirst}})
 		_, err := c.KMS("us-east-1").Trying(1).ListKeys(ctx, &kms.ListKeysInput{})
 		synctest.Wait()
 		if logged, _ := calls.Calls(rules.Filter{}); err == nil || len(logged) != 1 || logged[0].Status != 0 {

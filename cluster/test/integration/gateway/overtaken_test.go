@@ -86,12 +86,12 @@ func withLateWrites(t *testing.T, regions []string, test func(*testing.T, *lateW
 		f.Ready()
 		f.AwaitFeatureLevel()
 		file := f.File
-		door := gateway.New(gateway.Config{
+		gw := gateway.New(gateway.Config{
 			File: &file, Dir: f.Dir, Network: holdingNetwork{f.Network, f}, Log: nodetest.Log(t),
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
-		go func() { ended <- door.Run(ctx) }()
+		go func() { ended <- gw.Run(ctx) }()
 		defer func() { stop(); kmstest.OK(t, <-ended) }()
 		time.Sleep(time.Second) // until the gateway has probed the nodes
 

@@ -88,7 +88,7 @@ func withUnsignedRegion(t *testing.T, region string, test func(t *testing.T, f *
 		f.t = t
 		f.Cluster = bubbletest.New(t, bubbletest.Options{
 			Options: operate.Options{Regions: []string{"us-east-1"}, Nodes: 1, Identity: &operate.Identity{Text: []byte(alicesAccount)}},
-			Door:    gateway.Config{Rules: &f.rules, OtherServices: proxy, UnsignedRegion: region},
+			Gateway: gateway.Config{Rules: &f.rules, OtherServices: proxy, UnsignedRegion: region},
 		})
 		test(t, f)
 	})

@@ -34,7 +34,7 @@ func TestPoliciesSeeClientAddress(t *testing.T) {
 			r.RemoteAddr = source
 			r.Body = io.NopCloser(bytes.NewReader(body))
 			w := httptest.NewRecorder()
-			f.door.Handler("").ServeHTTP(w, r)
+			f.gateway.Handler("").ServeHTTP(w, r)
 			denied := bytes.Contains(w.Body.Bytes(), []byte("AccessDeniedException"))
 			if denied != wantDenied || !denied && w.Code != http.StatusOK {
 				t.Errorf("from %s: %d %s", source, w.Code, w.Body)

@@ -28,12 +28,12 @@ func (f *staleFixture) neverStale(code string, q staleRequest) {
 	f.t.Helper()
 	f.only(rules.Rule{})
 	f.want(code, q)
-	f.door.Rules().Clear()
-	kmstest.OK(f.t, f.door.EventualConsistency().Set(eventual.Settings{Window: stale.MaxAge}))
+	f.gateway.Rules().Clear()
+	kmstest.OK(f.t, f.gateway.EventualConsistency().Set(eventual.Settings{Window: stale.MaxAge}))
 	for range 10 {
 		f.want(code, q)
 	}
-	f.door.EventualConsistency().Reset()
+	f.gateway.EventualConsistency().Reset()
 }
 
 func TestStaleReadsKeepCiphertextsValid(t *testing.T) {
@@ -57,7 +57,7 @@ func TestStaleReadsKeepCiphertextsValid(t *testing.T) {
 			if !f.want("", aboutKey("ListKeyRotations", key)).stale {
 				t.Error("the rotation is out of reach, so the test shows nothing")
 			}
-			f.door.Rules().Clear()
+			f.gateway.Rules().Clear()
 		}
 	})
 }

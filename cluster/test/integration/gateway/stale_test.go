@@ -44,9 +44,9 @@ const staleEast, staleWest, staleGrantee = "us-east-1", "eu-west-1", "1111222233
 // staleFixture is a cluster with a second gateway, whose rules and switch the test can reach.
 type staleFixture struct {
 	*bubbletest.Cluster
-	t    *testing.T
-	door *gateway.Door
-	addr string
+	t       *testing.T
+	gateway *gateway.Gateway
+	addr    string
 }
 
 func newStaleFixture(t *testing.T, o operate.Options, intercept rules.Interceptor) *staleFixture {
@@ -62,9 +62,11 @@ func newStaleFixture(t *testing.T, o operate.Options, intercept rules.Intercepto
 		file.Regions[i].Port += 500
 	}
 	f := &staleFixture{Cluster: c, t: t, addr: file.Addr(file.Port)}
-	f.door = gateway.New(gateway.Config{File: file, Dir: c.Dir, Network: c.Machines.Net.Host(), Log: nodetest.Log(t), Intercept: intercept})
+	f.gateway = gateway.New(gateway.Config{
+		File: file, Dir: c.Dir, Network: c.Machines.Net.Host(), Log: nodetest.Log(t), Intercept: intercept,
+	})
 	done := make(chan error)
-	go func() { done <- f.door.Run(t.Context()) }()
+	go func() { done <- f.gateway.Run(t.Context()) }()
 	t.Cleanup(func() { kmstest.OK(t, <-done) })
 	time.Sleep(time.Second)
 	return f
@@ -142,11 +144,11 @@ func (f *staleFixture) want(code string, q staleRequest) staleResponse {
 // only replaces all rules with one stale-read rule, and returns a function that reads its hits.
 func (f *staleFixture) only(r rules.Rule) (hits func() int) {
 	f.t.Helper()
-	f.door.Rules().Clear()
+	f.gateway.Rules().Clear()
 	r.Effect = rules.StaleRead
-	_, err := f.door.Rules().Add(r)
+	_, err := f.gateway.Rules().Add(r)
 	kmstest.OK(f.t, err)
-	return func() int { return f.door.Rules().List()[0].Hits }
+	return func() int { return f.gateway.Rules().List()[0].Hits }
 }
 
 func (f *staleFixture) createKey(body string) string {
@@ -199,15 +201,16 @@ func checkStaleResponses(t *testing.T, seed uint64) {
 		}
 		history = append(history, o)
 
-		f.door.Rules().Clear()
-		kmstest.OK(t, f.door.EventualConsistency().Set(eventual.Settings{}))
+		f.gateway.Rules().Clear()
+		kmstest.OK(t, f.gateway.EventualConsistency().Set(eventual.Settings{}))
 		switch mode := random.IntN(3); {
 		case mode == 0 || afters == nil:
 			f.only(rules.Rule{})
 		case mode == 1:
 			f.only(rules.Rule{After: afters[random.IntN(len(afters))]})
 		default:
-			kmstest.OK(t, f.door.EventualConsistency().Set(eventual.Settings{Window: 2 * time.Second, Seed: random.Uint64()}))
+			settings := eventual.Settings{Window: 2 * time.Second, Seed: random.Uint64()}
+			kmstest.OK(t, f.gateway.EventualConsistency().Set(settings))
 		}
 		for i, q := range requests {
 			got, then := f.send(q), o
@@ -267,7 +270,7 @@ func TestStaleReadRule(t *testing.T) {
 		f.want("NotFoundException", alias)
 		f.want("NotFoundException", aboutKey("ListResourceTags", key))
 		f.want("", alias) // the rejected attempt had no effect
-		calls, _ := f.door.Calls().Calls(rules.Filter{Operation: "CreateAlias"})
+		calls, _ := f.gateway.Calls().Calls(rules.Filter{Operation: "CreateAlias"})
 		if hits() != 2 {
 			t.Errorf("hits of the rule = %v, want 2", hits())
 		}
@@ -389,11 +392,12 @@ func TestClientsCannotSelectAPastState(t *testing.T) {
 func TestPersistentClusterRejectsStaleReadsByDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newStaleFixture(t, operate.Options{}, nil)
-		_, err := f.door.Rules().Add(rules.Rule{Effect: rules.StaleRead})
+		_, err := f.gateway.Rules().Add(rules.Rule{Effect: rules.StaleRead})
 		if !errors.Is(err, eventual.ErrNotAllowed) {
 			t.Errorf("adding a rule: %v", err)
 		}
-		if err := f.door.EventualConsistency().Set(eventual.Settings{Window: time.Second}); !errors.Is(err, eventual.ErrNotAllowed) {
+		settings := eventual.Settings{Window: time.Second}
+		if err := f.gateway.EventualConsistency().Set(settings); !errors.Is(err, eventual.ErrNotAllowed) {
 			t.Errorf("turning on the switch: %v", err)
 		}
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-func (a *app) front() *cobra.Command {
+func (a *app) gatewayCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "front",
 		Short: "Run a cluster's gateway",
@@ -29,9 +29,8 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 }
 
 // runGateway runs c's gateway in this process until ctx is canceled or the data directory is removed.
-// "Front" and "door" are other names for the gateway.
 func (a *app) runGateway(ctx context.Context, c *operate.Cluster) error {
-	gatewayProcess := process.Front(c.Dir)
+	gatewayProcess := process.Gateway(c.Dir)
 	if err := gatewayProcess.Claim(); err != nil { // writes the pid file, unless another gateway is running
 		return err
 	}
@@ -62,7 +61,7 @@ func (a *app) runGateway(ctx context.Context, c *operate.Cluster) error {
 	}
 	// The gateway also serves the control API. This process runs no nodes, so it passes nil for both the owner
 	// of their lifecycle and the function that resets them.
-	server, _, err := controlapi.NewDoor(config, c.Program, nil, nil)
+	server, _, err := controlapi.NewGateway(config, c.Program, nil, nil)
 	if err != nil {
 		return err
 	}

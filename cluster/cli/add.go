@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -14,7 +15,7 @@ import (
 func (a *app) addNode() *cobra.Command {
 	var readReplica bool
 	maxNodes := strconv.Itoa(layout.MaxNodes)
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{outlivesReaders: true, wait: waitAtArgs(waitcause.Joined)}, &cobra.Command{
 		Use:   "add REGION|NODE",
 		Short: "Add a node to a running Region",
 		Long: `Adds a node to a running Region, with the lowest free number or the given one (us-east-1/4). A
@@ -37,7 +38,7 @@ again to resume.`,
 			}
 			return a.show(done, fmt.Sprintln(done.Name, done.ID))
 		}),
-	}
+	})
 	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
 	return cmd
 }

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-
-	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/process"
@@ -19,24 +16,6 @@ import (
 // errAmbiguousTarget stops a command that could change another server than the user means.
 var errAmbiguousTarget = fmt.Errorf("%w: nothing was changed, because it is unclear which server you mean",
 	operate.ErrUsage)
-
-// changesServer reports whether a command may change the server that findTarget selects. It lists the others, so that
-// a new command is safe by default.
-func changesServer(cmd *cobra.Command, args []string) bool {
-	name := commandName(cmd)
-	if slices.Contains([]string{"eventual-consistency", "share", "throttle"}, name) {
-		return len(args) > 0 // without an argument, they print the setting
-	}
-	return !slices.Contains([]string{
-		"audit", "aws-config", "backup", "calls", "clock", "clock status", "console", "describe", "diff", "doctor",
-		"env", "events", "explain", "faults", "faults history", "hsm", "identity check", "keyring", "keys", "lag",
-		"lag show", "logs", "loss", "metrics", "metrics alerts", "metrics dashboard", "metrics scrape-config",
-		"profile", "record", "rule", "rule list", "seed from", "status", "sync", "token", "verify",
-		cobra.ShellCompRequestCmd,
-		// These run the cluster in the data directory, whatever the environment names.
-		"up", "serve", "supervise", "front",
-	}, name)
-}
 
 // checkFallback is called before a command uses the server at url, which flag would select, although variables name
 // others that have failed.
@@ -140,7 +119,7 @@ func (t target) serves(dir layout.Dir, file *layout.Cluster) bool {
 
 // flagFor returns the flag that selects a remote target for the running command.
 func (a *app) flagFor(t target) string {
-	if !worksOverHTTP(a.command) && t.hasLocalDir() {
+	if !a.traitsOf(a.command).overHTTP && t.hasLocalDir() {
 		return "--data " + shellquote.Join(t.overview.Folder)
 	}
 	return "--endpoint " + shellquote.Join(t.remote.URL)

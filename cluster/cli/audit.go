@@ -16,7 +16,7 @@ import (
 func (a *app) audit() *cobra.Command {
 	var q client.AuditQuery
 	var code string
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
 		Use:   "audit",
 		Short: "Show the audit log in CloudTrail format",
 		Long: `Shows the audit records of API requests and of the Regions' automatic actions, merged by time.
@@ -44,7 +44,7 @@ with --follow. That includes later nodes and Regions, and starts over after a re
 				return a.showAudit(ctx, in, q)
 			})
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&q.Regions, "region", nil, "limit to these Regions")
 	f.StringVar(&q.Key, "key", "", "filter by key ID, alias or ARN")

@@ -10,7 +10,7 @@ import (
 )
 
 func (a *app) awsConfig() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "aws-config",
 		Short: "Print an AWS profile for each Region, for ~/.aws/config",
 		Example: `  meridian aws-config > meridian.config
@@ -20,5 +20,5 @@ func (a *app) awsConfig() *cobra.Command {
 			a.warnIfDevKeyRejected(c)
 			return a.show(map[string]string{"config": view.AWSConfig(c.File)}, view.AWSConfig(c.File))
 		}),
-	}
+	})
 }

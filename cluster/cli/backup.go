@@ -16,7 +16,7 @@ import (
 
 func (a *app) backup() *cobra.Command {
 	var o operate.BackupOptions
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, outlivesReaders: true}, &cobra.Command{
 		Use:   "backup [REGION FILE]",
 		Short: "Back up all Regions, or one",
 		Long: `Writes each Region's state, event log and encrypted key material to a new file in --to, saves its
@@ -61,7 +61,7 @@ the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than A
 			}
 			return errors.Join(err, a.printBackups(made))
 		}),
-	}
+	})
 	cmd.Flags().StringVar(&o.To, "to", "", "back up all Regions to this directory or s3://BUCKET/PREFIX")
 	cmd.Flags().StringVar(&o.Keyring, "keyring", "", "save the key rings, which a restore needs, in this directory")
 	cmd.AddCommand(a.pruneBackups(), a.adoptBackups())
@@ -94,7 +94,7 @@ It does not change saved key rings, which stay until ` + "`meridian backup prune
 
 func (a *app) pruneBackups() *cobra.Command {
 	var all, accept bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{view: true}, &cobra.Command{
 		Use:   "prune",
 		Short: "Remove deleted keys from backups, and delete inherited backups",
 		Long: `A deleted key stays in a backup until that expires. The backups and saved key rings from before a
@@ -135,7 +135,7 @@ not prune in a restore drill: the files belong to the original cluster, which st
 			}
 			return nil
 		}),
-	}
+	})
 	cmd.Flags().BoolVar(&accept, "accept-data-loss", false, "make the listed changes, which cannot be undone")
 	cmd.Flags().BoolVar(&all, "all", false,
 		"delete inherited files of any age, including key rings that manual backups need")

@@ -33,7 +33,7 @@ type benchFlags struct {
 
 func (a *app) bench() *cobra.Command {
 	var o benchFlags
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{handlesSignal: true, outlivesReaders: true}, &cobra.Command{
 		Use:   "bench",
 		Short: "Benchmark a running cluster against a baseline or other servers",
 		Long: `Sends the same requests to the cluster in --data and to each server in --against, in alternating
@@ -73,13 +73,14 @@ The benchmark creates keys in each cluster, in accounts of its own: 777788880000
 			}
 			return errors.Join(a.runBench(cmd.Context(), &o, kinds, servers), cleanup())
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&o.against, "against", []string{baselineName},
 		"servers to compare with: floor (the built-in baseline), data directories of running clusters, "+
 			"or URLs such as http://127.0.0.1:8080")
 	f.StringSliceVar(&o.calls, "operation", nil,
 		"operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
+	_ = cmd.RegisterFlagCompletionFunc("operation", complete(fixed(kindNames()...), noFiles))
 	f.StringSliceVar(&o.beside, "beside", nil,
 		"background workloads to run during the benchmark: "+strings.Join(backgroundLoadNames(), ", "))
 	f.BoolVar(&o.viaGateway, "gateway", false, "send requests through the gateway and include its cost")

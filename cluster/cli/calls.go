@@ -17,7 +17,7 @@ import (
 
 func (a *app) calls() *cobra.Command {
 	var filter rules.Filter
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "calls",
 		Short: "List the KMS requests that the gateway received",
 		Long: `Lists the latest 10,000 KMS requests, oldest first, and with --account also that account's older
@@ -49,7 +49,7 @@ command that explains the latest failure.`,
 			}
 			return a.show(log, callTable(log.Calls)+hint)
 		}),
-	}
+	})
 	f := cmd.Flags()
 	f.StringVar(&filter.Account, "account", "", "show only callers from this account")
 	f.StringVar(&filter.Operation, "operation", "", "show only this operation")

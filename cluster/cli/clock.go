@@ -10,20 +10,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) clock() *cobra.Command {
-	status := &cobra.Command{
+	status := a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "status",
 		Short: "Show each Region's time and its next scheduled action",
 		Example: `  meridian clock status
   meridian clock status -o json | jq -r '.regions[].next.time'`,
 		Args: exactly(0),
 		RunE: a.withControlPlane(a.clockStatus),
-	}
-	cmd := &cobra.Command{
+	})
+	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "clock",
 		Short: "Show or advance the Regions' clock",
 		Long: `Shows or advances Region time, the clock behind key deletion, automatic rotation, expiry and
@@ -33,7 +34,7 @@ Only a reset turns the clock back. AWS KMS has no equivalent.`,
   meridian clock advance 30d`,
 		Args: exactly(0),
 		RunE: a.withControlPlane(a.clockStatus),
-	}
+	})
 	cmd.AddCommand(status, a.clockAdvance())
 	return cmd
 }
@@ -47,7 +48,7 @@ func (a *app) clockStatus(ctx context.Context, api *controlapi.Client, _ []strin
 }
 
 func (a *app) clockAdvance() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{wait: waitInCluster(waitcause.Delivered)}, &cobra.Command{
 		Use:   "advance TIME",
 		Short: "Advance the clock of every Region",
 		Long: `Advances the clock of every Region, stopping at each scheduled deletion, rotation or expiry. At
@@ -65,7 +66,7 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 			}
 			return a.advanceClock(cmd.Context(), args[0])
 		},
-	}
+	})
 	// pflag takes a negative duration such as -1d for unknown shorthand flags. Report it as a bad duration.
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		text := err.Error()

@@ -46,7 +46,7 @@ func TestCommandListsAgree(t *testing.T) {
 		text, _, _ := strings.Cut(out.String(), "Getting started:")
 		return parseCommandList(text, regexp.MustCompile(`(?m)^(\S.*):$|^  (\S+) `))
 	}
-	reference := cliReference(newApp(io.Discard).root()) // TestCLIReference compares it with the page
+	reference := cliReference(newApp(io.Discard)) // TestCLIReference compares it with the page
 	lists := map[string]commandList{
 		"--help":   printed("--help"),
 		"commands": printed("commands"),

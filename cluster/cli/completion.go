@@ -49,6 +49,8 @@ type lister func(context.Context) []string
 
 func fixed(values ...string) lister { return func(context.Context) []string { return values } }
 
+const withFiles, noFiles = true, false // whether the shell also offers file names
+
 // complete returns a completion function that offers the values of list, also after the commas of
 // a list. If none matches, files selects whether the shell offers file names.
 func complete(list lister, files bool) cobra.CompletionFunc {
@@ -79,41 +81,19 @@ func byPosition(functions ...cobra.CompletionFunc) cobra.CompletionFunc {
 	}
 }
 
-// addCompletion completes cmd's arguments, and its flags by their names, so that a flag offers the
-// same values in every command.
+// addCompletion completes cmd's flags by their names, so that a flag offers the same values in every
+// command that has not registered its own.
 func (a *app) addCompletion(cmd *cobra.Command) {
-	const withFiles, noFiles = true, false // whether the shell also offers file names
-	keys, regions := complete(a.keyNames, noFiles), complete(a.regionNames, noFiles)
-	profiles := complete(fixed(lagprofile.Presets()...), withFiles)
-	switch commandName(cmd) {
-	case "describe", "force-promote", "share":
-		cmd.ValidArgsFunction = byPosition(keys)
-	case "diff":
-		cmd.ValidArgsFunction = byPosition(keys, regions, regions)
-	case "rule remove":
-		cmd.ValidArgsFunction = byPosition(complete(a.ruleIDs, noFiles))
-	case "scenario show":
-		cmd.ValidArgsFunction = byPosition(complete(scenarioNames, noFiles))
-	case "scenario run":
-		cmd.ValidArgsFunction = complete(scenarioNames, withFiles)
-	}
+	regions := complete(a.regionNames, noFiles)
 	byFlag := map[string]cobra.CompletionFunc{
 		"action":         complete(operationNames("kms:"), noFiles),
-		"key":            keys,
-		"lag":            profiles,
+		"key":            complete(a.keyNames, noFiles),
+		"lag":            complete(fixed(lagprofile.Presets()...), withFiles),
 		"link":           regions,
 		"operation":      complete(operationNames(""), noFiles),
 		"region":         regions,
 		"regions":        complete(fixed(awsregion.Names()...), noFiles),
 		"survive-outage": complete(fixed(awsregion.Names()...), noFiles),
-	}
-	switch commandName(cmd) {
-	case "bench":
-		byFlag["operation"] = complete(fixed(kindNames()...), noFiles)
-	case "rule add":
-		byFlag["after"] = byFlag["operation"]
-	case "sim": // its --key names a simulated key
-		delete(byFlag, "key")
 	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if offer, ok := byFlag[f.Name]; ok {

@@ -18,7 +18,7 @@ import (
 const consolePath = "/_meridian/"
 
 func (a *app) console() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true, overHTTP: true, handlesSignal: true}, &cobra.Command{
 		Use:   "console",
 		Short: "Print the URL of the web console",
 		Long: `Prints the URL of the web console, which shows the cluster's events and pending replication and
@@ -38,7 +38,7 @@ The code is in the data directory, so over HTTP the command prints the URL witho
 				Address string `json:"address"`
 			}{address}, address+"\n")
 		},
-	}
+	})
 }
 
 func (a *app) consoleURL(ctx context.Context) (string, error) {

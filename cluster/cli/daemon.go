@@ -5,10 +5,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"syscall"
-
-	"github.com/spf13/cobra"
 )
 
 // shutdownSignals returns the signals that start a graceful shutdown. nohup only sets SIGHUP to be ignored, which a
@@ -18,23 +15,6 @@ func shutdownSignals() []os.Signal {
 		return []os.Signal{syscall.SIGINT, syscall.SIGTERM}
 	}
 	return []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP}
-}
-
-// runsServer reports whether cmd's purpose is to run or start a server, and not to print a result.
-func runsServer(cmd *cobra.Command) bool {
-	name := commandName(cmd)
-	return slices.Contains(daemons, name) || name == "up" || name == "join" || name == "xks-proxy"
-}
-
-// cleansUp reports whether cmd would leave processes, files, keys or half of a change behind if a closed pipe ended it.
-// Ctrl-C closes the pipe of `meridian ... | tee log` just when the cleanup begins.
-func cleansUp(cmd *cobra.Command) bool {
-	switch commandName(cmd) {
-	case "add", "backup", "bench", "chaos", "compare", "down", "explore", "floor", "invite", "record finish",
-		"recover-region", "remove", "replace", "restart", "restore", "scenario run":
-		return true
-	}
-	return false
 }
 
 // brokenPipes receives SIGPIPE, and is never read.

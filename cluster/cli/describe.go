@@ -18,7 +18,7 @@ import (
 func (a *app) describe() *cobra.Command {
 	var regions []string
 	var asOf string
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
 		Use:   "describe KEY",
 		Short: "Show a key's state in every Region, side by side",
 		Long: `Shows a key's role, state, key material, versions and replication progress in each Region. KEY
@@ -37,11 +37,12 @@ Sequence numbers and clocks are per Region.
 		Example: `  meridian describe alias/orders
   meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 42 --region eu-west-1
   meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 2026-01-31T12:00:00Z -o json | jq '.states[].own.state'`,
-		Args: exactly(1),
+		Args:              exactly(1),
+		ValidArgsFunction: byPosition(complete(a.keyNames, noFiles)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.runDescribe(cmd.Context(), args[0], regions, asOf)
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
 	f.StringVar(&asOf, "as-of", "",

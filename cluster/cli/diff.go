@@ -18,7 +18,8 @@ import (
 
 func (a *app) diff() *cobra.Command {
 	var region string
-	cmd := &cobra.Command{
+	regionNames := complete(a.regionNames, noFiles)
+	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
 		Use:   "diff KEY A B",
 		Short: "Compare a key between two Regions or two points in time",
 		Long: `Shows how a key differs between A and B, which are either two Regions or two points in one
@@ -31,11 +32,12 @@ KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is 
 		Example: `  meridian diff mrk-1234abcd12ab34cd56ef1234567890ab us-east-1 eu-west-1
   meridian diff mrk-1234abcd12ab34cd56ef1234567890ab 12 now --region us-east-1
   meridian diff mrk-1234abcd12ab34cd56ef1234567890ab 2026-01-31T12:00:00Z 2026-01-31T12:05:00Z --region eu-west-1`,
-		Args: exactly(3),
+		Args:              exactly(3),
+		ValidArgsFunction: byPosition(complete(a.keyNames, noFiles), regionNames, regionNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.runDiff(cmd.Context(), args[0], args[1:], region)
 		},
-	}
+	})
 	cmd.Flags().StringVar(&region, "region", "", "Region whose history to compare, if KEY is not an ARN")
 	return cmd
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) doctor() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "doctor",
 		Short: "Diagnose common problems",
 		Long: `Checks the data directory, ports, processes, active faults, environment variables, clock, and
@@ -36,7 +36,7 @@ Exits with code 1 if it finds a serious problem.`,
 			}
 			return err
 		},
-	}
+	})
 }
 
 func (a *app) diagnose(ctx context.Context) []operate.Finding {

@@ -20,7 +20,7 @@ import (
 
 func (a *app) down() *cobra.Command {
 	var purge bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{ownsDataDir: true, outlivesReaders: true}, &cobra.Command{
 		Use:   "down",
 		Short: "Stop the cluster",
 		Long: `Stops every process of the cluster on this machine. The data is kept unless you add --purge, which
@@ -37,7 +37,7 @@ If it finds no server to stop, it lists the in-memory servers that run in the ba
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.runDown(cmd, purge)
 		},
-	}
+	})
 	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the cluster's data")
 	return cmd
 }

@@ -14,7 +14,7 @@ import (
 
 func (a *app) envCommand() *cobra.Command {
 	var secure bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "env",
 		Short: "Print environment variables that point AWS clients at the cluster",
 		Long: `Prints shell commands that set the environment variables for AWS clients to use the cluster.
@@ -49,7 +49,7 @@ container, as another user or on another machine.`,
 			}
 			return a.showScript(vars, view.Exports(found)+changeScript(changes))
 		},
-	}
+	})
 	cmd.Flags().BoolVar(&secure, "tls", false, "configure clients to use HTTPS")
 	return cmd
 }

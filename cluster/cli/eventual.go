@@ -13,7 +13,7 @@ import (
 
 func (a *app) eventualConsistency() *cobra.Command {
 	var seed uint64
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{setting: true, overHTTP: true}, &cobra.Command{
 		Use:   "eventual-consistency [WINDOW|off]",
 		Short: "Show or set how long reads may be stale",
 		Long: `Lets requests see the earlier state for up to WINDOW after a change, as at AWS and as
@@ -22,7 +22,7 @@ directory must have been started with --allow-stale-reads.`,
 		Example: `  meridian eventual-consistency 2s
   meridian eventual-consistency off`,
 		Args: between(0, 1),
-	}
+	})
 	cmd.RunE = a.withControl(func(ctx context.Context, api *controlapi.Client, args []string) (err error) {
 		var active controlapi.Consistency
 		switch {

@@ -25,7 +25,7 @@ import (
 
 func (a *app) explain() *cobra.Command {
 	var o explainFlags
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
 		Use:   "explain [REQUEST] | explain --principal ARN --action kms:ACTION | explain --policy FILE",
 		Short: "Explain why a request was denied or failed, or would be denied",
 		Long: `Shows why a request failed, as far as the server knows, and the next step. For a denial, it shows
@@ -67,7 +67,7 @@ Exit codes: 0 allowed; 1 denied or failed, or the --policy file is invalid; 2 no
 			}
 			return a.runExplain(cmd.Context(), &o)
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringVar(&o.query.Principal, "principal", "", "caller to evaluate: an ARN, a unique ID or a service name")
 	f.StringVar(&o.query.Action, "action", "", "action to evaluate, such as kms:Decrypt")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultspec"
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/region/peer/fault"
@@ -21,7 +22,7 @@ import (
 func (a *app) faultCommand(kind fault.Kind, short, long, example string) *cobra.Command {
 	spec := faultspec.Lookup(string(kind))
 	var duration time.Duration
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{overHTTP: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   string(kind) + " A B",
 		Short: short,
 		Long: long + `
@@ -59,7 +60,7 @@ expires. Running the command again replaces the fault.`,
 			}
 			return a.inject(cmd.Context(), request)
 		},
-	}
+	})
 	cmd.Flags().DurationVar(&duration, "for", 0, "remove the fault automatically after this duration")
 	for _, p := range spec.Params {
 		switch p.Type {

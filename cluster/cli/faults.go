@@ -9,13 +9,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/region/peer/fault"
 )
 
 func (a *app) faults() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "faults",
 		Short: "List everything that was injected",
 		Long: `Lists network faults, fault rules, stopped and paused nodes, paused replication, the lag profile,
@@ -41,13 +42,13 @@ request quotas and eventual consistency, each with the command that removes it.`
 			}
 			return nil
 		},
-	}
+	})
 	cmd.AddCommand(a.faultsRemove(), a.faultsHistory())
 	return cmd
 }
 
 func (a *app) faultsHistory() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "history",
 		Short: "List past and active faults with their times",
 		Long: `Lists when each fault began and how long it lasted, oldest first, along with clock changes,
@@ -68,7 +69,7 @@ resets, restores and operator actions such as force-promote. Times are wall-cloc
 				return a.show(history, formatFaultHistory(history.Entries))
 			})
 		},
-	}
+	})
 }
 
 func formatFaultHistory(entries []faultlog.Entry) string {
@@ -88,7 +89,7 @@ func formatFaultHistory(entries []faultlog.Entry) string {
 }
 
 func (a *app) faultsRemove() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   "remove ID",
 		Short: "Remove one fault and leave the others",
 		Long: `Removes one fault of any kind. ID is the id that ` + "`meridian faults -o json`" +
@@ -110,7 +111,7 @@ profile, the quotas or eventual consistency turns it off, even if the server sta
 				return a.show(removed, "")
 			})
 		},
-	}
+	})
 }
 
 func (a *app) listFaults(ctx context.Context) (list []controlapi.Fault, err error) {

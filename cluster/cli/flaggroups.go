@@ -18,17 +18,6 @@ type flagGroup struct {
 	flags []string
 }
 
-// flagGroups returns the headings of a command that has too many flags for one list, and otherwise nil.
-func flagGroups(cmd *cobra.Command) []flagGroup {
-	switch commandName(cmd) {
-	case "serve", "up":
-		return clusterFlagGroups()
-	case "chaos":
-		return chaosFlagGroups()
-	}
-	return nil
-}
-
 // clusterFlagGroups covers both serve and up, so that a flag is under the same heading in each.
 func clusterFlagGroups() []flagGroup {
 	return []flagGroup{
@@ -70,20 +59,19 @@ func chaosFlagGroups() []flagGroup {
 }
 
 // groupFlagsInHelp makes the help of cmd list its flags under headings, if it has any.
-func groupFlagsInHelp(cmd *cobra.Command) {
-	if flagGroups(cmd) == nil {
+func groupFlagsInHelp(cmd *cobra.Command, groups []flagGroup) {
+	if groups == nil {
 		return
 	}
 	cmd.SetUsageFunc(func(cmd *cobra.Command) error {
 		_, err := fmt.Fprintf(cmd.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s\nGlobal Flags:\n%s",
-			cmd.UseLine(), cmd.Example, flagHelp(cmd), cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
+			cmd.UseLine(), cmd.Example, flagHelp(cmd, groups), cmd.InheritedFlags().FlagUsagesWrapped(helpWidth))
 		return err
 	})
 }
 
 // flagHelp describes the flags of cmd under their headings. Flags that no group lists come last.
-func flagHelp(cmd *cobra.Command) string {
-	groups := flagGroups(cmd)
+func flagHelp(cmd *cobra.Command, groups []flagGroup) string {
 	rest := flagGroup{title: "Other flags"}
 	if groups == nil {
 		rest.title = "Flags"

@@ -14,9 +14,10 @@ import (
 func TestLongFlagListsAreGrouped(t *testing.T) {
 	const maxFlags = 24
 	exists := map[string]bool{}
-	root := (&app{out: io.Discard, err: io.Discard}).root()
-	forEachCommand(root, func(cmd *cobra.Command) {
-		help := flagHelp(cmd)
+	a := &app{out: io.Discard, err: io.Discard}
+	forEachCommand(a.root(), func(cmd *cobra.Command) {
+		groups := a.traits[cmd].flagGroups
+		help := flagHelp(cmd, groups)
 		listed := map[string]int{}
 		for section := range strings.SplitSeq(help, "\n\n") {
 			flags := flagInHelp.FindAllStringSubmatch(section, -1)
@@ -28,7 +29,7 @@ func TestLongFlagListsAreGrouped(t *testing.T) {
 			}
 		}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			exists[f.Name] = exists[f.Name] || flagGroups(cmd) != nil
+			exists[f.Name] = exists[f.Name] || groups != nil
 			if !f.Hidden && listed[f.Name] != 1 {
 				t.Errorf("%s lists --%s %d times", cmd.CommandPath(), f.Name, listed[f.Name])
 			}
@@ -51,7 +52,7 @@ func TestUnlistedFlagComesLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	chaos.Flags().Bool("unlisted", false, "")
-	_, rest, _ := strings.Cut(flagHelp(chaos), "\nOther flags:\n")
+	_, rest, _ := strings.Cut(flagHelp(chaos, chaosFlagGroups()), "\nOther flags:\n")
 	if !strings.Contains(rest, "--unlisted") || strings.Contains(rest, "--seed") {
 		t.Errorf("other flags:\n%s", rest)
 	}

@@ -11,10 +11,10 @@ import (
 const baselineName = "floor"
 
 func (a *app) baseline() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{handlesSignal: true, outlivesReaders: true}, &cobra.Command{
 		Use:   baselineName,
 		Short: "Run the baseline server for bench until stdin is closed",
 		Args:  exactly(0),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return bench.ServeBaseline(cmd.InOrStdin(), a.out) },
-	}
+	})
 }

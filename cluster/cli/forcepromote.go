@@ -7,13 +7,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) forcePromote() *cobra.Command {
 	var accept, force bool
 	var region string
-	cmd := &cobra.Command{
+	wait := func(*cobra.Command, []string) *waitcause.Wait {
+		return &waitcause.Wait{Goal: waitcause.Leader, Places: strings.Fields(region)}
+	}
+	cmd := a.declare(traits{wait: wait}, &cobra.Command{
 		Use:   "force-promote KEY --region REGION --accept-data-loss",
 		Short: "Promote a replica key after its primary's Region is lost (Meridian only)",
 		Long: `Makes a replica key the primary WITHOUT CONTACTING THE OLD PRIMARY. Only Meridian has this
@@ -31,7 +35,8 @@ fails if a node in the old primary's Region still responds, unless you add --for
 		Example: `  meridian force-promote mrk-1234abcd12ab34cd56ef1234567890ab --region eu-west-1 --accept-data-loss
   meridian fence us-east-1 --lost -o json | jq -r '.headless[] | select(contains(":eu-west-1:"))' |
     xargs -n1 meridian force-promote --region eu-west-1 --accept-data-loss`,
-		Args: exactly(1),
+		Args:              exactly(1),
+		ValidArgsFunction: byPosition(complete(a.keyNames, noFiles)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case region == "":
@@ -43,7 +48,7 @@ fails if a node in the old primary's Region still responds, unless you add --for
 			}
 			return a.runForcePromote(cmd.Context(), args[0], region, force)
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringVar(&region, "region", "", "Region of the replica to promote (required)")
 	f.BoolVar(&accept, "accept-data-loss", false,

@@ -7,13 +7,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/client/freshness"
 )
 
-// isView reports whether a command shows or saves what it reads from one node of each Region.
-func isView(command string) bool {
-	return slices.Contains([]string{
-		"audit", "backup", "backup prune", "describe", "diff", "events", "explain", "keys", "lag", "loss", "verify",
-	}, command)
-}
-
 // warnIfStale returns a context whose queries warn if their view of one of regions (any, if empty) may not be current.
 func (a *app) warnIfStale(ctx context.Context, regions ...string) context.Context {
 	return freshness.Watch(ctx, func(n freshness.Notice) {

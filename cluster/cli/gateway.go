@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) gatewayCommand() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{ownsDataDir: true, runsCluster: true, daemon: true}, &cobra.Command{
 		Use:   "front",
 		Short: "Run a cluster's gateway",
 		Long: `Runs the gateway, which routes each request to its Region, in the foreground until
@@ -25,7 +25,7 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, _ []string) error {
 			return a.runGateway(ctx, c)
 		}),
-	}
+	})
 }
 
 // runGateway runs c's gateway in this process until ctx is canceled or the data directory is removed.

@@ -100,11 +100,11 @@ func adviceForArgument(cmd *cobra.Command, arg string) string {
 }
 
 // adviceForEndpoint handles --endpoint on a top-level command that does not work over HTTP.
-func adviceForEndpoint(name string) string {
-	switch name {
-	case "chaos":
+func (a *app) adviceForEndpoint(name string) string {
+	switch {
+	case name == "chaos":
 		return ", and it starts a temporary cluster"
-	case "check", "compare", "explore", "serve", "sim", "up":
+	case a.traitsOf(name).standalone:
 		return ""
 	}
 	return ", where the data directory is"

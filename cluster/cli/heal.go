@@ -11,13 +11,14 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) heal() *cobra.Command {
 	var request controlapi.Heal
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{overHTTP: true, wait: healWait}, &cobra.Command{
 		Use:   "heal [A B]",
 		Short: "Remove injected network faults and fault rules",
 		Long: `Removes the network faults between two Regions or nodes. Without arguments, removes all
@@ -70,7 +71,7 @@ and the clock stay as they are.`,
 			a.noteLeft(ctx, left)
 			return a.showNetworkFaults(left)
 		},
-	}
+	})
 	cmd.Flags().BoolVar(&request.All, "all", false, "return everything to the settings that the server started with")
 	return cmd
 }
@@ -118,4 +119,11 @@ func (a *app) noteStill(state string, names []string) {
 	if len(names) > 0 {
 		a.note("still %s: %s", state, strings.Join(names, ", "))
 	}
+}
+
+func healWait(cmd *cobra.Command, _ []string) *waitcause.Wait {
+	if isSet(cmd, "all") {
+		return &waitcause.Wait{Goal: waitcause.Started}
+	}
+	return &waitcause.Wait{Goal: waitcause.Response}
 }

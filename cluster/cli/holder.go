@@ -16,7 +16,7 @@ import (
 func (a *app) holder() *cobra.Command {
 	var name string
 	var pid int
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{daemon: true}, &cobra.Command{
 		Use:   process.Holder + " --name NODE --pid PID",
 		Short: "Hold a remote node paused until it is resumed (internal)",
 		Long: `A node on another machine starts this process to implement ` + "`meridian pause`" +
@@ -38,7 +38,7 @@ and listens on the node's internal port for the request to resume.`,
 			})
 			return node.RunPauseHelper(c.Dir, name, pid, port, operate.Logger(c.File, a.err))
 		}),
-	}
+	})
 	cmd.Flags().StringVar(&name, "name", "", "name of the node to pause")
 	cmd.Flags().IntVar(&pid, "pid", 0, "process ID of the node, which must be this process's parent")
 	return cmd

@@ -20,7 +20,7 @@ import (
 
 // hsms builds `meridian hsm`, which manages simulated CloudHSM clusters.
 func (a *app) hsms() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "hsm",
 		Short: "Manage simulated CloudHSM clusters for custom key stores",
 		Long: `Lists the simulated CloudHSM clusters, which back custom key stores of type AWS_CLOUDHSM.
@@ -31,7 +31,7 @@ require one active HSM.`,
   meridian hsm up us-east-1a`,
 		Args: exactly(0),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error { return a.showHSMs(c) }),
-	}
+	})
 	cmd.AddCommand(a.createHSMs(), a.switchHSMs("down", true), a.switchHSMs("up", false), a.hsmUser())
 	return cmd
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
 	"github.com/meridian-kms/meridian/internal/escape"
@@ -29,7 +30,7 @@ accounts, users, roles, access keys and IAM policies.`,
 }
 
 func (a *app) identityCheck() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "check FILE",
 		Short: "Validate an identity file",
 		Long: `Reports the errors in an identity file with their line numbers, without changing the cluster.
@@ -53,11 +54,11 @@ Exits with code 1 if the file is invalid.`,
 				"digest":     d.Digest(),
 			}, text)
 		},
-	}
+	})
 }
 
 func (a *app) identityReload() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   "reload [FILE]",
 		Short: "Load an identity file into the running nodes",
 		Long: `Loads an identity file into every running node and copies it to the data directory. Without
@@ -91,7 +92,7 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 			})
 			return errors.Join(err, a.show(results, table))
 		}),
-	}
+	})
 }
 
 // parseIdentity is like [clusterflags.ParseIdentity], but also prints the file's warnings.

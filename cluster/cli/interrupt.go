@@ -3,40 +3,15 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"github.com/meridian-kms/meridian/cluster/internal/process"
 )
 
 // interruptGrace is how long a command may take to return after a signal before the process exits
 // anyway. That is safe because commands write their files in a crash-safe way.
 const interruptGrace = 3 * time.Second
-
-// daemons lists the commands that run long-lived cluster processes. Their panics are not recovered,
-// so that the stack trace reaches the log.
-var daemons = []string{"node", "front", "supervise", "serve", process.Holder}
-
-// handlesSignal reports whether a signal is the normal way to stop cmd, or whether cmd has to clean
-// up or report afterwards. Such a command is exempt from interruptGrace, and its output is kept.
-func handlesSignal(cmd *cobra.Command) bool {
-	set := func(flag string) bool {
-		on, _ := cmd.Flags().GetBool(flag) // false if cmd has no such flag
-		return on
-	}
-	switch name := commandName(cmd); name {
-	case "up":
-		return !set("detach")
-	case "bench", "chaos", "compare", "console", "explore", "floor", "invite", "join",
-		"scenario run", "sim", "xks-proxy":
-		return true
-	default:
-		return slices.Contains(daemons, name) || set("follow") || set("watch")
-	}
-}
 
 // commandName returns the command's path without the binary's name, such as "clock advance".
 func commandName(cmd *cobra.Command) string {
@@ -61,7 +36,7 @@ func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (
 	}
 	done := make(chan result, 1)
 	go func() {
-		if a.env("GOTRACEBACK") == "" && !slices.Contains(daemons, commandName(found)) {
+		if a.env("GOTRACEBACK") == "" && !a.traits[found].daemon {
 			defer func() {
 				if p := recover(); p != nil {
 					err := fmt.Errorf("internal error: %v. Run `meridian verify` to check for corrupt files; "+

@@ -7,13 +7,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) invite() *cobra.Command {
 	var readReplica bool
 	var within time.Duration
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{
+		handlesSignal:   true,
+		outlivesReaders: true,
+		wait:            waitAtArgs(waitcause.Leader),
+	}, &cobra.Command{
 		Use:   "invite REGION|NODE",
 		Short: "Add a node that runs on another machine",
 		Long: `Prints a join command with a token, then waits. Run that command on another machine to add a
@@ -40,7 +45,7 @@ cluster.`,
 			}
 			return a.show(done, fmt.Sprintln(done.Name, done.ID))
 		}),
-	}
+	})
 	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
 	cmd.Flags().DurationVar(&within, "for", operate.DefaultInvitation, "how long the token remains valid")
 	return cmd

@@ -15,7 +15,7 @@ import (
 
 func (a *app) join() *cobra.Command {
 	var req membership.JoinRequest
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{ownsDataDir: true, handlesSignal: true, outlivesReaders: true}, &cobra.Command{
 		Use:   "join [TOKEN]",
 		Short: "Join a cluster on another machine and run one of its nodes",
 		Long: `Joins a cluster on another machine and runs one node in the foreground until interrupted. The
@@ -36,7 +36,7 @@ Run administrative commands on the machine that has the cluster's data directory
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.runJoin(cmd.Context(), args, req)
 		},
-	}
+	})
 	cmd.Flags().StringVar(&req.Region, "region", "", "Region of the node; not needed with a token from invite")
 	cmd.Flags().StringVar(&req.Host, "address", "",
 		"host name or IP address at which other machines reach this one (default: "+

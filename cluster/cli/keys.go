@@ -32,7 +32,7 @@ func (a *app) keys() *cobra.Command {
 	var regions []string
 	var account string
 	limit := defaultRowLimit
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true}, &cobra.Command{
 		Use:   "keys",
 		Short: "List the keys of all accounts and Regions",
 		Long:  "Lists every key with its state and aliases. A multi-Region key has one row per Region.",
@@ -61,7 +61,7 @@ func (a *app) keys() *cobra.Command {
 			}
 			return errors.Join(a.unreachableError(unreachable), a.show(keys, keyTable(keys, limit, found.Omitted)))
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
 	f.StringVar(&account, "account", "", "limit to this account")

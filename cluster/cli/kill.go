@@ -1,7 +1,12 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+)
 
 func (a *app) kill() *cobra.Command {
-	return a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes immediately, simulating a crash.", true)
+	cmd := a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes immediately, simulating a crash.", true)
+	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Response)}, cmd)
 }

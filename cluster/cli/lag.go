@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
@@ -24,7 +25,7 @@ import (
 
 func (a *app) lag() *cobra.Command {
 	var o lagFlags
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true, overHTTP: true, wait: convergenceWait}, &cobra.Command{
 		Use:   "lag",
 		Short: "Show replication lag between Regions",
 		Long: `Shows, for each pair of Regions, whether the link is up, how many keys have pending replication,
@@ -48,7 +49,7 @@ shows what is pending and exits with code 3.`,
 			}
 			return a.runLag(cmd.Context(), o)
 		},
-	}
+	})
 	cmd.AddCommand(a.lagSet(), a.lagShow())
 	f := cmd.Flags()
 	f.StringVar(&o.key, "key", "", "show the lag of one key, given by ID, alias or ARN")
@@ -198,7 +199,7 @@ func (c lagChange) validate(cmd *cobra.Command, hasProfile bool) error {
 
 func (a *app) lagSet() *cobra.Command {
 	var change lagChange
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   "set [PROFILE]",
 		Short: "Set replication delays between Regions",
 		Long: `Sets the lag profile, which adds artificial replication delays, or changes the active profile
@@ -235,7 +236,7 @@ Classes of delay within a Region:
 			}
 			return a.changeLag(cmd.Context(), args, change)
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&change.link, "link", nil, "apply only to the link between two Regions, given as A,B")
 	f.BoolVar(&change.oneWay, "one-way", false, "apply only to traffic from A to B")
@@ -264,7 +265,7 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 }
 
 func (a *app) lagShow() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "show [PROFILE]",
 		Short: "Show the active lag profile, or print a built-in one as YAML",
 		Example: `  meridian lag show
@@ -285,7 +286,7 @@ func (a *app) lagShow() *cobra.Command {
 			}
 			return a.show(p, string(text))
 		},
-	}
+	})
 }
 
 // printProfile gets or sets the lag profile (the configured replication delays), and prints the

@@ -15,7 +15,7 @@ import (
 func (a *app) logs() *cobra.Command {
 	var follow bool
 	var last int
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "logs [NODE]",
 		Short: "Show the logs of the cluster's processes",
 		Long: `Shows process logs, merged by time, for the whole cluster, one node (us-east-1/2), one Region,
@@ -43,7 +43,7 @@ func (a *app) logs() *cobra.Command {
 			}
 			return a.printJSON(all)
 		}),
-	}
+	})
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new log lines")
 	cmd.Flags().IntVarP(&last, "last", "n", 0, "show only this many recent lines per node (default all)")
 	return cmd

@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) metrics() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "metrics",
 		Short: "Print configuration for Prometheus and Grafana",
 		Long: `Every node and the gateway serve Prometheus metrics at /metrics. The subcommands
@@ -23,13 +23,13 @@ print a scrape configuration, alerting rules and a Grafana dashboard.`,
   curl -s http://127.0.0.1:4577/metrics | grep meridian_`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
+	})
 	cmd.AddCommand(a.scrapeConfig(), a.alerts(), a.dashboard())
 	return cmd
 }
 
 func (a *app) scrapeConfig() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:     "scrape-config",
 		Short:   "Print a scrape configuration for Prometheus",
 		Example: `  meridian metrics scrape-config > prometheus.yml`,
@@ -41,11 +41,11 @@ func (a *app) scrapeConfig() *cobra.Command {
 			}
 			return a.show(map[string]string{"config": text}, text)
 		}),
-	}
+	})
 }
 
 func (a *app) alerts() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:     "alerts",
 		Short:   "Print alert rules for Prometheus",
 		Example: `  meridian metrics alerts > alerts.yaml`,
@@ -54,11 +54,11 @@ func (a *app) alerts() *cobra.Command {
 			_, err := fmt.Fprint(a.out, metrics.Alerts())
 			return err
 		},
-	}
+	})
 }
 
 func (a *app) dashboard() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:     "dashboard",
 		Short:   "Print a dashboard to import into Grafana",
 		Example: `  meridian metrics dashboard > meridian.json`,
@@ -67,5 +67,5 @@ func (a *app) dashboard() *cobra.Command {
 			_, err := fmt.Fprint(a.out, metrics.Dashboard())
 			return err
 		},
-	}
+	})
 }

@@ -14,7 +14,7 @@ import (
 
 func (a *app) profile() *cobra.Command {
 	duration := 10 * time.Second
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "profile NODE " + strings.Join(adminapi.Profiles(), "|"),
 		Short: "Profile a running node",
 		Long: `Writes a Go runtime profile of a running node to stdout, for ` + "`go tool pprof`" + ` or, for a trace,
@@ -35,7 +35,7 @@ func (a *app) profile() *cobra.Command {
 			}
 			return c.Profile(cmd.Context(), args[0], args[1], duration, a.rawOut)
 		},
-	}
+	})
 	cmd.Flags().DurationVar(&duration, "for", duration,
 		fmt.Sprintf("duration of a cpu or trace profile, from 1s to %ds", adminapi.MaxProfileSeconds))
 	return cmd

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
@@ -46,8 +45,7 @@ func isOwnFile(path string) bool {
 // selectedProject returns the result of projectDataDir if the running command should use that cluster, and otherwise
 // "". The caller has found no cluster in a.data.
 func (a *app) selectedProject(ctx context.Context, sources []endpointSource) string {
-	// These create, run or delete the cluster in a.data.
-	if slices.Contains([]string{"up", "serve", "restore", "down", "join", "node", "front", "supervise"}, a.command) {
+	if a.traitsOf(a.command).ownsDataDir {
 		return ""
 	}
 	dir := projectDataDir()

@@ -16,7 +16,7 @@ import (
 )
 
 func (a *app) record() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "record",
 		Short: "Record API requests for consistency checking",
 		Long: `Records API requests to a file for ` + "`meridian check`" + `. This covers the gateway and the
@@ -36,7 +36,7 @@ continues in a new file with a numeric suffix.`,
 			r, err := recorder.Current(ctx, c)
 			return a.printRecording(r, "recording into", err)
 		}),
-	}
+	})
 	cmd.AddCommand(a.recordStart(), a.recordStop(), a.recordFinish())
 	return cmd
 }
@@ -62,7 +62,7 @@ func (a *app) recordStart() *cobra.Command {
 func (a *app) recordStop() *cobra.Command {
 	var converge bool
 	var timeout time.Duration
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{wait: convergenceWait}, &cobra.Command{
 		Use:   "stop",
 		Short: "Stop the recording",
 		Long: `Stops recording. The file is complete when the command returns. Requests that were still in
@@ -88,7 +88,7 @@ recording and exits with code 3.`,
 			r, err := recorder.Stop(ctx, c)
 			return a.printRecording(r, "recorded into", err)
 		}),
-	}
+	})
 	cmd.Flags().BoolVar(&converge, "wait-converged", false, "wait for convergence and record reads of every key first")
 	cmd.Flags().DurationVar(&timeout, "timeout", 0, convergeTimeoutUsage)
 	return cmd

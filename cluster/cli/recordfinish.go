@@ -38,7 +38,7 @@ type finishFlags struct {
 
 func (a *app) recordFinish() *cobra.Command {
 	var o finishFlags
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{outlivesReaders: true, unwatched: true}, &cobra.Command{
 		Use:   "finish FILE",
 		Short: "Stop the recording and check it, as a test's last step",
 		Long: `Waits for convergence, stops the recording that was started with FILE, and checks it. The test
@@ -54,7 +54,7 @@ recording is incomplete, a checker timed out, or nothing was judged.`,
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
 			return a.finishRecording(ctx, c, args[0], o)
 		}),
-	}
+	})
 	cmd.Flags().DurationVar(&o.timeout, "timeout", 0, convergeTimeoutUsage)
 	cmd.Flags().BoolVar(&o.keep, "keep", false, "write the report and copy the logs even if the check passes")
 	cmd.Flags().StringVar(&o.verdicts, "verdicts", "", "also write the verdicts to this file, as JSON")

@@ -12,7 +12,7 @@ import (
 func (a *app) recoverRegion() *cobra.Command {
 	var accept bool
 	var from operate.RecoverOptions
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{outlivesReaders: true}, &cobra.Command{
 		Use:   "recover-region REGION --accept-data-loss",
 		Short: "Rebuild a Region that has permanently lost its quorum",
 		Long: `Rebuilds a Region in place after it has permanently lost a majority of its nodes. The state
@@ -62,7 +62,7 @@ repair a Region needs. If the command is interrupted, run it again.`,
 			text := fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, source)
 			return cmp.Or(err, a.show(done, text))
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.BoolVar(&accept, "accept-data-loss", false, "confirm that writes stored only on the lost nodes may be lost")
 	f.BoolVar(&from.Force, "force", false,

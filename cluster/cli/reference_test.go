@@ -26,7 +26,7 @@ Every command accepts these flags:
 // TestCLIReference checks that docs/cli.md matches the command tree.
 func TestCLIReference(t *testing.T) {
 	const page = "../../docs/cli.md"
-	want := cliReference((&app{out: io.Discard, err: io.Discard, env: func(string) string { return "" }}).root())
+	want := cliReference(&app{out: io.Discard, err: io.Discard, env: func(string) string { return "" }})
 	if *update {
 		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -42,7 +42,8 @@ func TestCLIReference(t *testing.T) {
 }
 
 // cliReference renders an index of the commands by group, followed by each command's help.
-func cliReference(root *cobra.Command) string {
+func cliReference(a *app) string {
+	root := a.root()
 	var index, details strings.Builder
 	for _, group := range slices.Concat(root.Groups(), []*cobra.Group{{Title: "Other commands:"}}) {
 		title := strings.TrimSuffix(group.Title, ":")
@@ -51,7 +52,7 @@ func cliReference(root *cobra.Command) string {
 		for _, cmd := range root.Commands() {
 			if cmd.GroupID == group.ID && cmd.IsAvailableCommand() {
 				fmt.Fprintf(&index, "| [%s](#meridian-%[1]s) | %s |\n", cmd.Name(), cmd.Short)
-				writeCommandHelp(&details, cmd)
+				writeCommandHelp(&details, a, cmd)
 			}
 		}
 	}
@@ -60,11 +61,11 @@ func cliReference(root *cobra.Command) string {
 
 // writeCommandHelp renders the help of cmd and its subcommands. Help is preformatted text, so it
 // goes into a code block.
-func writeCommandHelp(w io.Writer, cmd *cobra.Command) {
+func writeCommandHelp(w io.Writer, a *app, cmd *cobra.Command) {
 	fmt.Fprintf(w, "\n### %s\n\n%s.\n\n```text\n%s\n", cmd.CommandPath(), cmd.Short, cmd.UseLine())
 	for _, section := range []struct{ title, text string }{
 		{"", cmd.Long},
-		{"", flagHelp(cmd)},
+		{"", flagHelp(cmd, a.traits[cmd].flagGroups)},
 		{"Examples:\n", cmd.Example},
 	} {
 		if section.text != "" {
@@ -74,7 +75,7 @@ func writeCommandHelp(w io.Writer, cmd *cobra.Command) {
 	fmt.Fprint(w, "```\n")
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() {
-			writeCommandHelp(w, sub)
+			writeCommandHelp(w, a, sub)
 		}
 	}
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) removeNode() *cobra.Command {
 	var purge bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{outlivesReaders: true, wait: waitAtArgs(waitcause.Leader)}, &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Permanently remove a node from its Region",
 		Long: `Permanently removes a running or stopped node from its Region. A leader transfers leadership
@@ -40,7 +41,7 @@ command is interrupted, run it again to resume.`,
 			}
 			return a.show(done, done.Name+"\n")
 		}),
-	}
+	})
 	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the node's data")
 	return cmd
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/faults/noderole"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
 func (a *app) replace() *cobra.Command {
 	var force bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{outlivesReaders: true, wait: waitAtArgs(waitcause.Joined)}, &cobra.Command{
 		Use:   "replace NODE",
 		Short: "Replace a node whose disk is lost or corrupt",
 		Long: `Replaces a node whose disk is lost or corrupt with an empty node that has the same name and
@@ -40,7 +41,7 @@ is interrupted, run it again.`,
 			}
 			return a.show(done, fmt.Sprintln(done.Name, done.ID))
 		}),
-	}
+	})
 	cmd.Flags().BoolVar(&force, "force", false, "replace the node even if it is running")
 	return cmd
 }

@@ -7,12 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 	"github.com/meridian-kms/meridian/cluster/operate/inprocess"
 )
 
 func (a *app) reset() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{overHTTP: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   "reset",
 		Short: "Delete all keys and faults of an in-memory server",
 		Long: `Returns a server that was started by ` + "`meridian serve`" + ` without --data to its initial state: it
@@ -21,7 +22,7 @@ A cluster with a data directory cannot be reset. To keep the keys, use ` + "`mer
 		Example: `  meridian reset
   meridian reset --fixed-clock 2026-01-31`,
 		Args: exactly(0),
-	}
+	})
 	cmd.RunE = a.withControlPlane(func(ctx context.Context, api *controlapi.Client, _ []string) error {
 		query := url.Values{}
 		for _, name := range []string{inprocess.FixedClock, inprocess.FixedIDs} {

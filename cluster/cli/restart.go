@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 )
 
@@ -31,7 +32,14 @@ at least three voting nodes.`, true)
 	}
 	cmd.Flags().BoolVar(&rolling, "rolling", false,
 		"restart one node at a time, waiting until all of the Region's nodes are ready after each")
-	return cmd
+	return a.declare(traits{overHTTP: true, outlivesReaders: true, wait: restartWait}, cmd)
+}
+
+func restartWait(cmd *cobra.Command, args []string) *waitcause.Wait {
+	if isSet(cmd, "rolling") {
+		return &waitcause.Wait{Goal: waitcause.AllReady, Places: args}
+	}
+	return &waitcause.Wait{Goal: waitcause.Started, Places: args}
 }
 
 func (a *app) restartRolling(ctx context.Context, args []string) error {

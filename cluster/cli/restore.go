@@ -21,7 +21,7 @@ import (
 func (a *app) restore() *cobra.Command {
 	var o operate.RestoreOptions
 	var check bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{ownsDataDir: true, outlivesReaders: true}, &cobra.Command{
 		Use:   "restore FILE...",
 		Short: "Create a new cluster from backups",
 		Long: `Creates a new cluster in --data from one backup per Region, without starting it. All backups
@@ -68,7 +68,7 @@ ring decrypts only some keys, the restore fails; --partial restores the rest. --
 				return slices.Concat(args[:i], files, args[i+1:])
 			})
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Keys, "keyring", nil,
 		"key ring source: a node or cluster directory, a directory written by backup --keyring, "+

@@ -1,8 +1,13 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+)
 
 func (a *app) resume() *cobra.Command {
-	return a.nodeCommand("resume", "Resume paused nodes",
+	cmd := a.nodeCommand("resume", "Resume paused nodes",
 		"Resumes paused nodes. They apply any faults injected during the pause before the command returns.", false)
+	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Response)}, cmd)
 }

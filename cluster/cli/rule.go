@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) rule() *cobra.Command {
-	list := &cobra.Command{
+	list := a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "list",
 		Short: "List the fault rules and how many requests each has affected",
 		Example: `  meridian rule list
@@ -31,12 +31,13 @@ func (a *app) rule() *cobra.Command {
 			}
 			return a.show(active, ruleTable(active...))
 		}),
-	}
+	})
 	remove := &cobra.Command{
-		Use:     "remove ID",
-		Short:   "Remove a fault rule and show how many requests it affected",
-		Example: `  meridian rule remove r1`,
-		Args:    exactly(1),
+		Use:               "remove ID",
+		Short:             "Remove a fault rule and show how many requests it affected",
+		Example:           `  meridian rule remove r1`,
+		Args:              exactly(1),
+		ValidArgsFunction: byPosition(complete(a.ruleIDs, noFiles)),
 		RunE: a.withControl(func(ctx context.Context, api *controlapi.Client, args []string) error {
 			r, err := api.RemoveRule(ctx, args[0])
 			if err != nil {
@@ -45,7 +46,7 @@ func (a *app) rule() *cobra.Command {
 			return a.show(r, ruleTable(r))
 		}),
 	}
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "rule",
 		Short: "Inject faults into client requests",
 		Long: `Manages fault rules, which make the gateway fail, delay or drop the KMS requests that they
@@ -56,7 +57,7 @@ Without a subcommand, lists the rules.`,
   meridian rule remove r1`,
 		Args: exactly(0),
 		RunE: list.RunE,
-	}
+	})
 	cmd.AddCommand(a.ruleAdd(), list, remove)
 	return cmd
 }
@@ -140,6 +141,7 @@ requests count as its retries. "all" cannot recognize the retries of other clien
 	f.StringVar(&r.Message, "message", "", "error message (default a typical one)")
 	f.StringVar((*string)(&r.Latency), "latency", "", "a duration, or a distribution as in a lag profile")
 	f.StringVar(&r.After, "after", "", "for stale-read: hide the latest change made by this operation")
+	_ = cmd.RegisterFlagCompletionFunc("after", complete(operationNames(""), noFiles))
 	f.StringVar(&r.Mode, "mode", "", "for outage: fail (default), refuse or hang")
 	return cmd
 }

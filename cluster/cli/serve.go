@@ -32,7 +32,13 @@ type serveFlags struct {
 // serve builds `meridian serve`, which runs a whole cluster in one process.
 func (a *app) serve() *cobra.Command {
 	var o serveFlags
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{
+		standalone:  true,
+		ownsDataDir: true,
+		runsCluster: true,
+		daemon:      true,
+		flagGroups:  clusterFlagGroups(),
+	}, &cobra.Command{
 		Use:   "serve",
 		Short: "Run all Regions in one process, in memory by default",
 		Long: `Runs all Regions, with one node each, and the gateway in this process until interrupted. Prints
@@ -60,7 +66,7 @@ defaults of their container images, such as listening on all interfaces. See doc
   meridian serve --fixed-clock 2026-01-31 --fixed-ids orders`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runServe(cmd, &o) },
-	}
+	})
 	f := cmd.Flags()
 	o.Register(f)
 	o.upstream.register(cmd)

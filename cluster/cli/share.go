@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/client"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
@@ -20,7 +21,10 @@ import (
 func (a *app) share() *cobra.Command {
 	var principals, actions, regions []string
 	var unshare bool
-	cmd := &cobra.Command{
+	wait := func(*cobra.Command, []string) *waitcause.Wait {
+		return &waitcause.Wait{Goal: waitcause.Leader, Places: regions}
+	}
+	cmd := a.declare(traits{setting: true, wait: wait}, &cobra.Command{
 		Use:   "share [KEY --with ACCOUNT]",
 		Short: "Share a key with other accounts, as AWS RAM does",
 		Long: `Shares a key with other accounts, like an AWS RAM resource share. The key gets a second policy
@@ -39,7 +43,8 @@ and --identity overwrite them. A reload without FILE keeps them.`,
   meridian share mrk-1234abcd12ab34cd56ef1234567890ab --with arn:aws:iam::444455556666:role/auditor --allow kms:Verify,kms:GetPublicKey
   meridian share alias/orders --end
   meridian share`,
-		Args: between(0, 1),
+		Args:              between(0, 1),
+		ValidArgsFunction: byPosition(complete(a.keyNames, noFiles)),
 		RunE: with(a.open, func(ctx context.Context, c *operate.Cluster, args []string) error {
 			if len(args) == 0 {
 				if len(principals)+len(actions)+len(regions) > 0 || unshare {
@@ -72,7 +77,7 @@ and --identity overwrite them. A reload without FILE keeps them.`,
 			}
 			return a.showShares(c)
 		}),
-	}
+	})
 	f := cmd.Flags()
 	f.StringSliceVar(&principals, "with", nil, "account IDs, or user or role ARNs, to share the key with")
 	f.StringSliceVar(&actions, "allow", nil,

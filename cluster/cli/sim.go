@@ -14,7 +14,7 @@ import (
 func (a *app) sim() *cobra.Command {
 	var o sim.Options
 	var trace bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{standalone: true, handlesSignal: true}, &cobra.Command{
 		Use:   "sim",
 		Short: "Test the replication protocol in a deterministic simulation",
 		Long: `Runs a deterministic simulation of the cross-Region replication protocol and checks its
@@ -48,7 +48,7 @@ Ctrl-C ends the run early, and the exit code then covers the seeds that ran.`,
 			}
 			return nil
 		},
-	}
+	})
 	f := cmd.Flags()
 	f.Uint64Var(&o.Base, "seed", 0, "first random seed to simulate")
 	f.Uint64Var(&o.Seeds, "seeds", 0, "number of seeds to simulate (default 1, or unlimited with --for)")
@@ -58,6 +58,7 @@ Ctrl-C ends the run early, and the exit code then covers the seeds that ran.`,
 		"simulate operator mistakes: force-promote despite a live primary, and fence live Regions")
 	f.BoolVar(&trace, "trace", false, "print every step of one seed's simulation")
 	f.StringVar(&o.Key, "key", "", "with --trace, show only this simulated key: 0 or 1")
+	_ = cmd.RegisterFlagCompletionFunc("key", complete(fixed(), withFiles)) // offers none of the server's keys
 	return cmd
 }
 

@@ -1,7 +1,12 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+)
 
 func (a *app) start() *cobra.Command {
-	return a.nodeCommand("start", "Start stopped nodes", "Starts stopped nodes and waits until they respond.", false)
+	cmd := a.nodeCommand("start", "Start stopped nodes", "Starts stopped nodes and waits until they respond.", false)
+	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Started)}, cmd)
 }

@@ -19,7 +19,7 @@ import (
 
 func (a *app) status() *cobra.Command {
 	var watch bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "status",
 		Short: "Show Regions, nodes and faults",
 		Long: `Shows the state of Regions and nodes, everything injected, pending replication and suggested
@@ -60,7 +60,7 @@ next steps. With --watch and -o json, prints one object per line.`,
 			full := a.withInjected(ctx, &s) // adds the list of injected faults
 			return a.show(full, full.Text())
 		},
-	}
+	})
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the status every second")
 	return cmd
 }

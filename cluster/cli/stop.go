@@ -1,8 +1,13 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
+)
 
 func (a *app) stop() *cobra.Command {
-	return a.nodeCommand("stop", "Stop nodes gracefully",
+	cmd := a.nodeCommand("stop", "Stop nodes gracefully",
 		"Stops nodes gracefully. A leader transfers leadership first.", true)
+	return a.declare(traits{overHTTP: true, wait: waitAtArgs(waitcause.Response)}, cmd)
 }

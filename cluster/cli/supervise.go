@@ -10,7 +10,7 @@ import (
 )
 
 func (a *app) supervise() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{ownsDataDir: true, runsCluster: true, daemon: true}, &cobra.Command{
 		Use:   "supervise",
 		Short: "Run a cluster's process supervisor",
 		Long: `Starts any cluster processes that are not running, and restarts the gateway if it
@@ -23,5 +23,5 @@ background.`,
 			c.Note = func(format string, args ...any) { log.Info(fmt.Sprintf(format, args...)) }
 			return c.Supervise(ctx)
 		}),
-	}
+	})
 }

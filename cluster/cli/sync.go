@@ -7,11 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) sync() *cobra.Command {
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, overHTTP: true}, &cobra.Command{
 		Use:   "sync",
 		Short: "Pause or resume replication of multi-Region keys",
 		Long: `Pauses or resumes replication of multi-Region keys, for one Region or for all. Paused Regions
@@ -22,7 +23,7 @@ does not resume replication. Without a subcommand, lists the paused Regions.`,
   meridian sync resume`,
 		Args: exactly(0),
 		RunE: a.withControlPlane(a.printPaused),
-	}
+	})
 	cmd.AddCommand(
 		a.syncSubcommand("pause", "Pause replication for one Region or all Regions"),
 		a.syncSubcommand("resume", "Resume replication for one Region or all Regions"),
@@ -31,7 +32,7 @@ does not resume replication. Without a subcommand, lists the paused Regions.`,
 }
 
 func (a *app) syncSubcommand(use, short string) *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:               use + " [REGION]",
 		Short:             short,
 		Example:           "  meridian sync " + use + " eu-west-1",
@@ -44,7 +45,7 @@ func (a *app) syncSubcommand(use, short string) *cobra.Command {
 			}
 			return a.printPaused(ctx, api, nil)
 		}),
-	}
+	})
 }
 
 // printPaused lists the Regions whose replication is paused.

@@ -7,13 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster/internal/view/waitcause"
 	"github.com/meridian-kms/meridian/cluster/operate"
 	"github.com/meridian-kms/meridian/cluster/operate/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/operate/controlapi"
 )
 
 func (a *app) throttle() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{setting: true, overHTTP: true, wait: waitInCluster(waitcause.Response)}, &cobra.Command{
 		Use:   "throttle [aws|off|FILE]",
 		Short: "Show or set the request quotas",
 		Long: `Sets the request quotas of a running cluster, as --throttle does at start. A request beyond its
@@ -34,7 +35,7 @@ quota gets ThrottlingException. Without an argument, shows the quotas.`,
 			}
 			return a.show(active, active.String()+"\n")
 		}),
-	}
+	})
 }
 
 func setThrottle(ctx context.Context, api *controlapi.Client, value string) error {

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) token() *cobra.Command {
-	return &cobra.Command{
+	return a.declare(traits{readOnly: true}, &cobra.Command{
 		Use:   "token ADDRESS",
 		Short: "Generate a reusable token for joining machines",
 		Long: `Prints a reusable token that machines use to join a cluster. The cluster does not need to exist
@@ -40,5 +40,5 @@ set the variable to a new token and restart the cluster.`,
 			text := trust.NewToken(net.JoinHostPort(host, port)).String()
 			return a.showLine(map[string]string{"token": text}, text+"\n")
 		},
-	}
+	})
 }

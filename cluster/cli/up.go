@@ -29,7 +29,15 @@ type upFlags struct {
 
 func (a *app) up() *cobra.Command {
 	var o upFlags
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{
+		standalone:      true,
+		ownsDataDir:     true,
+		runsCluster:     true,
+		handlesSignal:   true,
+		outlivesReaders: true,
+		unwatched:       true,
+		flagGroups:      clusterFlagGroups(),
+	}, &cobra.Command{
 		Use:   "up",
 		Short: "Start a cluster and wait until every Region is ready",
 		Long: `Starts the cluster in --data, creating it first if necessary. If the cluster is already running,
@@ -80,7 +88,7 @@ Exit codes:
 			// A flag can be rejected after others were stored in the data directory. Undo those if so.
 			return revertIfRejected(cmd.Context(), err)
 		},
-	}
+	})
 	o.Register(cmd.Flags())
 	f := cmd.Flags()
 	f.StringVar(&o.ListenPeers, "listen-peers", "",

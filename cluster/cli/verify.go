@@ -21,7 +21,7 @@ const lastReadTimeout = 2 * time.Second
 
 func (a *app) verify() *cobra.Command {
 	var invariants, follow bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{readOnly: true, view: true}, &cobra.Command{
 		Use:   "verify",
 		Short: "Verify each node's state against its event log",
 		Long: `Replays each node's event log from the start and compares the result with the state on disk.
@@ -60,7 +60,7 @@ Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`
 			}
 			return err
 		}),
-	}
+	})
 	cmd.Flags().BoolVar(&invariants, "invariants", false,
 		"check the event logs against the invariants of multi-Region keys")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false,

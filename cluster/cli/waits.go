@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,63 +15,45 @@ import (
 )
 
 // waitOf returns what a command line may have to wait for. ok is false if the command must not be watched as a whole.
-func waitOf(cmd *cobra.Command, args []string) (w waitcause.Wait, ok bool) {
-	isSet := func(flag string) bool {
-		on, _ := cmd.Flags().GetBool(flag)
-		return on
-	}
-	values := func(flag string) []string {
-		if text, _ := cmd.Flags().GetString(flag); text != "" {
-			return []string{text}
+func (a *app) waitOf(cmd *cobra.Command, args []string) (w waitcause.Wait, ok bool) {
+	t := a.traits[cmd]
+	if t.wait != nil {
+		if declared := t.wait(cmd, args); declared != nil {
+			return *declared, true
 		}
-		list, _ := cmd.Flags().GetStringSlice(flag)
-		return list
 	}
+	return waitcause.Wait{Goal: waitcause.Query}, !t.unwatched && !a.runsUntilSignal(cmd)
+}
 
-	switch commandName(cmd) {
-	case "start", "restart":
-		if isSet("rolling") {
-			return waitcause.Wait{Goal: waitcause.AllReady, Places: args}, true
-		}
-		return waitcause.Wait{Goal: waitcause.Started, Places: args}, true
-	case "heal", "reset":
-		if isSet("all") {
-			return waitcause.Wait{Goal: waitcause.Started}, true
-		}
-		return waitcause.Wait{Goal: waitcause.Response}, true
-	case "stop", "kill", "resume":
-		return waitcause.Wait{Goal: waitcause.Response, Places: args}, true
-	case "partition", "delay", "drop", "duplicate", "faults remove",
-		"sync pause", "sync resume", "lag set", "throttle", "identity reload":
-		return waitcause.Wait{Goal: waitcause.Response}, true
-	case "add", "replace":
-		return waitcause.Wait{Goal: waitcause.Joined, Places: append(values("region"), args...)}, true
-	case "remove", "invite":
-		return waitcause.Wait{Goal: waitcause.Leader, Places: args}, true
-	case "force-promote", "share":
-		return waitcause.Wait{Goal: waitcause.Leader, Places: values("region")}, true
-	case "fence":
-		return waitcause.Wait{Goal: waitcause.Delivered, Except: args[0]}, true
-	case "clock advance":
-		return waitcause.Wait{Goal: waitcause.Delivered}, true
-	case "lag", "record stop":
-		if !isSet("wait-converged") {
-			break
-		}
-		if len(values("key")) > 0 {
-			return waitcause.Wait{Goal: waitcause.KeyConverged}, true
-		}
-		return waitcause.Wait{Goal: waitcause.LinksConverged}, true
-	case "chaos", "scenario run":
-		onUsersCluster := isSet("running") || slices.Contains(values("world"), "cluster")
-		return waitcause.Wait{Goal: waitcause.Delivered, Injects: true}, onUsersCluster
-	case "up", "record finish": // they call watchStep
-		return w, false
-	case "pause": // it would report its own effect
-		return w, false
+// waitInCluster declares a wait for goal in the whole cluster.
+func waitInCluster(goal waitcause.Goal) waitFunc {
+	return func(*cobra.Command, []string) *waitcause.Wait { return &waitcause.Wait{Goal: goal} }
+}
+
+// waitAtArgs declares a wait for goal at the Regions and nodes that the arguments name.
+func waitAtArgs(goal waitcause.Goal) waitFunc {
+	return func(_ *cobra.Command, args []string) *waitcause.Wait {
+		return &waitcause.Wait{Goal: goal, Places: args}
 	}
-	runsUntilSignal := handlesSignal(cmd)
-	return waitcause.Wait{Goal: waitcause.Query}, !runsUntilSignal
+}
+
+// convergenceWait is the waitFunc of a command that has --wait-converged.
+func convergenceWait(cmd *cobra.Command, _ []string) *waitcause.Wait {
+	if !isSet(cmd, "wait-converged") {
+		return nil
+	}
+	if key, _ := cmd.Flags().GetString("key"); key != "" {
+		return &waitcause.Wait{Goal: waitcause.KeyConverged}
+	}
+	return &waitcause.Wait{Goal: waitcause.LinksConverged}
+}
+
+// injectionWait returns the wait of a command that injects faults of its own, or nil if its cluster is temporary.
+func injectionWait(onUsersCluster bool) *waitcause.Wait {
+	if !onUsersCluster {
+		return nil
+	}
+	return &waitcause.Wait{Goal: waitcause.Delivered, Injects: true}
 }
 
 // explainWaits makes cmd run under a waitWatcher whenever its command line may wait.
@@ -82,7 +63,7 @@ func (a *app) explainWaits(cmd *cobra.Command) {
 		return
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		wait, ok := waitOf(cmd, args)
+		wait, ok := a.waitOf(cmd, args)
 		if !ok {
 			return run(cmd, args)
 		}

@@ -45,7 +45,7 @@ func TestWaitOf(t *testing.T) {
 		kmstest.OK(t, err)
 		kmstest.OK(t, cmd.ParseFlags(rest))
 		var got *waitcause.Wait
-		if wait, ok := waitOf(cmd, cmd.Flags().Args()); ok {
+		if wait, ok := a.waitOf(cmd, cmd.Flags().Args()); ok {
 			got = &wait
 		}
 		if fmt.Sprint(got) != fmt.Sprint(want) {

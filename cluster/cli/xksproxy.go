@@ -30,7 +30,7 @@ func (a *app) xksProxy() *cobra.Command {
 	host := defaultXKSHost
 	listen := "127.0.0.1:0"
 	var quiet bool
-	cmd := &cobra.Command{
+	cmd := a.declare(traits{handlesSignal: true, outlivesReaders: true}, &cobra.Command{
 		Use:   "xks-proxy",
 		Short: "Run a simulated external key store (XKS) proxy",
 		Long: `Runs a simulated external key manager and its XKS proxy in the foreground until interrupted,
@@ -65,7 +65,7 @@ several proxies.`,
 			a.note("Ready.")
 			return p.Serve(ctx, l)
 		}),
-	}
+	})
 	cmd.PersistentFlags().StringVar(&host, "host", host, "host name in the proxy endpoint URI that key stores use")
 	cmd.Flags().StringVar(&listen, "listen", listen, "address to listen on; port 0 picks a free port")
 	cmd.Flags().BoolVar(&quiet, "quiet", false, "do not log each request")

@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/internal/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/peer/trust"
+	"github.com/meridian-kms/meridian/region/storage/rootlock"
 )
 
 // TestRemoteNode joins a node with a separate data directory to a cluster. The node must vote,
@@ -165,7 +166,7 @@ type remoteNode struct {
 func (c *cluster) invite(t *testing.T, remote *cluster, name string) remoteNode {
 	t.Helper()
 	invite := exec.Command(cmp.Or(c.binary, program), "invite", east, "--data", c.data)
-	invite.Env = cleanEnv()
+	invite.Env = append(cleanEnv(), c.env...)
 	var progress bytes.Buffer
 	invite.Stderr = &progress
 	out, err := invite.StdoutPipe()
@@ -217,11 +218,41 @@ func TestRemoteNodeGetsChangedSettings(t *testing.T) {
 	remote.stop(t)
 }
 
+func TestRemoteNodeDoesNotRestartSealed(t *testing.T) {
+	skipIfShort(t)
+	sizetest.Slow(t)
+	t.Parallel()
+	passphrase := []string{rootlock.PassphraseVariable + "=correct horse battery staple"}
+	coordinator := newCluster(t, 1, 2)
+	coordinator.env = passphrase
+	coordinator.up([]string{east}, 1, "--root-key", "passphrase")
+	name := layout.NodeName(east, 2)
+	there := &cluster{data: filepath.Join(t.TempDir(), "there"), env: passphrase}
+	coordinator.invite(t, there, name).stop(t)
+
+	remote := coordinator.startRemote(t, &cluster{data: there.data}, "node", "--name", name)
+	kmstest.Eventually(t, "the remote node is sealed", func() error {
+		_, err := os.Stat(layout.Dir(there.data).Node(name).Sealed())
+		return err
+	})
+	there.do(t, "unseal", name)
+	coordinator.awaitReady(t, name)
+
+	coordinator.do(t, "down")
+	coordinator.do(t, "up", "--detach", "--log-format", "json")
+	coordinator.awaitReady(t, name)
+	if !coordinator.region(t, east).Nodes[1].OldSettings {
+		t.Error("status does not report the old settings")
+	}
+	remote.stop(t)
+}
+
 // startRemote starts a long-running meridian command in the remote data directory.
 func (c *cluster) startRemote(t *testing.T, remote *cluster, args ...string) remoteNode {
 	t.Helper()
 	a := remoteNode{remote, exec.Command(cmp.Or(remote.binary, program), append(args, "--data", remote.data)...), new(bytes.Buffer)}
-	a.cmd.Env, a.cmd.Stderr = cleanEnv(), a.stderr
+	a.cmd.Env = append(cleanEnv(), remote.env...)
+	a.cmd.Stderr = a.stderr
 	ok(t, a.cmd.Start())
 	t.Cleanup(func() {
 		if a.cmd.ProcessState == nil {

@@ -124,6 +124,7 @@ func (s *backupSearch) recovered(region string, from *knownBackup, fromSafe bool
 		slices.ContainsFunc(s.live, func(k regionKey) bool { return k.id == s.shared }) {
 		s.live = append(s.live, key)
 	}
+	enableReturnedKeys(s.t, s.c)
 	s.checkLiveKeys()
 	if advice := s.advice(region); advice != nil {
 		s.t.Fatalf("after its recovery, %s", advice.Text("meridian"))

@@ -162,6 +162,7 @@ func (s *rollbackSearch) putBackCopy() {
 	s.t.Logf("wait: %v", awaitConverged(s.t, s.c)) // fails if a key is halted
 	(&disaster{t: s.t, c: s.c}).followAdvice()
 	must(s.t, awaitConverged(s.t, s.c))
+	enableReturnedKeys(s.t, s.c)
 }
 
 // restoreSomeRegions restores one or two Regions from backups of different ages, takes over from the others, and
@@ -180,6 +181,7 @@ func (s *rollbackSearch) restoreSomeRegions() {
 	must(s.t, err)
 	s.c = bubbletest.New(s.t, bubbletest.Options{Folder: dir})
 	s.takeOver(omitted)
+	enableReturnedKeys(s.t, s.c)
 	for _, key := range s.keys() {
 		s.rotate(key)
 		s.replicate(key)

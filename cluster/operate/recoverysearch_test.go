@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/internal/view"
@@ -99,6 +102,22 @@ func TestRecoverySearch(t *testing.T) {
 	run("lagging", searchLaggingSurvivor)
 	run("rollbacks", searchRollbacks)
 	run("backups", searchBackups)
+}
+
+var disabledKey = regexp.MustCompile(`arn:aws:kms:([\w-]+):\S+ \(Disabled\)`)
+
+// enableReturnedKeys enables the keys that `doctor` lists as having returned to a recovered Region. Any other key that
+// a recovery has disabled stays so, and fails the search.
+func enableReturnedKeys(t *testing.T, c *bubbletest.Cluster) {
+	for _, finding := range c.ReturnedKeyFindings(t.Context()) {
+		for _, match := range disabledKey.FindAllStringSubmatch(finding.Says, -1) {
+			key, _, _ := strings.Cut(match[0], " ")
+			t.Logf("enable %s", key)
+			user := c.KMS(match[1]).Trying(testkit.ElectionAttempts)
+			must(t, second(user.EnableKey(t.Context(), &kms.EnableKeyInput{KeyId: &key})))
+		}
+	}
+	must(t, awaitConverged(t, c))
 }
 
 // searchNodeLosses runs one disaster on a randomly chosen layout.

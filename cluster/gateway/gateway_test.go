@@ -63,7 +63,7 @@ func newBackend(t testing.TB, dir layout.Dir, file *layout.Cluster, name string)
 	}
 	hello := forward.Hello{Cluster: file.ID, Region: layout.RegionOf(name)}
 	port := forward.Listen(l, hello, self.Gate(func(trust.Name) error { return nil }), nil, slog.New(slog.DiscardHandler))
-	go server.Serve(port.Front())
+	go server.Serve(port.Gateway())
 	t.Cleanup(func() { server.Close(); port.Close() })
 	b.addr = l.Addr().String()
 	return b

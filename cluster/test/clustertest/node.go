@@ -146,7 +146,7 @@ func (n *node) serve(ctx context.Context, log *slog.Logger) error {
 	port := forward.Listen(internal, self, mutualTLS, new(net.Dialer).DialContext, log)
 	defer port.Close()
 	serve(port.Admin(), n.admin())
-	serve(port.Front(), n.kms()) // requests from the gateway
+	serve(port.Gateway(), n.kms()) // requests from the gateway
 	// Bind the KMS port last, as a real node does, so that an open KMS port implies a working admin API.
 	kms, err := net.Listen("tcp", n.self.KMS)
 	if err != nil {

@@ -90,7 +90,7 @@ func TestCertificateAuthorization(t *testing.T) {
 	self := trust.Name{Role: trust.Node, Node: testHello.Node, ID: "n1"}
 	port := Listen(l, testHello, identity(self).Gate(func(trust.Name) error { return nil }), nil, slog.New(slog.DiscardHandler))
 	defer port.Close()
-	kinds := map[byte]net.Listener{kindRaft: port.Raft(), kindCall: port.Calls(), kindLease: port.Leases(), kindFront: port.Front(), kindAdmin: port.Admin()}
+	kinds := map[byte]net.Listener{kindRaft: port.Raft(), kindCall: port.Calls(), kindLease: port.Leases(), kindGateway: port.Gateway(), kindAdmin: port.Admin()}
 	for _, kind := range kinds {
 		go func() {
 			for {

@@ -16,11 +16,11 @@ const maxHello = 512
 
 // Connection kinds, sent as the first byte of the handshake.
 const (
-	kindRaft  = 'R'
-	kindCall  = 'F'
-	kindLease = 'L'
-	kindFront = 'D'
-	kindAdmin = 'A'
+	kindRaft    = 'R'
+	kindCall    = 'F'
+	kindLease   = 'L'
+	kindGateway = 'D'
+	kindAdmin   = 'A'
 )
 
 // A client requests a multiplexed session by setting muxFlag in the handshake's first byte, the

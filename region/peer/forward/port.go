@@ -51,7 +51,7 @@ func Listen(listener net.Listener, self Hello, gate *trust.Gate, dial DialFunc, 
 		self: self, dial: dial, tls: gate.Config(), listener: listener, log: log,
 		listeners: map[byte]*kindListener{}, tracked: map[net.Conn]struct{}{},
 	}
-	for _, kind := range []byte{kindRaft, kindCall, kindLease, kindFront, kindAdmin} {
+	for _, kind := range []byte{kindRaft, kindCall, kindLease, kindGateway, kindAdmin} {
 		p.listeners[kind] = newKindListener(listener.Addr())
 	}
 	p.wg.Go(p.accept)
@@ -89,17 +89,19 @@ func (p *Port) DialLease(ctx context.Context, addr string) (net.Conn, error) {
 	return open(ctx, p.dial, kindLease, p.self, addr)
 }
 
-// Front returns the listener for HTTP connections from the gateway, which routes
+// Gateway returns the listener for HTTP connections from the gateway, which routes
 // client requests.
-func (p *Port) Front() net.Listener { return p.listeners[kindFront] }
+func (p *Port) Gateway() net.Listener { return p.listeners[kindGateway] }
 
 // Admin returns the listener for HTTP connections from operators.
 func (p *Port) Admin() net.Listener { return p.listeners[kindAdmin] }
 
-// DialFront opens a connection from the gateway to node n, for a multiplexed session
+// DialGateway opens a connection from the gateway to node n, for a multiplexed session
 // if multiplex is true. dial is responsible for authenticating the node.
-func DialFront(ctx context.Context, dial DialFunc, cluster string, n layout.Node, multiplex bool) (net.Conn, error) {
-	return open(ctx, dial, kindByte(kindFront, multiplex), helloTo(cluster, n), n.Internal)
+func DialGateway(
+	ctx context.Context, dial DialFunc, cluster string, n layout.Node, multiplex bool,
+) (net.Conn, error) {
+	return open(ctx, dial, kindByte(kindGateway, multiplex), helloTo(cluster, n), n.Internal)
 }
 
 // DialAdmin opens an operator connection to node n. dial is responsible for authenticating the
@@ -214,7 +216,7 @@ func (p *Port) authorize(kind byte, peer trust.Name) error {
 	}
 	allowed := peer.Role == trust.Node && layout.RegionOf(peer.Node) == p.self.Region
 	switch kind {
-	case kindFront:
+	case kindGateway:
 		allowed = peer.Role == trust.Gateway
 	case kindAdmin:
 		allowed = peer.Role == trust.Operator

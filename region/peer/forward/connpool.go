@@ -56,12 +56,12 @@ const readyPath = "/_meridian/ready"
 //
 // The calling goroutine writes the request and reads the response itself, and package mux batches the writes of
 // concurrent requests. With http.Transport instead, an Encrypt through the gateway costs a three-node cluster more
-// CPU time (`meridian bench --gateway`, 64 clients, Go 1.26, two busy cores):
-//   - 1.4 to 1.7 times as much over HTTP/1.1. Each concurrent request also needs its own connection, so a burst of
+// CPU time (`meridian bench --gateway`, 64 clients, Go 1.26, two cores, median of five rounds):
+//   - 1.55 times as much over HTTP/1.1. Each concurrent request also needs its own connection, so a burst of
 //     requests is a burst of TLS handshakes, and connections to a silent node pile up.
-//   - 1.5 to 1.9 times as much over HTTP/2. Package httpserver would also need limits per stream, because its limits
+//   - 1.77 times as much over HTTP/2. Package httpserver would also need limits per stream, because its limits
 //     assume that a connection carries one request at a time.
-//   - About 1.2 times as much over the streams of package mux, which would then have to stay.
+//   - 1.27 times as much over the streams of package mux, which would then have to stay.
 type ConnPool struct {
 	// Near, if set, returns the node's server if it runs in this process, and otherwise nil.
 	Near func() *httpserver.Server

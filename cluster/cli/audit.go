@@ -34,7 +34,7 @@ with --follow. That includes later nodes and Regions, and starts over after a re
 			if err != nil {
 				return err
 			}
-			return a.readLogs(cmd.Context(), source, func(ctx context.Context) error {
+			return a.readLogs(cmd.Context(), source, q.Follow, func(ctx context.Context) error {
 				var in controlapi.Inspector = source
 				q.Key = source.keyID
 				if code != "" {

@@ -95,19 +95,20 @@ func (s *logSource) regionNames(ctx context.Context) ([]string, error) {
 }
 
 // readLogs calls read, and starts over whenever the cluster that it follows is reset or purged. It updates s first.
-func (a *app) readLogs(ctx context.Context, s *logSource, read func(context.Context) error) error {
+func (a *app) readLogs(ctx context.Context, s *logSource, follow bool, read func(context.Context) error) (err error) {
+	defer func() {
+		if follow && ctx.Err() != nil {
+			err = nil // a signal is how --follow ends, whichever request it interrupts
+		}
+	}()
+
 	for {
-		err := read(ctx)
-		if !errors.Is(err, freshness.ErrReplaced) {
+		if err := read(ctx); !errors.Is(err, freshness.ErrReplaced) {
 			return err
 		}
 		freshness.Report(ctx, freshness.StartOver)
 
-		err = a.awaitLogs(ctx, s)
-		if ctx.Err() != nil {
-			return nil // a signal is how --follow ends
-		}
-		if err != nil {
+		if err := a.awaitLogs(ctx, s); err != nil {
 			return err
 		}
 		ctx = a.warnIfStale(ctx, s.regions...) // the old cluster's outages are over

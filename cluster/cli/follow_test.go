@@ -110,3 +110,16 @@ func TestFollowWaitsForClusterAfterPurge(t *testing.T) {
 		}
 	})
 }
+
+func TestInterruptedRequestEndsOnlyFollowWithoutError(t *testing.T) {
+	for _, follow := range []bool{true, false} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		err := new(app).readLogs(ctx, &logSource{}, follow, func(ctx context.Context) error {
+			interrupt()
+			return ctx.Err()
+		})
+		if succeeded := err == nil; succeeded != follow {
+			t.Errorf("with follow = %t, the interrupted read returned %v", follow, err)
+		}
+	}
+}

@@ -314,8 +314,8 @@ fuzz: ## run each fuzz test for FUZZ_TIME
 	scripts/fuzz.sh $(FUZZ_TIME)
 
 .PHONY: race
-race: ## run all tests under the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -timeout 30m ./...
+race: ## run all tests under the race detector (takes hours, and needs a C compiler)
+	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -timeout $(TEST_TIMEOUT) ./...
 
 .PHONY: sim
 sim: build ## test the replication protocol alone under random faults, for SIM_SECONDS

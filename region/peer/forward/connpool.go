@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/internal/deadpeer"
 	"github.com/meridian-kms/meridian/internal/fdlimit"
 	"github.com/meridian-kms/meridian/region/api/httpserver"
+	"github.com/meridian-kms/meridian/region/api/inject"
 	"github.com/meridian-kms/meridian/region/peer/internal/mux"
 )
 
@@ -149,9 +150,10 @@ func (p *ConnPool) ExchangeRenewing(
 		deadline = earlier(deadline, ctxDeadline)
 		renewal.Until = earlier(renewal.Until, ctxDeadline)
 	}
-	// Small KMS requests share one multiplexed connection, or skip the network if the node runs in this
-	// process.
-	isSmallAPIRequest := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxMuxBody
+	// Small KMS requests and their dry runs share one multiplexed connection, or skip the network if the node runs in
+	// this process.
+	isAPIPath := r.URL.Path == "/" || r.URL.Path == inject.DryRunPath
+	isSmallAPIRequest := r.Method == http.MethodPost && isAPIPath && len(body) <= maxMuxBody
 	isReadyCheck := r.Method == http.MethodGet && r.URL.Path == readyPath
 	if s := p.localServer(); s != nil && (isSmallAPIRequest || isReadyCheck) {
 		return exchangeInProcess(ctx, s, renewal.Until, r, body, extra, a)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/region/api/inject"
 	"github.com/meridian-kms/meridian/region/peer/network"
 	"github.com/meridian-kms/meridian/region/peer/network/memnet"
 	"github.com/meridian-kms/meridian/region/peer/trust"
@@ -205,16 +207,20 @@ func TestRequestsAreMultiplexed(t *testing.T) {
 	node := listen(t, testHello)
 	var arrived sync.WaitGroup
 	arrived.Add(8)
-	serve(t, node, Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { arrived.Done(); arrived.Wait() }), peer{leads: true}))
+	api := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { arrived.Done(); arrived.Wait() })
+	routes := http.NewServeMux()
+	routes.Handle("/", Handler(api, peer{leads: true}))
+	routes.Handle(inject.DryRunPath, api)
+	serve(t, node, routes)
 	var dialed atomic.Int32
 	w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
 		dialed.Add(1)
 		return open(ctx, node.dial, kindByte(kindCall, multiplex), node.self, node.Addr().String())
 	})
 	var calls sync.WaitGroup
-	for range 8 {
+	for _, path := range slices.Repeat([]string{"/", inject.DryRunPath}, 4) {
 		calls.Go(func() {
-			r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node/", nil)
+			r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node"+path, nil)
 			a := &Response{Header: http.Header{}}
 			if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusOK {
 				t.Errorf("%v %v", a, err)

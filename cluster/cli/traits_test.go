@@ -37,3 +37,39 @@ func TestCommandWithoutTraitsIsSafe(t *testing.T) {
 		t.Errorf("new --endpoint returned %v, want a usage error about HTTP", err)
 	}
 }
+
+func TestTraitsDependOnTheCommandLine(t *testing.T) {
+	for _, c := range []struct {
+		line                 string
+		changes, untilSignal bool
+	}{
+		{line: "status"},
+		{line: "status --watch", untilSignal: true},
+		{line: "events"},
+		{line: "events --follow", untilSignal: true},
+		{line: "up", untilSignal: true},
+		{line: "up --detach"},
+		{line: "reset", changes: true},
+		{line: cobra.ShellCompRequestCmd},
+	} {
+		a := &app{env: func(string) string { return "" }}
+		root := a.root()
+		root.AddCommand(&cobra.Command{Use: cobra.ShellCompRequestCmd}) // as Execute does
+		cmd, flags, err := root.Find(strings.Fields(c.line))
+		kmstest.OK(t, err)
+		kmstest.OK(t, cmd.ParseFlags(flags))
+
+		if got := a.changesServer(cmd, nil); got != c.changes {
+			t.Errorf("%s: changesServer = %t, want %t", c.line, got, c.changes)
+		}
+		if got := a.runsUntilSignal(cmd); got != c.untilSignal {
+			t.Errorf("%s: runsUntilSignal = %t, want %t", c.line, got, c.untilSignal)
+		}
+	}
+}
+
+func TestHelpWithoutFlagGroupsListsSubcommands(t *testing.T) {
+	if help := runWithEnv(nil, "rule", "--help"); !strings.Contains(help.stdout, "Available Commands:") {
+		t.Errorf("the help lacks the subcommands:\n%s", help.stdout)
+	}
+}

@@ -239,6 +239,22 @@ func TestRequestsAreMultiplexed(t *testing.T) {
 	w.Close()
 }
 
+func TestLargeRequestsAreNotMultiplexed(t *testing.T) {
+	for size, want := range map[int]bool{maxMuxBody: true, maxMuxBody + 1: false} {
+		var dials []bool
+		pool := NewConnPool(func(_ context.Context, multiplex bool) (net.Conn, error) {
+			dials = append(dials, multiplex)
+			return nil, net.ErrClosed
+		})
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node/", nil)
+		_, _ = pool.Exchange(t.Context(), time.Minute, r, make([]byte, size), nil, &Response{})
+		pool.Close()
+		if !slices.Equal(dials, []bool{want}) {
+			t.Errorf("a body of %d bytes dialed with multiplex = %v, want once with %t", size, dials, want)
+		}
+	}
+}
+
 func TestFollowerRejectsReadIndex(t *testing.T) {
 	a := listen(t, testHello)
 	serve(t, a, Handler(http.NotFoundHandler(), peer{}))

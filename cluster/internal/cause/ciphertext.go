@@ -21,6 +21,14 @@ import (
 
 const passBlob = "Pass the exact bytes of the CiphertextBlob that Encrypt or GenerateDataKey returned."
 
+// sourceField returns the request's name for a field that describes its ciphertext, such as EncryptionContext.
+func (f *failure) sourceField(name string) string {
+	if f.Operation == "ReEncrypt" {
+		return "Source" + name
+	}
+	return name
+}
+
 func (f *failure) invalidCiphertext(ctx context.Context) Explanation {
 	if f.Operation == "ImportKeyMaterial" {
 		return because("The key material was wrapped with another public key than the import token's, or with " +
@@ -46,12 +54,12 @@ func (f *failure) invalidCiphertext(ctx context.Context) Explanation {
 	namesSource := f.parameter("keyId", "sourceKeyId") != ""
 	if namesSource && s != nil && s.Shared.Spec != keyspec.SymmetricDefault && blob.Form == rules.BlobForeign {
 		return because("Key %s has the KeySpec %s, but the request used the algorithm SYMMETRIC_DEFAULT.",
-			s.KeyID, s.Shared.Spec).then(setAlgorithm)
+			s.KeyID, s.Shared.Spec).then(setAlgorithm, f.sourceField("EncryptionAlgorithm"))
 	}
-	return malformedBlob(blob)
+	return f.malformedBlob(blob)
 }
 
-func malformedBlob(blob *rules.Blob) Explanation {
+func (f *failure) malformedBlob(blob *rules.Blob) Explanation {
 	switch blob.Form {
 	case rules.BlobBase64:
 		return because("The ciphertext is encoded twice: it is the base64 text of a Meridian ciphertext.").
@@ -74,8 +82,8 @@ func malformedBlob(blob *rules.Blob) Explanation {
 	}
 	return because("The ciphertext (%d bytes) is not one of Meridian's symmetric keys. It comes from AWS, another "+
 		"emulator or an asymmetric key, or is other data, such as a data key's Plaintext.", blob.Size).
-		then(passBlob + " Encrypt foreign data again with Meridian. For an asymmetric key, set KeyId and " +
-			"EncryptionAlgorithm.")
+		then(passBlob+" Encrypt foreign data again with Meridian. For an asymmetric key, set %s and %s.",
+			f.sourceField("KeyId"), f.sourceField("EncryptionAlgorithm"))
 }
 
 // wrongContext explains a well-formed ciphertext that failed authentication. s is its key's state, or nil.
@@ -92,8 +100,8 @@ func (f *failure) wrongContext(ctx context.Context, s *adminapi.KeyState) Explan
 			", as when it was converted to text, or the key was created again with the same ID.")
 	}
 	return e.and(f.earlierContexts(ctx, key.KeyID)).
-		then("Send the same EncryptionContext as at encryption, with all pairs and in the same case. " +
-			"If it is the same, check how the ciphertext was stored.")
+		then("Send the same %s as at encryption, with all pairs and in the same case. "+
+			"If it is the same, check how the ciphertext was stored.", f.sourceField("EncryptionContext"))
 }
 
 // earlierContexts returns a sentence with the latest distinct contexts of a key's encryptions, or "".

@@ -124,8 +124,8 @@ var usages = map[string]string{
 	"Decapsulate":        keyspec.Encapsulation,
 }
 
-const setAlgorithm = "Set EncryptionAlgorithm to one that DescribeKey lists for the key, such as RSAES_OAEP_SHA_256 " +
-	"for RSA. The default is SYMMETRIC_DEFAULT."
+const setAlgorithm = "Set %s to one that DescribeKey lists for the key, such as RSAES_OAEP_SHA_256 for RSA. " +
+	"The default is SYMMETRIC_DEFAULT."
 
 func (f *failure) wrongUsage(ctx context.Context) Explanation {
 	_, s := f.usedKey(ctx)
@@ -145,7 +145,7 @@ func (f *failure) wrongUsage(ctx context.Context) Explanation {
 	case strings.HasPrefix(f.Operation, "GenerateDataKey"):
 		return kindOf(s).then("Use a SYMMETRIC_DEFAULT key.")
 	case usage == keyspec.EncryptDecrypt && !isSymmetric:
-		return kindOf(s).then(setAlgorithm)
+		return kindOf(s).then(setAlgorithm, "EncryptionAlgorithm")
 	}
 	return kindOf(s).then("Pass an algorithm that DescribeKey lists for the key.")
 }
@@ -209,15 +209,32 @@ func (f *failure) denied(ctx context.Context) Explanation {
 		return e.and(missing.Cause).then("%s", missing.Next)
 	}
 
+	key, err := arn.ParseKey(d.Resource)
+	if err != nil || d.Check != kmsapi.CheckKey {
+		return Explanation{Next: permit(d)}
+	}
+	if d.Reason == "no-cross-account" {
+		return because("%s never works on a key of another account, whatever the policies and grants allow.", d.Action).
+			then("Use the credentials of account %s, which owns the key.", key.Account)
+	}
+
 	var e Explanation
-	if key, err := arn.ParseKey(d.Resource); err == nil && d.Check == kmsapi.CheckKey {
-		s := f.pastKey(ctx, key.Account, key.ID).in(key.Region)
-		if s != nil && len(s.Shared.Members) > 1 {
-			e = because("The key's policy, grants, tags and aliases in %s are its own: they are not replicated.",
-				key.Region)
-		}
+	switch s := f.pastKey(ctx, key.Account, key.ID).in(key.Region); {
+	case s == nil:
+	case d.Reason == "no-key-policy" && isAWSManaged(s):
+		return because("Key %s is an AWS managed key. Nobody can change its policy, which allows its use only "+
+			"through its service.", key.ID).then("Use a key that you create with CreateKey.")
+	case len(s.Shared.Members) > 1:
+		e = because("The key's policy, grants, tags and aliases in %s are its own: they are not replicated.",
+			key.Region)
 	}
 	return e.then("%s", permit(d))
+}
+
+func isAWSManaged(s *adminapi.KeyState) bool {
+	return slices.ContainsFunc(s.Own.Aliases, func(alias string) bool {
+		return strings.HasPrefix(alias, arn.AWSAliasPrefix)
+	})
 }
 
 // permit returns the step that would allow a denied request.
@@ -229,7 +246,7 @@ func permit(d *kmsapi.Denial) string {
 		return "Change the request so that the Deny does not match it, or change that statement. No Allow overrides it."
 	case d.Reason == "no-key-policy" && d.Check == kmsapi.CheckSession:
 		return "Allow " + d.Action + " for the caller in the role's trust policy."
-	case d.Reason == "no-key-policy", d.Reason == "no-cross-account":
+	case d.Reason == "no-key-policy":
 		return "Meet the conditions of a statement or grant that almost matches, or allow " + d.Action +
 			" for the caller with PutKeyPolicy or CreateGrant in this Region."
 	case d.Reason == "no-identity":

@@ -17,10 +17,16 @@ import (
 
 func (f *failure) notFound(ctx context.Context) Explanation {
 	for _, field := range []string{"keyId", "sourceKeyId", "targetKeyId", "destinationKeyId", "aliasName"} {
-		if name := f.parameter(field); name != "" {
-			if e := f.missing(ctx, name); e.Cause != "" {
-				return e
-			}
+		name := f.parameter(field)
+		if name == "" {
+			continue
+		}
+		switch e := f.missing(ctx, name); {
+		case e.Cause == "":
+		case field == "destinationKeyId":
+			return f.missingDestination(ctx, name, e)
+		default:
+			return e
 		}
 	}
 	switch f.Operation {
@@ -35,6 +41,22 @@ func (f *failure) notFound(ctx context.Context) Explanation {
 		return Explanation{}.then("Omit PolicyName: a key's only policy is named default.")
 	}
 	return Explanation{}
+}
+
+// missingDestination replaces the next step of e if another Region has the destination key of a ReEncrypt. To send
+// the request there would not help, because that Region may lack the source key.
+func (f *failure) missingDestination(ctx context.Context, text string, e Explanation) Explanation {
+	name, err := arn.Parse(text)
+	if err != nil {
+		return e
+	}
+	regions, _ := f.cluster.RegionsWith(ctx, cmp.Or(name.Account, f.record.UserIdentity.AccountID), name.ID)
+	if len(regions) == 0 || slices.Contains(regions, f.Region) {
+		return e
+	}
+	return e.and("ReEncrypt needs both keys in one Region.").
+		then("Name a key or an Enabled replica in %s, or call Decrypt there and then Encrypt in %s.",
+			f.Region, regions[0])
 }
 
 // missing explains why the request's Region lacked a key or alias. The result is empty if it did not.

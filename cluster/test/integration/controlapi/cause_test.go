@@ -147,6 +147,38 @@ func TestExplainStatesAndRoles(t *testing.T) {
 	})
 }
 
+// TestExplainReEncrypt checks that each next step names the parameters of ReEncrypt, which has two keys.
+func TestExplainReEncrypt(t *testing.T) {
+	withExplainer(t, func(x explainer) {
+		const invalid = kmsapi.InvalidCiphertextException
+		in := object{"CiphertextBlob": x.blob, "DestinationKeyId": x.key}
+		x.fails(invalid, root, east, "ReEncrypt", in, "Send the same SourceEncryptionContext")
+
+		rsa := x.kms("", root, east, "CreateKey", object{"KeySpec": "RSA_2048", "KeyUsage": "ENCRYPT_DECRYPT"})
+		foreign := with(in, "CiphertextBlob", make([]byte, 256))
+		x.fails(invalid, root, east, "ReEncrypt", foreign, "set SourceKeyId and SourceEncryptionAlgorithm")
+		x.fails(invalid, root, east, "ReEncrypt", with(foreign, "SourceKeyId", rsa("KeyMetadata.KeyId")),
+			"Set SourceEncryptionAlgorithm")
+
+		in["SourceEncryptionContext"] = object{"app": "shop"}
+		remote := x.kms("", root, west, "CreateKey", object{})("KeyMetadata.Arn")
+		x.fails(kmsapi.NotFoundException, root, east, "ReEncrypt", with(in, "DestinationKeyId", remote),
+			"both keys in one Region.*Decrypt.*Encrypt in eu-west-1")
+		x.fails(kmsapi.NotFoundException, root, east, "ReEncrypt", with(in, "DestinationKeyId", path.Base(remote)),
+			"both keys in one Region.*Decrypt.*Encrypt in eu-west-1")
+	})
+}
+
+func TestExplainDenialsThatNoPolicyLifts(t *testing.T) {
+	withExplainer(t, func(x explainer) {
+		const denied = kmsapi.AccessDeniedException
+		x.fails(denied, endpoint.DevelopmentKey(""), east, "DisableKey", object{"KeyId": x.key},
+			"never works on a key of another account.*next: Use the credentials of account 111122223333")
+		x.fails(denied, root, east, "Encrypt", object{"KeyId": "alias/aws/s3", "Plaintext": "eA=="},
+			"is an AWS managed key.*next: Use a key that you create with CreateKey")
+	})
+}
+
 func TestExplainAuthentication(t *testing.T) {
 	withExplainer(t, func(x explainer) {
 		const unknown, wrong = kmsapi.UnrecognizedClientException, kmsapi.InvalidSignatureException

@@ -51,7 +51,8 @@ func (a *app) checkDataDirIsMeant(ctx context.Context) error {
 	case a.namesDataDir():
 		return nil
 	case a.changes && running:
-		return a.checkNoOtherServer(ctx, a.data, file)
+		_, err := a.checkNoOtherServer(ctx, a.data, file)
+		return err
 	}
 	a.noteOtherServer(ctx, dir, file, running)
 	return nil
@@ -69,7 +70,9 @@ func (a *app) checkNotCopy(ctx context.Context, dir layout.Dir, file *layout.Clu
 }
 
 // checkNoOtherServer returns an error if the environment selects another server than the running cluster in dir.
-func (a *app) checkNoOtherServer(ctx context.Context, dir string, file *layout.Cluster) error {
+// Otherwise it returns the failures of the variables at which it found no server, for checkFallback.
+func (a *app) checkNoOtherServer(ctx context.Context, dir string, file *layout.Cluster) ([]string, error) {
+	var failures []string
 	for _, source := range a.endpointSources() {
 		if source.variable == "" || hostOf(source.url) == file.Addr(file.Port) { // the gateway may be paused
 			break
@@ -79,16 +82,17 @@ func (a *app) checkNoOtherServer(ctx context.Context, dir string, file *layout.C
 		switch {
 		case errors.Is(err, errNoResponse): // probably a paused server
 		case err != nil:
+			failures = append(failures, source.variable+": "+message(err))
 			continue
 		case other.serves(layout.Dir(dir), file):
-			return nil
+			return failures, nil
 		default:
 			flag = a.flagFor(other)
 		}
-		return fmt.Errorf("%w: a cluster runs in %s, but %s names the server at %s\nAdd --data %s or %s",
+		return nil, fmt.Errorf("%w: a cluster runs in %s, but %s names the server at %s\nAdd --data %s or %s",
 			errAmbiguousTarget, dir, source.variable, source.url, shellquote.Join(dir), flag)
 	}
-	return nil
+	return failures, nil
 }
 
 // noteOtherServer warns if the default directory takes precedence over another local server that the user probably

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/meridian-kms/meridian/cluster/internal/process"
+	"github.com/meridian-kms/meridian/internal/shellquote"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -71,7 +72,12 @@ func (a *app) projectTarget(ctx context.Context, dir string) (target, error) {
 		return t, err
 	}
 	if a.changes {
-		return t, a.checkNoOtherServer(ctx, dir, file)
+		failures, err := a.checkNoOtherServer(ctx, dir, file)
+		if err != nil {
+			return t, err
+		}
+		// A variable may name this subdirectory's own server, which has stopped.
+		return t, a.checkFallback("http://"+file.Addr(file.Port), "--data "+shellquote.Join(dir), failures)
 	}
 	if source := a.endpointSources()[0]; source.variable != "" && hostOf(source.url) != file.Addr(file.Port) {
 		a.note("using the cluster in %s, because no Meridian server responds at %s", dir, source.variable)

@@ -26,6 +26,8 @@ func TestCommandFindsItsProject(t *testing.T) {
 	runWithEnv(naming(noServer), "status").want(t, 0, "using the cluster in "+data)
 
 	runWithEnv(naming(other), "clock", "advance", "1d").want(t, 2, "Add --data "+data+" or --endpoint "+other)
+	runWithEnv(naming(noServer), "clock", "advance", "1d").want(t, 2, "add --data "+data)
+	runWithEnv(naming(noServer), "clock", "advance", "1d", "--data", data).want(t, 0, "1d ahead")
 	runWithEnv(naming(own), "rule", "add", "throttle").want(t, 0, "r1")
 	runWithEnv(nil, "rule", "add", "outage").want(t, 0, "r2")
 	runWithEnv(nil, "status").want(t, 0, "--data "+data+" rule remove r2")

@@ -200,6 +200,13 @@ func (f *failure) denied(ctx context.Context) Explanation {
 	if d == nil {
 		return Explanation{}
 	}
+	key, err := arn.ParseKey(d.Resource)
+	isForeign := err == nil && key.Account != f.record.UserIdentity.AccountID
+	needsOwner := d.Reason == "no-cross-account" || f.Operation == "ListAliases" // which reports a missing key instead
+	if isForeign && needsOwner {
+		return because("%s never works on a key of another account, whatever the policies and grants allow.",
+			f.Operation).then("Use the credentials of account %s, which the key's ARN names.", key.Account)
+	}
 	if d.Check == kmsapi.CheckMissingKey {
 		e := because("The request needs a key that did not exist in this Region, which KMS reports as a denial.")
 		if f.Ciphertext != nil && f.Ciphertext.Key.KeyID != "" {
@@ -209,13 +216,8 @@ func (f *failure) denied(ctx context.Context) Explanation {
 		return e.and(missing.Cause).then("%s", missing.Next)
 	}
 
-	key, err := arn.ParseKey(d.Resource)
 	if err != nil || d.Check != kmsapi.CheckKey {
 		return Explanation{Next: permit(d)}
-	}
-	if d.Reason == "no-cross-account" {
-		return because("%s never works on a key of another account, whatever the policies and grants allow.", d.Action).
-			then("Use the credentials of account %s, which owns the key.", key.Account)
 	}
 
 	var e Explanation

@@ -174,6 +174,8 @@ func TestExplainDenialsThatNoPolicyLifts(t *testing.T) {
 		const denied = kmsapi.AccessDeniedException
 		x.fails(denied, endpoint.DevelopmentKey(""), east, "DisableKey", object{"KeyId": x.key},
 			"never works on a key of another account.*next: Use the credentials of account 111122223333")
+		x.fails(denied, endpoint.DevelopmentKey(""), east, "ListAliases", object{"KeyId": x.key},
+			"never works on a key of another account.*next: Use the credentials of account 111122223333")
 		x.fails(denied, root, east, "Encrypt", object{"KeyId": "alias/aws/s3", "Plaintext": "eA=="},
 			"is an AWS managed key.*next: Use a key that you create with CreateKey")
 	})

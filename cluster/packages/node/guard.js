@@ -1,7 +1,8 @@
 // Refuses this process's signed requests to AWS while a handle is open, whenever and however their client was made.
 //
-// HTTP/1 is inspected as it is written to a socket. That covers node:http, fetch and proxies, and lies below mocks such
-// as nock, whose sockets have a write method of their own.
+// HTTP/1 is inspected in _writeGeneric, the private method with which a socket hands data to the system. That covers
+// node:http, fetch and proxies. The public write method is not low enough: nock 15 and MSW 3 use real sockets, and
+// replace only their _writeGeneric.
 "use strict";
 
 const { connect } = require("node:http2");
@@ -37,14 +38,21 @@ function install() {
   const servers = new Set();
   Object.defineProperty(Socket, stateKey, { value: servers });
 
-  const { write } = Socket.prototype;
-  /** @type {(this: Socket, ...args: any[]) => boolean} */
-  Socket.prototype.write = function (...args) {
-    const request = servers.size > 0 ? parseHead(args[0]) : undefined;
-    const error = request && refusal(request, servers);
-    if (error) this.destroy(error); // the write then fails as any other to a closed socket
-    return Reflect.apply(write, this, args);
-  };
+  const write = Reflect.get(Socket.prototype, "_writeGeneric");
+  /** @type {(this: Socket, isBatch: boolean, data: any, encoding: string, done: (error: Error) => void) => unknown} */
+  function guardedWrite(isBatch, data, encoding, done) {
+    const writes = isBatch ? data : [{ chunk: data }];
+    for (const { chunk } of servers.size > 0 ? writes : []) {
+      const request = parseHead(chunk);
+      const error = request && refusal(request, servers);
+      if (error) {
+        this.destroy(error);
+        return done(error);
+      }
+    }
+    return write.call(this, isBatch, data, encoding, done);
+  }
+  Reflect.set(Socket.prototype, "_writeGeneric", guardedWrite);
 
   // Node.js does not export the class of HTTP/2 sessions. This session has no socket.
   const createConnection = () => new Duplex({ read() {}, write() {} });

@@ -81,7 +81,7 @@ test("other emulators, and a Meridian on a host name of AWS, work", async (t) =>
   assert.equal(received, hosts.length);
 });
 
-test("a mock that replaces the socket, as nock does, works", async (t) => {
+test("a mock that replaces the socket, as nock 14 does, works", async (t) => {
   class MockSocket extends Socket {
     _read() {}
     write() {
@@ -93,6 +93,29 @@ test("a mock that replaces the socket, as nock does, works", async (t) => {
   await forTest(t);
   const mock = Object.assign(new Agent(), { createConnection: () => new MockSocket() });
   await client(undefined, { httpAgent: mock }).listKeys({});
+  assert.equal(received, 0);
+});
+
+test("a mock that diverts a real socket, as nock 15 and MSW 3 do, works until it passes a request on", async (t) => {
+  let isMocked = true;
+  function createDivertedConnection() {
+    const socket = createConnection();
+    const realWrite = socket._writeGeneric;
+    socket._writeGeneric = (writev, data, encoding, callback) => {
+      if (!isMocked) return realWrite.call(socket, writev, data, encoding, callback);
+      socket._writeGeneric = (...args) => args.at(-1)(); // responds only once
+      socket.push("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
+      callback();
+    };
+    return socket;
+  }
+  await forTest(t);
+  const mock = Object.assign(new Agent(), { createConnection: createDivertedConnection });
+  const kms = client(undefined, { httpAgent: mock });
+  await kms.listKeys({});
+
+  isMocked = false;
+  await assert.rejects(kms.listKeys({}), refusal);
   assert.equal(received, 0);
 });
 

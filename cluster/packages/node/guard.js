@@ -12,13 +12,14 @@ const { Duplex } = require("node:stream");
 const awsHost = /\.(amazonaws\.(com|com\.cn|eu)|amazonwebservices\.(com\.cn|eu)|aws)$/;
 // EC2 instances and load balancers run the user's own servers, such as a Meridian or another emulator.
 const usersHost = /\.(compute|compute-1|elb|elb\.[a-z]+(-[a-z]+)+-\d+)\.amazonaws\./;
+const s3Host = /(^|\.)s3[.-]/;
 const presigned = /[?&](X-Amz-)?Signature=/;
 const maxHeadLength = 65_536;
 
 // Jest loads this module anew for each test file, but all files share the sockets' prototype and so one guard.
 const stateKey = Symbol.for("meridian-kms.guard");
 
-/** @typedef {{method: string, target: string, authority: string, authorization: string}} Request */
+/** @typedef {Record<"method" | "target" | "authority" | "authorization" | "contentType", string>} Request */
 
 /**
  * Turns the guard on for a handle of the server at url, and returns a function that ends that.
@@ -84,6 +85,7 @@ function parseHead(chunk) {
     target: line[2],
     authority: /^host: *(.*)/im.exec(head)?.[1] ?? "",
     authorization: /^authorization: *(.*)/im.exec(head)?.[1] ?? "",
+    contentType: /^content-type: *(.*)/im.exec(head)?.[1] ?? "",
   };
 }
 
@@ -101,6 +103,7 @@ function parseHeaders(session, headers) {
     target: fields.get(":path") ?? "/",
     authority: fields.get(":authority") ?? fields.get("host") ?? String(key && Reflect.get(session, key)),
     authorization: fields.get("authorization") ?? "",
+    contentType: fields.get("content-type") ?? "",
   };
 }
 
@@ -109,11 +112,13 @@ function parseHeaders(session, headers) {
  * @param {Request} request
  * @param {Set<URL>} servers
  */
-function refusal({ method, target, authority, authorization }, servers) {
+function refusal({ method, target, authority, authorization, contentType }, servers) {
   const host = authority.toLowerCase().replace(/\.?(:\d+)?$/, "");
   const isAws = awsHost.test(host) && !usersHost.test(host) && ![...servers].some((url) => url.hostname === host);
   const isPresignedWrite = !["GET", "HEAD"].includes(method) && presigned.test(target);
-  const isSigned = authorization.startsWith("AWS") || isPresignedWrite;
+  // A presigned POST has its signature in the body, so any form for S3 counts as one.
+  const isPresignedPost = s3Host.test(host) && contentType.startsWith("multipart/form-data");
+  const isSigned = authorization.startsWith("AWS") || isPresignedWrite || isPresignedPost;
   if (!isAws || !isSigned) return undefined;
 
   const error = new Error(

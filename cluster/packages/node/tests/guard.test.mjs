@@ -67,6 +67,16 @@ test("other signers and HTTP/2 are refused", async (t) => {
   assert.equal(received, 1);
 });
 
+test("a presigned POST to S3 is refused, but not a form for another service", async (t) => {
+  await forTest(t);
+  const form = { method: "POST", headers: { "Content-Type": "multipart/form-data; boundary=a" } };
+  for (const hostname of ["orders.s3.amazonaws.com", "s3.eu-west-1.amazonaws.com", "a.s3-accelerate.amazonaws.com"]) {
+    await assert.rejects(send("/", { ...form, hostname }), /Meridian refused/);
+  }
+  await send("/", { ...form, hostname: "a1.execute-api.us-east-1.amazonaws.com" });
+  assert.equal(received, 1);
+});
+
 test("unsigned requests and presigned downloads work", async (t) => {
   await forTest(t);
   await send("/", { method: "POST" });

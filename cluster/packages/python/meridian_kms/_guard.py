@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 _AWS_HOST = re.compile(r"\.(amazonaws\.(com|com\.cn|eu)|amazonwebservices\.(com\.cn|eu)|aws)$")
 # EC2 instances and load balancers run the user's own servers, such as a Meridian or another emulator.
 _USERS_HOST = re.compile(r"\.(compute|compute-1|elb|elb\.[a-z]+(-[a-z]+)+-\d+)\.amazonaws\.")
+_S3_HOST = re.compile(r"(^|\.)s3[.-]")
 _PRESIGNED = re.compile(r"[?&](X-Amz-)?Signature=")
 _REQUEST_LINE = re.compile(rb"([A-Z]+) (\S+) HTTP/1\.[01]\r\n")
 _HTTPCORE_CONNECTIONS = {  # by module
@@ -47,7 +48,9 @@ def _refusal(method: str, url: str, headers: Iterable[tuple[Any, Any]]) -> AwsRe
 
     is_aws = _AWS_HOST.search(host) and not _USERS_HOST.search(host) and host not in servers
     is_presigned_write = method not in ("GET", "HEAD") and _PRESIGNED.search(url)
-    is_signed = fields.get("authorization", "").startswith("AWS") or is_presigned_write
+    # A presigned POST has its signature in the body, so any form for S3 counts as one.
+    is_presigned_post = _S3_HOST.search(host) and fields.get("content-type", "").startswith("multipart/form-data")
+    is_signed = fields.get("authorization", "").startswith("AWS") or is_presigned_write or is_presigned_post
     if not (is_aws and is_signed):
         return None
     return AwsRequestError(

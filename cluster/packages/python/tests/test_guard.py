@@ -109,6 +109,15 @@ def test_other_signers_are_refused(aws, meridian):
     assert aws.requests == []
 
 
+def test_presigned_post_is_refused(aws, meridian):
+    form = {"data": b"--a--", "headers": {"Content-Type": "multipart/form-data; boundary=a"}}
+    for host in "orders.s3.amazonaws.com", "s3.eu-west-1.amazonaws.com", "a.s3-accelerate.amazonaws.com":
+        with refused(host):
+            aws.open(f"http://{host}/", **form)
+    aws.open("http://a1.execute-api.us-east-1.amazonaws.com/", **form)
+    assert len(aws.requests) == 1
+
+
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_httpx_is_refused(aws, meridian, scheme):
     with pytest.importorskip("httpx").Client(proxy=aws.url) as client, refused():

@@ -2,7 +2,8 @@ package view
 
 // ReplaceRootKey is the step that gives a remote node the cluster's root key provider.
 const ReplaceRootKey = "stop the node on its machine, delete its data directory, and run `join` again, with any " +
-	"passphrase or PIN. Do that for one node at a time, and only in a Region that has a quorum without it"
+	"passphrase or PIN. If it joined by invitation, first `remove` it, and get a new token from `invite`. " +
+	"Do that for one node at a time, and only in a Region that has a quorum without it"
 
 // oldSettingsAdvice names the remote nodes that a changed setting has not reached. Its steps are for their machines.
 func (r *RegionStatus) oldSettingsAdvice() (list []Advice) {

@@ -15,6 +15,7 @@ func TestAdviceNamesNodesWithOldSettings(t *testing.T) {
 	for _, want := range []string{
 		"problem: us-east-1/2: still has the cluster's old settings",
 		"problem: us-east-1/3: its root key on c.example.com still has the old provider",
+		"`remove` it, and get a new token from `invite`",
 	} {
 		if got := s.Text(); !strings.Contains(got, want) {
 			t.Errorf("want %q in:\n%s", want, got)

@@ -36,10 +36,20 @@ func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (
 		return staged.Install(got.Files)
 	}, nil)
 	if errors.Is(err, datadir.ErrExists) {
-		err = fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data",
-			client.ErrUsage, d)
+		err = occupiedError(d)
 	}
 	return d, name, err
+}
+
+// occupiedError returns the error for a join into d, which is in use. The token of an invitation works only once, so
+// whoever repeats that join to restart the node needs another command.
+func occupiedError(d layout.Dir) error {
+	if name, err := datadir.JoinedNode(d); err == nil && name != "" {
+		return fmt.Errorf("%w: %s already holds node %s: start it with `meridian node --name %[3]s`. "+
+			"For a new node, choose another directory with --data", client.ErrUsage, d, name)
+	}
+	return fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data",
+		client.ErrUsage, d)
 }
 
 // retryableError marks a join failure that may succeed on a retry.

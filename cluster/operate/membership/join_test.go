@@ -87,6 +87,9 @@ func TestJoinDeliversOneNode(t *testing.T) {
 		}
 
 		_, _, err = Join(t.Context(), string(dir), token, c.request(machineA))
+		wantError(t, err, client.ErrUsage, "* already holds node *: start it with `meridian node --name us-east-1/2`*")
+
+		_, _, err = Join(t.Context(), string(c.dir), token, c.request(machineA))
 		wantError(t, err, client.ErrUsage, "* already holds a cluster or a node: choose another directory with --data")
 		c.wantSteps("")
 	})

@@ -72,8 +72,7 @@ type member struct {
 	deletionDue int64 // from when a scheduled deletion may have taken effect
 	deletable   int64 // from when the key may have been deleted, also by a restore or takeover
 	refusable   int64 // from when its Region may have declined to create it
-	// returnsFrom is from when its Region may take a new replica for one that it has lost, and so disable it.
-	returnsFrom int64
+	returns     returns
 	// incompleteFrom is from when its deletion may have been canceled before it received its key material.
 	incompleteFrom int64
 	neverExists    bool // its ID was generated for a key in another account or Region, or before a reset
@@ -460,13 +459,7 @@ func (a *analysis) assessMember(m *member) {
 	}
 	a.findDeletionDates(m)
 	m.refusable = never
-	m.returnsFrom = never
-	for _, mark := range a.restores { // until the Regions have converged, the primary may not know of the restore
-		inRegion := mark.Place == "" || mark.Place == m.region
-		if inRegion && firstStart(m.replications()) < a.untilQuiet(mark).end {
-			m.returnsFrom = min(m.returnsFrom, mark.At)
-		}
-	}
+	a.findReturns(m)
 	m.grantCreations = append(m.startingGrants(), m.writesIn("CreateGrant")...)
 	m.unansweredGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
 }

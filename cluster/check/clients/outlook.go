@@ -20,7 +20,7 @@ func (m *member) outlookIn(v interval) outlook {
 		mayLoseMaterial: m.mayLoseMaterial(v),
 		mayBeHandedOff:  f.unseenHandoffs(v.end),
 		takenOver:       v.end >= f.guaranteedUntil,
-		mayReturn:       v.end >= m.returnsFrom,
+		mayReturn:       m.returns.possibleIn(v),
 	}
 	_, at.mayBeDeleted = m.deletion.mayHold(v, func(d *deadline) bool { return d.mayBeDue(v.end) })
 	if !f.mayBeSuspended(v.end) { // a suspended key does no scheduled work

@@ -143,6 +143,8 @@ func (r *replay) noteExchange(record *Record, t transition, e keyengine.FamilyEv
 		r.noteRefusedHandoff(record, t, handoffID{self, event.Attempt}, event.Reason)
 	case family.HandoffAborted:
 		r.noteAbortedHandoff(record, t, e.Ref, event.Reason)
+	case family.KeyDisabled:
+		r.noteDisabling(record, t, self)
 	case family.ReplicaRefused:
 		r.noteRefusedReplica(record, t, self, event.Reason)
 	case family.Orphaned:
@@ -161,6 +163,17 @@ func (r *replay) needsCause(record *Record, action, reason string, peer memberID
 	}
 	what := fmt.Sprintf("%s of key %s with the reason %q", action, peer.KeyID, reason)
 	r.outcomes = append(r.outcomes, outcome{r, record, what, check})
+}
+
+// noteDisabling requires a cause for a key that is disabled without a request: its Region may have lost it, because it
+// was added to the key in an earlier life (rule R13).
+func (r *replay) noteDisabling(record *Record, t transition, self memberID) {
+	if t.operation == "DisableKey" {
+		return
+	}
+	mayHaveLost := max(memberIn(t.after, t.region).Life, 1) < keyengine.NewView(&r.state, r.place).Life()
+	check := func() error { return require(mayHaveLost, "no request or recovery explains that") }
+	r.outcomes = append(r.outcomes, outcome{r, record, "disables key " + self.KeyID, check})
 }
 
 func (r *replay) noteRefusedReplica(record *Record, t transition, self memberID, reason string) {

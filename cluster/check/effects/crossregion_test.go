@@ -139,3 +139,48 @@ func TestRefusalNeedsACause(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyALostKeyArrivesDisabled(t *testing.T) {
+	// prepend adds an event to the start of a Region's log.
+	prepend := func(e *editor, region string, event keyengine.Event) {
+		first := &e.Logs[region][0]
+		first.commands = slices.Insert(first.commands, 0, command{events: []keyengine.Event{event}})
+	}
+	arriveDisabled := func(e *editor, addedInLife uint64) {
+		record, ref := endWith(e, west, func(created family.ReplicaCreated) family.Event {
+			created.Record.Members = slices.Clone(created.Record.Members)
+			for i := range created.Record.Members {
+				created.Record.Members[i].Life = addedInLife
+			}
+			return created
+		})
+		last := &record.commands[len(record.commands)-1]
+		last.events = append(last.events, keyengine.FamilyEvent{Ref: ref, Event: family.KeyDisabled{}})
+	}
+	const unexplained = "disables key .* but no request or recovery explains that"
+	run := recordRun(t)
+	for name, tc := range map[string]testCase{
+		"without a recovery": {violation: unexplained, edit: func(e *editor) { arriveDisabled(e, 0) }},
+		"added before a recovery": {edit: func(e *editor) {
+			arriveDisabled(e, 0)
+			prepend(e, west, keyengine.LifeBegun{Life: 2})
+		}},
+		"added after a recovery": {violation: unexplained, edit: func(e *editor) {
+			arriveDisabled(e, 2)
+			prepend(e, west, keyengine.LifeBegun{Life: 2})
+		}},
+		"added for a life that the primary knows to be over": {
+			violation: "the life of the replica's Region is 1, want 2",
+			edit:      func(e *editor) { prepend(e, east, keyengine.PeerSeen{Region: west, Life: 2}) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := newEditor(t, run)
+			tc.edit(e)
+			want := regexp.MustCompile(cmp.Or(tc.violation, "^$"))
+			if got := Check(e.Run).Violation; !want.MatchString(got) {
+				t.Errorf("got the violation %q, want a match for %q", got, want)
+			}
+		})
+	}
+}

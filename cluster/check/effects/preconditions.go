@@ -15,8 +15,8 @@ import (
 // checkPreconditions compares the key before a write with AWS's table of key states, and with the write's demands on
 // the other Regions.
 func (e *effect) checkPreconditions() error {
-	// A recovering key can resume, and so change, within the command.
-	if !e.before.Live() || e.before.Suspended {
+	resumed := e.before.Suspended && !e.after.Suspended // a recovery can end, and change the key, within the command
+	if !e.before.Live() || resumed {
 		return nil
 	}
 	state := e.before.State.String()

@@ -46,6 +46,7 @@ func TestPreconditions(t *testing.T) {
 		k.Shared.Materials = append(slices.Clone(k.Shared.Materials), family.Material{ID: family.MaterialID{3}})
 	}
 	recovering := func(k *key) { k.Suspended = true }
+	resume := func(k *key) { k.Suspended = false }
 
 	for _, tc := range []struct {
 		operation, region, other string
@@ -54,7 +55,9 @@ func TestPreconditions(t *testing.T) {
 	}{
 		{"ReplicateKey", east, south, idle, idle, ""}, // its replica was deleted
 		{"ReplicateKey", east, west, idle, idle, "already existed"},
-		{"ReplicateKey", east, west, recovering, idle, ""},
+		{"ReplicateKey", east, west, recovering, resume, ""},
+		{"DisableKey", east, "", recovering, idle, ""},
+		{"CancelKeyDeletion", east, "", recovering, idle, "was Enabled"},
 		{"ReplicateKey", east, south, moving, idle, "was Updating"},
 		{"ReplicateKey", west, south, idle, idle, "was a replica"},
 		{"EnableKeyRotation", east, "", moving, idle, ""},

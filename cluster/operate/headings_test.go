@@ -207,7 +207,7 @@ func TestCausePrecedesEffectAcrossRecovery(t *testing.T) {
 		want := []string{
 			west + " replica is Creating",
 			west + " replica is Enabled",
-			east + " key rejects changes during recovery; primary is Creating; key is Disabled; now PRIMARY",
+			east + " recovery of the key begins; primary is Creating; key is Disabled; now PRIMARY",
 		}
 		for _, q := range []adminapi.EventQuery{{}, {Key: key}} {
 			got := briefHeadings(t, c, q, func(e *timeline.Entry) bool { return e.Key == key || q.Key != "" })

@@ -190,7 +190,7 @@ var observableHeadings = map[logevent.Type]string{
 	logevent.Orphaned:         "key no longer exists here",
 	logevent.MaterialSalvaged: "key material is recovered",
 	logevent.LifeBegun:        "Region recovers from data loss",
-	logevent.FamilySuspended:  "key rejects changes during recovery",
+	logevent.FamilySuspended:  "recovery of the key begins",
 	logevent.PrimaryResumed:   "recovery of the key ends",
 	logevent.FamilyResumed:    "recovery of the key ends",
 	logevent.AlarmRaised:      "key rejects changes after an alarm",

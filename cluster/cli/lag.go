@@ -213,7 +213,7 @@ Classes of delay between Regions:
   appearance  until a new replica key is visible
   creation    until a new replica key is usable
   properties  changes to shared properties
-  primary     each step of a primary Region change
+  primary     the message that hands over the primary role
   material    new key material after a rotation
   status      status reports from replicas to the primary
 

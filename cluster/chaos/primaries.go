@@ -31,7 +31,7 @@ var errNoOwnKey = errors.New("with --running, it changes only the multi-Region k
 // the faults leave all other keys alone.
 func (r *run) ownsKey(key view.KeyRow) bool {
 	if r.Drive != nil { // the program's keys are the new ones
-		return !r.userKeys.Protects(key.Key, key.Primary)
+		return !r.Existing.MayHave(key.Key, key.Primary)
 	}
 	holdsKey := func(s *slot) bool {
 		current := s.currentKey()

@@ -126,13 +126,6 @@ func (g *Guard) Check(ctx context.Context, d time.Duration) error {
 		advance, strings.Join(losses, "; "), view.FormatSeconds(int64((d+margin)/time.Second)))
 }
 
-// Protects reports whether a key of the Region is the user's, or may be because that Region has never listed its keys.
-func (g *Guard) Protects(id, region string) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.users[id] || slices.Contains(g.unread(), region)
-}
-
 // unread returns the Regions that have never responded.
 func (g *Guard) unread() []string {
 	return slices.DeleteFunc(g.client.File.Names(), func(region string) bool {

@@ -3,6 +3,7 @@ package scenario
 import (
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/study/scenario/world"
@@ -21,7 +22,8 @@ type injectedFaults struct {
 
 // The classes of faults that can delay replication, by the steps that end them.
 const (
-	networkFaults = iota
+	networkFaults    = iota
+	regionPartitions // the network faults that cut whole Regions apart
 	processFaults
 	syncFaults
 	lagFaults
@@ -32,13 +34,14 @@ const (
 func (f *injectedFaults) note(a action, now time.Duration) {
 	switch a := a.(type) {
 	case *faultAction:
-		f.begin(networkFaults, now, a.fault.For)
+		f.beginOnLink(a.fault, now)
 	case *isolateAction:
 		for _, link := range a.faults {
-			f.begin(networkFaults, now, link.For)
+			f.beginOnLink(link, now)
 		}
 	case *healAction:
 		f.until[networkFaults] = 0
+		f.until[regionPartitions] = 0
 	case *processAction:
 		f.set(processFaults, now, a.act == world.Kill || a.act == world.Stop || a.act == world.Pause)
 		f.occurred = f.occurred || a.act == world.Restart
@@ -54,6 +57,15 @@ func (f *injectedFaults) note(a action, now time.Duration) {
 		if _, converged := a.condition.(convergedCondition); converged {
 			f.namedPending = false // whatever is pending next is news
 		}
+	}
+}
+
+// beginOnLink notes a network fault.
+func (f *injectedFaults) beginOnLink(link world.Fault, now time.Duration) {
+	f.begin(networkFaults, now, link.For)
+	namesNode := strings.Contains(link.From+link.To, "/")
+	if link.Kind == world.Partition && !namesNode {
+		f.begin(regionPartitions, now, link.For)
 	}
 }
 

@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 				return clustertest.Node(ctx, dir, name, log)
 			},
 		}
+		a.workDir, _ = os.Getwd()
 		os.Exit(a.main(os.Args[1:]))
 	}})
 }

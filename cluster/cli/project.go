@@ -13,12 +13,8 @@ import (
 
 // projectDataDir returns the default data directory of the nearest parent directory that has a cluster, provided that
 // the cluster runs and belongs to this user. Otherwise it returns "". A cluster further up is another project's.
-func projectDataDir() string {
-	dir, err := os.Getwd()
-	if err != nil {
-		return ""
-	}
-	dir, err = filepath.EvalSymlinks(dir)
+func (a *app) projectDataDir() string {
+	dir, err := filepath.EvalSymlinks(a.workDir)
 	if err != nil {
 		return ""
 	}
@@ -49,7 +45,7 @@ func (a *app) selectedProject(ctx context.Context, sources []endpointSource) str
 	if a.traitsOf(a.command).ownsDataDir {
 		return ""
 	}
-	dir := projectDataDir()
+	dir := a.projectDataDir()
 	if dir == "" || a.changes {
 		return dir
 	}

@@ -21,24 +21,27 @@ func TestCommandFindsItsProject(t *testing.T) {
 	t.Chdir(src)
 	naming := func(url string) map[string]string { return map[string]string{"AWS_ENDPOINT_URL_KMS": url} }
 
-	runWithEnv(nil, "status").want(t, 0, "\ndata     "+data+"\n")
-	runWithEnv(naming(other), "status").want(t, 0, clusterID(t, otherData))
-	runWithEnv(naming(noServer), "status").want(t, 0, "using the cluster in "+data)
+	runBelow(src, nil, "status").want(t, 0, "\ndata     "+data+"\n")
+	runBelow(src, naming(other), "status").want(t, 0, clusterID(t, otherData))
+	runBelow(src, naming(noServer), "status").want(t, 0, "using the cluster in "+data)
 
-	runWithEnv(naming(other), "clock", "advance", "1d").want(t, 2, "Add --data "+data+" or --endpoint "+other)
-	runWithEnv(naming(noServer), "clock", "advance", "1d").want(t, 2, "add --data "+data)
-	runWithEnv(naming(noServer), "clock", "advance", "1d", "--data", data).want(t, 0, "1d ahead")
-	runWithEnv(naming(own), "rule", "add", "throttle").want(t, 0, "r1")
-	runWithEnv(nil, "rule", "add", "outage").want(t, 0, "r2")
-	runWithEnv(nil, "status").want(t, 0, "--data "+data+" rule remove r2")
+	runBelow(src, naming(other), "clock", "advance", "1d").want(t, 2, "Add --data "+data+" or --endpoint "+other)
+	runBelow(src, naming(noServer), "clock", "advance", "1d").want(t, 2, "add --data "+data)
+	runBelow(src, naming(noServer), "clock", "advance", "1d", "--data", data).want(t, 0, "1d ahead")
+	runBelow(src, naming(own), "rule", "add", "throttle").want(t, 0, "r1")
+	runBelow(src, nil, "rule", "add", "outage").want(t, 0, "r2")
+	runBelow(src, nil, "status").want(t, 0, "--data "+data+" rule remove r2")
 
-	runWithEnv(naming(noServer), "down", "--purge").want(t, 0, "another cluster is running in "+data)
+	// The other tests run in a subdirectory of the clone, whose cluster they must not find.
+	runWithEnv(naming(noServer), "status").want(t, 1, "no cluster in "+src)
+
+	runBelow(src, naming(noServer), "down", "--purge").want(t, 0, "another cluster is running in "+data)
 
 	// The nearest cluster is the project's, even if it is stopped.
 	stopped := layout.Dir(filepath.Join(project, "app", process.DefaultDataDir))
 	kmstest.OK(t, os.Mkdir(string(stopped), 0o700))
 	kmstest.OK(t, os.WriteFile(stopped.ClusterFile(), []byte("{}"), 0o600))
-	runWithEnv(naming(noServer), "status").want(t, 1, "no cluster in "+src)
+	runBelow(src, naming(noServer), "status").want(t, 1, "no cluster in "+src)
 }
 
 func TestCommandIgnoresAnotherUsersProject(t *testing.T) {
@@ -49,11 +52,11 @@ func TestCommandIgnoresAnotherUsersProject(t *testing.T) {
 	kmstest.OK(t, os.Mkdir(src, 0o700))
 	t.Chdir(src)
 	env := map[string]string{"AWS_ENDPOINT_URL_KMS": noServer}
-	runWithEnv(env, "status").want(t, 0, "using the cluster in "+data)
+	runBelow(src, env, "status").want(t, 0, "using the cluster in "+data)
 
 	if err := os.Chown(data, os.Geteuid()+1, -1); err != nil {
 		t.Skipf("needs root's privileges to give a directory to another user: %v", err)
 	}
-	runWithEnv(env, "status").want(t, 1, "no cluster in "+src)
+	runBelow(src, env, "status").want(t, 1, "no cluster in "+src)
 	kmstest.OK(t, os.Chown(data, os.Geteuid(), -1))
 }

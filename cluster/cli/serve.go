@@ -133,7 +133,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	reportOwnServer(ctx)
 	// Messages suggest further commands, with a.data as their --data. Set it if such a command would not
 	// otherwise find this cluster.
-	if dir := string(c.Dir); a.dataDir() != dir || (!a.dataSelectsTarget() && projectDataDir() != "") {
+	if dir := string(c.Dir); a.dataDir() != dir || (!a.dataSelectsTarget() && a.projectDataDir() != "") {
 		a.data = dir
 	}
 	if o.dropIn {

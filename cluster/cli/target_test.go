@@ -28,8 +28,13 @@ type commandResult struct {
 
 // runWithEnv runs a command in this process, with only the variables in env.
 func runWithEnv(env map[string]string, args ...string) commandResult {
+	return runBelow("", env, args...)
+}
+
+// runBelow runs a command that also looks for a cluster in the parents of workDir.
+func runBelow(workDir string, env map[string]string, args ...string) commandResult {
 	var stdout, stderr bytes.Buffer
-	a := &app{out: &stdout, err: &stderr, env: func(name string) string { return env[name] }}
+	a := &app{out: &stdout, err: &stderr, env: func(name string) string { return env[name] }, workDir: workDir}
 	code := a.main(args)
 	return commandResult{code, stdout.String(), stderr.String()}
 }

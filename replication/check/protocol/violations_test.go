@@ -325,6 +325,11 @@ func TestInjectedViolations(t *testing.T) {
 		{"a message that disables", protocol.IndependentStaysLocal, func(s *fixture) {
 			s.inject("B", "ReceiveRecord", family.KeyDisabled{}, family.StatusAdvanced{SV: s.locals["B"].SV + 1})
 		}},
+		{"a new replica that arrives disabled", protocol.IndependentStaysLocal, func(s *fixture) {
+			s.do("A", family.Replicate{To: "C"})
+			r := s.locals["A"].Shared
+			s.inject("C", "ReceiveRecord", family.ReplicaCreated{Record: r, Inc: r.Version}, family.KeyDisabled{})
+		}},
 		{"a message that changes tags", protocol.IndependentStaysLocal, func(s *fixture) {
 			s.add("B", s.now, "ReceiveRecord", keyengine.TagsChanged{Account: account, KeyID: ref.KeyID})
 		}},

@@ -212,6 +212,9 @@ func (w *world) describeServer() map[string]string {
 		if rt.method != "GET" || strings.Contains(rt.path, "{") || unaffected {
 			continue
 		}
+		if rt.ID == "explainRequest" && w.mode.seeded { // it has no filter for the clients of the seeded names
+			continue
+		}
 		target := rt.path
 		if rt.ID == "listCalls" && w.mode.seeded { // without the clients of the seeded names
 			target += "?account=" + accounts[0]

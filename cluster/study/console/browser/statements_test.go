@@ -269,6 +269,10 @@ func TestDiagramEndsCreatingWhenAnotherRequestDoes(t *testing.T) {
 	p.visit("request?id="+first, "Request ")
 	p.waitDiagram("Creating replica")
 	second := p.kmsIn(east, "ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": farRegion}, nil)
+	// The second request's key record must arrive before the lag ends, or a newer one may supersede it.
+	p.visit("request?id="+second, "Request ")
+	p.waitDiagram("Creating replica", "Creating replica")
+	p.visit("request?id="+first, "Request ")
 	control(t, address, `PUT /lag {"profile": "instant"}`)
 	control(t, address, "POST /converge")
 	p.waitDiagram("The replica in eu-west-1 became usable")

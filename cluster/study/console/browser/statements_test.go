@@ -264,14 +264,16 @@ func TestDiagramHasFaultsAndOtherChanges(t *testing.T) {
 func TestDiagramEndsCreatingWhenAnotherRequestDoes(t *testing.T) {
 	p, address := openView(t, "/requests", farRegion)
 	key := p.createKey()
-	control(t, address, `PUT /lag {"profile": "slow-replicas"}`)
+	control(t, address, `PUT /lag {"class": "creation", "latency": "1h"}`)
+	// A replica's first report makes the primary write a key record, which could supersede that of a request.
+	control(t, address, `PUT /lag {"class": "status", "latency": "1h"}`)
 	first := p.kmsIn(east, "ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
 	p.visit("request?id="+first, "Request ")
 	p.waitDiagram("Creating replica")
 	second := p.kmsIn(east, "ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": farRegion}, nil)
-	// The second request's key record must arrive before the lag ends, or a newer one may supersede it.
 	p.visit("request?id="+second, "Request ")
 	p.waitDiagram("Creating replica", "Creating replica")
+	p.until("the key record has reached both replicas", `!/key record [\d.]+, has not arrived/.test(`+diagramText+")")
 	p.visit("request?id="+first, "Request ")
 	control(t, address, `PUT /lag {"profile": "instant"}`)
 	control(t, address, "POST /converge")

@@ -215,7 +215,10 @@ func TestStackEnforcesKeys(t *testing.T) {
 	_, config := startComposeStack(t, "--enforce-keys")
 	run := func(script string) string {
 		t.Helper()
+		script, err := filepath.Abs(script)
+		ok(t, err)
 		python := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(os.Getenv("MERIDIAN_MOTO")), "python"), script)
+		python.Dir = t.TempDir() // its commands must not find a cluster that runs in the clone
 		python.Env = append(
 			cleanEnv(),
 			"AWS_ENDPOINT_URL="+*config.BaseEndpoint,

@@ -1,9 +1,7 @@
 package effects
 
 import (
-	"cmp"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -114,13 +112,6 @@ func TestConsentMustNotBeDenied(t *testing.T) {
 			e.Writes[len(e.Writes)-1].attempts[0].position.Seq--
 		})},
 	} {
-		t.Run(name, func(t *testing.T) {
-			e := newEditor(t, run)
-			tc.edit(e)
-			want := regexp.MustCompile(cmp.Or(tc.violation, "^$"))
-			if got := Check(e.Run).Violation; !want.MatchString(got) {
-				t.Errorf("got the violation %q, want a match for %q", got, want)
-			}
-		})
+		t.Run(name, func(t *testing.T) { tc.checkViolation(t, run) })
 	}
 }

@@ -86,6 +86,16 @@ func abortMove(e *editor, after date, change func(*family.Status)) {
 	record.at += after
 }
 
+// checkViolation edits a copy of run, and compares only the violation, because the edit may cut a log short.
+func (tc testCase) checkViolation(t *testing.T, run Run) {
+	e := newEditor(t, run)
+	tc.edit(e)
+	want := regexp.MustCompile(cmp.Or(tc.violation, "^$"))
+	if got := Check(e.Run).Violation; !want.MatchString(got) {
+		t.Errorf("got the violation %q, want a match for %q", got, want)
+	}
+}
+
 func TestRefusalNeedsACause(t *testing.T) {
 	consents := func(*family.Status) {}
 	declines := func(s *family.Status) { s.Refused = s.Ready }
@@ -129,14 +139,7 @@ func TestRefusalNeedsACause(t *testing.T) {
 			abortMove(e, 0, declines)
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			e := newEditor(t, run)
-			tc.edit(e)
-			want := regexp.MustCompile(cmp.Or(tc.violation, "^$"))
-			if got := Check(e.Run).Violation; !want.MatchString(got) {
-				t.Errorf("got the violation %q, want a match for %q", got, want)
-			}
-		})
+		t.Run(name, func(t *testing.T) { tc.checkViolation(t, run) })
 	}
 }
 
@@ -174,13 +177,6 @@ func TestOnlyALostKeyArrivesDisabled(t *testing.T) {
 			edit:      func(e *editor) { prepend(e, east, keyengine.PeerSeen{Region: west, Life: 2}) },
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			e := newEditor(t, run)
-			tc.edit(e)
-			want := regexp.MustCompile(cmp.Or(tc.violation, "^$"))
-			if got := Check(e.Run).Violation; !want.MatchString(got) {
-				t.Errorf("got the violation %q, want a match for %q", got, want)
-			}
-		})
+		t.Run(name, func(t *testing.T) { tc.checkViolation(t, run) })
 	}
 }

@@ -37,7 +37,7 @@
     <dependency>
       <groupId>io.github.meridian-kms</groupId>
       <artifactId>meridian-kms</artifactId>
-      <version>1.12.0</version>
+      <version>1.13.0</version>
       <scope>test</scope>
     </dependency>
 

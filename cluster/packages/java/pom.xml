@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.meridian-kms</groupId>
   <artifactId>meridian-kms</artifactId>
-  <version>1.12.0</version> <!-- bundle.sh checks that it equals the one in package.json -->
+  <version>1.13.0</version> <!-- bundle.sh checks that it equals the one in package.json -->
   <description>A local multi-Region AWS KMS emulator for tests</description>
 
   <properties>

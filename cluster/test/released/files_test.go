@@ -148,7 +148,7 @@ func TestUpgradeWarning(t *testing.T) {
 			"51b89ae": 2, "bc90720": 12, "ece314d1": 15, "6fb8673d": 15, "442e7668": 16, "9a707b2e": 16,
 			"3f97ea68": 16, "17b5f415": 17, "5ef8f145": 17, "777dca57": 18, "d841ae60": 19, "ca85c116": 19,
 			"77083e82": 20, "dd8f8557": 20, "808d4c7f": 20, "0eb74f4d": 20, "91b3d54d": 20,
-			"61d121b0": 20, "5c48481f": 21,
+			"61d121b0": 20, "5c48481f": 21, "80d9a74f": 21,
 		}
 		level := levels[filepath.Base(releaseDir)]
 		if level == keyengine.FeatureLevel {

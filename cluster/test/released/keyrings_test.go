@@ -21,7 +21,7 @@ var (
 	inheritedRings = []string{"442e7668", "9a707b2e", "3f97ea68"}
 	ownRings       = []string{
 		"17b5f415", "5ef8f145", "777dca57", "d841ae60", "ca85c116", "77083e82", "dd8f8557", "808d4c7f", "0eb74f4d",
-		"91b3d54d", "61d121b0", "5c48481f",
+		"91b3d54d", "61d121b0", "5c48481f", "80d9a74f",
 	}
 )
 

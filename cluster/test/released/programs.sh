@@ -157,8 +157,6 @@ if "$root/scripts/tools/install.sh" java && "$loopback" true; then
 
   version=$("$root/scripts/version.sh")
   sed -i "/<artifactId>meridian-kms</{n;s/>.*</>$version</;}" "$examples/java/pom.xml" tests/pom.xml
-  # ServerTest calls a method that is not public.
-  sed -i 's/Credentials\.restore(/AwsGuard.release(/' tests/src/test/java/io/github/meridiankms/ServerTest.java
   cp -r tests old-tests # each profile needs its own build directory
   check_java "Java example" cluster/examples/java --file "$examples/java"
   check_java Java cluster/packages/java/tests --file tests

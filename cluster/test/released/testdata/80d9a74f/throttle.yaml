@@ -1,0 +1,5 @@
+base: off
+rates:
+  symmetric: 5000
+  ecc: 50
+  CreateKey: 200
